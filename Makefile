@@ -32,8 +32,8 @@ images: ## Build the images of node and operator below target/images, for docker
 	images/build
 
 test: ## Run all tests that need no special rights: units, properties, the simulation, clusters of processes
-	@echo "== building the program that the cluster tests start"
-	$(CARGO) build --locked --package quorate-node
+	@echo "== building the programs that tests start"
+	CARGO="$(CARGO)" tests/programs.sh
 	@echo "== testing; the simulation runs $(SEEDS) seeds"
 	@# Tests of clusters mostly wait, so there are more threads than cores. They limit the number of clusters themselves.
 	SEEDS=$(SEEDS) FIRST=$(FIRST) $(CARGO) test --locked --workspace --no-fail-fast; status=$$?; \
@@ -63,7 +63,8 @@ test-upgrade: ## Replace nodes of the previous release with this one under load;
 	CARGO="$(CARGO)" tests/upgrade.sh
 
 simulate: ## Run only the simulation: make simulate SEEDS=1000 FIRST=5000; LARGE=1 for requests near the size limits
-	$(CARGO) run --locked --package quorate-tests --bin simulate -- --seeds $(SEEDS) --first $(FIRST) $(if $(LARGE),--large)
+	$(CARGO) run --locked --config profile.dev.package.quorate-node.opt-level=1 --package quorate-tests --bin simulate -- \
+	--seeds $(SEEDS) --first $(FIRST) $(if $(LARGE),--large)
 
 generate: ## Generate manifests and two pages of the documentation from the resources' types and the chart
 	$(CARGO) build --locked --package quorate-crds --bin crdgen
@@ -91,18 +92,18 @@ smoke-kubernetes: build ## Test the test cluster itself: start it, cause every n
 chaos-operator: ## On the running test cluster, stop the operator before and after each of its writes
 	STOP_AT=all tests/kubernetes/scenarios stops::
 
-bench: ## Measure the performance in about 10 minutes; a quick estimate: make bench RUNS=1 SECONDS=3; a part: ONLY=locks, peers
-	@for program in wrk:wrk $(if $(filter locks,$(ONLY)),etcd:etcd-server) \
-	$(if $(filter peers,$(ONLY)),h2load:nghttp2-client redis-server:redis-server protoc:protobuf-compiler); do \
+bench: ## Measure the performance in about 25 minutes; an estimate: RUNS=1 SECONDS=3; a part: ONLY=decisions, scrapes, peers, locks
+	@for program in wrk:wrk $(if $(filter locks,$(or $(ONLY),locks)),etcd:etcd-server) \
+	$(if $(filter peers,$(or $(ONLY),peers)),h2load:nghttp2-client redis-server:redis-server protoc:protobuf-compiler); do \
 	command -v "$${program%:*}" >/dev/null || { echo "== installing $${program#*:}"; \
 	sudo=$$([ "$$(id -u)" = 0 ] || echo sudo); \
 	$$sudo apt-get update && $$sudo apt-get install --yes "$${program#*:}"; }; done
-	$(if $(filter peers,$(ONLY)),@tests/bench/peers.sh $(TARGET)/tools)
+	$(if $(filter peers,$(or $(ONLY),peers)),@tests/bench/peers.sh $(TARGET)/tools)
 	@echo "== building the program, the bare server and the benchmark, optimised"
 	$(CARGO) build --locked --release --package quorate-node
 	$(CARGO) build --locked --release --package quorate-tests --bin bare_server --bin bench
 	@mkdir -p $(TARGET)/bench
-	RATELIMITER_BIN=$(TARGET)/release/ratelimiter TMPDIR=$(TARGET)/bench \
+	ulimit -n "$$(ulimit -Hn)"; RATELIMITER_BIN=$(TARGET)/release/ratelimiter TMPDIR=$(TARGET)/bench \
 	$(TARGET)/release/bench --runs $(RUNS) --seconds $(SECONDS) $(if $(ONLY),--only $(ONLY))
 
 docs: ## Build the documentation as a site below target/book

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Checks the licences, sources and known vulnerabilities of all dependencies (deny.toml), and the workflows of GitHub.
+# Checks the licences, sources and known vulnerabilities of all dependencies (deny.toml), the workflows of GitHub, and
+# compose.yaml.
 # Installs cargo-deny below target/tools: as a binary if micromamba is there, else by building it, in some minutes.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -30,3 +31,12 @@ fi
 
 go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 echo "workflows ok"
+
+if docker compose version >/dev/null 2>&1; then
+  compose=(docker compose)
+else
+  tests/conda.sh "$tools/compose" docker-compose=5.5.1
+  compose=("$tools/compose/bin/docker-compose")
+fi
+"${compose[@]}" --file compose.yaml config --quiet
+echo "compose.yaml ok"

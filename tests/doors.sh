@@ -43,7 +43,7 @@ fi
 tests/conda.sh "$programs/conda" traefik=3.7.1 k6=1.2.3
 
 echo "== building"
-"$cargo" build --locked --package quorate-node
+tests/programs.sh
 "$cargo" test --locked --workspace --test doors --no-run
 
 echo "== testing"

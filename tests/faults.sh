@@ -25,7 +25,7 @@ if [ ${#missing[@]} -gt 0 ]; then
 fi
 
 echo "== building"
-"$cargo" build --locked --package quorate-node
+tests/programs.sh
 "$cargo" test --locked --workspace --test faults --no-run
 
 echo "== testing"

@@ -13,8 +13,8 @@ target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 export RUSTC_WORKSPACE_WRAPPER="$PWD/tests/fuzz/rustc-with-coverage"
 # A short run would be shorter than the optimization.
 optimization=()
-[[ $amount == *s ]] || optimization=(--config 'profile.dev.package.quorate-node.opt-level=0')
-"$cargo" build --locked --package quorate-fuzz --bin fuzz "${optimization[@]}"
+[[ $amount != *s ]] || optimization=(--config 'profile.dev.package.quorate-node.opt-level=1')
+"$cargo" build --locked --workspace --bin fuzz "${optimization[@]}"
 unset RUSTC_WORKSPACE_WRAPPER
 
 case $amount in

@@ -17,7 +17,7 @@ if [ ${#missing[@]} -gt 0 ]; then
 fi
 
 echo "== building the program that the test starts"
-"$cargo" build --locked --package quorate-node
+tests/programs.sh
 
 echo "== testing"
 mkdir -p "$target/page"

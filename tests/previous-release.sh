@@ -16,14 +16,20 @@ echo "== building the previous release"
 rm -rf "$output"
 mkdir -p "$output/source"
 git archive "$commit" | tar -x -C "$output/source"
-# Uses the same target folder, and builds each program as the other tests do, so most libraries are already there.
-(
-  cd "$output/source"
-  "$cargo" build --locked --target-dir "$target" --package quorate-node
-  # It only works for a few minutes, so it is not worth optimizing.
-  "$cargo" build --locked --target-dir "$target" --workspace --bin quorate-operator \
-    --config 'profile.dev.package.quorate-operator.opt-level=0'
-)
+# It uses the libraries that tests/programs.sh has compiled. For that it needs the same versions, profiles and features.
+# Cargo enables the features of all selected packages, so a package that is never built depends on the current programs.
+cp Cargo.lock "$output/source"
+sed -i '/^\[profile/,$d; s/^members = \[/&"current", /' "$output/source/Cargo.toml"
+sed -n '/^\[profile/,$p' Cargo.toml >>"$output/source/Cargo.toml"
+install -D /dev/null "$output/source/current/src/lib.rs"
+cat >"$output/source/current/Cargo.toml" <<END
+package = { name = "current", edition = "2024" }
+[dependencies]
+quorate-node = { path = "$PWD/node" }
+quorate-operator = { path = "$PWD/operator", features = ["libraries-of-tests"] }
+END
+"$cargo" build --manifest-path "$output/source/Cargo.toml" --target-dir "$target" --bins \
+  --package quorate-node@0.1.0 --package quorate-operator@0.1.0 --package current
 mv "$target/debug/ratelimiter" "$target/debug/quorate-operator" "$output/source/helm/quorate" "$output"
 rm -rf "$output/source"
 echo "$commit" >"$output/commit"

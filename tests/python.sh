@@ -18,7 +18,7 @@ fi
 
 if [ -z "${RATELIMITER_BIN:-}" ]; then
   echo "== building the program that the tests start"
-  "$cargo" build --locked --package quorate-node
+  tests/programs.sh
   export RATELIMITER_BIN=${CARGO_TARGET_DIR:-$PWD/target}/debug/ratelimiter
 fi
 

@@ -7,7 +7,7 @@ cargo=${CARGO:-cargo}
 tests/previous-release.sh
 
 echo "== building"
-"$cargo" build --locked --package quorate-node
+tests/programs.sh
 "$cargo" test --locked --workspace --test upgrade --no-run
 
 echo "== testing"

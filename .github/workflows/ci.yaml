@@ -11,6 +11,8 @@ jobs:
     timeout-minutes: 90
     steps:
     - uses: actions/checkout@v5
+      # The previous release is built from the history.
+      with: {fetch-depth: 0}
     - uses: actions/setup-go@v6
       with: {go-version-file: tests/kubernetes/go/go.mod, cache: false}
     # The tests get Kubernetes, Traefik and k6 from conda-forge.

@@ -19,8 +19,9 @@ machine_boot() {
   # that it expects.
   machine_run "$name" bash -euc '
     [[ $(readlink /proc/self/ns/mnt) != "$2" ]] || { echo "this shell must not use the mounts of the host" >&2; exit 1; }
-    mount --make-rshared /
-    mount -t tmpfs -o mode=755 tmpfs /run
+    # Without --no-mtab, these would create /run/mount on the host.
+    mount --no-mtab --make-rshared /
+    mount --no-mtab -t tmpfs -o mode=755 tmpfs /run
     mkdir -p /run/lock /run/sysctl
     mount --bind "$1/log" /var/log
     mount --bind "$1/lib" /var/lib
