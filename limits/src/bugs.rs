@@ -16,6 +16,14 @@ thread_local! {
     pub static SLOTS_FREED_EARLY: Cell<bool> = const { Cell::new(false) };
     /// Policies with leases count as if every hit was used when it was charged.
     pub static LEASES_NOT_COUNTED: Cell<bool> = const { Cell::new(false) };
+    /// Buckets with leases do not count what refills during a lease.
+    pub static REFILL_NOT_COUNTED: Cell<bool> = const { Cell::new(false) };
+    /// A client whose wait has ended still gets the lock.
+    pub static GRANT_AFTER_WAIT: Cell<bool> = const { Cell::new(false) };
+    /// A client that begins to wait passes all others.
+    pub static LAST_WAITER_FIRST: Cell<bool> = const { Cell::new(false) };
+    /// Unused hits are given back although their window has ended.
+    pub static REFUND_INTO_NEXT_WINDOW: Cell<bool> = const { Cell::new(false) };
     /// Fencing tokens begin anew when no lock is held.
     pub static REUSED_TOKENS: Cell<bool> = const { Cell::new(false) };
 }

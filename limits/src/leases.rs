@@ -48,6 +48,8 @@ pub(crate) fn counted(limit: &Limit) -> Limit {
     if let Some(ns) = lease_ns(limit) {
         match limit.algorithm {
             Algorithm::SlidingWindow => counted.window_ns += ns,
+            #[cfg(feature = "testing")]
+            Algorithm::TokenBucket if crate::bugs::REFILL_NOT_COUNTED.get() => {}
             Algorithm::TokenBucket => counted.burst -= refilled(limit, ns),
             Algorithm::FixedWindow | Algorithm::Concurrency => {}
         }

@@ -32,6 +32,16 @@ pub enum Bug {
     LeaseOfOlderPolicies,
     /// Slots are free again after half of a reservation's time.
     SlotsFreedEarly,
+    /// A node measures leases with a clock that is sometimes set back.
+    LeaseByWallClock,
+    /// Buckets with leases do not count what refills during a lease.
+    RefillNotCounted,
+    /// A client whose wait has ended still gets the lock.
+    GrantAfterWait,
+    /// A client that begins to wait passes all others.
+    LastWaiterFirst,
+    /// Unused hits are given back although their window has ended.
+    RefundIntoNextWindow,
 }
 
 thread_local! {
@@ -48,6 +58,10 @@ pub fn set(bug: Option<Bug>) {
     quorate_limits::bugs::SLOTS_FREED_EARLY.set(bug == Some(Bug::SlotsFreedEarly));
     quorate_limits::bugs::LEASES_NOT_COUNTED.set(bug == Some(Bug::LeasesNotCounted));
     quorate_limits::bugs::GIVE_UP_ANY_LOCK.set(bug == Some(Bug::GiveUpAnyLock));
+    quorate_limits::bugs::REFILL_NOT_COUNTED.set(bug == Some(Bug::RefillNotCounted));
+    quorate_limits::bugs::GRANT_AFTER_WAIT.set(bug == Some(Bug::GrantAfterWait));
+    quorate_limits::bugs::LAST_WAITER_FIRST.set(bug == Some(Bug::LastWaiterFirst));
+    quorate_limits::bugs::REFUND_INTO_NEXT_WINDOW.set(bug == Some(Bug::RefundIntoNextWindow));
 }
 
 pub fn active(bug: Bug) -> bool {

@@ -22,15 +22,13 @@ fn every_seed_keeps_all_guarantees() {
     }
 }
 
-/// Runs a replay on many seeds. At least this number of them must reach the situation that it tests.
+/// Runs a replay on up to so many seeds, until `wanted` of them have reached the situation that it tests.
 #[track_caller]
-fn assert_replayed(what: &str, replay: fn(u64) -> Report, seeds: u64, reproduced_min: usize) {
-    let reports: Vec<Report> = (0..seeds).map(replay).collect();
-    let broken: Vec<_> = reports.iter().filter(|report| report.violation.is_some()).collect();
-    assert!(broken.is_empty(), "{}", broken[0]);
-    let reproduced = reports.iter().filter(|report| replays::is_reproduced(report)).count();
-    figure(&format!("{what}: reproduced in {reproduced} of {seeds} seeds"));
-    assert!(reproduced >= reproduced_min, "only {reproduced} of {seeds} seeds reproduced the situation");
+fn assert_replayed(what: &str, replay: fn(u64) -> Report, seeds: u64, wanted: usize) {
+    let reports = (0..seeds).map(replay).inspect(|report| assert!(report.violation.is_none(), "{report}"));
+    let last = reports.filter(replays::is_reproduced).nth(wanted - 1);
+    let last = last.unwrap_or_else(|| panic!("fewer than {wanted} of {seeds} seeds reproduced the situation"));
+    figure(&format!("{what}: reproduced in {wanted} of {} seeds", last.seed + 1));
 }
 
 #[test]
@@ -59,61 +57,65 @@ fn late_copies_of_session_messages_are_not_counted_twice() {
     figure(&format!("{:?} was caught by seed {seed}: {violation}", Bug::ReopenedSession));
 }
 
-/// Finds the first seed that reveals a bug. Without the bug, this seed must pass.
+/// In how many seeds a bug must show.
+const SEARCHED_SEEDS: u64 = 300;
+
+/// Finds a seed that reveals a bug. Without the bug, this seed must pass. `first` revealed it once, which saves the search
+/// until the schedule of the simulation changes.
 #[track_caller]
-fn assert_caught(bug: Bug, seeds: u64) {
-    assert_caught_by(run::run, bug, seeds);
+fn assert_caught(bug: Bug, first: u64) {
+    assert_caught_by(run::run, bug, first);
 }
 
 #[track_caller]
-fn assert_caught_by(run: fn(u64, Option<Bug>) -> Report, bug: Bug, seeds: u64) {
-    let caught = (0..seeds).find_map(|seed| {
+fn assert_caught_by(run: fn(u64, Option<Bug>) -> Report, bug: Bug, first: u64) {
+    let caught = (first..first + SEARCHED_SEEDS).find_map(|seed| {
         let violation = run(seed, Some(bug)).violation?;
         Some((seed, violation))
     });
-    let (seed, violation) = caught.unwrap_or_else(|| panic!("{bug:?} was not caught in {seeds} seeds"));
+    let (seed, violation) = caught.unwrap_or_else(|| panic!("{bug:?} was not caught in {SEARCHED_SEEDS} seeds"));
     figure(&format!("{bug:?} was caught by seed {seed}: {violation}"));
     assert_eq!(run(seed, None).violation, None, "seed {seed} fails without the bug too");
 }
 
 #[test]
 fn cluster_time_that_steps_back_is_caught() {
-    assert_caught(Bug::TimeWithoutMax, 50);
+    assert_caught(Bug::TimeWithoutMax, 7);
 }
 
 #[test]
 fn append_acknowledged_before_its_flush_is_caught() {
-    assert_caught(Bug::AcknowledgeBeforeFlush, 50);
+    assert_caught(Bug::AcknowledgeBeforeFlush, 8);
 }
 
 #[test]
 fn voter_on_an_empty_disk_with_its_old_id_is_caught() {
-    assert_caught(Bug::EmptyDiskOldId, 50);
+    assert_caught(Bug::EmptyDiskOldId, 12);
 }
 
 #[test]
 fn read_without_confirmed_leadership_is_caught() {
-    assert_caught(Bug::ReadWithoutBarrier, 800);
+    assert_caught_by(replays::reads_from_a_former_leader, Bug::ReadWithoutBarrier, 0);
 }
 
 #[test]
 fn cluster_clock_that_is_too_fast_is_caught() {
-    assert_caught(Bug::ClockTooFast, 50);
+    assert_caught(Bug::ClockTooFast, 1);
 }
 
 #[test]
 fn fencing_token_that_is_used_again_is_caught() {
-    assert_caught(Bug::ReusedToken, 50);
+    assert_caught(Bug::ReusedToken, 2);
 }
 
 #[test]
 fn lock_released_by_a_client_that_gives_up_waiting_is_caught() {
-    assert_caught(Bug::GiveUpAnyLock, 300);
+    assert_caught(Bug::GiveUpAnyLock, 35);
 }
 
 #[test]
 fn slot_that_is_given_away_too_early_is_caught() {
-    assert_caught(Bug::SlotsFreedEarly, 100);
+    assert_caught(Bug::SlotsFreedEarly, 6);
 }
 
 #[test]
@@ -127,25 +129,50 @@ fn leases_never_admit_more_than_the_limit_under_full_demand() {
 
 #[test]
 fn lease_that_is_used_until_its_last_moment_is_caught() {
-    assert_caught_by(replays::full_demand_for_leases, Bug::LeaseWithoutMargin, 50);
+    assert_caught_by(replays::full_demand_for_leases, Bug::LeaseWithoutMargin, 2);
 }
 
 #[test]
 fn lease_whose_time_counts_from_its_receipt_is_caught() {
-    assert_caught_by(replays::full_demand_for_leases, Bug::LeaseFromReceipt, 50);
+    assert_caught_by(replays::full_demand_for_leases, Bug::LeaseFromReceipt, 3);
 }
 
 #[test]
 fn leases_that_admit_more_than_the_limit_within_a_window_are_caught() {
-    assert_caught_by(replays::full_demand_for_leases, Bug::LeasesNotCounted, 50);
+    assert_caught_by(replays::full_demand_for_leases, Bug::LeasesNotCounted, 1);
 }
 
 #[test]
 fn lease_that_survives_a_policy_change_is_caught() {
-    assert_caught(Bug::LeaseOfOlderPolicies, 200);
+    assert_caught(Bug::LeaseOfOlderPolicies, 18);
 }
 
 #[test]
 fn request_with_an_id_that_is_charged_twice_is_caught() {
-    assert_caught(Bug::ForgottenAnswer, 100);
+    assert_caught(Bug::ForgottenAnswer, 9);
+}
+
+#[test]
+fn lock_granted_after_the_wait_has_ended_is_caught() {
+    assert_caught(Bug::GrantAfterWait, 2);
+}
+
+#[test]
+fn lock_granted_out_of_order_is_caught() {
+    assert_caught(Bug::LastWaiterFirst, 23);
+}
+
+#[test]
+fn refund_into_the_next_window_is_caught() {
+    assert_caught(Bug::RefundIntoNextWindow, 33);
+}
+
+#[test]
+fn lease_measured_with_a_wall_clock_is_caught() {
+    assert_caught_by(replays::full_demand_for_leases, Bug::LeaseByWallClock, 1);
+}
+
+#[test]
+fn bucket_that_refills_during_a_lease_uncounted_is_caught() {
+    assert_caught_by(replays::burst_at_the_end_of_a_lease, Bug::RefillNotCounted, 0);
 }

@@ -39,6 +39,8 @@ pub fn overdraw(counter: Option<CounterWords>, now: u64, limit: &Limit, hits: u6
 
 /// A charge belongs to the window that had begun when it was made.
 pub fn give_back(counter: CounterWords, now: u64, limit: &Limit, hits: u64, charged_at: u64) -> (CounterValue, u64) {
+    #[cfg(feature = "testing")]
+    let charged_at = if crate::bugs::REFUND_INTO_NEXT_WINDOW.get() { now } else { charged_at };
     let window = live(Some(counter), now, limit).filter(|(start, _)| *start <= charged_at);
     let Some((start, used)) = window else { return (CounterValue::of_words(counter.0), 0) };
     let hits = hits.min(used);

@@ -277,6 +277,10 @@ impl Change<'_> {
             // An earlier request of the same client may still wait. Each of them may be the one that reaches it.
             self.join(name, &waiter.owner);
             lock.queue.insert(place.map_or(lock.queue.len(), |at| at + 1), waiter);
+            #[cfg(feature = "testing")]
+            if crate::bugs::LAST_WAITER_FIRST.get() {
+                lock.queue.rotate_right(1);
+            }
         }
         LockOutcome::Queued
     }

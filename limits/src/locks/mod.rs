@@ -172,6 +172,10 @@ impl Tables {
 
     /// Whether this waiter would get the lock if it were free.
     fn is_eligible(&self, waiter: &Waiter, now: ClusterTime) -> bool {
+        #[cfg(feature = "testing")]
+        if crate::bugs::GRANT_AFTER_WAIT.get() {
+            return self.is_heard(waiter.node, now);
+        }
         waiter.is_asking(now) && self.is_heard(waiter.node, now)
     }
 

@@ -413,6 +413,10 @@ impl<P: Platform> Lease<P> {
         #[cfg(feature = "testing")]
         let part = if crate::bugs::active(crate::bugs::Bug::LeaseWithoutMargin) { whole } else { part };
         let until = sent + Duration::from_nanos(leased.ttl_ns) * part / whole;
+        #[cfg(feature = "testing")]
+        let is_set_back = crate::bugs::active(crate::bugs::Bug::LeaseByWallClock) && id.0.is_multiple_of(8);
+        #[cfg(feature = "testing")]
+        let until = if is_set_back { until + SECOND } else { until };
         let Leased { decision, hits, .. } = leased;
         Self { id, hits, used: 0, taken: sent, until, suspended, limits: decision.limits }
     }

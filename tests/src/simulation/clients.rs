@@ -185,7 +185,7 @@ async fn decide(run: &Run, running: &RunningNode) {
     sent.report_decision(run, response);
 }
 
-async fn check(run: &Run, running: &RunningNode, consistency: Consistency) {
+pub async fn check(run: &Run, running: &RunningNode, consistency: Consistency) {
     let mut sent = SentRequest::new(run, running, any_keys(), 0);
     if consistency == Consistency::Local {
         // A local read may be stale, so it is not compared with what clients knew before.
@@ -237,7 +237,9 @@ async fn find_name(run: &Run, running: &RunningNode) {
 /// Reserves hits under an id, and settles them later. Each request is sent again, through any node, until it is answered.
 async fn reserve(run: &Run, running: &RunningNode) {
     let hits = 1 + i64::try_from(chance::below(8)).unwrap();
-    let mut sent = SentRequest::new(run, running, vec![Key::any(Kind::Reserved)], hits);
+    let kind = workload::KINDS[chance::index(workload::KINDS.len())];
+    let kind = if kind == Kind::Long { Kind::Reserved } else { kind };
+    let mut sent = SentRequest::new(run, running, vec![Key::any(kind)], hits);
     if sent.counters.is_empty() {
         // This node has not joined yet, so it does not know the policies.
         return;
@@ -278,7 +280,7 @@ async fn reserve(run: &Run, running: &RunningNode) {
     let decision = (hits, verdict.admitted, verdict.revision);
     run.verify(|witness, ledger| witness.decided(ledger, &sent.baseline, &statuses, decision));
     let Some((hold, _)) = hold else { return };
-    Sim::sleep(chance::millis(0, 3000)).await;
+    Sim::sleep(chance::millis(0, if chance::happens(500) { 600 } else { 3000 })).await;
     let used = chance::below(hits.unsigned_abs() + 2);
     for _ in 0..TRIES {
         let Some(running) = any_running(run) else { return };
@@ -415,7 +417,7 @@ fn changed_at(running: &RunningNode, policy: &Policy, answered: u64) -> u64 {
     running.node.rules().find(&policy.name).map_or(0, |(_, _, revision, _)| revision.min(answered))
 }
 
-async fn change_policy(run: &Run, running: &RunningNode) {
+pub async fn change_policy(run: &Run, running: &RunningNode) {
     let limit = 10 + chance::below(80);
     let policy = Kind::Changing.policy(limit);
     let change = PolicyChange::Put(Owner::Api, vec![policy.clone()]);

@@ -1,10 +1,12 @@
-//! Reproduces rare sequences of events: those that have triggered bugs in openraft, late copies of messages, and full
-//! demand for leases.
+//! Reproduces rare sequences of events: those that have triggered bugs in openraft, late copies of messages, a leader
+//! that does not know of its successor, and full demand for leases.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_limits::Policy;
 use quorate_membership::ReplacementRules;
+use quorate_node::admission::Consistency;
 use quorate_node::bugs::Bug;
 use quorate_node::consensus::{FEATURE_LEVEL, Role, Tuning};
 use quorate_node::platform::Platform as _;
@@ -47,6 +49,15 @@ pub fn is_reproduced(report: &Report) -> bool {
 
 /// Runs a sequence of events while clients send requests. Then all faults are repaired, and the final state is checked.
 fn replay<F: Future<Output = ()>>(seed: u64, bug: Option<Bug>, events: impl FnOnce(Arc<Run>) -> F) -> Report {
+    replay_in(config, seed, bug, events)
+}
+
+fn replay_in<F: Future<Output = ()>>(
+    config: fn() -> WorldConfig,
+    seed: u64,
+    bug: Option<Bug>,
+    events: impl FnOnce(Arc<Run>) -> F,
+) -> Report {
     run_scenario(seed, bug, config, |run| async move {
         let events = async {
             events(Arc::clone(&run)).await;
@@ -73,11 +84,13 @@ async fn cut_off_promoting_leader(run: Arc<Run>) {
 /// leader and the index of the membership.
 async fn promotion(run: &Run) -> Option<(usize, u64)> {
     let world = run.world();
-    let until = Sim::now() + TIMEOUT;
+    let (until, mut have_all_joined) = (Sim::now() + TIMEOUT, false);
     while Sim::now() < until && run.is_passing() {
-        Sim::sleep(POLL_INTERVAL).await;
+        // No member is promoted before all have joined, and frequent checks take most of a replay's time.
+        Sim::sleep(if have_all_joined { POLL_INTERVAL } else { 100 * POLL_INTERVAL }).await;
         let Some(leader) = world.leader() else { continue };
         let status = leader.status();
+        have_all_joined = status.members.len() == HOSTS;
         let voters = status.members.iter().filter(|member| member.voter).count();
         let index = status.membership_index;
         let has_it = |node: &RunningNode| node.status().membership_index >= index;
@@ -152,34 +165,25 @@ const GREEDY_CLIENTS: usize = 9;
 /// All nodes use leases until their limits deny more. Again and again one of them cannot take the next lease, because it
 /// is cut off, and its clock is slower than the others.
 pub fn full_demand_for_leases(seed: u64, bug: Option<Bug>) -> Report {
-    let drifting = || {
-        let rate = |_| if chance::happens(500) { 900 } else { 1100 };
-        let clock_rates = (0..BOOTSTRAP_HOSTS).map(rate).collect();
-        let mut config = WorldConfig { later_hosts: 0, clock_rates, ..config() };
-        // One is never used up, so that nodes use leases of it until their time is over.
-        let plenty = workload::leased_policy("total", 1_000_000);
-        config.policies.retain(|policy| policy.name != plenty.name);
-        config.policies.push(plenty);
-        config
-    };
-    run_scenario(seed, bug, drifting, |run| async move {
-        let events = async {
-            ask_for_leases(&run).await;
-            run.repair().await;
-        };
-        run.with_clients(events).await;
-    })
+    // One is never used up, so that nodes use leases of it until their time is over.
+    let plenty = || with_policy(drifting(), workload::leased_policy("total", 1_000_000));
+    replay_in(plenty, seed, bug, ask_for_leases)
 }
 
-async fn ask_for_leases(run: &Arc<Run>) {
+/// Three hosts whose clocks are as fast or as slow as they may be.
+fn drifting() -> WorldConfig {
+    let rate = |_| if chance::happens(500) { 900 } else { 1100 };
+    WorldConfig { later_hosts: 0, clock_rates: (0..BOOTSTRAP_HOSTS).map(rate).collect(), ..config() }
+}
+
+async fn ask_for_leases(run: Arc<Run>) {
     let world = run.world_handle();
-    let upgraded = world.eventually(TIMEOUT, |world| world.leader().filter(|_| run.is_upgraded()).map(|_| ())).await;
-    if upgraded.is_err() {
+    if upgraded_leader(&run).await.is_none() {
         return;
     }
     let until = Sim::now() + Duration::from_secs(8);
     for _ in 0..GREEDY_CLIENTS {
-        let run = Arc::clone(run);
+        let run = Arc::clone(&run);
         Sim::spawn(async move {
             while Sim::now() < until && run.is_passing() {
                 let running = run.world().all_running();
@@ -189,14 +193,62 @@ async fn ask_for_leases(run: &Arc<Run>) {
     }
     while Sim::now() < until && run.is_passing() {
         Sim::sleep(chance::millis(50, 400)).await;
-        let host = chance::index(BOOTSTRAP_HOSTS);
-        for other in (0..BOOTSTRAP_HOSTS).filter(|other| *other != host) {
-            world.network().cut(host, other);
-            world.network().cut(other, host);
-        }
+        cut_off(&world, chance::index(BOOTSTRAP_HOSTS));
         Sim::sleep(chance::millis(50, 1500)).await;
         world.network().heal();
     }
+}
+
+fn cut_off(world: &World, host: usize) {
+    for other in (0..world.config().hosts()).filter(|other| *other != host) {
+        world.network().cut(host, other);
+        world.network().cut(other, host);
+    }
+}
+
+/// A node takes a lease of a bucket, and uses it only when the bucket has refilled, together with the whole bucket.
+pub fn burst_at_the_end_of_a_lease(seed: u64, bug: Option<Bug>) -> Report {
+    let fast_bucket = || {
+        let mut bucket = workload::leased_policy("bucket", 1000);
+        bucket.limits[0].burst = 200;
+        with_policy(WorldConfig { later_hosts: 0, ..config() }, bucket)
+    };
+    replay_in(fast_bucket, seed, bug, |run| async move {
+        let Some(leader) = upgraded_leader(&run).await else { return };
+        let requests = vec![workload::leased_request("bucket", 4); 80];
+        for _ in 0..4 {
+            Sim::sleep(Duration::from_millis(1200)).await;
+            leader.node.limiter().decide(&requests[0], TIMEOUT).await.ok();
+            leader.node.limiter().decide(&requests[0], TIMEOUT).await.ok();
+            Sim::sleep(chance::millis(40, 80)).await;
+            leader.node.limiter().decide_all(&requests, Duration::from_secs(1)).await;
+        }
+    })
+}
+
+fn with_policy(mut config: WorldConfig, policy: Policy) -> WorldConfig {
+    config.policies.retain(|other| other.name != policy.name);
+    config.policies.push(policy);
+    config
+}
+
+/// Waits for a leader of a cluster that has reached the feature level of this release.
+async fn upgraded_leader(run: &Run) -> Option<RunningNode> {
+    run.world().eventually(TIMEOUT, |world| world.leader().filter(|_| run.is_upgraded())).await.ok()
+}
+
+/// A leader is cut off, and clients keep reading from it while its successor changes a policy.
+pub fn reads_from_a_former_leader(seed: u64, bug: Option<Bug>) -> Report {
+    replay_in(drifting, seed, bug, |run| async move {
+        let Some(leader) = upgraded_leader(&run).await else { return };
+        let host = leader.incarnation.host;
+        let Some(other) = run.world().running((host + 1) % BOOTSTRAP_HOSTS) else { return };
+        cut_off(run.world(), host);
+        for _ in 0..4 {
+            clients::change_policy(&run, &other).await;
+            clients::check(&run, &leader, Consistency::Linearizable).await;
+        }
+    })
 }
 
 /// Slightly longer than a node waits for the opening of its session before it opens the next one.

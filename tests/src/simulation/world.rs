@@ -365,6 +365,3 @@ impl World {
         }
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -9,18 +9,22 @@ use std::sync::Arc;
 use quorate_limits::encoded::{BATCH_BYTES_MAX, BATCH_BYTES_TARGET};
 use quorate_limits::feature_level::SLIDING_SLOTS;
 use quorate_limits::{
-    Algorithm, Batch, Charge, Command, CounterId, Decision, HoldCommand, HoldId, HoldOutcome, Limit, LockOutcome,
-    Outcome, Owner, Part, PartOutcome, Policy, PolicyChange, PolicyConflict, PolicyId, PolicyOutcome, Sequence,
-    SessionId, SetId, StagedOutcome, StagingCommand, StateMachine,
+    Batch, Charge, Command, CounterId, Decision, HoldId, Limit, LockOutcome, Outcome, Owner, Part, PartOutcome, Policy,
+    PolicyChange, PolicyConflict, PolicyId, PolicyOutcome, Sequence, SessionId, SetId, StagedOutcome, StagingCommand,
+    StateMachine,
 };
 use quorate_node::probe::Step;
 use quorate_node::storage::LogId;
 
+use self::holds::Reserved;
 use super::leases::{self, LeaseLedger};
+use super::locks::LockQueues;
 use super::names::RegisteredNames;
 use super::reference;
 use super::slots::SlotLedger;
 use super::time::ClusterTimeCheck;
+
+mod holds;
 
 /// The largest size of an entry's data before its parts.
 const ENTRY_HEAD_BYTES_MAX: usize = 32;
@@ -102,8 +106,8 @@ pub struct Ledger {
     /// The staged pieces of policy sets.
     staged: BTreeMap<SetId, BTreeMap<u32, Vec<Policy>>>,
     names: RegisteredNames,
-    /// The counters and the hits of each reservation, and what it was settled with.
-    holds: BTreeMap<HoldId, (Vec<CounterId>, u64, Option<u64>)>,
+    holds: BTreeMap<HoldId, Reserved>,
+    lock_queues: LockQueues,
     slots: SlotLedger,
     leases: LeaseLedger,
     charges: BTreeMap<CounterId, reference::Charges>,
@@ -178,6 +182,9 @@ impl Ledger {
         ensure(!added.iter().any(|id| state.members().is_removed(*id)), || {
             format!("a member of {added:?} was removed before")
         })?;
+        if !removed.is_empty() {
+            self.lock_queues.node_is_gone();
+        }
         self.members = members;
         self.leaving = state.members().leaving().keys().copied().collect();
         Ok(())
@@ -248,6 +255,7 @@ impl Ledger {
                 ensure(state.now().0 == self.now, || {
                     format!("entry {at}: cluster time went to {} ns instead of {} ns", state.now().0, self.now)
                 })?;
+                self.lock_queues.check(state).map_err(|what| format!("entry {at}: {what}"))?;
                 Ok(Some(state_hash))
             }
         }
@@ -279,6 +287,10 @@ impl Ledger {
                 if self.policies.is_empty() {
                     self.put(Owner::Builtin, policies);
                 }
+                Ok(())
+            }
+            (Part::OpenNumberedSession { .. }, _) => {
+                self.lock_queues.node_is_gone();
                 Ok(())
             }
             (Part::RaiseFeatureLevel(level), PartOutcome::Done) => {
@@ -370,7 +382,10 @@ impl Ledger {
             }
             (Command::Reset { charges, .. }, Outcome::Recalled(_)) if self.is_leased(charges) => Ok(()),
             (Command::Reset { charges, .. }, Outcome::Reset) => {
-                charges.iter().flat_map(|charge| &charge.counters).for_each(|id| drop(self.charges.remove(id)));
+                for (limit, id, _) in self.matched_limits(charges)? {
+                    let kept = self.kept(id);
+                    self.charges.entry(id).or_default().refund(&limit, self.level, (self.now, u64::MAX), kept);
+                }
                 Ok(())
             }
             (Command::ChangePolicies(change), Outcome::Policies(PolicyOutcome::Applied { .. })) => {
@@ -388,7 +403,8 @@ impl Ledger {
                 Ok(())
             }
             (Command::Hold(command), Outcome::Hold(outcome)) => self.hold(command, outcome),
-            (Command::Lock(_), Outcome::Lock(outcome)) => {
+            (Command::Lock(command), Outcome::Lock(outcome)) => {
+                self.lock_queues.apply(command, self.now);
                 self.counts.locks += u64::from(matches!(outcome, LockOutcome::Acquired(_)));
                 self.counts.lock_waits += u64::from(*outcome == LockOutcome::Queued);
                 Ok(())
@@ -398,66 +414,6 @@ impl Ledger {
                 Ok(())
             }
             _ => Err(format!("unexpected outcome of a command: {outcome:?}")),
-        }
-    }
-
-    fn hold(&mut self, command: &HoldCommand, outcome: &HoldOutcome) -> CheckResult {
-        match (command, outcome) {
-            (HoldCommand::Attempt(attempt), HoldOutcome::Attempted(attempted)) => {
-                let first = self.matched_limits(&attempt.charges)?.into_iter().next();
-                if let Some((limit, ..)) = first.filter(|(limit, ..)| limit.algorithm == Algorithm::Concurrency) {
-                    self.counts.slots += u64::from(attempted.hold.is_some());
-                    self.counts.slot_waits += u64::from(attempted.is_queued);
-                    return self.slots.attempted(attempt, attempted, limit.limit, self.now);
-                }
-                let (wanted, made) = (attempt.reserve.map(|reserve| reserve.hold), attempted.hold.map(|(id, _)| id));
-                if made.is_some() && wanted != made {
-                    self.counts.repeated_requests += 1;
-                    return ensure(made.is_some_and(|id| self.holds.contains_key(&id)), || {
-                        format!("the answer names the reservation {made:?}, which does not exist")
-                    });
-                }
-                self.decided(&attempt.charges, &attempted.decision)?;
-                if let Some(id) = made {
-                    self.counts.reservations += 1;
-                    let counters = attempt.charges.iter().flat_map(|charge| charge.counters.iter().copied()).collect();
-                    self.holds.insert(id, (counters, attempted.hits.unsigned_abs(), None));
-                }
-                Ok(())
-            }
-            (HoldCommand::Settle { hold, hits }, HoldOutcome::Settled(settled)) => {
-                let Some((counters, reserved, used)) = self.holds.get_mut(hold) else {
-                    return Err(format!("{hold:?} was settled, but never made"));
-                };
-                let is_repeated = used.replace(*hits).is_some();
-                ensure(settled.charged == *hits && settled.refunded == reserved.saturating_sub(*hits), || {
-                    format!("{reserved} reserved hits were settled with {hits}: {settled:?}")
-                })?;
-                let change = i64::try_from(*hits).unwrap() - i64::try_from(*reserved).unwrap();
-                for counter in counters.iter().filter(|_| !is_repeated) {
-                    self.charges.entry(*counter).or_default().add(self.level, (self.now, change));
-                }
-                Ok(())
-            }
-            (HoldCommand::Lease(lease), HoldOutcome::Leased(leased)) => {
-                if leased.hits > 0 {
-                    self.counts.leases += 1;
-                    let (limit, counter, _) = self.matched_limits(&lease.charges)?.remove(0);
-                    let end = self.now + leased.ttl_ns;
-                    self.leases.taken(lease.hold, (limit, counter), lease.revision, (leased.hits, end));
-                }
-                Ok(())
-            }
-            (HoldCommand::ReturnLease { hold, used }, HoldOutcome::Settled(_)) => self.leases.returned(*hold, *used),
-            // The lease was never taken, or ended long ago. Or not all members support leases yet.
-            (HoldCommand::ReturnLease { .. }, HoldOutcome::Unknown | HoldOutcome::NotYet)
-            | (HoldCommand::Lease(_), HoldOutcome::NotYet) => Ok(()),
-            // A repeated request whose reservation has ended, and a settlement that is too late.
-            (HoldCommand::Attempt(_), HoldOutcome::Ended) | (HoldCommand::Settle { .. }, HoldOutcome::Unknown) => {
-                Ok(())
-            }
-            _ if self.slots.changed(command, outcome) => Ok(()),
-            _ => Err(format!("unexpected outcome of {command:?}: {outcome:?}")),
         }
     }
 
@@ -508,12 +464,15 @@ impl Ledger {
             let verdict = if decision.admitted { "admitted" } else { "denied" };
             format!("{verdict} although {left:?} hits were left for {charges:?} at {} ns", self.now)
         })?;
-        for (_, id, hits) in &matched {
+        for (limit, id, hits) in &matched {
             let tally = self.tallies.entry(*id).or_default();
             if !decision.admitted {
                 tally.denied += 1;
-            } else if *hits != 0 {
-                tally.admitted += u64::try_from(*hits).unwrap_or(0);
+            } else if *hits < 0 {
+                let kept = self.kept(*id);
+                self.charges.entry(*id).or_default().refund(limit, self.level, (self.now, hits.unsigned_abs()), kept);
+            } else if *hits > 0 {
+                tally.admitted += hits.unsigned_abs();
                 self.charges.entry(*id).or_default().add(self.level, (self.now, *hits));
             }
         }

@@ -1,6 +1,8 @@
 //! A second implementation of the algorithms. It calculates everything from the full list of charges: slow, but
 //! obviously correct.
 
+use std::collections::BTreeMap;
+
 use quorate_limits::feature_level::SLIDING_SLOTS;
 use quorate_limits::{Algorithm, Limit};
 
@@ -14,6 +16,8 @@ pub struct Charges {
     before: Vec<Charge>,
     /// Charges made from that level on.
     since: Vec<Charge>,
+    /// What a token bucket got back, in units of its level, by the position of an empty charge that marks the moment.
+    given_back: BTreeMap<usize, u128>,
 }
 
 impl Charges {
@@ -22,16 +26,69 @@ impl Charges {
         if level < SLIDING_SLOTS { self.before.push(charge) } else { self.since.push(charge) }
     }
 
+    fn all(&self) -> Vec<Charge> {
+        [&self.before[..], &self.since[..]].concat()
+    }
+
+    /// Gives back up to `hits` of a fixed window, and leaves at least `kept`.
+    pub fn refund(&mut self, limit: &Limit, level: u32, (now, hits): (u64, u64), kept: u64) {
+        let (_, used) = fixed_window(limit.window_ns, &self.all(), now);
+        self.add(level, (now, -hits.min(used.saturating_sub(kept)).cast_signed()));
+    }
+
+    /// Gives back `hits` of a reservation that was charged at `charged_at`. Returns how many of them still counted.
+    pub fn give_back(&mut self, limit: &Limit, hits: u64, charged_at: u64, now: u64) -> u64 {
+        let all = self.all();
+        match limit.algorithm {
+            Algorithm::FixedWindow => {
+                let (start, used) = fixed_window(limit.window_ns, &all, now);
+                let hits = if start <= charged_at { hits.min(used) } else { 0 };
+                self.since.push((now, -hits.cast_signed()));
+                hits
+            }
+            Algorithm::SlidingWindow if now - charged_at < limit.window_ns => {
+                self.since.push((charged_at, -hits.cast_signed()));
+                hits
+            }
+            Algorithm::TokenBucket => {
+                let window = u128::from(limit.window_ns);
+                let drained = u128::from(now - charged_at) * u128::from(limit.limit);
+                let units = (u128::from(hits) * window).saturating_sub(drained).min(self.bucket_level(limit, now));
+                self.given_back.insert(all.len(), units);
+                self.since.push((now, 0));
+                u64::try_from(units.div_ceil(window)).unwrap()
+            }
+            Algorithm::SlidingWindow | Algorithm::Concurrency => 0,
+        }
+    }
+
+    /// The level of a bucket that drains by `limit` hits per window, and overflows at its burst. One hit is `window_ns`
+    /// units.
+    fn bucket_level(&self, limit: &Limit, now: u64) -> u128 {
+        let units = |hits: u64| u128::from(hits) * u128::from(limit.window_ns);
+        let drained =
+            |level: u128, from: u64, to: u64| level.saturating_sub(u128::from(to - from) * u128::from(limit.limit));
+        let (mut level, mut since) = (0, 0);
+        for (position, (at, hits)) in self.all().into_iter().enumerate() {
+            level = (drained(level, since, at) + units(hits.unsigned_abs())).min(units(limit.burst));
+            level -= self.given_back.get(&position).unwrap_or(&0);
+            since = at;
+        }
+        drained(level, since, now)
+    }
+
     /// The remaining hits at `now`, at this feature level.
     pub fn remaining(&self, limit: &Limit, level: u32, now: u64) -> u64 {
-        let all = [&self.before[..], &self.since[..]].concat();
+        let all = self.all();
         match limit.algorithm {
-            Algorithm::FixedWindow => limit.limit.saturating_sub(fixed_window(limit.window_ns, &all, now)),
+            Algorithm::FixedWindow => limit.limit.saturating_sub(fixed_window(limit.window_ns, &all, now).1),
             Algorithm::SlidingWindow if level >= SLIDING_SLOTS => {
                 limit.limit.saturating_sub(last_window(limit, &self.before, &self.since, now))
             }
             Algorithm::SlidingWindow => limit.limit.saturating_sub(two_windows(limit.window_ns, &all, now)),
-            Algorithm::TokenBucket => limit.burst.saturating_sub(token_bucket(limit, &all, now)),
+            Algorithm::TokenBucket => {
+                limit.burst - u64::try_from(self.bucket_level(limit, now).div_ceil(limit.window_ns.into())).unwrap()
+            }
             // See the oracle for slots.
             Algorithm::Concurrency => limit.limit,
         }
@@ -44,17 +101,16 @@ impl Charges {
 fn last_window(limit: &Limit, before: &[Charge], since: &[Charge], now: u64) -> u64 {
     assert!(limit.limit < 128, "not exact");
     let taken_over = since.first().map_or(now, |(at, _)| *at);
-    let mut hits = Vec::new();
+    let mut hits = since.to_vec();
     if let Some((start, current, previous)) = windows(limit.window_ns, before, taken_over) {
-        hits.extend([(start, previous), (taken_over, current)]);
+        hits.extend([(start, previous.cast_signed()), (taken_over, current.cast_signed())]);
     }
-    // The workload has no refunds for sliding windows.
-    hits.extend(since.iter().map(|(at, hits)| (*at, hits.unsigned_abs())));
-    hits.iter().filter(|(at, _)| now - at < limit.window_ns).map(|(_, hits)| hits).sum()
+    hits.iter().filter(|(at, _)| now - at < limit.window_ns).map(|(_, hits)| hits).sum::<i64>().unsigned_abs()
 }
 
-/// The hits of the current window. A window starts with its first hit. A refund reduces the current window.
-fn fixed_window(window_ns: u64, charges: &[Charge], now: u64) -> u64 {
+/// The start and the hits of the current window. A window starts with its first hit. A refund reduces the current
+/// window.
+fn fixed_window(window_ns: u64, charges: &[Charge], now: u64) -> (u64, u64) {
     let mut open: Option<(u64, u64)> = None;
     for (at, hits) in charges {
         open = open.filter(|(start, _)| at - start < window_ns);
@@ -64,7 +120,7 @@ fn fixed_window(window_ns: u64, charges: &[Charge], now: u64) -> u64 {
             None => None,
         };
     }
-    open.filter(|(start, _)| now - start < window_ns).map_or(0, |(_, used)| used)
+    open.filter(|(start, _)| now - start < window_ns).unwrap_or((now, 0))
 }
 
 /// The start and the hits of the window at `now`, and the hits of the previous one. Windows follow each other until one
@@ -95,19 +151,6 @@ fn two_windows(window_ns: u64, charges: &[Charge], now: u64) -> u64 {
     })
 }
 
-/// The hits in a bucket that drains by `limit` hits per window, rounded up. In the level one hit is `window_ns` units.
-fn token_bucket(limit: &Limit, charges: &[Charge], now: u64) -> u64 {
-    let window = u128::from(limit.window_ns);
-    let drained =
-        |level: u128, from: u64, to: u64| level.saturating_sub(u128::from(to - from) * u128::from(limit.limit));
-    let (mut level, mut since) = (0, 0);
-    for (at, hits) in charges {
-        level = drained(level, since, *at) + u128::from(hits.unsigned_abs()) * window;
-        since = *at;
-    }
-    u64::try_from(drained(level, since, now).div_ceil(window)).unwrap()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -117,7 +160,7 @@ mod tests {
     }
 
     fn remaining(limit: &Limit, charges: &[Charge], now: u64) -> u64 {
-        Charges { before: charges.to_vec(), since: vec![] }.remaining(limit, 0, now)
+        Charges { before: charges.to_vec(), ..Charges::default() }.remaining(limit, 0, now)
     }
 
     #[test]
@@ -140,7 +183,7 @@ mod tests {
     #[test]
     fn exact_sliding_window_counts_its_hits_and_those_taken_over() {
         let limit = limit(Algorithm::SlidingWindow);
-        let charges = Charges { before: vec![(50, 3), (150, 2)], since: vec![(160, 1)] };
+        let charges = Charges { before: vec![(50, 3), (150, 2)], since: vec![(160, 1)], ..Charges::default() };
         for (now, left) in [(160, 4), (249, 4), (250, 7), (259, 7), (260, 10)] {
             assert_eq!(charges.remaining(&limit, SLIDING_SLOTS, now), left, "at {now}");
         }

@@ -1,0 +1,93 @@
+//! The ledger's checks of reservations, slots and leases.
+
+use quorate_limits::{Algorithm, Charge, CounterId, HoldCommand, HoldId, HoldOutcome, Settled};
+
+use super::{CheckResult, Ledger, ensure};
+
+/// How long after its end a reservation can be settled.
+const SETTLED_WITHIN_NS: u64 = 60_000_000_000;
+
+/// Hits that were charged until they are settled. Times are nanoseconds of cluster time.
+#[derive(Clone)]
+pub(super) struct Reserved {
+    charge: Charge,
+    charged_at: u64,
+    end: u64,
+    settled: Option<Settled>,
+}
+
+impl Ledger {
+    pub(super) fn hold(&mut self, command: &HoldCommand, outcome: &HoldOutcome) -> CheckResult {
+        match (command, outcome) {
+            (HoldCommand::Attempt(attempt), HoldOutcome::Attempted(attempted)) => {
+                let first = self.matched_limits(&attempt.charges)?.into_iter().next();
+                if let Some((limit, ..)) = first.filter(|(limit, ..)| limit.algorithm == Algorithm::Concurrency) {
+                    self.counts.slots += u64::from(attempted.hold.is_some());
+                    self.counts.slot_waits += u64::from(attempted.is_queued);
+                    return self.slots.attempted(attempt, attempted, limit.limit, self.now);
+                }
+                let (wanted, made) = (attempt.reserve.map(|reserve| reserve.hold), attempted.hold.map(|(id, _)| id));
+                if made.is_some() && wanted != made {
+                    self.counts.repeated_requests += 1;
+                    return ensure(made.is_some_and(|id| self.holds.contains_key(&id)), || {
+                        format!("the answer names the reservation {made:?}, which does not exist")
+                    });
+                }
+                self.decided(&attempt.charges, &attempted.decision)?;
+                if let Some((id, left_ns)) = attempted.hold {
+                    self.counts.reservations += 1;
+                    let (charge, end) = (attempt.charges[0].clone(), self.now + left_ns);
+                    self.holds.insert(id, Reserved { charge, charged_at: self.now, end, settled: None });
+                }
+                Ok(())
+            }
+            (HoldCommand::Settle { hold, hits }, HoldOutcome::Settled(settled)) => self.settle(*hold, *hits, *settled),
+            (HoldCommand::Lease(lease), HoldOutcome::Leased(leased)) => {
+                if leased.hits > 0 {
+                    self.counts.leases += 1;
+                    let (limit, counter, _) = self.matched_limits(&lease.charges)?.remove(0);
+                    let end = self.now + leased.ttl_ns;
+                    self.leases.taken(lease.hold, (limit, counter), lease.revision, (leased.hits, end));
+                }
+                Ok(())
+            }
+            (HoldCommand::ReturnLease { hold, used }, HoldOutcome::Settled(_)) => self.leases.returned(*hold, *used),
+            // The lease was never taken, or ended long ago. Or not all members support leases yet.
+            (HoldCommand::ReturnLease { .. }, HoldOutcome::Unknown | HoldOutcome::NotYet)
+            | (HoldCommand::Lease(_), HoldOutcome::NotYet) => Ok(()),
+            // A repeated request whose reservation has ended, and a settlement that is too late.
+            (HoldCommand::Attempt(_), HoldOutcome::Ended) | (HoldCommand::Settle { .. }, HoldOutcome::Unknown) => {
+                Ok(())
+            }
+            _ if self.slots.changed(command, outcome) => Ok(()),
+            _ => Err(format!("unexpected outcome of {command:?}: {outcome:?}")),
+        }
+    }
+
+    /// Replaces the reserved hits by those that were used.
+    fn settle(&mut self, hold: HoldId, used: u64, settled: Settled) -> CheckResult {
+        let reserved = self.holds.get_mut(&hold).ok_or_else(|| format!("{hold:?} was settled, but never made"))?;
+        if let Some(first) = reserved.settled.replace(settled) {
+            return ensure(first == settled, || format!("{hold:?} was settled as {first:?}, and then as {settled:?}"));
+        }
+        let Reserved { charge, charged_at, .. } = reserved.clone();
+        let (limit, counter, hits) = self.matched_limits(&[charge])?.remove(0);
+        let (charges, more) = (self.charges.entry(counter).or_default(), used.cast_signed() - hits);
+        let refunded = if more > 0 {
+            charges.add(self.level, (self.now, more));
+            0
+        } else {
+            charges.give_back(&limit, more.unsigned_abs(), charged_at, self.now)
+        };
+        ensure((settled.charged, settled.refunded) == (used, refunded), || {
+            let algorithm = limit.algorithm;
+            format!("{hits} hits of a {algorithm:?} were settled with {used}, so {refunded} go back: {settled:?}")
+        })
+    }
+
+    /// The hits of a counter that can still be settled. Neither a reset nor a refund may give them back.
+    pub(super) fn kept(&self, counter: CounterId) -> u64 {
+        let open = self.holds.values().filter(|it| it.settled.is_none() && self.now < it.end + SETTLED_WITHIN_NS);
+        open.filter(|it| it.charge.counters.contains(&counter)).map(|it| it.charge.hits.unsigned_abs()).sum()
+    }
+}
