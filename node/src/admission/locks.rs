@@ -18,6 +18,10 @@ use crate::platform::Platform;
 const CONFIRMED_AFTER: Duration = Duration::from_secs(1);
 /// How long a command about locks may take.
 const LOCK_DEADLINE: Duration = Duration::from_secs(3);
+/// Renewals of owners wait for the next multiple of this in cluster time. So those of all nodes share a few log entries.
+const RENEWAL_INTERVAL_NS: u64 = 200_000_000;
+/// They wait only if all that the owner holds has more than this time left, and more than half of its new time.
+const UNHURRIED_NS: u64 = 5_000_000_000;
 
 impl<P: Platform> Limiter<P> {
     /// Changes a lock or an owner.
@@ -26,7 +30,21 @@ impl<P: Platform> Limiter<P> {
     /// When it is not known whether it took effect.
     pub async fn change_lock(&self, command: LockCommand) -> Result<LockOutcome, Unavailable> {
         self.check_joined(&self.consensus.state().rules())?;
+        if let Some(delay) = self.renewal_delay(&command) {
+            P::sleep(delay).await;
+        }
         Ok(self.lock_command(&self.commits, command).await?)
+    }
+
+    /// How long the renewal of an owner waits for others; `None` if it is urgent, or another command.
+    fn renewal_delay(&self, command: &LockCommand) -> Option<Duration> {
+        let LockCommand::RenewOwner { domain, owner, ttl_ns } = command else { return None };
+        let find = LockCommand::Read(LockQuery::FindOwner { domain: Arc::clone(domain), owner: Arc::clone(owner) });
+        let now = self.consensus.clock().now();
+        let found = self.consensus.state().try_read(|state| state.evaluate(now, &Command::Lock(find)))?;
+        let Ok(LockOutcome::Owner(status)) = LockOutcome::try_from(found) else { return None };
+        let has_time = status.left_ns > UNHURRIED_NS.max(ttl_ns / 2);
+        has_time.then(|| Duration::from_nanos(RENEWAL_INTERVAL_NS - now.0 % RENEWAL_INTERVAL_NS))
     }
 
     /// Reads locks, linearizably.

@@ -296,3 +296,25 @@ async fn command_reads_the_terminal_outlives_a_frozen_node_and_ends_with_its_chi
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn renewals_of_owners_with_time_left_share_log_entries() {
+    const OWNERS: u32 = 60;
+    let cluster = &cluster(1).await;
+    for owner in 0..OWNERS {
+        let body = json!({"owner": owner.to_string(), "ttl": "10m"});
+        assert_eq!(post(cluster, 0, &format!("/v1/locks/{owner}"), &body).await.0, 200);
+    }
+    let entries = async || cluster.node(0).client().metric("quorate_admission_entries_total").await.unwrap();
+    let before = entries().await;
+    let renewals = (0..OWNERS).map(async |owner| {
+        // Far enough apart that each would have an entry of its own.
+        pause(Duration::from_millis(10) * owner).await;
+        let (_, answer) = post(cluster, 0, &format!("/v1/owners/{owner}/renew"), &json!({"ttl": "10m"})).await;
+        assert_eq!(answer["renewed"], 1);
+    });
+    futures::future::join_all(renewals).await;
+    let written = entries().await - before;
+    figure(&format!("{OWNERS} renewals: {written} log entries"));
+    assert!(written < u64::from(OWNERS) * 2 / 3);
+}
