@@ -21,6 +21,12 @@ pub const REPLICAS_MAX: i32 = 9;
 pub const CLUSTER_NAME_BYTES_MAX: usize = 40;
 /// The suffix of the Service through which a cluster's nodes find each other. A cluster's name must not end with it.
 pub const PEERS_SUFFIX: &str = "-peers";
+/// The label of pods and claims with the name of their cluster.
+pub const CLUSTER_LABEL: &str = "app.kubernetes.io/instance";
+/// Selects the objects of all clusters.
+pub const ANY_CLUSTER: &str = "app.kubernetes.io/name=quorate,app.kubernetes.io/component=limiter";
+/// The container in each pod.
+pub const CONTAINER: &str = "limiter";
 /// In `allowedNamespaces`: every namespace.
 pub const ALL_NAMESPACES: &str = "*";
 
@@ -57,11 +63,12 @@ pub const ALL_NAMESPACES: &str = "*";
         .message("spec.podTemplate.generation: 2 requires version 0.2 or later; remove the field"),
     validation = Rule::new(
         "(!has(self.spec.clients) && (!has(self.spec.tls) || self.spec.tls.mode == 'Plain') && \
-         (!has(self.spec.ui) || !self.spec.ui)) || \
+         (!has(self.spec.ui) || !self.spec.ui) && !has(self.spec.traces)) || \
          (!self.spec.version.matches('^0*0[.]0*[01][.]') && (!has(self.spec.podTemplate) || \
          !has(self.spec.podTemplate.generation) || self.spec.podTemplate.generation != 1))"
     )
-        .message("spec.tls, spec.clients and spec.ui require version 0.2 or later, and generation 2 of the pod template"),
+        .message("spec.tls, spec.clients, spec.ui and spec.traces require version 0.2 or later, and generation 2 of the pod \
+                  template"),
     printcolumn(name = "Ready", type_ = "string", json_path = ".status.ready"),
     printcolumn(name = "Leader", type_ = "string", json_path = ".status.leader"),
     printcolumn(name = "Version", type_ = "string", json_path = ".status.version.running"),
@@ -146,6 +153,9 @@ pub struct RateLimitClusterSpec {
     /// see the names of clients and how much they use, unless `clients` asks for tokens.
     #[serde(default)]
     pub ui: bool,
+    /// Where the nodes send traces of requests. Absent: there are none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub traces: Option<Traces>,
     /// Whether the operator stops changing this cluster. It still updates the status.
     #[serde(default)]
     pub paused: bool,
@@ -321,6 +331,25 @@ pub struct Placement {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "tolerations")]
     pub tolerations: Vec<Toleration>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Traces {
+    /// A collector that accepts OTLP over HTTP, such as `http://otel-collector.monitoring:4318`.
+    #[schemars(
+        length(max = 256),
+        regex(pattern = r"^http://(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._-]+)(:[0-9]{1,5})?(/[A-Za-z0-9._~/%-]*)?$")
+    )]
+    pub endpoint: String,
+    /// One of how many requests is traced, apart from those whose sender asks for it.
+    #[serde(default = "default_one_in")]
+    #[schemars(range(min = 1, max = 1_000_000_000))]
+    pub one_in: u32,
+}
+
+fn default_one_in() -> u32 {
+    100
 }
 
 /// `Preferred`: pods run on different nodes and in different zones if possible. `Required`: two pods never run on the

@@ -1,6 +1,6 @@
 //! The formats in which users and programs write to Quorate: the resources [`QuotaPolicy`] and [`RateLimitCluster`],
 //! policies in files and request bodies, the reasons of conditions ([`Reason`]), and the types of the node's HTTP API
-//! ([`api`] and [`lock_api`]).
+//! ([`api`], [`lock_api`] and [`usage_api`]).
 //!
 //! Parsing a policy returns a valid [`quorate_limits::Policy`], so later code need not validate it again. Errors name
 //! the field and say what to do. The crate does no network I/O; only [`files::read_policies`] reads a disk. It does not
@@ -24,6 +24,7 @@ pub mod policy_status;
 pub mod quota_policy;
 pub mod reason;
 mod tree;
+pub mod usage_api;
 
 pub use cluster::{RateLimitCluster, RateLimitClusterSpec};
 pub use cluster_status::RateLimitClusterStatus;

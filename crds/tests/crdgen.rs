@@ -56,7 +56,12 @@ fn definitions_have_the_stable_names() {
             "rlc",
             vec!["Ready", "Leader", "Version", "Policies", "Health", "Operation", "Age", "Term", "Next"],
         ),
-        ("quotapolicies", "QuotaPolicy", "qp", vec!["Limits", "Cluster", "Enforced", "Denied", "Age", "Message"]),
+        (
+            "quotapolicies",
+            "QuotaPolicy",
+            "qp",
+            vec!["Limits", "Cluster", "Accepted", "Enforced", "Denied", "Age", "Message"],
+        ),
     ] {
         let crd = definition(plural);
         assert_eq!(crd["metadata"]["name"], Value::from(format!("{plural}.quorate.dev")));

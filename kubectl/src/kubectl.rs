@@ -3,12 +3,11 @@
 use std::io::Write as _;
 use std::process::{Command, ExitCode, Stdio};
 
+use quorate_crds::cluster::{ANY_CLUSTER, CLUSTER_LABEL, CONTAINER};
 use serde_json::Value;
 
 /// The pods of all operators.
 pub const OPERATORS: &str = "app.kubernetes.io/name=quorate-operator";
-/// The pods of all clusters.
-pub const LIMITERS: &str = "app.kubernetes.io/name=quorate,app.kubernetes.io/component=limiter";
 
 /// The flags of `kubectl` that select a cluster, a user and a namespace.
 #[derive(clap::Args, Clone, Debug, Default)]
@@ -33,7 +32,7 @@ pub struct Kubectl {
 
 /// The selector of a cluster's pods.
 pub fn pods_of(cluster: &str) -> String {
-    format!("{LIMITERS},app.kubernetes.io/instance={cluster}")
+    format!("{ANY_CLUSTER},{CLUSTER_LABEL}={cluster}")
 }
 
 impl Kubectl {
@@ -122,7 +121,7 @@ impl Kubectl {
         let mut error = format!("RateLimitCluster {cluster} has no pods in this namespace; name another one with -n");
         for pod in ready.into_iter().chain(others) {
             let name = pod["metadata"]["name"].as_str().unwrap_or_default();
-            match self.text(&[&["exec", name, "--container=limiter", "--", "/ratelimiter"], arguments].concat()) {
+            match self.text(&[&["exec", name, "--container", CONTAINER, "--", "/ratelimiter"], arguments].concat()) {
                 Ok(text) => return Ok(text),
                 Err(why) if why.contains("unrecognized subcommand") => {
                     return Err(format!("{cluster} runs a version without this command; it needs 0.2 or later"));

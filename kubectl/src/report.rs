@@ -5,10 +5,11 @@ use std::fs::File;
 use std::io::Write as _;
 use std::path::Path;
 
+use quorate_crds::cluster::ANY_CLUSTER;
 use serde_json::Value;
 
 use crate::check;
-use crate::kubectl::{Kubectl, LIMITERS, OPERATORS};
+use crate::kubectl::{Kubectl, OPERATORS};
 
 /// Lines of each pod's log.
 const LOG_TAIL: &str = "--tail=2000";
@@ -19,11 +20,11 @@ const OBJECTS: [(&str, &str); 9] = [
     ("quotapolicies", ""),
     ("deployments", OPERATORS),
     ("pods", OPERATORS),
-    ("pods", LIMITERS),
-    ("statefulsets", LIMITERS),
-    ("persistentvolumeclaims", LIMITERS),
-    ("services", LIMITERS),
-    ("poddisruptionbudgets", LIMITERS),
+    ("pods", ANY_CLUSTER),
+    ("statefulsets", ANY_CLUSTER),
+    ("persistentvolumeclaims", ANY_CLUSTER),
+    ("services", ANY_CLUSTER),
+    ("poddisruptionbudgets", ANY_CLUSTER),
 ];
 
 /// Writes the report to a new file.
@@ -55,7 +56,7 @@ pub fn write(kubectl: &Kubectl, output: &Path) -> Result<(), String> {
         section(&format!("{kind} {selector}"), objects)?;
     }
     section("events", anywhere.text(&["get", "events", "--all-namespaces", "--sort-by=.lastTimestamp"]))?;
-    for (title, selector) in [("operator", OPERATORS), ("limiter", LIMITERS)] {
+    for (title, selector) in [("operator", OPERATORS), ("limiter", ANY_CLUSTER)] {
         for pod in scope(selector).list("pods", selector).unwrap_or_default() {
             let [namespace, name] =
                 ["namespace", "name"].map(|field| pod["metadata"][field].as_str().unwrap_or_default());

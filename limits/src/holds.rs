@@ -35,6 +35,9 @@ const RECORD_BYTES: u64 = 260;
 const COUNTER_BYTES: u64 = 180;
 const LIMIT_STATE_BYTES: u64 = 32;
 
+/// Of how many reservations, from the next one that ends, those in force are listed. Many may be settled.
+const LISTED_FROM: usize = 4096;
+
 /// A slot becomes free at most this part of its reservation's time after the end. So at most a few dozen different ends
 /// count for each limit, however many reservations there are.
 const ENDS: u64 = 32;
@@ -125,6 +128,25 @@ pub(crate) struct HeldCharge {
     pub on_expiry: OnExpiry,
 }
 
+/// A reservation in force, to show it.
+#[derive(Clone, Debug)]
+pub struct LiveHold {
+    pub id: HoldId,
+    pub left_ns: u64,
+    hold: Arc<Hold>,
+}
+
+impl LiveHold {
+    pub fn owner(&self) -> Option<&str> {
+        self.hold.owner.as_deref()
+    }
+
+    /// The limits that it was charged to, and its hits or slots there.
+    pub fn charges(&self) -> impl Iterator<Item = (PolicyId, &str, u64)> {
+        self.hold.charges.iter().map(|charge| (charge.policy, &*charge.limit, charge.hits))
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Answer {
     fingerprint: u128,
@@ -174,6 +196,17 @@ impl Answer {
 impl Holds {
     pub fn get(&self, id: HoldId) -> Option<&Arc<Hold>> {
         self.0.holds.get(&id)
+    }
+
+    /// Reservations in force, from the next one that ends. Leases are not among them.
+    pub fn live(&self, now: ClusterTime) -> impl Iterator<Item = LiveHold> {
+        let first = (ClusterTime(now.0.saturating_add(KEPT_NS)), Subject::Hold(HoldId(0)));
+        let holds = self.0.due.range(first..).take(LISTED_FROM).filter_map(|(_, subject)| match subject {
+            Subject::Hold(id) => Some((*id, self.0.holds.get(id)?)),
+            _ => None,
+        });
+        let live = holds.filter(move |(_, hold)| hold.is_live(now) && !hold.is_lease);
+        live.map(move |(id, hold)| LiveHold { id, left_ns: hold.end.0 - now.0, hold: Arc::clone(hold) })
     }
 
     /// Number of reservations and answers in memory.

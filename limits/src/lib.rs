@@ -59,7 +59,7 @@ pub use command::{
     Run, Sequence, SessionId,
 };
 pub use encoded::{EncodedBatch, EncodedCommands, EncodedPart, PartPacker, decode_outcomes, encode_outcomes};
-pub use holds::HOLDS_BYTES_MAX;
+pub use holds::{HOLDS_BYTES_MAX, LiveHold};
 pub use locks::{
     Acquire, Acquired, HolderStatus, LISTED_MAX, LOCK_WAITERS_MAX, LOCKS_BYTES_MAX, LockCommand, LockEvent, LockName,
     LockOutcome, LockQuery, LockStatus, OWNER_LOCKS_MAX, OwnerStatus, PERMITS_MAX, UNCONFIRMED_NS, Wait,

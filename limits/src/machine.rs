@@ -7,6 +7,7 @@ use crate::client_names::ClientNames;
 use crate::command::{Batch, Command, CounterId, HoldCommand, HoldId, Part, PolicyChange, Run, Sequence, SessionId};
 use crate::decide::Writes;
 use crate::feature_level::{HOLDS, NUMBERED_SESSIONS, STAGED_POLICIES};
+use crate::holds::LiveHold;
 use crate::locks::{Acquired, LockCommand, LockEvent, LockName, LockOutcome, LockQuery};
 use crate::matcher::Rules;
 use crate::members::Members;
@@ -171,6 +172,11 @@ impl StateMachine {
     /// Number of reservations and kept answers in memory.
     pub fn holds(&self) -> usize {
         self.state.holds.len()
+    }
+
+    /// Up to `max` reservations in force, from the next one that ends.
+    pub fn live_holds(&self, now: ClusterTime, max: usize) -> Vec<LiveHold> {
+        self.state.holds.live(now).take(max).collect()
     }
 
     /// Number of leases that nodes have not returned yet.

@@ -62,6 +62,11 @@ impl Limit {
     pub const WINDOW_NS_MAX: u64 = 366 * 24 * 3600 * 1_000_000_000;
     /// The shortest window: 1 ms.
     pub const WINDOW_NS_MIN: u64 = 1_000_000;
+
+    /// The most hits, or slots, that it admits at once.
+    pub fn capacity(&self) -> u64 {
+        if self.algorithm == Algorithm::TokenBucket { self.burst } else { self.limit }
+    }
 }
 
 impl Policy {

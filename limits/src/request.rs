@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::condition_index::value_of;
 use crate::policy::{Algorithm, Limit};
 
 /// An ordered list of key-value entries that describes one aspect of a request.
@@ -36,6 +37,11 @@ impl Descriptor {
     pub fn of<'a>(entries: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
         let entries = entries.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
         Self { entries, hits: None, limit: None }
+    }
+
+    /// The value of the first entry with this key.
+    pub fn value(&self, key: &str) -> Option<&str> {
+        value_of(&self.entries, key)
     }
 }
 

@@ -674,6 +674,25 @@ spec:
                 - fieldPath: .issuerRef
                   message: issuerRef is required for the issuer CertManager, and only for it
                   rule: (self.issuer == 'CertManager') == has(self.issuerRef)
+              traces:
+                description: 'Where the nodes send traces of requests. Absent: there are none.'
+                nullable: true
+                properties:
+                  endpoint:
+                    description: A collector that accepts OTLP over HTTP, such as `http://otel-collector.monitoring:4318`.
+                    maxLength: 256
+                    pattern: ^http://(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._-]+)(:[0-9]{1,5})?(/[A-Za-z0-9._~/%-]*)?$
+                    type: string
+                  oneIn:
+                    default: 100
+                    description: One of how many requests is traced, apart from those whose sender asks for it.
+                    format: uint32
+                    maximum: 1000000000.0
+                    minimum: 1.0
+                    type: integer
+                required:
+                - endpoint
+                type: object
               ui:
                 default: false
                 description: |-
@@ -931,8 +950,8 @@ spec:
           rule: '!self.metadata.name.endsWith(''-peers'')'
         - message: 'spec.podTemplate.generation: 2 requires version 0.2 or later; remove the field'
           rule: '!has(self.spec.podTemplate) || !has(self.spec.podTemplate.generation) || self.spec.podTemplate.generation == 1 || !self.spec.version.matches(''^0*0[.]0*[01][.]'')'
-        - message: spec.tls, spec.clients and spec.ui require version 0.2 or later, and generation 2 of the pod template
-          rule: (!has(self.spec.clients) && (!has(self.spec.tls) || self.spec.tls.mode == 'Plain') && (!has(self.spec.ui) || !self.spec.ui)) || (!self.spec.version.matches('^0*0[.]0*[01][.]') && (!has(self.spec.podTemplate) || !has(self.spec.podTemplate.generation) || self.spec.podTemplate.generation != 1))
+        - message: spec.tls, spec.clients, spec.ui and spec.traces require version 0.2 or later, and generation 2 of the pod template
+          rule: (!has(self.spec.clients) && (!has(self.spec.tls) || self.spec.tls.mode == 'Plain') && (!has(self.spec.ui) || !self.spec.ui) && !has(self.spec.traces)) || (!self.spec.version.matches('^0*0[.]0*[01][.]') && (!has(self.spec.podTemplate) || !has(self.spec.podTemplate.generation) || self.spec.podTemplate.generation != 1))
     served: true
     storage: true
     subresources:

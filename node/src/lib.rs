@@ -30,4 +30,5 @@ pub mod security;
 pub mod step_times;
 pub mod storage;
 pub mod telemetry;
+pub mod traces;
 pub mod transport;

@@ -15,7 +15,7 @@ use serde::de::DeserializeOwned;
 use crate::doors::{check_bounds, http, rls};
 use crate::gossip::parse_packet;
 use crate::peers::bootstrap::{PromiseAnswer, PromiseRequest};
-use crate::peers::forward::{ForwardAnswer, ReadAnswer};
+use crate::peers::forward::{ForwardAnswer, ReadAnswer, split_traced, with_trace};
 use crate::peers::raft::{Append, AppendAnswer, RequestVote, SnapshotAnswer, SnapshotPiece, Transfer, VoteAnswer};
 use crate::peers::stale_disk::StaleDisk;
 use crate::peers::status::StatusAnswer;
@@ -143,6 +143,11 @@ fn frame(bytes: &[u8]) {
                 both::<Part, ForwardAnswer>(&body);
                 if let Ok(part) = EncodedPart::received(body.clone()) {
                     assert!(part.as_bytes() == &body && decode::<Part>(&body).is_ok(), "the accepted bytes are a part");
+                }
+            }
+            Kind::TracedForward => {
+                if let Some((span, part)) = split_traced(body.clone()) {
+                    assert!(with_trace(span, &part) == body, "it changed");
                 }
             }
             Kind::Read => {

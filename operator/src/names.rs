@@ -7,6 +7,7 @@ use kube::{Resource, ResourceExt as _};
 use quorate_certificates::{Identity, Part};
 use quorate_crds::QuotaPolicy;
 use quorate_crds::cluster::PEERS_SUFFIX;
+pub use quorate_crds::cluster::{ANY_CLUSTER, CLUSTER_LABEL, CONTAINER};
 use quorate_crds::quota_policy::DEFAULT_NAMESPACE;
 
 pub const TEMPLATE_ANNOTATION: &str = "quorate.dev/template";
@@ -21,10 +22,6 @@ pub const ARGO_CD_ANNOTATIONS: [(&str, &str); 2] = [
     ("argocd.argoproj.io/compare-options", "IgnoreExtraneous"),
     ("argocd.argoproj.io/sync-options", "Prune=false,Delete=false"),
 ];
-/// The label of pods and claims with the name of their cluster.
-pub const CLUSTER_LABEL: &str = "app.kubernetes.io/instance";
-/// Selects the objects of all clusters.
-pub const ANY_CLUSTER: &str = "app.kubernetes.io/name=quorate,app.kubernetes.io/component=limiter";
 /// The field manager of the clusters' objects and of the status of `RateLimitClusters`, except that of their policies.
 pub const CLUSTER_FIELD_MANAGER: &str = "quorate-operator";
 /// The field manager of the status of `QuotaPolicies`, and of that of the policies in `RateLimitClusters`.
@@ -33,7 +30,6 @@ pub const POLICY_FIELD_MANAGER: &str = "quorate-operator-policies";
 pub const OPERATOR_KEYS_LABEL: &str = "quorate.dev/keys-of";
 /// The annotation of the Secret that nodes mount, with the namespace of the operator that keeps the keys.
 pub const KEPT_BY_ANNOTATION: &str = "quorate.dev/keys-kept-in";
-pub const CONTAINER: &str = "limiter";
 /// With the value `true`, a `QuotaPolicy` gets Events when its clients reach 80 % of a limit, or are denied.
 pub const USE_EVENTS: &str = "quorate.dev/use-events";
 /// The name of the volume, which is also the prefix of each claim's name.

@@ -69,6 +69,8 @@ before(async () => {
   }
   const lock = { owner: "worker-1", ttl: "10m" };
   await fetch(`${url(1)}/v1/locks/nightly-report`, { method: "POST", body: JSON.stringify(lock) });
+  const hold = { descriptors: [[{ key: "client_id", value: "c5-acme" }]], hits: 3, ttl: "10m", owner: "batch-7" };
+  await fetch(`${url(1)}/v1/holds`, { method: "POST", body: JSON.stringify(hold) });
   const isRoot = process.getuid?.() === 0;
   browser = await chromium.launch({ executablePath: process.env.CHROMIUM_BIN, args: isRoot ? ["--no-sandbox"] : [] });
 });
@@ -114,15 +116,16 @@ test("a client is looked up with the keyboard only", async (context) => {
 
 });
 
-test("members, the most used policies, clients and locks are shown", async (context) => {
+test("members, the most used policies, clients, locks and reservations are shown", async (context) => {
   const page = await open(context, 3);
   const summary = await page.locator("#summary").textContent();
   assert.match(summary, /led by node-[123], 3 of 3 voters reachable/);
   assert.equal(await page.locator("#members tr").count(), 3);
   assert.equal(await page.locator("#shown").textContent(), `the 100 most used of ${POLICIES + 1}`);
   assert.match(await page.locator("#policies tr").first().textContent(), /^shop\/api-[0-3]20\/24h20/);
-  assert.match(await page.locator("#clients tr").first().textContent(), /client_id=c[0-3]-(acme|zen)2010$/);
+  assert.match(await page.locator("#clients tr").first().textContent(), /client_id=c[0-3]-(acme|zen)20104$/);
   assert.match(await page.locator("#locks tr").first().textContent(), /nightly-reportworker-1/);
+  assert.match(await page.locator("#holds tr").first().textContent(), /^shop\/api-5 day: 3batch-7/);
   await page.locator("#filter").fill("api-1999");
   assert.equal(await page.locator("#policies tr").count(), 1);
   await page.locator("#filter").fill("");

@@ -10,6 +10,7 @@ use quorate_tests::files::{repository_path, repository_text};
 use quorate_tests::readme::{INSTALL, PROTOCOLS, TRY_IT};
 
 const COMPLAINTS: &str = "tests/COMPLAINTS.md";
+const RUNBOOK_TESTS: &str = "tests/RUNBOOK.md";
 
 /// Finds every Markdown file below a folder. Skips hidden folders, symbolic links, and folders that programs create.
 fn pages(folder: &Path, found: &mut Vec<PathBuf>) {
@@ -153,7 +154,7 @@ fn readme_is_short_and_shows_only_commands_that_tests_run() {
     assert_eq!(shown, ["make run", "make test"]);
 }
 
-/// Collects the names of all tests below a folder.
+/// Collects the names of all tests below a folder, and of the scenarios for Kubernetes.
 fn tests(folder: &Path, found: &mut BTreeSet<String>) {
     for entry in std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
         if entry.is_dir() {
@@ -162,7 +163,7 @@ fn tests(folder: &Path, found: &mut BTreeSet<String>) {
             let text = read_to_string(&entry).unwrap();
             let mut is_test = false;
             for line in text.lines().map(str::trim_start) {
-                is_test |= line.starts_with("#[test]") || line.starts_with("#[tokio::test");
+                is_test |= ["#[test]", "#[tokio::test", "pub async fn "].iter().any(|begin| line.starts_with(begin));
                 let name = line.split_once("fn ").and_then(|(_, rest)| rest.split(['(', '<']).next());
                 found.extend(name.filter(|_| is_test).map(str::to_owned));
                 is_test &= name.is_none();
@@ -180,29 +181,38 @@ fn named_tests(row: &str) -> impl Iterator<Item = &str> {
     cell.split('`').skip(1).step_by(2).filter(is_name)
 }
 
+/// The rows of a page's table, apart from its head.
+fn rows(page: &str) -> Vec<&str> {
+    let rows = page.lines().filter(|line| line.starts_with('|') && !line.starts_with("|---"));
+    rows.filter(|line| !line.ends_with("| test |")).collect()
+}
+
 #[test]
-fn tests_named_for_complaints_exist() {
+fn complaints_and_runbook_entries_have_a_test_or_a_reason_for_none() {
     let mut existing = BTreeSet::new();
     for folder in ["limits/src", "crds/src", "node/src", "tests/src", "tests/tests"] {
         tests(&repository_path(folder), &mut existing);
     }
-    let page = repository_text(COMPLAINTS);
-    let named: Vec<_> = page.lines().filter(|line| line.starts_with('|')).flat_map(named_tests).collect();
-    let missing: Vec<_> = named.iter().filter(|test| !existing.contains(**test)).collect();
-    assert!(missing.is_empty(), "{COMPLAINTS} names tests that do not exist: {missing:?}");
-    assert!(named.len() > 40, "only {} tests are named", named.len());
+    for (path, rows_min) in [(COMPLAINTS, 40), (RUNBOOK_TESTS, 10)] {
+        let page = repository_text(path);
+        let rows = rows(&page);
+        assert!(rows.len() > rows_min, "{path}: {} rows", rows.len());
+        for row in rows {
+            let shown = row.trim_matches('|').rsplit('|').next().unwrap().trim();
+            assert!(named_tests(row).next().is_some() || shown.starts_with("none: "), "{path}: {row}");
+            let missing: Vec<_> = named_tests(row).filter(|test| !existing.contains(*test)).collect();
+            assert!(missing.is_empty(), "{path} names tests that do not exist: {missing:?}");
+        }
+    }
 }
 
 #[test]
-fn complaints_have_a_test_or_a_reason_for_none() {
-    let page = repository_text(COMPLAINTS);
-    let rows = page.lines().filter(|line| line.starts_with('|') && !line.starts_with("|---"));
-    let rows: Vec<_> = rows.filter(|line| !line.ends_with("| test |")).collect();
-    assert!(rows.len() > 40);
-    for row in rows {
-        let shown = row.trim_matches('|').rsplit('|').next().unwrap().trim();
-        assert!(named_tests(row).next().is_some() || shown.starts_with("none: "), "{row}");
-    }
+fn every_runbook_entry_is_in_the_list_of_tests() {
+    let runbook = repository_text("docs/guides/runbook.md");
+    let entries: Vec<_> = prose(&runbook).filter_map(|line| line.strip_prefix("## ")).collect();
+    let page = repository_text(RUNBOOK_TESTS);
+    let listed: Vec<_> = rows(&page).iter().map(|row| row.split('|').nth(1).unwrap().trim()).collect();
+    assert_eq!(listed, entries);
 }
 
 #[test]

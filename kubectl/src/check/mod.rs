@@ -5,7 +5,9 @@ mod rules;
 
 use std::process::ExitCode;
 
-use crate::kubectl::{Kubectl, LIMITERS, OPERATORS};
+use quorate_crds::cluster::ANY_CLUSTER;
+
+use crate::kubectl::{Kubectl, OPERATORS};
 use rules::{Finding, Level, Snapshot};
 
 /// Prints all findings. The exit code says whether there is a problem.
@@ -39,8 +41,8 @@ pub fn findings(kubectl: &Kubectl, is_before_installation: bool) -> Vec<Finding>
         operators: kubectl.anywhere().list("deployments", OPERATORS).ok(),
         clusters: list("ratelimitclusters", ""),
         policies: list("quotapolicies", ""),
-        pods: list("pods", LIMITERS),
-        claims: list("persistentvolumeclaims", LIMITERS),
+        pods: list("pods", ANY_CLUSTER),
+        claims: list("persistentvolumeclaims", ANY_CLUSTER),
     };
     if is_before_installation { rules::before_installation(&snapshot) } else { rules::installation(&snapshot) }
 }

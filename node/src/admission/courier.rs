@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use openraft_rt::{AsyncRuntime, Instant as _, Select2};
-use quorate_limits::feature_level::NUMBERED_SESSIONS;
+use quorate_limits::feature_level::{HOLDS, NUMBERED_SESSIONS};
 use quorate_limits::{
     DecommissionOutcome, EncodedCommands, EncodedPart, Outcome, Part, PartOutcome, SessionId, StateMachine,
     decode_outcomes,
@@ -19,10 +19,11 @@ use super::UnavailableReason;
 use super::session::{Numbered, Session};
 use super::unexpected::Unexpected;
 use crate::consensus::{Consensus, LeaderQueue, NotLeader, Refused};
-use crate::peers::forward::{ForwardAnswer, ReadAnswer};
+use crate::peers::forward::{ForwardAnswer, ReadAnswer, with_trace};
 use crate::peers::stale_disk::StaleDisk;
 use crate::peers::{Kind, decode, travel_time};
 use crate::platform::{Instant, Platform};
+use crate::traces::Span;
 use crate::transport::Lane;
 
 /// How long one attempt may take, without the transfer, before the part is sent again.
@@ -170,7 +171,13 @@ impl<P: Platform> Courier<P> {
                 if leader == self.consensus.link().me() {
                     return Some(self.queue.submit(part).await);
                 }
-                let answer = self.call(leader, Kind::Forward, part.as_bytes()).await?;
+                // Older nodes do not know the message with a span.
+                let answer = match Span::current().filter(|_| self.consensus.state().has_reached(HOLDS)) {
+                    Some(span) => {
+                        self.call(leader, Kind::TracedForward, &with_trace(span.to_remote(), part.as_bytes())).await?
+                    }
+                    None => self.call(leader, Kind::Forward, part.as_bytes()).await?,
+                };
                 match decode(&answer).ok()? {
                     ForwardAnswer::Applied(outcomes) => Some(Ok(decode_outcomes(&outcomes).ok()?.pop()?)),
                     ForwardAnswer::NotLeader(leader) => Some(Err(NotLeader { leader }.into())),

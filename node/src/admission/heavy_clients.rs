@@ -30,21 +30,33 @@ struct Client {
     id: CounterId,
     values: Vec<String>,
     denied: u64,
+    near_limit: u64,
+}
+
+/// How a request ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ending {
+    Admitted,
+    /// It was admitted, and little is left of a limit.
+    NearLimit,
+    Denied,
 }
 
 impl HeavyClients {
     /// Counts the hits of a request. `values` are those of the keys by which the policy counts.
-    pub fn note<'a>(&mut self, id: CounterId, hits: u64, is_denied: bool, values: impl Iterator<Item = &'a str>) {
-        let denied = if is_denied { hits } else { 0 };
+    pub fn note<'a>(&mut self, id: CounterId, hits: u64, ending: Ending, values: impl Iterator<Item = &'a str>) {
+        let [denied, near_limit] =
+            [Ending::Denied, Ending::NearLimit].map(|kind| if kind == ending { hits } else { 0 });
         self.total += hits;
         self.denied += denied;
         if let Some(place) = self.places.get(&id) {
             self.hits[*place] += hits;
             self.clients[*place].denied += denied;
+            self.clients[*place].near_limit += near_limit;
             return;
         }
         let cut = |value: &str| value[..value.floor_char_boundary(VALUE_BYTES_MAX)].to_owned();
-        let client = Client { id, values: values.map(cut).collect(), denied };
+        let client = Client { id, values: values.map(cut).collect(), denied, near_limit };
         let place = self.clients.len();
         if place < CLIENTS_MAX {
             self.hits.push(hits);
@@ -69,6 +81,7 @@ impl HeavyClients {
             values: client.values.clone(),
             hits: *hits,
             denied: client.denied,
+            near_limit: client.near_limit,
         }));
     }
 }
@@ -91,7 +104,7 @@ mod tests {
         ) {
             let (mut heavy, mut all) = (HeavyClients::default(), HashMap::<u16, u64>::new());
             for (client, hits) in few.into_iter().chain(many) {
-                heavy.note(id(client), hits, false, [client.to_string().as_str()].into_iter());
+                heavy.note(id(client), hits, Ending::Admitted, [client.to_string().as_str()].into_iter());
                 *all.entry(client).or_default() += hits;
             }
             let mut usage = PolicyUsage::default();

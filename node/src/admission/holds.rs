@@ -8,8 +8,8 @@ use futures::future;
 use openraft_rt::Instant as _;
 use quorate_limits::feature_level::HOLDS;
 use quorate_limits::{
-    Attempt, Attempted, Command, Decision, EncodedCommands, HoldCommand, HoldId, HoldOutcome, Matched, Outcome,
-    Request, RequestKey, Reserve, Rules, SmallVec, TooLarge,
+    Attempt, Attempted, Command, Decision, EncodedCommands, HoldCommand, HoldId, HoldOutcome, LiveHold, Matched,
+    Outcome, Request, RequestKey, Reserve, Rules, SmallVec, TooLarge,
 };
 
 use super::limiter::{RECALL_PAUSE, unavailable};
@@ -56,6 +56,12 @@ struct Sending<P: Platform> {
 }
 
 impl<P: Platform> Limiter<P> {
+    /// Up to `max` reservations that are in force as far as this node knows, from the next one that ends.
+    pub fn live_holds(&self, max: usize) -> Vec<LiveHold> {
+        let now = self.consensus.clock().now();
+        self.consensus.state().read(|state| state.live_holds(now, max))
+    }
+
     /// Decides a request with options. The inner error is an outcome that is no verdict.
     ///
     /// # Errors

@@ -11,6 +11,7 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot};
 
 use super::{Courier, PARTS_IN_FLIGHT_MAX, UnavailableReason};
 use crate::platform::{Instant, Platform, others_first};
+use crate::traces::{Span, in_span};
 
 /// The maximum number of one node's commands that wait or are in flight. Further ones are refused immediately.
 const WAITING_COMMANDS_MAX: usize = 65_536;
@@ -31,6 +32,8 @@ struct Item<I> {
     commands: EncodedCommands,
     until: I,
     reply: oneshot::Sender<Result<Vec<Outcome>, UnavailableReason>>,
+    /// The request, if it is traced.
+    span: Option<Span>,
 }
 
 struct WaitingItems<I> {
@@ -83,7 +86,7 @@ impl<P: Platform> Outbox<P> {
                 return Err(UnavailableReason::Overloaded);
             }
             (waiting.commands, waiting.bytes) = (count, bytes);
-            waiting.items.push_back(Item { commands, until, reply });
+            waiting.items.push_back(Item { commands, until, reply, span: Span::current() });
         }
         self.filled.notify_one();
         match P::timeout(until.saturating_duration_since(P::now()), outcomes).await {
@@ -134,15 +137,19 @@ impl<P: Platform> Outbox<P> {
     async fn send(self: Arc<Self>, items: Vec<Item<Instant<P>>>, slot: OwnedSemaphorePermit) {
         let Some(until) = items.iter().map(|item| item.until).max() else { return };
         let mut commands = EncodedCommands::default();
-        let mut replies = Vec::with_capacity(items.len());
+        let (mut replies, mut traced) = (Vec::with_capacity(items.len()), Vec::new());
         for item in items {
+            traced.extend(item.span);
             replies.push((item.commands.count(), item.reply));
             commands.append(&item.commands);
         }
-        let outcomes = match self.purpose {
-            Purpose::Commit => self.courier.commit(&commands, until).await.map(Arc::unwrap_or_clone),
-            Purpose::Read => self.courier.read(&commands, until).await.map(|(outcomes, _)| outcomes),
+        let answered = async {
+            match self.purpose {
+                Purpose::Commit => self.courier.commit(&commands, until).await.map(Arc::unwrap_or_clone),
+                Purpose::Read => self.courier.read(&commands, until).await.map(|(outcomes, _)| outcomes),
+            }
         };
+        let outcomes = in_span(Span::shared("ask the leader", &traced), answered).await;
         drop(slot);
         self.waiting.lock().leave(&commands);
         let mut outcomes = outcomes.map(Vec::into_iter);

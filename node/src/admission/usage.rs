@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use openraft_rt::Instant as _;
 use parking_lot::{Mutex, RwLock};
-use quorate_limits::{Decision, Matched, PolicyId, PolicyName, Request, Rules};
+use quorate_limits::{Decision, LimitState, Matched, PolicyId, PolicyName, Request, Rules};
 
-use super::heavy_clients::HeavyClients;
+use super::heavy_clients::{Ending, HeavyClients};
 use crate::peers::usage::{PolicyUsage, REPORTED_CLIENTS, UsageAnswer};
 use crate::platform::{Instant, Platform};
 
@@ -53,34 +53,38 @@ impl<P: Platform> Default for Usage<P> {
 impl<P: Platform> Usage<P> {
     /// Counts a decided request for its client, under each policy that admitted it, or that denied it.
     pub fn note(&self, rules: &Rules, request: &Request, matched: &Matched, decision: &Decision) {
-        let mut limits = decision.limits.iter();
+        let mut limits = &decision.limits[..];
         for (charge, descriptor) in matched.charges.iter().zip(&matched.descriptors) {
-            let mut own_limits = limits.by_ref().take(charge.counters.len());
-            let is_denied = own_limits.any(|limit| limit.exceeded);
-            own_limits.for_each(drop);
+            let (own_limits, others) = limits.split_at(charge.counters.len().min(limits.len()));
+            limits = others;
+            let is_near = |(index, state): (usize, &LimitState)| {
+                let limit = rules.limit(charge, index);
+                limit.is_some_and(|limit| is_nearly_used(state.remaining, charge.effective_limit(limit).capacity()))
+            };
+            let ending = if own_limits.iter().any(|limit| limit.exceeded) {
+                Ending::Denied
+            } else if own_limits.iter().enumerate().any(is_near) {
+                Ending::NearLimit
+            } else {
+                Ending::Admitted
+            };
             let (Ok(hits @ 1..), Some(id)) = (u64::try_from(charge.hits), charge.counters.first()) else { continue };
             let (Some(policy), Some(descriptor)) = (rules.policy(charge.policy), request.descriptors.get(*descriptor))
             else {
                 continue;
             };
-            if !decision.admitted && !is_denied {
+            if !decision.admitted && ending != Ending::Denied {
                 continue;
             }
             let Some(counted) = self.policy(charge.policy) else { continue };
-            let values = policy.count_by.iter().map(|key| {
-                descriptor
-                    .entries
-                    .iter()
-                    .find_map(|(name, value)| (name == key).then_some(value.as_str()))
-                    .unwrap_or("")
-            });
+            let values = policy.count_by.iter().map(|key| descriptor.value(key).unwrap_or(""));
             let mut counted = counted.lock();
             if counted.keys != policy.count_by {
                 counted.keys.clone_from(&policy.count_by);
                 counted.clients = HeavyClients::default();
             }
-            counted.clients.note(*id, hits, is_denied, values.clone());
-            if is_denied && tracing::enabled!(target: "denials", tracing::Level::DEBUG) {
+            counted.clients.note(*id, hits, ending, values.clone());
+            if ending == Ending::Denied && tracing::enabled!(target: "denials", tracing::Level::DEBUG) {
                 counted.log_denial(&policy.name, &policy.count_by, values);
             }
         }
@@ -139,7 +143,7 @@ impl<P: Platform> Periods<P> {
             self.began_before = mem::replace(&mut self.began, P::now());
             if elapsed >= 2 * PERIOD {
                 self.before.clear();
-                self.began_before = self.began;
+                self.began_before = self.began - PERIOD;
             }
         }
     }
@@ -158,6 +162,11 @@ impl<P: Platform> Counted<P> {
             );
         }
     }
+}
+
+/// Whether less than a fifth of a limit is left.
+pub(super) fn is_nearly_used(remaining: u64, limit: u64) -> bool {
+    remaining.saturating_mul(5) < limit
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use quorate_limits::{
     Algorithm, Decision, Enforcement, Matched, OnUnavailable, Override, Policy, PolicyName, Request, Rules, TooLarge,
 };
 
-use super::usage::Usage;
+use super::usage::{Usage, is_nearly_used};
 use crate::platform::Platform;
 
 /// How fresh a check must be.
@@ -51,6 +51,18 @@ pub struct LimitReport<'a> {
     pub shadow: bool,
 }
 
+impl LimitReport<'_> {
+    /// Orders limits by the time until they would admit the request. One that never will is the last.
+    pub fn wait(&self) -> impl Ord + use<> {
+        (self.retry.is_none(), self.retry)
+    }
+
+    /// Whether little is left of it.
+    pub fn is_nearly_used(&self) -> bool {
+        is_nearly_used(self.remaining, self.limit)
+    }
+}
+
 impl Verdict {
     pub fn new(rules: Arc<Rules>, matched: Matched, decision: Decision) -> Self {
         Self { admitted: decision.admitted, revision: rules.revision(), rules, matched, decision }
@@ -84,13 +96,12 @@ impl Verdict {
             states.into_iter().enumerate().filter_map(move |(index, state)| {
                 let policy = self.rules.policy(charge.policy)?;
                 let limit = self.rules.limit(charge, index)?;
-                let is_bucket = limit.algorithm == Algorithm::TokenBucket;
                 let has_window = limit.algorithm != Algorithm::Concurrency;
                 Some(LimitReport {
                     descriptor: *descriptor,
                     policy: &policy.name,
                     name: &limit.name,
-                    limit: if is_bucket { limit.burst } else { charge.effective_limit(limit).limit },
+                    limit: charge.effective_limit(limit).capacity(),
                     window: Duration::from_nanos(if has_window { limit.window_ns } else { 0 }),
                     remaining: state.remaining,
                     reset: Duration::from_nanos(state.reset_ns),

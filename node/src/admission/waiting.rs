@@ -10,6 +10,7 @@ use super::outbox::Outbox;
 use super::waiters::Waiters;
 use super::{Limiter, UnavailableReason};
 use crate::platform::{Instant, Platform};
+use crate::traces::{Span, in_span};
 
 /// How long a command may take whose sender does not wait. It is longer than the longest wait, so that a client that has
 /// gone never keeps its place for the rest of its wait.
@@ -76,11 +77,11 @@ impl<P: Platform> Limiter<P> {
     ) -> Result<(Outcome, WaitingClient<P>), UnavailableReason> {
         let (answer, outcome) = oneshot::channel();
         let commits = Arc::clone(&self.commits);
-        P::spawn(async move {
+        P::spawn(in_span(Span::step("admission"), async move {
             let outcomes = commits.submit(commands, until).await;
             // If nobody receives it, the client gives up here.
             let _ = answer.send((outcomes, waiting));
-        });
+        }));
         let Ok((outcomes, waiting)) = outcome.await else { return Err(UnavailableReason::Deadline) };
         let mut outcomes = outcomes?;
         let outcome =

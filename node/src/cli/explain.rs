@@ -5,8 +5,9 @@
 use std::fmt::Write as _;
 
 use axum::http::Method;
-use quorate_crds::api::{CheckBody, Entry, ExplainAnswer};
+use quorate_crds::api::{CheckBody, Entry};
 use quorate_crds::quota_policy::DEFAULT_DOMAIN;
+use quorate_crds::usage_api::ExplainAnswer;
 
 use super::admin_client::{ServerArgs, read};
 use super::columns::columns;
@@ -57,7 +58,9 @@ fn describe(answer: &ExplainAnswer) -> String {
             for limit in &policy.limits {
                 let mut notes = Vec::new();
                 if limit.exceeded {
-                    notes.push(limit.retry_seconds.map_or("exceeded".to_owned(), |s| format!("exceeded for {s} s")));
+                    notes.push(
+                        limit.retry_seconds.map_or("exceeded".to_owned(), |s| format!("exceeded, retry in {s} s")),
+                    );
                 }
                 notes.extend(policy.overridden_for.iter().map(|conditions| format!("override: {conditions}")));
                 if policy.enforcement == quorate_limits::Enforcement::Shadow {
@@ -83,7 +86,7 @@ fn describe(answer: &ExplainAnswer) -> String {
 
 #[cfg(test)]
 mod tests {
-    use quorate_crds::api::{AppliedPolicy, ExplainedLimit, OtherPolicy};
+    use quorate_crds::usage_api::{AppliedPolicy, ExplainedLimit, OtherPolicy};
     use quorate_limits::{Algorithm, Enforcement};
 
     use super::*;
@@ -118,7 +121,7 @@ mod tests {
 Denied.
 
 APPLIES  COUNTS       LIMIT  LEFT   OF  NOTE
-shop/p   client_id=a  day       0  100  exceeded for 60 s
+shop/p   client_id=a  day       0  100  exceeded, retry in 60 s
 
 DOES NOT APPLY  BECAUSE
 shop/q          it is disabled

@@ -7,7 +7,8 @@ use std::fmt::Write as _;
 use std::io::{IsTerminal as _, Write as _, stdout};
 use std::time::{Duration, Instant};
 
-use quorate_crds::api::{ClusterAnswer, UsageAnswer};
+use quorate_crds::api::ClusterAnswer;
+use quorate_crds::usage_api::UsageAnswer;
 
 use super::admin_client::{ServerArgs, read};
 use super::columns::columns;
@@ -83,17 +84,19 @@ fn clients(usage: &UsageAnswer, rates: &BTreeMap<String, u64>) -> String {
     if usage.policies.is_empty() {
         return "No policy was used in the last 10 minutes.\n".to_owned();
     }
-    let mut rows = vec![["POLICY AND CLIENTS", "ADMITTED", "DENIED", "PER SECOND"].map(str::to_owned).to_vec()];
+    let mut rows =
+        vec![["POLICY AND CLIENTS", "ADMITTED", "DENIED", "NEAR LIMIT", "PER SECOND"].map(str::to_owned).to_vec()];
     for policy in usage.policies.iter().take(POLICIES_MAX) {
         let rate = rates.get(&policy.policy).map_or_else(|| "-".to_owned(), u64::to_string);
         let admitted = policy.hits - policy.denied;
-        rows.push(vec![policy.policy.clone(), admitted.to_string(), policy.denied.to_string(), rate]);
+        rows.push(vec![policy.policy.clone(), admitted.to_string(), policy.denied.to_string(), String::new(), rate]);
         for client in policy.clients.iter().take(CLIENTS_MAX) {
             let (admitted, denied) = (client.hits - client.denied, client.denied);
             rows.push(vec![
                 format!("  {}", client_name(&client.client)),
                 admitted.to_string(),
                 denied.to_string(),
+                client.near_limit.to_string(),
                 String::new(),
             ]);
         }
@@ -103,29 +106,34 @@ fn clients(usage: &UsageAnswer, rates: &BTreeMap<String, u64>) -> String {
         let _ = writeln!(text, "… and {} more policies", usage.policies.len() - POLICIES_MAX);
     }
     let minutes = usage.seconds.div_ceil(60);
-    text + &format!("in the last {minutes} min, from {} of {} members\n", usage.reporting, usage.members)
+    let _ = write!(text, "in the last {minutes} min, from {} of {} members", usage.reporting, usage.members);
+    if usage.restarted > 0 {
+        let _ = write!(text, "; {} restarted and lost its earlier counts", usage.restarted);
+    }
+    text + "\n"
 }
 
 #[cfg(test)]
 mod tests {
-    use quorate_crds::api::{ClientUsage, PolicyUsage};
+    use quorate_crds::usage_api::{ClientUsage, PolicyUsage};
 
     use super::*;
 
     fn usage(hits: u64) -> UsageAnswer {
-        let client = ClientUsage { client: [("client_id".to_owned(), "a".to_owned())].into(), hits, denied: 2 };
+        let client =
+            ClientUsage { client: [("client_id".to_owned(), "a".to_owned())].into(), hits, denied: 2, near_limit: 9 };
         let policy = PolicyUsage { policy: "shop/p".to_owned(), hits, denied: 2, error: 0, clients: vec![client] };
-        UsageAnswer { seconds: 600, members: 3, reporting: 2, policies: vec![policy] }
+        UsageAnswer { seconds: 600, members: 3, reporting: 2, restarted: 1, policies: vec![policy] }
     }
 
     #[test]
     fn clients_follow_their_policy_with_its_rate() {
         let rates = [("shop/p".to_owned(), 40)].into();
         let expected = "\
-POLICY AND CLIENTS  ADMITTED  DENIED  PER SECOND
-shop/p                    98       2          40
-  client_id=a             98       2
-in the last 10 min, from 2 of 3 members
+POLICY AND CLIENTS  ADMITTED  DENIED  NEAR LIMIT  PER SECOND
+shop/p                    98       2                      40
+  client_id=a             98       2           9
+in the last 10 min, from 2 of 3 members; 1 restarted and lost its earlier counts
 ";
         assert_eq!(clients(&usage(100), &rates), expected);
     }

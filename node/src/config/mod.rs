@@ -19,6 +19,7 @@ use crate::doors::connections::Bounds;
 use crate::doors::http::DoorSettings;
 use crate::gossip::ContactList;
 use crate::telemetry::LogSettings;
+use crate::traces::TraceSettings;
 
 /// The default of `DISK_RESERVE`, in bytes.
 pub const DISK_RESERVE_DEFAULT: u64 = 64 << 20;
@@ -41,6 +42,7 @@ pub struct Settings {
     pub connections_max: usize,
     pub counters_max: u64,
     pub log: LogSettings,
+    pub traces: Option<TraceSettings>,
     pub dns_server: Option<SocketAddr>,
     pub replacing: ReplacementRules,
     pub drain_delay: Duration,
@@ -177,6 +179,7 @@ impl Settings {
                 filter: reader.log_filter(args.log.as_deref()),
                 format: reader.log_format(args.log_format.as_deref()),
             },
+            traces: reader.traces(args.otel_exporter_otlp_endpoint.as_deref(), args.trace_one_in.as_deref()),
             dns_server: reader.dns_server(args.dns_server.as_deref()),
             replacing: read_replacing(args, &mut reader),
             drain_delay: reader.duration("DRAIN_DELAY", args.drain_delay.as_deref(), Duration::from_secs(10)),

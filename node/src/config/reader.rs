@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
+use axum::http::Uri;
 use quorate_limits::Limit;
 
 use super::SettingError;
@@ -16,6 +17,7 @@ use crate::doors::http::{DescriptorTemplate, TemplateError};
 use crate::gossip::{ContactError, ContactList, NODE_NAME_BYTES_MAX, is_dns_name};
 use crate::membership::bootstrap::NODES_MAX;
 use crate::telemetry::{self, LogFormat};
+use crate::traces::TraceSettings;
 
 /// The value, unless it is empty.
 pub(super) fn given(value: Option<&str>) -> Option<&str> {
@@ -284,6 +286,17 @@ impl Reader {
                 LogFormat::Text
             }
         }
+    }
+
+    pub(super) fn traces(&mut self, endpoint: Option<&str>, one_in: Option<&str>) -> Option<TraceSettings> {
+        const ENDPOINT: &str = "OTEL_EXPORTER_OTLP_ENDPOINT";
+        let one_in = self.number("TRACE_ONE_IN", one_in, 1..=1_000_000_000, 100);
+        let endpoint = given(endpoint)?;
+        let is_valid = |uri: Uri| uri.scheme_str() == Some("http") && uri.host().is_some() && uri.query().is_none();
+        if !endpoint.parse().is_ok_and(is_valid) {
+            self.refuse_invalid(ENDPOINT, endpoint, "address", "http://HOST:PORT", "http://otel-collector:4318");
+        }
+        Some(TraceSettings { endpoint: endpoint.to_owned(), one_in })
     }
 
     pub(super) fn dns_server(&mut self, value: Option<&str>) -> Option<SocketAddr> {

@@ -54,6 +54,7 @@ fn unset_settings_have_their_defaults() {
         connections_max: 20_000,
         counters_max: 4_000_000,
         log: LogSettings { filter: "info".to_owned(), format: LogFormat::Text },
+        traces: None,
         dns_server: None,
         replacing: ReplacementRules { lost_after: Duration::from_secs(10), interval: Duration::from_hours(1) },
         drain_delay: Duration::from_secs(10),
@@ -67,7 +68,7 @@ fn unset_settings_have_their_defaults() {
 fn every_flag_is_an_environment_variable_of_the_same_name() {
     let command = ServeArgs::augment_args(clap::Command::new("ratelimiter"));
     let flags: Vec<_> = command.get_arguments().filter(|arg| arg.get_long().is_some()).collect();
-    assert_eq!(flags.len(), 34);
+    assert_eq!(flags.len(), 36);
     for arg in flags {
         let flag = arg.get_long().unwrap();
         assert_eq!(arg.get_env().unwrap().to_str().unwrap(), flag.to_ascii_uppercase().replace('-', "_"));
@@ -386,6 +387,18 @@ fn number_out_of_bounds_is_refused_with_the_bounds() {
         refusal(|args| args.counters_max = text("3")),
         "COUNTERS_MAX (--counters-max): \"3\" is not a valid number; use 4 to 1000000000, as in COUNTERS_MAX=4000000"
     );
+}
+
+#[test]
+fn traces_need_the_http_address_of_a_collector() {
+    let traces = |endpoint| read(|args| args.otel_exporter_otlp_endpoint = text(endpoint)).map(|it| it.traces);
+    let settings = TraceSettings { endpoint: "http://collector:4318".to_owned(), one_in: 100 };
+    assert_eq!(traces("http://collector:4318"), Ok(Some(settings)));
+    assert_eq!(traces(""), Ok(None));
+    for wrong in ["collector:4318", "https://collector:4318", "http://", "http://collector:4318/?a=b"] {
+        let errors = traces(wrong).unwrap_err();
+        assert!(errors[0].contains("OTEL_EXPORTER_OTLP_ENDPOINT=http://otel-collector:4318"), "{wrong}: {errors:?}");
+    }
 }
 
 #[test]

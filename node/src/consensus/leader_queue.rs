@@ -18,6 +18,7 @@ use super::pauses::{Paused, Pauses};
 use super::{Consensus, ENTRIES_IN_FLIGHT_MAX, Leadership, NotLeader};
 use crate::platform::{Instant, Platform, others_first};
 use crate::step_times::StepTimes;
+use crate::traces::Span;
 
 /// An idle leader writes an empty entry this often. Cluster time then advances, and ended reservations and expired
 /// counters are dropped.
@@ -55,6 +56,8 @@ struct QueuedPart<P: Platform> {
     part: EncodedPart,
     reply: Reply,
     since: Instant<P>,
+    /// The request, if it is traced.
+    span: Option<Span>,
 }
 
 struct Queue<P: Platform> {
@@ -161,7 +164,7 @@ impl<P: Platform> LeaderQueue<P> {
             if commands > WAITING_COMMANDS_MAX || bytes > WAITING_BYTES_MAX {
                 return Err(NotLeader { leader: Some(self.consensus.link().me()) }.into());
             }
-            queue.push(QueuedPart { part, reply, since: P::now() });
+            queue.push(QueuedPart { part, reply, since: P::now(), span: Span::current() });
         }
         self.filled.notify_one();
         answer.await.unwrap_or_else(|_| Err(self.consensus.not_leader().into()))
@@ -235,9 +238,9 @@ impl<P: Platform> LeaderQueue<P> {
     }
 
     /// As many parts as fit into one entry, and at least one if any waits.
-    fn take(&self) -> (PartPacker, Vec<Reply>) {
+    fn take(&self) -> (PartPacker, Vec<Reply>, Vec<Span>) {
         let mut queue = self.queue.lock();
-        let (mut packer, mut replies) = (PartPacker::default(), Vec::new());
+        let (mut packer, mut replies, mut traced) = (PartPacker::default(), Vec::new(), Vec::new());
         while let Some(next) = queue.parts.front() {
             // The sender has given up, or has sent the part elsewhere.
             if next.reply.is_closed() {
@@ -247,22 +250,23 @@ impl<P: Platform> LeaderQueue<P> {
             if !packer.fits(&next.part) {
                 break;
             }
-            let Some(QueuedPart { part, reply, since }) = queue.pop() else { break };
+            let Some(QueuedPart { part, reply, since, span }) = queue.pop() else { break };
             self.wait_times.note(P::now().saturating_duration_since(since));
             if packer.add(part).is_ok() {
                 replies.push(reply);
+                traced.extend(span);
             }
         }
-        (packer, replies)
+        (packer, replies, traced)
     }
 
     async fn propose(&self, leadership: Leadership, slot: OwnedSemaphorePermit) {
-        let (packer, replies) = self.take();
+        let (packer, replies, traced) = self.take();
         let stamp = self.consensus.clock().stamp();
         #[cfg(feature = "testing")]
         self.consensus.state().read(|state| crate::probe::show(&crate::probe::Step::Stamped(stamp), state));
         self.entries.fetch_add(1, Ordering::Relaxed);
-        let outcome = self.consensus.propose(leadership, packer.seal(stamp)).await;
+        let outcome = self.consensus.propose(leadership, packer.seal(stamp), traced).await;
         let (state, filled) = (Arc::clone(self.consensus.state()), Arc::clone(&self.filled));
         // The task ends when the entry is applied or leadership is lost.
         P::spawn(async move {

@@ -63,6 +63,7 @@ use self::types::{CommittedLeaderId, Proposal, Types};
 use crate::peers::Link;
 use crate::platform::Platform;
 use crate::storage::{Disk, LogId, invalid};
+use crate::traces::{Span, in_span};
 
 pub const ENTRIES_IN_FLIGHT_MAX: usize = 8;
 
@@ -261,20 +262,32 @@ impl<P: Platform> Consensus<P> {
     }
 
     /// Proposes a batch under a leadership. Returns as soon as the batch is queued; the returned future waits for the
-    /// outcome. The log contains batches in the order in which they were proposed.
+    /// outcome. The log contains batches in the order in which they were proposed. `traced` are the requests in it that are
+    /// traced.
     pub async fn propose(
         &self,
         leadership: Leadership,
         batch: EncodedBatch,
+        traced: Vec<Span>,
     ) -> impl Future<Output = Result<Vec<PartOutcome>, NotLeader>> + Send + use<P> {
-        let (responder, done) = ProgressResponder::complete_only();
+        let (responder, committed, done) = if traced.is_empty() {
+            let (responder, done) = ProgressResponder::complete_only();
+            (responder, None, done)
+        } else {
+            let (responder, committed, done) = ProgressResponder::new();
+            (responder, Some(committed), done)
+        };
         let request = self.raft.write(Proposal(batch.into_bytes()));
         let sent = request.responder(responder).with_leader(leadership.0).await.is_ok();
         async move {
             if !sent {
                 return Err(NotLeader { leader: None });
             }
-            match done.await {
+            if let Some(committed) = committed {
+                // If leadership is lost, `done` reports it.
+                let _ = in_span(Span::shared("commit", &traced), committed).await;
+            }
+            match in_span(Span::shared("apply", &traced), done).await {
                 Ok(Ok(response)) => Ok(response.data.0),
                 Ok(Err(ClientWriteError::ForwardToLeader(forward))) => Err(NotLeader { leader: forward.leader_id }),
                 Ok(Err(_)) | Err(_) => Err(NotLeader { leader: None }),

@@ -9,6 +9,7 @@ use crate::admission::{Unavailable, Verdict};
 use crate::metrics::{DoorMetrics, Metrics};
 use crate::node::Node;
 use crate::platform::Tokio;
+use crate::traces::{Span, in_span};
 
 pub(super) struct Caller {
     node: Arc<Node<Tokio>>,
@@ -32,7 +33,9 @@ impl Caller {
         request: &Request,
         deadline: Duration,
     ) -> Result<Verdict, Unavailable> {
-        let decision = self.node.limiter().decide(request, deadline.saturating_sub(since.elapsed())).await;
+        let limiter = self.node.limiter();
+        let decision =
+            in_span(Span::step("admission"), limiter.decide(request, deadline.saturating_sub(since.elapsed()))).await;
         self.count(since, &decision);
         decision
     }
@@ -40,7 +43,7 @@ impl Caller {
     /// Decides requests in order.
     pub async fn decide_all(&self, requests: &[Request], deadline: Duration) -> Vec<Result<Verdict, Unavailable>> {
         let since = Instant::now();
-        let decisions = self.node.limiter().decide_all(requests, deadline).await;
+        let decisions = in_span(Span::step("admission"), self.node.limiter().decide_all(requests, deadline)).await;
         for decision in &decisions {
             self.count(since, decision);
         }

@@ -30,12 +30,13 @@ use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, Sleep};
 
 use super::access::Origin;
-use super::http::{self, BODY_BYTES_MAX, Shortcut, too_long, too_many_unread};
+use super::http::{self, BODY_BYTES_MAX, Shortcut, answer_check, too_long, too_many_unread};
 use super::listener::{Accepted, Listener};
 use super::request_body::{BodyBudget, HeldBytes, RequestBody, free_body_bytes};
 use super::response_body::{ResponseBody, ResponseBudget, Unread};
 use crate::platform::{Platform as _, Tokio};
 use crate::security::{Places, Refused};
+use crate::traces::{Span, in_span};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bounds {
@@ -316,7 +317,10 @@ async fn serve(
     // Polled only when something happens, not with each request.
     let ends = unfold(watch, async |mut watch| Some((watch.next().await, watch)));
     let mut ends: SelectAll<_> = [Box::pin(ends)].into_iter().collect();
-    let service = service_fn(move |request| Arc::clone(&watched).answer(request));
+    let service = service_fn(move |request| {
+        let span = Span::of_request(&request);
+        in_span(span, Arc::clone(&watched).answer(request))
+    });
     let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
     loop {
         tokio::select! {
@@ -426,17 +430,19 @@ impl Watched {
         let is_http2 = request.version() == Version::HTTP_2;
         self.seen.requests.fetch_add(1, Ordering::Relaxed);
         self.seen.http2.store(is_http2, Ordering::Relaxed);
-        if request.body().size_hint().lower() > self.bounds.body_bytes_max as u64 {
+        let response = if request.body().size_hint().lower() > self.bounds.body_bytes_max as u64 {
             // hyper closes the connection, because it would parse the unread body as the next request.
-            return Ok(too_long(self.bounds.body_bytes_max));
-        }
-        let response = if self.seen.expired.load(Ordering::Relaxed) && self.origin.certificate.is_some() {
+            too_long(self.bounds.body_bytes_max)
+        } else if self.seen.expired.load(Ordering::Relaxed) && self.origin.certificate.is_some() {
             http::error(StatusCode::UNAUTHORIZED, "the certificate is no longer valid; open another connection")
         } else if let Some(answer) = self.shortcut.answer(&request) {
             answer.await
         } else {
             self.route(request).await?
         };
+        if let Some(span) = Span::current() {
+            span.set_status(response.status());
+        }
         // Strangers must not keep places that others need.
         let is_stranger = response.status() == StatusCode::UNAUTHORIZED;
         if !is_stranger && *self.phases.borrow() < DrainPhase::Leaving && !self.seen.expired.load(Ordering::Relaxed) {
@@ -449,13 +455,17 @@ impl Watched {
         Ok(closing(response))
     }
 
-    async fn route(&self, mut request: hyper::Request<Incoming>) -> Result<Response<Body>, Infallible> {
+    async fn route(&self, request: hyper::Request<Incoming>) -> Result<Response<Body>, Infallible> {
         let Some(mut response_memory) = self.responses.reserve_head() else { return Ok(too_many_unread()) };
-        request.extensions_mut().insert(Arc::clone(&self.origin));
         let held = HeldBytes::none_of(&self.bodies, &self.free_body_bytes);
         let only_reads = request.method().is_safe();
-        let request = request.map(|body| RequestBody::new(body, self.bounds.body, Arc::clone(&held)));
-        let mut response = self.router.call(request).await?;
+        let mut request = request.map(|body| RequestBody::new(body, self.bounds.body, Arc::clone(&held)));
+        let mut response = if let Some(doors) = self.shortcut.for_check(&request) {
+            answer_check(doors, request.into_body()).await
+        } else {
+            request.extensions_mut().insert(Arc::clone(&self.origin));
+            self.router.call(request).await?
+        };
         // The body, and what was parsed from it, was in memory until now.
         drop(held);
         let fits = ResponseBudget::reserve_body(&mut response_memory, response.body().size_hint().lower());

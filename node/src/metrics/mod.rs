@@ -1,39 +1,31 @@
 //! The Prometheus metrics of a node. Their names are stable once released.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use arc_swap::ArcSwap;
-use parking_lot::Mutex;
 use prometheus::core::Collector;
 use prometheus::proto::{Metric, MetricFamily};
 use prometheus::{
     Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry,
     TextEncoder,
 };
-use quorate_crds::api::{DeniedAnswer, policy_ref};
-use quorate_limits::{Algorithm, OnUnavailable, PolicyName, Rules};
+use quorate_crds::api::policy_ref;
+use quorate_crds::usage_api::DeniedAnswer;
+use quorate_limits::{Algorithm, OnUnavailable, Rules};
 
+use self::by_policy::{LABELLED_LIMITS_MAX, OTHER, PolicyCounters};
 use crate::admission::{Unavailable, Verdict};
 use crate::gossip;
 use crate::node::Figures;
 
 mod by_client;
+mod by_policy;
 
 pub use by_client::{LABELLED_CLIENTS_MAX, RequestsByClient};
 
-/// The maximum number of policies that an API names in labels. Further ones are counted as [`OTHER`].
-pub const LABELLED_POLICIES_MAX: usize = 1000;
-/// The maximum number of limits of one policy that an API names in labels, including limits that were renamed since.
-pub const LABELLED_LIMITS_MAX: usize = 16;
-/// The label of policies and limits beyond these maxima.
-pub const OTHER: &str = "other";
 /// The label of a decision in which no policy took part. It cannot be a policy's name, because those contain a slash.
 pub const NONE: &str = "none";
-
-/// A limit is nearly used up when less than this part of it is left: a fifth.
-const NEAR_PART: u64 = 5;
 
 /// Upper bounds in seconds, chosen around the default deadlines (15 ms, 3 s).
 const SECONDS_BUCKETS: [f64; 12] = [0.0005, 0.001, 0.002, 0.005, 0.01, 0.015, 0.03, 0.1, 0.3, 1.0, 2.0, 3.0];
@@ -43,11 +35,10 @@ const WAIT_SECONDS_BUCKETS: [f64; 9] = [0.001, 0.01, 0.1, 0.3, 1.0, 3.0, 10.0, 3
 
 pub struct Metrics {
     pub(crate) registry: Registry,
-    decisions: IntCounterVec,
+    by_policy: Arc<PolicyCounters>,
     seconds: HistogramVec,
     wait_seconds: HistogramVec,
     unavailable: IntCounterVec,
-    near_limit: IntCounterVec,
     pub by_client: RequestsByClient,
     /// Clients of this node that were refused, by reason.
     pub refused_clients: IntCounterVec,
@@ -99,12 +90,13 @@ impl Metrics {
         let build = Opts::new("quorate_build_info", "Always 1; the label has the version of the program.")
             .const_label("version", env!("CARGO_PKG_VERSION"));
         add(&registry, IntGauge::with_opts(build)?)?.set(1);
+        let decisions = add(&registry, IntCounterVec::new(decisions, &["policy", "limit", "verdict", "door"])?)?;
+        let near_limit = add(&registry, IntCounterVec::new(near_limit, &["policy", "limit"])?)?;
         Ok(Self {
-            decisions: add(&registry, IntCounterVec::new(decisions, &["policy", "limit", "verdict", "door"])?)?,
+            by_policy: Arc::new(PolicyCounters::new(decisions, near_limit)),
             seconds: add(&registry, HistogramVec::new(seconds, &["door"])?)?,
             wait_seconds: add(&registry, HistogramVec::new(wait_seconds, &["for"])?)?,
             unavailable: add(&registry, IntCounterVec::new(unavailable, &["answer", "door"])?)?,
-            near_limit: add(&registry, IntCounterVec::new(near_limit, &["policy", "limit"])?)?,
             by_client: RequestsByClient::new(&registry)?,
             refused_clients: add(&registry, IntCounterVec::new(refused_clients, &["reason"])?)?,
             refused_peers: add(&registry, IntCounterVec::new(refused_peers, &["reason"])?)?,
@@ -123,14 +115,11 @@ impl Metrics {
         let unavailable = |answer| self.unavailable.with_label_values(&[answer, door]);
         DoorMetrics {
             seconds: self.seconds.with_label_values(&[door]),
-            unmatched: self.decisions.with_label_values(&[NONE, NONE, "admitted", door]),
-            unavailable: self.decisions.with_label_values(&[NONE, NONE, "unavailable", door]),
+            unmatched: self.by_policy.decisions.with_label_values(&[NONE, NONE, "admitted", door]),
+            unavailable: self.by_policy.decisions.with_label_values(&[NONE, NONE, "unavailable", door]),
             unavailable_allowed: unavailable("allowed"),
             unavailable_denied: unavailable("denied"),
-            table: ArcSwap::default(),
-            table_lock: Mutex::new(()),
-            decisions: self.decisions.clone(),
-            near_limit: self.near_limit.clone(),
+            by_policy: Arc::clone(&self.by_policy),
             door,
         }
     }
@@ -139,13 +128,13 @@ impl Metrics {
     /// left.
     pub fn denied(&self) -> DeniedAnswer {
         let mut denied = DeniedAnswer { policies: BTreeMap::new(), near_limit: BTreeMap::new(), is_complete: true };
-        for metric in self.near_limit.collect().iter().flat_map(MetricFamily::get_metric) {
+        for metric in self.by_policy.near_limit.collect().iter().flat_map(MetricFamily::get_metric) {
             let policy = label(metric, "policy");
             if policy != OTHER {
                 *denied.near_limit.entry(policy.to_owned()).or_default() += count(metric);
             }
         }
-        for metric in self.decisions.collect().iter().flat_map(MetricFamily::get_metric) {
+        for metric in self.by_policy.decisions.collect().iter().flat_map(MetricFamily::get_metric) {
             let policy = label(metric, "policy");
             denied.is_complete &= policy != OTHER;
             if matches!(label(metric, "verdict"), "denied" | "shadow_denied") && policy != OTHER && policy != NONE {
@@ -193,23 +182,8 @@ pub struct DoorMetrics {
     unavailable: IntCounter,
     unavailable_allowed: IntCounter,
     unavailable_denied: IntCounter,
-    /// Handles of the labels in use: a lookup here is far cheaper than one in `decisions`.
-    table: ArcSwap<Table>,
-    /// Locked while `table` is replaced.
-    table_lock: Mutex<()>,
-    decisions: IntCounterVec,
-    near_limit: IntCounterVec,
+    by_policy: Arc<PolicyCounters>,
     door: &'static str,
-}
-
-type Table = HashMap<PolicyName, Vec<(String, LimitCounters)>>;
-
-#[derive(Clone)]
-struct LimitCounters {
-    admitted: IntCounter,
-    denied: IntCounter,
-    shadow_denied: IntCounter,
-    near_limit: IntCounter,
 }
 
 impl DoorMetrics {
@@ -218,13 +192,13 @@ impl DoorMetrics {
         let mut is_unmatched = true;
         for limit in verdict.limits() {
             is_unmatched = false;
-            self.with_counters(limit.policy, limit.name, |counters| match (limit.shadow, limit.exceeded) {
+            self.by_policy.count(verdict.rules(), self.door, &limit, |counters| match (limit.shadow, limit.exceeded) {
                 (true, true) => counters.shadow_denied.inc(),
                 (false, true) => counters.denied.inc(),
                 // A denied request is charged to no limit.
                 (_, false) if verdict.admitted => {
                     counters.admitted.inc();
-                    if limit.remaining * NEAR_PART < limit.limit {
+                    if limit.is_nearly_used() {
                         counters.near_limit.inc();
                     }
                 }
@@ -244,46 +218,6 @@ impl DoorMetrics {
             OnUnavailable::Deny => self.unavailable_denied.inc(),
         }
     }
-
-    fn with_counters(&self, policy: &PolicyName, limit: &str, count: impl FnOnce(&LimitCounters)) {
-        match find(&self.table.load(), policy, limit) {
-            Some(counters) => count(counters),
-            None => count(&self.add(policy, limit)),
-        }
-    }
-
-    fn add(&self, policy: &PolicyName, limit: &str) -> LimitCounters {
-        let _lock = self.table_lock.lock();
-        let table = self.table.load_full();
-        if let Some(counters) = find(&table, policy, limit) {
-            return counters.clone();
-        }
-        let label = policy_ref(policy);
-        match table.get(policy) {
-            None if table.len() >= LABELLED_POLICIES_MAX => return self.counters(OTHER, OTHER),
-            Some(limits) if limits.len() >= LABELLED_LIMITS_MAX => return self.counters(&label, OTHER),
-            _ => {}
-        }
-        let counters = self.counters(&label, limit);
-        let mut table = Table::clone(&table);
-        table.entry(policy.clone()).or_default().push((limit.to_owned(), counters.clone()));
-        self.table.store(Arc::new(table));
-        counters
-    }
-
-    fn counters(&self, policy: &str, limit: &str) -> LimitCounters {
-        let counter = |verdict| self.decisions.with_label_values(&[policy, limit, verdict, self.door]);
-        LimitCounters {
-            admitted: counter("admitted"),
-            denied: counter("denied"),
-            shadow_denied: counter("shadow_denied"),
-            near_limit: self.near_limit.with_label_values(&[policy, limit]),
-        }
-    }
-}
-
-fn find<'a>(table: &'a Table, policy: &PolicyName, limit: &str) -> Option<&'a LimitCounters> {
-    table.get(policy)?.iter().find_map(|(name, counters)| (name == limit).then_some(counters))
 }
 
 /// What the node reports about itself now. These metrics exist only for one scrape.
@@ -342,17 +276,15 @@ fn gauges(figures: &Figures) -> prometheus::Result<Vec<MetricFamily>> {
 fn limits(rules: &Rules) -> prometheus::Result<Vec<MetricFamily>> {
     let help = "Hits that a policy allows each client in the window, or slots; for a token bucket, its burst.";
     let gauge = IntGaugeVec::new(Opts::new("quorate_policy_limit", help), &["policy", "limit", "window"])?;
-    for (_, _, _, policy) in rules.policies().take(LABELLED_POLICIES_MAX) {
-        for limit in policy.limits.iter().take(LABELLED_LIMITS_MAX) {
-            let window = match limit.algorithm {
-                Algorithm::Concurrency => String::new(),
-                _ => quorate_crds::Duration::from_nanos(limit.window_ns)
-                    .map(|window| window.to_string())
-                    .unwrap_or_default(),
-            };
-            let allowed = if limit.algorithm == Algorithm::TokenBucket { limit.burst } else { limit.limit };
-            gauge.with_label_values(&[&policy_ref(&policy.name), &limit.name, &window]).set(number(allowed));
-        }
+    let limits = rules.policies().flat_map(|(.., policy)| policy.limits.iter().map(move |limit| (policy, limit)));
+    for (policy, limit) in limits.take(LABELLED_LIMITS_MAX) {
+        let window = match limit.algorithm {
+            Algorithm::Concurrency => String::new(),
+            _ => {
+                quorate_crds::Duration::from_nanos(limit.window_ns).map(|window| window.to_string()).unwrap_or_default()
+            }
+        };
+        gauge.with_label_values(&[&policy_ref(&policy.name), &limit.name, &window]).set(number(limit.capacity()));
     }
     // The text format has no place for a metric without values.
     Ok(gauge.collect().into_iter().filter(|family| !family.get_metric().is_empty()).collect())

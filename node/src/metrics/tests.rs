@@ -109,20 +109,23 @@ fn request_without_a_policy_or_a_decision_is_counted_too() {
 }
 
 #[test]
-fn policies_and_limits_beyond_the_bounds_are_counted_together() {
+fn largest_scrape_has_20_000_series_and_less_than_10_mb() {
     let metrics = Metrics::new().unwrap();
-    let door = metrics.door("http");
-    let name = |name: String| PolicyName { namespace: "n".to_owned(), name };
-    for i in 0..LABELLED_POLICIES_MAX + 5 {
-        door.with_counters(&name(format!("p{i}")), "a", |counters| counters.admitted.inc());
+    let names: Vec<String> = (0..16).map(|number| format!("{number:l>63}")).collect();
+    let limits: Vec<_> = names.iter().map(|name| (name.as_str(), 10, 1000)).collect();
+    let mut policies: Vec<_> = (0..260).map(|number| policy(&format!("{number:p>253}"), &limits)).collect();
+    for policy in &mut policies {
+        policy.name.namespace = "n".repeat(63);
     }
-    for i in 0..LABELLED_LIMITS_MAX + 3 {
-        door.with_counters(&name("p0".to_owned()), &format!("l{i}"), |counters| counters.admitted.inc());
+    let verdict = verdict(policies, vec![admits(9, 1); 260 * 16]);
+    for door in ["authorize", "http"] {
+        metrics.door(door).count(&verdict, SPAN);
     }
-    let decisions = decisions(&metrics);
-    assert!(decisions.contains(&r#"{door="http",limit="other",policy="other",verdict="admitted"} 5"#.to_owned()));
-    assert!(decisions.contains(&r#"{door="http",limit="other",policy="n/p0",verdict="admitted"} 4"#.to_owned()));
-    assert_eq!(decisions.len(), LABELLED_POLICIES_MAX + 1 + (LABELLED_LIMITS_MAX - 1) + 1);
+    let text = metrics.text(&Figures { rules: Arc::clone(verdict.rules()), ..figures() }, true).unwrap();
+    assert!(text.contains(r#"{door="authorize",limit="other",policy="other",verdict="admitted"} 160"#));
+    assert!(text.contains(r#"{door="http",limit="other",policy="other",verdict="admitted"} 4160"#));
+    assert_eq!(text.matches(r#"policy="nnn"#).count(), 20_000);
+    assert!(text.len() < 10_000_000, "{}", text.len());
 }
 
 #[test]
@@ -164,7 +167,7 @@ fn every_metric_is_documented() {
     metrics.waited("lock", Duration::ZERO);
     metrics.refused_peers.with_label_values(&["plain"]);
     metrics.refused_clients.with_label_values(&["token"]);
-    metrics.near_limit.with_label_values(&["p", "day"]);
+    metrics.by_policy.near_limit.with_label_values(&["p", "day"]);
     metrics.certificate_expires.with_label_values(&["peer"]);
     let text = text(&metrics);
     let names: BTreeSet<_> = text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next()).collect();

@@ -10,9 +10,10 @@ use quorate_limits::{CodecError, EncodedCommands, EncodedPart, PolicyName, encod
 use super::Node;
 use crate::consensus::Refused;
 use crate::peers::bootstrap::PromiseRequest;
-use crate::peers::forward::{ForwardAnswer, ReadAnswer};
+use crate::peers::forward::{ForwardAnswer, ReadAnswer, split_traced};
 use crate::peers::{Answer, Envelope, Kind, Refusal, decode, encode, encode_answer};
 use crate::platform::Platform;
+use crate::traces::{Span, in_span};
 use crate::transport::Service;
 
 impl<P: Platform> Service for Node<P> {
@@ -61,6 +62,10 @@ impl<P: Platform> Node<P> {
         }
         match envelope.kind {
             Kind::Forward => self.forwarded(envelope.from, body).await,
+            Kind::TracedForward => {
+                let (span, part) = split_traced(body).ok_or(Refusal::Malformed)?;
+                in_span(Span::from_remote(&span), self.forwarded(envelope.from, part)).await
+            }
             Kind::Read => self.read(envelope.from, body).await,
             Kind::Status => Ok(encode(&self.own_status())),
             Kind::Usage => {

@@ -16,6 +16,8 @@ pub struct ClusterUsage {
     pub members: usize,
     /// Those that reported in time, including this node.
     pub reporting: usize,
+    /// Of those, the ones that have counted for less than half of the time, because they have started since.
+    pub restarted: usize,
 }
 
 impl<P: Platform> Node<P> {
@@ -27,14 +29,17 @@ impl<P: Platform> Node<P> {
         // Older nodes do not know the request.
         let knows = self.consensus.state().has_reached(HOLDS);
         let asked = others.filter(|_| knows).map(|id| link.usage_of(*id, policy, SURVEY_TIMEOUT));
-        let (mut usage, mut reporting) = (self.limiter.usage(policy), 1);
+        let mut usage = self.limiter.usage(policy);
+        let mut spans = vec![usage.span];
         for answer in join_all(asked).await.into_iter().flatten() {
+            spans.push(answer.span);
             usage.add(answer);
-            reporting += 1;
         }
+        // Others have counted for one to two periods.
+        let restarted = spans.iter().filter(|span| **span < usage.span / 2).count();
         for policy in usage.policies.values_mut().filter(|_| policy.is_none()) {
             policy.clients.truncate(RETURNED_CLIENTS);
         }
-        ClusterUsage { usage, members: members.len().max(1), reporting }
+        ClusterUsage { usage, members: members.len().max(1), reporting: spans.len(), restarted }
     }
 }

@@ -41,6 +41,8 @@ pub enum Kind {
     StaleDisk = 11,
     /// What clients have used. Needs [`HOLDS`](quorate_limits::feature_level::HOLDS).
     Usage = 12,
+    /// [`Self::Forward`] for a request that is traced: a span, and the part. Needs the same feature level.
+    TracedForward = 13,
 }
 
 impl Kind {
@@ -58,6 +60,7 @@ impl Kind {
             10 => Self::Status,
             11 => Self::StaleDisk,
             12 => Self::Usage,
+            13 => Self::TracedForward,
             _ => return None,
         })
     }

@@ -1,7 +1,10 @@
 //! Messages to the leader: parts to commit, and reads.
 
+use bytes::Bytes;
 use quorate_limits::Outcome;
 use serde::{Deserialize, Serialize};
+
+use crate::traces::{REMOTE_SPAN_BYTES, RemoteSpan};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ForwardAnswer {
@@ -20,4 +23,16 @@ pub enum ReadAnswer {
     Outcomes(Vec<Outcome>, u64),
     /// This node does not lead, or cannot confirm it with a majority.
     NotLeader(Option<u64>),
+}
+
+/// The body of a message with a part whose request is traced: the span, and the part.
+pub fn with_trace(span: RemoteSpan, part: &[u8]) -> Vec<u8> {
+    [&span[..], part].concat()
+}
+
+/// The reverse of [`with_trace`]; `None` if the body is too short.
+pub fn split_traced(mut body: Bytes) -> Option<(RemoteSpan, Bytes)> {
+    let span = *body.first_chunk()?;
+    let part = body.split_off(REMOTE_SPAN_BYTES);
+    Some((span, part))
 }

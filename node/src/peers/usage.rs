@@ -38,6 +38,8 @@ pub struct ClientUsage {
     pub hits: u64,
     /// At least so many of them were denied.
     pub denied: u64,
+    /// At least so many were admitted while less than a fifth of a limit was left.
+    pub near_limit: u64,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,13 +52,17 @@ pub struct UsageAnswer {
 impl PolicyUsage {
     /// Adds clients. Those that are there already have the hits of both.
     pub fn add_clients(&mut self, clients: impl Iterator<Item = ClientUsage>) {
-        let mut all: BTreeMap<Vec<String>, (u64, u64)> = BTreeMap::new();
-        for ClientUsage { values, hits, denied } in std::mem::take(&mut self.clients).into_iter().chain(clients) {
-            let sum = all.entry(values).or_default();
-            *sum = (sum.0 + hits, sum.1 + denied);
-        }
-        let all = all.into_iter().map(|(values, (hits, denied))| ClientUsage { values, hits, denied });
-        self.clients = all.collect();
+        self.clients.extend(clients);
+        self.clients.sort_by(|one, other| one.values.cmp(&other.values));
+        self.clients.dedup_by(|client, kept| {
+            let is_same = client.values == kept.values;
+            if is_same {
+                kept.hits += client.hits;
+                kept.denied += client.denied;
+                kept.near_limit += client.near_limit;
+            }
+            is_same
+        });
         self.clients.sort_by_key(|client| std::cmp::Reverse(client.hits));
     }
 }
@@ -77,13 +83,9 @@ impl UsageAnswer {
     /// Leaves only the policies with the most hits, and this number of clients of each. What it leaves out is missing when
     /// answers are added, so it is a part of the error.
     pub fn shorten(&mut self, clients: usize) {
-        let mut hits: Vec<u64> = self.policies.values().map(|policy| policy.hits).collect();
-        hits.sort_unstable_by_key(|hits| std::cmp::Reverse(*hits));
-        let fewest = hits.get(POLICIES_MAX - 1).copied().unwrap_or_default();
-        self.policies.retain(|_, policy| policy.hits >= fewest);
-        while self.policies.len() > POLICIES_MAX {
-            self.policies.pop_last();
-        }
+        let mut policies: Vec<_> = std::mem::take(&mut self.policies).into_iter().collect();
+        policies.sort_by_key(|(_, policy)| std::cmp::Reverse(policy.hits));
+        self.policies.extend(policies.into_iter().take(POLICIES_MAX));
         for policy in self.policies.values_mut() {
             policy.error += policy.clients.get(clients).map_or(0, |client| client.hits);
             policy.clients.truncate(clients);

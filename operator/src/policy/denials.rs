@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use quorate_crds::QuotaPolicy;
-use quorate_crds::api::{DeniedAnswer, policy_ref};
+use quorate_crds::api::policy_ref;
+use quorate_crds::usage_api::DeniedAnswer;
 use tokio::time::Instant;
 
 use super::select::policy_name;

@@ -32,6 +32,7 @@ mod policies;
 mod rate_api;
 mod readme;
 mod security;
+mod traces;
 mod two_clusters;
 mod usage;
 mod windows;

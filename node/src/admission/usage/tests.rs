@@ -67,3 +67,12 @@ async fn clients_that_are_not_reported_are_a_part_of_the_error() {
     let errors = [None, Some(&name)].map(|policy| usage.answer(&rules, policy).policies[&name].error);
     assert_eq!(errors, [1, 0]);
 }
+
+#[test]
+fn busiest_policy_is_listed_although_the_others_tie() {
+    let used = |name: &str, hits| (policy(name, &[]).name, PolicyUsage { hits, ..PolicyUsage::default() });
+    let policies = (0..105).map(|number| used(&format!("p{number}"), 1)).chain([used("z", 5000)]).collect();
+    let mut answer = UsageAnswer { policies, ..UsageAnswer::default() };
+    answer.shorten(10);
+    assert_eq!(answer.policies.values().map(|policy| policy.hits).sum::<u64>(), 5099);
+}

@@ -26,6 +26,7 @@ use crate::node::{End, Node};
 use crate::peers::travel_time;
 use crate::platform::Tokio;
 use crate::telemetry;
+use crate::traces::Traces;
 
 pub(super) mod admin_socket;
 mod panics;
@@ -68,6 +69,8 @@ pub(super) async fn run(args: &ServeArgs) -> Result<(), Failure> {
         "starting"
     );
     let Ports { server, admin, raft, grpc, health, discovery } = ports;
+    let traces = settings.traces.as_ref().map(|traces| Traces::start(traces, &settings.node_name));
+    let traces = traces.transpose().map_err(Failure::Failed)?;
     let panics = Panics::watch();
     let metrics = Arc::new(Metrics::new().map_err(Failure::of)?);
     let security = Security::load(&settings.security, &metrics).map_err(|error| Failure::Invalid(vec![error]))?;
@@ -102,7 +105,11 @@ pub(super) async fn run(args: &ServeArgs) -> Result<(), Failure> {
         Err(error) => tracing::warn!("the admin API is not available through a Unix socket: {error}"),
     }
     let ended = serve_until_ended(node, &servers, settings.policies.as_deref(), &mut signals, &panics).await;
-    end(&settings, running, servers, signals, ended).await
+    let result = end(&settings, running, servers, signals, ended).await;
+    if let Some(traces) = traces {
+        traces.stop().await;
+    }
+    result
 }
 
 /// The largest policy set may arrive over a slow link.

@@ -3,12 +3,14 @@
 use std::fmt::Display;
 use std::io;
 
-use axum::body::{Body, Bytes};
+use axum::BoxError;
+use axum::body::{Body, Bytes, HttpBody};
 use axum::extract::{FromRequest, FromRequestParts, Path, Request};
 use axum::http::header::{CONTENT_TYPE, RETRY_AFTER};
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method, Response, StatusCode, Uri};
 use axum::response::IntoResponse;
+use http_body_util::{BodyExt as _, LengthLimitError, Limited};
 use quorate_crds::FieldError;
 use quorate_crds::api::{ErrorBody, Fault};
 use quorate_limits::OnUnavailable;
@@ -121,30 +123,38 @@ impl<T: DeserializeOwned + Send, S: Send + Sync> FromRequestParts<S> for PathPar
     }
 }
 
-/// The whole body, of at most `BYTES_MAX` bytes. Otherwise the response is an error: it was too long or too slow, the
-/// port's memory for bodies is in use, or the connection broke.
+/// The whole body, of at most `BYTES_MAX` bytes.
 pub(super) struct Whole<const BYTES_MAX: usize>(pub Bytes);
 
 impl<S: Send + Sync, const BYTES_MAX: usize> FromRequest<S> for Whole<BYTES_MAX> {
     type Rejection = Response<Body>;
 
-    async fn from_request(request: Request, state: &S) -> Result<Self, Response<Body>> {
-        let rejection = match Bytes::from_request(request, state).await {
-            Ok(body) => return Ok(Self(body)),
-            Err(rejection) => rejection,
-        };
-        let status = match given_up(&rejection) {
-            Some(io::ErrorKind::TimedOut) => StatusCode::REQUEST_TIMEOUT,
-            Some(_) => StatusCode::SERVICE_UNAVAILABLE,
-            None => rejection.status(),
-        };
-        if status == StatusCode::PAYLOAD_TOO_LARGE {
-            return Err(too_long(BYTES_MAX));
-        }
-        let retry_after = (status == StatusCode::SERVICE_UNAVAILABLE).then_some([(RETRY_AFTER, "1")]);
-        let response = error(status, format!("the body cannot be read: {}", rejection.body_text()));
-        Err((retry_after, response).into_response())
+    async fn from_request(request: Request, _: &S) -> Result<Self, Response<Body>> {
+        read(request.into_body()).await
     }
+}
+
+/// Reads a body to its end.
+///
+/// # Errors
+/// The response: the body was too long or too slow, the port's memory for bodies is in use, or the connection broke.
+pub(super) async fn read<B, const BYTES_MAX: usize>(body: B) -> Result<Whole<BYTES_MAX>, Response<Body>>
+where
+    B: HttpBody<Data = Bytes>,
+    B::Error: Into<BoxError>,
+{
+    let why = match Limited::new(body, BYTES_MAX).collect().await {
+        Ok(body) => return Ok(Whole(body.to_bytes())),
+        Err(why) if why.is::<LengthLimitError>() => return Err(too_long(BYTES_MAX)),
+        Err(why) => why,
+    };
+    let status = match given_up(&*why) {
+        Some(io::ErrorKind::TimedOut) => StatusCode::REQUEST_TIMEOUT,
+        Some(_) => StatusCode::SERVICE_UNAVAILABLE,
+        None => StatusCode::BAD_REQUEST,
+    };
+    let retry_after = (status == StatusCode::SERVICE_UNAVAILABLE).then_some([(RETRY_AFTER, "1")]);
+    Err((retry_after, error(status, format!("the body cannot be read: {why}"))).into_response())
 }
 
 #[cfg(test)]

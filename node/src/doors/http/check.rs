@@ -1,10 +1,7 @@
 //! `POST /v1/check`: accepts any domain, descriptors and hits, for one request or a batch of up to 1000.
 
-use std::sync::Arc;
-
-use axum::extract::{DefaultBodyLimit, State};
+use axum::extract::State;
 use axum::http::StatusCode;
-use axum::routing::{MethodRouter, post};
 use quorate_crds::api::{BatchAnswer, BatchResult, CheckBody, CheckRequest};
 use quorate_limits::OnUnavailable;
 
@@ -16,12 +13,11 @@ use crate::admission::{Unavailable, UnavailableReason};
 use crate::doors::access::Sender;
 use crate::doors::headers;
 
-/// The route, with its own maximum size of bodies.
-pub(super) fn route() -> MethodRouter<Arc<Doors>> {
-    post(check).layer(DefaultBodyLimit::max(CHECK_BODY_BYTES_MAX))
-}
-
-async fn check(State(doors): SharedDoors, sender: Sender, Whole(body): Whole<CHECK_BODY_BYTES_MAX>) -> HandlerResult {
+pub(super) async fn check(
+    State(doors): SharedDoors,
+    sender: Sender,
+    Whole(body): Whole<CHECK_BODY_BYTES_MAX>,
+) -> HandlerResult {
     let checks = CheckRequest::parse(&body).map_err(bad_request)?;
     if let Err(denied) = checks.domains().try_for_each(|domain| sender.check_domain(domain)) {
         return Ok(refuse(&denied, Callers::Clients));

@@ -43,8 +43,7 @@ pub(super) fn to_answer(verdict: &Verdict) -> CheckAnswer {
 /// Of the limits that deny a request, the one with the longest wait.
 pub(super) fn denied_by(verdict: &Verdict) -> Option<LimitReport<'_>> {
     let against = verdict.limits().filter(|limit| limit.exceeded && !limit.shadow && !verdict.admitted);
-    // A limit that never admits the request counts as the longest.
-    against.max_by_key(|limit| (limit.retry.is_none(), limit.retry))
+    against.max_by_key(LimitReport::wait)
 }
 
 /// The result of a request that is admitted without a decision, as the policies say.

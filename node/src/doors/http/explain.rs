@@ -7,18 +7,16 @@ use std::time::Duration;
 
 use axum::extract::State;
 use axum::http::{StatusCode, Uri};
-use quorate_crds::api::{
-    AppliedPolicy, CheckBody, Entry, ExplainAnswer, ExplainedLimit, OTHER_POLICIES_MAX, OtherPolicy, parse_body,
-    policy_ref,
-};
+use quorate_crds::api::{CheckBody, Entry, parse_body, policy_ref};
 use quorate_crds::quota_policy::DEFAULT_DOMAIN;
+use quorate_crds::usage_api::{AppliedPolicy, ExplainAnswer, ExplainedLimit, OTHER_POLICIES_MAX, OtherPolicy};
 use quorate_limits::{Descriptor, KeyMatch, Miss, Request, ValueMatch};
 
 use super::answer::{HandlerResult, Whole, bad_request};
 use super::check_json::{bounded, denied_by};
 use super::guard::{Callers, refuse};
 use super::query::{BadEncoding, parameters};
-use super::{BODY_BYTES_MAX, DECISION_DEADLINE, Doors, SharedDoors, answer};
+use super::{CHECK_BODY_BYTES_MAX, DECISION_DEADLINE, Doors, SharedDoors, answer};
 use crate::admission::{Consistency, LimitReport, Verdict};
 use crate::doors::access::Sender;
 use crate::doors::headers::whole_seconds;
@@ -47,7 +45,7 @@ pub(super) async fn explain_client(State(doors): SharedDoors, sender: Sender, ur
 pub(super) async fn explain(
     State(doors): SharedDoors,
     sender: Sender,
-    Whole(body): Whole<BODY_BYTES_MAX>,
+    Whole(body): Whole<CHECK_BODY_BYTES_MAX>,
 ) -> HandlerResult {
     answer(&doors, &sender, parse_body(&body).map_err(bad_request)?).await
 }
@@ -103,8 +101,7 @@ fn to_answer(request: &Request, verdict: &Verdict) -> ExplainAnswer {
 }
 
 fn client(keys: &[String], descriptor: &Descriptor) -> BTreeMap<String, String> {
-    let counted = |key: &String| descriptor.entries.iter().find(|(name, _)| name == key).cloned();
-    keys.iter().filter_map(counted).collect()
+    keys.iter().filter_map(|key| Some((key.clone(), descriptor.value(key)?.to_owned()))).collect()
 }
 
 fn conditions(matches: &[KeyMatch]) -> String {
@@ -154,6 +151,7 @@ fn summary(verdict: &Verdict, hits: i64) -> String {
         |limit| {
             let when = match limit.retry {
                 None => format!("; it never admits {hits} at a time"),
+                Some(_) if limit.window.is_zero() => "; it admits the request when slots are released".to_owned(),
                 Some(Duration::ZERO) => String::new(),
                 Some(retry) => format!("; it admits the request in {}", rough(whole_seconds(retry))),
             };

@@ -1,14 +1,11 @@
-//! The routes for monitoring: `/health`, `/ready` and `/metrics`.
+//! The routes for probes: `/health` and `/ready`.
 
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::header::CONTENT_TYPE;
 use axum::http::{Response, StatusCode};
-use axum::response::IntoResponse as _;
-use prometheus::TEXT_FORMAT;
 use serde_json::json;
 
-use super::{Doors, SharedDoors, answer};
+use super::{SharedDoors, answer};
 
 /// `GET /health`: succeeds if the process responds. It also reports low disk space, but still succeeds, because a
 /// restart would not help.
@@ -28,22 +25,5 @@ pub(super) async fn ready(State(doors): SharedDoors) -> Response<Body> {
         Err(reason) => {
             answer::json(StatusCode::SERVICE_UNAVAILABLE, &json!({ "status": "not ready", "reason": reason }))
         }
-    }
-}
-
-/// `GET /metrics` on the data port.
-pub(super) async fn metrics(State(doors): SharedDoors) -> Response<Body> {
-    encode(&doors, true)
-}
-
-/// `GET /metrics` on the health port, which needs no credentials.
-pub(super) async fn metrics_without_clients(State(doors): SharedDoors) -> Response<Body> {
-    encode(&doors, false)
-}
-
-fn encode(doors: &Doors, names_clients: bool) -> Response<Body> {
-    match doors.metrics.text(&doors.node.figures(), names_clients) {
-        Ok(text) => ([(CONTENT_TYPE, TEXT_FORMAT)], text).into_response(),
-        Err(error) => answer::error(StatusCode::INTERNAL_SERVER_ERROR, format!("cannot encode the metrics: {error}")),
     }
 }

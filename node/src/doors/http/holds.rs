@@ -9,21 +9,26 @@ use axum::extract::State;
 use axum::http::{Response, StatusCode};
 use axum::routing::{get, post};
 use quorate_crds::api::{
-    CheckBody, HoldAnswer, HoldBody, HoldOptions, RenewHoldBody, SettleBody, SettledAnswer, parse_body,
+    CheckBody, HoldAnswer, HoldBody, HoldOptions, RenewHoldBody, SettleBody, SettledAnswer, parse_body, policy_ref,
 };
 use quorate_crds::lock_api::RenewedAnswer;
+use quorate_crds::usage_api::{HeldCharge, HoldList, LiveHold};
 use quorate_limits::{HoldCommand, HoldId, HoldOutcome, Request, Rules, SLOTS_MAX, Settled};
 use serde_json::json;
 
 use super::answer::{HandlerResult, PathParts, Whole, bad_request};
 use super::check_json::{allowed, bounded, to_answer};
 use super::guard::{Callers, refuse};
-use super::locks::{ID_BYTES_MAX, NAME_BYTES_MAX, TTL, WAIT_MAX, nanos, own_seconds, span, text};
+use super::locks::{ID_BYTES_MAX, NAME_BYTES_MAX, TTL, WAIT_MAX, nanos, own_seconds, seconds, span, text};
 use super::{BODY_BYTES_MAX, DECISION_DEADLINE, Doors, SharedDoors, answer};
 use crate::admission::{AttemptOptions, AttemptVerdict, Reservation, Unavailable};
 use crate::doors::access::Sender;
 use crate::doors::headers;
 use crate::doors::request_bounds::HITS_MAX;
+
+/// Maximum number of reservations in a list, and of the limits of each.
+const LISTED_MAX: usize = 100;
+const LISTED_CHARGES_MAX: usize = 10;
 
 pub(super) fn routes() -> Router<Arc<Doors>> {
     Router::new()
@@ -31,6 +36,24 @@ pub(super) fn routes() -> Router<Arc<Doors>> {
         .route("/v1/holds/{id}", get(find).delete(release))
         .route("/v1/holds/{id}/settle", post(settle))
         .route("/v1/holds/{id}/renew", post(renew))
+}
+
+/// `GET /v1/holds`: reservations in force, of the domains that the sender may use.
+pub(super) async fn list(State(doors): SharedDoors, sender: Sender) -> Response<Body> {
+    let rules = doors.node.rules();
+    let live = doors.node.limiter().live_holds(LISTED_MAX).into_iter();
+    let own = live.filter(|hold| sender.may_use(|domain| rules.is_id_in(domain, hold.id.0)));
+    let holds = own.map(|hold| LiveHold {
+        owner: hold.owner().map(ToOwned::to_owned),
+        expires_in_seconds: seconds(hold.left_ns),
+        charges: hold
+            .charges()
+            .filter_map(|(policy, limit, hits)| Some((&rules.policy(policy)?.name, limit, hits)))
+            .take(LISTED_CHARGES_MAX)
+            .map(|(policy, limit, hits)| HeldCharge { policy: policy_ref(policy), limit: limit.to_owned(), hits })
+            .collect(),
+    });
+    answer::json(StatusCode::OK, &HoldList { holds: holds.collect() })
 }
 
 async fn reserve(State(doors): SharedDoors, sender: Sender, Whole(body): Whole<BODY_BYTES_MAX>) -> HandlerResult {
@@ -86,12 +109,14 @@ pub(super) async fn attempt(
     let request = bounded(check).map_err(bad_request)?;
     let is_reservation = hold.is_some();
     let reservation = hold.map(|hold| reservation(hold, &request, &rules)).transpose().map_err(bad_request)?;
-    let may_wait = reservation.as_ref().is_some_and(|reservation| !reservation.wait.is_zero());
+    let wait = reservation.as_ref().map_or(StdDuration::ZERO, |reservation| reservation.wait);
     let options = AttemptOptions { is_partial, key, reservation };
     let outcome = doors.node.limiter().attempt(&request, options, DECISION_DEADLINE).await;
-    if may_wait {
+    if !wait.is_zero() {
         doors.metrics.waited("hold", since.elapsed());
     }
+    // A client that has agreed to wait does not make the decision slow.
+    let since = since + wait.min(since.elapsed());
     let (verdict, hits, hold) = match outcome {
         Ok(Ok(AttemptVerdict { verdict, hits, hold, .. })) => (verdict, hits, hold),
         Ok(Err(outcome)) => return Ok(respond(&outcome)),

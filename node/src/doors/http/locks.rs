@@ -282,7 +282,7 @@ async fn release_owner(
 }
 
 /// Seconds with three decimals, rounded down.
-fn seconds(ns: u64) -> f64 {
+pub(super) fn seconds(ns: u64) -> f64 {
     #[expect(clippy::cast_precision_loss, reason = "milliseconds of at most a few days")]
     let millis = (ns / 1_000_000) as f64;
     millis / 1000.0

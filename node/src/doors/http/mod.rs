@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use axum::Router;
-use axum::extract::{DefaultBodyLimit, State};
+use axum::extract::State;
 use axum::http::StatusCode;
 use axum::middleware::from_fn_with_state;
 use axum::routing::{delete, get, post, put};
@@ -13,6 +13,7 @@ use quorate_crds::quota_policy::DEFAULT_DOMAIN;
 
 use self::guard::{Callers, guard};
 use self::policies::RenderedList;
+use self::scrapes::Scrapes;
 use super::access::Access;
 use super::caller::Caller;
 use super::request_bounds::{DESCRIPTORS_MAX, DOMAIN_BYTES_MAX, ENTRIES_MAX, ENTRY_BYTES_MAX};
@@ -38,6 +39,7 @@ mod locks;
 mod policies;
 mod query;
 mod rate;
+mod scrapes;
 mod shortcut;
 mod stats;
 #[cfg(test)]
@@ -57,7 +59,7 @@ pub(crate) use bucket::parse_body as parse_bucket;
 pub use cluster::LoadedKeys;
 #[cfg(feature = "testing")]
 pub(crate) use rate::parse_query;
-pub use shortcut::Shortcut;
+pub use shortcut::{Shortcut, answer_check};
 
 /// The default deadline of a decision.
 pub const DECISION_DEADLINE: Duration = Duration::from_secs(3);
@@ -94,6 +96,7 @@ pub struct Doors {
     gateways: Caller,
     bucket_callers: Caller,
     policy_list: RenderedList,
+    scrapes: Scrapes,
     /// The last answer about the use of all policies.
     recent_usage: tokio::sync::Mutex<Option<(Instant, ClusterUsage)>>,
     settings: DoorSettings,
@@ -126,6 +129,7 @@ impl Doors {
             node,
             metrics,
             policy_list: RenderedList::default(),
+            scrapes: Scrapes::default(),
             recent_usage: tokio::sync::Mutex::default(),
             settings,
             keys,
@@ -136,11 +140,11 @@ impl Doors {
     pub fn data_routes(self: &Arc<Self>, access: &Access) -> Router {
         let decide = |callers, routes| guard(access, Role::Decide, callers, routes);
         // Metrics name clients and policies.
-        let reads = state_routes().route("/raft/stats", get(stats::stats)).route("/metrics", get(health::metrics));
+        let reads = state_routes().route("/raft/stats", get(stats::stats)).route("/metrics", get(scrapes::metrics));
         let mut routes = open_routes()
             .merge(guard(access, Role::Read, Callers::Clients, reads))
             .merge(guard(access, Role::Policy, Callers::Clients, Router::new().route("/bucket", post(bucket::create))))
-            .merge(decide(Callers::Clients, Router::new().route("/v1/check", check::route())))
+            .merge(decide(Callers::Clients, Router::new().route("/v1/check", post(check::check))))
             .merge(decide(Callers::ClientsOf(BUCKET_DOMAIN), Router::new().route("/example", get(bucket::example))))
             .merge(decide(
                 Callers::ClientsOf(DEFAULT_DOMAIN),
@@ -159,12 +163,12 @@ impl Doors {
         if self.settings.ui || access.is_required {
             routes = routes.merge(guard(access, Role::Read, Callers::Clients, usage::routes()));
         }
-        self.finish(routes, BODY_BYTES_MAX)
+        self.finish(routes)
     }
 
     /// The routes of the health port. Clients cannot use up the connections of probes and scrapers.
     pub fn health_routes(self: &Arc<Self>) -> Router {
-        self.finish(probe_routes().route("/metrics", get(health::metrics_without_clients)), 0)
+        self.finish(probe_routes().route("/metrics", get(scrapes::metrics_without_clients)))
     }
 
     /// The routes of the admin port. It also serves the status that the Kubernetes operator reads.
@@ -188,15 +192,11 @@ impl Doors {
             ))
             .merge(guard(access, Role::Policy, Callers::Clients, audited(policies)))
             .merge(guard(access, Role::Member, Callers::Clients, audited(members)));
-        self.finish(routes, quorate_crds::SET_BYTES_MAX)
+        self.finish(routes)
     }
 
-    fn finish(self: &Arc<Self>, routes: Router<Arc<Self>>, body_bytes_max: usize) -> Router {
-        routes
-            .fallback(answer::not_found)
-            .method_not_allowed_fallback(answer::not_found)
-            .layer(DefaultBodyLimit::max(body_bytes_max))
-            .with_state(Arc::clone(self))
+    fn finish(self: &Arc<Self>, routes: Router<Arc<Self>>) -> Router {
+        routes.fallback(answer::not_found).method_not_allowed_fallback(answer::not_found).with_state(Arc::clone(self))
     }
 }
 
@@ -210,7 +210,7 @@ fn state_routes() -> Router<Arc<Doors>> {
     Router::new()
         .route("/v1/policies", get(policies::list))
         .route("/v1/policies/{namespace}/{name}", get(policies::get))
-        .route("/v1/denied", get(policies::denied))
+        .route("/v1/denied", get(scrapes::denied))
         .route("/v1/cluster", get(cluster::cluster))
         .route("/v1/explain", get(explain::explain_client).post(explain::explain))
 }

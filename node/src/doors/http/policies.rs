@@ -85,11 +85,6 @@ pub(super) fn unknown(name: &PolicyName) -> Response<Body> {
     answer::error(StatusCode::NOT_FOUND, text)
 }
 
-/// `GET /v1/denied`: how many requests each policy denied on this node since its start.
-pub(super) async fn denied(State(doors): SharedDoors) -> Response<Body> {
-    answer::json(StatusCode::OK, &doors.metrics.denied())
-}
-
 fn view(owner: Owner, revision: u64, policy: &Policy) -> PolicyView {
     PolicyView { policy: QuotaPolicy::from(policy), revision, owner }
 }

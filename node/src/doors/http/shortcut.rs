@@ -1,18 +1,19 @@
 //! Answers the most frequent requests without the router.
 //!
-//! For `POST /rate/increment` and `/v1/authorize` over HTTP/1.1, routing costs as much as the decision: several boxed
-//! futures and bodies, and a map of extensions. It is possible because such a request needs nothing of what the port does
-//! for others: no check of the sender, no body, and a small response. The connection itself bounds the response, because
-//! HTTP/1.1 has one at a time.
+//! Routing costs as much as the decision: several boxed futures and bodies, and a map of extensions. It is only needed to
+//! check who sends a request.
 
 use std::future::Future;
 use std::sync::Arc;
 
-use axum::body::{Body, HttpBody};
+use axum::BoxError;
+use axum::body::{Body, Bytes, HttpBody};
 use axum::extract::State;
 use axum::http::{Method, Request, Response, Version};
+use axum::response::IntoResponse as _;
 
-use super::{Doors, authorize, rate};
+use super::answer::read;
+use super::{Doors, authorize, check, rate};
 use crate::doors::access::{Access, Sender};
 
 /// The data port's shortcut. Empty for other ports.
@@ -30,7 +31,8 @@ impl Shortcut {
         Self((!access.is_required).then(|| Arc::clone(doors)))
     }
 
-    /// The response, if this is such a request.
+    /// The response to `POST /rate/increment` or `/v1/authorize` over HTTP/1.1. It needs no bound on its memory, because it
+    /// is small, and a connection has one at a time.
     pub fn answer<'a, B: HttpBody>(
         &'a self,
         request: &'a Request<B>,
@@ -49,5 +51,22 @@ impl Shortcut {
                 Frequent::Authorize => authorize::decide(doors, &Sender::default(), uri, headers).await,
             }
         })
+    }
+
+    /// What answers `POST /v1/check`, if this is such a request.
+    pub fn for_check<B>(&self, request: &Request<B>) -> Option<&Arc<Doors>> {
+        self.0.as_ref().filter(|_| request.method() == Method::POST && request.uri().path() == "/v1/check")
+    }
+}
+
+/// The response to `POST /v1/check` with this body.
+pub async fn answer_check<B>(doors: &Arc<Doors>, body: B) -> Response<Body>
+where
+    B: HttpBody<Data = Bytes> + Send,
+    B::Error: Into<BoxError>,
+{
+    match read(body).await {
+        Ok(body) => check::check(State(Arc::clone(doors)), Sender::default(), body).await.into_response(),
+        Err(refusal) => refusal,
     }
 }

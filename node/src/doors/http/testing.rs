@@ -116,7 +116,7 @@ impl Alone {
             raft_address: "127.0.0.1:1".to_owned(),
             bootstrap_expect,
             first_policies: vec![DefaultLimit { limit: 2, window: Duration::from_hours(24) }.policy(), bucket_policy()],
-            counters_max: 1000,
+            counters_max: 100_000,
             disk_reserve: 0,
             tuning: Tuning::default(),
             replacing: ReplacementRules::default(),

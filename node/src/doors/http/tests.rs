@@ -48,6 +48,31 @@ async fn rate_api_counts_to_the_limit_checks_and_resets() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn usage_of_clients_is_json_or_csv() {
+    let Alone { data, .. } = &Alone::ready().await;
+    for client in ["a", "a", "a", "%22b%22"] {
+        post(data, &format!("/rate/increment?client_id={client}"), "").await;
+    }
+    let usage = get(data, "/v1/usage").await.json();
+    assert_eq!((&usage["members"], &usage["reporting"], &usage["restarted"]), (&json!(1), &json!(1), &json!(0)));
+    // The limit is 2. After the second hit nothing is left, and the third is denied.
+    let heaviest = json!({ "client": { "client_id": "a" }, "hits": 3, "denied": 1, "nearLimit": 1 });
+    assert_eq!(usage["policies"][0]["clients"][0], heaviest);
+    let csv = get(data, "/v1/usage/quorate/default?format=csv").await;
+    assert_eq!(csv.header("content-type"), "text/csv; charset=utf-8");
+    let text = String::from_utf8(csv.body.to_vec()).unwrap();
+    let lines: Vec<_> = text.split("\r\n").map(|line| line.rsplit_once(',').map_or(line, |(line, _)| line)).collect();
+    let expected = [
+        "policy,client,hits,denied,near_limit",
+        r#"quorate/default,"client_id=a",3,1,1"#,
+        r#"quorate/default,"client_id=""b""",1,0,0"#,
+        "",
+    ];
+    assert_eq!(lines, expected);
+    assert_eq!(get(data, "/v1/usage?format=xml").await.json()["error"], "format: give json or csv");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn policies_are_put_listed_applied_and_deleted() {
     let Alone { data, admin, .. } = &Alone::ready().await;
     let put = ask(admin, Method::PUT, "/v1/policies/shop/one", QUOTA).await;
@@ -350,6 +375,7 @@ const ROUTES: &[(&str, &str, &[&str])] = &[
     ("DELETE", "/v1/policies/{namespace}/{name}", &[ADMIN]),
     ("POST", "/v1/policies:apply", &[ADMIN]),
     ("GET", "/v1/denied", &[DATA, ADMIN]),
+    ("GET", "/v1/holds", &[DATA, ADMIN]),
     ("GET", "/v1/explain", &[DATA, ADMIN]),
     ("POST", "/v1/explain", &[DATA, ADMIN]),
     ("GET", "/v1/usage", &[DATA, ADMIN]),

@@ -1,18 +1,23 @@
 //! `GET /v1/usage`: who has used the quotas of the cluster recently.
 
+use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use axum::Router;
 use axum::body::Body;
-use axum::extract::State;
+use axum::extract::{RawQuery, State};
+use axum::http::header::CONTENT_TYPE;
 use axum::http::{Response, StatusCode};
+use axum::response::IntoResponse as _;
 use axum::routing::get;
-use quorate_crds::api::{ClientUsage, PolicyUsage, UsageAnswer, policy_ref};
+use quorate_crds::api::policy_ref;
+use quorate_crds::usage_api::{ClientUsage, PolicyUsage, UsageAnswer};
 use quorate_limits::{PolicyName, Rules};
 
-use super::answer::PathParts;
-use super::{Doors, SharedDoors, answer};
+use super::answer::{HandlerResult, PathParts, bad_request};
+use super::query::parameter;
+use super::{Doors, SharedDoors, answer, holds};
 use crate::doors::access::Sender;
 use crate::node::ClusterUsage;
 use crate::peers::usage;
@@ -21,18 +26,22 @@ use crate::peers::usage;
 const RECENT: Duration = Duration::from_secs(1);
 
 pub(super) fn routes() -> Router<Arc<Doors>> {
-    Router::new().route("/v1/usage", get(usage)).route("/v1/usage/{namespace}/{name}", get(usage_of))
+    Router::new()
+        .route("/v1/usage", get(usage))
+        .route("/v1/usage/{namespace}/{name}", get(usage_of))
+        .route("/v1/holds", get(holds::list))
 }
 
 /// `GET /v1/usage`: the policies that are used most, and the heaviest clients of each.
-async fn usage(State(doors): SharedDoors, sender: Sender) -> Response<Body> {
+async fn usage(State(doors): SharedDoors, sender: Sender, RawQuery(query): RawQuery) -> HandlerResult {
+    let format = Format::of(query.as_deref()).map_err(bad_request)?;
     let mut recent = doors.recent_usage.lock().await;
     let usage = match &*recent {
         Some((at, usage)) if at.elapsed() < RECENT => usage.clone(),
         _ => recent.insert((Instant::now(), doors.node.usage(None).await)).1.clone(),
     };
     drop(recent);
-    answer::json(StatusCode::OK, &to_answer(usage, &doors.node.rules(), &sender))
+    Ok(format.answer(&to_answer(usage, &doors.node.rules(), &sender)))
 }
 
 /// `GET /v1/usage/{namespace}/{name}`: the heaviest clients of one policy.
@@ -40,21 +49,64 @@ async fn usage_of(
     State(doors): SharedDoors,
     sender: Sender,
     PathParts((namespace, name)): PathParts<(String, String)>,
-) -> Response<Body> {
+    RawQuery(query): RawQuery,
+) -> HandlerResult {
+    let format = Format::of(query.as_deref()).map_err(bad_request)?;
     let name = PolicyName { namespace, name };
     let rules = doors.node.rules();
     if rules.find(&name).is_none() {
-        return super::policies::unknown(&name);
+        return Ok(super::policies::unknown(&name));
     }
-    answer::json(StatusCode::OK, &to_answer(doors.node.usage(Some(&name)).await, &rules, &sender))
+    Ok(format.answer(&to_answer(doors.node.usage(Some(&name)).await, &rules, &sender)))
+}
+
+/// The parameter `format`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Format {
+    Json,
+    Csv,
+}
+
+impl Format {
+    fn of(query: Option<&str>) -> Result<Self, String> {
+        match parameter(query, "format") {
+            Ok(None) => Ok(Self::Json),
+            Ok(Some(format)) if format == "json" => Ok(Self::Json),
+            Ok(Some(format)) if format == "csv" => Ok(Self::Csv),
+            _ => Err("format: give json or csv".to_owned()),
+        }
+    }
+
+    fn answer(self, usage: &UsageAnswer) -> Response<Body> {
+        match self {
+            Self::Json => answer::json(StatusCode::OK, usage),
+            Self::Csv => ([(CONTENT_TYPE, "text/csv; charset=utf-8")], to_csv(usage)).into_response(),
+        }
+    }
+}
+
+/// A line for each client, as in RFC 4180.
+fn to_csv(usage: &UsageAnswer) -> String {
+    let mut csv = "policy,client,hits,denied,near_limit,seconds\r\n".to_owned();
+    for policy in &usage.policies {
+        for ClientUsage { client, hits, denied, near_limit } in &policy.clients {
+            let client: Vec<_> = client.iter().map(|(key, value)| format!("{key}={value}")).collect();
+            let client = client.join(" ").replace('"', "\"\"");
+            let (name, seconds) = (&policy.policy, usage.seconds);
+            let _ = write!(csv, "{name},\"{client}\",{hits},{denied},{near_limit},{seconds}\r\n");
+        }
+    }
+    csv
 }
 
 /// Leaves out policies of domains that the sender may not use.
-fn to_answer(ClusterUsage { usage, members, reporting }: ClusterUsage, rules: &Rules, sender: &Sender) -> UsageAnswer {
+fn to_answer(counted: ClusterUsage, rules: &Rules, sender: &Sender) -> UsageAnswer {
+    let ClusterUsage { usage, members, reporting, restarted } = counted;
     let client = |keys: &[String], usage: usage::ClientUsage| ClientUsage {
         client: keys.iter().cloned().zip(usage.values).collect(),
         hits: usage.hits,
         denied: usage.denied,
+        near_limit: usage.near_limit,
     };
     // Without its keys, what a policy has counted says nothing. It was deleted a moment ago.
     let known = usage.policies.into_iter().filter_map(|(name, usage)| Some((rules.find(&name)?.3, usage)));
@@ -69,5 +121,5 @@ fn to_answer(ClusterUsage { usage, members, reporting }: ClusterUsage, rules: &R
         })
         .collect();
     policies.sort_by_key(|policy| std::cmp::Reverse(policy.hits));
-    UsageAnswer { seconds: usage.span.as_secs(), members, reporting, policies }
+    UsageAnswer { seconds: usage.span.as_secs(), members, reporting, restarted, policies }
 }

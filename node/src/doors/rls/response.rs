@@ -62,8 +62,7 @@ fn status(code: Code) -> DescriptorStatus {
 /// Orders limits that deny the request before others, and the longest wait first.
 fn is_tighter(one: &LimitReport<'_>, other: &LimitReport<'_>) -> bool {
     match (one.exceeded, other.exceeded) {
-        // A limit that never admits the request counts as the longest.
-        (true, true) => (one.retry.is_none(), one.retry) > (other.retry.is_none(), other.retry),
+        (true, true) => one.wait() > other.wait(),
         (false, false) => one.remaining < other.remaining,
         (is_exceeded, _) => is_exceeded,
     }

@@ -1,4 +1,7 @@
 use axum::http::Method;
+use futures::future::join_all;
+use rand::rngs::StdRng;
+use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
 
 use super::*;
@@ -94,21 +97,32 @@ async fn explanation_equals_the_decision_that_follows_and_changes_nothing() {
                 {"name": "hour", "algorithm": "SlidingWindow", "limit": 9, "window": "1h"},
                 {"name": "burst", "algorithm": "TokenBucket", "limit": 1, "window": "24h", "burst": 10}
             ],
-            "overrides": [{"match": [{"key": "client_id", "exact": "c1"}], "limits": [{"name": "day", "limit": 5}]}]
+            "overrides": [{"match": [{"key": "client_id", "prefix": "c1"}], "limits": [{"name": "day", "limit": 5}]}]
         }),
     )
     .await;
-    let mut denied = 0;
-    for turn in 0..100_u32 {
-        let (client, hits) = (turn * 7 % 5, turn * 11 % 4);
-        let body = json!({"descriptors": [[{"key": "client_id", "value": format!("c{client}")}]], "hits": hits});
-        let predicted = ask(&alone.data, Method::POST, "/v1/explain", body.to_string()).await.json();
-        let decided = ask(&alone.data, Method::POST, "/v1/check", body.to_string()).await.json();
-        assert_eq!(predicted["admitted"], decided["admitted"], "{body}: {predicted} {decided}");
-        let remaining =
-            |limits: &Value| limits.as_array().unwrap().iter().map(|l| l["remaining"].clone()).collect::<Vec<_>>();
-        assert_eq!(remaining(&predicted["policies"][0]["limits"]), remaining(&decided["limits"]), "{body}");
-        denied += u32::from(decided["admitted"] == false);
-    }
-    assert!((20..80).contains(&denied), "{denied} of 100 were denied");
+    // Users ask at the same time, each for its own clients.
+    let mut random = StdRng::seed_from_u64(1);
+    let users = (0..100).map(|user| {
+        let cases: Vec<_> = (0..100).map(|_| (random.random_range(0..5), random.random_range(0..4))).collect();
+        let alone = &alone;
+        async move {
+            let mut denied = 0;
+            for (client, hits) in cases {
+                let entry = json!({"key": "client_id", "value": format!("c{client}-{user}")});
+                let body = json!({"descriptors": [[entry]], "hits": hits}).to_string();
+                let predicted = ask(&alone.data, Method::POST, "/v1/explain", body.clone()).await.json();
+                let decided = ask(&alone.data, Method::POST, "/v1/check", body.clone()).await.json();
+                assert_eq!(predicted["admitted"], decided["admitted"], "{body}: {predicted} {decided}");
+                let remaining = |limits: &Value| {
+                    limits.as_array().unwrap().iter().map(|limit| limit["remaining"].clone()).collect::<Vec<_>>()
+                };
+                assert_eq!(remaining(&predicted["policies"][0]["limits"]), remaining(&decided["limits"]), "{body}");
+                denied += u32::from(decided["admitted"] == false);
+            }
+            denied
+        }
+    });
+    let denied: u32 = join_all(users).await.into_iter().sum();
+    assert!((2000..8000).contains(&denied), "{denied} of 10000 were denied");
 }

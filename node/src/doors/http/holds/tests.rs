@@ -53,6 +53,23 @@ async fn reservation_is_settled_once_and_the_rest_is_available_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn reservations_in_force_are_listed_without_their_ids() {
+    let alone = ready().await;
+    let list = async || ask(&alone.data, Method::GET, "/v1/holds", "").await.json()["holds"].clone();
+    let reserved =
+        post(&alone, "/v1/holds", request(&json!({ "hits": 5, "ttl": "2m", "owner": "batch" }))).await.json();
+    post(&alone, "/v1/holds", request(&json!({ "hits": 3, "ttl": "1m" }))).await;
+    let charged = |hits| json!([{ "policy": "default/tokens", "limit": "day", "hits": hits }]);
+    let holds = list().await;
+    assert_eq!((&holds[0]["owner"], &holds[0]["charges"]), (&Value::Null, &charged(3)));
+    assert_eq!((&holds[1]["owner"], &holds[1]["charges"]), (&json!("batch"), &charged(5)));
+    assert!(holds[1]["expiresInSeconds"].as_f64().unwrap() > 110.0 && holds[1].get("id").is_none(), "{holds}");
+    let path = format!("/v1/holds/{}/settle", reserved["hold"]["id"].as_str().unwrap());
+    post(&alone, &path, json!({ "hits": 5 })).await;
+    assert_eq!(list().await.as_array().unwrap().len(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn check_with_an_id_is_charged_once_and_a_partial_one_gets_what_is_left() {
     let alone = ready().await;
     let once = request(&json!({ "hits": 300, "id": "order-7" }));

@@ -134,11 +134,12 @@ const clientText = (client) => Object.entries(client).map(([key, value]) => `${k
 
 function showClients() {
   const minutes = Math.max(1, Math.round(usage.seconds / 60));
-  find("span").textContent = `In the last ${minutes} min, from ${usage.reporting} of ${usage.members} members`;
+  const restarted = usage.restarted > 0 ? `; ${usage.restarted} restarted and lost its earlier counts` : "";
+  find("span").textContent = `In the last ${minutes} min, from ${usage.reporting} of ${usage.members} members${restarted}`;
   const clients = usage.policies.flatMap(({ policy, clients }) => clients.map((client) => ({ policy, ...client })));
   clients.sort((a, b) => b.hits - a.hits);
-  fill("clients", clients.slice(0, 20).map(({ policy, client, hits, denied }) =>
-    row([policy, clientText(client), hits - denied, denied])), "No policy was used.");
+  fill("clients", clients.slice(0, 20).map(({ policy, client, hits, denied, nearLimit }) =>
+    row([policy, clientText(client), hits - denied, denied, nearLimit])), "No policy was used.");
 }
 
 function remember() {
@@ -149,11 +150,20 @@ function remember() {
   }
 }
 
+const inSeconds = (seconds) => `${Math.ceil(seconds)} s`;
+
+async function showHolds() {
+  const { holds } = await get("v1/holds");
+  fill("holds", holds.map(({ owner, expiresInSeconds, charges }) => row([
+    charges.map(({ policy, limit, hits }) => `${policy} ${limit}: ${hits}`).join(", "), owner ?? "", inSeconds(expiresInSeconds),
+  ])), "none");
+}
+
 async function showLocks() {
   try {
     const { locks } = await get("v1/locks?limit=50");
     fill("locks", locks.map((lock) => row([lock.name, lock.owner ?? "", lock.token ?? "",
-      lock.expiresInSeconds === undefined ? "" : `${Math.ceil(lock.expiresInSeconds)} s`, lock.waiting ?? 0])), "none");
+      lock.expiresInSeconds === undefined ? "" : inSeconds(lock.expiresInSeconds), lock.waiting ?? 0])), "none");
   } catch (error) {
     fill("locks", [], error.message);
   }
@@ -221,6 +231,7 @@ async function refresh() {
     remember();
     showPolicies();
     showClients();
+    await showHolds();
     await showLocks();
   } catch (error) {
     const needsToken = error.status === 401 || error.status === 403;

@@ -25,7 +25,10 @@ pub(super) fn template(desired: &DesiredCluster, mut template: PodTemplateSpec) 
         container.volume_mounts.get_or_insert_default().extend(secrets.iter().map(Secret::mount));
         let settings = secrets.iter().flat_map(|secret| secret.settings.clone());
         let ui = desired.spec.ui.then(|| ("UI", "true".to_owned()));
-        let settings = [("HEALTH_PORT", HEALTH_PORT.to_string())].into_iter().chain(ui).chain(settings);
+        let traces = desired.spec.traces.iter().flat_map(|traces| {
+            [("OTEL_EXPORTER_OTLP_ENDPOINT", traces.endpoint.clone()), ("TRACE_ONE_IN", traces.one_in.to_string())]
+        });
+        let settings = [("HEALTH_PORT", HEALTH_PORT.to_string())].into_iter().chain(ui).chain(traces).chain(settings);
         let variables =
             settings.map(|(name, value)| EnvVar { name: name.to_owned(), value: Some(value), value_from: None });
         container.env.get_or_insert_default().extend(variables);
