@@ -31,12 +31,22 @@ jobs:
           skopeo copy --dest-creds "$USER_AND_TOKEN" "docker-archive:target/images/$image.tar" \
             "docker://$REGISTRY/$image:${VERSION#v}-$ARCHITECTURE"
         done
+    - name: Build the plugin for kubectl
+      run: |
+        # Contains the C library, because users may have an older one.
+        target=$(rustc --print host-tuple)
+        RUSTFLAGS='-C target-feature=+crt-static' \
+          cargo build --locked --release --package quorate-kubectl --target "$target"
+        tar --create --gzip --file kubectl-quorate-${{ matrix.architecture }}.tar.gz LICENSE \
+          --directory "target/$target/release" kubectl-quorate
+    - uses: actions/upload-artifact@v5
+      with: {name: 'kubectl-quorate-${{ matrix.architecture }}', path: kubectl-quorate-*.tar.gz}
 
   publish:
     needs: images
     runs-on: ubuntu-24.04
     # The signature names this workflow, by a token that GitHub issues.
-    permissions: {contents: read, id-token: write}
+    permissions: {contents: write, id-token: write}
     steps:
     - uses: actions/checkout@v5
     - uses: sigstore/cosign-installer@v3
@@ -59,3 +69,11 @@ jobs:
       run: |
         helm package helm/quorate --version "${VERSION#v}" --app-version "${VERSION#v}"
         helm push "quorate-${VERSION#v}.tgz" "oci://$REGISTRY/charts"
+    - uses: actions/download-artifact@v6
+      with: {pattern: kubectl-quorate-*, merge-multiple: true}
+    - name: Publish the plugin for kubectl
+      env: {GH_TOKEN: '${{ github.token }}'}
+      run: |
+        releases=${{ github.server_url }}/${{ github.repository }}/releases/download
+        kubectl/krew "${VERSION#v}" "$releases/$VERSION" kubectl-quorate-*.tar.gz >quorate.yaml
+        gh release create "$VERSION" --generate-notes kubectl-quorate-*.tar.gz quorate.yaml
