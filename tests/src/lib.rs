@@ -35,6 +35,7 @@ pub mod grpc;
 pub mod kubernetes;
 pub mod load;
 pub mod lock_client;
+pub mod many_policies;
 pub mod netns;
 pub mod readme;
 pub mod simulation;

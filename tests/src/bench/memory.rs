@@ -23,7 +23,7 @@ const WARM_UP_CLIENTS: u32 = 1000;
 /// The number of bytes that each node writes in the first phase: more than its log caches.
 const WARM_UP_BYTES: u64 = 192 << 20;
 /// The number of checks in a request; the API allows no more.
-const CHECKS: u32 = 1000;
+pub const CHECKS: u32 = 1000;
 /// The number of requests in flight.
 const CONNECTIONS: u32 = 8;
 /// A node's memory is settled when it changes by at most this many bytes within this time.
@@ -114,7 +114,12 @@ async fn snapshots(cluster: &Cluster) -> Result<Vec<u64>, String> {
 }
 
 /// Sends batches of checks for all clients in turn, spread over the nodes. Fails if one is not admitted.
-async fn check_clients(targets: &[SocketAddr], domain: &'static str, clients: u32, batches: u32) -> Result<(), String> {
+pub async fn check_clients(
+    targets: &[SocketAddr],
+    domain: &'static str,
+    clients: u32,
+    batches: u32,
+) -> Result<(), String> {
     let senders: Vec<_> = (0..CONNECTIONS)
         .map(|index| {
             let mut client = Client::with_targets(targets.to_vec(), index as usize);

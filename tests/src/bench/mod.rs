@@ -22,6 +22,7 @@ use self::report::{Figure, percentile};
 use self::rows::{PACED_ROWS, Pace, ROWS, RequestKind, Row, Target};
 use self::servers::{Servers, Usage};
 use self::wrk::Throughput;
+use crate::cluster::pause;
 use crate::files::{repository_path, target_folder};
 
 mod apply;
@@ -33,6 +34,7 @@ mod plot;
 mod process;
 mod report;
 mod rows;
+mod scrapes;
 mod servers;
 mod wrk;
 
@@ -41,6 +43,7 @@ const RUNS_PUBLISHED: u32 = 5;
 const SECONDS_PUBLISHED: u64 = 4;
 /// How long each row runs before the first round, to create connections and counters and to fill caches.
 const WARM_UP: Duration = Duration::from_secs(2);
+const IDLE: Duration = Duration::from_secs(15);
 /// How often to measure a row again because the leader changed meanwhile.
 const LEADERS_MAX: usize = 3;
 
@@ -71,10 +74,12 @@ pub async fn run(options: Options) -> Result<(), String> {
     let started = Instant::now();
     let servers = Servers::start().await?;
     let fdatasync = servers::fdatasync_ms(servers.dir())?;
+    let idle = idle(&servers).await?;
     let mut figures = throughputs(&servers, options).await?;
     let response_times = response_times(&servers, options, &figures).await?;
     drop(servers);
     figures.extend(response_times);
+    figures.push(idle);
     figures.extend(apply()?);
     figures.extend(memory().await?);
     for (name, share) in [("median", 0.5), ("p99.9", 0.999)] {
@@ -98,13 +103,13 @@ pub fn apply_alone() -> Result<(), String> {
     Ok(())
 }
 
-/// Measures only locks, next to those of etcd, and prints the results. This is not part of the whole benchmark.
+/// Measures only locks, next to those of etcd, and prints the results.
 pub async fn locks_alone(options: Options) -> Result<(), String> {
     println!("\n{}", report::table(&locks::measure(options).await?));
     Ok(())
 }
 
-/// Measures only other rate limiters next to Quorate, and prints the results. This is not part of the whole benchmark.
+/// Measures only other rate limiters next to Quorate, and prints the results.
 pub async fn peers_alone(options: Options) -> Result<(), String> {
     println!("\n{}", report::table(&peers::measure(options).await?));
     Ok(())
@@ -122,6 +127,22 @@ pub async fn times_alone(options: Options) -> Result<(), String> {
     let figures = response_times(&servers, options, &throughputs).await?;
     println!("\n{}", report::table(&figures));
     Ok(())
+}
+
+/// Measures only the size and the cost of scrapes, and prints them.
+pub async fn scrapes_alone(options: Options) -> Result<(), String> {
+    println!("\n{}", report::table(&scrapes::measure(options).await?));
+    Ok(())
+}
+
+/// Measures the processor time of nodes without requests, once they have noticed that there are none.
+async fn idle(servers: &Servers) -> Result<Figure, String> {
+    println!("idle nodes, for {:?}", 2 * IDLE);
+    pause(IDLE).await;
+    let before = servers.usage(Target::All).await?;
+    pause(IDLE).await;
+    let used = servers.usage(Target::All).await?.since(&before).cpu;
+    Ok(Figure::new("three idle nodes", "% of a core", vec![100.0 * used.div_duration_f64(IDLE)]))
 }
 
 fn apply() -> Result<Vec<Figure>, String> {
@@ -406,7 +427,7 @@ mod tests {
             Some(vec![0.2, 0.6]),
             "relative to the bare server with the same number of connections"
         );
-        for row in ROWS {
+        for row in ROWS.into_iter().filter(|row| [64, 192].contains(&row.connections)) {
             assert_eq!(ratio(row).is_some(), row.target != Target::BareServer, "{}", row.name);
         }
     }

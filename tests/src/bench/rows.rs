@@ -67,8 +67,12 @@ pub enum Target {
     All,
     /// The same with TLS, for clients and between the nodes.
     Encrypted,
+    /// Nodes that send traces, and whose metrics and page are read all the time.
+    Observed,
     Leader,
     Follower,
+    /// The leader, with a single wrk process.
+    OneClient,
 }
 
 /// A row of the table.
@@ -94,92 +98,35 @@ const FULL: u32 = 192;
 /// TLS, because wrk opens all connections within the measurement.
 const FEW: u32 = 64;
 
-/// All rows, in the order of measurement. The bare server is measured with both numbers of connections, as a reference
-/// for the other rows.
-pub const ROWS: [Row; 16] = [
-    Row { name: "bare axum", kind: RequestKind::Increment, target: Target::BareServer, keys: MANY, connections: FULL },
-    Row {
-        name: "bare axum, 64 connections a node",
-        kind: RequestKind::Increment,
-        target: Target::BareServer,
-        keys: MANY,
-        connections: FEW,
-    },
-    Row { name: "exact single", kind: RequestKind::Increment, target: Target::All, keys: MANY, connections: FULL },
-    Row {
-        name: "exact single, 64 connections a node",
-        kind: RequestKind::Increment,
-        target: Target::All,
-        keys: MANY,
-        connections: FEW,
-    },
-    Row {
-        name: "exact single, one hot key",
-        kind: RequestKind::Increment,
-        target: Target::All,
-        keys: 1,
-        connections: FULL,
-    },
-    Row { name: "exact single, denied", kind: RequestKind::Denied, target: Target::All, keys: 1000, connections: FULL },
-    Row {
-        name: "leased single, one hot key",
-        kind: RequestKind::Leased,
-        target: Target::All,
-        keys: 1,
-        connections: FULL,
-    },
-    Row {
-        name: "leased single, 1000 keys",
-        kind: RequestKind::Leased,
-        target: Target::All,
-        keys: 1000,
-        connections: FULL,
-    },
-    Row {
-        name: "exact single, leader only",
-        kind: RequestKind::Increment,
-        target: Target::Leader,
-        keys: MANY,
-        connections: FULL,
-    },
-    Row {
-        name: "exact single, one follower only",
-        kind: RequestKind::Increment,
-        target: Target::Follower,
-        keys: MANY,
-        connections: FULL,
-    },
-    Row { name: "linearizable check", kind: RequestKind::Check, target: Target::All, keys: MANY, connections: FULL },
-    Row { name: "exact batch 100", kind: RequestKind::Batch, target: Target::All, keys: MANY, connections: FEW },
-    Row {
-        name: "exact batch 100, one hot key",
-        kind: RequestKind::Batch,
-        target: Target::All,
-        keys: 1,
-        connections: FEW,
-    },
-    Row {
-        name: "exact single, TLS",
-        kind: RequestKind::Increment,
-        target: Target::Encrypted,
-        keys: MANY,
-        connections: FEW,
-    },
-    Row {
-        name: "linearizable check, TLS",
-        kind: RequestKind::Check,
-        target: Target::Encrypted,
-        keys: MANY,
-        connections: FEW,
-    },
-    Row {
-        name: "exact batch 100, TLS",
-        kind: RequestKind::Batch,
-        target: Target::Encrypted,
-        keys: MANY,
-        connections: FEW,
-    },
+/// All rows, in the order of measurement. The bare server is measured with the two usual numbers of connections, as a
+/// reference for the other rows.
+pub const ROWS: [Row; 21] = [
+    row("bare axum", RequestKind::Increment, Target::BareServer, MANY, FULL),
+    row("bare axum, 64 connections a node", RequestKind::Increment, Target::BareServer, MANY, FEW),
+    row("exact single", RequestKind::Increment, Target::All, MANY, FULL),
+    row("exact single, 64 connections a node", RequestKind::Increment, Target::All, MANY, FEW),
+    row("exact single, 8 connections a node", RequestKind::Increment, Target::All, MANY, 8),
+    row("exact single, 1 connection a node", RequestKind::Increment, Target::All, MANY, 1),
+    row("exact single, one client", RequestKind::Increment, Target::OneClient, MANY, 1),
+    row("exact single, 3000 connections a node", RequestKind::Increment, Target::All, MANY, 3000),
+    row("exact single, observed", RequestKind::Increment, Target::Observed, MANY, FULL),
+    row("exact single, one hot key", RequestKind::Increment, Target::All, 1, FULL),
+    row("exact single, denied", RequestKind::Denied, Target::All, 1000, FULL),
+    row("leased single, one hot key", RequestKind::Leased, Target::All, 1, FULL),
+    row("leased single, 1000 keys", RequestKind::Leased, Target::All, 1000, FULL),
+    row("exact single, leader only", RequestKind::Increment, Target::Leader, MANY, FULL),
+    row("exact single, one follower only", RequestKind::Increment, Target::Follower, MANY, FULL),
+    row("linearizable check", RequestKind::Check, Target::All, MANY, FULL),
+    row("exact batch 100", RequestKind::Batch, Target::All, MANY, FEW),
+    row("exact batch 100, one hot key", RequestKind::Batch, Target::All, 1, FEW),
+    row("exact single, TLS", RequestKind::Increment, Target::Encrypted, MANY, FEW),
+    row("linearizable check, TLS", RequestKind::Check, Target::Encrypted, MANY, FEW),
+    row("exact batch 100, TLS", RequestKind::Batch, Target::Encrypted, MANY, FEW),
 ];
+
+const fn row(name: &'static str, kind: RequestKind, target: Target, keys: u32, connections: u32) -> Row {
+    Row { name, kind, target, keys, connections }
+}
 
 /// The load at which response times are measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,12 +7,17 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+use axum::Router;
+use axum::body::Bytes;
+use axum::routing::post;
 use serde_json::json;
+use tokio::net::TcpListener;
+use tokio::task::JoinSet;
 
 use super::process::Process;
 use super::rows::{DENIED_PREFIX, LEASED_PREFIX, LIMITED_PREFIX, PREFIX, Target};
 use crate::certificates::{accept_plain, build_encrypted};
-use crate::cluster::{Cluster, ClusterBuilder};
+use crate::cluster::{Cluster, ClusterBuilder, pause};
 
 /// More hits than any benchmark sends.
 const HUGE_LIMIT: u64 = 1_000_000_000_000;
@@ -60,10 +65,13 @@ impl Drop for BareServer {
     }
 }
 
-/// Three nodes with a huge limit, three more that use TLS, and the bare HTTP server.
+/// Three nodes with a huge limit, three more that use TLS, three that are observed, and the bare HTTP server.
 pub struct Servers {
     cluster: Cluster,
     encrypted: Cluster,
+    observed: Cluster,
+    /// They end when this is dropped.
+    _observers: JoinSet<()>,
     bare: BareServer,
 }
 
@@ -114,6 +122,33 @@ async fn encrypted_cluster(other: &Cluster) -> Result<Cluster, String> {
     Ok(cluster)
 }
 
+/// The same with traces, and with clients that read each node's metrics every second, and as much as a page every two.
+async fn observed_cluster(other: &Cluster) -> Result<(Cluster, JoinSet<()>), String> {
+    let collector = TcpListener::bind("127.0.0.1:0").await.map_err(|error| error.to_string())?;
+    let endpoint = collector.local_addr().map_err(|error| error.to_string())?;
+    let accept = Router::new().route("/v1/traces", post(|_: Bytes| async {}));
+    let mut observers = JoinSet::new();
+    observers.spawn(async move { drop(axum::serve(collector, accept).await) });
+    let builder = ClusterBuilder::new(3).with_lock_of(other);
+    let cluster = builder.set("OTEL_EXPORTER_OTLP_ENDPOINT", format!("http://{endpoint}")).start().await;
+    put_policies(&cluster).await?;
+    for node in cluster.nodes() {
+        for (seconds, paths) in [(1, &["/metrics"][..]), (2, &["/v1/cluster", "/v1/usage", "/v1/holds", "/v1/locks"])] {
+            let mut client = node.client();
+            observers.spawn(async move {
+                loop {
+                    for path in paths {
+                        // A node may be too busy to answer in time.
+                        let _ = client.get(path).await;
+                    }
+                    pause(Duration::from_secs(seconds)).await;
+                }
+            });
+        }
+    }
+    Ok((cluster, observers))
+}
+
 /// One policy for each prefix of client ids. No client reaches its limit, except for those with [`DENIED_PREFIX`].
 async fn put_policies(cluster: &Cluster) -> Result<(), String> {
     // The warm-up needs its own policy: by default a policy can have at most a million counters, and the measurement
@@ -147,8 +182,9 @@ impl Servers {
     pub async fn start() -> Result<Self, String> {
         let cluster = cluster().await?;
         let encrypted = encrypted_cluster(&cluster).await?;
+        let (observed, observers) = observed_cluster(&cluster).await?;
         let bare = BareServer::start("axum", body_bytes(&cluster).await?)?;
-        Ok(Self { cluster, encrypted, bare })
+        Ok(Self { cluster, encrypted, observed, _observers: observers, bare })
     }
 
     /// The folder with the nodes' data.
@@ -162,7 +198,11 @@ impl Servers {
     }
 
     fn nodes(&self, target: Target) -> &Cluster {
-        if target == Target::Encrypted { &self.encrypted } else { &self.cluster }
+        match target {
+            Target::Encrypted => &self.encrypted,
+            Target::Observed => &self.observed,
+            _ => &self.cluster,
+        }
     }
 
     /// The addresses that a load goes to while `leader` is the leader. There is one for each of the three wrk
@@ -171,7 +211,8 @@ impl Servers {
         let all = self.nodes(target).addresses();
         match target {
             Target::BareServer => vec![self.bare.address; all.len()],
-            Target::All | Target::Encrypted => all,
+            Target::All | Target::Encrypted | Target::Observed => all,
+            Target::OneClient => vec![all[leader]],
             Target::Leader => vec![all[leader]; all.len()],
             Target::Follower => vec![all[(leader + 1) % all.len()]; all.len()],
         }

@@ -67,7 +67,7 @@ pub fn binary() -> PathBuf {
     let path = std::env::var_os("RATELIMITER_BIN").map_or_else(built, PathBuf::from);
     assert!(
         path.is_file(),
-        "{} does not exist: build it with `cargo build -p quorate-node`, or set RATELIMITER_BIN to another limiter",
+        "{} does not exist: build it with tests/programs.sh, or set RATELIMITER_BIN to another limiter",
         path.display()
     );
     path

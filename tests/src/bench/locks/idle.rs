@@ -17,6 +17,8 @@ const LOCKS_PER_OWNER: u32 = 100;
 pub const LOCKS: u32 = OWNERS * LOCKS_PER_OWNER;
 /// The number of connections that acquire the locks.
 const CONNECTIONS: u32 = 64;
+/// The number of connections that renew them. Each sends a request a second, so no renewal waits for another.
+const RENEWING: u32 = 100;
 /// How often each owner renews all its locks: after a third of their time.
 const RENEWED_EVERY: Duration = Duration::from_secs(10);
 /// How long to wait before the measurement. Then every lock has outlived the time for which it was acquired, and lasts
@@ -43,7 +45,8 @@ pub async fn measure() -> Result<IdleLocks, String> {
     let cluster = servers::cluster().await?;
     fill_caches(&cluster).await?;
     let (targets, are_acquired) = (cluster.addresses(), AtomicBool::new(false));
-    let renewals = try_join_all(targets.iter().zip(0..).map(|(target, first)| renew(*target, first, &are_acquired)));
+    let renewing = targets.iter().cycle().zip(0..RENEWING);
+    let renewals = try_join_all(renewing.map(|(target, first)| renew(*target, first, &are_acquired)));
     let measured = async {
         let processes: Vec<_> = cluster.nodes().iter().map(|node| Process(node.pid())).collect();
         let memory = || processes.iter().map(|process| process.memory()).sum::<Result<u64, _>>();
@@ -96,11 +99,11 @@ async fn acquire(target: SocketAddr, first: u32) -> Result<(), String> {
     Ok(())
 }
 
-/// Renews the locks of this owner and of every third after it in turn, forever. Fails if one is lost.
+/// Renews the locks of this owner and of every 100th after it in turn, forever. Fails if one is lost.
 async fn renew(target: SocketAddr, first: u32, are_acquired: &AtomicBool) -> Result<(), String> {
     let mut client = HttpOwner::open(target, String::new()).await?;
     let started = Instant::now();
-    for turn in (first..).step_by(3) {
+    for turn in (first..).step_by(RENEWING as usize) {
         pause((RENEWED_EVERY / OWNERS * turn).saturating_sub(started.elapsed())).await;
         let are_all_acquired = are_acquired.load(Ordering::Relaxed);
         let renewed = client.renew(&format!("owner-{}", turn % OWNERS)).await?;

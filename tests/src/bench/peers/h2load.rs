@@ -25,6 +25,8 @@ pub fn load(targets: &[SocketAddr], connections: u32, span: Duration) -> Result<
         command.args(["--clients", &connections.to_string(), "--max-concurrent-streams", "32", "--threads", "1"]);
         command.args(["--duration", &span.as_secs().to_string(), "--data"]).arg(file.path());
         command.args(["--header", "content-type: application/grpc", "--header", "te: trailers"]);
+        // With the default deadline a busy node answers some requests without a decision, and h2load would count them.
+        command.args(["--header", "grpc-timeout: 3S"]);
         command.arg(format!("http://{target}{SHOULD_RATE_LIMIT}")).stdin(Stdio::null()).stdout(Stdio::piped());
         command.spawn().map_err(|error| format!("h2load does not start ({error}); install nghttp2-client"))
     };
