@@ -147,15 +147,15 @@ tests:
       exp_annotations:
         summary: the disk of the node edge-1 is nearly full
         runbook: docs/guides/runbook.md#disk-space-is-low
-- name: a certificate expires after 20 days
-  interval: 1h
+- name: a certificate expires in a week and an hour
+  interval: 1m
   input_series:
-  - {series: 'quorate_certificate_expires_seconds{instance="n1:20301", port="peer"}', values: '1728000x400'}
+  - {series: 'quorate_certificate_expires_seconds{instance="n1:20301", port="peer"}', values: '608400x90'}
   alert_rule_test:
-  - eval_time: 12d
+  - eval_time: 50m
     alertname: QuorateCertificateExpires
     exp_alerts: []
-  - eval_time: 14d
+  - eval_time: 1h10m
     alertname: QuorateCertificateExpires
     exp_alerts:
     - exp_labels: {instance: "n1:20301", port: peer, severity: warning}

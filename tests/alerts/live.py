@@ -1,8 +1,11 @@
 #!/usr/bin/env python3
-"""Runs every query of the dashboards and alerts in a real Prometheus, on metrics of real nodes.
+"""Runs every query of the dashboards and alerts in a real Prometheus. The waiting times of the alerts are shortened.
 
-Usage: live.py PROMETHEUS RATELIMITER. Three nodes get requests: no panel may then be empty, and no alert may fire. Then two
-of them are killed: the alerts for that must fire, and no others. The waiting times of the alerts are shortened.
+live.py nodes RATELIMITER: three nodes get requests. No panel may then be empty, and no alert may fire. Then two of them are
+killed: the alerts for that must fire, and no others.
+
+live.py operator ADDRESS COMMAND: the same for a running operator, one of whose clusters is not ready, and one of whose
+policies is not enforced. The command must change another policy each time.
 """
 
 import contextlib
@@ -75,10 +78,10 @@ def query(expression):
     return answer["data"]["result"]
 
 
-def panels():
-    """The queries of all panels, for all clusters and policies. Those of the operator need one."""
+def panels(of_operator):
+    """The queries of all panels, for all clusters and policies."""
     for path in sorted((REPOSITORY / "helm/quorate/files/dashboards").glob("*.json")):
-        for panel in json.loads(path.read_text())["panels"] if path.name != "operator.json" else []:
+        for panel in json.loads(path.read_text())["panels"] if (path.name == "operator.json") == of_operator else []:
             for target in panel["targets"]:
                 expression = re.sub(r"\$(namespace|cluster|policy)\b", ".*", target["expr"])
                 yield f"{path.name}: {panel['title']}", expression.replace("$__rate_interval", "10s")
@@ -99,55 +102,78 @@ def load(nodes, requests):
         get(f"http://{HOST}:{21000 + nodes[number % len(nodes)]}/rate/increment?client_id={client}", "POST")
 
 
+def stop(process):
+    process.kill()
+    process.wait()
+
+
+def start_prometheus(cleanup, folder, targets):
+    rules = (REPOSITORY / "helm/quorate/files/alerts.yaml").read_text()
+    (folder / "alerts.yaml").write_text(re.sub(r"for: \d+[smh]", "for: 1s", rules))
+    config = {
+        "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
+        "rule_files": ["alerts.yaml"],
+        "scrape_configs": [{"job_name": "quorate", "static_configs": [{"targets": targets, "labels": LABELS}]}],
+    }
+    (folder / "prometheus.yml").write_text(json.dumps(config))
+    arguments = [f"--config.file={folder}/prometheus.yml", f"--storage.tsdb.path={folder}/tsdb", "--log.level=error"]
+    cleanup.callback(stop, subprocess.Popen(["prometheus", *arguments, f"--web.listen-address={HOST}:{PROMETHEUS_PORT}"]))
+    until("Prometheus scrapes", lambda: len(query("up == 1")) < len(targets))
+
+
+def expect_panels(work, of_operator=False):
+    def empty():
+        work()
+        return [name for name, expression in panels(of_operator) if is_empty(expression)]
+
+    until("every panel shows something", empty)
+    print(f"figure: queries of panels with results: {len(list(panels(of_operator)))}")
+
+
+def test_nodes(cleanup, folder, program):
+    (folder / "policy.yaml").write_text(POLICY)
+    subprocess.run([program, "certs", "--dir", folder / "certs"], check=True, stdout=subprocess.DEVNULL)
+    nodes = [start_node(program, folder, number) for number in (1, 2, 3)]
+    for node in nodes:
+        cleanup.callback(stop, node)
+    until("the policy is in force", lambda: "QuotaPolicy" not in get(f"http://{HOST}:21001/v1/policies/shop/search"))
+    start_prometheus(cleanup, folder, [f"{HOST}:{21300 + number}" for number in (1, 2, 3)])
+
+    def work():
+        load([1, 2, 3], 60)
+        # A client without a certificate.
+        with contextlib.suppress(OSError):
+            get(f"http://{HOST}:21101/health")
+
+    expect_panels(work)
+    if firing():
+        sys.exit(f"alerts of a healthy cluster: {firing()}")
+    for node in nodes[1:]:
+        stop(node)
+
+    def silent():
+        load([1], 5)
+        return EXPECTED - firing()
+
+    until("alerts fire without a majority", silent, 120)
+    if firing() - EXPECTED - POSSIBLE:
+        sys.exit(f"unexpected alerts: {firing() - EXPECTED - POSSIBLE}")
+    print(f"figure: alerts without a majority: {', '.join(sorted(EXPECTED))}")
+    # Without decisions some quantiles have no value, but their series must not be missing.
+    if missing := [name for name, expression in panels(False) if not query(expression)]:
+        sys.exit(f"panels without series while there is no majority: {missing}")
+
+
+def test_operator(cleanup, folder, address, command):
+    start_prometheus(cleanup, folder, [address])
+    expect_panels(lambda: subprocess.run(["bash", "-c", command], check=True, stdout=subprocess.DEVNULL), of_operator=True)
+    until("the operator's alerts fire", lambda: firing() ^ {"QuorateClusterNotReady", "QuoratePoliciesNotEnforced"})
+
+
 def main():
-    prometheus, program = sys.argv[1:]
-    with tempfile.TemporaryDirectory(prefix="quorate-alerts-") as folder:
-        folder = Path(folder)
-        (folder / "policy.yaml").write_text(POLICY)
-        subprocess.run([program, "certs", "--dir", folder / "certs"], check=True, stdout=subprocess.DEVNULL)
-        rules = (REPOSITORY / "helm/quorate/files/alerts.yaml").read_text()
-        (folder / "alerts.yaml").write_text(re.sub(r"for: \d+[smh]", "for: 1s", rules))
-        targets = [f"{HOST}:{21300 + number}" for number in (1, 2, 3)]
-        config = {
-            "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
-            "rule_files": ["alerts.yaml"],
-            "scrape_configs": [{"job_name": "quorate", "static_configs": [{"targets": targets, "labels": LABELS}]}],
-        }
-        (folder / "prometheus.yml").write_text(json.dumps(config))
-        nodes = {number: start_node(program, folder, number) for number in (1, 2, 3)}
-        arguments = [f"--config.file={folder}/prometheus.yml", f"--storage.tsdb.path={folder}/tsdb", "--log.level=error"]
-        processes = [*nodes.values(), subprocess.Popen([prometheus, *arguments, f"--web.listen-address={HOST}:{PROMETHEUS_PORT}"])]
-        try:
-            until("the policy is in force", lambda: "QuotaPolicy" not in get(f"http://{HOST}:21001/v1/policies/shop/search"))
-            until("Prometheus scrapes", lambda: len(query("up == 1")) < 3)
-
-            def empty_panels():
-                load([1, 2, 3], 60)
-                # A client without a certificate.
-                with contextlib.suppress(OSError):
-                    get(f"http://{HOST}:21101/health")
-                return [name for name, expression in panels() if is_empty(expression)]
-
-            until("every panel shows something", empty_panels)
-            print(f"figure: queries of panels with results: {len(list(panels()))}")
-            if firing():
-                sys.exit(f"alerts of a healthy cluster: {firing()}")
-            for number in (2, 3):
-                nodes[number].kill()
-                nodes[number].wait()
-
-            def silent():
-                load([1], 5)
-                return EXPECTED - firing()
-
-            until("alerts fire without a majority", silent, 120)
-            if firing() - EXPECTED - POSSIBLE:
-                sys.exit(f"unexpected alerts: {firing() - EXPECTED - POSSIBLE}")
-            print(f"figure: alerts without a majority: {', '.join(sorted(EXPECTED))}")
-        finally:
-            for process in processes:
-                process.kill()
-                process.wait()
+    test = {"nodes": test_nodes, "operator": test_operator}[sys.argv[1]]
+    with tempfile.TemporaryDirectory(prefix="quorate-alerts-") as folder, contextlib.ExitStack() as cleanup:
+        test(cleanup, Path(folder), *sys.argv[2:])
 
 
 main()

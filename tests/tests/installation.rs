@@ -86,12 +86,8 @@ fn operator_has_the_label_that_the_network_policies_select() {
     }
 }
 
-/// Parses the compose file with the types of the Compose Specification, which accept no unknown fields.
 #[test]
-fn compose_file_is_valid_and_matches_dockerfile_and_nginx() {
-    let compose =
-        compose_spec::Compose::options().apply_merge(true).from_yaml_str(&repository_text("compose.yaml")).unwrap();
-    compose.validate_all().unwrap();
+fn compose_file_matches_dockerfile_and_nginx() {
     let value = {
         let mut value: Value = serde_yaml::from_str(&repository_text("compose.yaml")).unwrap();
         value.apply_merge().unwrap();

@@ -181,7 +181,8 @@ async fn second_node_with_the_name_of_a_member_is_refused() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn node_with_data_of_another_cluster_is_refused_with_the_reason() {
-    let other = ClusterBuilder::new(2).start().await;
+    // Of two nodes, one soon becomes the only voter. Its data is then a working cluster, wherever it is started.
+    let other = ClusterBuilder::new(3).start().await;
     let cluster = ClusterBuilder::new(4).contacts(3).set("DEFAULT_LIMIT", "9/24h").with_lock_of(&other).build().await;
     cluster.start_nodes(..3).await;
     let before = voters(cluster.node(0)).await;

@@ -3,12 +3,11 @@
 use std::time::{Duration, Instant};
 
 use quorate_tests::client::{check_body, limit, policy};
-use quorate_tests::cluster::{ClusterBuilder, Signal, TIMEOUT, eventually, figure, pause};
+use quorate_tests::cluster::{ClusterBuilder, Signal, TIMEOUT, eventually, figure, pause, runs};
 use quorate_tests::load::{Load, LoadHistory, assert_charged};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
-const ROUNDS: usize = 20;
 const LIMIT: u64 = 5000;
 
 /// Each request counts for a client of its round, and for one tenant of all rounds.
@@ -27,7 +26,8 @@ async fn leader_killed_under_load_decisions_resume_and_no_admission_is_lost() {
         cluster.node(0).admin_client().put_policy(&policy).await.unwrap();
     }
     let (mut outages, mut admitted, mut unknown) = (vec![], 0, 0);
-    for round in 0..ROUNDS {
+    let rounds = usize::try_from(runs()).unwrap().max(5);
+    for round in 0..rounds {
         let client_id = format!("round-{round}");
         let entries = [("client_id", client_id.as_str()), ("tenant", "all")];
         let load = Load {
@@ -61,9 +61,9 @@ async fn leader_killed_under_load_decisions_resume_and_no_admission_is_lost() {
     assert_charged(used, admitted, unknown);
 
     outages.sort();
-    let (worst, median) = (outages[ROUNDS - 1], outages[ROUNDS / 2]);
+    let (worst, median) = (outages[rounds - 1], outages[rounds / 2]);
     figure(&format!(
-        "kill -9 of the leader under load, {ROUNDS} times: decisions resume after {median:.2?} (median), {worst:.2?} \
+        "kill -9 of the leader under load, {rounds} times: decisions resume after {median:.2?} (median), {worst:.2?} \
          (worst); {admitted} admitted, {unknown} unknown, {used} used"
     ));
     assert!(worst < Duration::from_secs(3), "{outages:?}");

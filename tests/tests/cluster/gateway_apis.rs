@@ -23,10 +23,22 @@ pub(super) fn hourly_policy(name: &str, prefix: &str, hits: u64) -> Value {
     policy(name, prefix, &json!([limit("FixedWindow", hits, "1h")]))
 }
 
-/// Waits until the first node knows that all members support reservations.
-async fn wait_for_reservations(cluster: &Cluster) {
+/// Applies a policy, and a copy named `buckets` for registered clients. Returns the id of such a client.
+pub(super) async fn limit_all_apis(cluster: &Cluster, quota: Value) -> String {
+    let mut buckets = quota.clone();
+    buckets["metadata"]["name"] = json!("buckets");
+    buckets["spec"]["domain"] = json!("bucket");
+    buckets["spec"]["countBy"] = json!(["api_id"]);
+    buckets["spec"]["match"] = json!([]);
+    put_policies(cluster, &[quota, buckets]).await;
+    let created = cluster.node(0).client().post("/bucket", &json!({ "name": "one" })).await.unwrap();
+    created.json::<Value>()["id"].as_str().unwrap().to_owned()
+}
+
+/// Waits until a node knows that all members support reservations.
+pub(super) async fn wait_for_reservations(node: &Node) {
     let path = format!("/v1/holds/{}", "0".repeat(32));
-    eventually(TIMEOUT, "reservations are supported", async || match cluster.node(0).client().get(&path).await {
+    eventually(TIMEOUT, "reservations are supported", async || match node.client().get(&path).await {
         Ok(answer) if answer.status == 404 => Ok(()),
         other => Err(format!("{other:?}")),
     })
@@ -46,13 +58,13 @@ pub(super) async fn cluster_without_quorum() -> Cluster {
         if response.status == 200 { Ok(()) } else { Err(response.text()) }
     })
     .await;
-    wait_for_reservations(&cluster).await;
+    wait_for_reservations(node).await;
     cluster.node(1).kill();
     cluster.node(2).kill();
     cluster
 }
 
-enum ApiConnection {
+pub(super) enum ApiConnection {
     RateLimitService(GrpcConnection),
     Authorize(Client),
     Bucket(Client),
@@ -60,7 +72,7 @@ enum ApiConnection {
 
 impl ApiConnection {
     /// For the client `one`, or for the client with this id in an API where clients are registered.
-    async fn open(node: &Node, name: &str, id: &str) -> Self {
+    pub async fn open(node: &Node, name: &str, id: &str) -> Self {
         match name {
             "rls" => Self::RateLimitService(GrpcConnection::open(node.grpc()).await.unwrap()),
             "bucket" => Self::Bucket(node.client().header("x-api-id", id.as_bytes())),
@@ -69,7 +81,7 @@ impl ApiConnection {
     }
 
     /// The decision in the header for gateways.
-    async fn decide(&mut self) -> String {
+    pub async fn decide(&mut self) -> String {
         match self {
             Self::RateLimitService(envoy) => {
                 envoy.should_rate_limit(&RateLimitRequest::of_client("one")).await.headers()["x-ratelimit-decision"]
@@ -101,14 +113,7 @@ async fn leader_killed_under_load_on_example_the_limit_holds() {
 async fn leader_killed(api: &'static str) {
     let cluster = ClusterBuilder::new(3).exclusive().start().await;
     let quota = policy("p", "", &json!([limit("FixedWindow", LIMIT, "24h")]));
-    let mut buckets = quota.clone();
-    buckets["metadata"]["name"] = json!("buckets");
-    buckets["spec"]["domain"] = json!("bucket");
-    buckets["spec"]["countBy"] = json!(["api_id"]);
-    buckets["spec"]["match"] = json!([]);
-    put_policies(&cluster, &[quota, buckets]).await;
-    let created = cluster.node(0).client().post("/bucket", &json!({ "name": "one" })).await.unwrap();
-    let id = created.json::<Value>()["id"].as_str().unwrap().to_owned();
+    let id = limit_all_apis(&cluster, quota).await;
     let leader = cluster.leader().await;
     let admitted = Arc::new(AtomicU64::new(0));
     let mut clients = JoinSet::new();

@@ -2,10 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use quorate_tests::client::{limit, policy};
+use quorate_tests::client::{check_body, limit, policy};
 use quorate_tests::cluster::{ClusterBuilder, figure};
 use quorate_tests::load::Load;
+use quorate_tests::many_policies::use_many_policies;
 use serde_json::{Value, json};
+
+use super::gateway_apis::{ApiConnection, hourly_policy, limit_all_apis, put_policies, wait_for_reservations};
 
 /// Requests of the client with the most; the next ones have a half, a third and so on.
 const HEAVIEST: u64 = 2000;
@@ -70,4 +73,48 @@ async fn metrics_and_heaviest_clients_equal_what_clients_counted() {
         "{CLIENTS} clients, {} hits: counts are off by at most {largest}, bound {error}",
         admitted + denied
     ));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn metrics_equal_what_clients_counted_in_every_api_with_leases_and_holds() {
+    let cluster = ClusterBuilder::new(3).exclusive().start().await;
+    wait_for_reservations(cluster.node(0)).await;
+    let mut leased = hourly_policy("leased", "one", LIMIT);
+    leased["spec"]["consistency"] = json!("Leased");
+    let id = limit_all_apis(&cluster, leased).await;
+    put_policies(&cluster, &[hourly_policy("held", "held", 100)]).await;
+    let mut connections = Vec::new();
+    for (node, (door, policy)) in [("rls", "leased"), ("authorize", "leased"), ("bucket", "buckets")].iter().enumerate()
+    {
+        connections.push((*door, *policy, ApiConnection::open(cluster.node(node), door, &id).await));
+    }
+    let (mut holder, mut hold) = (cluster.node(0).client(), check_body(&[("client_id", "held")], 1));
+    hold["ttl"] = json!("1h");
+    let mut counted = BTreeMap::<_, u64>::new();
+    for _ in 0..LIMIT + 50 {
+        for (door, policy, connection) in &mut connections {
+            *counted.entry((*door, *policy, connection.decide().await == "admit")).or_default() += 1;
+        }
+        *counted.entry(("http", "held", holder.post("/v1/holds", &hold).await.unwrap().status == 200)).or_default() +=
+            1;
+    }
+    assert_eq!(counted.len(), 8, "each API has admitted and denied: {counted:?}");
+    for ((door, policy, is_admitted), count) in counted {
+        let verdict = if is_admitted { "admitted" } else { "denied" };
+        let labels = format!(r#"door="{door}",limit="only",policy="default/{policy}",verdict="{verdict}""#);
+        assert_eq!(sum(&cluster, &format!("quorate_decisions_total{{{labels}}}")).await, count, "{labels}");
+    }
+    assert!(sum(&cluster, "quorate_leases_requests_total").await > 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn thousand_policies_have_labels_and_deleted_ones_free_theirs() {
+    let cluster = ClusterBuilder::new(1).exclusive().start().await;
+    for (name, others) in [("first", 1000), ("second", 2000)] {
+        use_many_policies(&cluster, name).await;
+        let labelled = r#"quorate_decisions_total{door="http",limit="only",policy="default/"#;
+        assert_eq!(sum(&cluster, labelled).await, 1000);
+        assert_eq!(sum(&cluster, &format!("{labelled}{name}")).await, 1000);
+        assert_eq!(sum(&cluster, r#"quorate_decisions_total{door="http",limit="other""#).await, others);
+    }
 }

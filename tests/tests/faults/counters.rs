@@ -90,6 +90,8 @@ async fn assert_flood_is_bounded(cluster: &Cluster, share: usize) {
     let after: Vec<u64> = cluster.nodes().iter().map(quorate_tests::cluster::Node::resident_bytes).collect();
 
     let mut client = cluster.node(2).client();
+    let metrics = client.get("/metrics").await.unwrap().text();
+    assert!(metrics.lines().count() < 500 && !metrics.contains("flood-"), "metrics do not grow with clients");
     let refused = increment(&mut client, "flood-one-more").await.expect_status(503);
     assert!(refused.text().contains("has used up its share of counters"), "{}", refused.text());
     use_existing_clients(cluster, true).await;

@@ -43,7 +43,15 @@ impl Scenario {
     /// Whether another such scenario may run at the same time. It needs a namespace of its own, and the same operator all
     /// the time.
     fn is_shared(&self) -> bool {
-        let shared = ["scale::", "plugin::", "security::network", "security::certificate", "security::tenant"];
+        let shared = [
+            "scale::",
+            "plugin::",
+            "losses::deleted_claim",
+            "losses::cluster_recreated",
+            "security::network",
+            "security::certificate",
+            "security::tenant",
+        ];
         shared.iter().any(|start| self.name.starts_with(start))
     }
 }
@@ -73,10 +81,8 @@ const SCENARIOS: &[Scenario] = &scenarios![
     scale::even_number_of_pods_has_an_odd_number_of_voters,
     scale::manually_scaled_statefulset_is_restored,
     losses::lost_pods_processes_and_nodes_keep_quorum_and_counters needs "killed processes and drained nodes",
-    losses::deleted_claim_and_pod_are_replaced_by_a_new_member,
     losses::operator_is_down_decisions_continue_and_it_repairs_later,
     losses::second_operator_takes_over_when_the_first_is_deleted_or_killed needs "killed processes",
-    losses::cluster_recreated_over_its_claims_keeps_its_counters,
     stops::operator_stopped_at_any_write_reaches_the_same_state,
     policies::policy_created_changed_and_deleted_is_in_force_within_a_second,
     policies::policies_of_other_namespaces_need_permission_of_the_cluster,
@@ -84,6 +90,8 @@ const SCENARIOS: &[Scenario] = &scenarios![
     policies::restarted_operator_writes_nothing_if_nothing_changed,
     policies::two_thousand_policies_on_one_cluster_are_enforced needs "the audit log of the API server",
     plugin::kubectl_plugin_finds_mistakes_explains_and_operates needs "this repository's chart as release quorate",
+    losses::deleted_claim_and_pod_are_replaced_by_a_new_member,
+    losses::cluster_recreated_over_its_claims_keeps_its_counters,
     security::network_policy_admits_only_the_operator_to_the_admin_port needs "the firewall of its nodes",
     security::certificate_of_cert_manager_replaces_the_operators,
     security::tenant_sets_quotas_only_for_its_domains,

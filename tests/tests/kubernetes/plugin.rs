@@ -1,4 +1,4 @@
-//! Tests the plugin `kubectl quorate`, and the chart's own test.
+//! Tests the plugin `kubectl quorate`, the operator's dashboard and alerts, and the chart's own test.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -8,8 +8,9 @@ use kube::api::ListParams;
 use quorate_tests::client::Client;
 use quorate_tests::cluster::eventually;
 use quorate_tests::files::target_folder;
-use quorate_tests::kubernetes::commands::{run_shell, try_run_shell};
+use quorate_tests::kubernetes::commands::{kubectl, run_shell, try_run_shell};
 use quorate_tests::kubernetes::lab::{Lab, TIMEOUT};
+use quorate_tests::kubernetes::namespace::TestNamespace;
 use quorate_tests::kubernetes::objects::{cluster, policy};
 use serde_json::json;
 
@@ -47,7 +48,7 @@ pub async fn kubectl_plugin_finds_mistakes_explains_and_operates(lab: &Lab) {
     expect("status edge", &["Ready         True    Serving", "edge-0", "Leader"]);
     let search = format!("{}/search", namespace.name());
     expect("policies edge", &[&search, "client_id=p-acme", "from 3 of 3 members"]);
-    expect("explain edge p-acme", &["Denied: the limit", "0 of 5 left", "exceeded for", "quorate/default"]);
+    expect("explain edge p-acme", &["Denied: the limit", "0 of 5 left", "exceeded, retry in", "quorate/default"]);
     expect("logs edge --tail 5", &["edge-0"]);
     expect("completion", &["__complete"]);
     expect("__complete -- status ''", &["edge\n:4"]);
@@ -76,11 +77,36 @@ pub async fn kubectl_plugin_finds_mistakes_explains_and_operates(lab: &Lab) {
     .await;
     namespace.patch_spec("edge", &json!({"paused": false})).await;
 
+    assert_prometheus_sees_the_mistakes(&namespace);
+
     let folder = tempfile::tempdir().expect("a folder");
     let report = folder.path().join("report.txt");
     expect(&format!("report -o {}", report.display()), &["read it before you share it"]);
     let text = std::fs::read_to_string(&report).expect("the report");
     assert!(text.contains("===== log of limiter edge-0") && text.contains("ClusterNotFound"), "it lacks something");
+    assert_no_secret_in(lab, &text).await;
+
+    let before = namespace.pod_uids("edge").await;
+    expect("restart edge", &["one at a time"]);
+    namespace.wait_until_reconciled(2 * TIMEOUT, "edge").await;
+    assert!(namespace.pod_uids("edge").await.iter().all(|uid| !before.contains(uid)), "all pods are new");
+
+    println!("{}", run_shell("helm test quorate --namespace quorate-system"));
+}
+
+/// Runs the queries of the operator's dashboard and alerts, while the policy `search` keeps changing.
+fn assert_prometheus_sees_the_mistakes(namespace: &TestNamespace<'_>) {
+    let pods = "--namespace quorate-system get pods --selector app.kubernetes.io/name=quorate-operator";
+    let address = kubectl(&format!(
+        "{pods} --field-selector status.phase=Running --output jsonpath={{.items[0].status.podIP}}:8080"
+    ));
+    let patch = "[{op: replace, path: /spec/limits/0/limit, value: 1$RANDOM}]";
+    let change =
+        format!(r#"kubectl --namespace {} patch quotapolicy search --type json --patch "{patch}""#, namespace.name());
+    println!("{}", run_shell(&format!("python3 tests/alerts/live.py operator {address} '{change}'")));
+}
+
+async fn assert_no_secret_in(lab: &Lab, text: &str) {
     let secrets: Api<Secret> = Api::all(lab.client.clone());
     let mut compared = 0;
     for secret in secrets.list(&ListParams::default()).await.expect("all Secrets") {
@@ -94,6 +120,4 @@ pub async fn kubectl_plugin_finds_mistakes_explains_and_operates(lab: &Lab) {
         }
     }
     assert!(compared > 5, "only {compared} secrets exist");
-
-    println!("{}", run_shell("helm test quorate --namespace quorate-system"));
 }
