@@ -4,7 +4,7 @@ use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{SendError, Sender, SyncSender, channel, sync_channel};
+use std::sync::mpsc::{SyncSender, sync_channel};
 use std::sync::{Arc, PoisonError, RwLock, RwLockWriteGuard};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -13,11 +13,10 @@ use raft_log::api::raft_log_writer::RaftLogWriter;
 use raft_log::codeq::OffsetSize as _;
 use raft_log::{Config, RaftLog};
 
-use super::chunk_deletion::ChunkDeletion;
 use super::disk_space::{free, is_full, size};
 use super::error::OpenError;
-use super::flush_groups::run_flusher;
 use super::flushed_mark::FlushedMark;
+use super::flushes::Flushes;
 use super::log_codec::{Kinds, Owner, PAYLOAD_BYTES_MAX, Payload, StoredVote};
 use super::log_tail::{check_tail, chunk_files, cut_back};
 use super::{Change, FlushDone, LogState, LogStore, Record};
@@ -54,8 +53,6 @@ type Log = RaftLog<Kinds>;
 /// there is space.
 pub struct FileLog {
     shared: Arc<LogFiles>,
-    /// The flusher's queue; `None` once the log is being dropped.
-    flushes: Option<Sender<FlushDone>>,
     flusher: Option<JoinHandle<()>>,
 }
 
@@ -63,21 +60,14 @@ struct LogFiles {
     folder: PathBuf,
     chunk_bytes_max: usize,
     inner: RwLock<Inner>,
-    flush_times: StepTimes,
+    flushes: Arc<Flushes>,
     /// Whether the disk is full and writes wait.
     full: AtomicBool,
-    closing: AtomicBool,
 }
 
 struct Inner {
     /// `None` after a permanent failure.
     log: Option<Log>,
-    /// The changes since the last flush that was reported, in order.
-    unflushed: Vec<Change>,
-    /// The log is durable up to this offset, in bytes.
-    flushed: u64,
-    mark: FlushedMark,
-    deletion: ChunkDeletion,
     reopened: u64,
 }
 
@@ -140,34 +130,24 @@ impl FileLog {
         let mark = FlushedMark::open(folder)?;
         let log = open(folder, chunk_bytes_max)?;
         check_start(&log, folder)?;
-        let inner = Inner {
-            log: Some(log),
-            unflushed: Vec::new(),
-            flushed,
-            mark,
-            deletion: ChunkDeletion::default(),
-            reopened: 0,
-        };
         let shared = Arc::new(LogFiles {
             folder: folder.to_owned(),
             chunk_bytes_max,
-            inner: RwLock::new(inner),
-            flush_times: StepTimes::default(),
+            inner: RwLock::new(Inner { log: Some(log), reopened: 0 }),
+            flushes: Arc::new(Flushes::new(mark, flushed)),
             full: AtomicBool::new(false),
-            closing: AtomicBool::new(false),
         });
         Self::start(shared).map_err(|error| OpenError::io("write to", folder, error))
     }
 
     fn start(shared: Arc<LogFiles>) -> io::Result<Self> {
         // Make the first record of a new log durable: the identity must not become durable before it.
-        shared.flush_once()?;
-        let (flushes, queue) = channel();
+        shared.flush_once(Instant::now())?;
         let thread = std::thread::Builder::new().name("log-flusher".to_owned()).spawn({
             let shared = Arc::clone(&shared);
-            move || run_flusher(&queue, || shared.flush())
+            move || shared.flushes.groups.run_flusher(|| shared.flush())
         })?;
-        Ok(Self { shared, flushes: Some(flushes), flusher: Some(thread) })
+        Ok(Self { shared, flusher: Some(thread) })
     }
 }
 
@@ -199,10 +179,7 @@ fn open(folder: &Path, chunk_bytes_max: usize) -> Result<Log, OpenError> {
 
 /// The original cause of a failure. The log's worker knows it, while a caller may only see that the worker is gone.
 fn cause(log: &Log, error: io::Error) -> io::Error {
-    match log.wait_worker_idle() {
-        Err(worker) if is_full(&worker) => worker,
-        _ => error,
-    }
+    log.wait_worker_idle().err().unwrap_or(error)
 }
 
 impl LogFiles {
@@ -214,61 +191,61 @@ impl LogFiles {
     fn flush(&self) -> io::Result<()> {
         let began = Instant::now();
         loop {
-            match self.flush_once() {
+            match self.flush_once(began) {
                 Ok(true) => break,
                 // The log was reopened in the meantime: what this flush wrote was cut off, and is only in memory.
                 Ok(false) => self.wait_for_space()?,
                 Err(error) => return Err(self.explain(&error)),
             }
         }
-        self.flush_times.note(began.elapsed());
         if self.full.swap(false, Ordering::Relaxed) {
             tracing::info!(folder = %self.folder.display(), "the disk has space again; the waiting writes are saved");
         }
         Ok(())
     }
 
+    /// Has `raft-log`'s thread write and fsync everything written so far. Does not wait for that.
+    fn begin_flush(
+        &self,
+        inner: &mut Inner,
+        began: Instant,
+        result: Option<SyncSender<io::Result<()>>>,
+    ) -> io::Result<()> {
+        let log = inner.log.as_mut().ok_or_else(failed_before)?;
+        if self.flushes.has_failed.swap(false, Ordering::SeqCst) {
+            // `chunked-wal` 0.2 miscounts its queued bytes if it gets a flush while its thread stops.
+            log.wait_worker_idle()?;
+        }
+        // Appends nothing, but returns the end of the log.
+        let end = log.append(std::iter::empty())?.end().0;
+        log.flush(true, Some(self.flushes.up_to(end, began, result)))
+    }
+
     /// Writes and fsyncs everything written so far, once. Returns `false` if the log had to be reopened, so that this
     /// must be repeated.
-    fn flush_once(&self) -> io::Result<bool> {
-        let (sender, receiver): (SyncSender<io::Result<()>>, _) = sync_channel(1);
-        let (sent, reopened, changes, end) = {
+    fn flush_once(&self, began: Instant) -> io::Result<bool> {
+        let (sender, receiver) = sync_channel(1);
+        let (sent, reopened) = {
             let mut inner = self.lock()?;
-            let (reopened, changes) = (inner.reopened, inner.unflushed.len());
-            let log = inner.log.as_mut().ok_or_else(failed_before)?;
-            // Appends nothing, but returns the end of the log.
-            let end = log.append(std::iter::empty())?.end().0;
-            (log.flush(true, Some(sender)), reopened, changes, end)
+            (self.begin_flush(&mut inner, began, Some(sender)), inner.reopened)
         };
         let result = sent.and_then(|()| receiver.recv().map_err(|_| failed_before())?);
         let mut inner = self.lock()?;
         if inner.reopened != reopened {
             return Ok(false);
         }
-        match result {
-            Ok(()) => {
-                inner.unflushed.drain(..changes);
-                inner.flushed = end;
-                inner.deletion.close_deleted();
-                if let Err(error) = inner.mark.write(end) {
-                    tracing::debug!(%error, "cannot record how far the log is flushed");
-                }
-                Ok(true)
-            }
-            Err(error) => {
-                let log = inner.log.as_ref().ok_or_else(failed_before)?;
-                let error = cause(log, error);
-                if !is_full(&error) {
-                    return Err(error);
-                }
-                self.reopen(&mut inner, &error)?;
-                Ok(false)
-            }
+        let Err(error) = result else { return Ok(true) };
+        let error = cause(inner.log.as_ref().ok_or_else(failed_before)?, error);
+        if !is_full(&error) {
+            return Err(error);
         }
+        self.reopen(&mut inner, &error)?;
+        Ok(false)
     }
 
     /// Cuts the log back to what was flushed, reopens it, and applies all later changes to it in memory. They are
-    /// written again, because they may be on the disk only in part.
+    /// written again, because they may be on the disk only in part. The log's worker must be idle or stopped, as
+    /// it is after [`cause`].
     fn reopen(&self, inner: &mut Inner, full: &io::Error) -> io::Result<()> {
         if !self.full.swap(true, Ordering::Relaxed) {
             tracing::error!(
@@ -279,16 +256,17 @@ impl LogFiles {
         }
         // Its worker ends with it.
         inner.log = None;
-        inner.deletion.close();
+        self.flushes.deletion.lock().close();
         inner.reopened += 1;
-        cut_back(&self.folder, inner.flushed)?;
+        let durable = self.flushes.durable.lock().clone();
+        cut_back(&self.folder, durable.end)?;
         // While changes are only in memory no chunk may be closed, because the next one needs disk space.
-        let open_chunk = chunk_files(&self.folder)?.last().map_or(0, |chunk| inner.flushed.saturating_sub(chunk.start));
-        let waiting: usize = inner.unflushed.iter().map(Change::bytes).sum();
+        let open_chunk = chunk_files(&self.folder)?.last().map_or(0, |chunk| durable.end.saturating_sub(chunk.start));
+        let waiting: usize = durable.unflushed.iter().map(Change::bytes).sum();
         let chunk_bytes_max = usize::try_from(open_chunk).unwrap_or(usize::MAX) + waiting + self.chunk_bytes_max;
         let log = inner.log.insert(open(&self.folder, chunk_bytes_max)?);
-        for change in &inner.unflushed {
-            change.clone().apply(log)?;
+        for change in durable.unflushed {
+            change.apply(log)?;
         }
         Ok(())
     }
@@ -298,10 +276,10 @@ impl LogFiles {
     fn wait_for_space(&self) -> io::Result<()> {
         loop {
             std::thread::sleep(FULL_PAUSE);
-            if self.closing.load(Ordering::Relaxed) {
+            if self.flushes.groups.is_closed() {
                 return Err(io::Error::new(io::ErrorKind::StorageFull, "the log is closed while the disk is full"));
             }
-            let needed: usize = self.lock()?.unflushed.iter().map(Change::bytes).sum();
+            let needed: usize = self.flushes.durable.lock().unflushed.iter().map(Change::bytes).sum();
             if free(&self.folder).is_none_or(|free| free >= needed as u64 + FULL_MARGIN_BYTES) {
                 return Ok(());
             }
@@ -346,7 +324,7 @@ impl LogStore for FileLog {
             }
             log.save_user_data(Some(Owner { node, boot }))?;
         }
-        if self.shared.flush_once()? { Ok(()) } else { Err(io::ErrorKind::StorageFull.into()) }
+        if self.shared.flush_once(Instant::now())? { Ok(()) } else { Err(io::ErrorKind::StorageFull.into()) }
     }
 
     fn state(&self) -> LogState {
@@ -370,9 +348,9 @@ impl LogStore for FileLog {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
         }
         let mut inner = self.shared.lock()?;
-        inner.unflushed.push(change.clone());
+        self.shared.flushes.durable.lock().unflushed.push(change.clone());
         if matches!(change, Change::Purge(_)) {
-            inner.deletion.hold(&self.shared.folder);
+            self.shared.flushes.deletion.lock().hold(&self.shared.folder);
         }
         let Some(log) = inner.log.as_mut() else { return Err(failed_before()) };
         match change.apply(log) {
@@ -380,7 +358,7 @@ impl LogStore for FileLog {
             Err(error) => match cause(log, error) {
                 error if is_full(&error) => self.shared.reopen(&mut inner, &error),
                 error => {
-                    inner.unflushed.pop();
+                    self.shared.flushes.durable.lock().unflushed.pop();
                     Err(error)
                 }
             },
@@ -404,15 +382,15 @@ impl LogStore for FileLog {
     }
 
     fn flush(&self, done: FlushDone) {
-        if let Some(flushes) = &self.flushes
-            && let Err(SendError(done)) = flushes.send(done)
-        {
-            done(Err(failed_before()));
+        let (files, groups) = (&self.shared, &self.shared.flushes.groups);
+        let begin = || files.begin_flush(&mut *files.lock()?, Instant::now(), None);
+        if groups.join(done) && (self.waits_for_space() || begin().is_err()) {
+            groups.hand_over(groups.requested());
         }
     }
 
     fn flush_times(&self) -> Option<&StepTimes> {
-        Some(&self.shared.flush_times)
+        Some(&self.shared.flushes.times)
     }
 
     fn waits_for_space(&self) -> bool {
@@ -422,18 +400,15 @@ impl LogStore for FileLog {
 
 impl Drop for FileLog {
     fn drop(&mut self) {
-        self.shared.closing.store(true, Ordering::Relaxed);
-        // The flusher ends when its queue closes, after it has answered everything in it.
-        self.flushes = None;
+        self.shared.flushes.groups.close();
         if let Some(flusher) = self.flusher.take()
-            && flusher.thread().id() != std::thread::current().id()
             && flusher.join().is_err()
         {
             tracing::error!("the log's flusher panicked");
         }
         // Closing the log writes what was never flushed. Flush it first, so that the mark covers it.
         if !self.shared.full.load(Ordering::Relaxed)
-            && let Err(error) = self.shared.flush_once()
+            && let Err(error) = self.shared.flush_once(Instant::now())
         {
             tracing::debug!(%error, "the log is closed without a last flush");
         }

@@ -2,11 +2,11 @@
 
 use std::cmp::Ordering;
 use std::io::{self, Read, Write};
-use std::sync::mpsc::SyncSender;
 
 use bytes::Bytes;
 use raft_log::codeq::{Decode, Encode};
 
+use super::flushes::Flush;
 use super::{LogId, Vote, invalid};
 
 /// The longest payload that can be stored, in bytes. It is far above the largest batch, and limits what a damaged
@@ -20,7 +20,7 @@ impl raft_log::Types for Kinds {
     type LogId = LogId;
     type LogPayload = Payload;
     type Vote = StoredVote;
-    type Callback = SyncSender<io::Result<()>>;
+    type Callback = Flush;
     type UserData = Owner;
 
     fn log_index(log_id: &LogId) -> u64 {

@@ -23,6 +23,7 @@ mod file_log;
 mod file_snapshot;
 mod flush_groups;
 mod flushed_mark;
+mod flushes;
 mod folder;
 mod identity;
 mod log_codec;
@@ -96,7 +97,8 @@ pub struct LogState {
     pub last: Option<LogId>,
 }
 
-/// Called once when all that was written before the flush is on the disk, or with the error that prevented it.
+/// Called once when all that was written before the flush is on the disk, or with the error that prevented it. It
+/// must neither use nor own the store.
 pub type FlushDone = Box<dyn FnOnce(io::Result<()>) + Send>;
 
 /// How many records are measured at a time, since all of them are in memory meanwhile.

@@ -1,5 +1,6 @@
 use std::fs;
 use std::path::PathBuf;
+use std::sync::mpsc::channel;
 
 use tempfile::TempDir;
 
@@ -111,7 +112,7 @@ fn files_of_purged_records_stay_open_until_they_are_deleted() {
     let log = FileLog::open_with(folder.path(), 1024).unwrap();
     log.write(Change::Append(records(0..200))).unwrap();
     flush(&log);
-    let open_files = || log.shared.inner.read().unwrap().deletion.count();
+    let open_files = || log.shared.flushes.deletion.lock().count();
     assert_eq!(open_files(), 0);
     log.write(Change::Purge(LogId { term: 2, index: 198 })).unwrap();
     assert!(open_files() > 5, "{}", open_files());
@@ -346,47 +347,6 @@ fn log_that_cannot_create_its_next_file_returns_the_error() {
     fs::remove_dir_all(folder.path()).unwrap();
     let error = log.write(Change::Append(records(0..20))).unwrap_err();
     assert_eq!(error.kind(), io::ErrorKind::NotFound);
-}
-
-#[test]
-fn flushes_queued_during_a_flush_share_the_next_one() {
-    let (flushes, queue) = channel::<FlushDone>();
-    let (done, results) = channel();
-    for _ in 0..10 {
-        let done = done.clone();
-        flushes.send(Box::new(move |result| done.send(result).unwrap())).unwrap();
-    }
-    drop((flushes, done));
-    let count = std::cell::Cell::new(0);
-    run_flusher(&queue, || {
-        count.set(count.get() + 1);
-        Ok(())
-    });
-    assert_eq!(count.get(), 1);
-    assert_eq!(results.iter().flatten().count(), 10);
-}
-
-#[test]
-fn failed_flush_fails_all_queued_and_later_ones_without_a_retry() {
-    let (flushes, queue) = channel::<FlushDone>();
-    let (done, results) = channel();
-    let again = flushes.clone();
-    let last = done.clone();
-    flushes
-        .send(Box::new(move |result| {
-            done.send(result).unwrap();
-            again.send(Box::new(move |result| last.send(result).unwrap())).unwrap();
-        }))
-        .unwrap();
-    drop(flushes);
-    let count = std::cell::Cell::new(0);
-    run_flusher(&queue, || {
-        count.set(count.get() + 1);
-        Err(io::Error::new(io::ErrorKind::StorageFull, "no space"))
-    });
-    assert_eq!(count.get(), 1);
-    let errors: Vec<String> = results.iter().map(|result| result.unwrap_err().to_string()).collect();
-    assert_eq!(errors, ["no space", "no space"]);
 }
 
 #[test]

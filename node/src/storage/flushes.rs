@@ -1,0 +1,102 @@
+//! What of the log is durable. `raft-log`'s own thread records it after each fsync. That thread must never wait for the
+//! log itself, because the log may be waiting for it.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::SyncSender;
+use std::time::Instant;
+
+use parking_lot::Mutex;
+
+use super::Change;
+use super::chunk_deletion::ChunkDeletion;
+use super::flush_groups::FlushGroups;
+use super::flushed_mark::FlushedMark;
+use crate::step_times::StepTimes;
+
+pub(super) struct Flushes {
+    pub groups: FlushGroups,
+    pub durable: Mutex<Durable>,
+    pub deletion: Mutex<ChunkDeletion>,
+    pub times: StepTimes,
+    /// Set when a flush has failed, so that `raft-log`'s thread is about to stop.
+    pub has_failed: AtomicBool,
+    mark: FlushedMark,
+}
+
+#[derive(Clone, Default)]
+pub(super) struct Durable {
+    /// The log is durable up to this offset, in bytes.
+    pub end: u64,
+    /// The changes after that, in order.
+    pub unflushed: Vec<Change>,
+    /// The number of changes before these.
+    changes: usize,
+}
+
+/// One write with its fsync, and what it covers.
+pub(super) struct Flush {
+    flushes: Arc<Flushes>,
+    end: u64,
+    changes: usize,
+    requested: usize,
+    began: Instant,
+    result: Option<SyncSender<io::Result<()>>>,
+}
+
+impl Flushes {
+    pub fn new(mark: FlushedMark, end: u64) -> Self {
+        let durable = Mutex::new(Durable { end, ..Durable::default() });
+        Self {
+            groups: FlushGroups::default(),
+            durable,
+            deletion: Mutex::default(),
+            times: StepTimes::default(),
+            has_failed: AtomicBool::new(false),
+            mark,
+        }
+    }
+
+    /// A flush of everything so far. The log ends at `end`, and must not change until it has got this flush.
+    pub fn up_to(self: &Arc<Self>, end: u64, began: Instant, result: Option<SyncSender<io::Result<()>>>) -> Flush {
+        let requested = self.groups.requested();
+        let durable = self.durable.lock();
+        let changes = durable.changes + durable.unflushed.len();
+        Flush { flushes: Arc::clone(self), end, changes, requested, began, result }
+    }
+}
+
+impl Durable {
+    fn advance(&mut self, end: u64, changes: usize) {
+        self.unflushed.drain(..changes - self.changes);
+        (self.end, self.changes) = (end, changes);
+    }
+}
+
+impl raft_log::Callback for Flush {
+    fn send(mut self, result: io::Result<()>) {
+        let flushes = &self.flushes;
+        if result.is_ok() {
+            flushes.durable.lock().advance(self.end, self.changes);
+            flushes.deletion.lock().close_deleted();
+            if let Err(error) = flushes.mark.write(self.end) {
+                tracing::debug!(%error, "cannot record how far the log is flushed");
+            }
+            flushes.times.note(self.began.elapsed());
+            flushes.groups.answer(self.requested, &result);
+        } else {
+            flushes.has_failed.store(true, Ordering::SeqCst);
+        }
+        if let Some(sender) = self.result.take() {
+            sender.send(result);
+        }
+    }
+}
+
+impl Drop for Flush {
+    /// It may have failed, or `raft-log` may have stopped before it.
+    fn drop(&mut self) {
+        self.flushes.groups.hand_over(self.requested);
+    }
+}
