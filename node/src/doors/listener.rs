@@ -12,6 +12,10 @@ use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use super::access::{Origin, Place};
 use crate::security::{self, Connection, Stream, TlsSource, Trust};
 
+/// What the kernel keeps for a client that does not read. By default it copies up to 4 MiB for each connection.
+#[cfg(target_os = "linux")]
+const UNSENT_BYTES_MAX: u32 = 64 << 10;
+
 /// Where a server accepts connections.
 pub enum Listener {
     Tcp(TcpListener, TlsSource),
@@ -34,6 +38,9 @@ impl Listener {
                 // The kernel closes an HTTP/1 connection whose client reads nothing.
                 #[cfg(target_os = "linux")]
                 SockRef::from(&stream).set_tcp_user_timeout(Some(unread))?;
+                #[cfg(target_os = "linux")]
+                // Not every sandbox supports it.
+                let _ = SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
                 Ok(Accepted::Tcp(stream, from, tls.clone()))
             }
             Self::Unix(listener) => Ok(Accepted::Unix(listener.accept().await?.0)),
@@ -72,5 +79,23 @@ impl Accepted {
                 Ok((Box::new(stream), Arc::new(origin), Trust::forever()))
             }
         }
+    }
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn kernel_takes_little_for_a_client_that_does_not_read() {
+        let port = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let client = TcpStream::connect(port.local_addr().unwrap()).await.unwrap();
+        let accepted = Listener::Tcp(port, None).accept(Duration::from_secs(30)).await.unwrap();
+        let Accepted::Tcp(stream, ..) = accepted else { panic!("it came over TCP") };
+        stream.writable().await.unwrap();
+        let taken: usize = std::iter::from_fn(|| stream.try_write(&[0; 4096]).ok()).sum();
+        let received = SockRef::from(&client).recv_buffer_size().unwrap();
+        // The last segment is still filled.
+        assert!(taken <= received + 2 * UNSENT_BYTES_MAX as usize, "{taken} bytes");
     }
 }
