@@ -169,6 +169,16 @@ impl StateMachine {
         [self.state.locks.next_awaited(), self.state.slot_queues.next_due()].into_iter().flatten().min()
     }
 
+    /// None of an owner's locks and reservations ends sooner than this; 0 if it has none.
+    pub fn owner_left_ns(&self, domain: &Arc<str>, owner: &Arc<str>, now: ClusterTime) -> u64 {
+        let locks = self.state.locks.owner_summary(&(Arc::clone(domain), Arc::clone(owner)), now);
+        let query = LockQuery::FindOwner { domain: Arc::clone(domain), owner: Arc::clone(owner) };
+        match self.with_reservations(&query, LockOutcome::Owner(locks), now) {
+            LockOutcome::Owner(status) => status.left_ns,
+            _ => 0,
+        }
+    }
+
     /// Number of reservations and kept answers in memory.
     pub fn holds(&self) -> usize {
         self.state.holds.len()

@@ -98,6 +98,17 @@ impl Locks {
         }
     }
 
+    /// How many locks an owner holds, and a time that all of them have left. Does not look at the single locks once they
+    /// were renewed together.
+    pub fn owner_summary(&self, name: &OwnerName, now: ClusterTime) -> OwnerStatus {
+        match self.0.owners.get(name).filter(|owner| owner.held > 0 && owner.first_end > now) {
+            Some(owner) => {
+                OwnerStatus { held: owner.held, left_ns: owner.first_end.0 - now.0, ..OwnerStatus::default() }
+            }
+            None => self.0.owner_status(name, now),
+        }
+    }
+
     /// The lock that a waiting request has got. Its time counts from `now`.
     pub fn granted(&self, name: &LockName, ask: u64, now: ClusterTime) -> Option<Acquired> {
         let holder = self.0.locks.get(name)?.holders.iter().find(|holder| holder.ask == Some(ask))?;
