@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use openraft_rt::{AsyncRuntime, Instant as _};
 use rustix::time::{ClockId, clock_gettime};
+use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::Notify;
 
 /// Provides tasks, timers, the monotonic clock and randomness.
@@ -92,6 +93,12 @@ pub(crate) async fn others_first<P: Platform>(count: impl Fn() -> usize) {
         }
         before = now;
     }
+}
+
+/// Runs work that may take longer than a heartbeat. Another thread takes over the other tasks meanwhile.
+pub(crate) fn long_work<T>(work: impl FnOnce() -> T) -> T {
+    let has_threads = Handle::try_current().is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread);
+    if has_threads { tokio::task::block_in_place(work) } else { work() }
 }
 
 /// A point in time of the platform's monotonic clock.

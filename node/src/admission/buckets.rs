@@ -1,5 +1,6 @@
 //! The names of the bucket API: registers, finds and deletes them.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_limits::{ClientNameCommand, ClientNameId, ClientNameOutcome, Command};
@@ -52,7 +53,7 @@ impl<P: Platform> Limiter<P> {
 
     async fn bucket(
         &self,
-        outbox: &Outbox<P>,
+        outbox: &Arc<Outbox<P>>,
         command: ClientNameCommand,
         until: Instant<P>,
     ) -> Result<ClientNameOutcome, Unavailable> {

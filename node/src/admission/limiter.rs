@@ -71,11 +71,6 @@ impl<P: Platform> Limiter<P> {
         Self { consensus, courier, commits, reads, waiters, leases, recent_denials, freshness, usage: Usage::default() }
     }
 
-    /// The tasks that must run for the lifetime of the node.
-    pub fn tasks(&self) -> [impl Future<Output = ()> + Send + use<P>; 2] {
-        [&self.commits, &self.reads].map(|outbox| Arc::clone(outbox).run())
-    }
-
     /// Checks that this node belongs to a cluster, without which there are no decisions.
     pub(super) fn check_joined(&self, rules: &Rules) -> Result<(), UnavailableReason> {
         if self.consensus.link().was_removed() {
@@ -187,7 +182,7 @@ impl<P: Platform> Limiter<P> {
     /// Sends one command and returns its outcome. `asked` describes the command in log messages.
     pub(super) async fn one<Answer: TryFrom<Outcome, Error = Outcome>>(
         &self,
-        outbox: &Outbox<P>,
+        outbox: &Arc<Outbox<P>>,
         asked: &str,
         command: Command,
         until: Instant<P>,
@@ -195,7 +190,7 @@ impl<P: Platform> Limiter<P> {
         let mut outcomes = outbox.submit(EncodedCommands::from_iter([command]), until).await?;
         let unexpected = &self.courier.unexpected;
         let outcome = outcomes.pop().ok_or_else(|| unexpected.note(asked, &outcomes))?;
-        if !std::ptr::eq(outbox, &raw const *self.reads) {
+        if !Arc::ptr_eq(outbox, &self.reads) {
             // It may have given hits or slots back.
             self.freshness.forget();
         }

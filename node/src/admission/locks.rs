@@ -39,11 +39,9 @@ impl<P: Platform> Limiter<P> {
     /// How long the renewal of an owner waits for others; `None` if it is urgent, or another command.
     fn renewal_delay(&self, command: &LockCommand) -> Option<Duration> {
         let LockCommand::RenewOwner { domain, owner, ttl_ns } = command else { return None };
-        let find = LockCommand::Read(LockQuery::FindOwner { domain: Arc::clone(domain), owner: Arc::clone(owner) });
         let now = self.consensus.clock().now();
-        let found = self.consensus.state().try_read(|state| state.evaluate(now, &Command::Lock(find)))?;
-        let Ok(LockOutcome::Owner(status)) = LockOutcome::try_from(found) else { return None };
-        let has_time = status.left_ns > UNHURRIED_NS.max(ttl_ns / 2);
+        let left_ns = self.consensus.state().try_read(|state| state.owner_left_ns(domain, owner, now))?;
+        let has_time = left_ns > UNHURRIED_NS.max(ttl_ns / 2);
         has_time.then(|| Duration::from_nanos(RENEWAL_INTERVAL_NS - now.0 % RENEWAL_INTERVAL_NS))
     }
 
@@ -56,7 +54,11 @@ impl<P: Platform> Limiter<P> {
         Ok(self.lock_command(&self.reads, LockCommand::Read(query)).await?)
     }
 
-    async fn lock_command(&self, outbox: &Outbox<P>, command: LockCommand) -> Result<LockOutcome, UnavailableReason> {
+    async fn lock_command(
+        &self,
+        outbox: &Arc<Outbox<P>>,
+        command: LockCommand,
+    ) -> Result<LockOutcome, UnavailableReason> {
         if !self.reaches(HOLDS).await {
             return Ok(LockOutcome::NotYet);
         }

@@ -4,10 +4,10 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use openraft_rt::Instant as _;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use quorate_limits::encoded::{BATCH_BYTES_TARGET, PART_COMMANDS_MAX};
 use quorate_limits::{EncodedCommands, Outcome};
-use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::sync::oneshot;
 
 use super::{Courier, PARTS_IN_FLIGHT_MAX, UnavailableReason};
 use crate::platform::{Instant, Platform, others_first};
@@ -41,16 +41,18 @@ struct WaitingItems<I> {
     /// The number of commands in `items` and in flight.
     commands: usize,
     bytes: usize,
+    /// The parts that are being collected or are in flight. Each has a task.
+    parts: usize,
+    /// Whether a part is being collected, so that it will take a new item.
+    is_collecting: bool,
 }
 
-/// Commands that wait for the courier. The outbox's task ends with the node; callers that still wait see the channel
-/// close.
+/// Commands that wait for the courier. The caller that finds it idle starts the next part on its own threads. So single
+/// requests usually stay on the threads of clients, and only whole parts go to those of consensus.
 pub struct Outbox<P: Platform> {
     purpose: Purpose,
     courier: Arc<Courier<P>>,
     waiting: Mutex<WaitingItems<Instant<P>>>,
-    filled: Notify,
-    slots: Arc<Semaphore>,
 }
 
 impl<P: Platform> Outbox<P> {
@@ -58,9 +60,13 @@ impl<P: Platform> Outbox<P> {
         Self {
             purpose,
             courier,
-            waiting: Mutex::new(WaitingItems { items: VecDeque::new(), commands: 0, bytes: 0 }),
-            filled: Notify::new(),
-            slots: Arc::new(Semaphore::new(PARTS_IN_FLIGHT_MAX)),
+            waiting: Mutex::new(WaitingItems {
+                items: VecDeque::new(),
+                commands: 0,
+                bytes: 0,
+                parts: 0,
+                is_collecting: false,
+            }),
         }
     }
 
@@ -74,7 +80,7 @@ impl<P: Platform> Outbox<P> {
     /// # Errors
     /// When too many commands wait already, or there are no outcomes by `until`.
     pub async fn submit(
-        &self,
+        self: &Arc<Self>,
         commands: EncodedCommands,
         until: Instant<P>,
     ) -> Result<Vec<Outcome>, UnavailableReason> {
@@ -87,8 +93,8 @@ impl<P: Platform> Outbox<P> {
             }
             (waiting.commands, waiting.bytes) = (count, bytes);
             waiting.items.push_back(Item { commands, until, reply, span: Span::current() });
+            self.begin_part(waiting);
         }
-        self.filled.notify_one();
         match P::timeout(until.saturating_duration_since(P::now()), outcomes).await {
             Some(Ok(outcomes)) => outcomes,
             // The node is shutting down, or the deadline has passed.
@@ -96,24 +102,26 @@ impl<P: Platform> Outbox<P> {
         }
     }
 
-    /// Sends the collected commands for the lifetime of the node.
-    pub async fn run(self: Arc<Self>) {
-        loop {
-            if self.waiting.lock().items.is_empty() {
-                self.filled.notified().await;
-            }
-            let Ok(slot) = Arc::clone(&self.slots).acquire_owned().await else { return };
-            others_first::<P>(|| self.waiting.lock().items.len()).await;
-            let items = self.take();
-            if !items.is_empty() {
-                // The task ends when the part is answered or the last deadline of its callers has passed.
-                P::spawn(Arc::clone(&self).send(items, slot));
-            }
+    /// Begins the next part, if items wait and there is room for it.
+    fn begin_part(self: &Arc<Self>, mut waiting: MutexGuard<'_, WaitingItems<Instant<P>>>) {
+        if waiting.items.is_empty() || waiting.is_collecting || waiting.parts == PARTS_IN_FLIGHT_MAX {
+            return;
         }
+        (waiting.parts, waiting.is_collecting) = (waiting.parts + 1, true);
+        drop(waiting);
+        let outbox = Arc::clone(self);
+        // The task ends when the part is answered or the last deadline of its callers has passed.
+        P::spawn(async move {
+            let in_flight = InFlight(&outbox.waiting);
+            others_first::<P>(|| outbox.waiting.lock().items.len()).await;
+            outbox.send(outbox.take()).await;
+            drop(in_flight);
+            outbox.begin_part(outbox.waiting.lock());
+        });
     }
 
     /// As many items as fit into one part, and at least one if any waits.
-    fn take(&self) -> Vec<Item<Instant<P>>> {
+    fn take(self: &Arc<Self>) -> Vec<Item<Instant<P>>> {
         let mut waiting = self.waiting.lock();
         let (mut items, mut count, mut bytes) = (Vec::new(), 0, 0);
         while let Some(Item { commands, reply, .. }) = waiting.items.front() {
@@ -131,10 +139,12 @@ impl<P: Platform> Outbox<P> {
                 items.push(item);
             }
         }
+        waiting.is_collecting = false;
+        self.begin_part(waiting);
         items
     }
 
-    async fn send(self: Arc<Self>, items: Vec<Item<Instant<P>>>, slot: OwnedSemaphorePermit) {
+    async fn send(&self, items: Vec<Item<Instant<P>>>) {
         let Some(until) = items.iter().map(|item| item.until).max() else { return };
         let mut commands = EncodedCommands::default();
         let (mut replies, mut traced) = (Vec::with_capacity(items.len()), Vec::new());
@@ -150,7 +160,6 @@ impl<P: Platform> Outbox<P> {
             }
         };
         let outcomes = in_span(Span::shared("ask the leader", &traced), answered).await;
-        drop(slot);
         self.waiting.lock().leave(&commands);
         let mut outcomes = outcomes.map(Vec::into_iter);
         for (count, reply) in replies {
@@ -164,5 +173,14 @@ impl<I> WaitingItems<I> {
     fn leave(&mut self, commands: &EncodedCommands) {
         self.commands -= commands.count();
         self.bytes -= commands.bytes();
+    }
+}
+
+/// Makes room for another part, however the task of this one ends.
+struct InFlight<'a, I>(&'a Mutex<WaitingItems<I>>);
+
+impl<I> Drop for InFlight<'_, I> {
+    fn drop(&mut self) {
+        self.0.lock().parts -= 1;
     }
 }

@@ -86,9 +86,17 @@ pub enum Command {
     Inspect(inspect::InspectArgs),
 }
 
+/// The threads for everything but clients: one can replicate while the other applies.
+const THREADS: usize = 2;
+
 /// Runs the command to completion.
 pub fn run(cli: Cli) -> ExitCode {
-    let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
+    let runtime = match tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(THREADS)
+        .thread_name("consensus")
+        .enable_all()
+        .build()
+    {
         Ok(runtime) => runtime,
         Err(error) => return fail(Failure::Failed(format!("cannot start: {error}"))),
     };

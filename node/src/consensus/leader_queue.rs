@@ -275,7 +275,7 @@ impl<P: Platform> LeaderQueue<P> {
                 Err(not_leader) => vec![Err(Refused::from(not_leader)); replies.len()],
             };
             drop(slot);
-            if state.next_awaited() < ClusterTime(u64::MAX) {
+            if state.is_awaited() {
                 // The entry may have changed the time for which the queue should wake.
                 filled.notify_one();
             }

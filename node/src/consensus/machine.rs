@@ -9,18 +9,20 @@ use futures::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
 use openraft_rt::Instant as _;
-use quorate_limits::{Batch, Frozen, StateMachine};
+use quorate_limits::{Batch, Command, Frozen, Part, StateMachine};
 
 use super::clock::ClusterClock;
 use super::image::{self, Head};
 use super::state::State;
 use super::types::{Applied, Proposal, RaftLogId, Snapshot, SnapshotMeta, StoredMembership, Types};
-use crate::platform::Platform;
+use crate::platform::{Platform, long_work};
 use crate::step_times::StepTimes;
 use crate::storage::{Image, LogId, SnapshotStore, invalid};
 
 /// The highest feature level that this release can apply.
 pub const FEATURE_LEVEL: u32 = 2;
+/// An entry up to this size is applied within milliseconds.
+const SHORT_ENTRY_BYTES: usize = 128 << 10;
 
 pub struct Machine<P: Platform> {
     pub(super) state: Arc<State>,
@@ -73,7 +75,7 @@ impl<P: Platform> Machine<P> {
         self.clock.installed(machine.now());
         self.last = meta.last_log_id;
         self.membership = meta.last_membership;
-        let mut shared = self.state.machine.lock();
+        let mut shared = self.state.lock();
         *shared = machine;
         self.state.publish_replaced(shared);
         #[cfg(feature = "testing")]
@@ -83,14 +85,22 @@ impl<P: Platform> Machine<P> {
 
     #[cfg(feature = "testing")]
     fn show(&self, step: &crate::probe::Step<'_>) {
-        crate::probe::show(step, &self.state.machine.lock());
+        crate::probe::show(step, &self.state.lock());
     }
 
     fn apply_proposal(&self, proposal: &Proposal) -> io::Result<Applied> {
         let batch = Batch::decode(&proposal.0).map_err(|error| invalid(format!("log entry: {error}")))?;
+        if proposal.0.len() > SHORT_ENTRY_BYTES || batch.parts.iter().any(changes_policies) {
+            long_work(|| self.apply_batch(&batch))
+        } else {
+            self.apply_batch(&batch)
+        }
+    }
+
+    fn apply_batch(&self, batch: &Batch) -> io::Result<Applied> {
         let began = P::now();
-        let mut machine = self.state.machine.lock();
-        let outcomes = machine.apply(&batch);
+        let mut machine = self.state.lock();
+        let outcomes = machine.apply(batch);
         self.state.apply_times.note(P::now().saturating_duration_since(began));
         self.clock.applied(machine.now());
         if machine.feature_level() > FEATURE_LEVEL {
@@ -103,6 +113,12 @@ impl<P: Platform> Machine<P> {
         self.state.publish(machine);
         Ok(Applied(outcomes))
     }
+}
+
+/// Even a small change may have all policies of a domain indexed again.
+fn changes_policies(part: &Part) -> bool {
+    let is_change = |command: &Command| matches!(command, Command::ChangePolicies(_) | Command::Staging(_));
+    matches!(part, Part::Commands { commands, .. } if commands.iter().any(is_change))
 }
 
 impl<P: Platform> Snapshots<P> {
@@ -138,7 +154,7 @@ impl<P: Platform> RaftStateMachine<Types<P>> for Machine<P> {
                 EntryPayload::Membership(membership) => {
                     self.membership = StoredMembership::new(Some(entry.log_id), membership.clone());
                     let members = membership.nodes().map(|(id, member)| (*id, member.name.clone())).collect();
-                    let mut machine = self.state.machine.lock();
+                    let mut machine = self.state.lock();
                     machine.set_members(members);
                     self.state.publish(machine);
                     self.state.publish_removed();
@@ -161,7 +177,7 @@ impl<P: Platform> RaftStateMachine<Types<P>> for Machine<P> {
 
     async fn get_snapshot_builder(&mut self) -> Builder<P> {
         Builder {
-            frozen: Some(self.state.machine.lock().freeze()),
+            frozen: Some(self.state.lock().freeze()),
             last: self.last,
             membership: self.membership.clone(),
             snapshots: self.snapshots.clone(),

@@ -5,6 +5,7 @@
 
 mod acknowledged;
 mod clock;
+mod commit_notices;
 mod convert;
 mod image;
 mod leader_contact;
@@ -61,7 +62,7 @@ use self::network::Network;
 use self::receiver::Receiver;
 use self::types::{CommittedLeaderId, Proposal, Types};
 use crate::peers::Link;
-use crate::platform::Platform;
+use crate::platform::{Platform, long_work};
 use crate::storage::{Disk, LogId, invalid};
 use crate::traces::{Span, in_span};
 
@@ -188,7 +189,7 @@ impl<P: Platform> Consensus<P> {
         });
         let log = LogAdapter::<P>::new(Arc::clone(&disk.log), observe);
         let config = Arc::new(tuning.config()?);
-        let network = Network::new(Arc::clone(&link), piece_bytes);
+        let network = Network::new(Arc::clone(&link), Arc::clone(&state), piece_bytes);
         let raft = Raft::new(link.me(), config, network, log, machine)
             .await
             .map_err(|fatal| io::Error::other(fatal.to_string()))?;
@@ -303,8 +304,9 @@ impl<P: Platform> Consensus<P> {
     pub async fn read(&self, commands: &[Command]) -> Result<(Vec<Outcome>, u64), NotLeader> {
         let index = self.barrier().await?;
         let now = self.clock.now();
-        let outcomes = self.state.read(|state| commands.iter().map(|command| state.evaluate(now, command)).collect());
-        Ok((outcomes, index))
+        let evaluate =
+            || self.state.read(|state| commands.iter().map(|command| state.evaluate(now, command)).collect());
+        Ok((if is_long_read(commands) { long_work(evaluate) } else { evaluate() }, index))
     }
 
     /// Confirms with a majority that this node still leads, and waits until it has applied everything that was
@@ -402,6 +404,16 @@ impl<P: Platform> Consensus<P> {
         // The only error is that the core had panicked, which `failed` reports.
         let _ = self.raft.shutdown().await;
     }
+}
+
+/// Whether a read may look at so many counters and locks that it takes more than milliseconds.
+fn is_long_read(commands: &[Command]) -> bool {
+    let items = |command: &Command| match command {
+        Command::Decide { charges, .. } => charges.iter().map(|charge| charge.counters.len()).sum(),
+        // The longest list.
+        _ => 1000,
+    };
+    commands.iter().map(items).sum::<usize>() > 10_000
 }
 
 /// Checks that the snapshot covers everything that was purged from the log. An older one would leave a gap.

@@ -6,18 +6,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
+use futures::stream::{BoxStream, Stream, StreamExt as _};
 use openraft::OptionalSend;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
-use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, RaftNetworkV2};
+use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderError, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderError,
+    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft_rt::{AsyncRuntime as _, Select2};
 use serde::de::DeserializeOwned;
 
 use super::acknowledged::Acknowledged;
+use super::commit_notices;
 use super::image::{read_piece, verify};
+use super::state::State;
 use super::types::{Member, RaftVote, Snapshot, Types};
 use crate::peers::raft::{Append, AppendAnswer, RequestVote, SnapshotAnswer, SnapshotPiece, Transfer, VoteAnswer};
 use crate::peers::stale_disk::StaleDisk;
@@ -38,6 +42,7 @@ const SNAPSHOT_INSTALLED_PER_SECOND: u64 = 32 << 20;
 #[derive(Clone)]
 pub struct Network<P: Platform> {
     link: Arc<Link<P>>,
+    state: Arc<State>,
     acknowledged: Arc<Acknowledged>,
     piece_bytes: usize,
 }
@@ -50,8 +55,8 @@ pub struct RaftConnection<P: Platform> {
 }
 
 impl<P: Platform> Network<P> {
-    pub fn new(link: Arc<Link<P>>, piece_bytes: usize) -> Self {
-        Self { link, acknowledged: Arc::default(), piece_bytes }
+    pub fn new(link: Arc<Link<P>>, state: Arc<State>, piece_bytes: usize) -> Self {
+        Self { link, state, acknowledged: Arc::default(), piece_bytes }
     }
 
     fn connection(&self, target: u64, node: &Member, lane: Lane) -> RaftConnection<P> {
@@ -183,6 +188,26 @@ impl<P: Platform> RaftNetworkV2<Types<P>> for RaftConnection<P> {
             AppendAnswer::Conflict => AppendEntriesResponse::Conflict,
             AppendAnswer::HigherVote(vote) => AppendEntriesResponse::HigherVote(vote.into()),
         })
+    }
+
+    fn stream_append<S>(
+        &mut self,
+        appends: S,
+        option: RPCOption,
+    ) -> BoxFuture<
+        '_,
+        Result<BoxStream<'_, Result<StreamAppendResult<Types<P>>, RPCError<Types<P>>>>, RPCError<Types<P>>>,
+    >
+    where
+        S: Stream<Item = AppendEntriesRequest<Types<P>>> + OptionalSend + Unpin + 'static,
+    {
+        let (state, is_log, mut was_awaited) = (Arc::clone(&self.network.state), self.lane == Lane::Log, false);
+        let may_wait = move |append: &AppendEntriesRequest<Types<P>>| {
+            // A client in a queue gets its turn when its own node applies the entry, which may have emptied the queue.
+            let is_urgent = std::mem::replace(&mut was_awaited, state.is_awaited()) || was_awaited;
+            is_log && append.entries.is_empty() && !is_urgent
+        };
+        stream_append_sequential(self, commit_notices::merge::<P, _>(appends, may_wait).boxed(), option)
     }
 
     async fn vote(

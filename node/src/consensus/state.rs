@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use parking_lot::{Mutex, MutexGuard};
@@ -10,8 +11,11 @@ use quorate_limits::leases::LEASE_NS_MAX;
 use quorate_limits::{ClusterTime, CounterId, HoldId, LockEvent, Rules, Run, StateMachine};
 use tokio::sync::Notify;
 
-use crate::platform::wait_until;
+use crate::platform::{long_work, wait_until};
 use crate::step_times::StepTimes;
+
+/// If the state is locked for longer, a large entry is being applied.
+const SHORT_WAIT: Duration = Duration::from_millis(10);
 
 /// What a batch has changed for nodes and their clients.
 pub struct Changes {
@@ -108,7 +112,11 @@ impl State {
 
     /// Reads the state. Keep it short: no entry is applied in the meantime.
     pub fn read<T>(&self, look: impl FnOnce(&StateMachine) -> T) -> T {
-        look(&self.machine.lock())
+        look(&self.lock())
+    }
+
+    pub(super) fn lock(&self) -> MutexGuard<'_, StateMachine> {
+        self.machine.try_lock_for(SHORT_WAIT).unwrap_or_else(|| long_work(|| self.machine.lock()))
     }
 
     /// Reads the state, unless it is locked at the moment.
@@ -134,6 +142,11 @@ impl State {
     /// When something for which somebody waits changes without a request.
     pub fn next_awaited(&self) -> ClusterTime {
         ClusterTime(self.next_awaited.load(Ordering::Relaxed))
+    }
+
+    /// Whether somebody waits for a lock or for slots.
+    pub fn is_awaited(&self) -> bool {
+        self.next_awaited() < ClusterTime(u64::MAX)
     }
 
     /// Whether this id belongs to a former member, as far as this node has applied the log. Such an id is never used

@@ -142,7 +142,6 @@ impl<P: Platform> Node<P> {
             tasks: Mutex::default(),
         });
         node.spawn(Arc::clone(&node.queue).run());
-        node.limiter.tasks().into_iter().for_each(|task| node.spawn(task));
         node.spawn(node.limiter.keep_waiting());
         node.spawn(node.limiter.keep_leases());
         node.spawn(Arc::clone(&node.autopilot).run());

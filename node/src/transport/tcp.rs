@@ -11,6 +11,7 @@ use futures::future::{BoxFuture, FutureExt as _};
 use parking_lot::Mutex;
 use tokio::io::{AsyncWriteExt as _, split};
 use tokio::net::TcpStream;
+use tokio::runtime::Handle;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, timeout};
 
@@ -33,6 +34,8 @@ const CONNECTIONS_MAX: usize = 256;
 /// Calls other nodes over TCP. All connections are closed when it is dropped, so that no task outlives it.
 pub struct TcpTransport {
     tls: TlsSource,
+    /// Runs the connections, whoever calls first.
+    runtime: Handle,
     /// The connections of each lane, by address.
     lanes: [Mutex<HashMap<String, Arc<LaneConnection>>>; 4],
 }
@@ -48,8 +51,9 @@ impl Drop for TcpTransport {
 }
 
 impl TcpTransport {
+    /// Its connections run on the current runtime.
     pub fn new(tls: TlsSource) -> Self {
-        Self { tls, lanes: Default::default() }
+        Self { tls, runtime: Handle::current(), lanes: Default::default() }
     }
 
     /// The existing connection. A new one if there is none, or if it broke and [`RECONNECT_PAUSE`] is over.
@@ -66,7 +70,7 @@ impl TcpTransport {
         }
         let connection = Arc::new(LaneConnection { address: address.to_owned(), ..LaneConnection::default() });
         connections.insert(address.to_owned(), Arc::clone(&connection));
-        tokio::spawn(Arc::clone(&connection).run(lane, self.tls.clone()));
+        self.runtime.spawn(Arc::clone(&connection).run(lane, self.tls.clone()));
         connection
     }
 }

@@ -108,7 +108,7 @@ async fn oversized_batches_are_refused_with_the_limit() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn largest_batches_are_decided_or_refused_with_a_reason() {
-    let cluster = with_many_counters(ClusterBuilder::new(3)).await;
+    let cluster = with_many_counters(ClusterBuilder::new(3).exclusive()).await;
     // Just below one mebibyte: 1000 checks that match 36 counters each, and one check that matches all.
     let (largest, all) = (batch(1000, 1, 1), batch(1, 9, 1));
     for (times, body) in [(1, &largest), (CONCURRENT, &largest), (CONCURRENT, &all)] {
@@ -140,7 +140,7 @@ async fn largest_batches_are_decided_or_refused_with_a_reason() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn largest_policy_set_takes_effect_at_one_revision_larger_ones_fail() {
-    let cluster = ClusterBuilder::new(3).set("DEFAULT_LIMIT", "none").start().await;
+    let cluster = ClusterBuilder::new(3).exclusive().set("DEFAULT_LIMIT", "none").start().await;
     let policies: Vec<_> = (0..64).map(|index| large_policy(&format!("large-{index}"), 256)).collect();
     let largest = set(&policies);
     let revision = || async {
@@ -180,6 +180,19 @@ async fn largest_policy_set_takes_effect_at_one_revision_larger_ones_fail() {
     let smallest = admin.send(Method::POST, "/v1/policies:apply", set(&[policy("last", "k0", 1, 2)])).await.unwrap();
     drop(smallest.expect_status(200));
     assert_all_decide(&cluster).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn leader_whose_clients_keep_it_busy_stays_the_leader() {
+    let cluster = with_many_counters(ClusterBuilder::new(3).exclusive()).await;
+    let (leader, terms) = (cluster.node(cluster.leader().await), cluster.terms().await);
+    // Each is parsed and matched before it is refused, so only the leader is busy.
+    let clients = (0..3 * CONCURRENT).map(|_| leader.client()).collect();
+    for (status, text) in statuses(clients, &Method::POST, "/v1/check", &batch(1000, 9, 1)).await {
+        assert!([408, 413].contains(&status), "{status}: {text}");
+    }
+    assert_all_decide(&cluster).await;
+    assert_eq!(cluster.terms().await, terms, "heartbeats waited behind the requests");
 }
 
 /// The largest requests of one API. Several clients send them, each one body after the other.

@@ -29,12 +29,14 @@ use crate::telemetry;
 use crate::traces::Traces;
 
 pub(super) mod admin_socket;
+mod client_threads;
 mod panics;
 mod policy_files;
 mod security;
 mod signals;
 mod start;
 
+use client_threads::ClientThreads;
 use panics::Panics;
 use security::Security;
 use signals::{SignalAction, Signals};
@@ -74,6 +76,7 @@ pub(super) async fn run(args: &ServeArgs) -> Result<(), Failure> {
     let panics = Panics::watch();
     let metrics = Arc::new(Metrics::new().map_err(Failure::of)?);
     let security = Security::load(&settings.security, &metrics).map_err(|error| Failure::Invalid(vec![error]))?;
+    let threads = ClientThreads::start().map_err(|error| Failure::Failed(format!("cannot start threads: {error}")))?;
     let running = RunningNode::start(&settings, &security, raft, discovery).await.map_err(Failure::Failed)?;
     let node = &running.node;
     let rls = rls::routes(node, &metrics, &security.clients).map_err(Failure::of)?;
@@ -81,6 +84,7 @@ pub(super) async fn run(args: &ServeArgs) -> Result<(), Failure> {
     let doors = Doors::new(Arc::clone(node), metrics, settings.doors.clone(), security.loaded_keys());
     let Security { server: server_tls, admin: admin_tls, clients, administrators, .. } = security;
     let admin_routes = doors.admin_routes(&administrators);
+    let on_client_threads = threads.handle.enter();
     let mut servers = vec![
         Server::start(
             Listener::Tcp(server, server_tls.clone()),
@@ -104,6 +108,7 @@ pub(super) async fn run(args: &ServeArgs) -> Result<(), Failure> {
         // It is only a second way to the admin API.
         Err(error) => tracing::warn!("the admin API is not available through a Unix socket: {error}"),
     }
+    drop(on_client_threads);
     let ended = serve_until_ended(node, &servers, settings.policies.as_deref(), &mut signals, &panics).await;
     let result = end(&settings, running, servers, signals, ended).await;
     if let Some(traces) = traces {

@@ -13,7 +13,7 @@ use tokio::task::JoinHandle;
 use crate::admission::{Unavailable, UnavailableReason};
 use crate::doors::http::{CHANGE_DEADLINE, conflict_text};
 use crate::node::Node;
-use crate::platform::Tokio;
+use crate::platform::{Tokio, long_work};
 
 /// Pause before the same policies are proposed again.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
@@ -63,7 +63,7 @@ pub(super) fn propose(node: &Arc<Node<Tokio>>, path: &Path) -> PolicyProposal {
         }
         loop {
             // Read again each time: another node may have proposed newer files since, and this must not undo that.
-            match read_policies(&path) {
+            match long_work(|| read_policies(&path)) {
                 Ok(policies) if try_propose(&node, &policies).await => return,
                 Ok(_) | Err(ReadError::NoFile(_)) => tokio::time::sleep(RETRY_PAUSE).await,
                 Err(ReadError::Invalid(errors)) => return log_invalid(&errors),

@@ -17,6 +17,7 @@ use super::answer::{HandlerResult, PathParts, Whole, bad_body, bad_request};
 use super::{CHANGE_DEADLINE, Doors, SharedDoors, answer};
 use crate::admission::UnavailableReason;
 use crate::membership::bootstrap::NODES_MAX;
+use crate::platform::long_work;
 
 /// `PUT /v1/policies/{ns}/{name}`: creates or replaces one policy of owner `api`.
 pub(super) async fn put_policy(
@@ -25,7 +26,10 @@ pub(super) async fn put_policy(
     headers: HeaderMap,
     Whole(body): Whole<SET_BYTES_MAX>,
 ) -> HandlerResult {
-    let policy = parse_policy(&body, is_yaml(&headers)).map_err(bad_body)?;
+    let Some(parsed) = in_turn(&doors, || parse_policy(&body, is_yaml(&headers))).await else {
+        return Ok(unknown(UnavailableReason::Overloaded));
+    };
+    let policy = parsed.map_err(bad_body)?;
     let named = PolicyName { namespace, name };
     if policy.name != named {
         let (body, path) = (policy_ref(&policy.name), policy_ref(&named));
@@ -45,7 +49,10 @@ pub(super) async fn delete_policy(
 
 /// `POST /v1/policies:apply`: replaces all policies of an owner, in one revision.
 pub(super) async fn apply_policies(State(doors): SharedDoors, Whole(body): Whole<SET_BYTES_MAX>) -> HandlerResult {
-    let ParsedSet { owner, cluster_id, policies } = match parse_policy_set(&body) {
+    let Some(parsed) = in_turn(&doors, || parse_policy_set(&body)).await else {
+        return Ok(unknown(UnavailableReason::Overloaded));
+    };
+    let ParsedSet { owner, cluster_id, policies } = match parsed {
         Ok(set) => set,
         Err(SetError::Invalid(errors)) => return Err(bad_body(errors)),
         Err(SetError::TooLarge(size)) => return Ok(unknown(UnavailableReason::TooLarge(size))),
@@ -57,6 +64,13 @@ pub(super) async fn apply_policies(State(doors): SharedDoors, Whole(body): Whole
         return Ok(answer::error(StatusCode::CONFLICT, text));
     }
     Ok(change(&doors, PolicyChange::ReplaceAll(owner, policies)).await)
+}
+
+/// Parses policies, one body at a time: the largest take a core for a second, and many times their size in memory.
+/// `None` if too many others came first.
+async fn in_turn<T>(doors: &Doors, parse: impl FnOnce() -> T) -> Option<T> {
+    let _turn = tokio::time::timeout(CHANGE_DEADLINE, doors.parsing.lock()).await.ok()?;
+    Some(long_work(parse))
 }
 
 /// `PUT /v1/cluster/members/{id}/decommission`: records that the member is leaving; autopilot removes it. Idempotent.

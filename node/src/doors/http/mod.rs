@@ -96,6 +96,8 @@ pub struct Doors {
     gateways: Caller,
     bucket_callers: Caller,
     policy_list: RenderedList,
+    /// Locked while policies are parsed.
+    parsing: tokio::sync::Mutex<()>,
     scrapes: Scrapes,
     /// The last answer about the use of all policies.
     recent_usage: tokio::sync::Mutex<Option<(Instant, ClusterUsage)>>,
@@ -129,6 +131,7 @@ impl Doors {
             node,
             metrics,
             policy_list: RenderedList::default(),
+            parsing: tokio::sync::Mutex::default(),
             scrapes: Scrapes::default(),
             recent_usage: tokio::sync::Mutex::default(),
             settings,
