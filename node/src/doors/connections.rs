@@ -435,7 +435,8 @@ impl Watched {
             too_long(self.bounds.body_bytes_max)
         } else if self.seen.expired.load(Ordering::Relaxed) && self.origin.certificate.is_some() {
             http::error(StatusCode::UNAUTHORIZED, "the certificate is no longer valid; open another connection")
-        } else if let Some(answer) = self.shortcut.answer(&request) {
+        } else if let Some(answer) = self.shortcut.answer(&request).map(Box::pin) {
+            // Boxed, or every request copies the largest of these futures several times, also over gRPC.
             answer.await
         } else {
             self.route(request).await?
@@ -461,7 +462,7 @@ impl Watched {
         let only_reads = request.method().is_safe();
         let mut request = request.map(|body| RequestBody::new(body, self.bounds.body, Arc::clone(&held)));
         let mut response = if let Some(doors) = self.shortcut.for_check(&request) {
-            answer_check(doors, request.into_body()).await
+            Box::pin(answer_check(doors, request.into_body())).await
         } else {
             request.extensions_mut().insert(Arc::clone(&self.origin));
             self.router.call(request).await?
