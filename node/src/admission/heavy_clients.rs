@@ -23,6 +23,8 @@ pub struct HeavyClients {
     denied: u64,
     /// The most hits that a client has taken over.
     taken_over: u64,
+    /// The place that was taken over last.
+    last_place: usize,
 }
 
 #[derive(Debug)]
@@ -62,13 +64,21 @@ impl HeavyClients {
             self.hits.push(hits);
             self.clients.push(client);
             self.places.insert(id, place);
-        } else if let Some((place, fewest)) = self.hits.iter().copied().enumerate().min_by_key(|(_, hits)| *hits) {
+        } else if let Some((place, fewest)) = self.lightest() {
             self.places.remove(&self.clients[place].id);
             self.places.insert(id, place);
-            self.taken_over = self.taken_over.max(fewest);
+            (self.last_place, self.taken_over) = (place, fewest);
             self.hits[place] = fewest + hits;
             self.clients[place] = client;
         }
+    }
+
+    /// A place with the fewest hits, and these. Hits only grow, and among many light clients the next place usually has as
+    /// few as the last one had.
+    fn lightest(&self) -> Option<(usize, u64)> {
+        let places = self.hits.iter().copied().enumerate();
+        let next = places.clone().skip(self.last_place).find(|(_, hits)| *hits == self.taken_over);
+        next.or_else(|| places.min_by_key(|(_, hits)| *hits))
     }
 
     /// Adds what was counted here.
