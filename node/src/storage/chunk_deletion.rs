@@ -8,10 +8,8 @@
 
 use std::fs::File;
 use std::os::unix::fs::MetadataExt as _;
-use std::path::Path;
+use std::path::PathBuf;
 use std::time::Duration;
-
-use super::log_tail::chunk_files;
 
 /// How much is freed at a time, in bytes, and the pause after it.
 const STEP_BYTES: u64 = 4 << 20;
@@ -23,10 +21,9 @@ pub(super) struct ChunkDeletion(Vec<File>);
 
 impl ChunkDeletion {
     /// Opens all chunks except the last. If one cannot be opened, its deletion only takes longer.
-    pub(super) fn hold(&mut self, folder: &Path) {
-        let mut chunks = chunk_files(folder).unwrap_or_default();
+    pub(super) fn hold(&mut self, mut chunks: Vec<PathBuf>) {
         chunks.pop();
-        self.0 = chunks.iter().filter_map(|chunk| File::options().write(true).open(&chunk.path).ok()).collect();
+        self.0 = chunks.iter().filter_map(|chunk| File::options().write(true).open(chunk).ok()).collect();
     }
 
     /// Closes the deleted files. The others stay open, because they may be deleted soon.
@@ -73,7 +70,7 @@ mod tests {
             std::fs::write(path, "records").unwrap();
         }
         let mut deletion = ChunkDeletion::default();
-        deletion.hold(folder.path());
+        deletion.hold(paths.to_vec());
         assert_eq!(deletion.0.len(), 2, "the last file is still being written");
         deletion.close_deleted();
         assert_eq!(deletion.0.len(), 2, "no file is deleted yet");

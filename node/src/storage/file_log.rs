@@ -350,7 +350,8 @@ impl LogStore for FileLog {
         let mut inner = self.shared.lock()?;
         self.shared.flushes.durable.lock().unflushed.push(change.clone());
         if matches!(change, Change::Purge(_)) {
-            self.shared.flushes.deletion.lock().hold(&self.shared.folder);
+            let chunks = chunk_files(&self.shared.folder).unwrap_or_default();
+            self.shared.flushes.deletion.lock().hold(chunks.into_iter().map(|chunk| chunk.path).collect());
         }
         let Some(log) = inner.log.as_mut() else { return Err(failed_before()) };
         match change.apply(log) {
