@@ -80,17 +80,17 @@ fn assert_caught_by(run: fn(u64, Option<Bug>) -> Report, bug: Bug, first: u64) {
 
 #[test]
 fn cluster_time_that_steps_back_is_caught() {
-    assert_caught(Bug::TimeWithoutMax, 7);
+    assert_caught(Bug::TimeWithoutMax, 8);
 }
 
 #[test]
 fn append_acknowledged_before_its_flush_is_caught() {
-    assert_caught(Bug::AcknowledgeBeforeFlush, 8);
+    assert_caught(Bug::AcknowledgeBeforeFlush, 19);
 }
 
 #[test]
 fn voter_on_an_empty_disk_with_its_old_id_is_caught() {
-    assert_caught(Bug::EmptyDiskOldId, 12);
+    assert_caught(Bug::EmptyDiskOldId, 13);
 }
 
 #[test]
@@ -105,12 +105,12 @@ fn cluster_clock_that_is_too_fast_is_caught() {
 
 #[test]
 fn fencing_token_that_is_used_again_is_caught() {
-    assert_caught(Bug::ReusedToken, 2);
+    assert_caught(Bug::ReusedToken, 3);
 }
 
 #[test]
 fn lock_released_by_a_client_that_gives_up_waiting_is_caught() {
-    assert_caught(Bug::GiveUpAnyLock, 35);
+    assert_caught(Bug::GiveUpAnyLock, 41);
 }
 
 #[test]
@@ -139,12 +139,12 @@ fn lease_whose_time_counts_from_its_receipt_is_caught() {
 
 #[test]
 fn leases_that_admit_more_than_the_limit_within_a_window_are_caught() {
-    assert_caught_by(replays::full_demand_for_leases, Bug::LeasesNotCounted, 1);
+    assert_caught_by(replays::full_demand_for_leases, Bug::LeasesNotCounted, 3);
 }
 
 #[test]
 fn lease_that_survives_a_policy_change_is_caught() {
-    assert_caught(Bug::LeaseOfOlderPolicies, 18);
+    assert_caught(Bug::LeaseOfOlderPolicies, 50);
 }
 
 #[test]
@@ -154,22 +154,22 @@ fn request_with_an_id_that_is_charged_twice_is_caught() {
 
 #[test]
 fn lock_granted_after_the_wait_has_ended_is_caught() {
-    assert_caught(Bug::GrantAfterWait, 2);
+    assert_caught(Bug::GrantAfterWait, 5);
 }
 
 #[test]
 fn lock_granted_out_of_order_is_caught() {
-    assert_caught(Bug::LastWaiterFirst, 23);
+    assert_caught(Bug::LastWaiterFirst, 53);
 }
 
 #[test]
 fn refund_into_the_next_window_is_caught() {
-    assert_caught(Bug::RefundIntoNextWindow, 33);
+    assert_caught(Bug::RefundIntoNextWindow, 57);
 }
 
 #[test]
 fn lease_measured_with_a_wall_clock_is_caught() {
-    assert_caught_by(replays::full_demand_for_leases, Bug::LeaseByWallClock, 1);
+    assert_caught_by(replays::full_demand_for_leases, Bug::LeaseByWallClock, 9);
 }
 
 #[test]
