@@ -3,7 +3,7 @@
 use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::sync::{Arc, PoisonError, RwLock, RwLockWriteGuard};
 use std::thread::JoinHandle;
@@ -61,8 +61,6 @@ struct LogFiles {
     chunk_bytes_max: usize,
     inner: RwLock<Inner>,
     flushes: Arc<Flushes>,
-    /// Whether the disk is full and writes wait.
-    full: AtomicBool,
 }
 
 struct Inner {
@@ -135,7 +133,6 @@ impl FileLog {
             chunk_bytes_max,
             inner: RwLock::new(Inner { log: Some(log), reopened: 0 }),
             flushes: Arc::new(Flushes::new(mark, flushed)),
-            full: AtomicBool::new(false),
         });
         Self::start(shared).map_err(|error| OpenError::io("write to", folder, error))
     }
@@ -192,16 +189,12 @@ impl LogFiles {
         let began = Instant::now();
         loop {
             match self.flush_once(began) {
-                Ok(true) => break,
+                Ok(true) => return Ok(()),
                 // The log was reopened in the meantime: what this flush wrote was cut off, and is only in memory.
                 Ok(false) => self.wait_for_space()?,
                 Err(error) => return Err(self.explain(&error)),
             }
         }
-        if self.full.swap(false, Ordering::Relaxed) {
-            tracing::info!(folder = %self.folder.display(), "the disk has space again; the waiting writes are saved");
-        }
-        Ok(())
     }
 
     /// Has `raft-log`'s thread write and fsync everything written so far. Does not wait for that.
@@ -247,7 +240,7 @@ impl LogFiles {
     /// written again, because they may be on the disk only in part. The log's worker must be idle or stopped, as
     /// it is after [`cause`].
     fn reopen(&self, inner: &mut Inner, full: &io::Error) -> io::Result<()> {
-        if !self.full.swap(true, Ordering::Relaxed) {
+        if !self.flushes.is_full.swap(true, Ordering::Relaxed) {
             tracing::error!(
                 folder = %self.folder.display(),
                 "the disk is full ({full}): writes wait and are not acknowledged. Free disk space, or enlarge the \
@@ -395,7 +388,7 @@ impl LogStore for FileLog {
     }
 
     fn waits_for_space(&self) -> bool {
-        self.shared.full.load(Ordering::Relaxed)
+        self.shared.flushes.is_full.load(Ordering::Relaxed)
     }
 }
 
@@ -408,7 +401,7 @@ impl Drop for FileLog {
             tracing::error!("the log's flusher panicked");
         }
         // Closing the log writes what was never flushed. Flush it first, so that the mark covers it.
-        if !self.shared.full.load(Ordering::Relaxed)
+        if !self.shared.flushes.is_full.load(Ordering::Relaxed)
             && let Err(error) = self.shared.flush_once(Instant::now())
         {
             tracing::debug!(%error, "the log is closed without a last flush");

@@ -22,6 +22,8 @@ pub(super) struct Flushes {
     pub times: StepTimes,
     /// Set when a flush has failed, so that `raft-log`'s thread is about to stop.
     pub has_failed: AtomicBool,
+    /// Whether the disk is full and writes wait.
+    pub is_full: AtomicBool,
     mark: FlushedMark,
 }
 
@@ -54,6 +56,7 @@ impl Flushes {
             deletion: Mutex::default(),
             times: StepTimes::default(),
             has_failed: AtomicBool::new(false),
+            is_full: AtomicBool::new(false),
             mark,
         }
     }
@@ -82,6 +85,9 @@ impl raft_log::Callback for Flush {
             flushes.deletion.lock().close_deleted();
             if let Err(error) = flushes.mark.write(self.end) {
                 tracing::debug!(%error, "cannot record how far the log is flushed");
+            }
+            if flushes.is_full.swap(false, Ordering::Relaxed) {
+                tracing::info!("the disk has space again; the waiting writes are saved");
             }
             flushes.times.note(self.began.elapsed());
             flushes.groups.answer(self.requested, &result);
