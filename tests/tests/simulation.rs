@@ -90,7 +90,7 @@ fn append_acknowledged_before_its_flush_is_caught() {
 
 #[test]
 fn voter_on_an_empty_disk_with_its_old_id_is_caught() {
-    assert_caught(Bug::EmptyDiskOldId, 13);
+    assert_caught(Bug::EmptyDiskOldId, 14);
 }
 
 #[test]
