@@ -74,9 +74,14 @@ impl Rules {
         matched
     }
 
-    /// The limit of a charge's counter at `index`, with the override applied, as the policy states it.
+    /// The limits of a charge's counters, with the override applied, as the policy states them.
+    pub fn limits(&self, charge: &Charge) -> &[Limit] {
+        self.table.row(charge.policy).and_then(|row| row.stated_limits(charge.overridden)).unwrap_or_default()
+    }
+
+    /// One of the [`limits`](Self::limits).
     pub fn limit(&self, charge: &Charge, index: usize) -> Option<&Limit> {
-        self.table.row(charge.policy)?.stated_limits(charge.overridden)?.get(index)
+        self.limits(charge).get(index)
     }
 
     /// The shortest time for which limits on slots let a reservation for this request last, in nanoseconds. `None` if

@@ -219,8 +219,8 @@ impl<P: Platform> Leases<P> {
         self.shards.iter().map(held).sum()
     }
 
-    /// Admits a request if a lease covers it. `new_id` generates the id of the next lease.
-    pub fn admit(&self, matched: &Matched, new_id: impl FnOnce() -> HoldId) -> Option<(HoldId, Decision)> {
+    /// Admits a request if a lease covers it. `next_id` generates the id of the next lease, unless the cluster would give none.
+    pub fn admit(&self, matched: &Matched, next_id: impl FnOnce() -> Option<HoldId>) -> Option<(HoldId, Decision)> {
         let hits = matched.charges.first()?.hits.unsigned_abs();
         if matched.charges.iter().map(|charge| charge.counters.len()).sum::<usize>() > COUNTERS_MAX {
             return None;
@@ -245,9 +245,11 @@ impl<P: Platform> Leases<P> {
         let entry = entries.get_mut(&key)?;
         entry.note_request(hits, now);
         let admitted = entry.lease.as_mut().and_then(|lease| Some((lease.id, lease.admit(hits)?)));
-        if entry.needs_lease(now) && !self.is_closed.load(Ordering::Relaxed) {
+        if entry.needs_lease(now)
+            && !self.is_closed.load(Ordering::Relaxed)
+            && let Some(hold) = next_id()
+        {
             let wanted = i64::try_from(entry.wanted(now)).unwrap_or(i64::MAX);
-            let hold = new_id();
             entry.taking = Some(hold);
             entry.restart_demand(now);
             let charges = entry.charges.iter().map(|charge| Charge { hits: wanted, ..charge.clone() }).collect();

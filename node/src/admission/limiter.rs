@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft_rt::Instant as _;
+use quorate_limits::leases::lease_ns;
 use quorate_limits::{
     Charge, Command, Decision, DecommissionOutcome, EncodedCommands, Enforcement, HoldId, LimitState, Matched,
     OnUnavailable, Outcome, PolicyName, Request, Rules, SmallVec, StateMachine, TooLarge,
@@ -316,8 +317,8 @@ impl<P: Platform> Limiter<P> {
 
     /// Decides a request without the cluster, if a lease covers it, or if it was denied before and still is.
     fn decide_here(&self, rules: &Rules, request: &Request, matched: &Matched) -> Option<Decision> {
-        let new_id = || HoldId(rules.id_in(&request.domain, P::random()));
-        if let Some(admitted) = matched.is_leased.then(|| self.leases.admit(matched, new_id)).flatten() {
+        let next_id = || self.may_get_lease(rules, matched).then(|| HoldId(rules.id_in(&request.domain, P::random())));
+        if let Some(admitted) = matched.is_leased.then(|| self.leases.admit(matched, next_id)).flatten() {
             #[cfg(feature = "testing")]
             self.consensus.state().read(|state| {
                 let step =
@@ -334,14 +335,25 @@ impl<P: Platform> Limiter<P> {
         self.own_denial(matched).filter(|decision| decision.limits.iter().all(lasts))
     }
 
+    /// Asking for a lease takes a log entry, also if there is none. Clients without quota must not cause these.
+    fn may_get_lease(&self, rules: &Rules, matched: &Matched) -> bool {
+        let has_quota = || self.own_outcome(matched).is_some_and(|outcome| !is_denied(&outcome));
+        matched.charges.iter().flat_map(|charge| rules.limits(charge)).all(|limit| lease_ns(limit).is_some())
+            && (!self.recent_denials.may_contain(matched) || has_quota())
+    }
+
     /// The denial of a request by this node's own state, if that would deny it.
     fn own_denial(&self, matched: &Matched) -> Option<Decision> {
-        let now = self.consensus.clock().now();
-        // While a batch is applied, it is faster to have the request decided than to wait.
-        match self.consensus.state().try_read(|state| state.evaluate(now, &command(Action::Decide, matched)))? {
+        match self.own_outcome(matched)? {
             Outcome::Decided(decision) if !decision.admitted => Some(decision),
             _ => None,
         }
+    }
+
+    /// `None` while a batch is applied: it is faster to have the request decided than to wait.
+    fn own_outcome(&self, matched: &Matched) -> Option<Outcome> {
+        let now = self.consensus.clock().now();
+        self.consensus.state().try_read(|state| state.evaluate(now, &command(Action::Decide, matched)))
     }
 
     fn to_verdict(

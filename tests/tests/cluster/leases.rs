@@ -1,9 +1,9 @@
 //! Policies with `consistency: Leased`: nodes admit requests by themselves, and never more than the limit.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use quorate_tests::client::{Client, Outcome, limit, policy};
-use quorate_tests::cluster::{Cluster, ClusterBuilder, TIMEOUT, eventually, figure, pause, runs};
+use quorate_tests::cluster::{Cluster, ClusterBuilder, Node, TIMEOUT, eventually, figure, pause, runs};
 use quorate_tests::load::{Load, assert_charged};
 use serde_json::{Value, json};
 
@@ -25,9 +25,13 @@ async fn cluster(policies: &[Value]) -> Cluster {
 
 /// The number of requests that the nodes have admitted by themselves.
 async fn leased_requests(cluster: &Cluster) -> u64 {
+    sum(cluster, "quorate_leases_requests_total").await
+}
+
+async fn sum(cluster: &Cluster, metric: &str) -> u64 {
     let mut sum = 0;
     for node in cluster.nodes().iter().filter(|node| node.is_running()) {
-        sum += node.client().metric("quorate_leases_requests_total").await.unwrap();
+        sum += node.client().metric(metric).await.unwrap();
     }
     sum
 }
@@ -102,7 +106,7 @@ async fn no_node_admits_by_an_older_policy_once_a_change_is_acknowledged() {
     pause(Duration::from_millis(500)).await;
     let nothing = leased("hot", &json!([limit("FixedWindow", 0, "24h")]));
     cluster.node(1).admin_client().put_policy(&nothing).await.unwrap();
-    let acknowledged = std::time::Instant::now();
+    let acknowledged = Instant::now();
     pause(Duration::from_millis(500)).await;
     let history = load.stop().await;
     let late = history.records.iter().filter(|record| record.started > acknowledged);
@@ -122,4 +126,23 @@ async fn reset_makes_the_whole_limit_available_again() {
     let reset = cluster.node(1).client().post("/rate/reset?client_id=hot", &Value::Null).await.unwrap();
     assert_eq!(reset.status, 200);
     assert_eq!(load(2 * LIMIT).run().await.admitted(), LIMIT);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn client_without_quota_causes_no_log_entries() {
+    const ROUNDS: u64 = 30;
+    let cluster = cluster(&[leased("hot", &json!([limit("FixedWindow", 0, "24h")]))]).await;
+    let mut clients: Vec<_> = cluster.nodes().iter().map(Node::client).collect();
+    let (started, before) = (Instant::now(), sum(&cluster, "quorate_admission_entries_total").await);
+    for _ in 0..ROUNDS {
+        for client in &mut clients {
+            assert_eq!(client.increment("hot").await, Outcome::Denied);
+            // So each node would ask for a lease in each round.
+            pause(Duration::from_millis(40)).await;
+        }
+    }
+    let written = sum(&cluster, "quorate_admission_entries_total").await - before;
+    // Cluster time advances twice a second.
+    let ticks = 2 * (started.elapsed().as_secs() + 1);
+    assert!(written < ticks + ROUNDS / 2, "{written} log entries, of which {ticks} may be empty");
 }
