@@ -90,12 +90,12 @@ impl Verdict {
 
     /// Every limit that applies, charge by charge. Empty when no policy matches.
     pub fn limits(&self) -> impl Iterator<Item = LimitReport<'_>> {
-        let mut states = self.decision.limits.iter();
+        let mut rest = self.decision.limits.as_slice();
         self.matched.charges.iter().zip(&self.matched.descriptors).flat_map(move |(charge, descriptor)| {
-            let states: Vec<_> = states.by_ref().take(charge.counters.len()).collect();
-            states.into_iter().enumerate().filter_map(move |(index, state)| {
-                let policy = self.rules.policy(charge.policy)?;
-                let limit = self.rules.limit(charge, index)?;
+            let states = rest.split_off(..charge.counters.len()).unwrap_or_default();
+            let policy = self.rules.policy(charge.policy);
+            self.rules.limits(charge).iter().zip(states).filter_map(move |(limit, state)| {
+                let policy = policy?;
                 let has_window = limit.algorithm != Algorithm::Concurrency;
                 Some(LimitReport {
                     descriptor: *descriptor,
