@@ -19,7 +19,7 @@ const CONFIRMED_AFTER: Duration = Duration::from_secs(1);
 /// How long a command about locks may take.
 const LOCK_DEADLINE: Duration = Duration::from_secs(3);
 /// Renewals of owners wait for the next multiple of this in cluster time. So those of all nodes share a few log entries.
-const RENEWAL_INTERVAL_NS: u64 = 200_000_000;
+const RENEWAL_INTERVAL_NS: u64 = 500_000_000;
 /// They wait only if all that the owner holds has more than this time left, and more than half of its new time.
 const UNHURRIED_NS: u64 = 5_000_000_000;
 
