@@ -39,7 +39,7 @@ fn refilled(limit: &Limit, ns: u64) -> u64 {
 /// A limit as a policy with leases counts it. In a sliding window each hit counts longer by the time of a lease, because
 /// it may have been used that much later. A bucket is smaller by what refills in this time: it would otherwise admit
 /// these hits in addition to a full bucket that was charged before.
-pub(crate) fn counted(limit: &Limit) -> Limit {
+pub fn counted(limit: &Limit) -> Limit {
     #[cfg(feature = "testing")]
     if crate::bugs::LEASES_NOT_COUNTED.get() {
         return limit.clone();

@@ -81,7 +81,7 @@ impl Policy {
     }
 
     /// Whether nodes may admit requests that match it from [leases](crate::leases).
-    pub(crate) fn is_leased(&self) -> bool {
+    pub fn is_leased(&self) -> bool {
         self.options.consistency == Consistency::Leased
             && self.options.overdraft == Overdraft::Deny
             && self.enforcement == Enforcement::Enforce

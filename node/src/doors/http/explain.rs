@@ -10,6 +10,8 @@ use axum::http::{StatusCode, Uri};
 use quorate_crds::api::{CheckBody, Entry, parse_body, policy_ref};
 use quorate_crds::quota_policy::DEFAULT_DOMAIN;
 use quorate_crds::usage_api::{AppliedPolicy, ExplainAnswer, ExplainedLimit, OTHER_POLICIES_MAX, OtherPolicy};
+use quorate_limits::Consistency::Leased;
+use quorate_limits::leases::{counted, lease_ns};
 use quorate_limits::{Descriptor, KeyMatch, Miss, Request, ValueMatch};
 
 use super::answer::{HandlerResult, Whole, bad_request};
@@ -92,7 +94,7 @@ fn to_answer(request: &Request, verdict: &Verdict) -> ExplainAnswer {
     let others = others.collect();
     ExplainAnswer {
         admitted: verdict.admitted,
-        summary: summary(verdict, request.hits),
+        summary: summary(verdict, request.hits) + &about_leases(verdict),
         policies,
         others,
         others_omitted: unmatched.count(),
@@ -158,6 +160,31 @@ fn summary(verdict: &Verdict, hits: i64) -> String {
             format!("Denied: {} has {} of {} left{when}.", name(&limit), limit.remaining, limit.limit)
         },
     )
+}
+
+/// If a policy asks for leases: whether its limits allow them, and what a bucket loses. Each sentence follows a space.
+fn about_leases(verdict: &Verdict) -> String {
+    if !verdict.policies().any(|(policy, ..)| policy.options.consistency == Leased) {
+        return String::new();
+    }
+    let (mut obstacle, mut loss) = (None, None);
+    for (policy, _, overridden) in verdict.policies() {
+        let policy_name = policy_ref(&policy.name);
+        if !policy.is_leased() {
+            obstacle = Some(format!("{policy_name} has Exact, Shadow or overdraft"));
+            continue;
+        }
+        for limit in overridden.map_or(&policy.limits, |overridden| &overridden.limits) {
+            let (name, burst) = (format!("the limit {} of {policy_name}", limit.name), counted(limit).burst);
+            if lease_ns(limit).is_none() {
+                obstacle = Some(format!("{name} counts slots, or its window or burst is too small"));
+            } else if burst < limit.burst {
+                loss = Some(format!(" With Leased, {name} has a burst of {burst} instead of {}.", limit.burst));
+            }
+        }
+    }
+    let leases = obstacle.map_or_else(|| " The policies allow leases.".to_owned(), |why| format!(" No leases: {why}."));
+    leases + &loss.unwrap_or_default()
 }
 
 /// A time for people, rounded up.

@@ -1,5 +1,6 @@
 use axum::http::Method;
 use futures::future::join_all;
+use quorate_limits::{Algorithm, Policy};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
@@ -33,6 +34,31 @@ fn summary_names_the_limit_that_decides() {
     assert_eq!([119, 120, 7199, 7200].map(rough), ["119 s", "2 min", "120 min", "2 h"]);
     let watched = verdict(vec![shadow("s", &[("a", 1, 1000)])], vec![exceeded(0, Some(1))]);
     assert_eq!(summary(&watched, 1), "Admitted: no enforced policy applies.");
+}
+
+#[test]
+fn summary_says_what_prevents_leases_and_what_they_cost() {
+    let bucket = |burst| {
+        let mut policy = policy("p", &[("a", 60_000, 60_000)]);
+        policy.options.consistency = Leased;
+        (policy.limits[0].algorithm, policy.limits[0].burst) = (Algorithm::TokenBucket, burst);
+        policy
+    };
+    let of = |policies: Vec<Policy>| {
+        let states = policies.iter().map(|_| admits(1, 1)).collect();
+        about_leases(&verdict(policies, states))
+    };
+    assert_eq!(of(vec![policy("p", &[("a", 1, 1000)])]), "");
+    let loss = "With Leased, the limit a of test/p has a burst of 1000 instead of 2000.";
+    assert_eq!(of(vec![bucket(2000)]), format!(" The policies allow leases. {loss}"));
+    assert_eq!(
+        of(vec![bucket(1999)]),
+        " No leases: the limit a of test/p counts slots, or its window or burst is too small."
+    );
+    assert_eq!(
+        of(vec![bucket(2000), shadow("s", &[("a", 1, 1000)])]),
+        format!(" No leases: test/s has Exact, Shadow or overdraft. {loss}")
+    );
 }
 
 #[tokio::test]
