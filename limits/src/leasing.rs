@@ -6,7 +6,7 @@ use smallvec::SmallVec;
 
 use crate::algorithm;
 use crate::command::{Charge, HoldId, Lease, Reserve};
-use crate::decide::{Writes, left};
+use crate::decide::{Writes, enforced};
 use crate::holds::{HeldCharge, Hold};
 use crate::leases::{LEASE_NS_MAX, LEASE_NS_MIN, lease_ns};
 use crate::outcome::{Decision, HoldOutcome, Leased, Outcome};
@@ -16,6 +16,7 @@ use crate::time::ClusterTime;
 
 impl ReplicatedState {
     /// Charges hits for a node: at most its share of half of what is left, so that something remains for the others.
+    /// Many clients may share a counter, each with its own lease. All leases together get at most half too.
     pub fn lease(&mut self, lease: &Lease, writes: &mut Writes) -> Outcome {
         let Lease { hold, revision, charges } = lease;
         let with = |hits: i64| -> SmallVec<[Charge; 1]> {
@@ -24,10 +25,14 @@ impl ReplicatedState {
         let context = self.decision_context(self.now);
         let outcome = context.decide(*revision, &with(0), writes);
         let Outcome::Decided(unused) = outcome else { return outcome };
-        let nodes = i64::try_from(self.members.present().len()).unwrap_or(i64::MAX).max(1);
+        let nodes = self.members.present().len().max(1) as u64;
         let wanted = charges.iter().map(|charge| charge.hits).min().unwrap_or(0);
-        let left = if self.holds.is_half_full(hold.0) { 0 } else { left(&context, charges, &unused) };
-        let hits = wanted.min(left / nodes.saturating_mul(2));
+        let shares = enforced(&context, charges, &unused).map(|(_, counter, state)| {
+            let half = (state.remaining / nodes).min(state.remaining.saturating_sub(self.holds.leased(counter))) / 2;
+            let times = charges.iter().filter(|charge| charge.counters.contains(&counter)).count().max(1);
+            i64::try_from(half / times as u64).unwrap_or(i64::MAX)
+        });
+        let hits = if self.holds.is_half_full(hold.0) { 0 } else { wanted.min(shares.min().unwrap_or(0)) };
         let charged = with(hits);
         let outcome = if hits > 0 { context.decide(*revision, &charged, writes) } else { Outcome::Rematch };
         let leased = match outcome {

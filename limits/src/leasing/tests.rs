@@ -61,6 +61,18 @@ fn node_gets_its_share_of_half_of_what_is_left() {
 }
 
 #[test]
+fn all_leases_of_a_counter_get_at_most_half_of_it() {
+    for times in [1, 4] {
+        let mut world = world(leased(Algorithm::FixedWindow, 1000, 60 * SECOND));
+        let request = crate::testing::request(1000, &vec![&[("client_id", "a")][..]; times]);
+        for hold in 0..50 {
+            take(&mut world, HoldId(hold), &request);
+        }
+        assert_eq!(world.remaining("a"), 500, "with {times} equal descriptors");
+    }
+}
+
+#[test]
 fn lease_that_is_not_returned_counts_as_used() {
     let options = PolicyOptions { on_expiry: OnExpiry::Refund, consistency: Consistency::Leased, ..Default::default() };
     let mut world = world(Policy { options, ..leased(Algorithm::FixedWindow, 100, 3600 * SECOND) });
