@@ -27,8 +27,8 @@ pub(crate) struct PolicyRow {
     lives_ns: [u64; 4],
     bytes: u64,
     digest: u128,
-    /// The same after a change that does not affect which limit counts in which counter, or how: after one of `limit`,
-    /// for example.
+    /// The same after a change that does not affect which limit counts in which counter, or its window: after one of
+    /// `limit` or `burst`, for example.
     pub counting: u64,
 }
 
@@ -84,8 +84,7 @@ fn counting(policy: &Policy, limits: &[&Limit]) -> u64 {
     let matches: Vec<_> = policy.overrides.iter().map(|over| &over.matches).collect();
     hasher.write(&codec::encode(&matches));
     for limit in limits {
-        let refill = (limit.algorithm == Algorithm::TokenBucket).then_some((limit.limit, limit.burst));
-        hasher.write(&codec::encode(&(&limit.name, limit.algorithm, limit.window_ns, refill)));
+        hasher.write(&codec::encode(&(&limit.name, limit.algorithm, limit.window_ns)));
     }
     hasher.finish128().h1
 }

@@ -1,7 +1,7 @@
 use super::*;
 use crate::command::{Attempt, Command, HoldCommand, RequestKey};
 use crate::outcome::Settled;
-use crate::policy::{Consistency, Limit, Policy, PolicyOptions};
+use crate::policy::{Consistency, KeyMatch, Limit, Override, Policy, PolicyOptions, ValueMatch};
 use crate::request::Request;
 use crate::testing::{ALGORITHMS, SECOND, World, client, limit, policy};
 
@@ -252,5 +252,21 @@ fn lease_returned_after_a_reset_gives_back_nothing_of_others() {
         assert!(world.admits(&client("a", i64::try_from(full).unwrap())));
         assert_eq!(give_back(&mut world, HOLD, 0), Outcome::Hold(HoldOutcome::Unknown));
         assert!(!world.admits(&client("a", 3)), "{algorithm:?}");
+    }
+}
+
+#[test]
+fn lease_is_returned_after_the_limit_of_a_policy_with_an_override_was_raised() {
+    for algorithm in ALGORITHMS {
+        let with_override = |hits| {
+            let matches = vec![KeyMatch { key: "client_id".into(), value: ValueMatch::Exact("other".into()) }];
+            let overrides = vec![Override { matches, limits: vec![limit("only", algorithm, 5, 3600 * SECOND)] }];
+            Policy { overrides, ..leased(algorithm, hits, 3600 * SECOND) }
+        };
+        let mut world = world(with_override(100));
+        take(&mut world, HOLD, &client("a", 20));
+        world.put(with_override(101));
+        give_back(&mut world, HOLD, 4);
+        assert_eq!(world.remaining("a"), world.remaining("unused") - 4, "{algorithm:?}");
     }
 }
