@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use openraft_rt::Instant as _;
 use parking_lot::{Mutex, MutexGuard};
-use quorate_limits::leases::LEASE_NS_MAX;
+use quorate_limits::leases::{LEASE_NS_MAX, lease_ns};
 use quorate_limits::{
     Charge, Command, CounterId, Decision, HoldCommand, HoldId, HoldOutcome, Leased, LimitState, Matched, Outcome,
-    SmallVec,
+    Rules, SmallVec,
 };
 use tokio::sync::Notify;
 
@@ -219,14 +219,26 @@ impl<P: Platform> Leases<P> {
         self.shards.iter().map(held).sum()
     }
 
-    /// Admits a request if a lease covers it. `next_id` generates the id of the next lease, unless the cluster would give none.
-    pub fn admit(&self, matched: &Matched, next_id: impl FnOnce() -> Option<HoldId>) -> Option<(HoldId, Decision)> {
-        let hits = matched.charges.first()?.hits.unsigned_abs();
-        if matched.charges.iter().map(|charge| charge.counters.len()).sum::<usize>() > COUNTERS_MAX {
-            return None;
+    /// Admits a request if a lease covers it. `new_id` generates the id of the next lease.
+    pub fn admit(&self, matched: &Matched, new_id: impl FnOnce() -> HoldId) -> Option<(HoldId, Decision)> {
+        let key = key_of(&matched.charges);
+        let mut entries = self.shard(key);
+        let entry = entries.get_mut(&key).filter(|entry| entry.is_of(matched))?;
+        let lease = entry.lease.as_mut()?;
+        let admitted = (lease.id, lease.admit(hits_of(matched))?);
+        self.admitted.fetch_add(1, Ordering::Relaxed);
+        self.note_demand(key, entry, hits_of(matched), new_id);
+        Some(admitted)
+    }
+
+    /// Notes a request that the cluster has admitted. Denied ones are no demand: they would take quota that nobody uses,
+    /// and cause log entries.
+    pub fn note_admitted(&self, rules: &Rules, matched: &Matched, new_id: impl FnOnce() -> HoldId) {
+        let mut limits = matched.charges.iter().flat_map(|charge| rules.limits(charge));
+        if counters_of(&matched.charges).count() > COUNTERS_MAX || limits.any(|limit| lease_ns(limit).is_none()) {
+            return;
         }
         let key = key_of(&matched.charges);
-        let now = P::now();
         let mut entries = self.shard(key);
         let known = entries.get(&key).map(|entry| entry.is_of(matched));
         if known == Some(false) {
@@ -234,22 +246,26 @@ impl<P: Platform> Leases<P> {
         }
         if known != Some(true) {
             if self.entries.load(Ordering::Relaxed) >= ENTRIES_MAX {
-                return None;
+                return;
             }
             if self.entries.fetch_add(1, Ordering::Relaxed) == 0 {
                 self.changed.notify_waiters();
             }
-            entries.insert(key, Entry::new(matched, now));
+            entries.insert(key, Entry::new(matched, P::now()));
             self.by_counter.lock().extend(counters_of(&matched.charges).map(|counter| (counter, key)));
         }
-        let entry = entries.get_mut(&key)?;
+        if let Some(entry) = entries.get_mut(&key) {
+            self.note_demand(key, entry, hits_of(matched), new_id);
+        }
+    }
+
+    /// Asks for the next lease when it is time.
+    fn note_demand(&self, key: u128, entry: &mut Entry<P>, hits: u64, new_id: impl FnOnce() -> HoldId) {
+        let now = P::now();
         entry.note_request(hits, now);
-        let admitted = entry.lease.as_mut().and_then(|lease| Some((lease.id, lease.admit(hits)?)));
-        if entry.needs_lease(now)
-            && !self.is_closed.load(Ordering::Relaxed)
-            && let Some(hold) = next_id()
-        {
+        if entry.needs_lease(now) && !self.is_closed.load(Ordering::Relaxed) {
             let wanted = i64::try_from(entry.wanted(now)).unwrap_or(i64::MAX);
+            let hold = new_id();
             entry.taking = Some(hold);
             entry.restart_demand(now);
             let charges = entry.charges.iter().map(|charge| Charge { hits: wanted, ..charge.clone() }).collect();
@@ -257,10 +273,6 @@ impl<P: Platform> Leases<P> {
             self.next.lock().taken.push((key, request));
             self.changed.notify_waiters();
         }
-        if admitted.is_some() {
-            self.admitted.fetch_add(1, Ordering::Relaxed);
-        }
-        admitted
     }
 
     fn shard(&self, key: u128) -> MutexGuard<'_, Entries<P>> {
@@ -422,6 +434,11 @@ impl<P: Platform> Lease<P> {
         let Leased { decision, hits, .. } = leased;
         Self { id, hits, used: 0, taken: sent, until, suspended, limits: decision.limits }
     }
+}
+
+/// All charges of a request for leases have the same hits.
+fn hits_of(matched: &Matched) -> u64 {
+    matched.charges.first().map_or(0, |charge| charge.hits.unsigned_abs())
 }
 
 fn counters_of(charges: &[Charge]) -> impl Iterator<Item = CounterId> {

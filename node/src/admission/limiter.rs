@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft_rt::Instant as _;
-use quorate_limits::leases::lease_ns;
 use quorate_limits::{
     Charge, Command, Decision, DecommissionOutcome, EncodedCommands, Enforcement, HoldId, LimitState, Matched,
     OnUnavailable, Outcome, PolicyName, Request, Rules, SmallVec, StateMachine, TooLarge,
@@ -317,8 +316,8 @@ impl<P: Platform> Limiter<P> {
 
     /// Decides a request without the cluster, if a lease covers it, or if it was denied before and still is.
     fn decide_here(&self, rules: &Rules, request: &Request, matched: &Matched) -> Option<Decision> {
-        let next_id = || self.may_get_lease(rules, matched).then(|| HoldId(rules.id_in(&request.domain, P::random())));
-        if let Some(admitted) = matched.is_leased.then(|| self.leases.admit(matched, next_id)).flatten() {
+        let new_id = || lease_id::<P>(rules, request);
+        if let Some(admitted) = matched.is_leased.then(|| self.leases.admit(matched, new_id)).flatten() {
             #[cfg(feature = "testing")]
             self.consensus.state().read(|state| {
                 let step =
@@ -335,25 +334,14 @@ impl<P: Platform> Limiter<P> {
         self.own_denial(matched).filter(|decision| decision.limits.iter().all(lasts))
     }
 
-    /// Asking for a lease takes a log entry, also if there is none. Clients without quota must not cause these.
-    fn may_get_lease(&self, rules: &Rules, matched: &Matched) -> bool {
-        let has_quota = || self.own_outcome(matched).is_some_and(|outcome| !is_denied(&outcome));
-        matched.charges.iter().flat_map(|charge| rules.limits(charge)).all(|limit| lease_ns(limit).is_some())
-            && (!self.recent_denials.may_contain(matched) || has_quota())
-    }
-
     /// The denial of a request by this node's own state, if that would deny it.
     fn own_denial(&self, matched: &Matched) -> Option<Decision> {
-        match self.own_outcome(matched)? {
+        let now = self.consensus.clock().now();
+        // While a batch is applied, it is faster to have the request decided than to wait.
+        match self.consensus.state().try_read(|state| state.evaluate(now, &command(Action::Decide, matched)))? {
             Outcome::Decided(decision) if !decision.admitted => Some(decision),
             _ => None,
         }
-    }
-
-    /// `None` while a batch is applied: it is faster to have the request decided than to wait.
-    fn own_outcome(&self, matched: &Matched) -> Option<Outcome> {
-        let now = self.consensus.clock().now();
-        self.consensus.state().try_read(|state| state.evaluate(now, &command(Action::Decide, matched)))
     }
 
     fn to_verdict(
@@ -366,6 +354,9 @@ impl<P: Platform> Limiter<P> {
     ) -> Verdict {
         if matches!(action, Action::Decide) {
             self.usage.note(rules, request, &matched, &decision);
+            if matched.is_leased && decision.admitted {
+                self.leases.note_admitted(rules, &matched, || lease_id::<P>(rules, request));
+            }
         }
         if !decision.admitted {
             self.recent_denials.note(&matched);
@@ -435,6 +426,10 @@ impl<P: Platform> Limiter<P> {
             (_, outcome) => Err(self.courier.unexpected.note("for a decision", &outcome)),
         }
     }
+}
+
+fn lease_id<P: Platform>(rules: &Rules, request: &Request) -> HoldId {
+    HoldId(rules.id_in(&request.domain, P::random()))
 }
 
 fn gives_back(action: Action, matched: &Matched) -> bool {

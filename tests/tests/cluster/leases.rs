@@ -146,3 +146,17 @@ async fn client_without_quota_causes_no_log_entries() {
     let ticks = 2 * (started.elapsed().as_secs() + 1);
     assert!(written < ticks + ROUNDS / 2, "{written} log entries, of which {ticks} may be empty");
 }
+
+fn check(client_id: &str, hits: i64) -> Value {
+    json!({"descriptors": [[{"key": "client_id", "value": client_id}]], "hits": hits})
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn denied_requests_take_no_quota_in_advance() {
+    let cluster = cluster(&[leased("hot", &json!([limit("FixedWindow", 1000, "24h")]))]).await;
+    let mut client = cluster.node(0).client();
+    for _ in 0..200 {
+        assert_eq!(client.post("/v1/check", &check("hot", 1001)).await.unwrap().status, 429);
+        assert_eq!(client.check("hot").await.unwrap().remaining_quota, Some(1000));
+    }
+}
