@@ -19,6 +19,7 @@ use tokio::sync::Notify;
 
 use super::nanos;
 use super::outbox::Outbox;
+use super::recent_recalls::RecentRecalls;
 use crate::platform::{Instant, Platform, wait_until};
 
 /// Maximum number of combinations of counters for which a node holds leases. With two counters each they take 12 MiB.
@@ -34,7 +35,7 @@ const USABLE: (u32, u32) = (4, 5);
 const SUSPENSION_MIN: Duration = Duration::from_millis(5);
 /// How long returning a lease may take. The cluster accepts it until 5 s after the lease has ended.
 const RETURNED_WITHIN: Duration = Duration::from_secs(4);
-/// How long a node takes no lease of counters of which the cluster gave none, or recalled it.
+/// How long a node takes no lease of counters of which the cluster gave none.
 const PAUSE: Duration = Duration::from_millis(100);
 /// How long it may take to get the next lease.
 const TAKEN_AHEAD: Duration = Duration::from_millis(30);
@@ -53,6 +54,7 @@ pub struct Leases<P: Platform> {
     entries: AtomicUsize,
     /// The keys of the entries of each counter.
     by_counter: Mutex<BTreeSet<(CounterId, u128)>>,
+    recalls: RecentRecalls<P>,
     /// What the node will send to the cluster next.
     next: Mutex<Exchange>,
     /// There is a first entry, or something to send.
@@ -201,6 +203,7 @@ impl<P: Platform> Leases<P> {
             commits,
             entries: AtomicUsize::new(0),
             by_counter: Mutex::default(),
+            recalls: RecentRecalls::new(),
             next: Mutex::default(),
             changed: Notify::new(),
             is_closed: AtomicBool::new(false),
@@ -263,7 +266,7 @@ impl<P: Platform> Leases<P> {
     fn note_demand(&self, key: u128, entry: &mut Entry<P>, hits: u64, new_id: impl FnOnce() -> HoldId) {
         let now = P::now();
         entry.note_request(hits, now);
-        if entry.needs_lease(now) && !self.is_closed.load(Ordering::Relaxed) {
+        if entry.needs_lease(now) && self.may_hold(entry) {
             let wanted = i64::try_from(entry.wanted(now)).unwrap_or(i64::MAX);
             let hold = new_id();
             entry.taking = Some(hold);
@@ -273,6 +276,11 @@ impl<P: Platform> Leases<P> {
             self.next.lock().taken.push((key, request));
             self.changed.notify_waiters();
         }
+    }
+
+    fn may_hold(&self, entry: &Entry<P>) -> bool {
+        !self.is_closed.load(Ordering::Relaxed)
+            && !counters_of(&entry.charges).any(|counter| self.recalls.may_contain(counter))
     }
 
     fn shard(&self, key: u128) -> MutexGuard<'_, Entries<P>> {
@@ -297,19 +305,23 @@ impl<P: Platform> Leases<P> {
         }
     }
 
+    fn give_back_now(&self, lease: Lease<P>) {
+        self.give_back(Some(lease));
+        self.next.lock().is_urgent = true;
+        self.changed.notify_waiters();
+    }
+
     /// Returns the leases of these counters, for which a request waits.
     pub fn recall(&self, counters: &[CounterId]) {
         for counter in counters {
+            self.recalls.note(*counter);
             let range = (*counter, 0)..=(*counter, u128::MAX);
             let keys: Vec<u128> = self.by_counter.lock().range(range).map(|(_, key)| *key).collect();
             for key in keys {
                 let mut entries = self.shard(key);
                 let Some(entry) = entries.get_mut(&key) else { continue };
-                entry.paused_until = P::now() + PAUSE;
                 if let Some(lease) = entry.lease.take() {
-                    self.give_back(Some(lease));
-                    self.next.lock().is_urgent = true;
-                    self.changed.notify_waiters();
+                    self.give_back_now(lease);
                 }
             }
         }
@@ -377,11 +389,11 @@ impl<P: Platform> Leases<P> {
         };
         entry.taking = None;
         match taken {
-            Some(lease) if !self.is_closed.load(Ordering::Relaxed) => {
+            Some(lease) if self.may_hold(entry) => {
                 entry.usable = lease.until.saturating_duration_since(lease.taken);
                 self.give_back(entry.lease.replace(lease));
             }
-            Some(lease) => self.give_back(Some(lease)),
+            Some(lease) => self.give_back_now(lease),
             None => entry.paused_until = P::now() + PAUSE,
         }
     }

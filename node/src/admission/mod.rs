@@ -15,6 +15,7 @@ mod locks;
 mod outbox;
 mod policy_change;
 mod recent_denials;
+mod recent_recalls;
 mod session;
 mod unexpected;
 mod usage;

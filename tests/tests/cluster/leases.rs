@@ -160,3 +160,30 @@ async fn denied_requests_take_no_quota_in_advance() {
         assert_eq!(client.check("hot").await.unwrap().remaining_quota, Some(1000));
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn refunds_succeed_while_new_clients_lease_a_shared_counter() {
+    let cluster = &cluster(&[leased("hot", &json!([limit("FixedWindow", PLENTY, "24h")]))]).await;
+    let entry = |id: &str| json!([{"key": "client_id", "value": id}]);
+    let newcomers = (0..12).map(async |connection| {
+        let mut client = cluster.node(connection % 3).client();
+        for request in 0..u64::MAX {
+            let body = json!({"descriptors": [entry("hot"), entry(&format!("hot{connection}-{}", request / 2))]});
+            assert_eq!(client.post("/v1/check", &body).await.unwrap().status, 200);
+        }
+    });
+    let refunds = async {
+        for _ in 0..5 {
+            eventually(TIMEOUT, "nodes hold leases", async || {
+                let held = sum(cluster, "quorate_leases_held").await;
+                if held >= 10 { Ok(()) } else { Err(format!("{held} leases")) }
+            })
+            .await;
+            assert_eq!(cluster.node(0).client().post("/v1/check", &check("hot", -1)).await.unwrap().status, 200);
+        }
+    };
+    tokio::select! {
+        _ = futures::future::join_all(newcomers) => {}
+        () = refunds => {}
+    }
+}
