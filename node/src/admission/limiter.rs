@@ -1,5 +1,6 @@
 //! The entry point for the APIs: matches a request, has it decided, and matches it again if the policies have changed.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -290,28 +291,34 @@ impl<P: Platform> Limiter<P> {
         open: &mut Vec<usize>,
         verdicts: &mut [Result<Verdict, Unavailable>],
     ) -> Result<(Vec<Matched>, EncodedCommands), TooLarge> {
-        let (mut all, mut commands) = (Vec::with_capacity(open.len()), EncodedCommands::default());
-        let mut bytes = 0;
-        open.retain(|at| {
-            if bytes > REQUEST_BYTES_MAX {
-                return true;
-            }
+        let encode = |commands: &mut EncodedCommands, matched: &Matched| {
+            commands.push(&command(action, matched));
+            let bytes = commands.bytes();
+            if bytes > REQUEST_BYTES_MAX { Err(TooLarge { bytes, max: REQUEST_BYTES_MAX }) } else { Ok(()) }
+        };
+        let (mut all, mut commands) = (VecDeque::with_capacity(open.len()), EncodedCommands::default());
+        for at in open.iter() {
             let matched = rules.match_request(&requests[*at]);
-            // Earlier requests of a batch come first.
-            if matches!(action, Action::Decide)
-                && all.is_empty()
-                && let Some(decision) = self.decide_here(rules, &requests[*at], &matched)
-            {
-                self.usage.note(rules, &requests[*at], &matched, &decision);
-                verdicts[*at] = Ok(Verdict::new(Arc::clone(rules), matched, decision));
-                return false;
+            // Nothing of a batch that is too large is decided, not even here.
+            if open.len() > 1 {
+                encode(&mut commands, &matched)?;
             }
-            commands.push(&command(action, &matched));
-            bytes = commands.bytes();
-            all.push(matched);
-            true
-        });
-        if bytes > REQUEST_BYTES_MAX { Err(TooLarge { bytes, max: REQUEST_BYTES_MAX }) } else { Ok((all, commands)) }
+            all.push_back(matched);
+        }
+        // Earlier requests of a batch come first, so this ends at the first that needs the cluster.
+        for at in open.iter().take_while(|_| matches!(action, Action::Decide)) {
+            let request = &requests[*at];
+            let Some(decision) = all.front().and_then(|first| self.decide_here(rules, request, first)) else { break };
+            let Some(matched) = all.pop_front() else { break };
+            self.usage.note(rules, request, &matched, &decision);
+            verdicts[*at] = Ok(Verdict::new(Arc::clone(rules), matched, decision));
+        }
+        open.drain(..open.len() - all.len());
+        if commands.count() != all.len() {
+            commands = EncodedCommands::default();
+            all.iter().try_for_each(|matched| encode(&mut commands, matched))?;
+        }
+        Ok((all.into(), commands))
     }
 
     /// Decides a request without the cluster, if a lease covers it, or if it was denied before and still is.

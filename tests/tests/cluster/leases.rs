@@ -187,3 +187,22 @@ async fn refunds_succeed_while_new_clients_lease_a_shared_counter() {
         () = refunds => {}
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn batch_that_is_too_large_is_refused_even_if_a_lease_covers_its_first_check() {
+    let limits = json!([limit("FixedWindow", PLENTY, "24h")]);
+    let mut policies: Vec<_> = (0..5).map(|number| policy(&format!("wide{number}"), "wide", &limits)).collect();
+    policies.push(leased("hot", &limits));
+    let cluster = cluster(&policies).await;
+    let mut checks = vec![json!({"descriptors": vec![json!([{"key": "client_id", "value": "wide"}]); 16]}); 1000];
+    checks[0] = check("hot", 1);
+    let (batch, mut client) = (json!({"checks": checks}), cluster.node(0).client());
+    eventually(TIMEOUT, "the node admits from a lease", async || {
+        assert_eq!(client.increment("hot").await, Outcome::Admitted);
+        if leased_requests(&cluster).await > 0 { Ok(()) } else { Err("none yet".to_owned()) }
+    })
+    .await;
+    let before = leased_requests(&cluster).await;
+    assert_eq!(client.post("/v1/check", &batch).await.unwrap().status, 413);
+    assert_eq!(leased_requests(&cluster).await, before);
+}
