@@ -32,7 +32,8 @@ impl ReplicatedState {
             let times = charges.iter().filter(|charge| charge.counters.contains(&counter)).count().max(1);
             i64::try_from(half / times as u64).unwrap_or(i64::MAX)
         });
-        let hits = if self.holds.is_half_full(hold.0) { 0 } else { wanted.min(shares.min().unwrap_or(0)) };
+        let share = shares.min().unwrap_or(0);
+        let hits = if self.holds.is_half_full(hold.0) { 0 } else { wanted.min(share) };
         let charged = with(hits);
         let outcome = if hits > 0 { context.decide(*revision, &charged, writes) } else { Outcome::Rematch };
         let leased = match outcome {
