@@ -183,6 +183,8 @@ impl ReplicatedState {
                     algorithm: limit.algorithm,
                     window_ns: limit.window_ns,
                     capacity: algorithm::capacity(&limit),
+                    rate: limit.limit,
+                    revision: self.table.revision(),
                     counter: *counter,
                     hits,
                     times: 1,

@@ -115,6 +115,10 @@ pub(crate) struct HeldCharge {
     pub window_ns: u64,
     /// The most hits that the limit admitted.
     pub capacity: u64,
+    /// The limit's hits per window.
+    pub rate: u64,
+    /// The revision of all policies.
+    pub revision: u64,
     pub counter: CounterId,
     /// The hits of the request; for `Concurrency` the slots that it took.
     pub hits: u64,

@@ -169,12 +169,28 @@ impl ReplicatedState {
     /// Gives back hits of a charge that was made at `charged_at`, and returns how many still counted.
     fn give_back(&mut self, charge: &HeldCharge, hits: u64, others: u64, charged_at: ClusterTime) -> u64 {
         let Some(limit) = self.limit_of(charge) else { return 0 };
+        if charge.algorithm == Algorithm::TokenBucket && self.may_be_lowered(charge, limit) {
+            return 0;
+        }
         let Some(before) = self.counters.get(charge.counter, charge.policy) else { return 0 };
         let (after, refunded) = algorithm::give_back(&before, self.now, limit, hits, others, charged_at);
         if refunded > 0 {
             self.counters.put(charge.counter, charge.policy, charge.algorithm, after);
         }
         refunded
+    }
+
+    /// Whether a bucket may have become smaller or slower since a charge. Then it is unknown how much of the charge still
+    /// counts, and hits of others could be given back in its place.
+    fn may_be_lowered(&self, charge: &HeldCharge, limit: &Limit) -> bool {
+        let is_slower = u128::from(limit.limit) * u128::from(charge.window_ns)
+            < u128::from(charge.rate) * u128::from(limit.window_ns);
+        match self.table.row(charge.policy).map(|row| row.revision.saturating_sub(charge.revision)) {
+            Some(0) => false,
+            Some(1) => is_slower || algorithm::capacity(limit) < charge.capacity,
+            // It may have been raised in between.
+            _ => true,
+        }
     }
 
     /// Ends a reservation before its time. Others may wait for its slots.

@@ -12,6 +12,8 @@ fn large(ttl_ns: u64) -> Hold {
     let charge = |number: u32| HeldCharge {
         policy: PolicyId(1),
         counting: 1,
+        rate: 1,
+        revision: 1,
         window_ns: 1,
         overridden: None,
         limit: "day".into(),

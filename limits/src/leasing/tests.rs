@@ -270,3 +270,29 @@ fn lease_is_returned_after_the_limit_of_a_policy_with_an_override_was_raised() {
         assert_eq!(world.remaining("a"), world.remaining("unused") - 4, "{algorithm:?}");
     }
 }
+
+/// A bucket that refills this many hits in a day.
+fn bucket(hits: u64, burst: u64) -> Policy {
+    let limits = vec![Limit { burst, ..limit("only", Algorithm::TokenBucket, hits, 86_400 * SECOND) }];
+    Policy { limits, ..leased(Algorithm::TokenBucket, 1, SECOND) }
+}
+
+#[test]
+fn bucket_that_was_lowered_gets_back_no_hits_of_others() {
+    let (slow, fast) = (1, 20 * 86_400);
+    for (case, [first, second, last]) in [
+        ("smaller", [bucket(slow, 100), bucket(slow, 100), bucket(slow, 50)]),
+        ("slower", [bucket(fast, 120), bucket(fast, 120), bucket(slow, 101)]),
+        ("faster for a while", [bucket(slow, 101), bucket(fast, 120), bucket(slow, 101)]),
+    ] {
+        let mut world = world(first);
+        assert_eq!(take(&mut world, HOLD, &client("a", 20)).hits, 20);
+        world.put(second);
+        world.pass(SECOND).tick();
+        let rest = i64::try_from(world.remaining("a")).unwrap();
+        assert!(world.admits(&client("a", rest)));
+        world.put(last);
+        give_back(&mut world, HOLD, 0);
+        assert_eq!(world.remaining("a"), 0, "{case}");
+    }
+}
