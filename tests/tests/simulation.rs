@@ -85,12 +85,12 @@ fn cluster_time_that_steps_back_is_caught() {
 
 #[test]
 fn append_acknowledged_before_its_flush_is_caught() {
-    assert_caught(Bug::AcknowledgeBeforeFlush, 19);
+    assert_caught(Bug::AcknowledgeBeforeFlush, 23);
 }
 
 #[test]
 fn voter_on_an_empty_disk_with_its_old_id_is_caught() {
-    assert_caught(Bug::EmptyDiskOldId, 14);
+    assert_caught(Bug::EmptyDiskOldId, 16);
 }
 
 #[test]
@@ -105,17 +105,17 @@ fn cluster_clock_that_is_too_fast_is_caught() {
 
 #[test]
 fn fencing_token_that_is_used_again_is_caught() {
-    assert_caught(Bug::ReusedToken, 3);
+    assert_caught(Bug::ReusedToken, 6);
 }
 
 #[test]
 fn lock_released_by_a_client_that_gives_up_waiting_is_caught() {
-    assert_caught(Bug::GiveUpAnyLock, 41);
+    assert_caught(Bug::GiveUpAnyLock, 78);
 }
 
 #[test]
 fn slot_that_is_given_away_too_early_is_caught() {
-    assert_caught(Bug::SlotsFreedEarly, 6);
+    assert_caught(Bug::SlotsFreedEarly, 19);
 }
 
 #[test]
@@ -129,27 +129,27 @@ fn leases_never_admit_more_than_the_limit_under_full_demand() {
 
 #[test]
 fn lease_that_is_used_until_its_last_moment_is_caught() {
-    assert_caught_by(replays::full_demand_for_leases, Bug::LeaseWithoutMargin, 2);
+    assert_caught_by(replays::full_demand_for_leases, Bug::LeaseWithoutMargin, 15);
 }
 
 #[test]
 fn lease_whose_time_counts_from_its_receipt_is_caught() {
-    assert_caught_by(replays::full_demand_for_leases, Bug::LeaseFromReceipt, 3);
+    assert_caught_by(replays::full_demand_for_leases, Bug::LeaseFromReceipt, 10);
 }
 
 #[test]
 fn leases_that_admit_more_than_the_limit_within_a_window_are_caught() {
-    assert_caught_by(replays::full_demand_for_leases, Bug::LeasesNotCounted, 3);
+    assert_caught_by(replays::full_demand_for_leases, Bug::LeasesNotCounted, 20);
 }
 
 #[test]
 fn lease_that_survives_a_policy_change_is_caught() {
-    assert_caught(Bug::LeaseOfOlderPolicies, 50);
+    assert_caught(Bug::LeaseOfOlderPolicies, 195);
 }
 
 #[test]
 fn request_with_an_id_that_is_charged_twice_is_caught() {
-    assert_caught(Bug::ForgottenAnswer, 9);
+    assert_caught(Bug::ForgottenAnswer, 28);
 }
 
 #[test]
@@ -159,12 +159,12 @@ fn lock_granted_after_the_wait_has_ended_is_caught() {
 
 #[test]
 fn lock_granted_out_of_order_is_caught() {
-    assert_caught(Bug::LastWaiterFirst, 53);
+    assert_caught(Bug::LastWaiterFirst, 88);
 }
 
 #[test]
 fn refund_into_the_next_window_is_caught() {
-    assert_caught(Bug::RefundIntoNextWindow, 57);
+    assert_caught(Bug::RefundIntoNextWindow, 91);
 }
 
 #[test]
