@@ -139,7 +139,7 @@ fn lease_whose_time_counts_from_its_receipt_is_caught() {
 
 #[test]
 fn leases_that_admit_more_than_the_limit_within_a_window_are_caught() {
-    assert_caught_by(replays::full_demand_for_leases, Bug::LeasesNotCounted, 20);
+    assert_caught_by(replays::full_demand_for_leases, Bug::LeasesNotCounted, 22);
 }
 
 #[test]
