@@ -43,6 +43,8 @@ const RUNS_PUBLISHED: u32 = 5;
 const SECONDS_PUBLISHED: u64 = 4;
 /// How long each row runs before the first round, to create connections and counters and to fill caches.
 const WARM_UP: Duration = Duration::from_secs(2);
+/// Rows with TLS run this many times as long. wrk counts the time of its handshakes, which can be over a second.
+const ENCRYPTED_SPANS: u32 = 4;
 const IDLE: Duration = Duration::from_secs(15);
 /// How often to measure a row again because the leader changed meanwhile.
 const LEADERS_MAX: usize = 3;
@@ -219,6 +221,7 @@ fn figures(samples: &[Vec<Sample>]) -> Vec<Figure> {
 /// Measures a row once, and again if the leader changed meanwhile. With `is_strict`, all decisions must be those that
 /// the row is meant to measure.
 async fn measure(servers: &Servers, row: Row, span: Duration, is_strict: bool) -> Result<Sample, String> {
+    let span = if row.target == Target::Encrypted { span * ENCRYPTED_SPANS } else { span };
     for _ in 0..LEADERS_MAX {
         let leader = servers.leader(row.target).await;
         let sample = measure_with_leader(leader, servers, row, span, is_strict).await?;
