@@ -9,7 +9,8 @@ from collections.abc import Mapping, Sequence
 from numbers import Real
 from typing import Any, Literal
 
-from ._steps import Nodes, Request, Steps, call, duration
+from ._nodes import Nodes
+from ._steps import Request, Steps, call, duration
 from .answers import Decision, read_decision
 from .errors import Unavailable
 

@@ -7,7 +7,8 @@ from collections.abc import Mapping
 from typing import Any
 
 from ._check import check_seconds
-from ._steps import Nodes, Reply, Steps, now
+from ._nodes import Nodes
+from ._steps import Reply, Steps, now
 from .answers import read_seconds
 
 

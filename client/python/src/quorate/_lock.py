@@ -11,7 +11,8 @@ from urllib.parse import quote, urlencode
 
 from ._check import check_seconds, log, new_id
 from ._holding import Holding
-from ._steps import RETRY_PAUSE, Failure, Nodes, Pause, Reply, Request, Steps, attempt, call, duration, insist
+from ._nodes import Nodes
+from ._steps import RETRY_PAUSE, Failure, Pause, Reply, Request, Steps, attempt, call, duration, insist
 from .answers import not_from_a_node, read
 from .errors import LockLost, NotAcquired, QuorateError, RequestRejected, Unavailable
 
@@ -75,12 +76,12 @@ class Lock(Holding):
             left = give_up - time.monotonic()
             wait = 0.0 if is_granted else max(min(left, WAIT_ONCE), 0.0)
             request = Request("POST", self._path, {**self._body, "wait": duration(wait)})
-            urls = self._nodes.in_order()
-            share = self._timeout / len(urls)
-            outcome = yield from attempt(self._nodes, urls[0], request, share, wait + share, is_waiting=wait > 0)
+            order = self._nodes.in_order()
+            share = self._timeout / len(order)
+            outcome = yield from attempt(self._nodes, order[0], request, share, wait + share, is_waiting=wait > 0)
             if isinstance(outcome, Failure):
                 failures += 1
-                if failures >= len(urls):
+                if failures >= len(order):
                     if left <= 0:
                         raise Unavailable(f"lock {self.name} was not acquired: {outcome.reason}")
                     yield Pause(RETRY_PAUSE)

@@ -7,7 +7,8 @@ from typing import Any
 
 from ._check import OnUnavailable, Undecided, check_seconds, log
 from ._holding import Holding
-from ._steps import Nodes, Pause, Request, Steps, call, duration, insist
+from ._nodes import Nodes
+from ._steps import Pause, Request, Steps, call, duration, insist
 from .answers import Decision, Settled, not_from_a_node, read, read_decision
 from .errors import Denied, QuorateError, RequestRejected, Unavailable
 

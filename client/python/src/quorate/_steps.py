@@ -7,21 +7,17 @@ answer. `_transport` takes the steps, in threads or in asyncio.
 from __future__ import annotations
 
 import json
-import random
 import sys
 import time
-from collections.abc import Generator, Iterable, Mapping
+from collections.abc import Generator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
-import httpx
-
+from ._nodes import Node, Nodes
 from .errors import Unavailable
 
 T = TypeVar("T")
 
-ATTEMPTS_MIN = 3
-"""Even a single URL may have many nodes behind it, and each new connection may reach another one."""
 RETRY_PAUSE = 0.2
 """Seconds between two rounds through all nodes."""
 NO_ANSWER = frozenset({408, 500, 502, 503, 504})
@@ -55,6 +51,8 @@ class Send:
     """The step of sending a request to one node."""
 
     url: str
+    address: str | None
+    """Where to connect, instead of the host in the URL."""
     method: str
     content: bytes
     connect_timeout: float
@@ -95,50 +93,20 @@ Event = Reply | Failure | None
 Steps = Generator[Send | Pause, Event, T]
 
 
-class Nodes:
-    """The URLs of the nodes, and which to ask first. Threads may share it."""
-
-    def __init__(self, urls: str | Iterable[str]) -> None:
-        given = [urls] if isinstance(urls, str) else list(urls)
-        if not given:
-            raise ValueError("urls: is empty; give the URL of at least one node")
-        for url in given:
-            parsed = httpx.URL(url)
-            if parsed.scheme not in ("http", "https") or not parsed.host or parsed.query or parsed.fragment:
-                raise ValueError(f"urls: {url!r} is not the URL of a node; use http://HOST:PORT or https://HOST:PORT")
-        self._urls = [url.rstrip("/") for url in given]
-        # Clients start at different nodes, and stay there to use their connections again.
-        self._first = random.randrange(len(given))
-
-    @property
-    def use_tls(self) -> bool:
-        """Whether any node needs TLS."""
-        return any(url.lower().startswith("https:") for url in self._urls)
-
-    def in_order(self) -> list[str]:
-        """Returns the URLs in the order in which to try them. Some occur twice if there are few."""
-        count = max(len(self._urls), ATTEMPTS_MIN)
-        return [self._urls[(self._first + i) % len(self._urls)] for i in range(count)]
-
-    def avoid(self, url: str) -> None:
-        """Begins with the next node from now on, if this one was the first."""
-        if self._urls[self._first] == url:
-            self._first = (self._first + 1) % len(self._urls)
-
-
 def attempt(
-    nodes: Nodes, url: str, request: Request, connect_timeout: float, timeout: float, is_waiting: bool = False
+    nodes: Nodes, node: Node, request: Request, connect_timeout: float, timeout: float, is_waiting: bool = False
 ) -> Steps[Reply | Failure]:
     """Sends a request to one node. An answer from which another node's may differ is a failure."""
     content = b"" if request.body is None else json.dumps(request.body).encode()
-    event = yield Send(url + request.path, request.method, content, connect_timeout, timeout, is_waiting)
+    url = node.url
+    event = yield Send(url + request.path, node.address, request.method, content, connect_timeout, timeout, is_waiting)
     if isinstance(event, Reply):
         if event.status not in NO_ANSWER:
             return event
-        nodes.avoid(url)
+        nodes.avoid(node)
         text = event.body[:300].decode(errors="replace")
         return Failure(f"{url}: status {event.status}: {text}", may_have_arrived=True)
-    nodes.avoid(url)
+    nodes.avoid(node)
     return event or Failure(f"{url}: nothing was sent", may_have_arrived=False)
 
 
@@ -148,16 +116,16 @@ def call(nodes: Nodes, request: Request, timeout: float, wait: float = 0.0) -> S
     A node may keep its answer back for `wait` seconds. Raises `Unavailable` after one round, or `timeout` s later.
     """
     deadline = time.monotonic() + timeout + wait
-    urls = nodes.in_order()
+    order = nodes.in_order()
     reasons: dict[str, None] = {}
-    for i, url in enumerate(urls):
+    for i, node in enumerate(order):
         left = deadline - time.monotonic()
         if left <= 0:
             break
         # A node that does not answer leaves time for the others.
-        share = max(left - wait, timeout / len(urls)) / (len(urls) - i)
+        share = max(left - wait, timeout / len(order)) / (len(order) - i)
         patience = min(share + wait, left) if request.is_repeatable else left
-        outcome = yield from attempt(nodes, url, request, share, patience, is_waiting=wait > 0)
+        outcome = yield from attempt(nodes, node, request, share, patience, is_waiting=wait > 0)
         if isinstance(outcome, Reply):
             return outcome
         reasons[outcome.reason] = None

@@ -8,11 +8,12 @@ import ssl
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import TypeVar
+from typing import Any, TypeVar
 
 import httpx
 
-from ._steps import Event, Failure, Nodes, Pause, Reply, Send, Steps
+from ._nodes import Nodes
+from ._steps import Event, Failure, Pause, Reply, Send, Steps
 
 T = TypeVar("T")
 
@@ -57,9 +58,16 @@ class Options:
         return httpx.Limits(max_connections=None if is_waiting else CONNECTIONS_MAX, max_keepalive_connections=20)
 
 
-def timeouts(step: Send) -> httpx.Timeout:
-    """Returns the bounds of the single operations. `Body` bounds the whole."""
-    return httpx.Timeout(step.timeout, connect=step.connect_timeout, pool=step.connect_timeout)
+def arguments(step: Send) -> dict[str, Any]:
+    """Returns a request as httpx takes it. Its timeouts bound the single operations, and `Body` bounds the whole."""
+    timeout = httpx.Timeout(step.timeout, connect=step.connect_timeout, pool=step.connect_timeout)
+    request = {"method": step.method, "url": step.url, "content": step.content, "timeout": timeout}
+    if step.address is None:
+        return request
+    url = httpx.URL(step.url)
+    # The node's certificate is for the name.
+    named = {"headers": {"host": url.netloc.decode()}, "extensions": {"sni_hostname": url.raw_host.decode()}}
+    return {**request, **named, "url": url.copy_with(host=step.address)}
 
 
 def failure(step: Send, error: httpx.TransportError) -> Failure:
@@ -127,7 +135,7 @@ class SyncTransport:
             self._open()
         pool = self._pools[step.is_waiting]
         try:
-            with pool.stream(step.method, step.url, content=step.content, timeout=timeouts(step)) as response:
+            with pool.stream(**arguments(step)) as response:
                 body = Body(step)
                 for part in response.iter_raw():
                     body.add(part)
@@ -170,7 +178,7 @@ class AsyncTransport:
     async def _send(self, step: Send) -> Reply | Failure:
         pool = self._pools[step.is_waiting]
         try:
-            async with pool.stream(step.method, step.url, content=step.content, timeout=timeouts(step)) as response:
+            async with pool.stream(**arguments(step)) as response:
                 body = Body(step)
                 async for part in response.aiter_raw():
                     body.add(part)

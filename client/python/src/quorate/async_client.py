@@ -13,8 +13,9 @@ from typing import TypeVar
 from ._check import Descriptors, OnUnavailable, Undecided, check, check_body, check_seconds, new_id
 from ._holding import Holding
 from ._lock import Lock
+from ._nodes import Nodes
 from ._reservation import Reservation
-from ._steps import Nodes, Steps
+from ._steps import Steps
 from ._transport import AsyncTransport, Options
 from .answers import Decision
 from .errors import QuorateError

@@ -13,8 +13,8 @@ from typing import TypeVar
 from ._check import Descriptors, OnUnavailable, Undecided, check, check_body, check_seconds, new_id
 from ._holding import Holding
 from ._lock import Lock
+from ._nodes import Nodes
 from ._reservation import Reservation
-from ._steps import Nodes
 from ._transport import Options, SyncTransport
 from .answers import Decision
 from .errors import QuorateError
@@ -30,7 +30,8 @@ class Client:
     """Asks the nodes of a cluster. Threads may share it; create it once and keep it.
 
     Args:
-        urls: the URLs of the nodes. Any of them answers, and if one fails, the next is asked.
+        urls: the URLs of the nodes. Any of them answers, and if one fails, the next is asked. A host with several
+            addresses stands for as many nodes.
         token: the token that authenticates this client, if the nodes need one.
         verify: as in httpx: whether to check the certificates of nodes, or a context with your own rules.
         ca: a file with the authority that signed the certificates of the nodes.

@@ -1,0 +1,94 @@
+"""Which addresses the URLs have, and which of them to ask next. It opens no connections."""
+
+from __future__ import annotations
+
+import random
+import socket
+import threading
+import time
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+import httpx
+
+ATTEMPTS_MIN = 3
+"""Even a single address may have many nodes behind it, and each new connection may reach another one."""
+RESOLVE_EVERY = 5.0
+"""Seconds after which the names are resolved again, if the client is in use."""
+ADDRESSES_MAX = 256
+"""Further addresses of a name are ignored."""
+
+
+@dataclass(frozen=True)
+class Node:
+    """Where to send a request."""
+
+    url: str
+    address: str | None = None
+    """One of several addresses of the URL's host. Otherwise httpx resolves the host."""
+
+
+def resolve(url: str) -> list[Node]:
+    """Returns a node for each address of a URL's host. Raises `OSError` if it has none."""
+    found = socket.getaddrinfo(httpx.URL(url).raw_host.decode(), None, type=socket.SOCK_STREAM)
+    # A node can have an address in each family, and `localhost` is one node.
+    addresses = sorted({str(address[0]) for family, *_, address in found if family == found[0][0]})
+    return [Node(url, address) for address in addresses[:ADDRESSES_MAX]] if len(addresses) > 1 else [Node(url)]
+
+
+class Nodes:
+    """The nodes that the URLs lead to. Threads may share it."""
+
+    def __init__(self, urls: str | Iterable[str]) -> None:
+        given = [urls] if isinstance(urls, str) else list(urls)
+        if not given:
+            raise ValueError("urls: is empty; give the URL of at least one node")
+        for url in given:
+            parsed = httpx.URL(url)
+            if parsed.scheme not in ("http", "https") or not parsed.host or parsed.query or parsed.fragment:
+                raise ValueError(f"urls: {url!r} is not the URL of a node; use http://HOST:PORT or https://HOST:PORT")
+        self._urls = [url.rstrip("/") for url in given]
+        self._nodes = [Node(url) for url in self._urls]
+        # Clients start at different nodes, and stay there to use their connections again.
+        self._first = random.choice(self._nodes)
+        self._resolve_in_background()
+
+    @property
+    def use_tls(self) -> bool:
+        """Whether any node needs TLS."""
+        return any(url.lower().startswith("https:") for url in self._urls)
+
+    def in_order(self) -> list[Node]:
+        """Returns the nodes in the order in which to try them. Some occur twice if there are few."""
+        if time.monotonic() >= self._resolve_at and not self._resolver.is_alive():
+            self._resolve_in_background()
+        nodes, first = self._nodes, self._first
+        if first not in nodes:
+            first = self._first = random.choice(nodes)
+        start = nodes.index(first)
+        return [nodes[(start + i) % len(nodes)] for i in range(max(len(nodes), ATTEMPTS_MIN))]
+
+    def avoid(self, node: Node) -> None:
+        """Begins with the next node from now on, if this one was the first."""
+        if self._first == node:
+            self._first = next((other for other in self.in_order() if other != node), node)
+
+    def _resolve_in_background(self) -> None:
+        """A slow name server must delay neither a request nor an event loop."""
+        self._resolve_at = time.monotonic() + RESOLVE_EVERY
+        self._resolver = threading.Thread(target=self._resolve, name="quorate-resolver", daemon=True)
+        try:
+            self._resolver.start()
+        except RuntimeError:
+            # The interpreter is exiting, and its last requests use the known addresses.
+            return
+
+    def _resolve(self) -> None:
+        self._nodes = [node for url in self._urls for node in self._nodes_of(url)]
+
+    def _nodes_of(self, url: str) -> list[Node]:
+        try:
+            return resolve(url)
+        except (OSError, UnicodeError):
+            # The nodes may work although the name server does not.
+            return list(dict.fromkeys(node for node in self._nodes if node.url == url))

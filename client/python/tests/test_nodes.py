@@ -1,0 +1,82 @@
+"""Host names with many addresses."""
+
+from __future__ import annotations
+
+import socket
+import subprocess
+import time
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import httpx
+import pytest
+
+from quorate import Client, _nodes
+from quorate._nodes import Node, Nodes
+
+from .cluster import PROGRAM, Cluster
+from .conftest import POLICIES
+
+HOST = "quorate.test"
+
+
+@pytest.fixture
+def addresses(monkeypatch: pytest.MonkeyPatch) -> list[str]:
+    """The addresses of `HOST`, which a test can change."""
+    addresses: list[str] = []
+    real = socket.getaddrinfo
+
+    def resolve(host: str, *others: Any, **options: Any) -> list[Any]:
+        if host == HOST and not addresses:
+            raise socket.gaierror("the name server does not answer")
+        return [found for each in (addresses if host == HOST else [host]) for found in real(each, *others, **options)]
+
+    monkeypatch.setattr(socket, "getaddrinfo", resolve)
+    monkeypatch.setattr(_nodes, "RESOLVE_EVERY", 0)
+    return addresses
+
+
+def eventually(condition: Callable[[], bool]) -> None:
+    deadline = time.monotonic() + 20
+    while not condition():
+        assert time.monotonic() < deadline
+        time.sleep(0.01)
+
+
+def test_addresses_follow_the_name_and_outlast_its_server(addresses: list[str]) -> None:
+    nodes = Nodes(f"http://{HOST}")
+    for current in (["127.0.0.1", "127.0.0.2"], ["127.0.0.2", "127.0.0.3"]):
+        addresses[:] = current
+        eventually(lambda: {node.address for node in nodes.in_order()} == set(addresses))
+    failed = nodes.in_order()[0]
+    nodes.avoid(failed)
+    addresses.clear()
+    nodes._resolve()
+    assert {nodes.in_order()[0].address, failed.address} == {"127.0.0.2", "127.0.0.3"}
+
+
+def test_one_address_in_each_family_is_one_node(addresses: list[str]) -> None:
+    addresses += ["::1", "127.0.0.1"]
+    assert _nodes.resolve(f"http://{HOST}") == [Node(f"http://{HOST}")]
+
+
+def test_frozen_address_is_avoided_and_the_name_is_verified(tmp_path: Path, addresses: list[str], name: str) -> None:
+    certs = tmp_path / "certs"
+    subprocess.run([PROGRAM, "certs", "--dir", certs, "--host", HOST], check=True, capture_output=True)
+    with Cluster(tmp_path, POLICIES, nodes=1, settings={"SERVER_TLS_DIR": str(certs / "node")}) as cluster:
+        port = httpx.URL(cluster.urls[0]).port
+        addresses += ["127.0.0.2", "127.0.0.1"]
+        # The kernel accepts its connections, and nothing answers.
+        with socket.create_server(("127.0.0.2", port)):
+            url = f"https://{HOST}:{port}"
+            with Client(url, ca=certs / "ca.crt", timeout=3, on_unavailable="raise") as client:
+                eventually(lambda: client._nodes.in_order()[0].address is not None)
+                client._nodes.avoid(Node(url, "127.0.0.1"))
+                assert client.check(name, domain="test", exactly_once=True)
+                assert client._nodes.in_order()[0].address == "127.0.0.1"
+            other = f"https://other.{HOST}:{port}"
+            with Client(other, ca=certs / "ca.crt") as client:
+                client._nodes._resolver.join()
+                client._nodes._nodes = [Node(other, "127.0.0.1")]
+                assert "mismatch" in client.check(name, domain="test").error
