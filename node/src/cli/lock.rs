@@ -49,6 +49,9 @@ pub struct LockArgs {
     /// How long to wait for the lock [default: until it is free]
     #[arg(long, value_name = "DURATION")]
     pub wait: Option<Span>,
+    /// How long nobody gets the lock after it has ended without a release, at most 1m
+    #[arg(long, value_name = "DURATION")]
+    pub lock_delay: Option<Span>,
     /// Who holds the lock, as others see it [default: the host name and the id of this process]
     #[arg(long, value_name = "NAME")]
     pub owner: Option<String>,
@@ -128,7 +131,7 @@ async fn acquire(args: &LockArgs, server: Server, path: String) -> Result<(Held,
             ttl: args.ttl,
             wait: Span::from_nanos(u64::try_from(left.as_nanos()).unwrap_or(u64::MAX))
                 .filter(|wait| wait.as_nanos() > 0),
-            lock_delay: None,
+            lock_delay: args.lock_delay,
             permits: args.permits,
         };
         let answer = server.call(Method::POST, &path, json(&body), left + ANSWER_TIMEOUT).await;
