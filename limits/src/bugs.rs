@@ -24,6 +24,6 @@ thread_local! {
     pub static LAST_WAITER_FIRST: Cell<bool> = const { Cell::new(false) };
     /// Unused hits are given back although their window has ended.
     pub static REFUND_INTO_NEXT_WINDOW: Cell<bool> = const { Cell::new(false) };
-    /// Fencing tokens begin anew when no lock is held.
-    pub static REUSED_TOKENS: Cell<bool> = const { Cell::new(false) };
+    /// A request for slots passes those that wait.
+    pub static SLOT_QUEUE_IGNORED: Cell<bool> = const { Cell::new(false) };
 }

@@ -3,6 +3,8 @@
 //! A reservation is in force until its time ends, in cluster time and whether or not there is traffic. It can be settled
 //! for a minute longer. Until then other refunds and resets leave its hits charged, so that nothing is given back twice.
 
+mod record;
+
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,30 +12,25 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use siphasher::sip128::SipHasher13;
 
+pub use self::record::LiveHold;
+use self::record::{Answer, KEPT_NS};
+pub(crate) use self::record::{Ending, HeldCharge, Hold};
 use crate::codec;
 use crate::command::{CounterId, HoldId, RequestKey};
 use crate::domain_memory::DomainMemory;
 use crate::locks::OWNER_LOCKS_MAX;
-use crate::outcome::{Attempted, HoldOutcome, Settled};
-use crate::policy::{Algorithm, OnExpiry, PolicyId};
+use crate::outcome::{Attempted, HoldOutcome};
+use crate::policy::{Algorithm, PolicyId};
 use crate::time::ClusterTime;
 
 /// Maximum memory of all reservations and kept answers, in bytes. Those of one domain may take half of it.
 pub const HOLDS_BYTES_MAX: u64 = 128 << 20;
-/// How long the answer to a request is kept, and how long after its end a reservation can be settled.
-const KEPT_NS: u64 = 60_000_000_000;
-/// How long after its end a lease can be returned.
-const LEASE_KEPT_NS: u64 = 5_000_000_000;
 /// Maximum number of reservations and answers that end while one entry is applied. The next entry continues.
 const DUE_MAX: usize = 4096;
 /// About how many counters get hits back at the end of reservations while one entry is applied.
 const REFUNDED_MAX: usize = 2048;
 /// Maximum number of counters in all reservations of one owner, apart from the last one.
 const OWNER_CHARGES_MAX: usize = 4 * OWNER_LOCKS_MAX;
-/// About the memory of a reservation or an answer, of each counter in it, and of each limit's state.
-const RECORD_BYTES: u64 = 260;
-const COUNTER_BYTES: u64 = 180;
-const LIMIT_STATE_BYTES: u64 = 32;
 
 /// Of how many reservations, from the next one that ends, those in force are listed. Many may be settled.
 const LISTED_FROM: usize = 4096;
@@ -55,6 +52,8 @@ struct Tables {
     /// The hits that no other refund may give back, by their counter and by [`HeldCharge::kept_at`]. And the slots in
     /// use, which are those that become free later.
     kept: BTreeMap<(CounterId, ClusterTime), u64>,
+    /// The slots of all clients together, by when they become free and by their limit.
+    slots: BTreeMap<(ClusterTime, PolicyId, Arc<str>), u64>,
     /// The reservations of each owner in a domain, until they are forgotten.
     owners: BTreeMap<(u64, Arc<str>), Owned>,
     /// The leases that were not returned, by their counters and ends.
@@ -82,82 +81,6 @@ enum Subject {
     Refund(HoldId),
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Hold {
-    pub end: ClusterTime,
-    pub charged_at: ClusterTime,
-    /// Empty once it is settled or released.
-    pub charges: Vec<HeldCharge>,
-    pub ending: Option<Ending>,
-    /// The id of the request, whose answer is kept as long as the reservation.
-    pub request: Option<u128>,
-    pub owner: Option<Arc<str>>,
-    /// Whether a node admits requests from it. See [`leases`](crate::leases).
-    pub is_lease: bool,
-}
-
-/// How a reservation ended before its time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Ending {
-    Settled(Settled),
-    Released,
-}
-
-/// One counter that a reservation was charged to.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct HeldCharge {
-    pub policy: PolicyId,
-    /// How the policy counted. If that has changed, the override may be another one.
-    pub counting: u64,
-    pub overridden: Option<u16>,
-    pub limit: Arc<str>,
-    pub algorithm: Algorithm,
-    pub window_ns: u64,
-    /// The most hits that the limit admitted.
-    pub capacity: u64,
-    /// The limit's hits per window.
-    pub rate: u64,
-    /// The revision of all policies.
-    pub revision: u64,
-    pub counter: CounterId,
-    /// The hits of the request; for `Concurrency` the slots that it took.
-    pub hits: u64,
-    /// How often the request was charged to this counter.
-    pub times: u32,
-    /// For a lease, the hits that were in use before it, and that are not in another reservation or lease.
-    pub used_before: u64,
-    /// When it was charged, rounded up: at most a few dozen different times count in a window, however many
-    /// reservations there are. For `Concurrency` it is when the slots become free.
-    pub kept_at: ClusterTime,
-    pub on_expiry: OnExpiry,
-}
-
-/// A reservation in force, to show it.
-#[derive(Clone, Debug)]
-pub struct LiveHold {
-    pub id: HoldId,
-    pub left_ns: u64,
-    hold: Arc<Hold>,
-}
-
-impl LiveHold {
-    pub fn owner(&self) -> Option<&str> {
-        self.hold.owner.as_deref()
-    }
-
-    /// The limits that it was charged to, and its hits or slots there.
-    pub fn charges(&self) -> impl Iterator<Item = (PolicyId, &str, u64)> {
-        self.hold.charges.iter().map(|charge| (charge.policy, &*charge.limit, charge.hits))
-    }
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Answer {
-    fingerprint: u128,
-    attempted: Attempted,
-    until: ClusterTime,
-}
-
 /// When the slots of a reservation become free that is made or renewed now: a little after its end.
 pub fn slots_free_at(now: ClusterTime, end: ClusterTime) -> ClusterTime {
     #[cfg(feature = "testing")]
@@ -171,29 +94,18 @@ fn domain_of(id: u128) -> u64 {
     u64::try_from(id >> 64).unwrap_or_default()
 }
 
-impl Hold {
-    pub fn is_live(&self, now: ClusterTime) -> bool {
-        self.ending.is_none() && now < self.end
-    }
-
-    fn forgotten_at(&self) -> ClusterTime {
-        ClusterTime(self.end.0.saturating_add(if self.is_lease { LEASE_KEPT_NS } else { KEPT_NS }))
-    }
-
-    /// Whether hits are given back when its time ends.
-    fn has_refund(&self) -> bool {
-        self.charges.iter().any(|charge| charge.is_refunded_at_end() && charge.hits > 0)
-    }
-
-    fn bytes(&self) -> u64 {
-        let owner = self.owner.as_ref().map_or(0, |owner| owner.len() as u64);
-        RECORD_BYTES + owner + self.charges.len() as u64 * COUNTER_BYTES
-    }
+fn add<K: Ord>(sums: &mut BTreeMap<K, u64>, key: K, amount: u64) {
+    let sum = sums.entry(key).or_default();
+    *sum = sum.saturating_add(amount);
 }
 
-impl Answer {
-    fn bytes(&self) -> u64 {
-        RECORD_BYTES + self.attempted.decision.limits.len() as u64 * LIMIT_STATE_BYTES
+/// A sum of 0 takes no memory.
+fn subtract<K: Ord>(sums: &mut BTreeMap<K, u64>, key: K, amount: u64) {
+    if let Entry::Occupied(mut sum) = sums.entry(key) {
+        *sum.get_mut() = sum.get().saturating_sub(amount);
+        if *sum.get() == 0 {
+            sum.remove();
+        }
     }
 }
 
@@ -238,6 +150,15 @@ impl Holds {
     /// The slots of a limit that are in use.
     pub fn slots_in_use(&self, counter: CounterId, now: ClusterTime) -> u64 {
         self.kept(counter, ClusterTime(now.0 + 1))
+    }
+
+    /// The slots that all clients together use of each limit.
+    pub fn slots_by_limit(&self, now: ClusterTime) -> BTreeMap<(PolicyId, Arc<str>), u64> {
+        let mut limits = BTreeMap::new();
+        for ((_, policy, limit), slots) in self.0.slots.iter().rev().take_while(|((free_at, ..), _)| *free_at > now) {
+            add(&mut limits, (*policy, Arc::clone(limit)), *slots);
+        }
+        limits
     }
 
     /// When slots of a limit become free, and how many, in order.
@@ -435,12 +356,13 @@ impl Tables {
         }
         for charge in hold.charges.iter().filter(|_| hold.is_lease) {
             self.leases.insert((charge.counter, hold.end, id));
-            let leased = self.leased.entry(charge.counter).or_default();
-            *leased = leased.saturating_add(charge.total(charge.hits));
+            add(&mut self.leased, charge.counter, charge.total(charge.hits));
         }
         for charge in hold.charges.iter().filter(|charge| charge.hits > 0 && !hold.is_lease) {
-            let kept = self.kept.entry((charge.counter, charge.kept_at)).or_default();
-            *kept = kept.saturating_add(charge.total(charge.hits));
+            add(&mut self.kept, (charge.counter, charge.kept_at), charge.total(charge.hits));
+            if let Some(key) = charge.slots_key() {
+                add(&mut self.slots, key, charge.total(charge.hits));
+            }
         }
         self.holds.insert(id, hold);
     }
@@ -462,19 +384,12 @@ impl Tables {
         }
         for charge in hold.charges.iter().filter(|_| hold.is_lease) {
             self.leases.remove(&(charge.counter, hold.end, id));
-            if let Entry::Occupied(mut leased) = self.leased.entry(charge.counter) {
-                *leased.get_mut() = leased.get().saturating_sub(charge.total(charge.hits));
-                if *leased.get() == 0 {
-                    leased.remove();
-                }
-            }
+            subtract(&mut self.leased, charge.counter, charge.total(charge.hits));
         }
         for charge in hold.charges.iter().filter(|_| !hold.is_lease) {
-            if let Entry::Occupied(mut kept) = self.kept.entry((charge.counter, charge.kept_at)) {
-                *kept.get_mut() = kept.get().saturating_sub(charge.total(charge.hits));
-                if *kept.get() == 0 {
-                    kept.remove();
-                }
+            subtract(&mut self.kept, (charge.counter, charge.kept_at), charge.total(charge.hits));
+            if let Some(key) = charge.slots_key() {
+                subtract(&mut self.slots, key, charge.total(charge.hits));
             }
         }
         Some(hold)
@@ -491,18 +406,6 @@ impl Tables {
         self.bytes.resize(domain_of(id), answer.bytes(), 0);
         self.due.remove(&(answer.until, Subject::Answer(id)));
         Some(answer)
-    }
-}
-
-impl HeldCharge {
-    /// The hits that the counter gets for a request of so many hits.
-    pub fn total(&self, hits: u64) -> u64 {
-        hits.saturating_mul(u64::from(self.times))
-    }
-
-    /// Whether its hits are given back if the reservation is not settled.
-    pub fn is_refunded_at_end(&self) -> bool {
-        self.on_expiry == OnExpiry::Refund && self.algorithm != Algorithm::Concurrency
     }
 }
 

@@ -12,7 +12,7 @@ use crate::locks::{Acquired, LockCommand, LockEvent, LockName, LockOutcome, Lock
 use crate::matcher::Rules;
 use crate::members::Members;
 use crate::outcome::{Decision, HoldOutcome, Outcome, PartOutcome, PolicyConflict, PolicyOutcome};
-use crate::policy::Owner;
+use crate::policy::{Owner, PolicyId};
 use crate::policy_table::PolicyTable;
 use crate::settings::Settings;
 use crate::staging::{StagedOutcome, StagingCommand};
@@ -192,6 +192,17 @@ impl StateMachine {
     /// Number of leases that nodes have not returned yet.
     pub fn leases(&self) -> usize {
         self.state.holds.leases()
+    }
+
+    /// The slots that all clients together use of each limit, by policy and the limit's name. Omits unused limits.
+    pub fn slots_by_limit(&self, now: ClusterTime) -> BTreeMap<(PolicyId, Arc<str>), u64> {
+        self.state.holds.slots_by_limit(now)
+    }
+
+    /// A deliberate bug.
+    #[cfg(feature = "testing")]
+    pub fn forget_released_tokens(&mut self) {
+        self.state.locks.forget_released_tokens();
     }
 
     /// Number of locks in memory.

@@ -42,6 +42,8 @@ impl DecisionContext<'_> {
     /// The slots that are neither in use nor wanted by those who wait in front of this request.
     fn free_slots(&self, counter: CounterId, limit: &Limit) -> u64 {
         let ahead = self.queues.ahead(counter, self.place, |node| self.locks.is_heard(node, self.now));
+        #[cfg(feature = "testing")]
+        let ahead = if crate::bugs::SLOT_QUEUE_IGNORED.get() { 0 } else { ahead };
         limit.limit.saturating_sub(self.holds.slots_in_use(counter, self.now)).saturating_sub(ahead)
     }
 }

@@ -18,7 +18,7 @@ pub enum Bug {
     ReopenedSession,
     /// The answer to a request with an id is not found again.
     ForgottenAnswer,
-    /// Fencing tokens begin anew when no lock is held.
+    /// After a failover, fencing tokens continue after the highest one that is held.
     ReusedToken,
     /// A client that gives up releases the lock, whoever holds it.
     GiveUpAnyLock,
@@ -40,6 +40,8 @@ pub enum Bug {
     GrantAfterWait,
     /// A client that begins to wait passes all others.
     LastWaiterFirst,
+    /// A request for slots passes those that wait.
+    SlotQueueIgnored,
     /// Unused hits are given back although their window has ended.
     RefundIntoNextWindow,
 }
@@ -54,7 +56,7 @@ pub fn set(bug: Option<Bug>) {
     quorate_limits::bugs::TIME_WITHOUT_MAX.set(bug == Some(Bug::TimeWithoutMax));
     quorate_limits::bugs::REOPENED_SESSIONS.set(bug == Some(Bug::ReopenedSession));
     quorate_limits::bugs::FORGOTTEN_ANSWERS.set(bug == Some(Bug::ForgottenAnswer));
-    quorate_limits::bugs::REUSED_TOKENS.set(bug == Some(Bug::ReusedToken));
+    quorate_limits::bugs::SLOT_QUEUE_IGNORED.set(bug == Some(Bug::SlotQueueIgnored));
     quorate_limits::bugs::SLOTS_FREED_EARLY.set(bug == Some(Bug::SlotsFreedEarly));
     quorate_limits::bugs::LEASES_NOT_COUNTED.set(bug == Some(Bug::LeasesNotCounted));
     quorate_limits::bugs::GIVE_UP_ANY_LOCK.set(bug == Some(Bug::GiveUpAnyLock));

@@ -1,4 +1,6 @@
+use super::record::{COUNTER_BYTES, RECORD_BYTES};
 use super::*;
+use crate::policy::OnExpiry;
 
 const NOW: ClusterTime = ClusterTime(7);
 

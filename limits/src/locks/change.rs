@@ -35,6 +35,13 @@ impl Locks {
         }
     }
 
+    /// A deliberate bug: tokens continue after the highest one that is held.
+    #[cfg(feature = "testing")]
+    pub fn forget_released_tokens(&mut self) {
+        let held = self.0.locks.values().flat_map(|lock| &lock.holders).map(|holder| holder.token).max();
+        Arc::make_mut(&mut self.0).last_token = held.unwrap_or(0);
+    }
+
     /// Notes that a node has sent something.
     pub fn heard(&mut self, node: u64, now: ClusterTime) {
         if self.0.heard.get(&node) != Some(&now) {
@@ -118,9 +125,11 @@ impl Change<'_> {
         self.tables.due.remove(&(lock.due, Subject::Lock(name.clone())));
         self.tables.awaited.remove(&(lock.due, name.clone()));
         let bytes_before = if lock == Lock::default() { 0 } else { lock.bytes(name) };
+        let holders = lock.holders.len();
         self.remove_ended(name, &mut lock);
+        let has_lost_holder = lock.holders.len() < holders;
         let result = change(self, &mut lock);
-        self.grant(name, &mut lock);
+        self.grant(name, &mut lock, has_lost_holder);
         let is_unused = lock.is_unused(self.now);
         let bytes = if is_unused { 0 } else { lock.bytes(name) };
         self.tables.bytes.resize(Arc::clone(&name.domain), bytes_before, bytes);
@@ -163,13 +172,17 @@ impl Change<'_> {
     }
 
     /// Gives the lock to those in the queue who can have it now, in order.
-    fn grant(&mut self, name: &LockName, lock: &mut Lock) {
+    fn grant(&mut self, name: &LockName, lock: &mut Lock, has_lost_holder: bool) {
         while lock.free_at <= self.now
             && let Some(at) = lock.queue.iter().position(|waiter| self.tables.is_eligible(waiter, self.now))
             && lock.has_room(lock.queue[at].permits)
             && let Some(waiter) = lock.queue.remove(at)
         {
-            let until = self.after(waiter.ttl_ns.min(UNCONFIRMED_NS));
+            let mut until = self.after(waiter.ttl_ns.min(UNCONFIRMED_NS));
+            if has_lost_holder {
+                // That holder may have waited at the same node. The turns of a failed node's clients must not add up.
+                until = until.min(self.tables.silent_at(waiter.node));
+            }
             let token = self.next_token();
             self.notify(name, &waiter, token, until);
             let Waiter { owner, id, permits, delay_ns, ask, .. } = waiter;
@@ -201,10 +214,6 @@ impl Change<'_> {
     }
 
     fn next_token(&mut self) -> u64 {
-        #[cfg(feature = "testing")]
-        if crate::bugs::REUSED_TOKENS.get() && self.tables.locks.is_empty() {
-            self.tables.last_token = 0;
-        }
         self.tables.last_token += 1;
         self.tables.last_token
     }

@@ -178,7 +178,12 @@ impl Tables {
     }
 
     fn is_heard(&self, node: u64, now: ClusterTime) -> bool {
-        self.heard.get(&node).is_some_and(|at| now.0.saturating_sub(at.0) < SILENT_NS)
+        now < self.silent_at(node)
+    }
+
+    /// From when a node counts as silent, unless it sends something.
+    fn silent_at(&self, node: u64) -> ClusterTime {
+        ClusterTime(self.heard.get(&node).map_or(0, |at| at.0.saturating_add(SILENT_NS)))
     }
 
     /// Whether this waiter would get the lock if it were free.

@@ -43,6 +43,20 @@ impl World {
 }
 
 #[test]
+fn slots_of_all_clients_are_summed_for_each_limit() {
+    let mut world = world();
+    let in_use =
+        |world: &World| world.machine.slots_by_limit(crate::ClusterTime(world.now)).into_values().collect::<Vec<_>>();
+    assert!(world.reserve(0, "a", 50) && world.reserve(1, "a", 1) && world.pass(SECOND).reserve(2, "b", 1));
+    assert_eq!(in_use(&world), [3]);
+    world.hold(HoldCommand::Release(HoldId(0)));
+    world.machine = StateMachine::decode(&world.bytes()).unwrap();
+    assert_eq!(in_use(&world), [2]);
+    assert_eq!(in_use(world.pass(10 * SECOND - SECOND / 2)), [1]);
+    assert!(in_use(world.pass(SECOND)).is_empty());
+}
+
+#[test]
 fn slots_are_free_again_after_release_settlement_or_time() {
     let mut world = world();
     assert!((0..3).all(|hold| world.reserve(hold, "a", 50)), "hits do not matter");

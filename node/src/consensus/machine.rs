@@ -149,6 +149,11 @@ impl<P: Platform> RaftStateMachine<Types<P>> for Machine<P> {
         while let Some(item) = entries.next().await {
             let (entry, responder) = item?;
             let applied = match &entry.payload {
+                #[cfg(feature = "testing")]
+                EntryPayload::Blank if crate::bugs::active(crate::bugs::Bug::ReusedToken) => {
+                    self.state.lock().forget_released_tokens();
+                    Applied::default()
+                }
                 EntryPayload::Blank => Applied::default(),
                 EntryPayload::Normal(proposal) => self.apply_proposal(proposal)?,
                 EntryPayload::Membership(membership) => {

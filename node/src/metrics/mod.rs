@@ -12,7 +12,7 @@ use prometheus::{
 };
 use quorate_crds::api::policy_ref;
 use quorate_crds::usage_api::DeniedAnswer;
-use quorate_limits::{Algorithm, OnUnavailable, Rules};
+use quorate_limits::{Algorithm, OnUnavailable};
 
 use self::by_policy::{LABELLED_LIMITS_MAX, OTHER, PolicyCounters};
 use crate::admission::{Unavailable, Verdict};
@@ -156,7 +156,7 @@ impl Metrics {
         families.retain(|family| names_clients || family.name() != by_client::NAME);
         families.extend(gauges(figures)?);
         families.extend(totals(figures)?);
-        families.extend(limits(&figures.rules)?);
+        families.extend(limits(figures)?);
         families.extend(figures.steps.iter().cloned());
         TextEncoder::new().encode_to_string(&families)
     }
@@ -273,13 +273,20 @@ fn gauges(figures: &Figures) -> prometheus::Result<Vec<MetricFamily>> {
 }
 
 /// The limits themselves, next to which dashboards show their use.
-fn limits(rules: &Rules) -> prometheus::Result<Vec<MetricFamily>> {
+fn limits(figures: &Figures) -> prometheus::Result<Vec<MetricFamily>> {
     let help = "Hits that a policy allows each client in the window, or slots; for a token bucket, its burst.";
     let gauge = IntGaugeVec::new(Opts::new("quorate_policy_limit", help), &["policy", "limit", "window"])?;
-    let limits = rules.policies().flat_map(|(.., policy)| policy.limits.iter().map(move |limit| (policy, limit)));
-    for (policy, limit) in limits.take(LABELLED_LIMITS_MAX) {
+    let help = "Slots that all clients of a limit use together, in the whole cluster.";
+    let slots = IntGaugeVec::new(Opts::new("quorate_slots_in_use", help), &["policy", "limit"])?;
+    let policies = figures.rules.policies();
+    let limits = policies.flat_map(|(id, .., policy)| policy.limits.iter().map(move |limit| (id, policy, limit)));
+    for (id, policy, limit) in limits.take(LABELLED_LIMITS_MAX) {
         let window = match limit.algorithm {
-            Algorithm::Concurrency => String::new(),
+            Algorithm::Concurrency => {
+                let in_use = figures.slots_in_use.get(&(id, limit.name.as_str().into())).copied().unwrap_or(0);
+                slots.with_label_values(&[&policy_ref(&policy.name), &limit.name]).set(number(in_use));
+                String::new()
+            }
             _ => {
                 quorate_crds::Duration::from_nanos(limit.window_ns).map(|window| window.to_string()).unwrap_or_default()
             }
@@ -287,7 +294,7 @@ fn limits(rules: &Rules) -> prometheus::Result<Vec<MetricFamily>> {
         gauge.with_label_values(&[&policy_ref(&policy.name), &limit.name, &window]).set(number(limit.capacity()));
     }
     // The text format has no place for a metric without values.
-    Ok(gauge.collect().into_iter().filter(|family| !family.get_metric().is_empty()).collect())
+    Ok(gauge.collect().into_iter().chain(slots.collect()).filter(|family| !family.get_metric().is_empty()).collect())
 }
 
 fn number(value: u64) -> i64 {

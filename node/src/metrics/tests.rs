@@ -42,6 +42,7 @@ fn figures() -> Figures {
         leased_requests: 0,
         locks: 2,
         holds: 4,
+        slots_in_use: BTreeMap::new(),
         waiting_for_locks: 1,
         waiting_for_slots: 7,
         waiting: 3,
@@ -109,13 +110,15 @@ fn request_without_a_policy_or_a_decision_is_counted_too() {
 }
 
 #[test]
-fn largest_scrape_has_20_000_series_and_less_than_10_mb() {
+fn largest_scrape_has_24_000_series_and_less_than_12_mb() {
     let metrics = Metrics::new().unwrap();
     let names: Vec<String> = (0..16).map(|number| format!("{number:l>63}")).collect();
     let limits: Vec<_> = names.iter().map(|name| (name.as_str(), 10, 1000)).collect();
     let mut policies: Vec<_> = (0..260).map(|number| policy(&format!("{number:p>253}"), &limits)).collect();
     for policy in &mut policies {
         policy.name.namespace = "n".repeat(63);
+        // These have the most series.
+        policy.limits.iter_mut().for_each(|limit| limit.algorithm = Algorithm::Concurrency);
     }
     let verdict = verdict(policies, vec![admits(9, 1); 260 * 16]);
     for door in ["authorize", "http"] {
@@ -124,8 +127,8 @@ fn largest_scrape_has_20_000_series_and_less_than_10_mb() {
     let text = metrics.text(&Figures { rules: Arc::clone(verdict.rules()), ..figures() }, true).unwrap();
     assert!(text.contains(r#"{door="authorize",limit="other",policy="other",verdict="admitted"} 160"#));
     assert!(text.contains(r#"{door="http",limit="other",policy="other",verdict="admitted"} 4160"#));
-    assert_eq!(text.matches(r#"policy="nnn"#).count(), 20_000);
-    assert!(text.len() < 10_000_000, "{}", text.len());
+    assert_eq!(text.matches(r#"policy="nnn"#).count(), 24_000);
+    assert!(text.len() < 12_000_000, "{}", text.len());
 }
 
 #[test]
@@ -169,7 +172,10 @@ fn every_metric_is_documented() {
     metrics.refused_clients.with_label_values(&["token"]);
     metrics.by_policy.near_limit.with_label_values(&["p", "day"]);
     metrics.certificate_expires.with_label_values(&["peer"]);
-    let text = text(&metrics);
+    let mut slots = policy("slots", &[("running", 1, 1000)]);
+    slots.limits[0].algorithm = Algorithm::Concurrency;
+    let rules = Arc::clone(verdict(vec![slots], vec![admits(0, 0)]).rules());
+    let text = metrics.text(&Figures { rules, ..figures() }, true).unwrap();
     let names: BTreeSet<_> = text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next()).collect();
     let is_name = |word: &&str| word.starts_with("quorate_") || word.starts_with("requests_");
     let row = |line: &'static str| line.strip_prefix("| `")?.split(['`', '{']).next().filter(is_name);

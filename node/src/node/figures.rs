@@ -1,9 +1,10 @@
 //! The figures of a node for its metrics.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use prometheus::proto::MetricFamily;
-use quorate_limits::{Rules, StateMachine};
+use quorate_limits::{PolicyId, Rules, StateMachine};
 
 use super::{ClusterStatus, Node};
 use crate::gossip;
@@ -25,6 +26,8 @@ pub struct Figures {
     pub counters: usize,
     pub locks: usize,
     pub holds: usize,
+    /// By policy and the name of the limit.
+    pub slots_in_use: BTreeMap<(PolicyId, Arc<str>), u64>,
     /// Leases that this node holds, and requests that it has admitted from them.
     pub leases: usize,
     pub leased_requests: u64,
@@ -49,6 +52,7 @@ impl<P: Platform> Node<P> {
     pub fn figures(&self) -> Figures {
         let (waiting_for_locks, waiting_for_slots) = self.limiter.waiting_clients();
         let (leases, leased_requests) = self.limiter.leased();
+        let now = self.consensus.clock().now();
         Figures {
             leases,
             leased_requests,
@@ -56,6 +60,7 @@ impl<P: Platform> Node<P> {
             counters: self.consensus.state().read(StateMachine::counters),
             locks: self.consensus.state().read(StateMachine::locks),
             holds: self.consensus.state().read(StateMachine::holds),
+            slots_in_use: self.consensus.state().read(|state| state.slots_by_limit(now)),
             waiting_for_locks,
             waiting_for_slots,
             waiting: self.limiter.waiting() + self.queue.waiting(),
