@@ -163,6 +163,11 @@ fn lock_granted_out_of_order_is_caught() {
 }
 
 #[test]
+fn slots_granted_out_of_order_are_caught() {
+    assert_caught(Bug::SlotQueueIgnored, 0);
+}
+
+#[test]
 fn refund_into_the_next_window_is_caught() {
     assert_caught(Bug::RefundIntoNextWindow, 91);
 }

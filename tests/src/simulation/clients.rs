@@ -3,14 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use openraft_rt::Instant as _;
 use quorate_limits::{
-    Acquire, ClientNameOutcome, CounterId, HoldCommand, HoldOutcome, LockCommand, LockName, LockOutcome, Owner, Policy,
-    PolicyChange, PolicyOutcome, Request,
+    ClientNameOutcome, CounterId, HoldCommand, HoldOutcome, Owner, Policy, PolicyChange, PolicyOutcome, Request,
 };
 use quorate_node::admission::{AttemptOptions, AttemptVerdict, Consistency, Reservation, Unavailable, Verdict};
 use quorate_node::platform::Platform as _;
 
+use super::hold_clients::{use_lock, use_slots};
 use super::oracles::names;
 use super::oracles::witness::{Baseline, CounterStatus};
 use super::run::Run;
@@ -28,7 +27,7 @@ const TRIES: usize = 4;
 /// In worlds with large requests, how many of a thousand requests are large.
 const LARGE_PERMILLE: u64 = 12;
 /// The deadline of large requests.
-const LARGE_DEADLINE: Duration = Duration::from_secs(3);
+pub(super) const LARGE_DEADLINE: Duration = Duration::from_secs(3);
 /// The largest number of requests in one batch.
 const CROWD_MAX: u64 = 12;
 
@@ -66,10 +65,10 @@ pub async fn client(run: Arc<Run>) {
             70..82 => check(&run, running, Consistency::Linearizable).await,
             82..87 => create_or_delete_name(&run, running).await,
             87..89 => find_name(&run, running).await,
-            89..91 => change_policy(&run, running).await,
+            89..91 => change_policy(&run, running, workload::changed_policy()).await,
             91..93 => reset(&run, running).await,
             93..95 => use_lock(&run, running).await,
-            95..97 => use_slot(&run, running).await,
+            95..97 => use_slots(&run, running).await,
             97..99 => reserve(&run, running).await,
             _ => check(&run, running, Consistency::Local).await,
         }
@@ -137,7 +136,7 @@ fn names_of(keys: &[Key]) -> String {
 
 /// Waits for the response to a call of a node, and records it. Some clients wait as long as it takes, the others until
 /// shortly after the deadline. Returns `None` if there is no response, for example because the node crashed.
-async fn send<T: Send>(
+pub(super) async fn send<T: Send>(
     run: &Run,
     running: &RunningNode,
     what: &str,
@@ -200,7 +199,8 @@ pub async fn check(run: &Run, running: &RunningNode, consistency: Consistency) {
 }
 
 async fn reset(run: &Run, running: &RunningNode) {
-    let sent = SentRequest::new(run, running, vec![Key::any(Kind::Loose)], 1);
+    let kinds = [Kind::Loose, Kind::Reserved, Kind::Short, Kind::Sliding, Kind::Bucket];
+    let sent = SentRequest::new(run, running, vec![Key::any(kinds[chance::index(kinds.len())])], 1);
     let what = format!("reset {}", names_of(&sent.keys));
     let call = running.node.limiter().reset(&sent.request, sent.deadline);
     send(run, running, &what, sent.deadline, call, |()| "done".to_owned()).await;
@@ -292,85 +292,9 @@ async fn reserve(run: &Run, running: &RunningNode) {
     }
 }
 
-fn any_running(run: &Run) -> Option<RunningNode> {
+pub(super) fn any_running(run: &Run) -> Option<RunningNode> {
     let running = run.world().all_running();
     (!running.is_empty()).then(|| running[chance::index(running.len())].clone())
-}
-
-/// Takes a lock, uses it for a while, and releases it through any node. Some clients vanish instead.
-async fn use_lock(run: &Run, running: &RunningNode) {
-    let lock = LockName { domain: "default".into(), name: ["x", "y"][chance::index(2)].into() };
-    let owner: Arc<str> = format!("{:x}", Sim::random()).into();
-    let wait = if chance::happens(300) { Duration::ZERO } else { chance::millis(100, 3000) };
-    let acquire = Acquire {
-        lock: lock.clone(),
-        owner: Arc::clone(&owner),
-        id: "".into(),
-        ttl_ns: u64::try_from(chance::millis(300, 4000).as_nanos()).unwrap(),
-        permits: 1,
-        delay_ns: 0,
-        wait: None,
-    };
-    if let Some(other) = any_running(run).filter(|_| chance::happens(300)) {
-        let copy = acquire.clone();
-        // A client that got no answer in time closed this connection. The node may notice that late.
-        Sim::spawn(async move {
-            Sim::sleep(chance::millis(0, 2000)).await;
-            let call = other.until_crash(other.node.limiter().acquire_lock(copy, wait));
-            drop(Sim::timeout(chance::millis(0, 400), call).await);
-        });
-    }
-    let sent = Sim::now();
-    let call = running.node.limiter().acquire_lock(acquire, wait);
-    let what = format!("acquire lock {} for {owner} within {wait:?}", lock.name);
-    let response = send(run, running, &what, wait + LARGE_DEADLINE, call, |outcome| format!("{outcome:?}")).await;
-    let Some(Ok(LockOutcome::Acquired(acquired))) = response else { return };
-    // A clock of the cluster may be a tenth too fast.
-    let until = sent + Duration::from_nanos(acquired.left_ns) * 9 / 10;
-    if Sim::now() >= until {
-        return;
-    }
-    run.verify(|witness, _| witness.locks.begin(&lock, acquired.token));
-    let left = until.saturating_duration_since(Sim::now());
-    Sim::sleep(chance::millis(0, 1500).min(left)).await;
-    run.witness().locks.end(&lock);
-    let nodes = run.world().all_running();
-    if nodes.is_empty() || chance::happens(300) {
-        return;
-    }
-    let running = &nodes[chance::index(nodes.len())];
-    let release = LockCommand::Release { lock: lock.clone(), owner, token: acquired.token };
-    let call = running.node.limiter().change_lock(release);
-    let what = format!("release lock {} with token {}", lock.name, acquired.token);
-    send(run, running, &what, LARGE_DEADLINE, call, |outcome| format!("{outcome:?}")).await;
-}
-
-/// Takes a slot, uses it for a while, and releases it through any node. Some clients vanish instead.
-async fn use_slot(run: &Run, running: &RunningNode) {
-    let wait = if chance::happens(300) { Duration::ZERO } else { chance::millis(100, 3000) };
-    let reservation = Reservation { ttl: chance::millis(300, 6000), slots: 1, wait, owner: None };
-    let options = AttemptOptions { reservation: Some(reservation), ..AttemptOptions::default() };
-    let request = workload::slot_request();
-    let sent = Sim::now();
-    let call = running.node.limiter().attempt(&request, options, LARGE_DEADLINE);
-    let what = format!("take a slot within {wait:?}");
-    let response = send(run, running, &what, wait + LARGE_DEADLINE, call, |answer| {
-        format!("{answer:?}").chars().take(90).collect()
-    });
-    let Some(Ok(Ok(AttemptVerdict { hold: Some((hold, left)), .. }))) = response.await else { return };
-    // A clock of the cluster may be a tenth too fast.
-    let until = sent + left * 9 / 10;
-    if Sim::now() >= until {
-        return;
-    }
-    run.verify(|witness, _| witness.slots.begin(workload::SLOTS));
-    let left = until.saturating_duration_since(Sim::now());
-    Sim::sleep(chance::millis(0, 1500).min(left)).await;
-    run.witness().slots.end();
-    if let Some(running) = any_running(run).filter(|_| chance::happens(700)) {
-        let call = running.node.limiter().change_hold(HoldCommand::Release(hold), LARGE_DEADLINE);
-        send(run, &running, "release a slot", LARGE_DEADLINE, call, |outcome| format!("{outcome:?}")).await;
-    }
 }
 
 /// Sends many requests for the same counter to one node, which then takes leases.
@@ -417,13 +341,11 @@ fn changed_at(running: &RunningNode, policy: &Policy, answered: u64) -> u64 {
     running.node.rules().find(&policy.name).map_or(0, |(_, _, revision, _)| revision.min(answered))
 }
 
-pub async fn change_policy(run: &Run, running: &RunningNode) {
-    let limit = 10 + chance::below(80);
-    let policy = Kind::Changing.policy(limit);
+pub async fn change_policy(run: &Run, running: &RunningNode, policy: Policy) {
     let change = PolicyChange::Put(Owner::Api, vec![policy.clone()]);
     let deadline = any_deadline();
     let call = running.node.limiter().change_policies(change, deadline);
-    let what = format!("change the limit to {limit}");
+    let what = format!("change the limit of {} to {}", policy.name.name, policy.limits[0].limit);
     let response = send(run, running, &what, deadline, call, |outcome| format!("{outcome:?}")).await;
     if let Some(Ok(PolicyOutcome::Applied { revision })) = response {
         run.witness().changed(changed_at(running, &policy, revision));

@@ -9,6 +9,7 @@ pub mod chance;
 pub mod clients;
 pub mod disk;
 pub mod history;
+mod hold_clients;
 pub mod host;
 pub mod nemesis;
 pub mod network;
@@ -18,6 +19,7 @@ mod platform;
 pub mod replays;
 pub mod run;
 pub mod totals;
+mod without_traffic;
 pub mod workload;
 pub mod world;
 

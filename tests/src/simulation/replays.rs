@@ -13,6 +13,7 @@ use quorate_node::platform::Platform as _;
 
 use super::host::TRUE_RATE;
 use super::run::{Report, Run, run_scenario};
+use super::workload::Kind;
 use super::world::{RunningNode, World, WorldConfig};
 use super::{Sim, chance, clients, nemesis, workload};
 
@@ -245,7 +246,7 @@ pub fn reads_from_a_former_leader(seed: u64, bug: Option<Bug>) -> Report {
         let Some(other) = run.world().running((host + 1) % BOOTSTRAP_HOSTS) else { return };
         cut_off(run.world(), host);
         for _ in 0..4 {
-            clients::change_policy(&run, &other).await;
+            clients::change_policy(&run, &other, Kind::Changing.policy(10 + chance::below(80))).await;
             clients::check(&run, &leader, Consistency::Linearizable).await;
         }
     })

@@ -25,7 +25,7 @@ use super::oracles::witness::Witness;
 use super::totals::Totals;
 use super::workload::{self, Key, Kind};
 use super::world::{World, WorldConfig};
-use super::{Sim, chance, clients, panics};
+use super::{Sim, chance, clients, panics, without_traffic};
 
 /// How long faults are injected.
 const FAULTS_DURATION: Duration = Duration::from_secs(8);
@@ -192,7 +192,7 @@ impl Run {
         self.witness.lock()
     }
 
-    fn ledger(&self) -> MutexGuard<'_, Ledger> {
+    pub fn ledger(&self) -> MutexGuard<'_, Ledger> {
         self.ledger.lock()
     }
 
@@ -410,6 +410,7 @@ async fn with_random_faults(run: Arc<Run>) {
         }
     };
     run.with_clients(events).await;
+    without_traffic::check(&run).await;
 }
 
 fn config() -> WorldConfig {

@@ -20,6 +20,7 @@ const LIMITS_MAX: usize = 16;
 /// A window longer than any run.
 const HOUR_NS: u64 = 3600 * 1_000_000_000;
 const MILLISECOND_NS: u64 = 1_000_000;
+const BURST: u64 = 15;
 
 /// The kinds of counters. Each has its own policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -68,17 +69,29 @@ impl Kind {
             Self::Sliding => (Algorithm::SlidingWindow, 600 * MILLISECOND_NS),
             Self::Bucket => (Algorithm::TokenBucket, 500 * MILLISECOND_NS),
         };
+        let burst = if self == Self::Bucket { BURST } else { limit };
         Policy {
             name: PolicyName { namespace: "default".to_owned(), name: self.name().to_owned() },
             domain: "default".to_owned(),
             matches: vec![KeyMatch { key: "kind".to_owned(), value: ValueMatch::Exact(self.name().to_owned()) }],
             count_by: vec!["client_id".to_owned()],
-            limits: vec![Limit { name: "main".to_owned(), algorithm, limit, window_ns, burst: limit + limit / 2 }],
+            limits: vec![Limit { name: "main".to_owned(), algorithm, limit, window_ns, burst }],
             overrides: Vec::new(),
             enforcement: Enforcement::Enforce,
             on_unavailable: OnUnavailable::Deny,
             options: PolicyOptions::default(),
         }
+    }
+}
+
+/// A policy of any algorithm with another limit.
+pub fn changed_policy() -> Policy {
+    match chance::below(5) {
+        0 => Kind::Short.policy(5 + chance::below(10)),
+        1 => Kind::Sliding.policy(5 + chance::below(10)),
+        // Only faster: for a slower bucket, the reference would have to know which counters were already dropped.
+        2 => Kind::Bucket.policy(20),
+        _ => Kind::Changing.policy(10 + chance::below(80)),
     }
 }
 

@@ -16,6 +16,7 @@ use quorate_limits::{
 use quorate_node::probe::Step;
 use quorate_node::storage::LogId;
 
+pub use self::counts::LogCounts;
 use self::holds::Reserved;
 use super::leases::{self, LeaseLedger};
 use super::locks::LockQueues;
@@ -24,6 +25,7 @@ use super::reference;
 use super::slots::SlotLedger;
 use super::time::ClusterTimeCheck;
 
+mod counts;
 mod holds;
 
 /// The largest size of an entry's data before its parts.
@@ -38,49 +40,6 @@ pub struct Tally {
     pub admitted: u64,
     /// The number of denied requests.
     pub denied: u64,
-}
-
-/// How often each event occurred in the log.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct LogCounts {
-    /// 1 if the hosts' clocks run at different rates.
-    pub drifting: u64,
-    /// Terms in which an entry was committed.
-    pub terms: u64,
-    /// Snapshots that replaced the state of a running or starting node.
-    pub installed: u64,
-    /// Parts that were sent again and got the stored result.
-    pub resent: u64,
-    pub admissions: u64,
-    pub denials: u64,
-    /// Policy changes that took effect.
-    pub policy_changes: u64,
-    /// Requests that had to be matched again because the policies had changed.
-    pub rematches: u64,
-    /// Members that replaced a member with the same name and a lost disk.
-    pub replaced_members: u64,
-    /// Members that left.
-    pub removed_members: u64,
-    /// Registered names of buckets.
-    pub names: u64,
-    /// Locks that were acquired immediately, and requests that waited for one.
-    pub locks: u64,
-    pub lock_waits: u64,
-    pub slots: u64,
-    pub slot_waits: u64,
-    pub reservations: u64,
-    /// Quota that nodes got in advance, requests that they admitted from it, and requests for which they had to return it.
-    pub leases: u64,
-    pub leased_requests: u64,
-    pub recalled_leases: u64,
-    /// Requests that were admitted before, and not charged again.
-    pub repeated_requests: u64,
-    /// Staged pieces of policy sets that are too large for one command.
-    pub staged_pieces: u64,
-    /// Entries so large that only a single command can be the reason.
-    pub large_entries: u64,
-    /// 1 if the cluster was bootstrapped at an older feature level and upgraded to a newer one.
-    pub upgraded: u64,
 }
 
 struct AppliedEntry {
@@ -109,6 +68,8 @@ pub struct Ledger {
     holds: BTreeMap<HoldId, Reserved>,
     lock_queues: LockQueues,
     slots: SlotLedger,
+    /// The locks, reservations and kept answers in memory.
+    in_memory: usize,
     leases: LeaseLedger,
     charges: BTreeMap<CounterId, reference::Charges>,
     level: u32,
@@ -183,7 +144,7 @@ impl Ledger {
             format!("a member of {added:?} was removed before")
         })?;
         if !removed.is_empty() {
-            self.lock_queues.node_is_gone();
+            self.node_is_gone();
         }
         self.members = members;
         self.leaving = state.members().leaving().keys().copied().collect();
@@ -255,6 +216,7 @@ impl Ledger {
                 ensure(state.now().0 == self.now, || {
                     format!("entry {at}: cluster time went to {} ns instead of {} ns", state.now().0, self.now)
                 })?;
+                self.in_memory = state.locks() + state.holds();
                 self.lock_queues.check(state).map_err(|what| format!("entry {at}: {what}"))?;
                 Ok(Some(state_hash))
             }
@@ -290,7 +252,7 @@ impl Ledger {
                 Ok(())
             }
             (Part::OpenNumberedSession { .. }, _) => {
-                self.lock_queues.node_is_gone();
+                self.node_is_gone();
                 Ok(())
             }
             (Part::RaiseFeatureLevel(level), PartOutcome::Done) => {
@@ -383,8 +345,8 @@ impl Ledger {
             (Command::Reset { charges, .. }, Outcome::Recalled(_)) if self.is_leased(charges) => Ok(()),
             (Command::Reset { charges, .. }, Outcome::Reset) => {
                 for (limit, id, _) in self.matched_limits(charges)? {
-                    let kept = self.kept(id);
-                    self.charges.entry(id).or_default().refund(&limit, self.level, (self.now, u64::MAX), kept);
+                    let kept = self.kept(&limit, id);
+                    self.charges.entry(id).or_default().reset(&limit, self.now, kept);
                 }
                 Ok(())
             }
@@ -469,11 +431,11 @@ impl Ledger {
             if !decision.admitted {
                 tally.denied += 1;
             } else if *hits < 0 {
-                let kept = self.kept(*id);
+                let kept = self.kept(limit, *id);
                 self.charges.entry(*id).or_default().refund(limit, self.level, (self.now, hits.unsigned_abs()), kept);
             } else if *hits > 0 {
                 tally.admitted += hits.unsigned_abs();
-                self.charges.entry(*id).or_default().add(self.level, (self.now, *hits));
+                self.charges.entry(*id).or_default().add(limit, self.level, (self.now, *hits));
             }
         }
         self.counts.admissions += u64::from(decision.admitted);

@@ -1,6 +1,6 @@
 //! Checks that locks exclude each other, from the view of their holders, and that the log grants them in order.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quorate_limits::{Acquire, LockCommand, LockName, StateMachine};
@@ -68,30 +68,31 @@ impl LockQueues {
 /// the lock's time ends by its own clock.
 #[derive(Default)]
 pub struct ObservedLocks {
-    /// The token of the current holder.
-    held: BTreeMap<LockName, u64>,
+    /// The tokens of the current holders.
+    held: BTreeMap<LockName, BTreeSet<u64>>,
     /// The highest token of any holder.
     highest: BTreeMap<LockName, u64>,
 }
 
 impl ObservedLocks {
-    /// A client begins to use a lock.
+    /// A client begins to use a lock that `permits` clients may share.
     ///
     /// # Errors
-    /// Another client uses it, or had a token that is not lower.
-    pub fn begin(&mut self, lock: &LockName, token: u64) -> Result<(), String> {
-        if let Some(other) = self.held.insert(lock.clone(), token) {
-            return Err(format!("lock {} has two holders, with the tokens {other} and {token}", lock.name));
+    /// Too many clients use it, or an exclusive lock had a token that is not lower.
+    pub fn begin(&mut self, lock: &LockName, token: u64, permits: u32) -> Result<(), String> {
+        let held = self.held.entry(lock.clone()).or_default();
+        if held.len() >= permits as usize || !held.insert(token) {
+            return Err(format!("lock {} got token {token} while it is held with the tokens {held:?}", lock.name));
         }
         match self.highest.insert(lock.clone(), token) {
-            Some(before) if before >= token => {
+            Some(before) if before >= token && permits == 1 => {
                 Err(format!("lock {} got token {token} after token {before}", lock.name))
             }
             _ => Ok(()),
         }
     }
 
-    pub fn end(&mut self, lock: &LockName) {
-        self.held.remove(lock);
+    pub fn end(&mut self, lock: &LockName, token: u64) {
+        self.held.entry(lock.clone()).or_default().remove(&token);
     }
 }

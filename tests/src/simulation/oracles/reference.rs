@@ -1,8 +1,6 @@
 //! A second implementation of the algorithms. It calculates everything from the full list of charges: slow, but
 //! obviously correct.
 
-use std::collections::BTreeMap;
-
 use quorate_limits::feature_level::SLIDING_SLOTS;
 use quorate_limits::{Algorithm, Limit};
 
@@ -16,14 +14,33 @@ pub struct Charges {
     before: Vec<Charge>,
     /// Charges made from that level on.
     since: Vec<Charge>,
-    /// What a token bucket got back, in units of its level, by the position of an empty charge that marks the moment.
-    given_back: BTreeMap<usize, u128>,
+    /// All changes of a token bucket.
+    changes: Vec<BucketChange>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct BucketChange {
+    at: u64,
+    /// The hits per window that drain since the change before.
+    rate: u64,
+    /// One hit is `window_ns` units.
+    units: i128,
 }
 
 impl Charges {
     /// Adds a charge that was made at this feature level.
-    pub fn add(&mut self, level: u32, charge: Charge) {
-        if level < SLIDING_SLOTS { self.before.push(charge) } else { self.since.push(charge) }
+    pub fn add(&mut self, limit: &Limit, level: u32, charge @ (now, hits): Charge) {
+        if limit.algorithm == Algorithm::TokenBucket {
+            self.change_bucket(limit, now, i128::from(hits) * i128::from(limit.window_ns));
+        } else if level < SLIDING_SLOTS {
+            self.before.push(charge);
+        } else {
+            self.since.push(charge);
+        }
+    }
+
+    fn change_bucket(&mut self, limit: &Limit, at: u64, units: i128) {
+        self.changes.push(BucketChange { at, rate: limit.limit, units });
     }
 
     fn all(&self) -> Vec<Charge> {
@@ -33,48 +50,84 @@ impl Charges {
     /// Gives back up to `hits` of a fixed window, and leaves at least `kept`.
     pub fn refund(&mut self, limit: &Limit, level: u32, (now, hits): (u64, u64), kept: u64) {
         let (_, used) = fixed_window(limit.window_ns, &self.all(), now);
-        self.add(level, (now, -hits.min(used.saturating_sub(kept)).cast_signed()));
+        self.add(limit, level, (now, -hits.min(used.saturating_sub(kept)).cast_signed()));
+    }
+
+    /// Forgets all hits except for the `kept` newest.
+    pub fn reset(&mut self, limit: &Limit, now: u64, kept: u64) {
+        match limit.algorithm {
+            _ if kept == 0 => *self = Self::default(),
+            Algorithm::FixedWindow => self.refund(limit, SLIDING_SLOTS, (now, u64::MAX), kept),
+            Algorithm::SlidingWindow => {
+                let used = last_window(limit, &self.before, &self.since, now);
+                self.take_oldest(limit, used.saturating_sub(kept), 0, now);
+            }
+            Algorithm::TokenBucket => {
+                let (level, window) = (self.bucket_level(limit, now), u128::from(limit.window_ns));
+                let units = (level.div_ceil(window).saturating_sub(kept.into()) * window).min(level);
+                self.change_bucket(limit, now, -units.cast_signed());
+            }
+            Algorithm::Concurrency => {}
+        }
+    }
+
+    /// Charges before this time no longer count.
+    pub fn counts_since(&self, limit: &Limit, now: u64) -> u64 {
+        match limit.algorithm {
+            Algorithm::FixedWindow => fixed_window(limit.window_ns, &self.all(), now).0,
+            Algorithm::TokenBucket => (now + 1).saturating_sub((limit.burst * limit.window_ns).div_ceil(limit.limit)),
+            Algorithm::SlidingWindow | Algorithm::Concurrency => (now + 1).saturating_sub(limit.window_ns),
+        }
     }
 
     /// Gives back `hits` of a reservation that was charged at `charged_at`. Returns how many of them still counted.
     pub fn give_back(&mut self, limit: &Limit, hits: u64, charged_at: u64, now: u64) -> u64 {
-        let all = self.all();
         match limit.algorithm {
             Algorithm::FixedWindow => {
-                let (start, used) = fixed_window(limit.window_ns, &all, now);
+                let (start, used) = fixed_window(limit.window_ns, &self.all(), now);
                 let hits = if start <= charged_at { hits.min(used) } else { 0 };
                 self.since.push((now, -hits.cast_signed()));
                 hits
             }
             Algorithm::SlidingWindow if now - charged_at < limit.window_ns => {
-                self.since.push((charged_at, -hits.cast_signed()));
-                hits
+                self.take_oldest(limit, hits, charged_at, now)
             }
             Algorithm::TokenBucket => {
                 let window = u128::from(limit.window_ns);
                 let drained = u128::from(now - charged_at) * u128::from(limit.limit);
                 let units = (u128::from(hits) * window).saturating_sub(drained).min(self.bucket_level(limit, now));
-                self.given_back.insert(all.len(), units);
-                self.since.push((now, 0));
+                if units > 0 {
+                    self.change_bucket(limit, now, -units.cast_signed());
+                }
                 u64::try_from(units.div_ceil(window)).unwrap()
             }
             Algorithm::SlidingWindow | Algorithm::Concurrency => 0,
         }
     }
 
+    /// Removes up to `hits` from a sliding window, the oldest of those that were charged at `from` or later. Returns how
+    /// many there were.
+    fn take_oldest(&mut self, limit: &Limit, hits: u64, from: u64, now: u64) -> u64 {
+        self.since = taken_over(limit, &std::mem::take(&mut self.before), &self.since, now);
+        let mut left = hits.cast_signed();
+        for (_, charged) in self.since.iter_mut().filter(|(at, _)| *at >= from && now - at < limit.window_ns) {
+            let taken = left.min(*charged);
+            (*charged, left) = (*charged - taken, left - taken);
+        }
+        hits - left.unsigned_abs()
+    }
+
     /// The level of a bucket that drains by `limit` hits per window, and overflows at its burst. One hit is `window_ns`
     /// units.
     fn bucket_level(&self, limit: &Limit, now: u64) -> u128 {
-        let units = |hits: u64| u128::from(hits) * u128::from(limit.window_ns);
-        let drained =
-            |level: u128, from: u64, to: u64| level.saturating_sub(u128::from(to - from) * u128::from(limit.limit));
-        let (mut level, mut since) = (0, 0);
-        for (position, (at, hits)) in self.all().into_iter().enumerate() {
-            level = (drained(level, since, at) + units(hits.unsigned_abs())).min(units(limit.burst));
-            level -= self.given_back.get(&position).unwrap_or(&0);
-            since = at;
+        let full = u128::from(limit.burst) * u128::from(limit.window_ns);
+        let read = BucketChange { at: now, rate: limit.limit, units: 0 };
+        let (mut level, mut since) = (0_u128, 0);
+        for BucketChange { at, rate, units } in self.changes.iter().copied().chain([read]) {
+            let drained = level.saturating_sub(u128::from(at - since) * u128::from(rate));
+            (level, since) = (drained.strict_add_signed(units).min(full), at);
         }
-        drained(level, since, now)
+        level
     }
 
     /// The remaining hits at `now`, at this feature level.
@@ -95,17 +148,21 @@ impl Charges {
     }
 }
 
-/// The hits of the last window. This only works for limits below 128, which the product counts exactly. The first
-/// charge at the new level takes over the counts of the two windows: hits of the previous window count as if made at
-/// its end, and hits of the current window as if made at the time of that charge.
+/// The hits of the last window. This only works for limits below 128, which the product counts exactly.
 fn last_window(limit: &Limit, before: &[Charge], since: &[Charge], now: u64) -> u64 {
     assert!(limit.limit < 128, "not exact");
-    let taken_over = since.first().map_or(now, |(at, _)| *at);
-    let mut hits = since.to_vec();
-    if let Some((start, current, previous)) = windows(limit.window_ns, before, taken_over) {
-        hits.extend([(start, previous.cast_signed()), (taken_over, current.cast_signed())]);
-    }
-    hits.iter().filter(|(at, _)| now - at < limit.window_ns).map(|(_, hits)| hits).sum::<i64>().unsigned_abs()
+    let hits = taken_over(limit, before, since, now);
+    hits.iter().filter(|(at, _)| now - at < limit.window_ns).map(|(_, hits)| hits.unsigned_abs()).sum()
+}
+
+/// The charges of a sliding window at the new level, oldest first. The first of them takes over the counts of the two
+/// windows: hits of the previous window count as if made at its end, and hits of the current window as if made at the
+/// time of that charge.
+fn taken_over(limit: &Limit, before: &[Charge], since: &[Charge], now: u64) -> Vec<Charge> {
+    let first = since.first().map_or(now, |(at, _)| *at);
+    let older = windows(limit.window_ns, before, first)
+        .map(|(start, current, previous)| [(start, previous.cast_signed()), (first, current.cast_signed())]);
+    older.into_iter().flatten().chain(since.iter().copied()).collect()
 }
 
 /// The start and the hits of the current window. A window starts with its first hit. A refund reduces the current
@@ -160,7 +217,9 @@ mod tests {
     }
 
     fn remaining(limit: &Limit, charges: &[Charge], now: u64) -> u64 {
-        Charges { before: charges.to_vec(), ..Charges::default() }.remaining(limit, 0, now)
+        let mut all = Charges::default();
+        charges.iter().for_each(|charge| all.add(limit, 0, *charge));
+        all.remaining(limit, 0, now)
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! The ledger's checks of reservations, slots and leases.
 
-use quorate_limits::{Algorithm, Charge, CounterId, HoldCommand, HoldId, HoldOutcome, Settled};
+use quorate_limits::{Algorithm, Charge, CounterId, HoldCommand, HoldId, HoldOutcome, Limit, Settled};
 
 use super::{CheckResult, Ledger, ensure};
 
@@ -11,6 +11,8 @@ const SETTLED_WITHIN_NS: u64 = 60_000_000_000;
 #[derive(Clone)]
 pub(super) struct Reserved {
     charge: Charge,
+    /// The limit then.
+    limit: Limit,
     charged_at: u64,
     end: u64,
     settled: Option<Settled>,
@@ -37,7 +39,8 @@ impl Ledger {
                 if let Some((id, left_ns)) = attempted.hold {
                     self.counts.reservations += 1;
                     let (charge, end) = (attempt.charges[0].clone(), self.now + left_ns);
-                    self.holds.insert(id, Reserved { charge, charged_at: self.now, end, settled: None });
+                    let limit = self.matched_limits(&attempt.charges)?.remove(0).0;
+                    self.holds.insert(id, Reserved { charge, limit, charged_at: self.now, end, settled: None });
                 }
                 Ok(())
             }
@@ -70,11 +73,14 @@ impl Ledger {
         if let Some(first) = reserved.settled.replace(settled) {
             return ensure(first == settled, || format!("{hold:?} was settled as {first:?}, and then as {settled:?}"));
         }
-        let Reserved { charge, charged_at, .. } = reserved.clone();
+        let Reserved { charge, limit: limit_then, charged_at, .. } = reserved.clone();
         let (limit, counter, hits) = self.matched_limits(&[charge])?.remove(0);
         let (charges, more) = (self.charges.entry(counter).or_default(), used.cast_signed() - hits);
         let refunded = if more > 0 {
-            charges.add(self.level, (self.now, more));
+            charges.add(&limit, self.level, (self.now, more));
+            0
+        } else if limit.algorithm == Algorithm::TokenBucket && limit != limit_then && settled.refunded == 0 {
+            // After several changes, the product does not know whether the bucket was slower in between.
             0
         } else {
             charges.give_back(&limit, more.unsigned_abs(), charged_at, self.now)
@@ -85,9 +91,23 @@ impl Ledger {
         })
     }
 
-    /// The hits of a counter that can still be settled. Neither a reset nor a refund may give them back.
-    pub(super) fn kept(&self, counter: CounterId) -> u64 {
+    /// The hits of a counter that can still be settled and still count. Neither a reset nor a refund may give them back.
+    /// The product rounds the time of a charge up to a 32nd of the window.
+    pub(super) fn kept(&self, limit: &Limit, counter: CounterId) -> u64 {
+        let since = self.charges.get(&counter).map_or(self.now, |charges| charges.counts_since(limit, self.now));
         let open = self.holds.values().filter(|it| it.settled.is_none() && self.now < it.end + SETTLED_WITHIN_NS);
-        open.filter(|it| it.charge.counters.contains(&counter)).map(|it| it.charge.hits.unsigned_abs()).sum()
+        let counted = open.filter(|it| it.charged_at.next_multiple_of(limit.window_ns / 32) >= since);
+        counted.filter(|it| it.charge.counters.contains(&counter)).map(|it| it.charge.hits.unsigned_abs()).sum()
+    }
+
+    /// A node has restarted or left, and its clients no longer wait.
+    pub(super) fn node_is_gone(&mut self) {
+        self.lock_queues.node_is_gone();
+        self.slots.node_is_gone();
+    }
+
+    /// The number of locks, reservations and kept answers in memory.
+    pub fn in_memory(&self) -> usize {
+        self.in_memory
     }
 }
