@@ -1,4 +1,4 @@
-//! The layer in front of a service of axum.
+//! The layer in front of services of axum and tonic.
 
 use std::net::TcpListener;
 use std::time::Duration;
@@ -8,7 +8,9 @@ use axum::routing::post;
 use axum::{Extension, Router};
 use http::{HeaderMap, Request, Response};
 use quorate_client::{Check, Client, Decision, OnUnavailable, RateLimitLayer, header};
-use tower::ServiceExt as _;
+use tonic_health::pb::HealthCheckRequest;
+use tonic_health::pb::health_client::HealthClient;
+use tower::{Layer as _, ServiceExt as _};
 
 use crate::Nodes;
 
@@ -73,4 +75,17 @@ async fn requests_without_a_decision_end_as_configured() {
         let grpc = send(&service, "/", &[("content-type", "application/grpc")]).await;
         assert_eq!((grpc.status().as_u16(), text(grpc.headers(), "grpc-status")), (200, grpc_status));
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn client_of_tonic_beyond_the_limit_gets_resource_exhausted() {
+    let nodes = Nodes::start(1, &[]).await;
+    let limit = RateLimitLayer::new(nodes.client(), |request| Check::client(request.uri.path()).hits(6));
+    let (_reporter, service) = tonic_health::server::health_reporter();
+    let mut client = HealthClient::new(limit.layer(tonic::service::Routes::new(service)));
+    let admitted = client.check(HealthCheckRequest::default()).await.unwrap();
+    assert!(admitted.metadata().get("ratelimit").unwrap().to_str().unwrap().contains(";r=4;"), "{admitted:?}");
+    let denied = client.check(HealthCheckRequest::default()).await.unwrap_err();
+    assert_eq!((denied.code(), denied.message()), (tonic::Code::ResourceExhausted, "the quota is used up"));
+    assert!(denied.metadata().contains_key("retry-after"), "{denied:?}");
 }

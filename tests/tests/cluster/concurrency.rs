@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use hyper::Method;
 use quorate_tests::client::{Client, policy};
-use quorate_tests::cluster::{ClusterBuilder, figure, pause};
+use quorate_tests::cluster::{ClusterBuilder, TIMEOUT, eventually, figure, pause};
 use serde_json::json;
 use tokio::task::JoinSet;
 
@@ -17,8 +17,9 @@ const HOLD_TIMEOUT: Duration = Duration::from_secs(3);
 static WORKING: AtomicU64 = AtomicU64::new(0);
 static MOST: AtomicU64 = AtomicU64::new(0);
 
-/// One client: waits for a slot, works for a while, and releases the slot or vanishes. Returns how long it waited.
-async fn work(mut client: Client, number: u64) -> Duration {
+/// One client: waits for a slot, works for a while, and releases the slot or vanishes. Returns how long it waited,
+/// or `None` if the time of its slot was over before it could work.
+async fn work(mut client: Client, number: u64) -> Option<Duration> {
     let body = json!({
         "descriptors": [[{"key": "client_id", "value": "jobs"}]], "wait": "10s", "id": format!("job-{number}"),
     });
@@ -32,7 +33,7 @@ async fn work(mut client: Client, number: u64) -> Duration {
                 if sent.elapsed() < Duration::from_secs_f64(hold["expiresInSeconds"].as_f64().unwrap()) {
                     break hold;
                 }
-                return began.elapsed();
+                return None;
             }
             Ok(answer) if answer.status == 429 => {}
             Ok(answer) if answer.status != 503 => panic!("{}: {}", answer.status, answer.text()),
@@ -48,7 +49,7 @@ async fn work(mut client: Client, number: u64) -> Duration {
     while !vanishes && client.send(Method::DELETE, &path, "".into()).await.map_or(0, |answer| answer.status) != 200 {
         pause(Duration::from_millis(20)).await;
     }
-    waited
+    Some(waited)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -66,14 +67,24 @@ async fn no_more_clients_than_slots_work_although_some_vanish_and_the_leader_is_
     cluster.node(leader).kill();
     pause(Duration::from_secs(1)).await;
     cluster.node(leader).start();
-    let longest = clients.join_all().await.into_iter().max().unwrap();
+    let waits: Vec<_> = clients.join_all().await.into_iter().flatten().collect();
+    let (worked, longest) = (waits.len() as u64, waits.iter().max().unwrap());
+    // Only those can be late who had their turn when the leader was killed.
+    assert!(worked >= CLIENTS - 2 * SLOTS, "only {worked} clients worked");
     let most = MOST.load(Ordering::SeqCst);
-    assert!(most <= SLOTS, "{most} clients worked at the same time");
+    assert!((SLOTS / 2..=SLOTS).contains(&most), "{most} clients worked at the same time");
     // Those who vanished have their slots until their time is over.
     pause(HOLD_TIMEOUT * 33 / 32).await;
     let mut client = cluster.node((leader + 1) % 3).client();
     let all = json!({"descriptors": [[{"key": "client_id", "value": "jobs"}]], "slots": SLOTS});
     let answer = client.post("/v1/holds", &all).await.unwrap();
     assert_eq!(answer.status, 200, "all slots are free again: {}", answer.text());
-    figure(&format!("{CLIENTS} clients, at most {most} of {SLOTS} at a time; longest wait {longest:?}"));
+    eventually(TIMEOUT, "the metric has all slots", async || {
+        let in_use = client.metric(r#"quorate_slots_in_use{limit="running",policy="default/jobs"}"#).await?;
+        if in_use == SLOTS { Ok(()) } else { Err(format!("{in_use} slots")) }
+    })
+    .await;
+    figure(&format!(
+        "{worked} of {CLIENTS} clients worked, at most {most} of {SLOTS} at a time; longest wait {longest:?}"
+    ));
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_tests::client::{Client, limit, policy};
-use quorate_tests::cluster::{ClusterBuilder, figure, pause};
+use quorate_tests::cluster::{ClusterBuilder, TIMEOUT, eventually, figure, pause};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
@@ -44,27 +44,28 @@ async fn request_with_an_id_but_without_a_quorum_follows_the_policies() {
 }
 
 /// Each stream reserves 1000 tokens and uses 50 to 3000. One in twenty dies before it settles, so its reservation counts
-/// in full.
+/// in full, also after it has ended. The short window ends while streams run.
 #[tokio::test(flavor = "multi_thread")]
 async fn token_streams_are_charged_exactly_while_leaders_are_killed() {
     let cluster = ClusterBuilder::new(3).exclusive().start().await;
-    let budget = policy("budget", "llm", &json!([limit("FixedWindow", BUDGET, "24h")]));
+    let short = json!({"name": "short", "algorithm": "FixedWindow", "limit": 10 * BUDGET, "window": "1s"});
+    let budget = policy("budget", "llm", &json!([limit("FixedWindow", BUDGET, "24h"), short]));
     cluster.node(0).admin_client().put_policy(&budget).await.unwrap();
     let mut streams = JoinSet::new();
     for number in 0..STREAMS {
         let mut client = Client::with_targets(cluster.addresses(), usize::try_from(number).unwrap());
         streams.spawn(async move {
             pause(Duration::from_millis(number * 5)).await;
-            let reserve = request(&json!({"hits": RESERVED, "ttl": "10s", "id": format!("stream-{number}")}));
+            let dies = number % 20 == 7;
+            let ttl = if dies { "5s" } else { "30s" };
+            let reserve = request(&json!({"hits": RESERVED, "ttl": ttl, "id": format!("stream-{number}")}));
             let reserved = ask(&mut client, "/v1/holds", &reserve).await;
-            if number % 20 == 7 {
+            if dies {
                 return RESERVED;
             }
             pause(Duration::from_millis(number % 500)).await;
             let used = 50 + number * 2950 / STREAMS;
-            let path = format!("/v1/holds/{}/settle", reserved["hold"]["id"].as_str().unwrap());
-            let settled = ask(&mut client, &path, &json!({"hits": used})).await;
-            assert_eq!(settled["charged"], used);
+            assert_eq!(settle(&mut client, &reserved, used).await["charged"], used);
             used
         });
     }
@@ -76,7 +77,50 @@ async fn token_streams_are_charged_exactly_while_leaders_are_killed() {
         cluster.node(leader).start();
     }
     let used: u64 = streams.join_all().await.into_iter().sum();
-    let left = cluster.node(1).client().check("llm").await.unwrap().remaining_quota.unwrap();
-    figure(&format!("{STREAMS} token streams, the leader killed twice: {used} tokens used, {} charged", BUDGET - left));
-    assert_eq!(BUDGET - left, used);
+    let mut client = cluster.node(1).client();
+    eventually(TIMEOUT, "the reservations of dead streams have ended", async || {
+        let holds = client.get("/v1/holds").await.map_err(|error| error.to_string())?.json::<Value>();
+        if holds["holds"] == json!([]) { Ok(()) } else { Err(holds.to_string()) }
+    })
+    .await;
+    let charged = BUDGET - remaining(&mut client).await;
+    figure(&format!("{STREAMS} token streams, the leader killed twice: {used} tokens used, {charged} charged"));
+    assert_eq!(charged, used);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn streams_that_outlast_their_window_give_nothing_to_the_next() {
+    let cluster = ClusterBuilder::new(3).exclusive().start().await;
+    let budget = |window| policy("budget", "llm", &json!([limit("FixedWindow", BUDGET, window)]));
+    cluster.node(0).admin_client().put_policy(&budget("3s")).await.unwrap();
+    let mut client = Client::with_targets(cluster.addresses(), 1);
+    let reserve = request(&json!({"hits": RESERVED, "ttl": "5m"}));
+    let mut reserved = Vec::new();
+    for _ in 0..20 {
+        reserved.push(ask(&mut client, "/v1/holds", &reserve).await);
+    }
+    eventually(TIMEOUT, "the window ends", async || match remaining(&mut client).await {
+        BUDGET => Ok(()),
+        left => Err(format!("{left} are left")),
+    })
+    .await;
+    // The next window begins, and lasts until the end of the test.
+    ask(&mut client, "/v1/holds", &reserve).await;
+    cluster.node(0).admin_client().put_policy(&budget("24h")).await.unwrap();
+    let mut charged = RESERVED;
+    for (reserved, used) in reserved.iter().zip((50..).step_by(150)) {
+        assert_eq!(settle(&mut client, reserved, used).await["refunded"], 0);
+        charged += used.saturating_sub(RESERVED);
+    }
+    assert_eq!(BUDGET - remaining(&mut client).await, charged);
+}
+
+async fn settle(client: &mut Client, reserved: &Value, used: u64) -> Value {
+    let path = format!("/v1/holds/{}/settle", reserved["hold"]["id"].as_str().unwrap());
+    ask(client, &path, &json!({"hits": used})).await
+}
+
+/// What is left of the first limit.
+async fn remaining(client: &mut Client) -> u64 {
+    ask(client, "/v1/check", &request(&json!({"hits": 0}))).await["limits"][0]["remaining"].as_u64().unwrap()
 }

@@ -151,7 +151,7 @@ async fn client_that_disconnects_or_whose_node_is_killed_blocks_nobody_for_long(
     // The clients of a node that is killed just before the lock is free.
     let address = cluster.node(follower).data();
     let waits = (0..3).map(|number| {
-        let ask = json!({"owner": format!("dead-{number}"), "ttl": "1m", "wait": "1m"});
+        let ask = json!({"owner": format!("dead-{number}"), "ttl": "2500ms", "wait": "1m"});
         let mut client = Client::new(address).without_retries(TIMEOUT).with_timeout(TIMEOUT);
         tokio::spawn(async move { client.post("/v1/locks/l", &ask).await.map(drop) })
     });
@@ -160,13 +160,49 @@ async fn client_that_disconnects_or_whose_node_is_killed_blocks_nobody_for_long(
     cluster.node(follower).kill();
     cluster.node(other).client().send(hyper::Method::DELETE, &release, "".into()).await.unwrap().expect_status(200);
     let began = Instant::now();
-    let (status, next) = post(&cluster, other, "/v1/locks/l", &json!({"owner": "b", "ttl": "1m", "wait": "1m"})).await;
+    let ask = json!({"owner": "b", "ttl": "1m", "wait": "4s"});
+    let (status, next) = post(&cluster, other, "/v1/locks/l", &ask).await;
     assert_eq!(status, 200, "{next}");
     figure(&format!("three clients of a killed node block the next one for {:.1?}", began.elapsed()));
-    assert!(began.elapsed() < Duration::from_secs(8), "{:?}", began.elapsed());
     for wait in waits {
         wait.await.unwrap().unwrap_err();
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn node_dropped_by_gossip_the_locks_of_its_clients_are_kept() {
+    let cluster = cluster(3).await;
+    let leader = cluster.leader().await;
+    let follower = (leader + 1) % 3;
+    let (_, held) = post(&cluster, follower, "/v1/locks/l", &json!({"owner": "a", "ttl": "10m"})).await;
+    for (signal, alive) in [(Signal::STOP, 2), (Signal::CONT, 3)] {
+        cluster.node(follower).signal(signal);
+        eventually(TIMEOUT, "gossip notices it", async || {
+            let peers = cluster.node(leader).client().metric("quorate_gossip_peers").await?;
+            if peers == alive { Ok(()) } else { Err(format!("{peers} nodes are alive")) }
+        })
+        .await;
+        assert_eq!(get(&cluster, leader, "/v1/locks/l").await["token"], held["token"]);
+    }
+    let (status, renewed) = post(&cluster, follower, "/v1/owners/a/renew", &json!({"ttl": "10m"})).await;
+    assert_eq!((status, &renewed["renewed"], &renewed["lost"]), (200, &json!(1), &json!(0)));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lock_of_a_vanished_command_stays_closed_for_its_delay() {
+    let cluster = cluster(1).await;
+    let mut guard = Command::new(binary());
+    guard.args(["lock", "--server", &cluster.node(0).data().to_string(), "--ttl", "3s", "--lock-delay", "1m", "l"]);
+    let mut guard = guard.args(["--", "sleep", "60"]).kill_on_drop(true).spawn().unwrap();
+    let held = eventually(TIMEOUT, "the command has the lock", async || {
+        let lock = get(&cluster, 0, "/v1/locks/l").await;
+        lock["token"].as_u64().ok_or(lock.to_string())
+    })
+    .await;
+    guard.kill().await.unwrap();
+    assert_eq!(get(&cluster, 0, &format!("/v1/locks/l?token={held}&wait=20s")).await["held"], false);
+    let (status, refused) = post(&cluster, 0, "/v1/locks/l", &json!({"owner": "b", "ttl": "1s"})).await;
+    assert!(status == 409 && refused["delayedSeconds"].as_f64().unwrap() > 0.0, "{refused}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use hyper::Method;
 use quorate_tests::client::{Client, limit, policy};
-use quorate_tests::cluster::{Cluster, ClusterBuilder, TIMEOUT, eventually, figure, pause};
+use quorate_tests::cluster::{Cluster, ClusterBuilder, Node, TIMEOUT, eventually, figure, pause};
 use quorate_tests::load::Load;
-use serde_json::json;
+use serde_json::{Value, json};
 
 const LIMIT: u64 = 10_000_000;
 const ALGORITHMS: [&str; 3] = ["FixedWindow", "SlidingWindow", "TokenBucket"];
@@ -16,6 +16,29 @@ const ALGORITHMS: [&str; 3] = ["FixedWindow", "SlidingWindow", "TokenBucket"];
 /// The number of hits that a client has used.
 async fn used(client: &mut Client, id: &str) -> u64 {
     LIMIT - client.check(id).await.unwrap().remaining_quota.expect("a limit")
+}
+
+/// Requests whose commands the previous release cannot read.
+fn new_requests() -> [(&'static str, Value); 3] {
+    let descriptors = json!([[{"key": "client_id", "value": "new"}]]);
+    [
+        ("/v1/locks/l", json!({"owner": "a", "ttl": "1m"})),
+        ("/v1/holds", json!({"descriptors": descriptors, "ttl": "1m"})),
+        ("/v1/check", json!({"descriptors": descriptors, "id": "once"})),
+    ]
+}
+
+/// Makes a node write a snapshot, as it does when it is low on disk space. Its next start reads it.
+async fn write_snapshot(node: &Node) {
+    node.stop().await;
+    node.set("DISK_RESERVE", "1000000GiB");
+    node.start();
+    eventually(TIMEOUT, "the node has a snapshot", async || match node.client().stats().await? {
+        stats if stats["last_snapshot_index"] != "0" => Ok(()),
+        stats => Err(format!("{stats:?}")),
+    })
+    .await;
+    node.unset("DISK_RESERVE");
 }
 
 /// Applies a policy set that only members of this release accept: its log entry is larger than the previous release
@@ -66,6 +89,12 @@ async fn nodes_upgraded_one_by_one_under_load_count_every_hit_once() {
         if let Some(upgraded) = cluster.nodes().iter().find(|other| other.name() < node.name()) {
             let refused = upgraded.admin_client().put_policy(&leased).await.unwrap_err();
             assert!(refused.contains("older release"), "{refused}");
+            for (path, body) in new_requests() {
+                let refused = upgraded.client().post(path, &body).await.unwrap().expect_status(503).text();
+                assert!(refused.contains("not all members"), "{path}: {refused}");
+            }
+        } else {
+            write_snapshot(node).await;
         }
         node.stop().await;
         node.set_program(None);
@@ -73,6 +102,9 @@ async fn nodes_upgraded_one_by_one_under_load_count_every_hit_once() {
         node.wait_until_ready().await;
     }
     apply_large_policy_set(&cluster).await;
+    for (path, body) in new_requests() {
+        cluster.node(0).client().post(path, &body).await.unwrap().expect_status(200);
+    }
     admin.put_policy(&leased).await.unwrap();
     let requests = Load { requests: 10_000, ..Load::increments(cluster.addresses(), "leased") };
     assert_eq!(requests.run().await.admitted(), 10_000);

@@ -121,6 +121,23 @@ async fn slots_are_limited_and_those_who_wait_get_the_next() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn reservation_waits_for_hits_only_if_they_refill_in_time() {
+    let alone = ready().await;
+    let bucket = POLICY.replace(
+        r#""FixedWindow","limit":1000,"window":"24h""#,
+        r#""TokenBucket","limit":2,"window":"1s","burst":1000"#,
+    );
+    assert_eq!(ask(&alone.admin, Method::PUT, "/v1/policies/default/tokens", bucket).await.status.as_u16(), 200);
+    let reserve = async |hits, wait| {
+        post(&alone, "/v1/holds", request(&json!({ "hits": hits, "ttl": "1m", "wait": wait }))).await.status.as_u16()
+    };
+    assert_eq!(reserve(1000, "0s").await, 200);
+    assert_eq!((reserve(500, "0s").await, reserve(500, "1m").await), (429, 429));
+    let left = remaining(&alone).await;
+    assert_eq!(reserve(left + 2, "1m").await, 200);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn invalid_reservation_is_refused_with_the_field() {
     let alone = Alone::before_bootstrap().await;
     for (path, body, word) in [
