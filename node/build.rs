@@ -22,6 +22,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let entries = descriptors.flat_map(|message| &mut message.nested_type).filter(|nested| nested.name() == "Entry");
     let values = entries.flat_map(|entry| &mut entry.field).filter(|field| field.name() == "value");
     values.for_each(|value| value.set_type(Type::Bytes));
-    tonic_prost_build::configure().build_client(false).include_file("messages.rs").compile_fds(messages)?;
+    let generator = tonic_prost_build::configure().build_client(false).codec_path("crate::doors::rls::codec::Codec");
+    generator.include_file("messages.rs").compile_fds(messages)?;
     Ok(())
 }

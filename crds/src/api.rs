@@ -41,8 +41,7 @@ impl CheckRequest {
     /// # Errors
     /// The body is not valid JSON, or a field is missing, unknown or invalid.
     pub fn parse(body: &[u8]) -> Result<Self, FieldError> {
-        // Tracking the path costs an allocation for each field, so only a body that failed to parse is parsed with it.
-        serde_json::from_slice(body).or_else(|_| parse_body(body))
+        parse_body(body)
     }
 }
 
@@ -51,6 +50,10 @@ impl CheckRequest {
 /// # Errors
 /// The body is not valid JSON, or a field is missing, unknown or invalid.
 pub fn parse_body<T: DeserializeOwned>(body: &[u8]) -> Result<T, FieldError> {
+    // Tracking the path costs an allocation for each field, so only a body that failed to parse is parsed with it.
+    if let Ok(value) = serde_json::from_slice(body) {
+        return Ok(value);
+    }
     let mut reader = serde_json::Deserializer::from_slice(body);
     let value = serde_path_to_error::deserialize(&mut reader).map_err(|e| FieldError::from_serde(&e))?;
     reader.end().map_err(|e| FieldError::new("", e.to_string()))?;
@@ -507,7 +510,7 @@ pub struct PolicyChanged {
 
 /// `namespace/name`, the form of a policy's name in the API.
 pub fn policy_ref(name: &PolicyName) -> String {
-    format!("{}/{}", name.namespace, name.name)
+    [&name.namespace, "/", &name.name].concat()
 }
 
 fn one_hit() -> i64 {

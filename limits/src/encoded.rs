@@ -30,6 +30,8 @@ pub const COMMANDS_BYTES_MAX: usize = PART_BYTES_MAX - PART_HEAD_BYTES_MAX;
 const BATCH_HEAD_BYTES_MAX: usize = 1 + 10 + 5;
 /// Kind, session, sequence and number of commands.
 const PART_HEAD_BYTES_MAX: usize = 1 + 10 + 10 + 5;
+/// Enough for a decision about two counters.
+const USUAL_COMMAND_BYTES: usize = 48;
 /// The number of [`Part::Commands`] among the kinds of part.
 const KIND_COMMANDS: u32 = 1;
 
@@ -40,7 +42,13 @@ pub struct EncodedCommands {
 }
 
 impl EncodedCommands {
+    pub fn with_capacity(bytes: usize) -> Self {
+        Self { count: 0, bytes: Vec::with_capacity(bytes) }
+    }
+
     pub fn push(&mut self, command: &Command) {
+        // Otherwise the first command grows it three times.
+        self.bytes.reserve(USUAL_COMMAND_BYTES);
         self.bytes = append(std::mem::take(&mut self.bytes), command);
         self.count += 1;
     }

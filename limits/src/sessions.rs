@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hasher;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use serde::{Deserialize, Serialize};
 use siphasher::sip128::{Hasher128, SipHasher13};
@@ -46,15 +46,22 @@ struct Session {
 struct KeptResult {
     outcomes: Arc<Vec<Outcome>>,
     states: u64,
-    digest: u128,
+    /// Made when the hash of the state is needed. Most results are dropped before.
+    digest: OnceLock<u128>,
 }
 
 impl KeptResult {
     fn new(outcomes: Arc<Vec<Outcome>>) -> Self {
         let states = outcomes.iter().map(states_of).sum();
-        let mut hasher = SipHasher13::new();
-        outcomes.iter().for_each(|outcome| hash_outcome(outcome, &mut hasher));
-        Self { states, digest: hasher.finish128().as_u128(), outcomes }
+        Self { states, digest: OnceLock::new(), outcomes }
+    }
+
+    fn digest(&self) -> u128 {
+        *self.digest.get_or_init(|| {
+            let mut hasher = SipHasher13::new();
+            self.outcomes.iter().for_each(|outcome| hash_outcome(outcome, &mut hasher));
+            hasher.finish128().as_u128()
+        })
     }
 }
 
@@ -171,7 +178,7 @@ impl Sessions {
             }
             for (sequence, kept) in &session.results {
                 hasher.write_u64(*sequence);
-                hasher.write(&kept.digest.to_le_bytes());
+                hasher.write(&kept.digest().to_le_bytes());
             }
         }
         for (node, run) in &*self.runs {

@@ -74,8 +74,7 @@ impl Counters {
     /// Loads counters that are about to be used into the processor's cache. With a million counters nearly every access
     /// is a cache miss. Here the misses overlap; one after the other they would take most of the time of a batch.
     pub fn warm(&self, ids: impl Iterator<Item = CounterId>) {
-        let found = ids.filter(|id| self.shards[shard_of(*id)].counters.get(*id).is_some()).count();
-        std::hint::black_box(found);
+        std::hint::black_box(ids.map(|id| self.shards[shard_of(id)].counters.touch(id)).sum::<usize>());
     }
 
     pub fn put(&mut self, id: CounterId, policy: PolicyId, algorithm: Algorithm, value: CounterValue) {

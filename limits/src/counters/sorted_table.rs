@@ -48,6 +48,14 @@ impl<T: Record> SortedTable<T> {
         self.at(self.find(id).ok()?)
     }
 
+    /// Reads the memory that a change of this record most likely needs: its segment's count of references, its home and
+    /// the place after it. No branch depends on what is read, so the processor continues while it waits for it.
+    pub fn touch(&self, id: CounterId) -> usize {
+        let home = self.home(id);
+        let references = self.segments.get(home / SEGMENT).map_or(0, Arc::strong_count);
+        references + usize::from(self.at(home).is_some()) + usize::from(self.at(home + 1).is_some())
+    }
+
     /// Inserts a record, or replaces and returns the one with its id.
     pub fn put(&mut self, record: T) -> Option<T> {
         let id = record.id();

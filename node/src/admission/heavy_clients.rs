@@ -1,8 +1,7 @@
 //! Finds the clients with the most hits in bounded memory, by the algorithm "Space-Saving" (Metwally, Agrawal and El
 //! Abbadi, 2005): a client that is not in the full list replaces the one with the fewest hits, and takes over its hits.
 
-use std::collections::HashMap;
-
+use hashbrown::HashTable;
 use quorate_limits::CounterId;
 
 use crate::peers::usage::{ClientUsage, PolicyUsage};
@@ -15,7 +14,8 @@ const VALUE_BYTES_MAX: usize = 64;
 
 #[derive(Debug, Default)]
 pub struct HeavyClients {
-    places: HashMap<CounterId, usize>,
+    /// The place of each client in the lists.
+    places: HashTable<(CounterId, usize)>,
     /// The hits of each place. Separate, because the smallest is searched for each unknown client.
     hits: Vec<u64>,
     clients: Vec<Client>,
@@ -51,26 +51,45 @@ impl HeavyClients {
             [Ending::Denied, Ending::NearLimit].map(|kind| if kind == ending { hits } else { 0 });
         self.total += hits;
         self.denied += denied;
-        if let Some(place) = self.places.get(&id) {
-            self.hits[*place] += hits;
-            self.clients[*place].denied += denied;
-            self.clients[*place].near_limit += near_limit;
-            return;
-        }
-        let cut = |value: &str| value[..value.floor_char_boundary(VALUE_BYTES_MAX)].to_owned();
-        let client = Client { id, values: values.map(cut).collect(), denied, near_limit };
-        let place = self.clients.len();
-        if place < CLIENTS_MAX {
-            self.hits.push(hits);
-            self.clients.push(client);
-            self.places.insert(id, place);
-        } else if let Some((place, fewest)) = self.lightest() {
-            self.places.remove(&self.clients[place].id);
-            self.places.insert(id, place);
+        let known = self.places.find(hash(id), |(other, _)| *other == id).map(|(_, place)| *place);
+        let place = known.unwrap_or_else(|| self.add(id, values));
+        self.hits[place] += hits;
+        self.clients[place].denied += denied;
+        self.clients[place].near_limit += near_limit;
+    }
+
+    /// Gives a client a place, and returns it. With many light clients nearly every request comes here, so the texts of
+    /// the place are used again.
+    fn add<'a>(&mut self, id: CounterId, values: impl Iterator<Item = &'a str>) -> usize {
+        let place = if self.clients.len() == CLIENTS_MAX
+            && let Some((place, fewest)) = self.lightest()
+        {
+            let before = self.clients[place].id;
+            if let Ok(entry) = self.places.find_entry(hash(before), |(other, _)| *other == before) {
+                entry.remove();
+            }
             (self.last_place, self.taken_over) = (place, fewest);
-            self.hits[place] = fewest + hits;
-            self.clients[place] = client;
+            place
+        } else {
+            self.hits.push(0);
+            self.clients.push(Client { id, values: Vec::new(), denied: 0, near_limit: 0 });
+            self.clients.len() - 1
+        };
+        self.places.insert_unique(hash(id), (id, place), |(id, _)| hash(*id));
+        let client = &mut self.clients[place];
+        (client.id, client.denied, client.near_limit) = (id, 0, 0);
+        // All clients of a policy have as many values.
+        for (index, value) in values.enumerate() {
+            let value = &value[..value.floor_char_boundary(VALUE_BYTES_MAX)];
+            if let Some(text) = client.values.get_mut(index) {
+                text.clear();
+                text.reserve_exact(value.len());
+                text.push_str(value);
+            } else {
+                client.values.push(value.to_owned());
+            }
         }
+        place
     }
 
     /// A place with the fewest hits, and these. Hits only grow, and among many light clients the next place usually has as
@@ -96,8 +115,15 @@ impl HeavyClients {
     }
 }
 
+/// An id is a keyed hash already.
+fn hash(CounterId(id): CounterId) -> u64 {
+    u64::from_le_bytes(std::array::from_fn(|index| id[index]))
+}
+
 #[cfg(test)]
 mod tests {
+    use std::collections::HashMap;
+
     use proptest::prelude::*;
 
     use super::*;

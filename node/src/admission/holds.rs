@@ -12,7 +12,7 @@ use quorate_limits::{
     Outcome, Request, RequestKey, Reserve, Rules, SmallVec, TooLarge,
 };
 
-use super::limiter::{RECALL_PAUSE, unavailable};
+use super::decisions::{RECALL_PAUSE, unavailable};
 use super::waiting::{Ask, WaitingClient};
 use super::{Limiter, REQUEST_BYTES_MAX, Unavailable, UnavailableReason, Verdict, nanos};
 use crate::platform::{Instant, Platform};

@@ -6,6 +6,7 @@
 
 mod buckets;
 mod courier;
+mod decisions;
 mod freshness;
 mod heavy_clients;
 mod holds;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use openraft_rt::Instant as _;
 use parking_lot::{Mutex, MutexGuard};
 use quorate_limits::encoded::{BATCH_BYTES_TARGET, PART_COMMANDS_MAX};
-use quorate_limits::{EncodedCommands, Outcome};
+use quorate_limits::{EncodedCommands, Outcome, SmallVec};
 use tokio::sync::oneshot;
 
 use super::{Courier, PARTS_IN_FLIGHT_MAX, UnavailableReason};
@@ -18,6 +18,9 @@ const WAITING_COMMANDS_MAX: usize = 65_536;
 /// The maximum size of these commands, in bytes. More would only wait past their deadlines. Each command also takes
 /// memory in other forms (as matched, and later as answered), which are about ten times as large.
 const WAITING_BYTES_MAX: usize = 8 << 20;
+
+/// One for each command. Most callers have a single one.
+pub type Outcomes = SmallVec<[Outcome; 1]>;
 
 /// What happens to the commands.
 pub enum Purpose {
@@ -31,7 +34,7 @@ pub enum Purpose {
 struct Item<I> {
     commands: EncodedCommands,
     until: I,
-    reply: oneshot::Sender<Result<Vec<Outcome>, UnavailableReason>>,
+    reply: oneshot::Sender<Result<Outcomes, UnavailableReason>>,
     /// The request, if it is traced.
     span: Option<Span>,
 }
@@ -83,7 +86,7 @@ impl<P: Platform> Outbox<P> {
         self: &Arc<Self>,
         commands: EncodedCommands,
         until: Instant<P>,
-    ) -> Result<Vec<Outcome>, UnavailableReason> {
+    ) -> Result<Outcomes, UnavailableReason> {
         let (reply, outcomes) = oneshot::channel();
         {
             let mut waiting = self.waiting.lock();
@@ -146,7 +149,7 @@ impl<P: Platform> Outbox<P> {
 
     async fn send(&self, items: Vec<Item<Instant<P>>>) {
         let Some(until) = items.iter().map(|item| item.until).max() else { return };
-        let mut commands = EncodedCommands::default();
+        let mut commands = EncodedCommands::with_capacity(items.iter().map(|item| item.commands.bytes()).sum());
         let (mut replies, mut traced) = (Vec::with_capacity(items.len()), Vec::new());
         for item in items {
             traced.extend(item.span);

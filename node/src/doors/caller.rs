@@ -44,17 +44,22 @@ impl Caller {
     pub async fn decide_all(&self, requests: &[Request], deadline: Duration) -> Vec<Result<Verdict, Unavailable>> {
         let since = Instant::now();
         let decisions = in_span(Span::step("admission"), self.node.limiter().decide_all(requests, deadline)).await;
+        let elapsed = since.elapsed();
         for decision in &decisions {
-            self.count(since, decision);
+            self.count_after(elapsed, decision);
         }
         decisions
     }
 
     /// Counts the decision for a request that arrived at `since`.
     pub fn count(&self, since: Instant, decision: &Result<Verdict, Unavailable>) {
+        self.count_after(since.elapsed(), decision);
+    }
+
+    fn count_after(&self, elapsed: Duration, decision: &Result<Verdict, Unavailable>) {
         match decision {
-            Ok(verdict) => self.metrics.count(verdict, since.elapsed()),
-            Err(unavailable) => self.metrics.count_unavailable(unavailable, since.elapsed()),
+            Ok(verdict) => self.metrics.count(verdict, elapsed),
+            Err(unavailable) => self.metrics.count_unavailable(unavailable, elapsed),
         }
     }
 }

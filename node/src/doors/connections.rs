@@ -34,6 +34,7 @@ use super::http::{self, BODY_BYTES_MAX, Shortcut, answer_check, too_long, too_ma
 use super::listener::{Accepted, Listener};
 use super::request_body::{BodyBudget, HeldBytes, RequestBody, free_body_bytes};
 use super::response_body::{ResponseBody, ResponseBudget, Unread};
+use super::rls::RateLimits;
 use crate::platform::{Platform as _, Tokio};
 use crate::security::{Places, Refused};
 use crate::traces::{Span, in_span};
@@ -137,13 +138,14 @@ enum DrainPhase {
 pub struct Routes {
     pub router: Router,
     pub shortcut: Shortcut,
+    pub rate_limits: Option<RateLimits>,
     /// Counts connections whose TLS handshake failed.
     pub failed_handshakes: Option<IntCounter>,
 }
 
 impl From<Router> for Routes {
     fn from(router: Router) -> Self {
-        Self { router, shortcut: Shortcut::default(), failed_handshakes: None }
+        Self { router, shortcut: Shortcut::default(), rate_limits: None, failed_handshakes: None }
     }
 }
 
@@ -211,6 +213,7 @@ async fn accept(listener: Listener, routes: Routes, bounds: Bounds, phases: watc
                     let watched = move |origin| Watched {
                         router: TowerToHyperService::new(routes.router),
                         shortcut: routes.shortcut,
+                        rate_limits: routes.rate_limits,
                         origin,
                         seen: Arc::default(),
                         phases,
@@ -415,6 +418,7 @@ impl Watch {
 struct Watched {
     router: TowerToHyperService<Router>,
     shortcut: Shortcut,
+    rate_limits: Option<RateLimits>,
     origin: Arc<Origin>,
     seen: Arc<Seen>,
     phases: watch::Receiver<DrainPhase>,
@@ -463,6 +467,8 @@ impl Watched {
         let mut request = request.map(|body| RequestBody::new(body, self.bounds.body, Arc::clone(&held)));
         let mut response = if let Some(doors) = self.shortcut.for_check(&request) {
             Box::pin(answer_check(doors, request.into_body())).await
+        } else if let Some(rate_limits) = self.rate_limits.as_ref().filter(|_| RateLimits::is_for(&request)) {
+            rate_limits.answer(request, &self.origin).await?
         } else {
             request.extensions_mut().insert(Arc::clone(&self.origin));
             self.router.call(request).await?

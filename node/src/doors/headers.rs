@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use axum::http::header::RETRY_AFTER;
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
-use quorate_limits::OnUnavailable;
+use quorate_limits::{OnUnavailable, SmallVec};
 
 use crate::admission::{LimitReport, Unavailable, Verdict};
 
 const POLICY: HeaderName = HeaderName::from_static("ratelimit-policy");
 const LIMIT: HeaderName = HeaderName::from_static("ratelimit");
-const DECISION: HeaderName = HeaderName::from_static("x-ratelimit-decision");
+pub(super) const DECISION: HeaderName = HeaderName::from_static("x-ratelimit-decision");
 /// The maximum number of limits in the headers, because proxies refuse long headers. The body contains all limits.
 const ITEMS_MAX: usize = 16;
 /// The reset time of a limit that never recovers completely.
@@ -32,29 +32,41 @@ pub(super) fn without_verdict(unavailable: &Unavailable) -> &'static str {
     }
 }
 
+/// The value of a header. That of one or two limits needs no allocation.
+type Text = SmallVec<[u8; 128]>;
+
 /// Adds `X-RateLimit-Decision`.
 pub(super) fn mark(headers: &mut HeaderMap, decision: &'static str) {
     headers.insert(DECISION, HeaderValue::from_static(decision));
 }
 
-/// Adds all headers of a verdict. They leave out policies in shadow mode.
+/// Adds all headers of a verdict.
 pub(super) fn add_verdict(headers: &mut HeaderMap, verdict: &Verdict) {
-    mark(headers, if verdict.admitted { "admit" } else { "deny" });
+    mark(headers, decision(verdict));
+    for_each_quota(verdict, |name, text| {
+        if let Ok(value) = HeaderValue::from_bytes(text) {
+            headers.insert(name, value);
+        }
+    });
+}
+
+/// The value of `X-RateLimit-Decision`.
+pub(super) fn decision(verdict: &Verdict) -> &'static str {
+    if verdict.admitted { "admit" } else { "deny" }
+}
+
+/// Calls `add` with each of the other headers of a verdict. They leave out policies in shadow mode.
+pub(super) fn for_each_quota(verdict: &Verdict, mut add: impl FnMut(HeaderName, &[u8])) {
     let limits = tightest(verdict.limits().filter(|limit| !limit.shadow));
     if limits.is_empty() {
         return;
     }
-    let mut add = |name, text: String| {
-        if let Ok(value) = HeaderValue::try_from(text) {
-            headers.insert(name, value);
-        }
-    };
-    add(POLICY, policy_field(&limits));
-    add(LIMIT, limit_field(&limits));
+    add(POLICY, &policy_field(&limits));
+    add(LIMIT, &limit_field(&limits));
     if !verdict.admitted
         && let Some(seconds) = retry_after(verdict.limits())
     {
-        headers.insert(RETRY_AFTER, HeaderValue::from(seconds));
+        add(RETRY_AFTER, itoa::Buffer::new().format(seconds).as_bytes());
     }
 }
 
@@ -80,11 +92,11 @@ pub(super) fn wait(limit: &LimitReport<'_>) -> Option<Duration> {
 
 /// At most [`ITEMS_MAX`] limits, those that deny the request first. A request with several descriptors may have several
 /// counters of one limit; the one with the least remaining is reported.
-fn tightest<'a>(limits: impl Iterator<Item = LimitReport<'a>>) -> Vec<LimitReport<'a>> {
+fn tightest<'a>(limits: impl Iterator<Item = LimitReport<'a>>) -> SmallVec<[LimitReport<'a>; 1]> {
     let mut limits = limits;
-    let Some(first) = limits.next() else { return Vec::new() };
+    let Some(first) = limits.next() else { return SmallVec::new() };
     // Most requests match only one.
-    let Some(second) = limits.next() else { return vec![first] };
+    let Some(second) = limits.next() else { return [first].into() };
     let limits = [first, second].into_iter().chain(limits);
     let mut kept: Vec<LimitReport<'a>> = Vec::with_capacity(4);
     // A request can match thousands of limits, so they are not searched one by one.
@@ -101,11 +113,11 @@ fn tightest<'a>(limits: impl Iterator<Item = LimitReport<'a>>) -> Vec<LimitRepor
         kept.sort_by_key(|limit| !limit.exceeded);
         kept.truncate(ITEMS_MAX);
     }
-    kept
+    kept.into()
 }
 
 /// `"ns/name/limit";q=100;w=60`. `w` is optional, and left out if the window is not a whole number of seconds.
-fn policy_field(limits: &[LimitReport<'_>]) -> String {
+fn policy_field(limits: &[LimitReport<'_>]) -> Text {
     field(limits, |text, limit| {
         push_number(text, ";q=", limit.limit);
         if limit.window.subsec_nanos() == 0 && limit.window.as_secs() > 0 {
@@ -116,7 +128,7 @@ fn policy_field(limits: &[LimitReport<'_>]) -> String {
 
 /// `"ns/name/limit";r=99;t=60`. If the limit denies the request, `t` is when it no longer does, so that `t` is never
 /// later than `Retry-After`.
-fn limit_field(limits: &[LimitReport<'_>]) -> String {
+fn limit_field(limits: &[LimitReport<'_>]) -> Text {
     field(limits, |text, limit| {
         push_number(text, ";r=", limit.remaining);
         if let Some(wait) = wait(limit) {
@@ -125,22 +137,22 @@ fn limit_field(limits: &[LimitReport<'_>]) -> String {
     })
 }
 
-fn field(limits: &[LimitReport<'_>], parameters: impl Fn(&mut String, &LimitReport<'_>)) -> String {
-    let mut text = String::with_capacity(64 * limits.len());
+fn field(limits: &[LimitReport<'_>], parameters: impl Fn(&mut Text, &LimitReport<'_>)) -> Text {
+    let mut text = Text::new();
     for (i, limit) in limits.iter().enumerate() {
         let separator = if i == 0 { "\"" } else { ", \"" };
         // These names are DNS names and labels, so they need no escaping. Without formatting this takes a third of the time.
         for part in [separator, &limit.policy.namespace, "/", &limit.policy.name, "/", limit.name, "\""] {
-            text.push_str(part);
+            text.extend_from_slice(part.as_bytes());
         }
         parameters(&mut text, limit);
     }
     text
 }
 
-fn push_number(text: &mut String, name: &str, number: u64) {
-    text.push_str(name);
-    text.push_str(itoa::Buffer::new().format(number.min(INTEGER_MAX)));
+fn push_number(text: &mut Text, name: &str, number: u64) {
+    text.extend_from_slice(name.as_bytes());
+    text.extend_from_slice(itoa::Buffer::new().format(number.min(INTEGER_MAX)).as_bytes());
 }
 
 #[cfg(test)]

@@ -79,7 +79,8 @@ pub(super) async fn run(args: &ServeArgs) -> Result<(), Failure> {
     let threads = ClientThreads::start().map_err(|error| Failure::Failed(format!("cannot start threads: {error}")))?;
     let running = RunningNode::start(&settings, &security, raft, discovery).await.map_err(Failure::Failed)?;
     let node = &running.node;
-    let rls = rls::routes(node, &metrics, &security.clients).map_err(Failure::of)?;
+    let rate_limits = Some(rls::RateLimits::new(node, &metrics, &security.clients));
+    let rls = Routes { rate_limits, ..rls::routes(node).map_err(Failure::of)?.into() };
     let failed_handshakes = Some(metrics.refused_clients.with_label_values(&["handshake"]));
     let doors = Doors::new(Arc::clone(node), metrics, settings.doors.clone(), security.loaded_keys());
     let Security { server: server_tls, admin: admin_tls, clients, administrators, .. } = security;
@@ -89,9 +90,9 @@ pub(super) async fn run(args: &ServeArgs) -> Result<(), Failure> {
         Server::start(
             Listener::Tcp(server, server_tls.clone()),
             Routes {
-                router: doors.data_routes(&clients),
                 shortcut: Shortcut::new(&doors, &clients),
                 failed_handshakes: failed_handshakes.clone(),
+                ..doors.data_routes(&clients).into()
             },
             Bounds::of(available_connections(settings.connections_max), CHECK_BODY_BYTES_MAX),
         ),
@@ -100,7 +101,7 @@ pub(super) async fn run(args: &ServeArgs) -> Result<(), Failure> {
             Routes { failed_handshakes: failed_handshakes.clone(), ..admin_routes.clone().into() },
             admin_bounds(),
         ),
-        Server::start(Listener::Tcp(grpc, server_tls), Routes { failed_handshakes, ..rls.into() }, Bounds::grpc()),
+        Server::start(Listener::Tcp(grpc, server_tls), Routes { failed_handshakes, ..rls }, Bounds::grpc()),
         Server::start(Listener::Tcp(health, None), doors.health_routes(), Bounds::internal(0)),
     ];
     match admin_socket::bind(&settings.data_dir) {

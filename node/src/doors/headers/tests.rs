@@ -126,7 +126,7 @@ fn limit_with_several_counters_is_listed_once_by_the_tightest() {
         (vec![(7, true), (2, true)], (2, true)),
     ] {
         let kept = tightest(met.into_iter().map(report));
-        assert_eq!(kept, [report(found)]);
+        assert_eq!(kept[..], [report(found)]);
     }
 }
 

@@ -4,24 +4,25 @@
 //! ready. By default Envoy lets a request through if it gets a gRPC error. So errors are returned only where no
 //! decision is possible: by a node without state, and for requests that no client of Envoy can cause.
 
+use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Router;
-use axum::body::{Body, HttpBody as _};
-use axum::extract::Request as HttpRequest;
-use axum::http::HeaderName;
+use axum::body::{Body, Bytes, HttpBody};
 use axum::http::header::AUTHORIZATION;
-use axum::middleware::map_request;
+use axum::http::{HeaderName, Request as HttpRequest, Response as HttpResponse};
+use axum::{BoxError, Router};
+use futures::TryFutureExt as _;
 use http_body_util::BodyExt as _;
+use tonic::codegen::Service as _;
 use tonic::metadata::MetadataMap;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status, async_trait};
 use tonic_health::pb::health_server::HealthServer;
 use tonic_reflection::server::{Builder, Error};
 
-use super::access::{Access, Denied};
+use super::access::{Access, Denied, Origin};
 use super::caller::Caller;
 use super::http::DECISION_DEADLINE;
 use super::request_body::given_up;
@@ -32,6 +33,7 @@ use crate::node::Node;
 use crate::platform::Tokio;
 use crate::security::Role;
 
+mod codec;
 mod health;
 mod messages;
 mod request;
@@ -50,37 +52,62 @@ const GRPC_TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
 /// The maximum size of a request, in bytes. Values are often headers, of which Envoy accepts 60 KiB, and each
 /// descriptor may contain one. Requests up to this size get a decision instead of an error.
 const MESSAGE_BYTES_MAX: usize = 1024 * 1024;
+const SHOULD_RATE_LIMIT: &str = "/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit";
 
-/// The routes of the gRPC port.
+/// The routes of the gRPC port, except for [`RateLimits`].
 ///
 /// # Errors
 /// The descriptors of the services cannot be parsed.
-pub fn routes(node: &Arc<Node<Tokio>>, metrics: &Metrics, access: &Access) -> Result<Router, Error> {
-    let service = RateLimiter { callers: Caller::of("rls", node, metrics), access: access.clone() };
+pub fn routes(node: &Arc<Node<Tokio>>) -> Result<Router, Error> {
     let described = || {
         Builder::configure()
             .register_encoded_file_descriptor_set(messages::DESCRIPTORS)
             .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
     };
-    let routes = Routes::new(RateLimitServiceServer::new(service).max_decoding_message_size(MESSAGE_BYTES_MAX))
-        .add_service(HealthServer::new(health::Readiness(Arc::clone(node))))
+    let routes = Routes::new(HealthServer::new(health::Readiness(Arc::clone(node))))
         .add_service(described().build_v1()?)
         .add_service(described().build_v1alpha()?);
-    Ok(routes.into_axum_router().layer(map_request(report_late_body)))
+    Ok(routes.into_axum_router())
 }
 
-/// Returns a specific status for a late or broken body. Otherwise the status would be UNKNOWN, which Envoy treats as
-/// OK.
-async fn report_late_body(request: HttpRequest) -> HttpRequest {
-    request.map(|body| {
-        if body.is_end_stream() {
-            return body;
+/// The rate limit service. It is called without a router, which would take longer than the decision.
+#[derive(Clone)]
+pub struct RateLimits {
+    server: RateLimitServiceServer<RateLimiter>,
+    needs_origin: bool,
+}
+
+impl RateLimits {
+    pub fn new(node: &Arc<Node<Tokio>>, metrics: &Metrics, access: &Access) -> Self {
+        let service = RateLimiter { callers: Caller::of("rls", node, metrics), access: access.clone() };
+        let server = RateLimitServiceServer::new(service).max_decoding_message_size(MESSAGE_BYTES_MAX);
+        Self { server, needs_origin: access.is_required }
+    }
+
+    pub(super) fn is_for<B>(request: &HttpRequest<B>) -> bool {
+        request.uri().path() == SHOULD_RATE_LIMIT
+    }
+
+    pub(super) fn answer<B: HttpBody<Data = Bytes, Error = BoxError> + Send + 'static>(
+        &self,
+        mut request: HttpRequest<B>,
+        origin: &Arc<Origin>,
+    ) -> impl Future<Output = Result<HttpResponse<Body>, Infallible>> + use<B> {
+        if self.needs_origin {
+            request.extensions_mut().insert(Arc::clone(origin));
         }
-        Body::new(body.map_err(|error| match given_up(&error) {
-            Some(io::ErrorKind::ResourceBusy) => Status::unavailable(error.to_string()),
-            _ => Status::deadline_exceeded(format!("cannot receive the request: {error}")),
-        }))
-    })
+        let request = request.map(|body| body.map_err(|error| body_status(&*error)));
+        // The server is always ready.
+        self.server.clone().call(request).map_ok(|response| response.map(Body::new))
+    }
+}
+
+/// A specific status for a late or broken body. Otherwise the status would be UNKNOWN, which Envoy treats as OK.
+fn body_status(error: &(dyn std::error::Error + 'static)) -> Status {
+    match given_up(error) {
+        Some(io::ErrorKind::ResourceBusy) => Status::unavailable(error.to_string()),
+        _ => Status::deadline_exceeded(format!("cannot receive the request: {error}")),
+    }
 }
 
 struct RateLimiter {
@@ -177,24 +204,23 @@ fn timeout(text: &str) -> Option<Duration> {
 
 #[cfg(test)]
 mod tests {
-    use axum::body::Bytes;
     use axum::http::{HeaderMap, HeaderValue};
     use futures::stream;
-    use hyper::service::Service as _;
-    use hyper_util::service::TowerToHyperService;
 
     use super::*;
+    use crate::doors::access::Place;
     use crate::doors::http::testing::{Alone, whole};
 
     #[tokio::test(flavor = "multi_thread")]
     async fn interrupted_request_returns_deadline_exceeded_and_not_unknown() {
         let alone = Alone::ready().await;
-        let routes = routes(&alone.node, &Metrics::new().unwrap(), &Access::default()).unwrap();
+        let service = RateLimits::new(&alone.node, &Metrics::new().unwrap(), &Access::default());
         let pieces = [Ok(Bytes::from_static(&[0, 0, 0, 0, 9, 1])), Err(io::Error::from(io::ErrorKind::TimedOut))];
-        let request = HttpRequest::post("/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit")
+        let request = HttpRequest::post(SHOULD_RATE_LIMIT)
             .header("content-type", "application/grpc")
-            .body(Body::from_stream(stream::iter(pieces)));
-        let answer = whole(TowerToHyperService::new(routes).call(request.unwrap()).await.unwrap()).await;
+            .body(Body::from_stream(stream::iter(pieces)).map_err(BoxError::from));
+        let origin = Arc::new(Origin { place: Place::Socket, certificate: None });
+        let answer = whole(service.answer(request.unwrap(), &origin).await.unwrap()).await;
         assert_eq!(answer.header("grpc-status"), "4", "{answer:?}");
         assert!(answer.header("grpc-message").starts_with("cannot%20receive%20the%20request"), "{answer:?}");
     }

@@ -1,9 +1,8 @@
 //! Renders the responses to Envoy.
 
-use axum::http::HeaderMap;
+use axum::http::HeaderName;
 use prost_types::Duration;
-use quorate_crds::api::policy_ref;
-use quorate_limits::OnUnavailable;
+use quorate_limits::{OnUnavailable, SmallVec};
 
 use super::messages::envoy::config::core::v3::HeaderValue;
 use super::messages::envoy::service::ratelimit::v3::RateLimitResponse;
@@ -15,7 +14,7 @@ use crate::doors::headers::{self, whole_seconds};
 /// The response with a decision. The status of each descriptor reports its tightest limit, and leaves out policies in
 /// shadow mode.
 pub(super) fn decided(verdict: &Verdict, descriptors: usize) -> RateLimitResponse {
-    let mut tightest: Vec<Option<LimitReport<'_>>> = vec![None; descriptors];
+    let mut tightest: SmallVec<[Option<LimitReport<'_>>; 2]> = SmallVec::from_elem(None, descriptors);
     for limit in verdict.limits().filter(|limit| !limit.shadow) {
         if let Some(kept) = tightest.get_mut(limit.descriptor)
             && kept.as_ref().is_none_or(|kept| is_tighter(&limit, kept))
@@ -23,12 +22,13 @@ pub(super) fn decided(verdict: &Verdict, descriptors: usize) -> RateLimitRespons
             *kept = Some(limit);
         }
     }
-    let mut headers = HeaderMap::new();
-    headers::add_verdict(&mut headers, verdict);
+    let mut added = Vec::with_capacity(4);
+    added.push(header(&headers::DECISION, headers::decision(verdict).as_bytes()));
+    headers::for_each_quota(verdict, |name, value| added.push(header(&name, value)));
     RateLimitResponse {
         overall_code: if verdict.admitted { Code::Ok } else { Code::OverLimit }.into(),
         statuses: tightest.iter().map(|limit| limit.as_ref().map_or_else(|| status(Code::Ok), limit_status)).collect(),
-        response_headers_to_add: header_values(&headers),
+        response_headers_to_add: added,
     }
 }
 
@@ -46,12 +46,10 @@ pub(super) fn refused(descriptors: usize) -> RateLimitResponse {
 }
 
 fn all(code: Code, decision: &'static str, descriptors: usize) -> RateLimitResponse {
-    let mut headers = HeaderMap::new();
-    headers::mark(&mut headers, decision);
     RateLimitResponse {
         overall_code: code.into(),
         statuses: vec![status(code); descriptors],
-        response_headers_to_add: header_values(&headers),
+        response_headers_to_add: vec![header(&headers::DECISION, decision.as_bytes())],
     }
 }
 
@@ -75,7 +73,7 @@ fn limit_status(limit: &LimitReport<'_>) -> DescriptorStatus {
         current_limit: Some(RateLimit {
             requests_per_unit: narrow(limit.limit),
             unit: request::unit(limit.window).into(),
-            name: format!("{}/{}", policy_ref(limit.policy), limit.name),
+            name: [&limit.policy.namespace, "/", &limit.policy.name, "/", limit.name].concat(),
         }),
         limit_remaining: narrow(limit.remaining),
         // Only whole seconds, rounded up: Envoy drops fractions, and its clients would retry too early.
@@ -84,9 +82,8 @@ fn limit_status(limit: &LimitReport<'_>) -> DescriptorStatus {
     }
 }
 
-fn header_values(headers: &HeaderMap) -> Vec<HeaderValue> {
-    let text = |value: &axum::http::HeaderValue| value.to_str().unwrap_or_default().to_owned();
-    headers.iter().map(|(name, value)| HeaderValue { key: name.as_str().to_owned(), value: text(value) }).collect()
+fn header(name: &HeaderName, value: &[u8]) -> HeaderValue {
+    HeaderValue { key: name.as_str().to_owned(), value: str::from_utf8(value).unwrap_or_default().to_owned() }
 }
 
 #[cfg(test)]
