@@ -163,7 +163,11 @@ impl<P: Platform> Limiter<P> {
                     // No limit has reduced them.
                     let hits = if decision.admitted && matched.charges.is_empty() { request.hits } else { hits };
                     let is_same = revision == matched.revision;
-                    let (matched, decision) = if is_same { (matched, decision) } else { without_limits(&decision) };
+                    let (mut matched, decision) = if is_same { (matched, decision) } else { without_limits(&decision) };
+                    if decision.admitted && sending.attempt.partial {
+                        // The usage of clients counts what was granted.
+                        matched.charges.iter_mut().for_each(|charge| charge.hits = charge.hits.min(hits));
+                    }
                     let hold = hold.map(|(id, left_ns)| (id, Duration::from_nanos(left_ns)));
                     let verdict = Verdict::new(rules, matched, decision);
                     return Ok(Ok(AttemptVerdict { verdict, hits, hold, is_queued }));
