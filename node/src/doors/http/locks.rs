@@ -49,7 +49,10 @@ pub(super) fn routes() -> Router<Arc<Doors>> {
 
 /// A field with its text, checked.
 pub(super) fn text(field: &str, text: &str, bytes_max: usize) -> Result<Arc<str>, String> {
-    if text.is_empty() || text.len() > bytes_max {
+    if text.is_empty() {
+        return Err(format!("{field}: is missing or empty; use 1 to {bytes_max} bytes"));
+    }
+    if text.len() > bytes_max {
         return Err(format!("{field}: has {} bytes; use 1 to {bytes_max}", text.len()));
     }
     Ok(text.into())
@@ -102,6 +105,9 @@ fn query<'a>(query: Option<&'a str>, name: &str, default: &'a str) -> Result<std
 }
 
 fn number<T: std::str::FromStr>(name: &str, text: &str) -> Result<T, String> {
+    if text.is_empty() {
+        return Err(format!("{name}: is missing; add it to the query"));
+    }
     text.parse().map_err(|_| format!("{name}: {text:?} is not a valid number"))
 }
 
@@ -326,7 +332,7 @@ fn respond(outcome: Result<LockOutcome, Unavailable>) -> Response<Body> {
                 .holder
                 .map_or("nobody".to_owned(), |holder| format!("{} with token {}", holder.owner, holder.token));
             let text =
-                format!("lock {} does not belong to this owner with this token; its holder is {holder}", status.name);
+                format!("lock {:?} does not belong to this owner with this token; its holder is {holder}", status.name);
             answer::error(StatusCode::CONFLICT, text)
         }
         Ok(LockOutcome::Full { bytes, max }) => {

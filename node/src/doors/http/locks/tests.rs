@@ -31,7 +31,7 @@ async fn lock_is_acquired_renewed_listed_and_released() {
     let stranger = send(Method::PUT, "/v1/locks/a%2Fb", r#"{"owner":"w2","token":1,"ttl":"1m"}"#).await;
     assert_eq!(
         (status(&stranger), stranger.json()["error"].as_str().unwrap()),
-        (409, "lock a/b does not belong to this owner with this token; its holder is w1 with token 1")
+        (409, r#"lock "a/b" does not belong to this owner with this token; its holder is w1 with token 1"#)
     );
     let list = send(Method::GET, "/v1/locks?prefix=a/", "").await.json();
     assert_eq!((&list["locks"][0]["name"], &list["locks"][0]["held"]), (&json!("a/b"), &json!(true)));
