@@ -8,17 +8,17 @@ use std::process::ExitCode;
 use quorate_crds::cluster::ANY_CLUSTER;
 
 use crate::kubectl::{Kubectl, OPERATORS};
-use rules::{Finding, Level, Snapshot};
+use rules::{Finding, Snapshot};
 
-/// Prints all findings. The exit code says whether there is a problem.
+/// Prints all findings. It succeeds only if everything was checked and there is no problem.
 pub fn run(kubectl: &Kubectl, is_before_installation: bool) -> ExitCode {
     let findings = findings(kubectl, is_before_installation);
     for finding in &findings {
         println!("{finding}");
     }
-    let problems = findings.iter().filter(|finding| finding.level == Level::Problem).count();
-    println!("\n{}", if problems == 0 { "no problems".to_owned() } else { format!("problems: {problems}") });
-    if problems == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    let failures = rules::failures(&findings);
+    println!("\n{}", failures.as_deref().unwrap_or("no problems"));
+    if failures.is_none() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 pub fn findings(kubectl: &Kubectl, is_before_installation: bool) -> Vec<Finding> {
@@ -29,20 +29,26 @@ pub fn findings(kubectl: &Kubectl, is_before_installation: bool) -> Vec<Finding>
             return vec![Finding::problem(format!("Kubernetes does not respond: {error}"), remedy)];
         }
     };
-    let can_install = kubectl.text(&["auth", "can-i", "create", "customresourcedefinitions.apiextensions.k8s.io"]);
-    // What a user may not read is not checked.
-    let list = |kind, selector| kubectl.list(kind, selector).ok();
-    let snapshot = Snapshot {
-        version,
-        can_install: can_install.is_ok(),
-        nodes: list("nodes", ""),
-        storage_classes: list("storageclasses", ""),
-        definitions: list("customresourcedefinitions", ""),
-        operators: kubectl.anywhere().list("deployments", OPERATORS).ok(),
-        clusters: list("ratelimitclusters", ""),
-        policies: list("quotapolicies", ""),
-        pods: list("pods", ANY_CLUSTER),
-        claims: list("persistentvolumeclaims", ANY_CLUSTER),
+    let mut unreadable = Vec::new();
+    let mut list = |kubectl: &Kubectl, kind, selector| {
+        kubectl.list(kind, selector).map_err(|error| unreadable.push((kind, error))).ok()
     };
-    if is_before_installation { rules::before_installation(&snapshot) } else { rules::installation(&snapshot) }
+    let mut snapshot = Snapshot { version, ..Snapshot::default() };
+    if is_before_installation {
+        let can_install = kubectl.text(&["auth", "can-i", "create", "customresourcedefinitions.apiextensions.k8s.io"]);
+        snapshot.can_install = can_install.is_ok();
+        snapshot.nodes = list(kubectl, "nodes", "");
+        snapshot.storage_classes = list(kubectl, "storageclasses", "");
+        return rules::before_installation(&Snapshot { unreadable, ..snapshot });
+    }
+    snapshot.definitions = list(kubectl, "customresourcedefinitions", "");
+    snapshot.operators = list(&kubectl.anywhere(), "deployments", OPERATORS);
+    snapshot.clusters = list(kubectl, "ratelimitclusters", "");
+    snapshot.policies = list(kubectl, "quotapolicies", "");
+    snapshot.pods = list(kubectl, "pods", ANY_CLUSTER);
+    snapshot.claims = list(kubectl, "persistentvolumeclaims", ANY_CLUSTER);
+    if snapshot.claims.iter().flatten().any(rules::is_pending) {
+        snapshot.storage_classes = list(kubectl, "storageclasses", "");
+    }
+    rules::installation(&Snapshot { unreadable, ..snapshot })
 }

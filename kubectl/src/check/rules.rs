@@ -11,8 +11,10 @@ use crate::kubectl::{condition, has_condition};
 
 /// The first minor version whose API server evaluates all rules of the resource definitions.
 const MINOR_MIN: u32 = 31;
+/// The kinds that are read only in the user's namespace, if the user names one.
+const NAMESPACED: [&str; 4] = ["ratelimitclusters", "quotapolicies", "pods", "persistentvolumeclaims"];
 
-/// Objects of a Kubernetes cluster; `None` for kinds that the user may not read.
+/// Objects of a Kubernetes cluster; `None` for kinds that were not read.
 #[derive(Clone, Default)]
 pub struct Snapshot {
     pub version: Value,
@@ -26,6 +28,8 @@ pub struct Snapshot {
     pub policies: Option<Vec<Value>>,
     pub pods: Option<Vec<Value>>,
     pub claims: Option<Vec<Value>>,
+    /// The kinds that could not be read, each with the error of `kubectl`.
+    pub unreadable: Vec<(&'static str, String)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,6 +37,8 @@ pub enum Level {
     Fine,
     /// It works, but not as well as it could.
     Advice,
+    /// It could not be checked.
+    Unknown,
     Problem,
 }
 
@@ -49,6 +55,7 @@ impl fmt::Display for Finding {
         let mark = match self.level {
             Level::Fine => "ok     ",
             Level::Advice => "advice ",
+            Level::Unknown => "UNKNOWN",
             Level::Problem => "PROBLEM",
         };
         write!(f, "{mark}  {}", self.what)?;
@@ -70,6 +77,16 @@ impl Finding {
     }
 }
 
+/// Counts the findings that make the check fail; `None` if there are none.
+pub fn failures(findings: &[Finding]) -> Option<String> {
+    let count = |level| findings.iter().filter(|finding| finding.level == level).count();
+    match (count(Level::Problem), count(Level::Unknown)) {
+        (0, 0) => None,
+        (problems, 0) => Some(format!("problems: {problems}")),
+        (problems, unknown) => Some(format!("the check is incomplete; not checked: {unknown}, problems: {problems}")),
+    }
+}
+
 /// Whether Quorate can be installed.
 pub fn before_installation(snapshot: &Snapshot) -> Vec<Finding> {
     let mut findings = vec![version(&snapshot.version)];
@@ -80,6 +97,7 @@ pub fn before_installation(snapshot: &Snapshot) -> Vec<Finding> {
     });
     findings.extend(snapshot.nodes.as_deref().map(nodes));
     findings.extend(snapshot.storage_classes.as_deref().map(storage_classes));
+    findings.extend(unreadable(snapshot));
     findings
 }
 
@@ -99,19 +117,44 @@ pub fn installation(snapshot: &Snapshot) -> Vec<Finding> {
     let pods = snapshot.pods.as_deref().unwrap_or_default();
     findings.extend(pods.iter().filter_map(pod));
     findings.extend(shared_nodes(pods));
-    findings.extend(snapshot.claims.iter().flatten().filter_map(claim));
+    let pending = snapshot.claims.iter().flatten().filter(|claim| is_pending(claim));
+    findings.extend(pending.map(|claim| pending_claim(claim, snapshot.storage_classes.as_deref())));
     let policies = snapshot.policies.as_deref().unwrap_or_default();
     let problems: Vec<_> = policies.iter().filter_map(policy).collect();
     if problems.is_empty() && !policies.is_empty() {
         findings.push(Finding::fine(format!("QuotaPolicies in force: {}", policies.len())));
     }
     findings.extend(problems);
+    findings.extend(unreadable(snapshot));
     findings
+}
+
+fn unreadable(snapshot: &Snapshot) -> impl Iterator<Item = Finding> {
+    snapshot.unreadable.iter().map(|(kind, error)| {
+        // Earlier lines are warnings and the log of retries.
+        let error = error.lines().last().unwrap_or_default();
+        let remedy = if error.contains("doesn't have a resource type") {
+            "install the chart".to_owned()
+        } else if !error.contains("(Forbidden)") {
+            "check the connection to Kubernetes, and try again".to_owned()
+        } else if error.contains("at the cluster scope") && NAMESPACED.contains(kind) {
+            format!("name your namespace with -n, or ask for the permission to list {kind} in all namespaces")
+        } else {
+            format!("ask for the permission to list {kind}, or let an administrator run this check")
+        };
+        Finding { level: Level::Unknown, what: format!("{kind} were not checked: {error}"), remedy }
+    })
 }
 
 fn name(object: &Value) -> String {
     let [namespace, name] = ["namespace", "name"].map(|field| object["metadata"][field].as_str().unwrap_or_default());
     if namespace.is_empty() { name.to_owned() } else { format!("{namespace}/{name}") }
+}
+
+/// An object as the arguments of a `kubectl` command.
+fn arguments(object: &Value) -> String {
+    let [namespace, name] = ["namespace", "name"].map(|field| object["metadata"][field].as_str().unwrap_or_default());
+    format!("-n {namespace} {name}")
 }
 
 fn version(version: &Value) -> Finding {
@@ -213,6 +256,9 @@ fn message(kind: &str, object: &Value, condition: &Value) -> Finding {
     let [reason, message] = ["reason", "message"].map(|field| condition[field].as_str().unwrap_or_default());
     let known = Reason::ALL.iter().find(|known| known.as_str() == reason);
     let remedy = known.map_or("docs/reference/conditions.md explains the reason", |reason| reason.remedy());
+    // The operator's message may begin with the name and end with the remedy.
+    let own_name = format!("{}: ", object["metadata"]["name"].as_str().unwrap_or_default());
+    let message = message.trim_start_matches(&own_name).trim_end_matches(remedy).trim_end_matches(['.', ' ']);
     Finding::problem(format!("{kind} {}: {message}", name(object)), remedy)
 }
 
@@ -234,10 +280,13 @@ fn cluster(cluster: &Value) -> Vec<Finding> {
     }
     let mut findings = Vec::new();
     let has_problem = |type_, status| condition(cluster, type_).filter(|condition| condition["status"] == status);
-    match has_problem("Degraded", "True").or_else(|| has_problem("Ready", "False")) {
+    let not_ready = condition(cluster, "Ready").filter(|condition| condition["status"] != "True");
+    match has_problem("Degraded", "True").or(not_ready) {
         Some(condition) => findings.push(message(kind, cluster, condition)),
         None => findings.push(Finding::fine(format!("{kind} {} is serving", name(cluster)))),
     }
+    let no_certificate = condition(cluster, "Encrypted").filter(|it| it["reason"] == Reason::NoCertificate.as_str());
+    findings.extend(no_certificate.map(|condition| message(kind, cluster, condition)));
     if cluster["spec"]["paused"] == true {
         let what = format!("{kind} {} is paused, so changes and repairs wait", name(cluster));
         findings.push(Finding::advice(what, "set spec.paused to false"));
@@ -264,7 +313,11 @@ fn pod(pod: &Value) -> Option<Finding> {
     let name = name(pod);
     if let Some(scheduled) = condition(pod, "PodScheduled").filter(|condition| condition["status"] == "False") {
         let why = scheduled["message"].as_str().unwrap_or_default();
-        let remedy = "add nodes, or change spec.placement and spec.resources of the cluster";
+        let remedy = if why.contains("PersistentVolumeClaim") {
+            "fix the problem of its claim first"
+        } else {
+            "add nodes, or change spec.placement and spec.resources of the cluster"
+        };
         return Some(Finding::problem(format!("pod {name} has no node: {why}"), remedy));
     }
     let container = &pod["status"]["containerStatuses"][0];
@@ -276,8 +329,7 @@ fn pod(pod: &Value) -> Option<Finding> {
             "check spec.version and spec.image of the cluster, and whether the nodes reach the registry",
         )),
         "CrashLoopBackOff" => {
-            let remedy =
-                format!("read why: kubectl logs --previous {}", pod["metadata"]["name"].as_str().unwrap_or(""));
+            let remedy = format!("read why: kubectl logs --previous {}", arguments(pod));
             Some(Finding::problem(format!("pod {name} fails again and again"), remedy))
         }
         _ => None,
@@ -305,11 +357,23 @@ fn shared_nodes(pods: &[Value]) -> Vec<Finding> {
     shared.map(finding).collect()
 }
 
-fn claim(claim: &Value) -> Option<Finding> {
-    (claim["status"]["phase"] == "Pending").then(|| {
-        let remedy = format!("see: kubectl describe pvc {}", claim["metadata"]["name"].as_str().unwrap_or_default());
-        Finding::problem(format!("claim {} has no volume yet", name(claim)), remedy)
-    })
+/// Whether a claim has no volume yet.
+pub fn is_pending(claim: &Value) -> bool {
+    claim["status"]["phase"] == "Pending"
+}
+
+fn pending_claim(claim: &Value, classes: Option<&[Value]>) -> Finding {
+    let is_missing = |class: &&str| classes.is_some_and(|classes| classes.iter().all(|known| name(known) != *class));
+    match claim["spec"]["storageClassName"].as_str().filter(is_missing) {
+        Some(class) => Finding::problem(
+            format!("claim {} needs the StorageClass {class}, which does not exist", name(claim)),
+            "create the StorageClass, or delete the cluster and this claim and set another spec.storage.storageClassName",
+        ),
+        None => Finding::problem(
+            format!("claim {} has no volume yet", name(claim)),
+            format!("see: kubectl describe pvc {}", arguments(claim)),
+        ),
+    }
 }
 
 #[cfg(test)]

@@ -53,6 +53,7 @@ fn healthy() -> Snapshot {
         })]),
         pods: Some((0..3).map(pod).collect()),
         claims: Some(vec![json!({"metadata": metadata("data-edge-0"), "status": {"phase": "Bound"}})]),
+        unreadable: Vec::new(),
     }
 }
 
@@ -72,16 +73,41 @@ fn first(objects: &mut Option<Vec<Value>>) -> &mut Value {
 #[test]
 fn healthy_installation_has_no_findings() {
     assert_eq!(found(|_| {}), []);
-    assert!(
-        installation(&Snapshot { version: healthy().version, ..Snapshot::default() }).len() == 1,
-        "nothing readable"
-    );
+    assert_eq!(failures(&installation(&healthy())), None);
+}
+
+#[test]
+fn kind_that_cannot_be_read_is_reported_and_fails_the_check() {
+    let forbidden = "Error from server (Forbidden): User \"eve\" cannot list it at the cluster scope";
+    for (kind, error, remedy) in [
+        ("pods", forbidden, "name your namespace with -n"),
+        ("nodes", forbidden, "ask for the permission to list nodes"),
+        ("pods", "Unable to connect to the server: i/o timeout", "try again"),
+        ("quotapolicies", "error: the server doesn't have a resource type \"quotapolicies\"", "install the chart"),
+    ] {
+        let snapshot = Snapshot { unreadable: vec![(kind, format!("a warning\n{error}"))], ..healthy() };
+        for findings in [before_installation(&snapshot), installation(&snapshot)] {
+            let last = findings.last().unwrap();
+            assert_eq!(last.what, format!("{kind} were not checked: {error}"));
+            assert!(last.remedy.contains(remedy), "{last}");
+            assert_eq!(failures(&findings).unwrap(), "the check is incomplete; not checked: 1, problems: 0");
+        }
+    }
+}
+
+#[test]
+fn name_and_remedy_in_the_message_of_a_condition_are_printed_once() {
+    let remedy = Reason::QuorumLost.remedy();
+    let mut lost = condition_of("Degraded", "True", "QuorumLost");
+    lost["message"] = format!("edge: too few voters. {remedy}").into();
+    let found = found(|s| first(&mut s.clusters)["status"]["conditions"][1] = lost);
+    assert_eq!(found, [(Level::Problem, format!("RateLimitCluster shop/edge: too few voters -> {remedy}"))]);
 }
 
 type Change = fn(&mut Snapshot);
 
 /// A change, and what is found: how bad it is, a part of the text, and a part of the remedy.
-const MISTAKES: [(Change, Level, &str, &str); 19] = [
+const MISTAKES: [(Change, Level, &str, &str); 22] = [
     (|s| s.version["serverVersion"]["minor"] = "27+".into(), Level::Problem, "is too old", "upgrade it"),
     (|s| s.can_install = false, Level::Problem, "may not create", "administrator"),
     (|s| s.nodes.as_mut().unwrap().truncate(2), Level::Advice, "only 2 of the nodes", "3 nodes"),
@@ -161,7 +187,28 @@ const MISTAKES: [(Change, Level, &str, &str); 19] = [
         |s| first(&mut s.claims)["status"]["phase"] = "Pending".into(),
         Level::Problem,
         "has no volume",
-        "kubectl describe pvc",
+        "kubectl describe pvc -n shop data-edge-0",
+    ),
+    (
+        |s| {
+            first(&mut s.claims)["status"]["phase"] = "Pending".into();
+            first(&mut s.claims)["spec"]["storageClassName"] = "slow".into();
+        },
+        Level::Problem,
+        "StorageClass slow, which does not exist",
+        "spec.storage.storageClassName",
+    ),
+    (
+        |s| first(&mut s.clusters)["status"]["conditions"][0] = condition_of("Ready", "Unknown", "Unreachable"),
+        Level::Problem,
+        "because of Unreachable",
+        "NetworkPolicies",
+    ),
+    (
+        |s| first(&mut s.clusters)["status"]["conditions"][1] = condition_of("Encrypted", "Unknown", "NoCertificate"),
+        Level::Problem,
+        "because of NoCertificate",
+        "use the issuer",
     ),
 ];
 
