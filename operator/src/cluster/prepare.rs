@@ -9,7 +9,7 @@ use super::build::template_name;
 use super::encryption::{keep_keys_while_encrypted, plan_keys};
 use super::issuer::node_certificate;
 use super::observe::{Observation, observe};
-use super::plan::{Plan, plan};
+use super::plan::{Plan, describe, plan};
 use super::state::ClusterState;
 use super::validate::{DesiredCluster, validate};
 use crate::context::{ClusterObject, Context};
@@ -60,8 +60,7 @@ pub(super) fn desired_cluster(cluster: &ClusterObject) -> Result<DesiredCluster,
     })
 }
 
-/// What the operator would do if this were the cluster's spec: one line for each step, and what the first one waits for.
-/// Changes nothing.
+/// What the operator would do if this were the cluster's spec: all steps, and what blocks each. Changes nothing.
 ///
 /// # Errors
 /// Why there is no plan, as a message.
@@ -71,41 +70,7 @@ pub async fn preview(context: &Context, cluster: &ClusterObject) -> Result<Strin
     let observation = observe(context, &desired).await.map_err(|error| error.to_string())?;
     let issued = node_certificate(context, &desired, false).await.map_err(|error| error.to_string())?;
     let before = cluster.status.clone().unwrap_or_default();
-    let Prepared { plan, .. } =
+    let Prepared { desired, state, plan, .. } =
         prepare(&desired, &observation, issued, &before, context.is_in_pod).map_err(|error| text(&[error]))?;
-    Ok(describe(&plan))
-}
-
-fn describe(plan: &Plan) -> String {
-    let mut lines: Vec<_> = (1..).zip(&plan.next_steps).map(|(number, step)| format!("{number}. {step}")).collect();
-    if !plan.waits_for.is_empty() {
-        lines.push(format!("waits for {}", plan.waits_for));
-    }
-    if lines.is_empty() {
-        lines.push(plan.reason.meaning().to_owned());
-    }
-    lines.join("\n")
-}
-
-#[cfg(test)]
-mod tests {
-    use quorate_crds::Reason;
-
-    use super::*;
-
-    #[test]
-    fn steps_are_numbered_and_a_plan_without_any_says_why() {
-        let steady = Plan {
-            pods: Some(3),
-            operation: None,
-            step: None,
-            reason: Reason::Steady,
-            waits_for: String::new(),
-            next_steps: Vec::new(),
-        };
-        assert_eq!(describe(&steady), "The cluster matches its spec, and no operation is in progress.");
-        let steps = ["replace pod edge-2", "replace pod edge-1"].map(str::to_owned).to_vec();
-        let rollout = Plan { next_steps: steps, waits_for: "edge-0 to catch up".to_owned(), ..steady };
-        assert_eq!(describe(&rollout), "1. replace pod edge-2\n2. replace pod edge-1\nwaits for edge-0 to catch up");
-    }
+    Ok(describe(&desired, &template_name(&desired), &state, &plan))
 }

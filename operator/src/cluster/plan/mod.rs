@@ -7,6 +7,7 @@
 //! keeps its majority without it.
 
 mod bootstrap;
+mod outlook;
 mod rollout;
 mod scale;
 mod step;
@@ -15,13 +16,13 @@ mod tidy;
 use std::collections::BTreeSet;
 
 use quorate_crds::Reason;
-use quorate_crds::cluster_status::NEXT_STEPS_MAX;
 
 use super::operation::InFlight;
 use super::ownership::Ownership;
 use super::state::{ClusterState, MemberState, Membership};
 use super::validate::{DesiredCluster, voters_of};
 
+pub use outlook::describe;
 pub use step::Step;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -225,28 +226,6 @@ impl Planner<'_> {
         let lost: BTreeSet<u64> = self.voters_of_pod(ordinal).collect();
         let left = membership.voters().filter(|member| member.healthy() && !lost.contains(&member.id)).count();
         left > voters / 2
-    }
-
-    fn next_steps(&self, plan: &Plan) -> Vec<String> {
-        let names = &self.desired.names;
-        let mut steps: Vec<String> = plan.step.iter().map(ToString::to_string).collect();
-        let is_on_hold = self.desired.spec.paused || !self.desired.unknown.is_empty();
-        if self.desired.deleting || is_on_hold || self.state.name_conflict.is_some() {
-            return steps;
-        }
-        let (now, desired) = (plan.pods.or(self.state.replicas).unwrap_or(0), self.desired.replicas);
-        steps.extend((desired..now).rev().map(|pod| format!("remove pod {}", names.pod(pod))));
-        if self.state.replicas.is_some_and(|replicas| replicas < now) {
-            steps.push(format!("scale to {now} pods"));
-        }
-        let replaced_now = match &plan.step {
-            Some(Step::Evict { pod, .. } | Step::DeletePod { pod, .. }) => Some(*pod),
-            _ => None,
-        };
-        let outdated = self.rollout_order().into_iter().filter(|pod| *pod < desired && replaced_now != Some(*pod));
-        steps.extend(outdated.map(|pod| format!("replace pod {}", names.pod(pod))));
-        steps.truncate(NEXT_STEPS_MAX);
-        steps
     }
 }
 

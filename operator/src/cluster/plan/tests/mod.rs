@@ -9,6 +9,7 @@ use crate::cluster::state::{ClaimState, NodeState, PodState};
 use crate::cluster::validate::{validate, voters_of};
 
 mod bootstrap;
+mod outlook;
 mod rollout;
 mod scale;
 mod tidy;
