@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use quorate_crds::conditions::{Finding, set_condition, set_kstatus};
-use quorate_crds::quota_policy::{Enforcement, LimitSpec};
+use quorate_crds::quota_policy::{Algorithm, Enforcement, LimitSpec};
 use quorate_crds::{ConditionStatus, ConditionType, QuotaPolicy, QuotaPolicySpec, QuotaPolicyStatus, Reason};
 
 use super::select::Rejection;
@@ -14,6 +14,9 @@ use ConditionStatus::{False, True, Unknown};
 
 /// Maximum length of the column LIMITS in characters, without the notes at its end.
 const LIMITS_CHARS_MAX: usize = 200;
+/// Behind a gateway alone, a `Concurrency` limit would silently limit nothing.
+const SLOTS_WARNING: &str = ". Only reservations take slots of its Concurrency limit. Requests that cannot release a slot \
+                             (increment, check, Envoy and other gateways) take none, and are denied while all are taken";
 
 /// The live members of a cluster, with the revision of the policies that each enforces.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -124,7 +127,9 @@ fn findings(spec: &QuotaPolicySpec, cluster: &ClusterKey, state: &PolicyState<'_
             ((Unknown, Reason::NotSent, message.clone()), (False, Reason::NotSent, message))
         }
         PolicyState::Accepted { revision, members } => {
-            let valid = format!("RateLimitCluster {cluster} accepts the policy");
+            let has_slots = spec.limits.iter().any(|limit| limit.algorithm == Algorithm::Concurrency);
+            let warning = if has_slots { SLOTS_WARNING } else { "" };
+            let valid = format!("RateLimitCluster {cluster} accepts the policy{warning}");
             ((True, Reason::Valid, valid), enforcement(spec.enforcement, cluster, *revision, *members))
         }
     };

@@ -70,6 +70,16 @@ fn rejection_reports_whether_the_previous_version_is_in_force() {
 }
 
 #[test]
+fn policy_with_a_concurrency_limit_warns_that_gateways_take_no_slots() {
+    let (mut policy, members) = (policy("shop/search", "edge", 100), LiveMembers(vec![7]));
+    let message = |policy: &QuotaPolicy| update(policy, None, &accepted(7, &members), 1).findings[0].message.clone();
+    assert_eq!(message(&policy), "RateLimitCluster shop/edge accepts the policy");
+    let slots = serde_json::json!({ "name": "slots", "algorithm": "Concurrency", "limit": 5, "holdTimeout": "1m" });
+    policy.spec.limits.push(serde_json::from_value(slots).unwrap());
+    assert!(message(&policy).contains("accepts the policy. Only reservations take slots"), "{}", message(&policy));
+}
+
+#[test]
 fn number_of_denied_requests_is_kept_while_nobody_counts() {
     let (policy, members) = (policy("shop/search", "edge", 100), LiveMembers(vec![7, 7, 7]));
     let denied = |current: Option<&QuotaPolicyStatus>, state: &PolicyState<'_>, denied| {
