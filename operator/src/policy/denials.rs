@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use super::select::policy_name;
 use crate::limiter::{Limiters, Target};
 
-const REFRESH: Duration = Duration::from_secs(30);
+pub(super) const REFRESH: Duration = Duration::from_secs(30);
 /// Maximum number of remembered pods. Deleted pods are included, because they return under the same name.
 const PODS_MAX: usize = 32;
 

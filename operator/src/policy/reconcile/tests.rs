@@ -8,6 +8,8 @@ use crate::metrics::Metrics;
 use crate::testing::policies::{CLUSTER, ENFORCED, apply, bootstrapped, cached, conditions, node, path, serving};
 use crate::testing::{FakeKubernetes, failure, within};
 
+mod use_events;
+
 /// The reconciler of `shop/edge` and its Kubernetes.
 struct PolicyScene {
     kubernetes: FakeKubernetes,
