@@ -46,6 +46,7 @@ impl Scenario {
         let shared = [
             "scale::",
             "plugin::",
+            "metrics::pod_monitor",
             "losses::deleted_claim",
             "losses::cluster_recreated",
             "security::network",
@@ -90,6 +91,7 @@ const SCENARIOS: &[Scenario] = &scenarios![
     policies::restarted_operator_writes_nothing_if_nothing_changed,
     policies::two_thousand_policies_on_one_cluster_are_enforced needs "the audit log of the API server",
     plugin::kubectl_plugin_finds_mistakes_explains_and_operates needs "this repository's chart as release quorate",
+    metrics::pod_monitor_selects_the_limiters_and_their_metrics_port,
     losses::deleted_claim_and_pod_are_replaced_by_a_new_member,
     losses::cluster_recreated_over_its_claims_keeps_its_counters,
     security::network_policy_admits_only_the_operator_to_the_admin_port needs "the firewall of its nodes",

@@ -1,8 +1,8 @@
-//! The operator's Prometheus metrics, and how Prometheus finds them.
+//! How Prometheus finds the metrics of the operator and of the limiters.
 
 use std::time::Duration;
 
-use k8s_openapi::api::core::v1::Service;
+use k8s_openapi::api::core::v1::{Pod, Service};
 use kube::Api;
 use kube::api::ListParams;
 use quorate_tests::cluster::eventually;
@@ -56,14 +56,8 @@ pub async fn service_monitor_selects_the_service_with_operator_metrics(lab: &Lab
     assert_eq!(monitor["metadata"]["labels"]["team"], "edge");
 
     // Prometheus evaluates it like this: the Services with these labels, the port with this name, and this path.
-    let labels: Vec<_> = monitor["spec"]["selector"]["matchLabels"]
-        .as_object()
-        .unwrap()
-        .iter()
-        .map(|(name, value)| format!("{name}={}", value.as_str().unwrap()))
-        .collect();
     let services = Api::<Service>::namespaced(lab.client.clone(), NAMESPACE);
-    let found = services.list(&ListParams::default().labels(&labels.join(","))).await.unwrap().items;
+    let found = services.list(&selector(&monitor)).await.unwrap().items;
     let [service] = &found[..] else { panic!("one Service: {found:?}") };
     let [port, path] = ["port", "path"].map(|key| monitor["spec"]["endpoints"][0][key].as_str().unwrap());
     let name = service.metadata.name.as_deref().unwrap();
@@ -74,4 +68,36 @@ pub async fn service_monitor_selects_the_service_with_operator_metrics(lab: &Lab
 
     run_shell(HELM_UPGRADE);
     kubectl("delete crd servicemonitors.monitoring.coreos.com");
+}
+
+pub async fn pod_monitor_selects_the_limiters_and_their_metrics_port(lab: &Lab) {
+    lab.install_operator().await;
+    let namespace = lab.create_namespace("pod-monitor").await;
+    namespace.create_cluster(TIMEOUT, 1).await;
+    let rendered = run_shell(
+        "helm template quorate helm/quorate --set metrics.podMonitor.enabled=true --show-only templates/podmonitor.yaml",
+    );
+    let monitor: Value = serde_yaml::from_str(&rendered).unwrap();
+    assert_eq!(monitor["spec"]["namespaceSelector"]["any"], true);
+
+    // Prometheus evaluates it like this: the pods with these labels, the container's port with this name, and this path.
+    let operators = Api::<Pod>::namespaced(lab.client.clone(), NAMESPACE).list(&selector(&monitor)).await.unwrap();
+    assert_eq!(operators.items.len(), 0, "the operator has its own monitor");
+    let found = namespace.api::<Pod>().list(&selector(&monitor)).await.unwrap().items;
+    let [pod] = &found[..] else { panic!("one pod: {found:?}") };
+    let pod = serde_json::to_value(pod).unwrap();
+    assert_eq!(pod["metadata"]["labels"][monitor["spec"]["podTargetLabels"][0].as_str().unwrap()], "edge");
+    let [name, path] = ["port", "path"].map(|key| monitor["spec"]["podMetricsEndpoints"][0][key].as_str().unwrap());
+    let ports = pod["spec"]["containers"][0]["ports"].as_array().unwrap();
+    let port = &ports.iter().find(|port| port["name"] == name).expect("a port of this name")["containerPort"];
+    let address = pod["status"]["podIP"].as_str().unwrap();
+    let text = run_shell(&format!("curl --silent --show-error --fail --noproxy '*' http://{address}:{port}{path}"));
+    assert!(text.contains("quorate_build_info{version="), "{text}");
+}
+
+/// Lists the objects that a monitor selects.
+fn selector(monitor: &Value) -> ListParams {
+    let labels = monitor["spec"]["selector"]["matchLabels"].as_object().unwrap();
+    let labels: Vec<_> = labels.iter().map(|(name, value)| format!("{name}={}", value.as_str().unwrap())).collect();
+    ListParams::default().labels(&labels.join(","))
 }
