@@ -2,15 +2,19 @@
 
 use std::io::Write as _;
 use std::process::{Command, ExitCode, Stdio};
+use std::rc::Rc;
+use std::time::Duration;
 
 use quorate_crds::cluster::{ANY_CLUSTER, CLUSTER_LABEL, CONTAINER};
 use serde_json::Value;
+
+use crate::progress::{self, Progress};
 
 /// The pods of all operators.
 pub const OPERATORS: &str = "app.kubernetes.io/name=quorate-operator";
 
 /// The flags of `kubectl` that select a cluster, a user and a namespace.
-#[derive(clap::Args, Clone, Debug, Default)]
+#[derive(clap::Args, Clone, Debug, Default, PartialEq, Eq)]
 pub struct KubectlArgs {
     /// The namespace of the cluster
     #[arg(short, long, global = true, value_name = "NAMESPACE")]
@@ -28,6 +32,7 @@ pub struct KubectlArgs {
 
 pub struct Kubectl {
     flags: Vec<String>,
+    progress: Rc<Progress>,
 }
 
 /// The selector of a cluster's pods.
@@ -44,7 +49,7 @@ impl Kubectl {
             ("as", &args.as_user),
         ];
         let flags = flags.into_iter().filter_map(|(flag, value)| Some(format!("--{flag}={}", value.as_ref()?)));
-        Self { flags: flags.collect() }
+        Self { flags: flags.collect(), progress: Rc::new(Progress::new(progress::INTERVAL)) }
     }
 
     fn command(&self, arguments: &[&str]) -> Command {
@@ -63,7 +68,11 @@ impl Kubectl {
             // If kubectl has failed already, its own message is better.
             let _ = stdin.write_all(input.as_bytes());
         }
-        let output = child.wait_with_output().map_err(failed)?;
+        let report = |elapsed: Duration| {
+            let words: Vec<_> = arguments.iter().copied().filter(|word| !word.starts_with('-')).take(2).collect();
+            eprintln!("{} s: waiting for kubectl {}", elapsed.as_secs(), words.join(" "));
+        };
+        let output = self.progress.during(|| child.wait_with_output(), report).map_err(failed)?;
         if output.status.success() {
             return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
         }
@@ -92,8 +101,7 @@ impl Kubectl {
     /// # Errors
     /// As [`text`](Self::text).
     pub fn list(&self, kind: &str, selector: &str) -> Result<Vec<Value>, String> {
-        let has_namespace = self.flags.iter().any(|flag| flag.starts_with("--namespace="));
-        let scope = if has_namespace { &[][..] } else { &["--all-namespaces"][..] };
+        let scope = if self.namespace().is_some() { &[][..] } else { &["--all-namespaces"][..] };
         let mut list = self.json(&[&["get", kind, "--selector", selector], scope].concat())?;
         Ok(match list["items"].take() {
             Value::Array(items) => items,
@@ -137,18 +145,30 @@ impl Kubectl {
     /// # Errors
     /// What it reports, or that there is no operator.
     pub fn in_operator(&self, arguments: &[&str], input: &str) -> Result<String, String> {
-        let anywhere = self.anywhere();
-        let pods = anywhere.list("pods", OPERATORS)?;
+        let pods = self.anywhere().list("pods", OPERATORS)?;
         let pod = pods.iter().find(|pod| is_ready(pod)).ok_or("no operator is running; see: kubectl quorate check")?;
         let [namespace, name] =
             ["namespace", "name"].map(|field| pod["metadata"][field].as_str().unwrap_or_default().to_owned());
-        let operator = Self { flags: [anywhere.flags, vec![format!("--namespace={namespace}")]].concat() };
+        let operator = self.in_namespace(&namespace);
         operator.output(&[&["exec", "--stdin", &name, "--", "/quorate-operator"], arguments].concat(), Some(input))
     }
 
     /// The same without the user's namespace. Operators usually have their own.
     pub fn anywhere(&self) -> Self {
-        Self { flags: self.flags.iter().filter(|flag| !flag.starts_with("--namespace=")).cloned().collect() }
+        let flags = self.flags.iter().filter(|flag| !flag.starts_with("--namespace=")).cloned().collect();
+        Self { flags, progress: Rc::clone(&self.progress) }
+    }
+
+    /// The same in another namespace.
+    pub fn in_namespace(&self, namespace: &str) -> Self {
+        let mut kubectl = self.anywhere();
+        kubectl.flags.push(format!("--namespace={namespace}"));
+        kubectl
+    }
+
+    /// The namespace that the user has named.
+    pub fn namespace(&self) -> Option<&str> {
+        self.flags.iter().find_map(|flag| flag.strip_prefix("--namespace="))
     }
 }
 

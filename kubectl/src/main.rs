@@ -8,6 +8,7 @@
 mod check;
 mod complete;
 mod kubectl;
+mod progress;
 mod report;
 
 use std::path::PathBuf;

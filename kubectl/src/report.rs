@@ -36,7 +36,6 @@ pub fn write(kubectl: &Kubectl, output: &Path) -> Result<(), String> {
         |error: std::io::Error| format!("cannot write {}: {error}; name another file with -o", output.display());
     let mut file = File::create_new(output).map_err(failed)?;
     let mut section = |title: &str, text: Result<String, String>| {
-        eprintln!("{title}");
         let text = text.unwrap_or_else(|error| format!("not available: {error}"));
         write!(file, "===== {title}\n{}\n\n", text.trim_end()).map_err(failed)
     };
