@@ -1,6 +1,7 @@
 //! `kubectl quorate report`: all that a bug report needs, in one file. It reads no Secrets, and leaves out the values of
 //! variables, because people sometimes put secrets there.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::Write as _;
 use std::path::Path;
@@ -44,9 +45,11 @@ pub fn write(kubectl: &Kubectl, output: &Path) -> Result<(), String> {
     section("kubectl quorate check", Ok(findings.join("\n")))?;
     let anywhere = kubectl.anywhere();
     let scope = |selector| if selector == OPERATORS { &anywhere } else { kubectl };
+    let mut namespaces = BTreeSet::new();
     for (kind, selector) in OBJECTS {
         let objects = scope(selector).list(kind, selector).map(|objects| {
             let objects = objects.into_iter().map(|mut object| {
+                namespaces.extend(object["metadata"]["namespace"].as_str().map(str::to_owned));
                 redact(&mut object);
                 serde_json::to_string_pretty(&object).unwrap_or_default()
             });
@@ -54,13 +57,22 @@ pub fn write(kubectl: &Kubectl, output: &Path) -> Result<(), String> {
         });
         section(&format!("{kind} {selector}"), objects)?;
     }
-    section("events", anywhere.text(&["get", "events", "--all-namespaces", "--sort-by=.lastTimestamp"]))?;
+    // The Events of other namespaces are about other people's applications.
+    if let Some(namespace) = kubectl.namespace() {
+        namespaces = BTreeSet::from([namespace.to_owned()]);
+    }
+    for namespace in namespaces {
+        let events = kubectl.in_namespace(&namespace).text(&["get", "events", "--sort-by=.lastTimestamp"]);
+        section(&format!("events in {namespace}"), events)?;
+    }
     for (title, selector) in [("operator", OPERATORS), ("limiter", ANY_CLUSTER)] {
         for pod in scope(selector).list("pods", selector).unwrap_or_default() {
             let [namespace, name] =
                 ["namespace", "name"].map(|field| pod["metadata"][field].as_str().unwrap_or_default());
-            let namespace = format!("--namespace={namespace}");
-            section(&format!("log of {title} {name}"), anywhere.text(&["logs", name, &namespace, LOG_TAIL]))?;
+            section(
+                &format!("log of {title} {name}"),
+                kubectl.in_namespace(namespace).text(&["logs", name, LOG_TAIL]),
+            )?;
         }
     }
     println!("wrote {}; read it before you share it, because it contains names and log lines", output.display());
