@@ -135,7 +135,7 @@ fn run(command: &Command, kubectl: &Kubectl) -> Result<ExitCode, String> {
         }
         Command::Report { output } => report::write(kubectl, output)?,
         Command::Completion => print!("{}", complete::PROGRAM),
-        Command::Complete { words } => print!("{}", complete::complete(kubectl, words)),
+        Command::Complete { words } => print!("{}", complete::complete(words)),
     }
     Ok(ExitCode::SUCCESS)
 }
