@@ -134,6 +134,9 @@ impl Kubectl {
                 Err(why) if why.contains("unrecognized subcommand") => {
                     return Err(format!("{cluster} runs a version without this command; it needs 0.2 or later"));
                 }
+                Err(why) if why.contains("container not found") || why.contains("does not have a host assigned") => {
+                    error = format!("pod {name} is not running; see: kubectl quorate check");
+                }
                 Err(why) => error = format!("{name}: {why}"),
             }
         }

@@ -94,6 +94,9 @@ fn main() -> ExitCode {
         Ok(code) => code,
         Err(error) => {
             eprintln!("kubectl quorate: {error}");
+            if error.contains("(NotFound): ratelimitclusters") {
+                eprintln!("name its namespace with -n; see: kubectl get ratelimitclusters --all-namespaces");
+            }
             ExitCode::FAILURE
         }
     }
@@ -143,10 +146,12 @@ fn run(command: &Command, kubectl: &Kubectl) -> Result<ExitCode, String> {
 /// What the operator reports about a cluster.
 fn status(cluster: &Value) -> String {
     let status = &cluster["status"];
-    let mut lines = vec![format!("RateLimitCluster {}", cluster["metadata"]["name"].as_str().unwrap_or_default())];
+    let name = cluster["metadata"]["name"].as_str().unwrap_or_default();
+    let mut lines = vec![format!("RateLimitCluster {name}")];
     for condition in status["conditions"].as_array().into_iter().flatten() {
         let [type_, value, reason, message] =
             ["type", "status", "reason", "message"].map(|field| condition[field].as_str().unwrap_or_default());
+        let message = message.trim_start_matches(&format!("{name}: "));
         // They repeat others, for tools.
         if !matches!(type_, "Reconciling" | "Stalled") {
             lines.push(format!("  {type_:13} {value:7} {reason}: {message}"));
@@ -194,7 +199,8 @@ mod tests {
 
     #[test]
     fn status_leaves_out_conditions_that_repeat_others() {
-        let condition = |type_: &str| json!({"type": type_, "status": "True", "reason": "ScalingUp", "message": "m"});
+        let condition =
+            |type_: &str| json!({"type": type_, "status": "True", "reason": "ScalingUp", "message": "edge: m"});
         let cluster = json!({
             "metadata": {"name": "edge"},
             "status": {
