@@ -12,12 +12,17 @@ use quorate_tests::kubernetes::objects::{cluster, has_condition};
 use quorate_tests::readme::{self, INSTALL};
 use serde_json::Value;
 
+use crate::plugin::quorate;
+
 /// The time from `kubectl apply` of a cluster to its first decision, with the images already on the nodes.
 const FIRST_DECISION_WITHIN: Duration = Duration::from_mins(1);
 
 pub async fn readme_commands_start_a_cluster_that_serves_requests(lab: &Lab) {
     // On an existing cluster it may be installed already.
     lab.run_revoking_permissions("helm uninstall quorate --namespace quorate-system --wait --ignore-not-found").await;
+    assert!(quorate("check --pre").expect("Kubernetes is suitable").contains("ok       Kubernetes v1"));
+    let missing = quorate("check").expect_err("nothing is installed");
+    assert!(missing.contains("PROBLEM  there is no operator\n         install the chart"));
     // Uses the strictest level of pod security, from the beginning.
     apply(
         "apiVersion: v1\nkind: Namespace\nmetadata:\n  name: quorate-system\n  labels: \
