@@ -107,6 +107,8 @@ metrics:
   rules:
     enabled: false
     labels: {}
+    # The address of your copy of docs/guides/runbook.md. Each alert links to its section there.
+    runbookUrl: ""
   # The Grafana dashboards in files/dashboards, as a ConfigMap with the label by which Grafana finds it.
   dashboards:
     enabled: false

@@ -14,14 +14,14 @@ tests:
     - exp_labels: {namespace: shop, app_kubernetes_io_instance: edge, severity: critical}
       exp_annotations:
         summary: 2% of the requests get no decision
-        runbook: docs/guides/runbook.md#requests-get-no-decision
+        runbook_url: docs/guides/runbook.md#requests-get-no-decision
   - eval_time: 6h
     alertname: QuorateRequestsOftenUndecided
     exp_alerts:
     - exp_labels: {namespace: shop, app_kubernetes_io_instance: edge, severity: warning}
       exp_annotations:
         summary: 2% of the requests got no decision in the last 6 hours
-        runbook: docs/guides/runbook.md#requests-get-no-decision
+        runbook_url: docs/guides/runbook.md#requests-get-no-decision
 - name: one request in 10000 gets no decision, and all are fast
   interval: 1m
   input_series:
@@ -59,7 +59,22 @@ tests:
     - exp_labels: {namespace: shop, app_kubernetes_io_instance: edge, severity: warning}
       exp_annotations:
         summary: 20% of the decisions take longer than 100 ms
-        runbook: docs/guides/runbook.md#decisions-are-slow
+        runbook_url: docs/guides/runbook.md#decisions-are-slow
+- name: every tenth decision is slow for hours, and then none
+  interval: 1m
+  input_series:
+  - {series: 'quorate_decision_seconds_count{namespace="shop", app_kubernetes_io_instance="edge", pod="edge-0"}', values: '0+1000x400'}
+  - {series: 'quorate_decision_seconds_bucket{namespace="shop", app_kubernetes_io_instance="edge", pod="edge-0", le="0.1"}', values: '0+900x360 325000+1000x39'}
+  alert_rule_test:
+  - {eval_time: 6h, alertname: QuorateDecisionsSlow, exp_alerts: []}
+  - eval_time: 6h
+    alertname: QuorateDecisionsOftenSlow
+    exp_alerts:
+    - exp_labels: {namespace: shop, app_kubernetes_io_instance: edge, severity: warning}
+      exp_annotations:
+        summary: 10% of the decisions took longer than 100 ms in the last 6 hours
+        runbook_url: docs/guides/runbook.md#decisions-are-slow
+  - {eval_time: 6h30m, alertname: QuorateDecisionsOftenSlow, exp_alerts: []}
 - name: an election, and a leader that is lost for good
   interval: 15s
   input_series:
@@ -75,7 +90,7 @@ tests:
     - exp_labels: {namespace: shop, app_kubernetes_io_instance: edge, severity: critical}
       exp_annotations:
         summary: no node knows a leader, so the cluster decides nothing
-        runbook: docs/guides/runbook.md#requests-get-no-decision
+        runbook_url: docs/guides/runbook.md#requests-get-no-decision
 - name: one node is cut off
   interval: 15s
   input_series:
@@ -103,7 +118,7 @@ tests:
     - exp_labels: {namespace: shop, app_kubernetes_io_instance: edge, severity: warning}
       exp_annotations:
         summary: 'members of the cluster that do not answer: 1'
-        runbook: docs/guides/runbook.md#a-node-is-down
+        runbook_url: docs/guides/runbook.md#a-node-is-down
   - eval_time: 10m
     alertname: QuorateNodeNotReady
     exp_alerts: []
@@ -113,7 +128,7 @@ tests:
     - exp_labels: {namespace: shop, app_kubernetes_io_instance: edge, severity: warning, pod: edge-2}
       exp_annotations:
         summary: the node edge-2 answers no requests
-        runbook: docs/guides/runbook.md#a-node-is-not-ready
+        runbook_url: docs/guides/runbook.md#a-node-is-not-ready
 - name: five elections in ten minutes
   interval: 1m
   input_series:
@@ -128,7 +143,7 @@ tests:
     - exp_labels: {namespace: shop, app_kubernetes_io_instance: edge, severity: warning}
       exp_annotations:
         summary: the cluster elected a leader 5 times in 10 minutes
-        runbook: docs/guides/runbook.md#elections-repeat
+        runbook_url: docs/guides/runbook.md#elections-repeat
   - eval_time: 25m
     alertname: QuorateElectionsRepeat
     exp_alerts: []
@@ -146,7 +161,7 @@ tests:
     - exp_labels: {namespace: shop, app_kubernetes_io_instance: edge, severity: critical, pod: edge-1}
       exp_annotations:
         summary: the disk of the node edge-1 is nearly full
-        runbook: docs/guides/runbook.md#disk-space-is-low
+        runbook_url: docs/guides/runbook.md#disk-space-is-low
 - name: a certificate expires in a week and an hour
   interval: 1m
   input_series:
@@ -161,7 +176,7 @@ tests:
     - exp_labels: {instance: "n1:20301", port: peer, severity: warning}
       exp_annotations:
         summary: the peer certificate of n1:20301 expires within a week
-        runbook: docs/guides/runbook.md#a-certificate-expires
+        runbook_url: docs/guides/runbook.md#a-certificate-expires
 - name: a node on an old disk, and an unexpected answer
   interval: 1m
   input_series:
@@ -177,7 +192,7 @@ tests:
     - exp_labels: {namespace: shop, app_kubernetes_io_instance: edge, severity: warning, pod: edge-0}
       exp_annotations:
         summary: a node runs on an older copy of its data, as edge-0 notices
-        runbook: docs/guides/runbook.md#a-node-has-old-or-copied-data
+        runbook_url: docs/guides/runbook.md#a-node-has-old-or-copied-data
   - eval_time: 9m
     alertname: QuorateBug
     exp_alerts: []
@@ -187,13 +202,15 @@ tests:
     - exp_labels: {namespace: shop, app_kubernetes_io_instance: edge, severity: warning, pod: edge-1}
       exp_annotations:
         summary: the node edge-1 got answers that it did not expect
-        runbook: docs/guides/runbook.md#a-node-reports-a-bug
+        runbook_url: docs/guides/runbook.md#a-node-reports-a-bug
 - name: the operator stops, with a cluster and a policy that are not ready
   interval: 1m
   input_series:
   - {series: 'quorate_operator_leading{pod="a"}', values: '1x5 0x30'}
   - {series: 'quorate_operator_leading{pod="b"}', values: '0x35'}
-  - {series: 'quorate_operator_objects{kind="RateLimitCluster", condition="Ready", status="False"}', values: '1x35'}
+  - {series: 'quorate_operator_cluster_condition{cluster="shop/edge", condition="Ready"}', values: '0x35'}
+  - {series: 'quorate_operator_cluster_condition{cluster="bank/edge", condition="Ready"}', values: '1x35'}
+  - {series: 'quorate_operator_cluster_condition{cluster="bank/edge", condition="Degraded"}', values: '0x35'}
   - {series: 'quorate_operator_objects{kind="QuotaPolicy", condition="Enforced", status="False"}', values: '2x35'}
   alert_rule_test:
   - eval_time: 5m
@@ -205,29 +222,30 @@ tests:
     - exp_labels: {severity: warning}
       exp_annotations:
         summary: no operator is active. Clusters continue, but are neither changed nor repaired
-        runbook: docs/guides/runbook.md#no-operator-is-active
+        runbook_url: docs/guides/runbook.md#no-operator-is-active
   - eval_time: 10m
     alertname: QuorateClusterNotReady
     exp_alerts: []
   - eval_time: 16m
     alertname: QuorateClusterNotReady
     exp_alerts:
-    - exp_labels: {severity: warning}
+    - exp_labels: {cluster: shop/edge, severity: warning}
       exp_annotations:
-        summary: 'clusters that are not ready: 1'
-        runbook: docs/reference/conditions.md
+        summary: the cluster shop/edge is not ready
+        runbook_url: docs/guides/runbook.md#a-cluster-is-not-ready
   - eval_time: 16m
     alertname: QuoratePoliciesNotEnforced
     exp_alerts:
     - exp_labels: {severity: warning}
       exp_annotations:
         summary: 'policies that are not enforced: 2'
-        runbook: docs/reference/conditions.md
+        runbook_url: docs/guides/runbook.md#policies-are-not-enforced
 - name: the whole cluster is gone, and so is the operator
   interval: 1m
   input_series:
   - {series: 'quorate_raft_has_leader{namespace="shop", app_kubernetes_io_instance="edge", pod="edge-0"}', values: '1x10 stale'}
   - {series: 'quorate_operator_leading{namespace="quorate-system", job="quorate", pod="a"}', values: '1x10 stale'}
+  - {series: 'quorate_operator_cluster_condition{cluster="shop/edge", condition="Ready"}', values: '1x10 stale'}
   alert_rule_test:
   - eval_time: 10m
     alertname: QuorateClusterDown
@@ -238,23 +256,44 @@ tests:
     - exp_labels: {namespace: shop, app_kubernetes_io_instance: edge, severity: critical}
       exp_annotations:
         summary: no node of the cluster can be reached
-        runbook: docs/guides/runbook.md#requests-get-no-decision
+        runbook_url: docs/guides/runbook.md#requests-get-no-decision
   - eval_time: 17m
     alertname: QuorateOperatorMissing
     exp_alerts:
     - exp_labels: {namespace: quorate-system, job: quorate, severity: warning}
       exp_annotations:
         summary: no operator is active. Clusters continue, but are neither changed nor repaired
-        runbook: docs/guides/runbook.md#no-operator-is-active
-- name: a cluster is deleted
+        runbook_url: docs/guides/runbook.md#no-operator-is-active
+- name: a cluster is deleted while another one is not ready
   interval: 1m
   input_series:
   - {series: 'quorate_raft_has_leader{namespace="shop", app_kubernetes_io_instance="edge", pod="edge-0"}', values: '1x10 stale'}
-  - {series: 'quorate_operator_leading{namespace="quorate-system", job="quorate", pod="a"}', values: '1x30'}
+  - {series: 'quorate_operator_leading{namespace="quorate-system", job="quorate", pod="a"}', values: '1x90'}
+  - {series: 'quorate_operator_cluster_condition{cluster="shop/edge", condition="Ready"}', values: '1x5 stale'}
+  - {series: 'quorate_operator_cluster_condition{cluster="bank/edge", condition="Ready"}', values: '0x90'}
+  - {series: 'quorate_operator_objects{kind="RateLimitCluster", condition="Ready", status="False"}', values: '1x90'}
   alert_rule_test:
+  - {eval_time: 14m, alertname: QuorateClusterDown, exp_alerts: []}
+  - {eval_time: 69m, alertname: QuorateClusterDown, exp_alerts: []}
+- name: the operator runs, one of its clusters is down, and so is one that it does not manage
+  interval: 1m
+  input_series:
+  - {series: 'quorate_raft_has_leader{namespace="shop", app_kubernetes_io_instance="edge", pod="edge-0"}', values: '1x10 stale'}
+  - {series: 'quorate_raft_has_leader{namespace="bank", app_kubernetes_io_instance="edge", pod="edge-0"}', values: '1x30'}
+  - {series: 'quorate_raft_has_leader{instance="n1:20301"}', values: '1x10 stale'}
+  - {series: 'quorate_operator_leading{namespace="quorate-system", job="quorate", pod="a"}', values: '1x30'}
+  - {series: 'quorate_operator_cluster_condition{cluster="shop/edge", condition="Ready"}', values: '1x10 0x20'}
+  - {series: 'quorate_operator_cluster_condition{cluster="bank/edge", condition="Ready"}', values: '1x30'}
+  alert_rule_test:
+  - {eval_time: 12m, alertname: QuorateClusterDown, exp_alerts: []}
   - eval_time: 14m
     alertname: QuorateClusterDown
-    exp_alerts: []
+    exp_alerts:
+    - exp_labels: {namespace: shop, app_kubernetes_io_instance: edge, severity: critical}
+      exp_annotations: &down
+        summary: no node of the cluster can be reached
+        runbook_url: docs/guides/runbook.md#requests-get-no-decision
+    - {exp_labels: {severity: critical}, exp_annotations: *down}
 - name: one request in a quiet cluster fails
   interval: 1m
   input_series:
@@ -264,3 +303,4 @@ tests:
   alert_rule_test:
   - {eval_time: 1h, alertname: QuorateRequestsUndecided, exp_alerts: []}
   - {eval_time: 1h, alertname: QuorateDecisionsSlow, exp_alerts: []}
+  - {eval_time: 1h, alertname: QuorateDecisionsOftenSlow, exp_alerts: []}

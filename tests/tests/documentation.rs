@@ -105,7 +105,7 @@ fn every_relative_link_resolves_to_a_file_and_a_heading() {
 #[test]
 fn every_alert_links_to_a_page_and_a_heading() {
     let alerts = repository_text("helm/quorate/files/alerts.yaml");
-    let links: Vec<_> = alerts.lines().filter_map(|line| line.trim().strip_prefix("runbook: ")).collect();
+    let links: Vec<_> = alerts.lines().filter_map(|line| line.trim().strip_prefix("runbook_url: ")).collect();
     assert_eq!(links.len(), alerts.matches("- alert: ").count());
     for link in links {
         let (page, anchor) = link.split_once('#').unwrap_or((link, ""));

@@ -1,5 +1,6 @@
 # Alerts for Prometheus: the chart installs them (metrics.rules), and others load this file as `rule_files`. One alert
-# concerns a whole cluster, except where its text names a node. docs/guides/runbook.md says what to do about each.
+# concerns a whole cluster, except where its text names a node. The runbook says what to do about each; the chart
+# replaces its path with metrics.rules.runbookUrl.
 groups:
 - name: quorate-limiters
   rules:
@@ -16,7 +17,7 @@ groups:
     labels: {severity: critical}
     annotations:
       summary: '{{ $value | humanizePercentage }} of the requests get no decision'
-      runbook: docs/guides/runbook.md#requests-get-no-decision
+      runbook_url: docs/guides/runbook.md#requests-get-no-decision
   - alert: QuorateRequestsOftenUndecided
     expr: >-
       (sum by (namespace, app_kubernetes_io_instance) (rate(quorate_unavailable_total[6h])) /
@@ -28,8 +29,8 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: '{{ $value | humanizePercentage }} of the requests got no decision in the last 6 hours'
-      runbook: docs/guides/runbook.md#requests-get-no-decision
-  # 99 % of all decisions take less than 100 ms.
+      runbook_url: docs/guides/runbook.md#requests-get-no-decision
+  # 99 % of all decisions take less than 100 ms. The budget burns at the same two rates.
   - alert: QuorateDecisionsSlow
     expr: >-
       (1 - sum by (namespace, app_kubernetes_io_instance) (rate(quorate_decision_seconds_bucket{le="0.1"}[1h])) /
@@ -41,26 +42,43 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: '{{ $value | humanizePercentage }} of the decisions take longer than 100 ms'
-      runbook: docs/guides/runbook.md#decisions-are-slow
+      runbook_url: docs/guides/runbook.md#decisions-are-slow
+  - alert: QuorateDecisionsOftenSlow
+    expr: >-
+      (1 - sum by (namespace, app_kubernetes_io_instance) (rate(quorate_decision_seconds_bucket{le="0.1"}[6h])) /
+      sum by (namespace, app_kubernetes_io_instance) (rate(quorate_decision_seconds_count[6h])) > 6 * 0.01)
+      and
+      (1 - sum by (namespace, app_kubernetes_io_instance) (rate(quorate_decision_seconds_bucket{le="0.1"}[30m])) /
+      sum by (namespace, app_kubernetes_io_instance) (rate(quorate_decision_seconds_count[30m])) > 6 * 0.01)
+      and sum by (namespace, app_kubernetes_io_instance) (increase(quorate_decision_seconds_count[6h])) > 100
+    labels: {severity: warning}
+    annotations:
+      summary: '{{ $value | humanizePercentage }} of the decisions took longer than 100 ms in the last 6 hours'
+      runbook_url: docs/guides/runbook.md#decisions-are-slow
   - alert: QuorateNoLeader
     expr: max by (namespace, app_kubernetes_io_instance) (quorate_raft_has_leader) == 0
     for: 30s
     labels: {severity: critical}
     annotations:
       summary: no node knows a leader, so the cluster decides nothing
-      runbook: docs/guides/runbook.md#requests-get-no-decision
-  # Not after a cluster was deleted: its operator then reports no cluster that is not ready.
+      runbook_url: docs/guides/runbook.md#requests-get-no-decision
+  # Not if an active operator has managed this cluster and does not report it as not ready: then it was deleted.
   - alert: QuorateClusterDown
     expr: >-
-      (max by (namespace, app_kubernetes_io_instance) (last_over_time(quorate_raft_has_leader[1h]))
-      unless max by (namespace, app_kubernetes_io_instance) (quorate_raft_has_leader))
-      unless on () (sum(quorate_operator_leading) > 0
-      unless on () sum(quorate_operator_objects{kind="RateLimitCluster", condition="Ready", status="False"}) > 0)
+      max by (namespace, app_kubernetes_io_instance) (
+      label_join(
+      max by (namespace, app_kubernetes_io_instance) (last_over_time(quorate_raft_has_leader[1h]))
+      unless max by (namespace, app_kubernetes_io_instance) (quorate_raft_has_leader),
+      "cluster", "/", "namespace", "app_kubernetes_io_instance")
+      unless on (cluster) (
+      (last_over_time(quorate_operator_cluster_condition{condition="Ready"}[2h])
+      unless on (cluster) quorate_operator_cluster_condition{condition="Ready"} == 0)
+      and on () sum(quorate_operator_leading) > 0))
     for: 2m
     labels: {severity: critical}
     annotations:
       summary: no node of the cluster can be reached
-      runbook: docs/guides/runbook.md#requests-get-no-decision
+      runbook_url: docs/guides/runbook.md#requests-get-no-decision
   - alert: QuorateNodeDown
     expr: >-
       max by (namespace, app_kubernetes_io_instance) (sum without (role) (quorate_raft_members) - quorate_gossip_peers)
@@ -69,45 +87,45 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: 'members of the cluster that do not answer: {{ $value }}'
-      runbook: docs/guides/runbook.md#a-node-is-down
+      runbook_url: docs/guides/runbook.md#a-node-is-down
   - alert: QuorateNodeNotReady
     expr: quorate_ready == 0
     for: 10m
     labels: {severity: warning}
     annotations:
       summary: the node {{ or $labels.pod $labels.instance }} answers no requests
-      runbook: docs/guides/runbook.md#a-node-is-not-ready
+      runbook_url: docs/guides/runbook.md#a-node-is-not-ready
   - alert: QuorateElectionsRepeat
     expr: max by (namespace, app_kubernetes_io_instance) (changes(quorate_raft_term[10m])) > 3
     labels: {severity: warning}
     annotations:
       summary: the cluster elected a leader {{ $value }} times in 10 minutes
-      runbook: docs/guides/runbook.md#elections-repeat
+      runbook_url: docs/guides/runbook.md#elections-repeat
   - alert: QuorateDiskSpaceLow
     expr: quorate_storage_short_of_room == 1
     for: 1m
     labels: {severity: critical}
     annotations:
       summary: the disk of the node {{ or $labels.pod $labels.instance }} is nearly full
-      runbook: docs/guides/runbook.md#disk-space-is-low
+      runbook_url: docs/guides/runbook.md#disk-space-is-low
   - alert: QuorateCertificateExpires
     expr: quorate_certificate_expires_seconds - time() < 7 * 86400
     labels: {severity: warning}
     annotations:
       summary: the {{ $labels.port }} certificate of {{ or $labels.pod $labels.instance }} expires within a week
-      runbook: docs/guides/runbook.md#a-certificate-expires
+      runbook_url: docs/guides/runbook.md#a-certificate-expires
   - alert: QuorateOldData
     expr: increase(quorate_raft_older_disk_frames_total[10m]) > 0
     labels: {severity: warning}
     annotations:
       summary: a node runs on an older copy of its data, as {{ or $labels.pod $labels.instance }} notices
-      runbook: docs/guides/runbook.md#a-node-has-old-or-copied-data
+      runbook_url: docs/guides/runbook.md#a-node-has-old-or-copied-data
   - alert: QuorateBug
     expr: increase(quorate_admission_unexpected_outcomes_total[10m]) > 0
     labels: {severity: warning}
     annotations:
       summary: the node {{ or $labels.pod $labels.instance }} got answers that it did not expect
-      runbook: docs/guides/runbook.md#a-node-reports-a-bug
+      runbook_url: docs/guides/runbook.md#a-node-reports-a-bug
 - name: quorate-operator
   rules:
   - alert: QuorateOperatorMissing
@@ -118,18 +136,18 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: no operator is active. Clusters continue, but are neither changed nor repaired
-      runbook: docs/guides/runbook.md#no-operator-is-active
+      runbook_url: docs/guides/runbook.md#no-operator-is-active
   - alert: QuorateClusterNotReady
-    expr: sum(quorate_operator_objects{kind="RateLimitCluster", condition="Ready", status="False"}) > 0
+    expr: max by (cluster) (quorate_operator_cluster_condition{condition="Ready"}) == 0
     for: 15m
     labels: {severity: warning}
     annotations:
-      summary: 'clusters that are not ready: {{ $value }}'
-      runbook: docs/reference/conditions.md
+      summary: the cluster {{ $labels.cluster }} is not ready
+      runbook_url: docs/guides/runbook.md#a-cluster-is-not-ready
   - alert: QuoratePoliciesNotEnforced
     expr: sum(quorate_operator_objects{kind="QuotaPolicy", condition="Enforced", status="False"}) > 0
     for: 15m
     labels: {severity: warning}
     annotations:
       summary: 'policies that are not enforced: {{ $value }}'
-      runbook: docs/reference/conditions.md
+      runbook_url: docs/guides/runbook.md#policies-are-not-enforced

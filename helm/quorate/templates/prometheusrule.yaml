@@ -9,6 +9,7 @@ metadata:
     {{- with .Values.metrics.rules.labels }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
+{{- $path := "docs/guides/runbook.md" }}
 spec:
-{{ .Files.Get "files/alerts.yaml" | indent 2 }}
+{{ .Files.Get "files/alerts.yaml" | replace $path (.Values.metrics.rules.runbookUrl | default $path) | indent 2 }}
 {{- end }}
