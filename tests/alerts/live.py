@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Runs every query of the dashboards and alerts in a real Prometheus. The waiting times of the alerts are shortened.
 
-live.py nodes RATELIMITER: three nodes get requests. No panel may then be empty, and no alert may fire. Then two of them are
-killed: the alerts for that must fire, and no others.
+live.py nodes RATELIMITER: three nodes get requests. No panel, variable or selector may then be empty, and no alert may fire.
+Then two of them are killed: the alerts for that must fire, and no others.
 
 live.py operator ADDRESS COMMAND: the same for a running operator, one of whose clusters is not ready, and one of whose
 policies is not enforced. The command must change another policy each time.
@@ -31,8 +31,10 @@ spec: { limits: [{ name: day, algorithm: FixedWindow, limit: 10, window: 24h }] 
 """
 # What fires when two of three nodes are gone. The others have no leader, and leave requests undecided.
 EXPECTED = {"QuorateNoLeader", "QuorateNodeDown", "QuorateRequestsUndecided", "QuorateRequestsOftenUndecided"}
-# Fires later, when enough requests have waited.
-POSSIBLE = {"QuorateDecisionsSlow"}
+# These fire later, when enough requests have waited.
+POSSIBLE = {"QuorateDecisionsSlow", "QuorateDecisionsOftenSlow"}
+# It has no series before the first error, and a test cannot rely on one.
+RARE = {"quorate_operator_errors_total"}
 
 
 def get(url, method="GET"):
@@ -78,13 +80,41 @@ def query(expression):
     return answer["data"]["result"]
 
 
-def panels(of_operator):
-    """The queries of all panels, for all clusters and policies."""
+def dashboards(of_operator):
     for path in sorted((REPOSITORY / "helm/quorate/files/dashboards").glob("*.json")):
-        for panel in json.loads(path.read_text())["panels"] if (path.name == "operator.json") == of_operator else []:
+        if (path.name == "operator.json") == of_operator:
+            yield path.name, json.loads(path.read_text())
+
+
+def for_all(expression):
+    """Selects all clusters and policies, as Grafana does at first."""
+    return re.sub(r"\$(namespace|cluster|policy)\b", ".*", expression).replace("$__rate_interval", "10s")
+
+
+def panels(of_operator):
+    """The queries of all panels."""
+    for name, dashboard in dashboards(of_operator):
+        for panel in dashboard["panels"]:
             for target in panel["targets"]:
-                expression = re.sub(r"\$(namespace|cluster|policy)\b", ".*", target["expr"])
-                yield f"{path.name}: {panel['title']}", expression.replace("$__rate_interval", "10s")
+                yield f"{name}: {panel['title']}", for_all(target["expr"])
+
+
+def variables(of_operator):
+    """For each variable, a query for the series that have its label. `label_values` is a function of Grafana."""
+    for name, dashboard in dashboards(of_operator):
+        for variable in dashboard["templating"]["list"]:
+            if variable["type"] == "query":
+                selector, label = re.fullmatch(r"label_values\((.+), (\w+)\)", variable["query"]).groups()
+                yield f"{name}: ${variable['name']}", f'{for_all(selector)} and on ({label}) {{{label}!=""}}'
+
+
+def selectors(of_operator):
+    """The selectors in panels and alerts. A wrong one goes unnoticed in an alert, or in front of `or vector(0)`."""
+    alerts = (REPOSITORY / "helm/quorate/files/alerts.yaml").read_text()
+    text = " ".join([alerts, *(expression for _, expression in panels(of_operator))])
+    for selector in sorted(set(re.findall(r"\bquorate_\w+(?:\{[^}]*\})?", text)) - RARE):
+        if selector.startswith("quorate_operator_") == of_operator:
+            yield selector, selector
 
 
 def is_empty(expression):
@@ -122,12 +152,14 @@ def start_prometheus(cleanup, folder, targets):
 
 
 def expect_panels(work, of_operator=False):
+    queries = [*panels(of_operator), *variables(of_operator), *selectors(of_operator)]
+
     def empty():
         work()
-        return [name for name, expression in panels(of_operator) if is_empty(expression)]
+        return [name for name, expression in queries if is_empty(expression)]
 
-    until("every panel shows something", empty)
-    print(f"figure: queries of panels with results: {len(list(panels(of_operator)))}")
+    until("every panel, variable and selector has results", empty)
+    print(f"figure: queries of panels, variables and selectors with results: {len(queries)}")
 
 
 def test_nodes(cleanup, folder, program):
