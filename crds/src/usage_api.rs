@@ -119,6 +119,8 @@ pub struct UsageAnswer {
     pub restarted: usize,
     /// Those with the most hits first.
     pub policies: Vec<PolicyUsage>,
+    /// How many more were used. None of them has more hits than the last of `policies`.
+    pub policies_omitted: usize,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

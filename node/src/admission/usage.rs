@@ -1,6 +1,10 @@
-//! Who uses the quotas: the heaviest clients of each policy on this node in the last 10 to 20 minutes. And a log of
-//! denied requests, as a sample.
+//! Who uses the quotas: the hits of each policy on this node in the last 10 to 20 minutes, and its heaviest clients. And a
+//! log of denied requests, as a sample.
+//!
+//! The hits of every policy are exact. Sketches of clients take more memory, so they go to the busiest policies if there
+//! is not enough for all.
 
+use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::mem;
 use std::sync::Arc;
@@ -8,26 +12,42 @@ use std::time::Duration;
 
 use openraft_rt::Instant as _;
 use parking_lot::{Mutex, RwLock};
-use quorate_limits::{Decision, LimitState, Matched, PolicyId, PolicyName, Request, Rules};
+use quorate_limits::{Decision, LimitState, Matched, Policy, PolicyId, PolicyName, Request, Rules};
 
 use super::heavy_clients::{Ending, HeavyClients};
-use crate::peers::usage::{PolicyUsage, REPORTED_CLIENTS, UsageAnswer};
+use crate::peers::usage::{PolicyUsage, REPORTED_CLIENTS, REPORTED_POLICIES, UsageAnswer};
 use crate::platform::{Instant, Platform};
 
 /// Clients are counted for so long, and remembered for as long again.
 const PERIOD: Duration = Duration::from_mins(10);
-/// The number of policies whose clients are counted: the first that are used in a period. Together they take at most 30 MiB.
-const POLICIES_MAX: usize = 256;
+/// The memory for the sketches of one period: enough for 2,000 policies that count by two keys.
+const SKETCHES_BYTES_MAX: usize = 64 << 20;
+/// The minimum interval between two reassignments of sketches, each of which reads all policies.
+const REASSIGN_INTERVAL: Duration = Duration::from_secs(5);
 /// The minimum interval between two log lines about the same policy.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 type Policies<P> = HashMap<PolicyId, Arc<Mutex<Counted<P>>>>;
 
+/// The size of a full sketch, in which every value has the maximum length.
+const fn sketch_bytes(keys: usize) -> usize {
+    15_000 + keys * 8_800
+}
+
+#[derive(Clone, Copy, Default)]
+struct Totals {
+    hits: u64,
+    denied: u64,
+}
+
 /// What is counted for one policy.
 struct Counted<P: Platform> {
     /// The policy's keys, whose values name the clients.
     keys: Vec<String>,
-    clients: HeavyClients,
+    sketch: Option<HeavyClients>,
+    all: Totals,
+    /// The part of `all` that the sketch does not contain.
+    unlisted: Totals,
     /// Denials since the last log line, and when that was.
     unlogged: u64,
     logged: Option<Instant<P>>,
@@ -39,14 +59,20 @@ struct Periods<P: Platform> {
     began_before: Instant<P>,
     now: Policies<P>,
     before: Policies<P>,
+    /// What is left of [`SKETCHES_BYTES_MAX`] in this period.
+    free_bytes: usize,
 }
 
-pub struct Usage<P: Platform>(RwLock<Periods<P>>);
+pub struct Usage<P: Platform> {
+    periods: RwLock<Periods<P>>,
+    reassigned: Mutex<Option<Instant<P>>>,
+}
 
 impl<P: Platform> Default for Usage<P> {
     fn default() -> Self {
         let (began, now, before) = (P::now(), HashMap::new(), HashMap::new());
-        Self(RwLock::new(Periods { began, began_before: began, now, before }))
+        let periods = Periods { began, began_before: began, now, before, free_bytes: SKETCHES_BYTES_MAX };
+        Self { periods: RwLock::new(periods), reassigned: Mutex::new(None) }
     }
 }
 
@@ -76,70 +102,127 @@ impl<P: Platform> Usage<P> {
             if !decision.admitted && ending != Ending::Denied {
                 continue;
             }
-            let Some(counted) = self.policy(charge.policy) else { continue };
+            let counted = self.policy(rules, charge.policy, &policy.count_by);
             let values = policy.count_by.iter().map(|key| descriptor.value(key).unwrap_or(""));
             let mut counted = counted.lock();
             if counted.keys != policy.count_by {
-                counted.keys.clone_from(&policy.count_by);
-                counted.clients = HeavyClients::default();
+                // Its sketch was granted for the old keys.
+                *counted = Counted::new(&policy.count_by, None);
             }
-            counted.clients.note(*id, hits, ending, values.clone());
             if ending == Ending::Denied && tracing::enabled!(target: "denials", tracing::Level::DEBUG) {
-                counted.log_denial(&policy.name, &policy.count_by, values);
+                counted.log_denial(&policy.name, &policy.count_by, values.clone());
+            }
+            counted.all.add(hits, ending);
+            if let Some(sketch) = &mut counted.sketch {
+                sketch.note(*id, hits, ending, values);
+                continue;
+            }
+            counted.unlisted.add(hits, ending);
+            drop(counted);
+            let is_due = P::is_due(&mut self.reassigned.lock(), REASSIGN_INTERVAL);
+            if is_due {
+                self.periods.write().reassign(rules);
             }
         }
     }
 
-    fn policy(&self, id: PolicyId) -> Option<Arc<Mutex<Counted<P>>>> {
+    fn policy(&self, rules: &Rules, id: PolicyId, keys: &[String]) -> Arc<Mutex<Counted<P>>> {
         {
-            let periods = self.0.read();
-            let known = periods.now.get(&id);
-            let is_settled = known.is_some() || periods.now.len() >= POLICIES_MAX;
-            if is_settled && P::now().saturating_duration_since(periods.began) < PERIOD {
-                return known.cloned();
+            let periods = self.periods.read();
+            if let Some(known) = periods.now.get(&id)
+                && P::now().saturating_duration_since(periods.began) < PERIOD
+            {
+                return Arc::clone(known);
             }
         }
-        let mut periods = self.0.write();
+        let mut periods = self.periods.write();
         periods.advance();
-        if periods.now.len() >= POLICIES_MAX && !periods.now.contains_key(&id) {
-            return None;
+        // Only deleted policies can exceed this number.
+        if periods.now.len() > Policy::COUNT_MAX as usize {
+            periods.reassign(rules);
         }
-        let clients = HeavyClients::default();
-        let new = || Arc::new(Mutex::new(Counted { keys: Vec::new(), clients, unlogged: 0, logged: None }));
-        Some(Arc::clone(periods.now.entry(id).or_insert_with(new)))
+        let Periods { now, free_bytes, .. } = &mut *periods;
+        Arc::clone(now.entry(id).or_insert_with(|| {
+            let sketch = reserve(free_bytes, keys).then(HeavyClients::default);
+            Arc::new(Mutex::new(Counted::new(keys, sketch)))
+        }))
     }
 
-    /// What was counted for one policy, or for all.
+    /// What was counted for one policy, or for all. Of all policies, only the busiest come with their clients.
     pub fn answer(&self, rules: &Rules, policy: Option<&PolicyName>) -> UsageAnswer {
-        self.0.write().advance();
-        let periods = self.0.read();
-        let mut answer =
-            UsageAnswer { span: P::now().saturating_duration_since(periods.began_before), ..UsageAnswer::default() };
-        for (id, counted) in periods.before.iter().chain(&periods.now) {
-            // Otherwise the policy was deleted.
+        self.periods.write().advance();
+        // Decisions must not wait for the lock while clients are copied.
+        let (began, periods) = {
+            let periods = self.periods.read();
+            (periods.began_before, [periods.before.clone(), periods.now.clone()])
+        };
+        let mut used = HashMap::<_, (&Policy, Vec<_>)>::new();
+        for (id, counted) in periods.iter().flatten() {
+            // Otherwise the policy was deleted, or counts by other keys now.
             if let Some(known) = rules.policy(*id)
                 && policy.is_none_or(|wanted| *wanted == known.name)
+                && counted.lock().keys == known.count_by
             {
-                let counted = counted.lock();
-                if counted.keys == known.count_by {
-                    let usage: &mut PolicyUsage = answer.policies.entry(known.name.clone()).or_default();
-                    counted.clients.add_to(usage);
-                }
+                used.entry(id).or_insert_with(|| (known, Vec::new())).1.push(counted);
             }
         }
-        if policy.is_none() {
-            answer.shorten(REPORTED_CLIENTS);
+        let mut used: Vec<_> = used.into_values().collect();
+        used.sort_by_cached_key(|&(known, ref counts)| {
+            (Reverse(counts.iter().map(|counted| counted.lock().all.hits).sum::<u64>()), &known.name)
+        });
+        let mut answer = UsageAnswer { span: P::now().saturating_duration_since(began), ..UsageAnswer::default() };
+        for (rank, (known, counts)) in used.into_iter().enumerate() {
+            let usage = answer.policies.entry(known.name.clone()).or_default();
+            for counted in counts {
+                counted.lock().add_to(usage, rank < REPORTED_POLICIES);
+            }
+            if policy.is_none() {
+                usage.shorten(REPORTED_CLIENTS);
+            }
         }
         answer
     }
 }
 
+/// Takes the memory for a sketch, if so much is free.
+fn reserve(free_bytes: &mut usize, keys: &[String]) -> bool {
+    free_bytes.checked_sub(sketch_bytes(keys.len())).map(|left| *free_bytes = left).is_some()
+}
+
+impl Totals {
+    fn add(&mut self, hits: u64, ending: Ending) {
+        self.hits += hits;
+        self.denied += if ending == Ending::Denied { hits } else { 0 };
+    }
+}
+
 impl<P: Platform> Periods<P> {
+    /// Forgets deleted policies, and gives the sketches to the busiest.
+    fn reassign(&mut self, rules: &Rules) {
+        self.now.retain(|id, _| rules.policy(*id).is_some());
+        let mut policies: Vec<_> = self.now.iter().collect();
+        // A sketch moves only to a policy with twice the hits. Similar policies would take it from each other in turns.
+        policies.sort_by_cached_key(|(id, counted)| {
+            let counted = counted.lock();
+            (Reverse(counted.all.hits.saturating_mul(if counted.sketch.is_some() { 2 } else { 1 })), **id)
+        });
+        self.free_bytes = SKETCHES_BYTES_MAX;
+        for (_, counted) in policies {
+            let counted = &mut *counted.lock();
+            if reserve(&mut self.free_bytes, &counted.keys) {
+                counted.sketch.get_or_insert_default();
+            } else {
+                (counted.sketch, counted.unlisted) = (None, counted.all);
+            }
+        }
+    }
+
     /// Begins a new period if the last one is over.
     fn advance(&mut self) {
         let elapsed = P::now().saturating_duration_since(self.began);
         if elapsed >= PERIOD {
             self.before = mem::take(&mut self.now);
+            self.free_bytes = SKETCHES_BYTES_MAX;
             self.began_before = mem::replace(&mut self.began, P::now());
             if elapsed >= 2 * PERIOD {
                 self.before.clear();
@@ -150,6 +233,25 @@ impl<P: Platform> Periods<P> {
 }
 
 impl<P: Platform> Counted<P> {
+    fn new(keys: &[String], sketch: Option<HeavyClients>) -> Self {
+        let none = Totals::default();
+        Self { keys: keys.to_vec(), sketch, all: none, unlisted: none, unlogged: 0, logged: None }
+    }
+
+    /// Hits without a client may be those of any client, so they are a part of the error.
+    fn add_to(&self, usage: &mut PolicyUsage, with_clients: bool) {
+        let unlisted = match &self.sketch {
+            Some(sketch) if with_clients => {
+                sketch.add_to(usage);
+                self.unlisted
+            }
+            _ => self.all,
+        };
+        usage.hits += unlisted.hits;
+        usage.denied += unlisted.denied;
+        usage.error += unlisted.hits;
+    }
+
     /// Logs a denied request, unless another one was logged recently.
     fn log_denial<'a>(&mut self, policy: &PolicyName, keys: &[String], values: impl Iterator<Item = &'a str>) {
         self.unlogged += 1;

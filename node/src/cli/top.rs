@@ -102,8 +102,12 @@ fn clients(usage: &UsageAnswer, rates: &BTreeMap<String, u64>) -> String {
         }
     }
     let mut text = columns(&rows);
-    if usage.policies.len() > POLICIES_MAX {
-        let _ = writeln!(text, "… and {} more policies", usage.policies.len() - POLICIES_MAX);
+    let more = usage.policies.len().saturating_sub(POLICIES_MAX) + usage.policies_omitted;
+    if more > 0 {
+        let _ = writeln!(text, "… and {more} more policies");
+    }
+    if let Some(error @ 1..) = usage.policies.iter().take(POLICIES_MAX).map(|policy| policy.error).max() {
+        let _ = writeln!(text, "the hits of a client may be wrong by up to {error}");
     }
     let minutes = usage.seconds.div_ceil(60);
     let _ = write!(text, "in the last {minutes} min, from {} of {} members", usage.reporting, usage.members);
@@ -122,8 +126,15 @@ mod tests {
     fn usage(hits: u64) -> UsageAnswer {
         let client =
             ClientUsage { client: [("client_id".to_owned(), "a".to_owned())].into(), hits, denied: 2, near_limit: 9 };
-        let policy = PolicyUsage { policy: "shop/p".to_owned(), hits, denied: 2, error: 0, clients: vec![client] };
-        UsageAnswer { seconds: 600, members: 3, reporting: 2, restarted: 1, policies: vec![policy] }
+        let policy = PolicyUsage { policy: "shop/p".to_owned(), hits, denied: 2, error: 1, clients: vec![client] };
+        UsageAnswer {
+            seconds: 600,
+            members: 3,
+            reporting: 2,
+            restarted: 1,
+            policies: vec![policy],
+            policies_omitted: 7,
+        }
     }
 
     #[test]
@@ -133,6 +144,8 @@ mod tests {
 POLICY AND CLIENTS  ADMITTED  DENIED  NEAR LIMIT  PER SECOND
 shop/p                    98       2                      40
   client_id=a             98       2           9
+… and 7 more policies
+the hits of a client may be wrong by up to 1
 in the last 10 min, from 2 of 3 members; 1 restarted and lost its earlier counts
 ";
         assert_eq!(clients(&usage(100), &rates), expected);

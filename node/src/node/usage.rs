@@ -21,7 +21,7 @@ pub struct ClusterUsage {
 }
 
 impl<P: Platform> Node<P> {
-    /// The recent use of one policy, or of those that are used most. Every member counts the requests that it received.
+    /// The recent use of one policy, or of all. Every member counts the requests that it received.
     pub async fn usage(&self, policy: Option<&PolicyName>) -> ClusterUsage {
         let link = self.consensus.link();
         let members = self.consensus.view().membership.members;

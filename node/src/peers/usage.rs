@@ -16,8 +16,9 @@ use crate::transport::Lane;
 /// the API gets. With more reported than returned, those that are returned are nearly exact.
 pub const REPORTED_CLIENTS: usize = 50;
 pub const RETURNED_CLIENTS: usize = 10;
-/// Policies in such an answer.
-pub const POLICIES_MAX: usize = 100;
+/// The same for policies. A node reports the hits of all its policies, and the clients of the busiest.
+pub const REPORTED_POLICIES: usize = 200;
+pub const RETURNED_POLICIES: usize = 100;
 
 /// What requests have asked for under a policy. Not the hits of requests that another policy denied.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,6 +66,12 @@ impl PolicyUsage {
         });
         self.clients.sort_by_key(|client| std::cmp::Reverse(client.hits));
     }
+
+    /// Leaves only this number of clients. The others are missing when answers are added, so they are a part of the error.
+    pub fn shorten(&mut self, clients: usize) {
+        self.error += self.clients.get(clients).map_or(0, |client| client.hits);
+        self.clients.truncate(clients);
+    }
 }
 
 impl UsageAnswer {
@@ -77,18 +84,6 @@ impl UsageAnswer {
             policy.denied += denied;
             policy.error += error;
             policy.add_clients(clients.into_iter());
-        }
-    }
-
-    /// Leaves only the policies with the most hits, and this number of clients of each. What it leaves out is missing when
-    /// answers are added, so it is a part of the error.
-    pub fn shorten(&mut self, clients: usize) {
-        let mut policies: Vec<_> = std::mem::take(&mut self.policies).into_iter().collect();
-        policies.sort_by_key(|(_, policy)| std::cmp::Reverse(policy.hits));
-        self.policies.extend(policies.into_iter().take(POLICIES_MAX));
-        for policy in self.policies.values_mut() {
-            policy.error += policy.clients.get(clients).map_or(0, |client| client.hits);
-            policy.clients.truncate(clients);
         }
     }
 }

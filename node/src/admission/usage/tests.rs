@@ -1,11 +1,23 @@
-use quorate_limits::{Batch, Part, Settings, StateMachine};
+use quorate_limits::{Batch, KeyMatch, Part, Settings, StateMachine, ValueMatch};
 
 use super::*;
 use crate::doors::http::testing::{admits, exceeded, policy};
 use crate::platform::Tokio;
 
 fn rules(policies: usize) -> Arc<Rules> {
-    let policies = (0..policies).map(|i| policy(&format!("p{i}"), &[("day", 1, 1000)])).collect();
+    rules_of((0..policies).map(|i| policy(&format!("p{i}"), &[("day", 1, 1000)])).collect())
+}
+
+/// Policies `p0` and so on, for the clients whose names begin with `0:` and so on.
+fn separate_rules(policies: usize) -> Arc<Rules> {
+    let of = |number| Policy {
+        matches: vec![KeyMatch { key: "client_id".to_owned(), value: ValueMatch::Prefix(format!("{number}:")) }],
+        ..policy(&format!("p{number}"), &[("day", 1, 1000)])
+    };
+    rules_of((0..policies).map(of).collect())
+}
+
+fn rules_of(policies: Vec<Policy>) -> Arc<Rules> {
     let settings = Settings { secret: [7; 16], counters_max: 1000 };
     let mut machine = StateMachine::new(Settings::default());
     machine.apply(&Batch { parts: vec![Part::Bootstrap { settings, policies }], ..Batch::default() });
@@ -49,12 +61,57 @@ async fn denied_request_counts_only_for_the_policy_that_denies_it() {
     assert_eq!((policy.hits, policy.denied, policy.clients[0].denied), (1, 1, 1));
 }
 
+/// The hits, the error and the number of clients of the policy with this number.
+fn counted(answer: &UsageAnswer, number: usize) -> (u64, u64, usize) {
+    let usage = &answer.policies[&policy(&format!("p{number}"), &[]).name];
+    (usage.hits, usage.error, usage.clients.len())
+}
+
+fn sketches(usage: &Usage<Tokio>) -> usize {
+    usage.periods.read().now.values().filter(|counted| counted.lock().sketch.is_some()).count()
+}
+
 #[tokio::test]
-async fn clients_of_a_bounded_number_of_policies_are_counted() {
-    let (usage, rules) = (Usage::default(), rules(POLICIES_MAX + 5));
-    note(&usage, &rules, "a", true);
-    assert_eq!(usage.0.read().now.len(), POLICIES_MAX);
-    assert_eq!(hits(&usage, &rules).len(), crate::peers::usage::POLICIES_MAX);
+async fn last_of_two_thousand_policies_is_exact_and_lighter_ones_have_an_error() {
+    let (usage, rules) = (Usage::default(), separate_rules(2000));
+    for number in (0..2000).chain([1999; 4]) {
+        note(&usage, &rules, &format!("{number}:a"), true);
+    }
+    let answer = usage.answer(&rules, None);
+    assert_eq!((answer.policies.len(), counted(&answer, 1999)), (2000, (5, 0, 1)));
+    assert_eq!(answer.policies.values().filter(|policy| policy.error == 0).count(), REPORTED_POLICIES);
+    assert_eq!(counted(&answer, 999), (1, 1, 0), "its clients are not reported");
+    assert_eq!(counted(&usage.answer(&rules, Some(&policy("p999", &[]).name)), 999), (1, 0, 1));
+    assert!(2000 * sketch_bytes(2) <= SKETCHES_BYTES_MAX);
+}
+
+#[tokio::test(start_paused = true)]
+async fn memory_is_used_up_a_busy_policy_takes_the_sketch_of_a_light_one() {
+    let fitting = SKETCHES_BYTES_MAX / sketch_bytes(1);
+    let (usage, rules) = (Usage::default(), separate_rules(fitting + 1));
+    for number in (0..fitting).chain([fitting; 10]) {
+        note(&usage, &rules, &format!("{number}:a"), false);
+    }
+    assert_eq!(counted(&usage.answer(&rules, None), fitting), (10, 10, 0));
+    tokio::time::advance(REASSIGN_INTERVAL).await;
+    for _ in 0..90 {
+        note(&usage, &rules, &format!("{fitting}:a"), false);
+    }
+    let answer = usage.answer(&rules, None);
+    assert_eq!((counted(&answer, fitting), sketches(&usage)), ((100, 11, 1), fitting));
+    let totals = answer.policies.values().map(|policy| (policy.hits, policy.denied));
+    assert_eq!(totals.filter(|totals| *totals == (1, 1)).count(), fitting, "no policy has lost its hits");
+}
+
+#[tokio::test]
+async fn deleted_policies_free_their_sketches() {
+    let (usage, rules) = (Usage::<Tokio>::default(), separate_rules(3));
+    for number in 0..3 {
+        note(&usage, &rules, &format!("{number}:a"), true);
+    }
+    let mut periods = usage.periods.write();
+    periods.reassign(&separate_rules(1));
+    assert_eq!((periods.now.len(), periods.free_bytes), (1, SKETCHES_BYTES_MAX - sketch_bytes(1)));
 }
 
 #[tokio::test]
@@ -66,13 +123,4 @@ async fn clients_that_are_not_reported_are_a_part_of_the_error() {
     let name = rules.policies().next().unwrap().3.name.clone();
     let errors = [None, Some(&name)].map(|policy| usage.answer(&rules, policy).policies[&name].error);
     assert_eq!(errors, [1, 0]);
-}
-
-#[test]
-fn busiest_policy_is_listed_although_the_others_tie() {
-    let used = |name: &str, hits| (policy(name, &[]).name, PolicyUsage { hits, ..PolicyUsage::default() });
-    let policies = (0..105).map(|number| used(&format!("p{number}"), 1)).chain([used("z", 5000)]).collect();
-    let mut answer = UsageAnswer { policies, ..UsageAnswer::default() };
-    answer.shorten(10);
-    assert_eq!(answer.policies.values().map(|policy| policy.hits).sum::<u64>(), 5099);
 }

@@ -99,7 +99,7 @@ fn to_csv(usage: &UsageAnswer) -> String {
     csv
 }
 
-/// Leaves out policies of domains that the sender may not use.
+/// Lists the busiest policies of the domains that the sender may use.
 fn to_answer(counted: ClusterUsage, rules: &Rules, sender: &Sender) -> UsageAnswer {
     let ClusterUsage { usage, members, reporting, restarted } = counted;
     let client = |keys: &[String], usage: usage::ClientUsage| ClientUsage {
@@ -121,5 +121,7 @@ fn to_answer(counted: ClusterUsage, rules: &Rules, sender: &Sender) -> UsageAnsw
         })
         .collect();
     policies.sort_by_key(|policy| std::cmp::Reverse(policy.hits));
-    UsageAnswer { seconds: usage.span.as_secs(), members, reporting, restarted, policies }
+    let policies_omitted = policies.len().saturating_sub(usage::RETURNED_POLICIES);
+    policies.truncate(usage::RETURNED_POLICIES);
+    UsageAnswer { seconds: usage.span.as_secs(), members, reporting, restarted, policies, policies_omitted }
 }
