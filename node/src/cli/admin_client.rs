@@ -4,6 +4,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -31,6 +32,8 @@ use crate::security::{Stream, client_config};
 pub(super) const ADMIN_PORT: u16 = 20101;
 /// How long a node may take to answer a question. It waits for other nodes for less than a second.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a command waits for an answer before it says so.
+const SILENCE_MAX: Duration = Duration::from_secs(2);
 /// How long a change may take: longer than a node itself waits for it to take effect.
 pub(super) const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
 const ANSWER_BYTES_MAX: usize = 64 * 1024 * 1024;
@@ -191,6 +194,16 @@ impl Server {
             }
         }
         self.call(method, path, body, ANSWER_TIMEOUT).await
+    }
+
+    /// Waits for requests to this server. Reports on the standard error if they take long.
+    pub(super) async fn with_progress<T>(&self, requests: impl Future<Output = T>) -> T {
+        let mut requests = pin!(requests);
+        if let Ok(answer) = tokio::time::timeout(SILENCE_MAX, &mut requests).await {
+            return answer;
+        }
+        eprintln!("waiting for {self} to respond…");
+        requests.await
     }
 
     /// Sends a change as JSON. The result is as for [`get`](Self::get).

@@ -43,7 +43,7 @@ pub(super) async fn run(args: &TopArgs) -> Result<(), Failure> {
             let (cluster, usage): (ClusterAnswer, UsageAnswer) = (read(&server, cluster)?, read(&server, usage)?);
             Ok::<_, Failure>((describe(&cluster, not_ready.as_deref()), usage))
         };
-        let (text, now) = match answers.await {
+        let (text, now) = match server.with_progress(answers).await {
             Ok((cluster, usage)) => {
                 let rates = rates(before.as_ref(), &usage);
                 (cluster + "\n" + &clients(&usage, &rates), Some((Instant::now(), usage)))

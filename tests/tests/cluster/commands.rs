@@ -1,10 +1,13 @@
-//! The commands `apply`, `status` and `inspect`, and the messages that new users see first.
+//! The commands `apply`, `status`, `top`, `explain` and `inspect`, and the messages that new users see first.
 
+use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use quorate_tests::client::{Outcome, limit, policy};
-use quorate_tests::cluster::{ClusterBuilder, Node, Signal, TIMEOUT, eventually, run_command};
+use quorate_tests::cluster::{ClusterBuilder, Node, Signal, TIMEOUT, binary, eventually, run_command};
 use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt as _, BufReader};
+use tokio::process::Command;
 
 /// The text of a policy file.
 fn file(name: &str, quota: u64) -> String {
@@ -105,6 +108,32 @@ async fn status_says_why_a_node_is_not_ready_and_how_many_voters_are_missing() {
     node.signal(Signal::CONT);
     assert!(!is_answered && text.contains("did not respond within 5s; ask another node with --server"), "{text}");
     assert!(asked.elapsed() < Duration::from_secs(10), "{:?}", asked.elapsed());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn top_and_explain_report_that_they_wait_and_then_show_the_client() {
+    let cluster = ClusterBuilder::new(1).set("DEFAULT_LIMIT", "5/24h").start().await;
+    let (node, server) = (cluster.node(0), cluster.node(0).data().to_string());
+    for _ in 0..7 {
+        node.client().increment("acme").await;
+    }
+    for (command, expected) in [
+        (&["top"][..], "quorate/default 5 2 - client_id=acme 5 2 1 in the last"),
+        (&["explain", "acme"], "Denied: the limit default of quorate/default has 0 of 5 left"),
+        (&["explain", "client_id=zen", "--hits", "2"], "quorate/default client_id=zen default 3 5"),
+    ] {
+        node.signal(Signal::STOP);
+        let mut program = Command::new(binary());
+        program.args(command).args(["--server", &server]).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let mut program = program.spawn().unwrap();
+        let mut errors = BufReader::new(program.stderr.take().unwrap()).lines();
+        let progress = errors.next_line().await.unwrap();
+        node.signal(Signal::CONT);
+        assert_eq!(progress, Some(format!("waiting for {server} to respond…")));
+        let output = program.wait_with_output().await.unwrap();
+        let words = String::from_utf8(output.stdout).unwrap().split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(output.status.success() && words.contains(expected), "{words} {:?}", errors.next_line().await);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
