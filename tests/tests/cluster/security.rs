@@ -3,10 +3,11 @@
 use std::fs;
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use hyper::Method;
+use quorate_certificates::LEAF_VALID;
 use quorate_tests::certificates::{accept_plain, build_encrypted, create_certificates, new_token, ratelimiter};
 use quorate_tests::client::{Client, Outcome};
 use quorate_tests::cluster::{Cluster, ClusterBuilder, Node, TIMEOUT, binary, eventually};
@@ -211,6 +212,8 @@ async fn tokens_decide_who_may_do_what_and_a_revoked_one_ends_within_seconds() {
     ] {
         assert_eq!(ask(address, method.clone(), path, token).await, status, "{method} {path}");
     }
+    assert_eq!(metric(node, r#"quorate_client_refusals_total{reason="token"}"#).await, 3, "each 401");
+    assert_eq!(metric(node, r#"quorate_client_refusals_total{reason="role"}"#).await, 4, "each 403");
     replace(&tokens, &boss_line);
     eventually(Duration::from_secs(5), "the token is revoked", async || {
         match ask(node.data(), Method::GET, "/rate/check?client_id=a", Some(&shop)).await {
@@ -225,6 +228,16 @@ async fn tokens_decide_who_may_do_what_and_a_revoked_one_ends_within_seconds() {
     // The socket needs none.
     let socket = format!("unix:{}", node.data_dir().join("admin.sock").display());
     assert!(ratelimiter(&["status", "--server", &socket]).contains("node-"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn page_is_off_the_open_data_port_names_no_client() {
+    let cluster = ClusterBuilder::new(1).set("UI", "false").start().await;
+    let node = cluster.node(0);
+    for path in ["/ui", "/ui/page.js", "/ui/page.css", "/v1/usage", "/v1/usage/quorate/default"] {
+        assert_eq!(node.client().get(path).await.unwrap().status, 404, "{path}");
+    }
+    node.admin_client().get("/v1/usage").await.unwrap().expect_status(200);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -255,10 +268,15 @@ async fn reservation_is_known_only_to_clients_of_its_domain() {
 async fn admin_port_with_certificates_obeys_only_the_administrator() {
     let cluster = ClusterBuilder::new(1).set("ADMIN_TLS_DIR", "{dir}/certs/node").build().await;
     let folder = cluster.dir().join("certs");
+    let expiry = || (SystemTime::now() + LEAF_VALID).duration_since(UNIX_EPOCH).unwrap().as_secs();
+    let earliest = expiry();
     create_certificates(&folder, &cluster);
+    let latest = expiry();
     let node = cluster.node(0);
     node.start();
     node.wait_until_ready().await;
+    let expires = metric(node, r#"quorate_certificate_expires_seconds{port="admin"}"#).await;
+    assert!((earliest..=latest).contains(&expires), "{expires} is not in {earliest}..={latest}");
     assert!(Client::new(node.admin()).get("/v1/policies").await.is_err(), "it is not plain HTTP");
     let server = format!("https://{}", node.admin());
     let file = |path: &str| folder.join(path).display().to_string();

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorate_tests::client::{check_body, limit, policy};
-use quorate_tests::cluster::{ClusterBuilder, figure};
+use quorate_tests::cluster::{ClusterBuilder, TIMEOUT, eventually, figure};
 use quorate_tests::load::Load;
 use quorate_tests::many_policies::use_many_policies;
 use serde_json::{Value, json};
@@ -104,7 +104,83 @@ async fn metrics_equal_what_clients_counted_in_every_api_with_leases_and_holds()
         let labels = format!(r#"door="{door}",limit="only",policy="default/{policy}",verdict="{verdict}""#);
         assert_eq!(sum(&cluster, &format!("quorate_decisions_total{{{labels}}}")).await, count, "{labels}");
     }
-    assert!(sum(&cluster, "quorate_leases_requests_total").await > 0);
+    let from_leases = sum(&cluster, "quorate_leases_requests_total").await;
+    assert!((1..=2 * LIMIT).contains(&from_leases), "{from_leases} of {} admitted requests", 2 * LIMIT);
+    put_policies(&cluster, &[hourly_policy("exact", "exact", 100)]).await;
+    assert_ne!(connections[0].2.decide().await, "admit");
+    holder.expect_admitted("exact").await.unwrap();
+    assert_eq!(sum(&cluster, "quorate_leases_requests_total").await, from_leases, "denied and exact requests");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn metrics_count_reservations_locks_and_requests_that_wait_for_them() {
+    let cluster = ClusterBuilder::new(1).start().await;
+    wait_for_reservations(cluster.node(0)).await;
+    let mut client = cluster.node(0).client();
+    for (name, wait) in [("a", "0s"), ("b", "1s"), ("c", "1s")] {
+        let mut hold = check_body(&[("client_id", name)], 1);
+        (hold["ttl"], hold["wait"]) = (json!("1h"), json!(wait));
+        client.post("/v1/holds", &hold).await.unwrap().expect_status(200);
+    }
+    for (name, owner, wait, status) in [("a", "one", "0s", 200), ("b", "one", "0s", 200), ("a", "two", "1s", 409)] {
+        let lock = json!({"owner": owner, "ttl": "1h", "wait": wait});
+        client.post(&format!("/v1/locks/{name}"), &lock).await.unwrap().expect_status(status);
+    }
+    for (metric, value) in [
+        ("quorate_holds", 3),
+        ("quorate_locks", 2),
+        (r#"quorate_wait_seconds_count{for="hold"}"#, 2),
+        (r#"quorate_wait_seconds_count{for="lock"}"#, 1),
+        // It has waited in vain for a whole second.
+        (r#"quorate_wait_seconds_bucket{for="lock",le="0.3"}"#, 0),
+    ] {
+        assert_eq!(client.metric(metric).await.unwrap(), value, "{metric}");
+    }
+}
+
+/// Each policy gets more clients than its sketch has places, with names of the maximum length. Their requests are denied, so
+/// that they take no counters.
+#[tokio::test(flavor = "multi_thread")]
+async fn last_of_two_thousand_policies_is_the_busiest_memory_is_bounded() {
+    let cluster = ClusterBuilder::new(1).exclusive().start().await;
+    use_many_policies(&cluster, "p").await;
+    let (node, mut client) = (cluster.node(0), cluster.node(0).client());
+    let before = node.resident_bytes();
+    for number in 0..101 {
+        let check = |policy| check_body(&[("client_id", &format!("p-{policy}:{number:-<64}"))], 101);
+        for checks in (0..2000).map(check).collect::<Vec<_>>().chunks(1000) {
+            client.post("/v1/check", &json!({ "checks": checks })).await.unwrap().expect_status(200);
+        }
+    }
+    let grown = node.resident_bytes().saturating_sub(before) >> 20;
+    figure(&format!("2000 policies with full sketches of clients: memory grew by {grown} MiB"));
+    // The sketches of one period have 64 MiB. The rest is for the allocator and for the requests themselves.
+    assert!(grown <= 96, "{grown} MiB");
+    client.v1_check(&[("client_id", "p-1999:heavy")], 5000).await.unwrap();
+    let usage: Value = client.get("/v1/usage").await.unwrap().json();
+    let (policies, busiest) = (usage["policies"].as_array().unwrap(), &usage["policies"][0]);
+    assert_eq!((policies.len(), &usage["policiesOmitted"]), (100, &json!(1900)));
+    assert_eq!((&busiest["policy"], &busiest["hits"]), (&json!("default/p-1999"), &json!(1 + 101 * 101 + 5000)));
+    assert_eq!(busiest["clients"][0]["client"]["client_id"], "p-1999:heavy");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn log_of_denials_has_a_sample_of_each_policy() {
+    let cluster = ClusterBuilder::new(1).set("LOG", "info,denials=debug").start().await;
+    put_policies(&cluster, &[hourly_policy("one", "one-", 1), hourly_policy("two", "two-", 1)]).await;
+    let mut client = cluster.node(0).client();
+    for id in ["one-admitted"].into_iter().chain(["one-a"; 20]).chain(["two-b"; 2]) {
+        client.increment(id).await;
+    }
+    let lines = eventually(TIMEOUT, "the last denial is logged", async || match cluster.node(0).log() {
+        log if log.contains("client_id=two-b") => Ok(log),
+        log => Err(log),
+    })
+    .await;
+    let lines: Vec<_> = lines.lines().filter(|line| line.contains("denied requests of a policy")).collect();
+    // A host that stalls for ten seconds adds a line.
+    assert!((2..5).contains(&lines.len()), "{lines:#?}");
+    assert!(lines[0].contains("default/one") && lines[0].contains("client_id=one-a\""), "{lines:#?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
