@@ -1,3 +1,5 @@
+use std::collections::BTreeSet;
+
 use axum::http::Method;
 use futures::future::join_all;
 use quorate_limits::{Algorithm, Policy};
@@ -110,45 +112,80 @@ async fn each_policy_applies_or_has_a_reason_why_not() {
     }
 }
 
+/// Policies with every algorithm, overrides and a shadow, and for different keys.
+async fn put_mixed_policies(alone: &Alone) {
+    let day = |limit| json!({"name": "day", "algorithm": "FixedWindow", "limit": limit, "window": "24h"});
+    let mixed = json!({
+        "limits": [
+            day(24),
+            {"name": "hour", "algorithm": "SlidingWindow", "limit": 18, "window": "1h"},
+            {"name": "burst", "algorithm": "TokenBucket", "limit": 1, "window": "24h", "burst": 20}
+        ],
+        "overrides": [
+            {"match": [{"key": "client_id", "prefix": "c1"}], "limits": [{"name": "day", "limit": 5}]},
+            {"match": [{"key": "path", "exact": "/upload"}], "limits": [{"name": "hour", "limit": 7}]}
+        ]
+    });
+    put(alone, "mixed", mixed).await;
+    put(alone, "shadow", json!({"enforcement": "Shadow", "limits": [day(3)]})).await;
+    put(alone, "paths", json!({"countBy": ["client_id", "path"], "limits": [day(9)]})).await;
+    let slots = json!({"name": "running", "algorithm": "Concurrency", "limit": 2, "holdTimeout": "1h"});
+    put(alone, "slots", json!({"countBy": ["tenant"], "limits": [slots]})).await;
+}
+
+/// One to three descriptors of a user's own clients and tenants. They may share counters.
+fn random_check(random: &mut StdRng, user: u64) -> Value {
+    let entry = |key: &str, value: String| json!({"key": key, "value": value});
+    let descriptors = (0..random.random_range(1..=3)).map(|_| {
+        let client = entry("client_id", format!("c{}-{user}", random.random_range(0..8)));
+        match random.random_range(0..4) {
+            0 => json!([client, entry("path", ["/search", "/upload"][random.random_range(0..2)].to_owned())]),
+            1 => json!([entry("tenant", format!("t{}-{user}", random.random_range(0..4)))]),
+            _ => json!([client]),
+        }
+    });
+    let descriptors: Vec<_> = descriptors.collect();
+    json!({"descriptors": descriptors, "hits": random.random_range(0..4)})
+}
+
 /// That the state predicts its decisions is tested with random policies in `quorate-limits`.
 #[tokio::test]
 async fn explanation_equals_the_decision_that_follows_and_changes_nothing() {
-    let alone = Alone::ready().await;
-    put(
-        &alone,
-        "mixed",
-        json!({
-            "limits": [
-                {"name": "day", "algorithm": "FixedWindow", "limit": 12, "window": "24h"},
-                {"name": "hour", "algorithm": "SlidingWindow", "limit": 9, "window": "1h"},
-                {"name": "burst", "algorithm": "TokenBucket", "limit": 1, "window": "24h", "burst": 10}
-            ],
-            "overrides": [{"match": [{"key": "client_id", "prefix": "c1"}], "limits": [{"name": "day", "limit": 5}]}]
-        }),
-    )
-    .await;
+    let alone = &Alone::ready().await;
+    put_mixed_policies(alone).await;
     // Users ask at the same time, each for its own clients.
-    let mut random = StdRng::seed_from_u64(1);
-    let users = (0..100).map(|user| {
-        let cases: Vec<_> = (0..100).map(|_| (random.random_range(0..5), random.random_range(0..4))).collect();
-        let alone = &alone;
-        async move {
-            let mut denied = 0;
-            for (client, hits) in cases {
-                let entry = json!({"key": "client_id", "value": format!("c{client}-{user}")});
-                let body = json!({"descriptors": [[entry]], "hits": hits}).to_string();
-                let predicted = ask(&alone.data, Method::POST, "/v1/explain", body.clone()).await.json();
-                let decided = ask(&alone.data, Method::POST, "/v1/check", body.clone()).await.json();
-                assert_eq!(predicted["admitted"], decided["admitted"], "{body}: {predicted} {decided}");
-                let remaining = |limits: &Value| {
-                    limits.as_array().unwrap().iter().map(|limit| limit["remaining"].clone()).collect::<Vec<_>>()
-                };
-                assert_eq!(remaining(&predicted["policies"][0]["limits"]), remaining(&decided["limits"]), "{body}");
-                denied += u32::from(decided["admitted"] == false);
+    let users = (0..100).map(async |user| {
+        let mut random = StdRng::seed_from_u64(user);
+        let (mut denied, mut exceeded) = (0, BTreeSet::new());
+        for case in 0..100 {
+            let body = random_check(&mut random, user);
+            // Only reservations take slots.
+            if case % 10 == 9 {
+                let hold = json!({"descriptors": [[{"key": "tenant", "value": format!("t{}-{user}", case / 30)}]]});
+                ask(&alone.data, Method::POST, "/v1/holds", hold.to_string()).await;
             }
-            denied
+            let predicted = ask(&alone.data, Method::POST, "/v1/explain", body.to_string()).await.json();
+            let decided = ask(&alone.data, Method::POST, "/v1/check", body.to_string()).await.json();
+            assert_eq!(predicted["admitted"], decided["admitted"], "{body}: {predicted} {decided}");
+            let state = |policy: &Value, limit: &Value| {
+                [policy, &limit["name"], &limit["limit"], &limit["remaining"]].map(Value::to_string)
+            };
+            let mut states = Vec::new();
+            for policy in predicted["policies"].as_array().unwrap() {
+                for limit in policy["limits"].as_array().unwrap() {
+                    // The answer to a check leaves out shadow policies.
+                    states.extend((policy["enforcement"] != "Shadow").then(|| state(&policy["policy"], limit)));
+                    exceeded.extend((limit["exceeded"] == true).then(|| policy["policy"].to_string()));
+                }
+            }
+            let limits = decided["limits"].as_array().unwrap().iter();
+            assert_eq!(states, limits.map(|limit| state(&limit["policy"], limit)).collect::<Vec<_>>(), "{body}");
+            denied += u32::from(decided["admitted"] == false);
         }
+        (denied, exceeded)
     });
-    let denied: u32 = join_all(users).await.into_iter().sum();
+    let (denied, exceeded): (Vec<u32>, Vec<_>) = join_all(users).await.into_iter().unzip();
+    let (denied, exceeded): (u32, BTreeSet<_>) = (denied.iter().sum(), exceeded.into_iter().flatten().collect());
     assert!((2000..8000).contains(&denied), "{denied} of 10000 were denied");
+    assert_eq!(exceeded.len(), 4, "each policy was exceeded: {exceeded:?}");
 }
