@@ -32,6 +32,7 @@ mod policies;
 mod rate_api;
 mod readme;
 mod security;
+mod slow_nodes;
 mod traces;
 mod two_clusters;
 mod usage;
