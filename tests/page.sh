@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Tests the page at /ui in a real Chromium. Installs Chromium from Debian if it is missing, and the libraries below
-# target/page. With SHOTS=FOLDER it also saves screenshots.
+# target/page. With SHOTS=FOLDER it also saves the screenshots of docs/images.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 cargo=${CARGO:-cargo}

@@ -3,13 +3,17 @@
 const INTERVAL = 2000;
 // Answers of the last minutes, from which the curves are drawn.
 const HISTORY_MAX = 90;
+// Policies and clients in their tables, and policies after "Show more".
+const ROWS_FIRST = 10;
 const ROWS_MAX = 100;
 
 const find = (id) => document.getElementById(id);
+const byName = new Intl.Collator("en", { numeric: true }).compare;
 const history = new Map();
 let token = sessionStorage.getItem("token");
 let policies = { revision: -1, policies: [] };
 let usage = { policies: [] };
+let showsMore = false;
 
 function element(name, text, options = {}) {
   const made = document.createElement(name);
@@ -18,25 +22,33 @@ function element(name, text, options = {}) {
   return made;
 }
 
-// The first cell names the row. Numbers are right-aligned.
+// Screen readers announce every assignment to a status or an alert, even of the same text.
+function setText(id, text) {
+  if (find(id).textContent !== text) find(id).textContent = text;
+}
+
+const number = (value) => value.toLocaleString("en");
+
+// The first cell names the row.
 function row(cells) {
   const line = element("tr");
   cells.forEach((cell, index) => {
     const box = element(index === 0 ? "th" : "td");
     if (index === 0) box.scope = "row";
-    if (typeof cell === "number") box.className = "number";
-    box.append(typeof cell === "number" ? cell.toLocaleString("en") : cell);
+    box.append(typeof cell === "number" ? number(cell) : cell);
     line.append(box);
   });
   return line;
 }
 
-// Shows why a table has no rows.
+// Gives each cell the class of its column. Shows why a table has no rows.
 function fill(id, rows, empty) {
   const table = find(id);
+  const columns = table.parentElement.tHead.rows[0].cells;
+  for (const line of rows) [...line.cells].forEach((cell, index) => { cell.className = columns[index].className; });
   if (rows.length === 0) {
     const cell = element("td", empty, { className: "soft" });
-    cell.colSpan = table.parentElement.tHead.rows[0].cells.length;
+    cell.colSpan = columns.length;
     const line = element("tr");
     line.append(cell);
     rows = [line];
@@ -59,11 +71,11 @@ function showCluster(cluster) {
   const voters = cluster.members.filter((member) => member.role === "Voter");
   const reachable = voters.filter((member) => member.reachable).length;
   const leader = nameOf(cluster.leader);
-  find("summary").textContent = cluster.clusterId
-    ? `Cluster ${cluster.clusterId}, ${leader ? `led by ${leader}` : "without a leader"}, ` +
-      `${reachable} of ${voters.length} voters reachable, revision ${cluster.revision}`
-    : "This node has not joined a cluster yet.";
-  const members = cluster.members.toSorted((a, b) => a.name.localeCompare(b.name));
+  setText("summary", cluster.clusterId
+    ? `${leader ? `Led by ${leader}` : "No leader"}, ${reachable} of ${voters.length} voters reachable`
+    : "This node has not joined a cluster yet.");
+  setText("cluster", cluster.clusterId ? `Cluster ${cluster.clusterId}, revision ${cluster.revision}` : "");
+  const members = cluster.members.toSorted((a, b) => byName(a.name, b.name));
   fill("members", members.map((member) => {
     const reached = element("span", member.reachable ? "yes" : "no", { className: member.reachable ? "" : "bad" });
     return row([member.name, member.id === cluster.leader ? "Leader" : member.role, reached, member.lag ?? "",
@@ -100,14 +112,13 @@ function curve(name) {
   const top = Math.max(1, ...values.map((value) => value.hits));
   const picture = document.createElementNS(SVG, "svg");
   const last = values.at(-1);
-  picture.setAttribute("viewBox", `0 0 ${HISTORY_MAX} 18`);
+  picture.setAttribute("viewBox", `0 0 ${values.length - 1} 18`);
   picture.setAttribute("preserveAspectRatio", "none");
   picture.setAttribute("role", "img");
   picture.setAttribute("aria-label", `now ${Math.round(last.hits)} hits and ${Math.round(last.denied)} denials per second`);
-  for (const kind of ["hits", "denied"]) {
+  for (const kind of values.some((value) => value.denied > 0) ? ["hits", "denied"] : ["hits"]) {
     const line = document.createElementNS(SVG, "polyline");
-    const from = HISTORY_MAX - values.length;
-    line.setAttribute("points", values.map((value, x) => `${from + x},${(17 - 16 * value[kind] / top).toFixed(1)}`).join(" "));
+    line.setAttribute("points", values.map((value, x) => `${x},${(17 - 16 * value[kind] / top).toFixed(1)}`).join(" "));
     line.setAttribute("class", kind === "hits" ? "hits" : "denials");
     picture.append(line);
   }
@@ -122,24 +133,40 @@ function showPolicies() {
     return { name, spec, hits: used.get(name)?.hits ?? 0, denied: used.get(name)?.denied ?? 0 };
   });
   const fitting = all.filter((policy) => policy.name.toLowerCase().includes(wanted));
-  fitting.sort((a, b) => b.hits - a.hits || a.name.localeCompare(b.name));
-  find("shown").textContent = fitting.length > ROWS_MAX ? `the ${ROWS_MAX} most used of ${fitting.length}` : `${fitting.length}`;
-  fill("policies", fitting.slice(0, ROWS_MAX).map(({ name, spec, hits, denied }) => {
+  fitting.sort((a, b) => b.hits - a.hits || byName(a.name, b.name));
+  const rowsMax = showsMore ? ROWS_MAX : ROWS_FIRST;
+  const matching = `${number(fitting.length)} ${fitting.length === 1 ? "policy" : "policies"}`;
+  setText("shown", fitting.length > rowsMax ? `The ${rowsMax} most used of ${matching}` : matching);
+  find("more").hidden = fitting.length <= ROWS_FIRST;
+  setText("more", showsMore ? "Show fewer" : "Show more");
+  // The node lists only the busiest policies. The others have at most the hits of the last one.
+  const unlisted = usage.policiesOmitted > 0 ? `≤ ${number(usage.policies.at(-1).hits)}` : 0;
+  fill("policies", fitting.slice(0, rowsMax).map(({ name, spec, hits, denied }) => {
     const mode = spec.enforcement === "Enforce" ? "" : ` (${spec.enforcement.toLowerCase()})`;
-    return row([name, spec.limits.map(limitText).join(", ") + mode, hits - denied, denied, curve(name)]);
+    const figures = used.has(name) ? [hits - denied, denied, curve(name)] : [unlisted, unlisted, ""];
+    return row([name, spec.limits.map(limitText).join(", ") + mode, ...figures]);
   }), "none");
 }
 
 const clientText = (client) => Object.entries(client).map(([key, value]) => `${key}=${value}`).join(" ");
 
+// On a narrow screen, a value goes below its key.
+function clientCell(client) {
+  const cell = element("span", undefined, { className: "client" });
+  cell.append(...clientText(client).split(/(?<==)/).flatMap((part) => [part, element("wbr")]));
+  return cell;
+}
+
 function showClients() {
   const minutes = Math.max(1, Math.round(usage.seconds / 60));
   const restarted = usage.restarted > 0 ? `; ${usage.restarted} restarted and lost its earlier counts` : "";
-  find("span").textContent = `In the last ${minutes} min, from ${usage.reporting} of ${usage.members} members${restarted}`;
-  const clients = usage.policies.flatMap(({ policy, clients }) => clients.map((client) => ({ policy, ...client })));
-  clients.sort((a, b) => b.hits - a.hits);
-  fill("clients", clients.slice(0, 20).map(({ policy, client, hits, denied, nearLimit }) =>
-    row([policy, clientText(client), hits - denied, denied, nearLimit])), "No policy was used.");
+  const all = usage.policies.flatMap(({ policy, error, clients }) => clients.map((client) => ({ policy, error, ...client })));
+  const clients = all.sort((a, b) => b.hits - a.hits).slice(0, ROWS_FIRST);
+  const error = Math.max(0, ...clients.map((client) => client.error));
+  const inexact = error > 0 ? `. The hits of a client may be wrong by up to ${number(error)}` : "";
+  setText("span", `In the last ${minutes} min, from ${usage.reporting} of ${usage.members} members${restarted}${inexact}`);
+  fill("clients", clients.map(({ policy, client, hits, denied, nearLimit }) =>
+    row([policy, clientCell(client), hits - denied, denied, nearLimit])), "No policy was used.");
 }
 
 function remember() {
@@ -170,7 +197,9 @@ async function showLocks() {
 }
 
 function showExplanation(answer) {
-  const result = element("p", answer.summary, { className: answer.admitted ? "" : "bad" });
+  // A number stays on the line of its unit.
+  const summary = answer.summary.replace(/(\d) (s|min|h)\b/g, "$1\u00a0$2");
+  const result = element("p", summary, { className: answer.admitted ? "" : "bad" });
   const list = element("ul");
   for (const { policy, client, limits, overriddenFor } of answer.policies) {
     const left = limits.map((limit) => `${limit.name}: ${limit.remaining} of ${limit.limit} left`).join(", ");
@@ -182,7 +211,7 @@ function showExplanation(answer) {
     const others = element("details");
     const reasons = element("ul");
     reasons.append(...answer.others.map(({ policy, reason }) => element("li", `${policy}: ${reason}`)));
-    others.append(element("summary", `${answer.others.length + answer.othersOmitted} policies do not apply`), reasons);
+    others.append(element("summary", `${number(answer.others.length + answer.othersOmitted)} policies do not apply`), reasons);
     parts.push(others);
   }
   find("explanation").replaceChildren(...parts);
@@ -203,6 +232,11 @@ find("explain").addEventListener("submit", async (event) => {
 
 find("filter").addEventListener("input", showPolicies);
 
+find("more").addEventListener("click", () => {
+  showsMore = !showsMore;
+  showPolicies();
+});
+
 find("login").addEventListener("submit", (event) => {
   event.preventDefault();
   const given = find("token").value.trim();
@@ -216,7 +250,7 @@ find("login").addEventListener("submit", (event) => {
 });
 
 function showProblem(text) {
-  find("problem").textContent = text;
+  setText("problem", text);
   find("problem").hidden = text === "";
 }
 
@@ -225,13 +259,14 @@ async function refresh() {
     const cluster = await get("v1/cluster");
     // Forgotten when the tab is closed.
     if (token) sessionStorage.setItem("token", token);
-    showProblem(showCluster(cluster));
+    const problem = showCluster(cluster);
     usage = await get("v1/usage");
     if (cluster.revision !== policies.revision) policies = await get("v1/policies");
     remember();
     showPolicies();
     showClients();
     await showHolds();
+    showProblem(problem);
     await showLocks();
   } catch (error) {
     const needsToken = error.status === 401 || error.status === 403;
