@@ -34,7 +34,7 @@ use super::http::{self, BODY_BYTES_MAX, Shortcut, answer_check, too_long, too_ma
 use super::listener::{Accepted, Listener};
 use super::request_body::{BodyBudget, HeldBytes, RequestBody, free_body_bytes};
 use super::response_body::{ResponseBody, ResponseBudget, Unread};
-use super::rls::RateLimits;
+use super::rls::{RateLimits, is_unauthenticated};
 use crate::platform::{Platform as _, Tokio};
 use crate::security::{Places, Refused};
 use crate::traces::{Span, in_span};
@@ -449,7 +449,7 @@ impl Watched {
             span.set_status(response.status());
         }
         // Strangers must not keep places that others need.
-        let is_stranger = response.status() == StatusCode::UNAUTHORIZED;
+        let is_stranger = response.status() == StatusCode::UNAUTHORIZED || (is_http2 && is_unauthenticated(&response));
         if !is_stranger && *self.phases.borrow() < DrainPhase::Leaving && !self.seen.expired.load(Ordering::Relaxed) {
             return Ok(response);
         }

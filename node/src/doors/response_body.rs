@@ -80,6 +80,7 @@ impl Drop for Waiting {
 struct Piece {
     data: Bytes,
     waiting: Waiting,
+    _frame_memory: Option<Arc<OwnedSemaphorePermit>>,
 }
 
 impl AsRef<[u8]> for Piece {
@@ -100,6 +101,10 @@ pub(super) struct ResponseBody {
     rest: Bytes,
     unread: Arc<Unread>,
     held: Arc<OwnedSemaphorePermit>,
+    /// Whether the body's length was unknown, as with gRPC, so that `held` does not include it.
+    is_streamed: bool,
+    /// Then this is the memory of the last frame.
+    frame_memory: Option<Arc<OwnedSemaphorePermit>>,
     /// Until hyper takes something for the first time.
     untouched: Option<Waiting>,
 }
@@ -109,12 +114,21 @@ impl ResponseBody {
     pub fn wrap(response: Response<Body>, unread: &Arc<Unread>, held: OwnedSemaphorePermit) -> Response<Body> {
         let (unread, held) = (Arc::clone(unread), Arc::new(held));
         let untouched = Some(Waiting::new(&unread, &held));
-        response.map(|body| Body::new(Self { body, rest: Bytes::new(), unread, held, untouched }))
+        let (rest, is_streamed) = (Bytes::new(), response.body().size_hint().exact().is_none());
+        response.map(|body| Body::new(Self { body, rest, unread, held, is_streamed, frame_memory: None, untouched }))
+    }
+
+    /// Reserves the memory of a frame, or all that is left. The frame exists already, so only later requests are refused.
+    fn reserve(&self, bytes: usize) -> Option<Arc<OwnedSemaphorePermit>> {
+        let budget = self.held.semaphore();
+        let kib = Some(bytes / 1024).filter(|kib| self.is_streamed && *kib > 0)?.min(budget.available_permits());
+        Arc::clone(budget).try_acquire_many_owned(u32::try_from(kib).ok()?).ok().map(Arc::new)
     }
 
     fn next_piece(&mut self) -> Frame<Bytes> {
         let data = self.rest.split_to(self.rest.len().min(PIECE_BYTES));
-        Frame::data(Bytes::from_owner(Piece { data, waiting: Waiting::new(&self.unread, &self.held) }))
+        let waiting = Waiting::new(&self.unread, &self.held);
+        Frame::data(Bytes::from_owner(Piece { data, waiting, _frame_memory: self.frame_memory.clone() }))
     }
 }
 
@@ -129,6 +143,7 @@ impl HttpBody for ResponseBody {
         }
         Pin::new(&mut self.body).poll_frame(cx).map_ok(|frame| match frame.into_data() {
             Ok(data) => {
+                self.frame_memory = self.reserve(data.len());
                 self.rest = data;
                 self.next_piece()
             }
@@ -148,5 +163,25 @@ impl HttpBody for ResponseBody {
             all.set_upper(upper + rest);
         }
         all
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use http_body_util::BodyExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn frames_of_a_stream_count_until_they_are_sent() {
+        let budget = ResponseBudget::new(10 << 10);
+        let stream = futures::stream::iter([Ok::<_, axum::Error>(vec![0; 20 << 10])]);
+        let response = Response::new(Body::from_stream(stream));
+        let mut body = ResponseBody::wrap(response, &Arc::default(), budget.reserve_head().unwrap()).into_body();
+        let piece = body.frame().await;
+        drop(body);
+        assert!(budget.reserve_head().is_none());
+        drop(piece);
+        assert_eq!(budget.0.available_permits(), 10);
     }
 }

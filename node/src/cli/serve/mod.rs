@@ -80,7 +80,7 @@ pub(super) async fn run(args: &ServeArgs) -> Result<(), Failure> {
     let running = RunningNode::start(&settings, &security, raft, discovery).await.map_err(Failure::Failed)?;
     let node = &running.node;
     let rate_limits = Some(rls::RateLimits::new(node, &metrics, &security.clients));
-    let rls = Routes { rate_limits, ..rls::routes(node).map_err(Failure::of)?.into() };
+    let rls = Routes { rate_limits, ..rls::routes(node, &security.clients).map_err(Failure::of)?.into() };
     let failed_handshakes = Some(metrics.refused_clients.with_label_values(&["handshake"]));
     let doors = Doors::new(Arc::clone(node), metrics, settings.doors.clone(), security.loaded_keys());
     let Security { server: server_tls, admin: admin_tls, clients, administrators, .. } = security;

@@ -5,39 +5,38 @@
 //! decision is possible: by a node without state, and for requests that no client of Envoy can cause.
 
 use std::convert::Infallible;
-use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::BoxError;
 use axum::body::{Body, Bytes, HttpBody};
-use axum::http::header::AUTHORIZATION;
 use axum::http::{HeaderName, Request as HttpRequest, Response as HttpResponse};
-use axum::{BoxError, Router};
 use futures::TryFutureExt as _;
+use futures::future::{Either, ok};
 use http_body_util::BodyExt as _;
 use tonic::codegen::Service as _;
 use tonic::metadata::MetadataMap;
-use tonic::service::Routes;
 use tonic::{Request, Response, Status, async_trait};
-use tonic_health::pb::health_server::HealthServer;
-use tonic_reflection::server::{Builder, Error};
 
-use super::access::{Access, Denied, Origin};
+use super::access::{Access, Origin, Sender};
 use super::caller::Caller;
 use super::http::DECISION_DEADLINE;
-use super::request_body::given_up;
-use super::request_bounds::check_bounds;
+use super::request_bounds::{DESCRIPTORS_MAX, check_bounds};
 use crate::admission::UnavailableReason;
 use crate::metrics::Metrics;
 use crate::node::Node;
 use crate::platform::Tokio;
-use crate::security::Role;
 
 mod codec;
 mod health;
 mod messages;
 mod request;
 mod response;
+mod standard_services;
+mod status;
+
+pub use standard_services::routes;
+pub(super) use status::is_unauthenticated;
 
 use messages::envoy::service::ratelimit::v3::rate_limit_service_server::{RateLimitService, RateLimitServiceServer};
 use messages::envoy::service::ratelimit::v3::{RateLimitRequest, RateLimitResponse};
@@ -54,34 +53,18 @@ const GRPC_TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
 const MESSAGE_BYTES_MAX: usize = 1024 * 1024;
 const SHOULD_RATE_LIMIT: &str = "/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit";
 
-/// The routes of the gRPC port, except for [`RateLimits`].
-///
-/// # Errors
-/// The descriptors of the services cannot be parsed.
-pub fn routes(node: &Arc<Node<Tokio>>) -> Result<Router, Error> {
-    let described = || {
-        Builder::configure()
-            .register_encoded_file_descriptor_set(messages::DESCRIPTORS)
-            .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
-    };
-    let routes = Routes::new(HealthServer::new(health::Readiness(Arc::clone(node))))
-        .add_service(described().build_v1()?)
-        .add_service(described().build_v1alpha()?);
-    Ok(routes.into_axum_router())
-}
-
 /// The rate limit service. It is called without a router, which would take longer than the decision.
 #[derive(Clone)]
 pub struct RateLimits {
     server: RateLimitServiceServer<RateLimiter>,
-    needs_origin: bool,
+    access: Access,
 }
 
 impl RateLimits {
     pub fn new(node: &Arc<Node<Tokio>>, metrics: &Metrics, access: &Access) -> Self {
-        let service = RateLimiter { callers: Caller::of("rls", node, metrics), access: access.clone() };
+        let service = RateLimiter { callers: Caller::of("rls", node, metrics) };
         let server = RateLimitServiceServer::new(service).max_decoding_message_size(MESSAGE_BYTES_MAX);
-        Self { server, needs_origin: access.is_required }
+        Self { server, access: access.clone() }
     }
 
     pub(super) fn is_for<B>(request: &HttpRequest<B>) -> bool {
@@ -93,38 +76,34 @@ impl RateLimits {
         mut request: HttpRequest<B>,
         origin: &Arc<Origin>,
     ) -> impl Future<Output = Result<HttpResponse<Body>, Infallible>> + use<B> {
-        if self.needs_origin {
+        if self.access.is_required {
             request.extensions_mut().insert(Arc::clone(origin));
+            // Before the body is read, or strangers could use up the memory for bodies.
+            match status::sender(&self.access, &request) {
+                Ok(sender) => drop(request.extensions_mut().insert(sender)),
+                Err(status) => return Either::Left(ok(status.into_http())),
+            }
         }
-        let request = request.map(|body| body.map_err(|error| body_status(&*error)));
+        let request = request.map(|body| body.map_err(|error| status::of_body(&*error)));
         // The server is always ready.
-        self.server.clone().call(request).map_ok(|response| response.map(Body::new))
-    }
-}
-
-/// A specific status for a late or broken body. Otherwise the status would be UNKNOWN, which Envoy treats as OK.
-fn body_status(error: &(dyn std::error::Error + 'static)) -> Status {
-    match given_up(error) {
-        Some(io::ErrorKind::ResourceBusy) => Status::unavailable(error.to_string()),
-        _ => Status::deadline_exceeded(format!("cannot receive the request: {error}")),
+        Either::Right(self.server.clone().call(request).map_ok(|response| response.map(Body::new)))
     }
 }
 
 struct RateLimiter {
     callers: Caller,
-    access: Access,
 }
 
 #[async_trait]
 impl RateLimitService for RateLimiter {
     async fn should_rate_limit(&self, asked: Request<RateLimitRequest>) -> Result<Response<RateLimitResponse>, Status> {
         let deadline = deadline(asked.metadata());
-        let token = asked.metadata().as_ref().get(AUTHORIZATION);
-        let sender = self.access.check(token, asked.extensions(), Role::Decide).map_err(denied)?;
-        sender.check_domain(&asked.get_ref().domain).map_err(denied)?;
+        if let Some(sender) = asked.extensions().get::<Sender>() {
+            sender.check_domain(&asked.get_ref().domain).map_err(|denied| status::of_denied(&denied))?;
+        }
         let asked = asked.into_inner();
         let descriptors = asked.descriptors.len();
-        let refused = || Response::new(response::refused(descriptors));
+        let refused = || Response::new(response::refused(descriptors.min(DESCRIPTORS_MAX)));
         let request = match request::read(asked) {
             Ok(request) => request,
             Err(why) => {
@@ -145,14 +124,6 @@ impl RateLimitService for RateLimiter {
                 _ => Ok(Response::new(response::undecided(&unavailable, descriptors))),
             },
         }
-    }
-}
-
-#[expect(clippy::needless_pass_by_value, reason = "for map_err")]
-fn denied(denied: Denied) -> Status {
-    match denied {
-        Denied::Unknown(_) => Status::unauthenticated(denied.to_string()),
-        Denied::Forbidden(_) => Status::permission_denied(denied.to_string()),
     }
 }
 
@@ -204,6 +175,8 @@ fn timeout(text: &str) -> Option<Duration> {
 
 #[cfg(test)]
 mod tests {
+    use std::io;
+
     use axum::http::{HeaderMap, HeaderValue};
     use futures::stream;
 
@@ -223,6 +196,20 @@ mod tests {
         let answer = whole(service.answer(request.unwrap(), &origin).await.unwrap()).await;
         assert_eq!(answer.header("grpc-status"), "4", "{answer:?}");
         assert!(answer.header("grpc-message").starts_with("cannot%20receive%20the%20request"), "{answer:?}");
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn stranger_is_refused_before_its_body_is_read() {
+        let alone = Alone::ready().await;
+        let mut access = Access::default();
+        access.is_required = true;
+        let service = RateLimits::new(&alone.node, &Metrics::new().unwrap(), &access);
+        let endless = || Body::from_stream(stream::pending::<io::Result<Bytes>>());
+        let request = HttpRequest::post(SHOULD_RATE_LIMIT).body(endless().map_err(BoxError::from)).unwrap();
+        let origin = Arc::new(Origin { place: Place::Remote(([127, 0, 0, 1], 1).into()), certificate: None });
+        assert!(is_unauthenticated(&service.answer(request, &origin).await.unwrap()));
+        let request = HttpRequest::post("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo").body(endless());
+        assert!(is_unauthenticated(&routes(&alone.node, &access).unwrap().call(request.unwrap()).await.unwrap()));
     }
 
     #[test]
