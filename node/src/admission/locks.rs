@@ -14,8 +14,6 @@ use super::waiting::{Ask, submit};
 use super::{Limiter, Unavailable, UnavailableReason};
 use crate::platform::Platform;
 
-/// When a lock that was granted to a waiting client is renewed: well before it would end, after [`UNCONFIRMED_NS`].
-const CONFIRMED_AFTER: Duration = Duration::from_secs(1);
 /// How long a command about locks may take.
 const LOCK_DEADLINE: Duration = Duration::from_secs(3);
 /// Renewals of owners wait for the next multiple of this in cluster time. So those of all nodes share a few log entries.
@@ -74,7 +72,8 @@ impl<P: Platform> Limiter<P> {
         if !self.reaches(HOLDS).await {
             return Ok(LockOutcome::NotYet);
         }
-        let until = P::now() + wait;
+        let sent = P::now();
+        let until = sent + wait;
         let ask = P::random();
         acquire.wait = Some(Wait { ask, for_ns: u64::try_from(wait.as_nanos()).unwrap_or(u64::MAX) });
         let granted = (!wait.is_zero()).then(|| self.waiters.wait(ask, acquire.lock.clone()));
@@ -90,7 +89,8 @@ impl<P: Platform> Limiter<P> {
         self.waiters.queued(ask);
         if let Some(Ok(acquired)) = P::timeout(until.saturating_duration_since(P::now()), granted).await {
             waiting.gives_up = false;
-            self.confirm(acquire, acquired.token);
+            let left = (sent + Duration::from_nanos(acquired.left_ns)).saturating_duration_since(P::now());
+            self.confirm(acquire, acquired.token, left / 3);
             return Ok(LockOutcome::Acquired(acquired));
         }
         waiting.gives_up = false;
@@ -98,16 +98,16 @@ impl<P: Platform> Limiter<P> {
         Ok(self.lock_command(&self.commits, give_up).await?)
     }
 
-    /// Renews a lock that was granted to a waiting client, unless the client has released it by then: busy locks are
-    /// passed on sooner, and need no log entry for this.
-    fn confirm(&self, acquire: Acquire, token: u64) {
+    /// Renews a lock that was granted to a waiting client, unless the client has released it `after` this time: busy
+    /// locks are passed on sooner, and need no log entry for this.
+    fn confirm(&self, acquire: Acquire, token: u64, after: Duration) {
         let Acquire { lock, owner, ttl_ns, .. } = acquire;
         if ttl_ns <= UNCONFIRMED_NS {
             return;
         }
         let (state, commits) = (Arc::clone(self.consensus.state()), Arc::clone(&self.commits));
         P::spawn(async move {
-            P::sleep(CONFIRMED_AFTER).await;
+            P::sleep(after).await;
             if state.read(|machine| machine.is_lock_held(&lock, &owner, token)) {
                 submit(&commits, Command::Lock(LockCommand::Renew { lock, owner, token, ttl_ns }));
             }
