@@ -14,6 +14,7 @@ import pytest
 
 from quorate import Client, _nodes
 from quorate._nodes import Node, Nodes
+from quorate._steps import Request, Send, call
 
 from .cluster import PROGRAM, Cluster
 from .conftest import POLICIES
@@ -59,6 +60,17 @@ def test_addresses_follow_the_name_and_outlast_its_server(addresses: list[str]) 
 def test_one_address_in_each_family_is_one_node(addresses: list[str]) -> None:
     addresses += ["::1", "127.0.0.1"]
     assert _nodes.resolve(f"http://{HOST}") == [Node(f"http://{HOST}")]
+    addresses += ["::2"]
+    assert {node.address for node in _nodes.resolve(f"http://{HOST}")} == set(addresses), "any family may be unused"
+
+
+def test_many_addresses_do_not_shorten_an_attempt(addresses: list[str]) -> None:
+    addresses += [f"127.0.0.{host}" for host in range(1, 101)]
+    nodes = Nodes(f"http://{HOST}")
+    eventually(lambda: len(nodes.in_order()) == 100)
+    send = next(call(nodes, Request("GET", "/"), timeout=300))
+    assert isinstance(send, Send)
+    assert send.timeout > 90
 
 
 def test_frozen_address_is_avoided_and_the_name_is_verified(tmp_path: Path, addresses: list[str], name: str) -> None:

@@ -11,7 +11,7 @@ from urllib.parse import quote, urlencode
 
 from ._check import check_seconds, log, new_id
 from ._holding import Holding
-from ._nodes import Nodes
+from ._nodes import ATTEMPTS_MIN, Nodes
 from ._steps import RETRY_PAUSE, Failure, Pause, Reply, Request, Steps, attempt, call, duration, insist
 from .answers import not_from_a_node, read
 from .errors import LockLost, NotAcquired, QuorateError, RequestRejected, Unavailable
@@ -77,7 +77,7 @@ class Lock(Holding):
             wait = 0.0 if is_granted else max(min(left, WAIT_ONCE), 0.0)
             request = Request("POST", self._path, {**self._body, "wait": duration(wait)})
             order = self._nodes.in_order()
-            share = self._timeout / len(order)
+            share = self._timeout / ATTEMPTS_MIN
             outcome = yield from attempt(self._nodes, order[0], request, share, wait + share, is_waiting=wait > 0)
             if isinstance(outcome, Failure):
                 failures += 1

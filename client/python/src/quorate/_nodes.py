@@ -12,7 +12,8 @@ from dataclasses import dataclass
 import httpx
 
 ATTEMPTS_MIN = 3
-"""Even a single address may have many nodes behind it, and each new connection may reach another one."""
+"""Even a single address may have many nodes behind it, and each new connection may reach another one. A
+timeout is divided among no more than this many attempts."""
 RESOLVE_EVERY = 5.0
 """Seconds after which the names are resolved again, if the client is in use."""
 ADDRESSES_MAX = 256
@@ -31,9 +32,11 @@ class Node:
 def resolve(url: str) -> list[Node]:
     """Returns a node for each address of a URL's host. Raises `OSError` if it has none."""
     found = socket.getaddrinfo(httpx.URL(url).raw_host.decode(), None, type=socket.SOCK_STREAM)
-    # A node can have an address in each family, and `localhost` is one node.
-    addresses = sorted({str(address[0]) for family, *_, address in found if family == found[0][0]})
-    return [Node(url, address) for address in addresses[:ADDRESSES_MAX]] if len(addresses) > 1 else [Node(url)]
+    families = {str(address[0]): family for family, *_, address in found}
+    # With one address in each family, as for `localhost`, it is a single node.
+    if len(families) == len(set(families.values())):
+        return [Node(url)]
+    return [Node(url, address) for address in sorted(families)[:ADDRESSES_MAX]]
 
 
 class Nodes:

@@ -13,7 +13,7 @@ from collections.abc import Generator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
-from ._nodes import Node, Nodes
+from ._nodes import ATTEMPTS_MIN, Node, Nodes
 from .errors import Unavailable
 
 T = TypeVar("T")
@@ -123,7 +123,7 @@ def call(nodes: Nodes, request: Request, timeout: float, wait: float = 0.0) -> S
         if left <= 0:
             break
         # A node that does not answer leaves time for the others.
-        share = max(left - wait, timeout / len(order)) / (len(order) - i)
+        share = max(left - wait, timeout / ATTEMPTS_MIN) / min(len(order) - i, ATTEMPTS_MIN)
         patience = min(share + wait, left) if request.is_repeatable else left
         outcome = yield from attempt(nodes, node, request, share, patience, is_waiting=wait > 0)
         if isinstance(outcome, Reply):
