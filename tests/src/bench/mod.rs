@@ -195,15 +195,18 @@ async fn throughputs(servers: &Servers, options: Options) -> Result<Vec<Figure>,
 fn figures(samples: &[Vec<Sample>]) -> Vec<Figure> {
     let values = |samples: &[Sample], take: fn(&Sample) -> f64| samples.iter().map(take).collect::<Vec<_>>();
     let rows = || ROWS.iter().zip(samples);
+    // Divides each run by the other row's run of the same round.
+    let ratios = |of: &[Sample], by: &[Sample]| of.iter().zip(by).map(|(of, by)| of.rate / by.rate).collect();
     let mut figures: Vec<_> = rows()
         .map(|(row, samples)| Figure::new(row.name, "decisions/s", values(samples, |sample| sample.rate)))
         .collect();
     for (row, samples) in rows().filter(|(row, _)| row.target != Target::BareServer) {
         let is_reference = |bare: &Row| bare.target == Target::BareServer && bare.connections == row.connections;
         let Some((_, bare)) = rows().find(|(bare, _)| is_reference(bare)) else { continue };
-        // Divides each run by the bare server's run of the same round.
-        let ratios = samples.iter().zip(bare).map(|(sample, bare)| sample.rate / bare.rate).collect();
-        figures.push(Figure::new(format!("{} / bare axum", row.name), "ratio", ratios));
+        figures.push(Figure::new(format!("{} / bare axum", row.name), "ratio", ratios(samples, bare)));
+    }
+    for (row, own) in rows().filter(|(row, _)| matches!(row.target, Target::Traced | Target::Observed)) {
+        figures.push(Figure::new(format!("{} / {}", row.name, ROWS[2].name), "ratio", ratios(own, &samples[2])));
     }
     for (row, samples) in rows() {
         let cpu = values(samples, |sample| sample.cpu);

@@ -67,7 +67,9 @@ pub enum Target {
     All,
     /// The same with TLS, for clients and between the nodes.
     Encrypted,
-    /// Nodes that send traces, and whose metrics and page are read all the time.
+    /// Nodes that send traces.
+    Traced,
+    /// Nodes whose metrics and page are read all the time.
     Observed,
     Leader,
     Follower,
@@ -100,7 +102,7 @@ const FEW: u32 = 64;
 
 /// All rows, in the order of measurement. The bare server is measured with the two usual numbers of connections, as a
 /// reference for the other rows.
-pub const ROWS: [Row; 21] = [
+pub const ROWS: [Row; 22] = [
     row("bare axum", RequestKind::Increment, Target::BareServer, MANY, FULL),
     row("bare axum, 64 connections a node", RequestKind::Increment, Target::BareServer, MANY, FEW),
     row("exact single", RequestKind::Increment, Target::All, MANY, FULL),
@@ -109,6 +111,7 @@ pub const ROWS: [Row; 21] = [
     row("exact single, 1 connection a node", RequestKind::Increment, Target::All, MANY, 1),
     row("exact single, one client", RequestKind::Increment, Target::OneClient, MANY, 1),
     row("exact single, 3000 connections a node", RequestKind::Increment, Target::All, MANY, 3000),
+    row("exact single, traced", RequestKind::Increment, Target::Traced, MANY, FULL),
     row("exact single, observed", RequestKind::Increment, Target::Observed, MANY, FULL),
     row("exact single, one hot key", RequestKind::Increment, Target::All, 1, FULL),
     row("exact single, denied", RequestKind::Denied, Target::All, 1000, FULL),

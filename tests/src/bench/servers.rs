@@ -65,10 +65,11 @@ impl Drop for BareServer {
     }
 }
 
-/// Three nodes with a huge limit, three more that use TLS, three that are observed, and the bare HTTP server.
+/// Three nodes with a huge limit, three more each with TLS, traces and observers, and the bare HTTP server.
 pub struct Servers {
     cluster: Cluster,
     encrypted: Cluster,
+    traced: Cluster,
     observed: Cluster,
     /// They end when this is dropped.
     _observers: JoinSet<()>,
@@ -122,15 +123,21 @@ async fn encrypted_cluster(other: &Cluster) -> Result<Cluster, String> {
     Ok(cluster)
 }
 
-/// The same with traces, and with clients that read each node's metrics every second, and as much as a page every two.
-async fn observed_cluster(other: &Cluster) -> Result<(Cluster, JoinSet<()>), String> {
+/// The same with traces, which one of the `observers` collects.
+async fn traced_cluster(other: &Cluster, observers: &mut JoinSet<()>) -> Result<Cluster, String> {
     let collector = TcpListener::bind("127.0.0.1:0").await.map_err(|error| error.to_string())?;
     let endpoint = collector.local_addr().map_err(|error| error.to_string())?;
     let accept = Router::new().route("/v1/traces", post(|_: Bytes| async {}));
-    let mut observers = JoinSet::new();
     observers.spawn(async move { drop(axum::serve(collector, accept).await) });
     let builder = ClusterBuilder::new(3).with_lock_of(other);
     let cluster = builder.set("OTEL_EXPORTER_OTLP_ENDPOINT", format!("http://{endpoint}")).start().await;
+    put_policies(&cluster).await?;
+    Ok(cluster)
+}
+
+/// The same with `observers` that read each node's metrics every second, and as much as a page every two.
+async fn observed_cluster(other: &Cluster, observers: &mut JoinSet<()>) -> Result<Cluster, String> {
+    let cluster = ClusterBuilder::new(3).with_lock_of(other).start().await;
     put_policies(&cluster).await?;
     for node in cluster.nodes() {
         for (seconds, paths) in [(1, &["/metrics"][..]), (2, &["/v1/cluster", "/v1/usage", "/v1/holds", "/v1/locks"])] {
@@ -146,7 +153,7 @@ async fn observed_cluster(other: &Cluster) -> Result<(Cluster, JoinSet<()>), Str
             });
         }
     }
-    Ok((cluster, observers))
+    Ok(cluster)
 }
 
 /// One policy for each prefix of client ids. No client reaches its limit, except for those with [`DENIED_PREFIX`].
@@ -182,9 +189,11 @@ impl Servers {
     pub async fn start() -> Result<Self, String> {
         let cluster = cluster().await?;
         let encrypted = encrypted_cluster(&cluster).await?;
-        let (observed, observers) = observed_cluster(&cluster).await?;
+        let mut observers = JoinSet::new();
+        let traced = traced_cluster(&cluster, &mut observers).await?;
+        let observed = observed_cluster(&cluster, &mut observers).await?;
         let bare = BareServer::start("axum", body_bytes(&cluster).await?)?;
-        Ok(Self { cluster, encrypted, observed, _observers: observers, bare })
+        Ok(Self { cluster, encrypted, traced, observed, _observers: observers, bare })
     }
 
     /// The folder with the nodes' data.
@@ -200,6 +209,7 @@ impl Servers {
     fn nodes(&self, target: Target) -> &Cluster {
         match target {
             Target::Encrypted => &self.encrypted,
+            Target::Traced => &self.traced,
             Target::Observed => &self.observed,
             _ => &self.cluster,
         }
@@ -211,7 +221,7 @@ impl Servers {
         let all = self.nodes(target).addresses();
         match target {
             Target::BareServer => vec![self.bare.address; all.len()],
-            Target::All | Target::Encrypted | Target::Observed => all,
+            Target::All | Target::Encrypted | Target::Traced | Target::Observed => all,
             Target::OneClient => vec![all[leader]],
             Target::Leader => vec![all[leader]; all.len()],
             Target::Follower => vec![all[(leader + 1) % all.len()]; all.len()],
