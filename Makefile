@@ -119,7 +119,7 @@ check: ## Run the fast checks: lints, units and layers; less than a minute once 
 verify: ## Check formatting, lints, API documentation, and the licences and known vulnerabilities of dependencies
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy --locked --workspace --all-targets -- --deny warnings
-	$(CARGO) clippy --locked --workspace --test faults --test doors --test kubernetes --test upgrade -- --deny warnings
+	$(CARGO) clippy --locked --workspace --test cluster --test faults --test doors --test kubernetes --test upgrade -- --deny warnings
 	RUSTDOCFLAGS="--deny warnings" $(CARGO) doc --locked --workspace --no-deps
 	CARGO="$(CARGO)" tests/dependencies.sh
 

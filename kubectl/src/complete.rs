@@ -40,11 +40,11 @@ pub fn complete(words: &[String]) -> String {
     let candidates = match source(&before, last) {
         (Source::Files, _) => return FILES.to_owned(),
         (Source::Words(words), _) => words,
-        (Source::Kubectl(list), args) => {
-            let arguments: Vec<_> = list.split(' ').chain(["--output=name"]).collect();
+        (Source::Kubectl(command), args) => {
+            let arguments: Vec<_> = command.split(' ').chain(["--output=name"]).collect();
             let names = Kubectl::new(&args).text(&arguments).unwrap_or_default();
             // Objects are printed as `kind/name`. The name of a context may contain a slash.
-            let is_object = list.starts_with("get ");
+            let is_object = command.starts_with("get ");
             let name =
                 |line: &str| line.split_once('/').filter(|_| is_object).map_or(line, |(_, name)| name).to_owned();
             names.lines().map(name).collect()

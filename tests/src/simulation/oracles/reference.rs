@@ -218,7 +218,9 @@ mod tests {
 
     fn remaining(limit: &Limit, charges: &[Charge], now: u64) -> u64 {
         let mut all = Charges::default();
-        charges.iter().for_each(|charge| all.add(limit, 0, *charge));
+        for charge in charges {
+            all.add(limit, 0, *charge);
+        }
         all.remaining(limit, 0, now)
     }
 

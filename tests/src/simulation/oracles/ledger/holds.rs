@@ -96,8 +96,8 @@ impl Ledger {
     pub(super) fn kept(&self, limit: &Limit, counter: CounterId) -> u64 {
         let since = self.charges.get(&counter).map_or(self.now, |charges| charges.counts_since(limit, self.now));
         let open = self.holds.values().filter(|it| it.settled.is_none() && self.now < it.end + SETTLED_WITHIN_NS);
-        let counted = open.filter(|it| it.charged_at.next_multiple_of(limit.window_ns / 32) >= since);
-        counted.filter(|it| it.charge.counters.contains(&counter)).map(|it| it.charge.hits.unsigned_abs()).sum()
+        let current = open.filter(|it| it.charged_at.next_multiple_of(limit.window_ns / 32) >= since);
+        current.filter(|it| it.charge.counters.contains(&counter)).map(|it| it.charge.hits.unsigned_abs()).sum()
     }
 
     /// A node has restarted or left, and its clients no longer wait.
