@@ -137,6 +137,8 @@ impl Sender {
     pub fn check_domain(&self, domain: &str) -> Result<(), Denied> {
         match &self.0 {
             Some(client) if !client.may_use(domain) => {
+                // Its length is not checked yet, and gRPC returns this text as a header.
+                let domain = &domain[..domain.floor_char_boundary(super::request_bounds::DOMAIN_BYTES_MAX)];
                 Err(Denied::Forbidden(format!("{} may not use domain {domain:?}", client.name)))
             }
             _ => Ok(()),

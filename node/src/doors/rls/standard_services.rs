@@ -1,6 +1,7 @@
 //! gRPC's own services, health and reflection, within bounds. tonic would accept messages of 4 MiB for them, and
 //! reflection repeats each message in its response.
 
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use axum::Router;
@@ -9,23 +10,23 @@ use axum::extract::{Request, State};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::Response;
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
-use tokio::sync::Semaphore;
 use tonic::Status;
 use tonic::service::Routes;
 use tonic_health::pb::health_server::HealthServer;
 use tonic_reflection::server::{Builder, Error};
 
 use super::{health, messages, status};
-use crate::doors::access::Access;
+use crate::doors::access::{Access, Origin, Place};
 use crate::node::Node;
 use crate::platform::Tokio;
+use crate::security::Places;
 
-/// The maximum size of a health check, which needs no credentials. That many bytes on every stream of every connection
-/// still leave memory for the bodies of other requests.
+/// The maximum size of all messages of one call. Health checks need no credentials.
 const HEALTH_BYTES_MAX: usize = 128;
-/// The maximum size of all messages of one call of reflection, and the maximum number of such calls at a time.
 const REFLECTION_BYTES_MAX: usize = 16 << 10;
-const REFLECTIONS_MAX: usize = 64;
+/// The maximum number of open calls, in total and from each address. A watch stays open for as long as its client wants.
+const CALLS_MAX: usize = 1024;
+const ADDRESS_CALLS_MAX: usize = 64;
 
 /// The routes of the gRPC port, except for the rate limit service.
 ///
@@ -37,33 +38,33 @@ pub fn routes(node: &Arc<Node<Tokio>>, access: &Access) -> Result<Router, Error>
             .register_encoded_file_descriptor_set(messages::DESCRIPTORS)
             .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
     };
-    let routes = Routes::new(HealthServer::new(health::Readiness(Arc::clone(node))))
-        .add_service(described().build_v1()?)
-        .add_service(described().build_v1alpha()?);
-    let state = (access.clone(), Arc::new(Semaphore::new(REFLECTIONS_MAX)));
+    // tonic allocates as much as a message declares, before it arrives.
+    let health = HealthServer::new(health::Readiness(Arc::clone(node))).max_decoding_message_size(HEALTH_BYTES_MAX);
+    let routes = Routes::new(health)
+        .add_service(described().build_v1()?.max_decoding_message_size(REFLECTION_BYTES_MAX))
+        .add_service(described().build_v1alpha()?.max_decoding_message_size(REFLECTION_BYTES_MAX));
+    let state = (access.clone(), Places::new(CALLS_MAX, ADDRESS_CALLS_MAX));
     Ok(routes.into_axum_router().layer(from_fn_with_state(state, bound)))
 }
 
-async fn bound(
-    State((access, reflections)): State<(Access, Arc<Semaphore>)>,
-    request: Request,
-    next: Next,
-) -> Response {
-    if !request.uri().path().starts_with("/grpc.reflection.") {
-        return next.run(limited(request, HEALTH_BYTES_MAX)).await;
-    }
-    if let Err(status) = status::sender(&access, &request) {
+async fn bound(State((access, calls)): State<(Access, Arc<Places>)>, request: Request, next: Next) -> Response {
+    let is_reflection = request.uri().path().starts_with("/grpc.reflection.");
+    if is_reflection && let Err(status) = status::sender(&access, &request) {
         return status.into_http();
     }
-    let Ok(permit) = reflections.try_acquire_owned() else {
-        return Status::resource_exhausted(format!("{REFLECTIONS_MAX} calls of reflection are open; try again"))
-            .into_http();
+    let from = match request.extensions().get::<Arc<Origin>>().map(|origin| origin.place) {
+        Some(Place::Remote(address)) => address.ip().to_canonical(),
+        _ => Ipv4Addr::UNSPECIFIED.into(),
     };
-    let keep_permit = move |frame| {
-        let _ = &permit;
+    let Some(place) = calls.take(from) else {
+        return Status::resource_exhausted("too many health checks and reflections are open; try again").into_http();
+    };
+    let keep_place = move |frame| {
+        let _ = &place;
         frame
     };
-    next.run(limited(request, REFLECTION_BYTES_MAX)).await.map(|body| Body::new(body.map_frame(keep_permit)))
+    let request = limited(request, if is_reflection { REFLECTION_BYTES_MAX } else { HEALTH_BYTES_MAX });
+    next.run(request).await.map(|body| Body::new(body.map_frame(keep_place)))
 }
 
 fn limited(request: Request, bytes_max: usize) -> Request {
@@ -79,32 +80,31 @@ fn limited(request: Request, bytes_max: usize) -> Request {
 
 #[cfg(test)]
 mod tests {
-    use std::io;
-
-    use axum::body::Bytes;
-    use futures::stream;
     use tonic::codegen::Service as _;
 
     use super::*;
     use crate::doors::http::testing::Alone;
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn long_health_checks_and_too_many_reflections_are_refused() {
+    async fn long_health_checks_and_too_many_open_calls_are_refused() {
         let alone = Alone::ready().await;
         let mut routes = routes(&alone.node, &Access::default()).unwrap();
         let status = |response: &Response| response.headers().get("grpc-status").cloned();
-        let long = Request::post("/grpc.health.v1.Health/Check").body(Body::from(vec![0; HEALTH_BYTES_MAX + 1]));
-        assert_eq!(status(&routes.call(long.unwrap()).await.unwrap()).unwrap(), "11");
-        let mut reflect = async || {
-            let request = Request::post("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo");
-            routes.call(request.body(Body::from_stream(stream::pending::<io::Result<Bytes>>())).unwrap()).await.unwrap()
+        // The second only declares that it is long.
+        for long in [vec![0; HEALTH_BYTES_MAX + 1], vec![0, 0, 0x10, 0, 0, 1]] {
+            let request = Request::post("/grpc.health.v1.Health/Check").body(Body::from(long)).unwrap();
+            assert_eq!(status(&routes.call(request).await.unwrap()).unwrap(), "11");
+        }
+        let mut watch = async || {
+            let request = Request::post("/grpc.health.v1.Health/Watch").body(Body::from(vec![0; 5]));
+            routes.call(request.unwrap()).await.unwrap()
         };
         let mut open = Vec::new();
-        for _ in 0..REFLECTIONS_MAX {
-            open.push(reflect().await);
+        for _ in 0..ADDRESS_CALLS_MAX {
+            open.push(watch().await);
         }
-        assert_eq!(status(&reflect().await).unwrap(), "8");
+        assert_eq!(status(&watch().await).unwrap(), "8");
         assert_eq!(status(&open.pop().unwrap()), None);
-        assert_eq!(status(&reflect().await), None, "one has ended");
+        assert_eq!(status(&watch().await), None, "one has ended");
     }
 }
