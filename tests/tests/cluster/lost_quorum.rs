@@ -46,6 +46,12 @@ async fn kill_two_nodes(cluster: &Cluster, what: &str, killed: [usize; 2], is_si
     figure(&format!("{what}: the survivor reports no leader after {:.2?}", started.elapsed()));
     pause(OBSERVATION_TIME).await;
     assert_eq!(leader_reports(survivor).await, no_leader(), "{what}: it reports a leader again");
+    eventually(TIMEOUT, &format!("{what}: the survivor logs it"), async || {
+        let log = survivor.log();
+        let last = log.lines().rfind(|line| line.contains("the cluster has "));
+        if last.is_some_and(|line| line.contains("no leader")) { Ok(()) } else { Err(format!("{last:?}")) }
+    })
+    .await;
     for node in killed {
         cluster.node(node).start();
     }

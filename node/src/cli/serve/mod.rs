@@ -30,6 +30,7 @@ use crate::traces::Traces;
 
 pub(super) mod admin_socket;
 mod client_threads;
+mod cluster_log;
 mod panics;
 mod policy_files;
 mod security;
@@ -137,12 +138,14 @@ async fn serve_until_ended(
 ) -> Result<SignalAction, End> {
     let mut proposing = policies.map(|path| policy_files::propose(node, path));
     let mut stays = true;
+    let mut cluster_log = std::pin::pin!(cluster_log::follow(node));
     loop {
         let action = tokio::select! {
             biased;
             end = node.ended() => return Err(end),
             reason = panics.happened() => return Err(End::Failed(reason)),
             action = signals.next() => action,
+            never = &mut cluster_log => match never {},
             () = node.leaving(), if stays => {
                 tracing::info!("this node is leaving its cluster; asking its clients to connect to other nodes");
                 leave(servers);
