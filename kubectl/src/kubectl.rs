@@ -76,7 +76,9 @@ impl Kubectl {
         if output.status.success() {
             return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
         }
-        Err(String::from_utf8_lossy(&output.stderr).trim().to_owned())
+        // kubectl logs each of its retries before it says what is wrong.
+        let error = String::from_utf8_lossy(&output.stderr);
+        Err(error.trim().lines().filter(|line| !line.contains("\"Unhandled Error\"")).collect::<Vec<_>>().join("\n"))
     }
 
     /// The output of a command.

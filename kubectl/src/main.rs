@@ -48,6 +48,12 @@ enum Command {
         /// The client's client_id, or the entries of its descriptor, as in client_id=alice path=/search
         #[arg(required = true, value_name = "CLIENT|KEY=VALUE")]
         client: Vec<String>,
+        /// The domain of the request
+        #[arg(long, value_name = "DOMAIN", default_value = "default")]
+        domain: String,
+        /// The hits of the request
+        #[arg(long, value_name = "NUMBER", default_value_t = 1)]
+        hits: u64,
     },
     /// Show what the operator would do after a change of a RateLimitCluster, without changing anything
     Plan {
@@ -110,9 +116,10 @@ fn run(command: &Command, kubectl: &Kubectl) -> Result<ExitCode, String> {
             print!("\n{}", kubectl.in_node(cluster, &["status"])?);
         }
         Command::Policies { cluster } => print!("{}", kubectl.in_node(cluster, &["top", "--once"])?),
-        Command::Explain { cluster, client } => {
-            let client = client.iter().map(String::as_str);
-            print!("{}", kubectl.in_node(cluster, &["explain"].into_iter().chain(client).collect::<Vec<_>>())?);
+        Command::Explain { cluster, client, domain, hits } => {
+            let (domain, hits) = (format!("--domain={domain}"), format!("--hits={hits}"));
+            let arguments = ["explain", &domain, &hits].into_iter().chain(client.iter().map(String::as_str));
+            print!("{}", kubectl.in_node(cluster, &arguments.collect::<Vec<_>>())?);
         }
         Command::Plan { file } => {
             let file = file.to_str().ok_or("the file's name is not UTF-8")?;

@@ -36,7 +36,9 @@ pub fn write(kubectl: &Kubectl, output: &Path) -> Result<(), String> {
     let failed =
         |error: std::io::Error| format!("cannot write {}: {error}; name another file with -o", output.display());
     let mut file = File::create_new(output).map_err(failed)?;
+    let mut missing = 0;
     let mut section = |title: &str, text: Result<String, String>| {
+        missing += usize::from(text.is_err());
         let text = text.unwrap_or_else(|error| format!("not available: {error}"));
         write!(file, "===== {title}\n{}\n\n", text.trim_end()).map_err(failed)
     };
@@ -74,6 +76,9 @@ pub fn write(kubectl: &Kubectl, output: &Path) -> Result<(), String> {
                 kubectl.in_namespace(namespace).text(&["logs", name, LOG_TAIL]),
             )?;
         }
+    }
+    if missing > 0 {
+        eprintln!("{missing} of its sections could not be read; the report says why");
     }
     println!("wrote {}; read it before you share it, because it contains names and log lines", output.display());
     Ok(())
