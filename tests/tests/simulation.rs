@@ -80,17 +80,17 @@ fn assert_caught_by(run: fn(u64, Option<Bug>) -> Report, bug: Bug, first: u64) {
 
 #[test]
 fn cluster_time_that_steps_back_is_caught() {
-    assert_caught(Bug::TimeWithoutMax, 8);
+    assert_caught(Bug::TimeWithoutMax, 23);
 }
 
 #[test]
 fn append_acknowledged_before_its_flush_is_caught() {
-    assert_caught(Bug::AcknowledgeBeforeFlush, 23);
+    assert_caught(Bug::AcknowledgeBeforeFlush, 25);
 }
 
 #[test]
 fn voter_on_an_empty_disk_with_its_old_id_is_caught() {
-    assert_caught(Bug::EmptyDiskOldId, 16);
+    assert_caught(Bug::EmptyDiskOldId, 19);
 }
 
 #[test]
@@ -105,12 +105,12 @@ fn cluster_clock_that_is_too_fast_is_caught() {
 
 #[test]
 fn fencing_token_that_is_used_again_is_caught() {
-    assert_caught(Bug::ReusedToken, 6);
+    assert_caught(Bug::ReusedToken, 31);
 }
 
 #[test]
 fn lock_released_by_a_client_that_gives_up_waiting_is_caught() {
-    assert_caught(Bug::GiveUpAnyLock, 78);
+    assert_caught(Bug::GiveUpAnyLock, 124);
 }
 
 #[test]
@@ -129,47 +129,54 @@ fn leases_never_admit_more_than_the_limit_under_full_demand() {
 
 #[test]
 fn lease_that_is_used_until_its_last_moment_is_caught() {
-    assert_caught_by(replays::full_demand_for_leases, Bug::LeaseWithoutMargin, 15);
+    assert_caught_by(replays::full_demand_for_leases, Bug::LeaseWithoutMargin, 21);
 }
 
 #[test]
 fn lease_whose_time_counts_from_its_receipt_is_caught() {
-    assert_caught_by(replays::full_demand_for_leases, Bug::LeaseFromReceipt, 10);
+    assert_caught_by(replays::full_demand_for_leases, Bug::LeaseFromReceipt, 16);
 }
 
 #[test]
 fn leases_that_admit_more_than_the_limit_within_a_window_are_caught() {
-    assert_caught_by(replays::full_demand_for_leases, Bug::LeasesNotCounted, 22);
+    assert_caught_by(replays::full_demand_for_leases, Bug::LeasesNotCounted, 30);
 }
 
 #[test]
 fn lease_that_survives_a_policy_change_is_caught() {
-    assert_caught(Bug::LeaseOfOlderPolicies, 195);
+    assert_caught(Bug::LeaseOfOlderPolicies, 228);
 }
 
 #[test]
 fn request_with_an_id_that_is_charged_twice_is_caught() {
-    assert_caught(Bug::ForgottenAnswer, 28);
+    assert_caught(Bug::ForgottenAnswer, 34);
 }
 
 #[test]
 fn lock_granted_after_the_wait_has_ended_is_caught() {
-    assert_caught(Bug::GrantAfterWait, 5);
+    assert_caught(Bug::GrantAfterWait, 8);
+}
+
+#[test]
+fn long_queues_for_locks_and_slots_are_served_in_order() {
+    for report in (0..setting("SEEDS", 500) / 10).map(|seed| replays::long_queues(seed, None)) {
+        assert!(report.violation.is_none(), "{report}");
+    }
 }
 
 #[test]
 fn lock_granted_out_of_order_is_caught() {
-    assert_caught(Bug::LastWaiterFirst, 88);
+    assert_caught_by(replays::long_queues, Bug::LastWaiterFirst, 0);
 }
 
 #[test]
 fn slots_granted_out_of_order_are_caught() {
-    assert_caught(Bug::SlotQueueIgnored, 0);
+    assert_caught(Bug::SlotQueueIgnored, 25);
 }
 
 #[test]
 fn refund_into_the_next_window_is_caught() {
-    assert_caught(Bug::RefundIntoNextWindow, 91);
+    assert_caught(Bug::RefundIntoNextWindow, 210);
 }
 
 #[test]

@@ -1,5 +1,5 @@
 //! Reproduces rare sequences of events: those that have triggered bugs in openraft, late copies of messages, a leader
-//! that does not know of its successor, and full demand for leases.
+//! that does not know of its successor, full demand for leases, and long queues.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use super::host::TRUE_RATE;
 use super::run::{Report, Run, run_scenario};
 use super::workload::Kind;
 use super::world::{RunningNode, World, WorldConfig};
-use super::{Sim, chance, clients, nemesis, workload};
+use super::{Sim, chance, clients, hold_clients, nemesis, workload};
 
 /// The number of nodes that bootstrap these worlds. The others join later.
 const BOOTSTRAP_HOSTS: usize = 3;
@@ -205,6 +205,34 @@ fn cut_off(world: &World, host: usize) {
         world.network().cut(host, other);
         world.network().cut(other, host);
     }
+}
+
+/// Many clients wait for the same locks and slots, while clocks drift and a node is cut off for a while.
+pub fn long_queues(seed: u64, bug: Option<Bug>) -> Report {
+    replay_in(drifting, seed, bug, |run| async move {
+        if upgraded_leader(&run).await.is_none() {
+            return;
+        }
+        let until = Sim::now() + Duration::from_secs(6);
+        let client = async |wants_lock| {
+            while Sim::now() < until && run.is_passing() {
+                Sim::sleep(chance::millis(1, 40)).await;
+                let Some(running) = clients::any_running(&run) else { return };
+                if wants_lock {
+                    hold_clients::use_lock(&run, &running).await;
+                } else {
+                    hold_clients::use_slots(&run, &running).await;
+                }
+            }
+        };
+        let outage = async {
+            Sim::sleep(chance::millis(1000, 3000)).await;
+            cut_off(run.world(), chance::index(BOOTSTRAP_HOSTS));
+            Sim::sleep(chance::millis(50, 1500)).await;
+            run.world().network().heal();
+        };
+        futures::join!(futures::future::join_all((0..20).map(|number| client(number % 4 > 0))), outage);
+    })
 }
 
 /// A node takes a lease of a bucket, and uses it only when the bucket has refilled, together with the whole bucket.
