@@ -112,7 +112,7 @@ fn clients(usage: &UsageAnswer, rates: &BTreeMap<String, u64>) -> String {
     let minutes = usage.seconds.div_ceil(60);
     let _ = write!(text, "in the last {minutes} min, from {} of {} members", usage.reporting, usage.members);
     if usage.restarted > 0 {
-        let _ = write!(text, "; {} restarted and lost its earlier counts", usage.restarted);
+        let _ = write!(text, "; {} restarted and lost earlier counts", usage.restarted);
     }
     text + "\n"
 }
@@ -146,7 +146,7 @@ shop/p                    98       2                      40
   client_id=a             98       2           9
 … and 7 more policies
 the hits of a client may be wrong by up to 1
-in the last 10 min, from 2 of 3 members; 1 restarted and lost its earlier counts
+in the last 10 min, from 2 of 3 members; 1 restarted and lost earlier counts
 ";
         assert_eq!(clients(&usage(100), &rates), expected);
     }

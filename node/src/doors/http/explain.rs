@@ -91,10 +91,14 @@ fn to_answer(request: &Request, verdict: &Verdict) -> ExplainAnswer {
         .by_ref()
         .take(OTHER_POLICIES_MAX)
         .map(|policy| OtherPolicy { policy: policy_ref(&policy.name), reason: reason(&Miss::of(policy, request)) });
-    let others = others.collect();
+    let others: Vec<_> = others.collect();
+    let mut summary = summary(verdict, request.hits) + &about_leases(verdict);
+    if policies.is_empty() && others.is_empty() {
+        summary += " No policy has this domain; check its spelling.";
+    }
     ExplainAnswer {
         admitted: verdict.admitted,
-        summary: summary(verdict, request.hits) + &about_leases(verdict),
+        summary,
         policies,
         others,
         others_omitted: unmatched.count(),

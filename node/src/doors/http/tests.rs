@@ -50,7 +50,7 @@ async fn rate_api_counts_to_the_limit_checks_and_resets() {
 #[tokio::test(flavor = "multi_thread")]
 async fn usage_of_clients_is_json_or_csv() {
     let Alone { data, .. } = &Alone::ready().await;
-    for client in ["a", "a", "a", "%22b%22"] {
+    for client in ["a", "a", "a", "%22b%22%1B"] {
         post(data, &format!("/rate/increment?client_id={client}"), "").await;
     }
     let usage = get(data, "/v1/usage").await.json();
@@ -63,9 +63,9 @@ async fn usage_of_clients_is_json_or_csv() {
     let text = String::from_utf8(csv.body.to_vec()).unwrap();
     let lines: Vec<_> = text.split("\r\n").map(|line| line.rsplit_once(',').map_or(line, |(line, _)| line)).collect();
     let expected = [
-        "policy,client,hits,denied,near_limit",
-        r#"quorate/default,"client_id=a",3,1,1"#,
-        r#"quorate/default,"client_id=""b""",1,0,0"#,
+        "policy,client,hits,denied,near_limit,error,reporting,members,restarted",
+        r#"quorate/default,"client_id=a",3,1,1,0,1,1,0"#,
+        "quorate/default,\"client_id=\"\"b\"\"\u{fffd}\",1,0,0,0,1,1,0",
         "",
     ];
     assert_eq!(lines, expected);

@@ -87,13 +87,15 @@ impl Format {
 
 /// A line for each client, as in RFC 4180.
 fn to_csv(usage: &UsageAnswer) -> String {
-    let mut csv = "policy,client,hits,denied,near_limit,seconds\r\n".to_owned();
+    let mut csv = "policy,client,hits,denied,near_limit,error,reporting,members,restarted,seconds\r\n".to_owned();
+    let shared = format!("{},{},{},{}", usage.reporting, usage.members, usage.restarted, usage.seconds);
     for policy in &usage.policies {
         for ClientUsage { client, hits, denied, near_limit } in &policy.clients {
             let client: Vec<_> = client.iter().map(|(key, value)| format!("{key}={value}")).collect();
-            let client = client.join(" ").replace('"', "\"\"");
-            let (name, seconds) = (&policy.policy, usage.seconds);
-            let _ = write!(csv, "{name},\"{client}\",{hits},{denied},{near_limit},{seconds}\r\n");
+            // Clients choose their names, and terminals obey control characters.
+            let client = client.join(" ").replace('"', "\"\"").replace(char::is_control, "\u{fffd}");
+            let (name, error) = (&policy.policy, policy.error);
+            let _ = write!(csv, "{name},\"{client}\",{hits},{denied},{near_limit},{error},{shared}\r\n");
         }
     }
     csv

@@ -159,7 +159,7 @@ function clientCell(client) {
 
 function showClients() {
   const minutes = Math.max(1, Math.round(usage.seconds / 60));
-  const restarted = usage.restarted > 0 ? `; ${usage.restarted} restarted and lost its earlier counts` : "";
+  const restarted = usage.restarted > 0 ? `; ${usage.restarted} restarted and lost earlier counts` : "";
   const all = usage.policies.flatMap(({ policy, error, clients }) => clients.map((client) => ({ policy, error, ...client })));
   const clients = all.sort((a, b) => b.hits - a.hits).slice(0, ROWS_FIRST);
   const error = Math.max(0, ...clients.map((client) => client.error));
