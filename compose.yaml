@@ -13,7 +13,7 @@
 name: quorate
 
 x-limiter: &limiter
-  image: quorate/ratelimiter:0.2.0
+  image: quorate/ratelimiter:0.3.0
   build: {context: ., target: limiter}
   restart: unless-stopped
   # Time to finish running requests and to transfer the leadership.

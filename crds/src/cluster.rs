@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster_security::{Clients, Network, Tenant, Tls};
 use crate::cluster_status::RateLimitClusterStatus;
-use crate::duration::Duration;
+use quorate_api::Duration;
 
 pub const CLUSTER_KIND: &str = "RateLimitCluster";
 pub const REPLICAS_MAX: i32 = 9;

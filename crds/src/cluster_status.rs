@@ -5,8 +5,8 @@ use kube::KubeSchema;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
-use crate::api::{HexId, Role};
 use crate::conditions;
+use quorate_api::http::{HexId, Role};
 
 /// Maximum number of members in a status. A cluster has at most [`crate::cluster::REPLICAS_MAX`] pods, but the old
 /// member of a lost disk stays for a while after its replacement has joined.

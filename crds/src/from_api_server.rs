@@ -1,7 +1,7 @@
 //! Parses resources from an API server whose definitions may have another version than this program. Newer definitions
 //! have fields and values that this program does not know, and add them as defaults to objects that nobody changed.
 //! Such an object is still parsed, and the parts that were ignored are reported. Files and request bodies are parsed
-//! strictly ([`crate::document`]).
+//! strictly ([`quorate_api::document`]).
 
 use std::borrow::Cow;
 use std::ops::Deref;
@@ -13,8 +13,8 @@ use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer};
 use serde_json::{Value, json};
 
-use crate::error::FieldError;
 use crate::{QuotaPolicy, RateLimitCluster};
+use quorate_api::FieldError;
 
 /// Maximum number of unknown fields and of errors that are reported; an object may have any number.
 const REPORTED_MAX: usize = 16;

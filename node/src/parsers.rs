@@ -3,8 +3,8 @@
 //! parsing it again.
 
 use bytes::Bytes;
-use quorate_crds::api::{BootstrapBody, CheckRequest, HexId, TransferBody};
-use quorate_crds::{SetError, files, parse_policy, parse_policy_set};
+use quorate_api::http::{BootstrapBody, CheckRequest, HexId, TransferBody};
+use quorate_api::{SetError, files, parse_policy, parse_policy_set};
 use quorate_limits::{
     Batch, CLIENT_NAME_BYTES_MAX, ClientNameId, Decoder, EncodedCommands, EncodedPart, Part, PolicyName, Request,
     StateMachine, decode_outcomes, encode_outcomes,

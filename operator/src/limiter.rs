@@ -18,11 +18,11 @@ use hyper_util::client::legacy::{Builder, Client};
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use quorate_crds::api::{
+use quorate_api::http::{
     BootstrapAnswer, BootstrapBody, ClusterAnswer, DecommissionAnswer, ErrorBody, Fault, HexId, InitialMember,
     PolicyChanged, PolicySet,
 };
-use quorate_crds::usage_api::DeniedAnswer;
+use quorate_api::usage::DeniedAnswer;
 use quorate_limits::Owner;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};

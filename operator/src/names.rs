@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use kube::{Resource, ResourceExt as _};
+use quorate_api::spec::DEFAULT_NAMESPACE;
 use quorate_certificates::{Identity, Part};
 use quorate_crds::QuotaPolicy;
 use quorate_crds::cluster::PEERS_SUFFIX;
 pub use quorate_crds::cluster::{ANY_CLUSTER, CLUSTER_LABEL, CONTAINER};
-use quorate_crds::quota_policy::DEFAULT_NAMESPACE;
 
 pub const TEMPLATE_ANNOTATION: &str = "quorate.dev/template";
 /// The annotation of a pod with the generation of its template; missing for the first generation.

@@ -1,5 +1,5 @@
 use super::*;
-use crate::quota_policy::OnUnavailable;
+use quorate_api::spec::OnUnavailable;
 
 #[expect(clippy::needless_pass_by_value, reason = "callers write it in place")]
 fn policy(spec: Value) -> FromApiServer<QuotaPolicy> {

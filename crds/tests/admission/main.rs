@@ -9,7 +9,8 @@ mod case;
 mod schema;
 
 use kube::CustomResourceExt;
-use quorate_crds::{QuotaPolicy, RateLimitCluster, parse_policy};
+use quorate_api::parse_policy;
+use quorate_crds::{QuotaPolicy, RateLimitCluster};
 use serde_json::{Value, json};
 
 use case::Case;

@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use quorate_crds::api::{Owner, PolicyChanged, PolicyList, PolicySet};
-use quorate_crds::{QuotaPolicy, QuotaPolicySpec, read_policies};
+use quorate_api::http::{Owner, PolicyChanged, PolicyList, PolicySet};
+use quorate_api::{PolicyDocument, QuotaPolicySpec, read_policies};
 
 use super::admin_client::{ADMIN_PORT, ServerArgs, read};
 use super::{Failure, count, first_lines, policy_name, texts};
@@ -23,7 +23,8 @@ pub struct ApplyArgs {
 pub(super) async fn run(args: &ApplyArgs) -> Result<(), Failure> {
     let policies = read_policies(&args.path)
         .map_err(|error| Failure::Failed(format!("nothing was applied\n{}", texts(&error.into_errors()).join("\n"))))?;
-    let set = PolicySet { owner: None, cluster_id: None, policies: policies.iter().map(QuotaPolicy::from).collect() };
+    let set =
+        PolicySet { owner: None, cluster_id: None, policies: policies.iter().map(PolicyDocument::from).collect() };
     let body = serde_json::to_vec(&set).map_err(Failure::of)?;
     let server = args.server.server(ADMIN_PORT)?;
     // Only for the differences below, so a failure here changes nothing.
@@ -41,7 +42,7 @@ pub(super) async fn run(args: &ApplyArgs) -> Result<(), Failure> {
 /// The specs of policies by `namespace/name`.
 type Specs<'a> = BTreeMap<String, &'a QuotaPolicySpec>;
 
-fn by_name<'a>(policies: impl IntoIterator<Item = &'a QuotaPolicy>) -> Specs<'a> {
+fn by_name<'a>(policies: impl IntoIterator<Item = &'a PolicyDocument>) -> Specs<'a> {
     policies.into_iter().map(|policy| (policy_name(policy), &policy.spec)).collect()
 }
 
@@ -61,10 +62,10 @@ mod tests {
     use super::*;
     use crate::built_in_policies::DefaultLimit;
 
-    fn policy(name: &str, limit: u64) -> QuotaPolicy {
+    fn policy(name: &str, limit: u64) -> PolicyDocument {
         let mut policy = DefaultLimit { limit, window: std::time::Duration::from_mins(1) }.policy();
         policy.name = PolicyName { namespace: "shop".to_owned(), name: name.to_owned() };
-        QuotaPolicy::from(&policy)
+        PolicyDocument::from(&policy)
     }
 
     #[test]

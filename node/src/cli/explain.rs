@@ -5,9 +5,9 @@
 use std::fmt::Write as _;
 
 use axum::http::Method;
-use quorate_crds::api::{CheckBody, Entry};
-use quorate_crds::quota_policy::DEFAULT_DOMAIN;
-use quorate_crds::usage_api::ExplainAnswer;
+use quorate_api::http::{CheckBody, Entry};
+use quorate_api::spec::DEFAULT_DOMAIN;
+use quorate_api::usage::ExplainAnswer;
 
 use super::admin_client::{ServerArgs, read};
 use super::columns::columns;
@@ -86,7 +86,7 @@ fn describe(answer: &ExplainAnswer) -> String {
 
 #[cfg(test)]
 mod tests {
-    use quorate_crds::usage_api::{AppliedPolicy, ExplainedLimit, OtherPolicy};
+    use quorate_api::usage::{AppliedPolicy, ExplainedLimit, OtherPolicy};
     use quorate_limits::{Algorithm, Enforcement};
 
     use super::*;

@@ -9,7 +9,7 @@ use std::fmt::Display;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use quorate_crds::QuotaPolicy;
+use quorate_api::PolicyDocument;
 
 use crate::config::ServeArgs;
 
@@ -154,7 +154,7 @@ fn count(number: usize, one: &str, many: &str) -> String {
 }
 
 /// The name of a policy in the form of the API, `namespace/name`.
-fn policy_name(policy: &QuotaPolicy) -> String {
+fn policy_name(policy: &PolicyDocument) -> String {
     let [namespace, name] = [&policy.metadata.namespace, &policy.metadata.name].map(Option::as_deref);
     format!("{}/{}", namespace.unwrap_or_default(), name.unwrap_or_default())
 }

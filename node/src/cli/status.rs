@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use quorate_crds::api::{ClusterAnswer, IntentAction, IntentAnswer, MemberAnswer, Role};
+use quorate_api::http::{ClusterAnswer, IntentAction, IntentAnswer, MemberAnswer, Role};
 use serde::Deserialize;
 
 use super::Failure;
@@ -153,7 +153,7 @@ fn known(value: Option<u64>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use quorate_crds::api::{AutopilotAnswer, HexId, KeysAnswer, WaitAnswer};
+    use quorate_api::http::{AutopilotAnswer, HexId, KeysAnswer, WaitAnswer};
 
     use super::*;
 

@@ -7,8 +7,8 @@ use std::fmt::Write as _;
 use std::io::{IsTerminal as _, Write as _, stdout};
 use std::time::{Duration, Instant};
 
-use quorate_crds::api::ClusterAnswer;
-use quorate_crds::usage_api::UsageAnswer;
+use quorate_api::http::ClusterAnswer;
+use quorate_api::usage::UsageAnswer;
 
 use super::admin_client::{ServerArgs, read};
 use super::columns::columns;
@@ -119,7 +119,7 @@ fn clients(usage: &UsageAnswer, rates: &BTreeMap<String, u64>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use quorate_crds::usage_api::{ClientUsage, PolicyUsage};
+    use quorate_api::usage::{ClientUsage, PolicyUsage};
 
     use super::*;
 

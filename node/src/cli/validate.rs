@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use quorate_crds::read_policies;
+use quorate_api::read_policies;
 
 use super::{Failure, count};
 

@@ -207,7 +207,7 @@ impl Reader {
             return None;
         }
         let limit = text.split_once('/').and_then(|(hits, window)| {
-            let window: quorate_crds::Duration = window.parse().ok()?;
+            let window: quorate_api::Duration = window.parse().ok()?;
             let is_window = (Limit::WINDOW_NS_MIN..=Limit::WINDOW_NS_MAX).contains(&window.as_nanos());
             let limit = hits.parse().ok().filter(|hits| *hits <= Limit::LIMIT_MAX && is_window)?;
             Some(DefaultLimit { limit, window: Duration::from_nanos(window.as_nanos()) })
@@ -326,7 +326,7 @@ impl Reader {
 
     pub(super) fn duration(&mut self, setting: &'static str, value: Option<&str>, default: Duration) -> Duration {
         let Some(text) = given(value) else { return default };
-        match text.parse::<quorate_crds::Duration>() {
+        match text.parse::<quorate_api::Duration>() {
             Ok(span) => Duration::from_nanos(span.as_nanos()),
             Err(error) => {
                 self.refuse(setting, error.to_string());

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use prometheus::{IntCounter, IntCounterVec};
-use quorate_crds::api::policy_ref;
+use quorate_api::http::policy_ref;
 use quorate_limits::{PolicyName, Rules};
 
 use crate::admission::LimitReport;

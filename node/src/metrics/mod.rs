@@ -10,8 +10,8 @@ use prometheus::{
     Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry,
     TextEncoder,
 };
-use quorate_crds::api::policy_ref;
-use quorate_crds::usage_api::DeniedAnswer;
+use quorate_api::http::policy_ref;
+use quorate_api::usage::DeniedAnswer;
 use quorate_limits::{Algorithm, OnUnavailable};
 
 use self::by_policy::{LABELLED_LIMITS_MAX, OTHER, PolicyCounters};
@@ -288,7 +288,7 @@ fn limits(figures: &Figures) -> prometheus::Result<Vec<MetricFamily>> {
                 String::new()
             }
             _ => {
-                quorate_crds::Duration::from_nanos(limit.window_ns).map(|window| window.to_string()).unwrap_or_default()
+                quorate_api::Duration::from_nanos(limit.window_ns).map(|window| window.to_string()).unwrap_or_default()
             }
         };
         gauge.with_label_values(&[&policy_ref(&policy.name), &limit.name, &window]).set(number(limit.capacity()));

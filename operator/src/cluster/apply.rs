@@ -8,7 +8,7 @@ use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions};
 use kube::core::Status;
 use kube::{Api, Resource};
-use quorate_crds::api::HexId;
+use quorate_api::http::HexId;
 use serde::Serialize;
 use serde_json::json;
 

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::ConfigMap;
-use quorate_crds::api::HexId;
+use quorate_api::http::HexId;
 use serde_json::json;
 
 use super::build::owned;

@@ -125,8 +125,8 @@ fn pods_without(keys: &Keys, observation: &Observation) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use quorate_api::http::{ClusterAnswer, KeysAnswer};
     use quorate_crds::RateLimitCluster;
-    use quorate_crds::api::{ClusterAnswer, KeysAnswer};
     use serde_json::{Value, json};
 
     use super::*;

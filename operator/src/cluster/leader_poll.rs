@@ -1,7 +1,7 @@
 //! Detects changes that no Kubernetes object shows, such as a new leader or a lost member: the operator polls the
 //! leader of each cluster, and reconciles the cluster when the response has changed or is missing.
 
-use quorate_crds::api::ClusterAnswer;
+use quorate_api::http::ClusterAnswer;
 
 use super::observe::leader_of;
 use super::state::Membership;

@@ -8,7 +8,7 @@ use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::ListParams;
-use quorate_crds::api::ClusterAnswer;
+use quorate_api::http::ClusterAnswer;
 
 use super::key_store::{self, StoredKeys};
 use super::ownership::{NameConflict, Ownership};

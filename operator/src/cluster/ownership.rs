@@ -1,8 +1,8 @@
 //! Determines the owner of an object with a name that this cluster needs. Objects of others are never changed.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
+use quorate_api::spec::API_VERSION;
 use quorate_crds::cluster::CLUSTER_KIND;
-use quorate_crds::quota_policy::API_VERSION;
 
 use super::validate::DesiredCluster;
 

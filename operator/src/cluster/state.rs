@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use quorate_crds::api::{ClusterAnswer, MemberAnswer, Role};
+use quorate_api::http::{ClusterAnswer, MemberAnswer, Role};
 use quorate_crds::cluster_status::RateLimitClusterStatus;
 
 use super::bootstrap_record::BootstrapRecord;

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use quorate_crds::api::ClusterAnswer;
+use quorate_api::http::ClusterAnswer;
 use quorate_crds::cluster_status::{
     MEMBERS_MAX, MemberStatus, Operation, RateLimitClusterStatus, VersionStatus, Voters,
 };

@@ -9,8 +9,8 @@ mod verifier;
 
 use std::time::SystemTime;
 
+use quorate_api::http::KeysAnswer;
 use quorate_certificates::{Identity, IssueError, Pair, fingerprint};
-use quorate_crds::api::KeysAnswer;
 use serde::{Deserialize, Serialize};
 
 use set::KeySet;

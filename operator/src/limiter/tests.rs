@@ -1,4 +1,4 @@
-//! Behaviour that no real node has: no response, too much data, invalid data. `tests/tests/cluster/operator_client.rs`
+//! Behaviour that no real node has: no response, too much data, invalid data. `tests/system/cluster/operator_client.rs`
 //! calls real nodes.
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};

@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use futures::future::join_all;
+use quorate_api::http::policy_ref;
+use quorate_api::usage::DeniedAnswer;
 use quorate_crds::QuotaPolicy;
-use quorate_crds::api::policy_ref;
-use quorate_crds::usage_api::DeniedAnswer;
 use tokio::time::Instant;
 
 use super::select::policy_name;

@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use quorate_crds::quota_policy::{API_VERSION, KIND};
-use quorate_crds::{QuotaPolicy, QuotaPolicySpec, Reason, SET_BYTES_MAX};
+use quorate_api::spec::{API_VERSION, KIND};
+use quorate_crds::{QuotaPolicy, QuotaPolicySpec, Reason, ResourceSpec, SET_BYTES_MAX};
 use quorate_limits::{Owner, Policy, PolicyName};
 use serde::{Deserialize as _, Serialize};
 use serde_json::{Value, json};
@@ -51,7 +51,7 @@ impl Content {
     fn new(metadata: &ObjectMeta, spec: Value) -> Self {
         let parse = || {
             let spec = QuotaPolicySpec::deserialize(&spec).ok()?;
-            Policy::try_from(&QuotaPolicy { metadata: metadata.clone(), spec, status: None }).ok()
+            Policy::try_from(&QuotaPolicy { metadata: metadata.clone(), spec: ResourceSpec(spec), status: None }).ok()
         };
         match parse() {
             Some(policy) => Self::Known(policy),

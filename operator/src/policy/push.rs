@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use hyper::StatusCode;
-use quorate_crds::api::{ClusterAnswer, Fault, PolicySet, Role};
+use quorate_api::http::{ClusterAnswer, Fault, PolicySet, Role};
 use quorate_limits::{Owner, PolicyName};
 use tokio::time::{Instant, sleep};
 

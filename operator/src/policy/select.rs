@@ -6,8 +6,8 @@ use std::sync::Arc;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::ResourceExt as _;
 use kube::core::{Selector, SelectorExt as _};
+use quorate_api::spec::{DEFAULT_DOMAIN, DEFAULT_NAMESPACE};
 use quorate_crds::cluster::ALL_NAMESPACES;
-use quorate_crds::quota_policy::{DEFAULT_DOMAIN, DEFAULT_NAMESPACE};
 use quorate_crds::{QuotaPolicy, RateLimitCluster, Reason};
 use quorate_limits::{Policy, PolicyName};
 

@@ -3,8 +3,8 @@
 use std::fmt::Write as _;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use quorate_api::spec::{Algorithm, Enforcement, LimitSpec};
 use quorate_crds::conditions::{Finding, set_condition, set_kstatus};
-use quorate_crds::quota_policy::{Algorithm, Enforcement, LimitSpec};
 use quorate_crds::{ConditionStatus, ConditionType, QuotaPolicy, QuotaPolicySpec, QuotaPolicyStatus, Reason};
 
 use super::select::Rejection;

@@ -3,8 +3,8 @@
 use std::fmt::Write as _;
 use std::path::Path;
 
-use quorate_crds::QuotaPolicy;
-use quorate_crds::api::PolicyView;
+use quorate_api::PolicyDocument;
+use quorate_api::http::PolicyView;
 
 use super::CERTS;
 use super::plan::LocalNode;
@@ -54,7 +54,7 @@ pub(super) fn banner(members: &[LocalNode], policies: &[PolicyView], data: &Path
 }
 
 /// The name of a policy with its limits, as in `shop/search: 10 in 1m for each client_id`.
-fn limits(policy: &QuotaPolicy) -> String {
+fn limits(policy: &PolicyDocument) -> String {
     let spec = &policy.spec;
     let limits = spec.limits.iter().map(|limit| match limit.window {
         Some(window) => format!("{} in {window}", limit.limit),
@@ -66,7 +66,7 @@ fn limits(policy: &QuotaPolicy) -> String {
 
 #[cfg(test)]
 mod tests {
-    use quorate_crds::api::Owner;
+    use quorate_api::http::Owner;
 
     use super::*;
     use crate::built_in_policies::bucket_policy;
@@ -76,7 +76,7 @@ mod tests {
 
     #[test]
     fn banner_shows_policies_and_example_commands() {
-        let view = PolicyView { policy: QuotaPolicy::from(&bucket_policy()), revision: 1, owner: Owner::Builtin };
+        let view = PolicyView { policy: PolicyDocument::from(&bucket_policy()), revision: 1, owner: Owner::Builtin };
         for nodes in [1, 2, 3] {
             let members = members(&args(nodes), Host::default().loopback);
             let banner = banner(&members, std::slice::from_ref(&view), Path::new("/tmp/data"), false);

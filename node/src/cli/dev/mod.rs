@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use axum::http::StatusCode;
 use futures::future::{join_all, select_all};
-use quorate_crds::api::{Owner, PolicyList};
-use quorate_crds::read_policies;
+use quorate_api::http::{Owner, PolicyList};
+use quorate_api::read_policies;
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::admin_client::{Server, read};

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use quorate_crds::SET_BYTES_MAX;
+use quorate_api::SET_BYTES_MAX;
 use rustix::process::{Resource, Rlimit, setrlimit};
 
 use super::ports::Ports;

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_crds::{FileError, ReadError, read_policies};
+use quorate_api::{FileError, ReadError, read_policies};
 use quorate_limits::{Owner, Policy, PolicyChange, PolicyOutcome, Rules};
 use tokio::task::JoinHandle;
 

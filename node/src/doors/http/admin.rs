@@ -6,11 +6,11 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, Response, StatusCode};
-use quorate_crds::api::{
+use quorate_api::http::{
     BootstrapAnswer, BootstrapBody, DecommissionAnswer, DecommissionState, HexId, PolicyChanged, TransferAnswer,
     TransferBody, parse_body, policy_ref,
 };
-use quorate_crds::{ParsedSet, SET_BYTES_MAX, SetError, parse_policy, parse_policy_set};
+use quorate_api::{ParsedSet, SET_BYTES_MAX, SetError, parse_policy, parse_policy_set};
 use quorate_limits::{DecommissionOutcome, Owner, PolicyChange, PolicyConflict, PolicyName, PolicyOutcome};
 
 use super::answer::{HandlerResult, PathParts, Whole, bad_body, bad_request};

@@ -8,7 +8,7 @@ use axum::extract::{Path, Request, State};
 use axum::http::header::ORIGIN;
 use axum::http::{Response, StatusCode};
 use axum::middleware::Next;
-use quorate_crds::QuotaPolicy;
+use quorate_api::PolicyDocument;
 use quorate_limits::PolicyName;
 
 use super::{Doors, SharedDoors, answer};
@@ -53,7 +53,7 @@ fn state(doors: &Doors, names: &[(String, String)]) -> String {
     let rules = doors.node.rules();
     let text = if let [(_, namespace), (_, name)] = names {
         let name = PolicyName { namespace: namespace.clone(), name: name.clone() };
-        let policy = rules.find(&name).map(|(.., policy)| serde_json::to_string(&QuotaPolicy::from(policy).spec));
+        let policy = rules.find(&name).map(|(.., policy)| serde_json::to_string(&PolicyDocument::from(policy).spec));
         policy.and_then(Result::ok).unwrap_or_else(|| "none".to_owned())
     } else {
         let status = doors.node.status();

@@ -2,7 +2,7 @@
 
 use axum::extract::State;
 use axum::http::StatusCode;
-use quorate_crds::api::{BatchAnswer, BatchResult, CheckBody, CheckRequest};
+use quorate_api::http::{BatchAnswer, BatchResult, CheckBody, CheckRequest};
 use quorate_limits::OnUnavailable;
 
 use super::answer::{HandlerResult, Whole, bad_request};

@@ -1,6 +1,6 @@
 //! Checks and their verdicts as JSON, for single checks, batches and reservations.
 
-use quorate_crds::api::{CheckAnswer, CheckBody, LimitAnswer, LimitRef, policy_ref};
+use quorate_api::http::{CheckAnswer, CheckBody, LimitAnswer, LimitRef, policy_ref};
 use quorate_limits::{Limit, Request};
 
 use crate::admission::{LimitReport, Verdict};

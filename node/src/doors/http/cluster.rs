@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Response, StatusCode};
-use quorate_crds::api::{
+use quorate_api::http::{
     AutopilotAnswer, ClusterAnswer, HexId, IntentAction, IntentAnswer, KeysAnswer, MemberAnswer, Role, WaitAnswer,
 };
 use tokio::sync::watch;

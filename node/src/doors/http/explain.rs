@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use axum::extract::State;
 use axum::http::{StatusCode, Uri};
-use quorate_crds::api::{CheckBody, Entry, parse_body, policy_ref};
-use quorate_crds::quota_policy::DEFAULT_DOMAIN;
-use quorate_crds::usage_api::{AppliedPolicy, ExplainAnswer, ExplainedLimit, OTHER_POLICIES_MAX, OtherPolicy};
+use quorate_api::http::{CheckBody, Entry, parse_body, policy_ref};
+use quorate_api::spec::DEFAULT_DOMAIN;
+use quorate_api::usage::{AppliedPolicy, ExplainAnswer, ExplainedLimit, OTHER_POLICIES_MAX, OtherPolicy};
 use quorate_limits::Consistency::Leased;
 use quorate_limits::leases::{counted, lease_ns};
 use quorate_limits::{Descriptor, KeyMatch, Miss, Request, ValueMatch};

@@ -8,11 +8,11 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Response, StatusCode};
 use axum::routing::{get, post};
-use quorate_crds::api::{
+use quorate_api::http::{
     CheckBody, HoldAnswer, HoldBody, HoldOptions, RenewHoldBody, SettleBody, SettledAnswer, parse_body, policy_ref,
 };
-use quorate_crds::lock_api::RenewedAnswer;
-use quorate_crds::usage_api::{HeldCharge, HoldList, LiveHold};
+use quorate_api::locks::RenewedAnswer;
+use quorate_api::usage::{HeldCharge, HoldList, LiveHold};
 use quorate_limits::{HoldCommand, HoldId, HoldOutcome, Request, Rules, SLOTS_MAX, Settled};
 use serde_json::json;
 

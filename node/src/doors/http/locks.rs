@@ -8,13 +8,13 @@ use axum::body::Body;
 use axum::extract::{RawQuery, State};
 use axum::http::{Response, StatusCode};
 use axum::routing::{get, post};
-use quorate_crds::Duration;
-use quorate_crds::api::parse_body;
-use quorate_crds::lock_api::{
+use quorate_api::Duration;
+use quorate_api::http::parse_body;
+use quorate_api::locks::{
     AcquireBody, AcquiredAnswer, HeldAnswer, HolderAnswer, LockAnswer, LocksAnswer, OwnerAnswer, RenewBody,
     RenewOwnerBody, RenewedAnswer, RenewedOwnerAnswer,
 };
-use quorate_crds::quota_policy::DEFAULT_DOMAIN;
+use quorate_api::spec::DEFAULT_DOMAIN;
 use quorate_limits::{
     Acquire, LISTED_MAX, LockCommand, LockName, LockOutcome, LockQuery, LockStatus, OwnerStatus, PERMITS_MAX,
 };

@@ -8,8 +8,8 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::middleware::from_fn_with_state;
 use axum::routing::{delete, get, post, put};
-use quorate_crds::api::CHECKS_MAX;
-use quorate_crds::quota_policy::DEFAULT_DOMAIN;
+use quorate_api::http::CHECKS_MAX;
+use quorate_api::spec::DEFAULT_DOMAIN;
 
 use self::guard::{Callers, guard};
 use self::policies::RenderedList;

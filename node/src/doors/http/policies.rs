@@ -5,8 +5,8 @@ use std::sync::{Arc, Weak};
 use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::http::{Response, StatusCode};
-use quorate_crds::QuotaPolicy;
-use quorate_crds::api::{PolicyList, PolicyView, policy_ref};
+use quorate_api::PolicyDocument;
+use quorate_api::http::{PolicyList, PolicyView, policy_ref};
 use quorate_limits::{Owner, Policy, PolicyName, Rules};
 use serde::ser::Error as _;
 use tokio::sync::Mutex;
@@ -86,5 +86,5 @@ pub(super) fn unknown(name: &PolicyName) -> Response<Body> {
 }
 
 fn view(owner: Owner, revision: u64, policy: &Policy) -> PolicyView {
-    PolicyView { policy: QuotaPolicy::from(policy), revision, owner }
+    PolicyView { policy: PolicyDocument::from(policy), revision, owner }
 }

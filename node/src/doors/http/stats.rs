@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Response, StatusCode};
-use quorate_crds::api::HexId;
+use quorate_api::http::HexId;
 use serde_json::json;
 
 use super::{SharedDoors, answer};

@@ -11,8 +11,8 @@ use axum::http::header::CONTENT_TYPE;
 use axum::http::{Response, StatusCode};
 use axum::response::IntoResponse as _;
 use axum::routing::get;
-use quorate_crds::api::policy_ref;
-use quorate_crds::usage_api::{ClientUsage, PolicyUsage, UsageAnswer};
+use quorate_api::http::policy_ref;
+use quorate_api::usage::{ClientUsage, PolicyUsage, UsageAnswer};
 use quorate_limits::{PolicyName, Rules};
 
 use super::answer::{HandlerResult, PathParts, bad_request};

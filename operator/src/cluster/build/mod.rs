@@ -16,8 +16,8 @@ use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta, OwnerReference};
+use quorate_api::spec::API_VERSION;
 use quorate_crds::cluster::CLUSTER_KIND;
-use quorate_crds::quota_policy::API_VERSION;
 
 use super::validate::DesiredCluster;
 

@@ -15,7 +15,7 @@ use axum::http::header::{CONTENT_TYPE, RETRY_AFTER};
 use axum::http::{HeaderMap, HeaderValue, Response, StatusCode, Uri};
 use axum::response::IntoResponse as _;
 use axum::routing::any;
-use quorate_crds::api::policy_ref;
+use quorate_api::http::policy_ref;
 use quorate_limits::{OnUnavailable, Request};
 use serde_json::json;
 
@@ -141,7 +141,7 @@ fn deadline(query: &str) -> Result<Duration, String> {
     let Some(text) = parameter(Some(query), "timeout").map_err(|BadEncoding| wrong())? else {
         return Ok(DEADLINE_DEFAULT);
     };
-    let span: quorate_crds::Duration = text.parse().map_err(|_| wrong())?;
+    let span: quorate_api::Duration = text.parse().map_err(|_| wrong())?;
     let span = Duration::from_nanos(span.as_nanos());
     if span > DECISION_DEADLINE { Err(wrong()) } else { Ok(span) }
 }

@@ -1,8 +1,8 @@
 //! Reconciliations with an API server in memory.
 
 use futures::StreamExt as _;
+use quorate_api::spec::API_VERSION;
 use quorate_crds::Reason;
-use quorate_crds::quota_policy::API_VERSION;
 use serde_json::{Value, json};
 
 use super::*;

@@ -1,0 +1,521 @@
+//! Request and response types of the node's HTTP API, shared by the server and its clients. The format is JSON with
+//! camelCase names. A request with an unknown field is rejected, and the error names the field.
+
+pub use quorate_limits::Owner;
+use quorate_limits::{Descriptor, GivenLimit, PolicyName, Request};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::duration::Duration;
+use crate::error::FieldError;
+pub use crate::hex_id::{HexId, InvalidHexId};
+use crate::spec::{PolicyDocument, default_domain};
+
+/// Maximum number of checks in one request.
+pub const CHECKS_MAX: usize = 1000;
+
+/// The body of `POST /v1/check`: one check, or `{"checks":[…]}`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(untagged, try_from = "RawCheckRequest")]
+pub enum CheckRequest {
+    One(CheckBody),
+    /// At most [`CHECKS_MAX`] checks, each decided independently; the answer is a [`BatchAnswer`].
+    Batch {
+        /// The answers have the same order.
+        checks: Vec<CheckBody>,
+    },
+}
+
+impl CheckRequest {
+    /// The domain of each check.
+    pub fn domains(&self) -> impl Iterator<Item = &str> {
+        let checks = match self {
+            Self::One(check) => std::slice::from_ref(check),
+            Self::Batch { checks } => checks,
+        };
+        checks.iter().map(|check| check.domain.as_str())
+    }
+
+    /// Parses a request body. The error names the invalid field.
+    ///
+    /// # Errors
+    /// The body is not valid JSON, or a field is missing, unknown or invalid.
+    pub fn parse(body: &[u8]) -> Result<Self, FieldError> {
+        parse_body(body)
+    }
+}
+
+/// Parses a JSON body. The error names the invalid field, in plain words.
+///
+/// # Errors
+/// The body is not valid JSON, or a field is missing, unknown or invalid.
+pub fn parse_body<T: DeserializeOwned>(body: &[u8]) -> Result<T, FieldError> {
+    // Tracking the path costs an allocation for each field, so only a body that failed to parse is parsed with it.
+    if let Ok(value) = serde_json::from_slice(body) {
+        return Ok(value);
+    }
+    let mut reader = serde_json::Deserializer::from_slice(body);
+    let value = serde_path_to_error::deserialize(&mut reader).map_err(|e| FieldError::from_serde(&e))?;
+    reader.end().map_err(|e| FieldError::new("", e.to_string()))?;
+    Ok(value)
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object with `descriptors`")]
+pub struct CheckBody {
+    /// Defaults to `default`.
+    #[serde(default = "default_domain")]
+    pub domain: String,
+    /// Either all are charged or none.
+    pub descriptors: Vec<Vec<Entry>>,
+    /// Defaults to 1. 0 reads the limits without charging them, and a negative number gives back what was used.
+    #[serde(default = "one_hit")]
+    pub hits: i64,
+    /// Replaces the number of hits in the limits with the same window.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limit: Option<GivenLimitBody>,
+    /// Whether to charge fewer hits if not all of them are left. Only for a single check.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub partial: bool,
+    /// Identifies this request among its repetitions, of which one is charged. Only for a single check.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub id: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object with `hits` and `window`")]
+pub struct GivenLimitBody {
+    pub hits: u64,
+    pub window: Duration,
+}
+
+impl From<CheckBody> for Request {
+    fn from(body: CheckBody) -> Self {
+        let descriptors = body.descriptors.into_iter().map(|entries| Descriptor {
+            entries: entries.into_iter().map(|entry| (entry.key, entry.value)).collect(),
+            hits: None,
+            limit: body.limit.as_ref().map(|limit| GivenLimit { hits: limit.hits, window_ns: limit.window.as_nanos() }),
+        });
+        Self { domain: body.domain, descriptors: descriptors.collect(), hits: body.hits }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object with `key` and `value`")]
+pub struct Entry {
+    pub key: String,
+    pub value: String,
+}
+
+/// Both forms in one struct, because an untagged enum cannot report which field is wrong.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object with `descriptors`, or with `checks`")]
+struct RawCheckRequest {
+    checks: Option<Vec<CheckBody>>,
+    domain: Option<String>,
+    descriptors: Option<Vec<Vec<Entry>>>,
+    hits: Option<i64>,
+    limit: Option<GivenLimitBody>,
+    #[serde(default)]
+    partial: bool,
+    id: Option<String>,
+}
+
+impl TryFrom<RawCheckRequest> for CheckRequest {
+    type Error = String;
+
+    fn try_from(raw: RawCheckRequest) -> Result<Self, String> {
+        match raw {
+            RawCheckRequest {
+                checks: Some(checks),
+                domain: None,
+                descriptors: None,
+                hits: None,
+                limit: None,
+                partial: false,
+                id: None,
+            } => {
+                if checks.len() > CHECKS_MAX {
+                    let count = checks.len();
+                    return Err(format!("{count} checks are too many; send at most {CHECKS_MAX} in one request"));
+                }
+                Ok(Self::Batch { checks })
+            }
+            RawCheckRequest { checks: Some(_), .. } => {
+                Err("`checks` must be the only field; put domain, descriptors and hits into each check".to_owned())
+            }
+            RawCheckRequest { checks: None, domain, descriptors, hits, limit, partial, id } => {
+                Ok(Self::One(CheckBody {
+                    domain: domain.unwrap_or_else(default_domain),
+                    descriptors: descriptors.ok_or("missing field `descriptors`")?,
+                    hits: hits.unwrap_or_else(one_hit),
+                    limit,
+                    partial,
+                    id,
+                }))
+            }
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct CheckAnswer {
+    pub admitted: bool,
+    /// Only for a partial request: how many hits were charged.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub granted: Option<i64>,
+    /// Only for a reservation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hold: Option<HoldAnswer>,
+    /// The state of each limit that applies, after this decision.
+    pub limits: Vec<LimitAnswer>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub denied_by: Option<LimitRef>,
+    pub revision: u64,
+    /// Set only when there was no decision in time and the policies admit such requests. The request may have been
+    /// charged.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unavailable: bool,
+}
+
+/// A reservation.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct HoldAnswer {
+    /// Its id, in the paths under `/v1/holds`.
+    pub id: String,
+    /// Seconds from the moment at which the client sent the request.
+    pub expires_in_seconds: f64,
+}
+
+/// The body of `POST /v1/holds`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object with `descriptors` and `ttl`")]
+pub struct HoldBody {
+    #[serde(default = "default_domain")]
+    pub domain: String,
+    pub descriptors: Vec<Vec<Entry>>,
+    /// How many hits to reserve. Defaults to 1.
+    #[serde(default = "one_hit")]
+    pub hits: i64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limit: Option<GivenLimitBody>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub partial: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub id: Option<String>,
+    /// Required unless a limit on slots applies; then it defaults to the limit's `holdTimeout`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ttl: Option<Duration>,
+    /// Who can renew it together with others, and with locks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<String>,
+    /// How many slots it takes of each limit on slots. Defaults to 1.
+    #[serde(default = "one_slot")]
+    pub slots: u64,
+    /// How long to wait if it would be denied.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wait: Option<Duration>,
+}
+
+/// What a reservation has besides its check.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct HoldOptions {
+    pub owner: Option<String>,
+    pub ttl: Option<Duration>,
+    pub slots: u64,
+    pub wait: Option<Duration>,
+}
+
+impl HoldBody {
+    /// The check that makes the reservation, and the rest.
+    pub fn into_check(self) -> (CheckBody, HoldOptions) {
+        let Self { domain, descriptors, hits, limit, partial, id, ttl, owner, slots, wait } = self;
+        (CheckBody { domain, descriptors, hits, limit, partial, id }, HoldOptions { owner, ttl, slots, wait })
+    }
+}
+
+fn one_slot() -> u64 {
+    1
+}
+
+/// The body of `POST /v1/holds/{id}/settle`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object with `hits`")]
+pub struct SettleBody {
+    /// The hits that were used.
+    pub hits: u64,
+}
+
+/// The body of `POST /v1/holds/{id}/renew`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object with `ttl`")]
+pub struct RenewHoldBody {
+    pub ttl: Duration,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SettledAnswer {
+    pub charged: u64,
+    /// Hits that are available again.
+    pub refunded: u64,
+    /// Hits that were charged beyond a limit.
+    pub overdrawn: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct LimitAnswer {
+    /// `namespace/name`.
+    pub policy: String,
+    pub name: String,
+    /// Hits per window.
+    pub limit: u64,
+    pub remaining: u64,
+    /// Seconds until all of the limit is available again, rounded up.
+    pub reset_seconds: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct LimitRef {
+    /// `namespace/name`.
+    pub policy: String,
+    pub name: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct BatchAnswer {
+    pub results: Vec<BatchResult>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum BatchResult {
+    Decided(CheckAnswer),
+    /// The check failed. This does not affect the others.
+    Failed(ErrorBody),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ErrorBody {
+    /// What happened, to which object, and what to do.
+    pub error: String,
+    /// The invalid fields of the body, for programs; empty for any other error.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub faults: Vec<Fault>,
+}
+
+impl From<String> for ErrorBody {
+    fn from(error: String) -> Self {
+        Self { error, faults: Vec::new() }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Fault {
+    /// Its path from the body's root, as in `policies[3].spec.limits[0].window`; empty for the body as a whole.
+    pub path: String,
+    pub message: String,
+}
+
+/// The answer of `GET /v1/cluster`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ClusterAnswer {
+    /// The cluster's id, hex digits; empty before the node has joined one.
+    pub cluster_id: String,
+    /// The node that answers. It has an id before it joins a cluster.
+    pub node: HexId,
+    pub leader: Option<HexId>,
+    pub term: u64,
+    pub revision: u64,
+    /// The members of the committed configuration.
+    pub members: Vec<MemberAnswer>,
+    pub intents: Vec<IntentAnswer>,
+    /// What the leader does with the membership; `null` when this node cannot know.
+    pub autopilot: Option<AutopilotAnswer>,
+    /// The number of leases that nodes have not returned yet. Older nodes do not report them.
+    #[serde(default)]
+    pub leases: usize,
+    /// The certificates and keys that this node has loaded. Nodes before 0.2 do not report them.
+    #[serde(default)]
+    pub keys: KeysAnswer,
+}
+
+/// A hash for each kind of files that a node has loaded; `null` for what it does not use.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct KeysAnswer {
+    /// Of `PEER_TLS_DIR`.
+    pub peers: Option<String>,
+    /// Of `ADMIN_TLS_DIR`.
+    pub admin: Option<String>,
+    /// Of `GOSSIP_KEYS_FILE`.
+    pub gossip: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct IntentAnswer {
+    pub action: IntentAction,
+    pub member: HexId,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum IntentAction {
+    Decommission,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct AutopilotAnswer {
+    /// The change of the membership in progress, as human-readable text; `null` when there is none.
+    pub operation: Option<String>,
+    pub waits: Vec<WaitAnswer>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct WaitAnswer {
+    /// One word: `Quorum`, `Silence`, `Interval`, `Draining`, `CatchingUp`, `NameTwice` or `NobodyLeft`.
+    pub reason: String,
+    /// What it waits for and what can be done, as human-readable text.
+    pub message: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct DecommissionAnswer {
+    pub member: HexId,
+    pub state: DecommissionState,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum DecommissionState {
+    /// The request is stored; the leader's autopilot will remove the member.
+    Leaving,
+    Left,
+}
+
+/// The body of `POST /v1/cluster/bootstrap`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object with `members`")]
+pub struct BootstrapBody {
+    /// All initial members of the cluster, including the node that receives the request.
+    pub members: Vec<InitialMember>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object with `id` and `name`")]
+pub struct InitialMember {
+    pub id: HexId,
+    /// Its name; on Kubernetes the pod's name.
+    pub name: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct BootstrapAnswer {
+    /// The new cluster's id, hex digits.
+    pub cluster_id: String,
+}
+
+/// The body of `POST /v1/cluster/transfer-leader`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct TransferBody {
+    /// The voter that should lead. Defaults to one that has caught up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub to: Option<HexId>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct TransferAnswer {
+    pub leader: HexId,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct MemberAnswer {
+    /// Its name; on Kubernetes the pod's name.
+    pub name: String,
+    pub id: HexId,
+    pub role: Role,
+    /// The number of log entries by which it lags behind the leader; `null` when this node cannot know.
+    pub lag: Option<u64>,
+    /// The revision of the policies it has applied; `null` when this node cannot know.
+    pub applied_revision: Option<u64>,
+    /// Its version of Quorate; `null` when this node cannot know.
+    pub version: Option<String>,
+    /// Whether this node sees it as alive.
+    pub reachable: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Role {
+    Voter,
+    Learner,
+}
+
+/// A policy as `GET /v1/policies/{ns}/{name}` returns it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PolicyView {
+    #[serde(flatten)]
+    pub policy: PolicyDocument,
+    /// The revision of the policies at which it took effect.
+    pub revision: u64,
+    /// Its owner. Only the owner may change it; any owner may replace a built-in one.
+    pub owner: Owner,
+}
+
+/// The answer of `GET /v1/policies`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PolicyList {
+    pub revision: u64,
+    /// Sorted by name.
+    pub policies: Vec<PolicyView>,
+}
+
+/// The body of `POST /v1/policies:apply`, as a client writes it. It replaces all policies of the owner. A node parses
+/// it with [`crate::parse_policy_set`].
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct PolicySet<P = PolicyDocument> {
+    /// Defaults to `api`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<Owner>,
+    /// The cluster that the set is for; a node of another cluster rejects it. Clients set it when the address may by
+    /// now belong to another pod.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster_id: Option<String>,
+    /// All of the owner's policies.
+    pub policies: Vec<P>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PolicyChanged {
+    /// The revision of the policy table from which the change is in effect.
+    pub revision: u64,
+}
+
+/// `namespace/name`, the form of a policy's name in the API.
+pub fn policy_ref(name: &PolicyName) -> String {
+    [&name.namespace, "/", &name.name].concat()
+}
+
+fn one_hit() -> i64 {
+    1
+}
+
+#[cfg(test)]
+mod tests;

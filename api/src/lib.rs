@@ -1,0 +1,26 @@
+//! The formats in which users and programs talk to a node: the [`spec`] of a policy, policies in [`files`] and request
+//! bodies, durations, and the types of the HTTP API ([`http`], [`locks`] and [`usage`]).
+//!
+//! Parsing a policy returns a valid [`quorate_limits::Policy`], so later code need not validate it again. Errors name
+//! the field and say what to do. The crate does no network I/O; only [`files::read_policies`] reads a disk. It does not
+//! depend on Kubernetes, and does not know how requests are decided or how state is stored.
+#![allow(missing_docs, reason = "nobody outside this repository imports it; docs state what a name does not")]
+
+mod convert;
+pub mod document;
+pub mod duration;
+pub mod error;
+pub mod files;
+mod hex_id;
+pub mod http;
+pub mod locks;
+pub mod spec;
+mod tree;
+pub mod usage;
+
+pub use document::{ParsedSet, SetError, parse_policy, parse_policy_set};
+pub use duration::Duration;
+pub use error::{FieldError, InvalidPolicy};
+pub use files::{FileError, ReadError, read_policies};
+pub use spec::{PolicyDocument, PolicyMetadata, QuotaPolicySpec};
+pub use tree::{DOCUMENTS_MAX, SET_BYTES_MAX, TEXT_BYTES_MAX};

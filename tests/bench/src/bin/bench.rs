@@ -1,0 +1,71 @@
+//! Measures the performance of the built program; see `make bench`.
+
+use std::process::ExitCode;
+
+use clap::{Parser, ValueEnum};
+use quorate_bench::{Options, apply_alone, locks_alone, memory_alone, peers_alone, run, scrapes_alone, times_alone};
+
+/// Measures three nodes of the built program and a bare server, in turns.
+///
+/// The full benchmark takes about 25 minutes and needs an otherwise idle host. With --runs 1 --seconds 3 it takes about
+/// eight minutes, but its results are not precise. The variable `RATELIMITER_BIN` names the program; `make bench` builds
+/// it and sets the variable. Data is stored below `TMPDIR`, which must be on a disk.
+#[derive(Parser)]
+struct Arguments {
+    /// Rounds over all rows.
+    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..))]
+    runs: u32,
+    /// Seconds of each row in each round.
+    #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u64).range(1..))]
+    seconds: u64,
+    /// Measures only this.
+    #[arg(long)]
+    only: Option<Part>,
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum Part {
+    /// How long the largest entries take to apply; needs seconds and no cluster.
+    Apply,
+    /// Throughput, response times and memory; updates the figures in the documentation.
+    Decisions,
+    /// Locks, next to those of etcd, which must be installed.
+    Locks,
+    /// The memory of counters; half a minute.
+    Memory,
+    /// Other rate limiters, which must be installed.
+    Peers,
+    /// The size and the cost of scrapes.
+    Scrapes,
+    /// Response times at half load.
+    Times,
+}
+
+#[tokio::main(flavor = "multi_thread", worker_threads = 2)]
+async fn main() -> ExitCode {
+    let Arguments { runs, seconds, only } = Arguments::parse();
+    let measured = match only {
+        Some(Part::Apply) => apply_alone(),
+        Some(Part::Locks) => locks_alone(Options { runs, seconds }).await,
+        Some(Part::Memory) => memory_alone().await,
+        Some(Part::Peers) => peers_alone(Options { runs, seconds }).await,
+        Some(Part::Scrapes) => scrapes_alone(Options { runs, seconds }).await,
+        Some(Part::Times) => times_alone(Options { runs, seconds }).await,
+        Some(Part::Decisions) => run(Options { runs, seconds }).await,
+        None => everything(Options { runs, seconds }).await,
+    };
+    match measured {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(reason) => {
+            eprintln!("bench: {reason}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+async fn everything(options: Options) -> Result<(), String> {
+    run(options).await?;
+    scrapes_alone(options).await?;
+    peers_alone(options).await?;
+    locks_alone(options).await
+}

@@ -1,0 +1,109 @@
+//! The other rate limiters.
+
+use std::fs::{File, create_dir_all, write};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+
+use tokio::net::TcpStream;
+
+use crate::process::Process;
+use quorate_harness::cluster::{TIMEOUT, eventually};
+use quorate_harness::files::target_folder;
+
+/// For clients a limit that no load reaches, and one for the measurement of admissions.
+const RATELIMIT_CONFIG: &str = "domain: default
+descriptors:
+  - key: client_id
+    rate_limit: { unit: day, requests_per_unit: 4000000000 }
+  - key: limited_id
+    rate_limit: { unit: day, requests_per_unit: 1000 }
+";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Peer {
+    /// `throttlecrab-server`: one process, counters in memory, lost when it ends.
+    Throttlecrab,
+    /// A Redis that writes nothing to disk.
+    Redis,
+    /// `envoyproxy/ratelimit` with the Redis at this address.
+    Ratelimit(SocketAddr),
+}
+
+/// The process of a peer. It ends when this is dropped.
+pub struct PeerServer {
+    child: Child,
+    pub address: SocketAddr,
+}
+
+impl PeerServer {
+    /// Starts a peer, with data and logs in `dir`, and waits until it accepts connections.
+    pub async fn start(peer: Peer, dir: &Path) -> Result<Self, String> {
+        let address = free_address()?;
+        let child = start(command(peer, address, dir)?, dir)?;
+        let server = Self { child, address };
+        accepts(address).await;
+        Ok(server)
+    }
+
+    pub fn process(&self) -> Process {
+        Process(self.child.id())
+    }
+}
+
+impl Drop for PeerServer {
+    fn drop(&mut self) {
+        // It may have exited by itself.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+fn command(peer: Peer, address: SocketAddr, dir: &Path) -> Result<Command, String> {
+    let port = address.port().to_string();
+    Ok(match peer {
+        Peer::Throttlecrab => {
+            let mut command = Command::new(target_folder().join("tools/bin/throttlecrab-server"));
+            command.args(["--http", "--http-host", "127.0.0.1", "--http-port", &port, "--log-level", "error"]);
+            command
+        }
+        Peer::Redis => {
+            let mut command = Command::new("redis-server");
+            command.args(["--port", &port, "--bind", "127.0.0.1", "--save", "", "--appendonly", "no"]);
+            command
+        }
+        Peer::Ratelimit(redis) => {
+            let config = dir.join("runtime/ratelimit/config");
+            create_dir_all(&config).map_err(|error| format!("{}: {error}", config.display()))?;
+            write(config.join("limits.yaml"), RATELIMIT_CONFIG).map_err(|error| error.to_string())?;
+            let mut command = Command::new(target_folder().join("tools/bin/service_cmd"));
+            command.env("RUNTIME_ROOT", dir.join("runtime")).env("RUNTIME_SUBDIRECTORY", "ratelimit");
+            command.env("RUNTIME_WATCH_ROOT", "false").env("USE_STATSD", "false").env("LOG_LEVEL", "error");
+            command.env("REDIS_SOCKET_TYPE", "tcp").env("REDIS_URL", redis.to_string()).env("GRPC_PORT", &port);
+            command.env("PORT", free_address()?.port().to_string());
+            command.env("DEBUG_PORT", free_address()?.port().to_string());
+            command
+        }
+    })
+}
+
+fn start(mut command: Command, dir: &Path) -> Result<Child, String> {
+    let program = command.get_program().to_string_lossy().into_owned();
+    let log = dir.join(format!("{}.log", program.rsplit('/').next().unwrap_or_default()));
+    let log = File::create(&log).map_err(|error| format!("{}: {error}", log.display()))?;
+    let child = command.current_dir(dir).stdin(Stdio::null()).stdout(Stdio::null()).stderr(log).spawn();
+    child.map_err(|error| format!("{program}: {error}; `make bench ONLY=peers` installs it"))
+}
+
+/// Waits until something listens on this address.
+async fn accepts(address: SocketAddr) {
+    eventually(TIMEOUT, "the server accepts connections", async || {
+        TcpStream::connect(address).await.map(drop).map_err(|error| error.to_string())
+    })
+    .await;
+}
+
+fn free_address() -> Result<SocketAddr, String> {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).map_err(|error| error.to_string())?;
+    listener.local_addr().map_err(|error| error.to_string())
+}

@@ -1,0 +1,88 @@
+//! Measures the maximum throughput. One wrk process per target runs at the same time, and each connection has one
+//! request in flight.
+
+use std::net::SocketAddr;
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use super::rows::{Row, Target};
+use quorate_harness::files::repository_path;
+
+/// The sum over all wrk processes of a measurement.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Throughput {
+    /// The number of responses.
+    pub requests: u64,
+    /// Responses per second.
+    pub rate: f64,
+}
+
+/// Sends the load of a row to the targets for `span`.
+pub fn load(targets: &[SocketAddr], row: Row, span: Duration) -> Result<Throughput, String> {
+    let running: Vec<_> = targets.iter().zip(0..).map(|(target, index)| start(*target, index, row, span)).collect();
+    let mut throughput = Throughput::default();
+    for wrk in running {
+        let output = wrk?.wait_with_output().map_err(|error| format!("wrk: {error}"))?;
+        let text = String::from_utf8_lossy(&output.stdout);
+        let one = read(&text).ok_or_else(|| {
+            format!("wrk exited with {}:\n{text}{}", output.status, String::from_utf8_lossy(&output.stderr))
+        })??;
+        throughput.requests += one.requests;
+        throughput.rate += one.rate;
+    }
+    Ok(throughput)
+}
+
+fn start(target: SocketAddr, index: u32, row: Row, span: Duration) -> Result<Child, String> {
+    // Each process starts at a different key.
+    let first = (row.keys / 3 * index).to_string();
+    let scheme = if row.target == Target::Encrypted { "https" } else { "http" };
+    Command::new("wrk")
+        .args(["--threads", "1", "--connections", &row.connections.to_string()])
+        .args(["--duration", &format!("{}s", span.as_secs()), "--timeout", "10s"])
+        .arg("--script")
+        .arg(repository_path("tests/bench/load.lua"))
+        .arg(format!("{scheme}://{target}"))
+        .args(["--", row.kind.wrk_name(), row.kind.prefix(), &row.keys.to_string(), &first])
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .map_err(|error| format!("wrk does not start ({error}); install it: apt-get install wrk"))
+}
+
+/// Parses the line that the script prints at its end. The inner error reports failed requests.
+fn read(output: &str) -> Option<Result<Throughput, String>> {
+    let line = output.lines().find_map(|line| line.strip_prefix("counted "))?;
+    let figure = |name: &str| {
+        let mut fields = line.split(' ').filter_map(|field| field.split_once('='));
+        fields.find(|(found, _)| *found == name)?.1.parse::<u64>().ok()
+    };
+    let (requests, span) = (figure("requests")?, Duration::from_micros(figure("microseconds")?));
+    let (refused, failed) = (figure("refused")?, figure("failed")?);
+    if refused + failed > 0 || requests == 0 {
+        return Some(Err(format!("of {requests} requests {refused} were refused, and {failed} got no response")));
+    }
+    Some(Ok(Throughput { requests, rate: requests as f64 / span.as_secs_f64() }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn summary_line_of_the_wrk_script_is_parsed() {
+        let text = "Running 2s test\n  10 requests\ncounted requests=10 microseconds=2000000 refused=0 failed=0\n";
+        assert_eq!(read(text), Some(Ok(Throughput { requests: 10, rate: 5.0 })));
+        assert_eq!(read("unable to connect"), None);
+    }
+
+    #[test]
+    fn one_failed_request_fails_the_measurement() {
+        for (refused, failed) in [(1, 0), (0, 1)] {
+            let text = format!("counted requests=10 microseconds=2000000 refused={refused} failed={failed}");
+            let error = read(&text).unwrap().unwrap_err();
+            assert!(error.contains(&format!("{refused} were refused, and {failed} got no response")), "{error}");
+        }
+    }
+}

@@ -1,0 +1,34 @@
+//! Code that the tests of the built programs share. It starts them as processes and links none of their code.
+//!
+//! [`cluster`] runs local clusters of the product's processes, with [`certificates`] if they need some. [`client`] and
+//! [`grpc`] talk to them, and [`load`] puts load on them. [`gateways`] runs Envoy and nginx in front of them. [`dns`] is
+//! a DNS server whose records a test changes, and [`netns`] a network whose links it breaks. [`mod@readme`] reads and
+//! runs the README's commands, and [`deadline`] limits the time of blocking calls.
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::missing_panics_doc,
+    reason = "all of this crate is test code, which panics to fail a test"
+)]
+#![allow(
+    missing_docs,
+    clippy::missing_errors_doc,
+    clippy::must_use_candidate,
+    clippy::return_self_not_must_use,
+    reason = "only the tests of this repository use this crate"
+)]
+
+pub mod certificates;
+pub mod client;
+pub mod cluster;
+pub mod deadline;
+pub mod dns;
+pub mod files;
+pub mod gateways;
+pub mod grpc;
+pub mod load;
+pub mod lock_client;
+pub mod many_policies;
+pub mod netns;
+pub mod readme;

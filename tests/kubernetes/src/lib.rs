@@ -1,0 +1,33 @@
+//! Shared code for testing the operator on a real Kubernetes cluster. The scenarios themselves are in
+//! `tests/kubernetes/suite`.
+//!
+//! Nothing here starts Kubernetes. `tests/kubernetes/scenarios` loads the images and runs the scenarios one after
+//! another on one cluster, each in its own namespaces. A [`lab::Lab`] is that cluster, and a
+//! [`namespace::TestNamespace`] is one such namespace. [`service_clients::ServiceClients`] put load on limiters.
+//! [`audit_log::AuditLog`] finds requests for which the operator lacks a permission, and permissions that it does not
+//! use.
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::missing_panics_doc,
+    reason = "all of this crate is test code, which panics to fail a test"
+)]
+#![allow(
+    missing_docs,
+    clippy::missing_errors_doc,
+    clippy::must_use_candidate,
+    clippy::return_self_not_must_use,
+    reason = "only the tests of this repository use this crate"
+)]
+
+pub mod admin;
+pub mod audit_log;
+pub mod commands;
+pub mod lab;
+pub mod namespace;
+pub mod network_policy;
+pub mod objects;
+pub mod service_clients;
+pub mod stop_at_write;
+pub mod watcher;

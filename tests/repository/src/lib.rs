@@ -1,0 +1,7 @@
+//! Tests that compare the files of the repository with each other: layers, pages, chart and manifests.
+#![cfg(test)]
+
+mod architecture;
+mod documentation;
+mod installation;
+mod layers;

@@ -1,0 +1,44 @@
+//! The simulator. It runs the node's own code on a seeded runtime, and replaces network, disk, clock and randomness.
+//!
+//! [`run`] runs one seed: a [`world`] of nodes on [`host`]s, a [`network`] and [`disk`]s that fail, [`clients`] that
+//! send requests, a [`nemesis`] that injects faults, and [`oracles`] that check the product's guarantees. [`campaign`]
+//! runs many seeds.
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::missing_panics_doc,
+    reason = "all of this crate is test code, which panics to fail a test"
+)]
+#![allow(
+    missing_docs,
+    clippy::missing_errors_doc,
+    clippy::must_use_candidate,
+    clippy::return_self_not_must_use,
+    reason = "only the tests of this repository use this crate"
+)]
+
+pub mod campaign;
+pub mod chance;
+pub mod clients;
+pub mod disk;
+pub mod history;
+mod hold_clients;
+pub mod host;
+pub mod nemesis;
+pub mod network;
+pub mod oracles;
+mod panics;
+mod platform;
+pub mod replays;
+pub mod run;
+#[cfg(test)]
+mod storage_suite;
+#[cfg(test)]
+mod tests;
+pub mod totals;
+mod without_traffic;
+pub mod workload;
+pub mod world;
+
+pub use platform::Sim;

@@ -1,0 +1,40 @@
+//! Tests of the built product: they start local clusters of real processes, and talk to them over the network.
+//!
+//! All are part of one program, so that it is linked once and its tests can coordinate which of them use the host
+//! exclusively.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
+
+mod authorize;
+mod bad_input;
+mod bad_settings;
+mod bootstrap;
+mod bucket_api;
+mod commands;
+mod concurrency;
+mod connection_limit;
+mod disks;
+mod dns;
+mod drain;
+mod envoy_rls;
+mod exactness;
+mod failover;
+mod gateway_apis;
+mod holds;
+mod ipv6;
+mod largest_requests;
+mod leases;
+mod locks;
+mod lost_quorum;
+mod members;
+mod operator_client;
+mod operator_keys;
+mod paused_node;
+mod policies;
+mod rate_api;
+mod readme;
+mod security;
+mod slow_nodes;
+mod traces;
+mod two_clusters;
+mod usage;
+mod windows;

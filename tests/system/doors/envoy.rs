@@ -1,0 +1,222 @@
+//! Tests with real Envoys, configured by both recipes.
+
+use std::net::SocketAddr;
+
+use quorate_harness::client::{Client, HttpResponse, limit, policy};
+use quorate_harness::cluster::{Cluster, ClusterBuilder, Node, TIMEOUT, eventually, figure};
+use quorate_harness::gateways::{Backend, Gateway};
+use quorate_harness::load::{count, statuses};
+use serde_json::json;
+
+use super::{PATH, cluster_without_quorum, decision, put_edge_policy, remaining};
+
+const LIMIT: u64 = 300;
+const RATE_LIMIT_SERVICE: &str = "envoy-rate-limit-service.yaml";
+const EXT_AUTHZ: &str = "envoy-ext-authz.yaml";
+
+fn x_ratelimit(response: &HttpResponse) -> [&str; 3] {
+    ["x-ratelimit-limit", "x-ratelimit-remaining", "x-ratelimit-reset"].map(|name| response.header(name))
+}
+
+/// The address of a node's API that the recipe uses.
+fn limiter_address(node: &Node, recipe: &str) -> SocketAddr {
+    if recipe == EXT_AUTHZ { node.data() } else { node.grpc() }
+}
+
+/// Starts two Envoys in front of different nodes: one uses the first node, and the other one the remaining two.
+async fn start_two_envoys(cluster: &Cluster, backend: &Backend, recipe: &str) -> [Gateway; 2] {
+    let address = |index: usize| limiter_address(cluster.node(index), recipe);
+    let first = Gateway::envoy(cluster, 0, recipe, backend, &[address(0)], &[]).await;
+    let second = Gateway::envoy(cluster, 1, recipe, backend, &[address(1), address(2)], &[]).await;
+    [first, second]
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn two_envoys_with_the_rate_limit_service_admit_exactly_the_limit() {
+    assert_exact(RATE_LIMIT_SERVICE).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn two_envoys_with_ext_authz_admit_exactly_the_limit() {
+    assert_exact(EXT_AUTHZ).await;
+}
+
+async fn assert_exact(recipe: &str) {
+    let cluster = ClusterBuilder::new(3).exclusive().start().await;
+    put_edge_policy(&cluster, LIMIT).await;
+    let backend = Backend::start(&cluster).await;
+    let envoys = start_two_envoys(&cluster, &backend, recipe).await;
+    let clients = (0..16).map(|number| envoys[number % 2].client("one")).collect();
+    let statuses = statuses(clients, PATH, 50).await;
+    assert_eq!(count(&statuses, 200) as u64, LIMIT, "{statuses:?}");
+    assert_eq!(count(&statuses, 429), statuses.len() - count(&statuses, 200));
+    assert_eq!(remaining(&cluster, 2, "one").await, 0);
+    figure(&format!("{recipe}: exactly {LIMIT} of {} admitted by two Envoys on three nodes", statuses.len()));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rate_limit_service_fills_envoys_own_headers_and_adds_ours() {
+    let cluster = ClusterBuilder::new(3).start().await;
+    put_edge_policy(&cluster, 2).await;
+    let backend = Backend::start(&cluster).await;
+    let [envoy, _other] = start_two_envoys(&cluster, &backend, RATE_LIMIT_SERVICE).await;
+    let mut client = envoy.client("a");
+    let first = client.get("/hello").await.unwrap();
+    assert_eq!((decision(&first), first.text().as_str()), ((200, "admit"), "hello /hello"));
+    assert_eq!(x_ratelimit(&first)[..2], [r#"2, 2;w=3600;name="default/edge/only""#, "1"]);
+    let reset: u64 = x_ratelimit(&first)[2].parse().unwrap();
+    assert!((3500..=3600).contains(&reset), "{reset}");
+    assert_eq!(first.header("ratelimit-policy"), r#""default/edge/only";q=2;w=3600"#);
+    client.get("/hello").await.unwrap();
+    let denied = client.get("/hello").await.unwrap();
+    assert_eq!((decision(&denied), x_ratelimit(&denied)[1]), ((429, "deny"), "0"));
+    assert!(denied.header("retry-after").parse::<u64>().unwrap() > 3500);
+    // A header that is too long to be counted does not bypass the limit.
+    let long = "x".repeat(300);
+    assert_eq!(decision(&envoy.client(&long).get("/").await.unwrap()), (429, "refused"));
+    // Neither does one that is not UTF-8.
+    let mut client = Client::new(envoy.address).header("x-client-id", b"\xff");
+    assert_eq!(decision(&client.get("/").await.unwrap()), (429, "refused"));
+}
+
+/// The recipe for costs that the response reports.
+#[tokio::test(flavor = "multi_thread")]
+async fn requests_are_charged_at_their_end_with_the_cost_in_the_response() {
+    let cluster = ClusterBuilder::new(3).start().await;
+    let mut policy = policy("tokens", "a", &json!([limit("FixedWindow", 1000, "24h")]));
+    policy["spec"]["domain"] = json!("edge");
+    policy["spec"]["overdraft"] = json!("Allow");
+    cluster.node(0).admin_client().put_policy(&policy).await.unwrap();
+    let backend = Backend::start(&cluster).await;
+    let nodes: Vec<_> = cluster.nodes().iter().map(Node::grpc).collect();
+    let envoy = Gateway::envoy(&cluster, 0, "envoy-response-costs.yaml", &backend, &nodes, &[]).await;
+    let left = async |expected: u64| {
+        eventually(TIMEOUT, "the cost is charged", async || match remaining(&cluster, 1, "a").await {
+            left if left == expected => Ok(()),
+            other => Err(format!("{other} left instead of {expected}")),
+        })
+        .await;
+    };
+    for (cost, after) in [("400", 600), ("599", 1), ("5000", 0)] {
+        let response = envoy.client("a").header("x-tokens", cost.as_bytes()).get("/").await.unwrap();
+        assert_eq!(decision(&response), (200, "admit"), "{cost}");
+        left(after).await;
+    }
+    let denied = envoy.client("a").header("x-tokens", b"1").get("/").await.unwrap();
+    assert_eq!(decision(&denied), (429, "deny"));
+    assert!(denied.header("retry-after").parse::<u64>().unwrap() > 80_000);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn ext_authz_forwards_denials_that_clients_cannot_influence() {
+    let cluster = ClusterBuilder::new(3).start().await;
+    put_edge_policy(&cluster, 1).await;
+    let backend = Backend::start(&cluster).await;
+    let [envoy, _other] = start_two_envoys(&cluster, &backend, EXT_AUTHZ).await;
+    let mut client = envoy.client("a");
+    let first = client.get("/hello?domain=nobodys&uri=/x").await.unwrap();
+    assert_eq!((decision(&first), first.text().as_str()), ((200, "admit"), "hello /hello"));
+    assert_eq!(first.header("ratelimit").split(';').nth(1), Some("r=0"));
+    for path in ["/hello", "/?domain=nobodys", "/?timeout=1ms&deny_status=403", "/%2e%2e?uri=&domain=nobodys"] {
+        let denied = client.get(path).await.unwrap();
+        assert_eq!(decision(&denied), (429, "deny"), "{path}");
+        assert_eq!(denied.header("content-type"), "application/problem+json");
+        assert_eq!(denied.json::<serde_json::Value>()["violated-policies"][0], "default/edge/only");
+        assert_ne!(denied.header("retry-after"), "");
+    }
+    assert_eq!(client.post("/x", &serde_json::json!({"a": 1})).await.unwrap().status, 429);
+    let long = "x".repeat(300);
+    assert_eq!(decision(&envoy.client(&long).get("/").await.unwrap()), (429, "refused"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn leader_behind_envoy_killed_under_load_the_limit_holds() {
+    for recipe in [RATE_LIMIT_SERVICE, EXT_AUTHZ] {
+        let cluster = ClusterBuilder::new(3).exclusive().start().await;
+        put_edge_policy(&cluster, LIMIT).await;
+        let backend = Backend::start(&cluster).await;
+        let nodes: Vec<_> = cluster.nodes().iter().map(|node| limiter_address(node, recipe)).collect();
+        let envoy = Gateway::envoy(&cluster, 0, recipe, &backend, &nodes, &[]).await;
+        let mut client = envoy.client("one");
+        let mut received = vec![];
+        for _ in 0..LIMIT / 2 {
+            received.push(client.get("/").await.unwrap().status);
+        }
+        let leader = cluster.leader().await;
+        cluster.node(leader).kill();
+        eventually(TIMEOUT, "the limit is used up", async || {
+            let status = client.get("/").await.unwrap().status;
+            received.push(status);
+            if status == 429 && count(&received[received.len() - 10..], 429) == 10 {
+                Ok(())
+            } else {
+                Err(status.to_string())
+            }
+        })
+        .await;
+        let (admitted, denied) = (count(&received, 200) as u64, count(&received, 429) as u64);
+        let undecided = received.len() as u64 - admitted - denied;
+        assert!(admitted <= LIMIT, "{admitted} admitted");
+        let used = LIMIT - remaining(&cluster, (leader + 1) % 3, "one").await;
+        assert_eq!(used, LIMIT);
+        figure(&format!("{recipe}: the leader killed: {admitted} of {LIMIT} admitted, {undecided} without a decision"));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn limiter_without_a_quorum_envoy_follows_the_policies() {
+    let cluster = cluster_without_quorum().await;
+    let backend = Backend::start(&cluster).await;
+    let node = cluster.node(0);
+    for (number, recipe) in [(0, RATE_LIMIT_SERVICE), (1, EXT_AUTHZ)] {
+        let address = limiter_address(node, recipe);
+        let envoy = Gateway::envoy(&cluster, number, recipe, &backend, &[address], &[]).await;
+        for (id, expected) in [("shut-a", (429, "unavailable")), ("open-a", (200, "allow-unavailable"))] {
+            assert_eq!(decision(&envoy.client(id).get("/").await.unwrap()), expected, "{recipe} {id}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn limiter_is_down_envoy_admits_no_request() {
+    let cluster = ClusterBuilder::new(1).start().await;
+    put_edge_policy(&cluster, 1000).await;
+    let backend = Backend::start(&cluster).await;
+    for (number, recipe, status) in [(0, RATE_LIMIT_SERVICE, 500), (1, EXT_AUTHZ, 503)] {
+        let node = cluster.node(0);
+        let address = limiter_address(node, recipe);
+        let envoy = Gateway::envoy(&cluster, number, recipe, &backend, &[address], &[]).await;
+        let mut client = envoy.client("a");
+        assert_eq!(client.get("/").await.unwrap().status, 200, "{recipe}");
+        node.kill();
+        assert_eq!(client.get("/").await.unwrap().status, status, "{recipe}");
+        node.start();
+        node.wait_until_ready().await;
+        eventually(TIMEOUT, "Envoy uses the limiter again", async || match client.get("/").await.unwrap().status {
+            200 => Ok(()),
+            other => Err(other.to_string()),
+        })
+        .await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn client_with_30_kib_or_90_headers_is_limited_by_its_quota_only() {
+    let cluster = ClusterBuilder::new(3).start().await;
+    put_edge_policy(&cluster, 2).await;
+    let backend = Backend::start(&cluster).await;
+    for (number, recipe) in [(0, RATE_LIMIT_SERVICE), (1, EXT_AUTHZ)] {
+        let node = limiter_address(cluster.node(0), recipe);
+        let envoy = Gateway::envoy(&cluster, number, recipe, &backend, &[node], &[]).await;
+        // Envoy itself accepts 100 headers, including those that it adds.
+        for (what, headers) in [("large", vec!["y".repeat(7500); 4]), ("numerous", vec!["y".to_owned(); 90])] {
+            let client = envoy.client(&format!("{number}-{what}"));
+            let mut client = headers.iter().fold(client, |client, value| client.header("x-more", value.as_bytes()));
+            let mut statuses = vec![];
+            for _ in 0..3 {
+                statuses.push(client.get("/").await.unwrap().status);
+            }
+            assert_eq!(statuses, [200, 200, 429], "{recipe}, {what} headers");
+        }
+    }
+}

@@ -1,0 +1,180 @@
+//! Wall clocks that are wrong, or jump while a node runs, do not end a window early or late.
+//!
+//! libfaketime replaces the C library's clock functions for a node. By default it shifts `CLOCK_MONOTONIC` too, which a
+//! change of a real wall clock never does. One test does this nevertheless, because only the clock's differences may
+//! count.
+
+use std::path::PathBuf;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use quorate_harness::client::{Outcome, policy};
+use quorate_harness::cluster::{Cluster, ClusterBuilder, TIMEOUT, eventually, figure};
+use serde_json::{Value, json};
+
+const WINDOW: Duration = Duration::from_secs(5);
+/// The offset of a wrong clock, in both directions.
+const CLOCK_OFFSET_SECONDS: i64 = 600;
+/// How long an election may take. Until it is over, no node can report that a window has ended.
+const ELECTION_MAX: Duration = Duration::from_secs(3);
+
+const DAY_SECONDS: i64 = 86_400;
+
+/// Policies with a limit of one hit, whose quota is available again one window later.
+fn policies() -> Vec<Value> {
+    let limit = |algorithm: &str| json!([{"name": "only", "algorithm": algorithm, "limit": 1, "window": "5s"}]);
+    vec![policy("fixed", "fixed-", &limit("FixedWindow")), policy("bucket", "bucket-", &limit("TokenBucket"))]
+}
+
+fn libfaketime() -> PathBuf {
+    let mut folders = std::fs::read_dir("/usr/lib").unwrap().flatten().map(|entry| entry.path());
+    let library = folders.find_map(|dir| Some(dir.join("faketime/libfaketimeMT.so.1")).filter(|path| path.exists()));
+    library.expect("libfaketime must be installed: run `make test-faults`")
+}
+
+/// Three nodes whose wall clocks are changed by [`set_clock`].
+async fn start(fakes_monotonic: bool) -> Cluster {
+    let cluster =
+        ClusterBuilder::new(3).exclusive().set("LD_PRELOAD", libfaketime().display().to_string()).build().await;
+    for (index, node) in cluster.nodes().iter().enumerate() {
+        node.set("FAKETIME_TIMESTAMP_FILE", clock_file(&cluster, index).display().to_string());
+        node.set("FAKETIME_NO_CACHE", "1");
+        node.set("FAKETIME_DONT_FAKE_MONOTONIC", if fakes_monotonic { "0" } else { "1" });
+        set_clock(&cluster, index, if fakes_monotonic && index == 0 { CLOCK_OFFSET_SECONDS } else { 0 });
+        node.start();
+    }
+    cluster.wait_until_ready().await;
+    for policy in policies() {
+        cluster.node(0).admin_client().put_policy(&policy).await.unwrap();
+    }
+    cluster
+}
+
+fn clock_file(cluster: &Cluster, node: usize) -> PathBuf {
+    cluster.dir().join(format!("clock-{node}"))
+}
+
+/// Sets the offset of the node's wall clock.
+fn set_clock(cluster: &Cluster, node: usize, seconds: i64) {
+    let file = clock_file(cluster, node);
+    // Replaced atomically, because a node that reads a partial file would stop.
+    let new = file.with_extension("new");
+    std::fs::write(&new, format!("{seconds:+}s")).unwrap();
+    std::fs::rename(new, file).unwrap();
+}
+
+/// The offset of the wall clock in seconds when the node wrote the last line of its log.
+fn clock_in_log(cluster: &Cluster, node: usize) -> i64 {
+    let log = cluster.node(node).log();
+    let time = log.lines().rev().find_map(|line| line.split_once('T')?.1.get(..8)).unwrap();
+    let seconds_of_day = time.split(':').fold(0, |sum, part| sum * 60 + part.parse::<i64>().unwrap());
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs().cast_signed() % DAY_SECONDS;
+    let offset = (seconds_of_day - now).rem_euclid(DAY_SECONDS);
+    if offset > DAY_SECONDS / 2 { offset - DAY_SECONDS } else { offset }
+}
+
+/// Makes `node` the leader.
+async fn transfer_leadership(cluster: &Cluster, node: usize) {
+    eventually(TIMEOUT, "the node is the leader", async || {
+        let leader = cluster.leader().await;
+        if leader == node {
+            return Ok(());
+        }
+        let status = cluster.node(leader).client().cluster_status().await?;
+        let name = cluster.node(node).name();
+        let target =
+            status.members.iter().find(|member| member.name == name).ok_or("the node is not a member")?.id.clone();
+        let mut admin = cluster.node(leader).admin_client();
+        let response = admin.post("/v1/cluster/transfer-leader", &json!({"to": target})).await;
+        Err(response.map_or_else(|error| error.to_string(), |response| response.text()))
+    })
+    .await;
+}
+
+/// Uses up the quota of `id` in both policies.
+async fn use_up_counters(cluster: &Cluster, node: usize, id: &str) -> WindowStart {
+    let mut client = cluster.node(node).client();
+    let started = Instant::now();
+    for kind in ["fixed", "bucket"] {
+        assert_eq!(client.increment(&format!("{kind}-{id}")).await, Outcome::Admitted);
+        assert_eq!(client.increment(&format!("{kind}-{id}")).await, Outcome::Denied);
+    }
+    WindowStart { started, ended: Instant::now() }
+}
+
+/// The window began between these times.
+struct WindowStart {
+    started: Instant,
+    ended: Instant,
+}
+
+/// Waits until both quotas are available again, on any node. Returns the maximum time by which this exceeded the length
+/// of the window.
+async fn wait_for_window_end(cluster: &Cluster, window_start: &WindowStart, id: &str, what: &str) -> Duration {
+    let mut latest = Duration::ZERO;
+    for kind in ["fixed", "bucket"] {
+        let mut turn = 0;
+        let sent = eventually(WINDOW + TIMEOUT, "the window ends", async || {
+            turn += 1;
+            let sent = Instant::now();
+            let outcome = cluster.node(turn % 3).client().increment(&format!("{kind}-{id}")).await;
+            if outcome == Outcome::Admitted { Ok(sent) } else { Err(format!("{outcome:?}")) }
+        })
+        .await;
+        // The counter of the fixed window is tested first. That of the token bucket is free by then, or soon after.
+        let span = window_start.started.elapsed();
+        assert!(span >= WINDOW, "{kind}: the window of {WINDOW:?} ended after {span:?}, {what}");
+        latest = latest.max(sent.saturating_duration_since(window_start.ended + WINDOW));
+    }
+    assert!(latest < ELECTION_MAX, "the window of {WINDOW:?} was longer by {latest:?}, {what}");
+    latest
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn leaders_wall_clock_jumps_windows_keep_their_length() {
+    let cluster = start(false).await;
+    let mut latest = Duration::ZERO;
+    for node in 0..3 {
+        for offset in [CLOCK_OFFSET_SECONDS, -CLOCK_OFFSET_SECONDS] {
+            let (id, what) = (format!("{node}{offset}"), format!("node {node} changed by {offset} s"));
+            transfer_leadership(&cluster, node).await;
+            let window_start = use_up_counters(&cluster, (node + 1) % 3, &id).await;
+            set_clock(&cluster, node, offset);
+            // Decided and stamped by the leader whose clock has just changed.
+            for kind in ["fixed", "bucket"] {
+                let outcome = cluster.node(node).client().increment(&format!("{kind}-{id}")).await;
+                assert_eq!(outcome, Outcome::Denied, "{what}");
+            }
+            cluster.node(node).kill();
+            cluster.node(node).start();
+            cluster.node(node).wait_until_ready().await;
+            let logged = clock_in_log(&cluster, node);
+            assert!(
+                (logged - offset).abs() < 60,
+                "{what}, but the offset in its log is {logged} s: libfaketime has no effect"
+            );
+            latest = latest.max(wait_for_window_end(&cluster, &window_start, &id, &what).await);
+            set_clock(&cluster, node, 0);
+        }
+    }
+    figure(&format!(
+        "wall clock of each node changed by {CLOCK_OFFSET_SECONDS} s in both directions while it was the leader, \
+         which was then killed: none of six windows of {WINDOW:?} ended early, the latest was {latest:.0?} late"
+    ));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nodes_with_different_monotonic_clocks_keep_the_window_length() {
+    let cluster = start(true).await;
+    let mut latest = Duration::ZERO;
+    for (first, second) in [(0, 1), (1, 0)] {
+        let (id, what) = (format!("m{first}"), format!("leadership transferred from {first} to {second}"));
+        transfer_leadership(&cluster, first).await;
+        let window_start = use_up_counters(&cluster, 2, &id).await;
+        transfer_leadership(&cluster, second).await;
+        latest = latest.max(wait_for_window_end(&cluster, &window_start, &id, &what).await);
+    }
+    figure(&format!(
+        "both clocks of one node {CLOCK_OFFSET_SECONDS} s ahead, leadership transferred to and from it: none of two \
+         windows of {WINDOW:?} ended early, the latest was {latest:.0?} late"
+    ));
+}
