@@ -8,6 +8,8 @@ use std::path::{Component, Path, PathBuf};
 use quorate_harness::files::{repository_path, repository_text};
 use quorate_harness::readme::{INSTALL, PROTOCOLS, TRY_IT};
 
+/// The section of the README that shows a `QuotaPolicy`.
+const HOW_IT_WORKS: &str = "## How it works";
 const COMPLAINTS: &str = "tests/COMPLAINTS.md";
 const RUNBOOK_TESTS: &str = "tests/RUNBOOK.md";
 
@@ -131,11 +133,11 @@ fn site_has_every_page_of_the_documentation() {
 }
 
 /// The tests that read the sections named here run the commands in `console` blocks. `tests/system/faults/readme.rs`
-/// runs `make run`. `make test` runs this test.
+/// runs `make run`. `make test` runs this test. The next test checks the `yaml` block.
 #[test]
 fn readme_is_short_and_shows_only_commands_that_tests_run() {
     let page = repository_text("README.md");
-    assert!(page.lines().count() <= 150, "{} lines", page.lines().count());
+    assert!(page.lines().count() <= 180, "{} lines", page.lines().count());
     let (mut section, mut language, mut shown) = ("", None, vec![]);
     for line in page.lines() {
         match (line.strip_prefix("```"), language) {
@@ -143,7 +145,8 @@ fn readme_is_short_and_shows_only_commands_that_tests_run() {
             (Some(opened), None) => {
                 language = Some(opened);
                 let is_tested = opened == "console" && [TRY_IT, INSTALL, PROTOCOLS].contains(&section);
-                assert!(is_tested || opened == "sh", "a block of {opened:?} below {section:?}");
+                let is_policy = opened == "yaml" && section == HOW_IT_WORKS;
+                assert!(is_tested || is_policy || opened == "sh", "a block of {opened:?} below {section:?}");
             }
             (None, Some("sh")) => shown.push(line),
             (None, None) if line.starts_with("## ") => section = line,
@@ -151,6 +154,17 @@ fn readme_is_short_and_shows_only_commands_that_tests_run() {
         }
     }
     assert_eq!(shown, ["make run", "make test"]);
+}
+
+/// The README's installation applies this sample, so the scenario that runs those commands also tests the policy.
+#[test]
+fn readme_shows_the_sample_policy_that_it_installs() {
+    const SAMPLE: &str = "manifests/samples/kubernetes/policy.yaml";
+    let (page, sample) = (repository_text("README.md"), repository_text(SAMPLE));
+    let blocks = page.split("```yaml\n").skip(1).filter_map(|rest| rest.split("```").next());
+    let without_comments: String = sample.split_inclusive('\n').filter(|line| !line.starts_with('#')).collect();
+    assert_eq!(blocks.collect::<Vec<_>>(), [without_comments.as_str()]);
+    assert!(page.contains(&format!("$ kubectl apply -f {SAMPLE}\n")), "the README does not apply {SAMPLE}");
 }
 
 /// Collects the names of all tests below a folder, and of the scenarios for Kubernetes.
