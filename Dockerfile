@@ -2,22 +2,25 @@
 #   docker build --target limiter --tag quorate/ratelimiter:0.3.0 .
 #   docker build --target operator --tag quorate/operator:0.3.0 .
 #
-# `make images` creates the same images from programs that are already built.
+# `make images` creates the same images from programs that are already built. `tests/docker-context.sh --build`
+# runs the RUN commands without Docker, so they must write only below the working directory.
 FROM rust:1.95-slim-bookworm AS source
 WORKDIR /source
 COPY . .
 
 FROM source AS limiter-build
-RUN cargo build --locked --release --package quorate-node && images/collect target/release/ratelimiter /image quorate-node
+RUN cargo build --locked --release --package quorate-node && \
+    images/collect target/release/ratelimiter target/limiter-image quorate-node
 
 FROM source AS operator-build
-RUN cargo build --locked --release --package quorate-operator && images/collect target/release/quorate-operator /image quorate-operator
+RUN cargo build --locked --release --package quorate-operator && \
+    images/collect target/release/quorate-operator target/operator-image quorate-operator
 
 FROM scratch AS operator
 LABEL org.opencontainers.image.title="Quorate: the operator" \
       org.opencontainers.image.version="0.3.0" \
       org.opencontainers.image.licenses="Apache-2.0"
-COPY --from=operator-build /image /
+COPY --from=operator-build /source/target/operator-image /
 USER 65532:65532
 ENTRYPOINT ["/quorate-operator"]
 
@@ -25,6 +28,6 @@ FROM scratch AS limiter
 LABEL org.opencontainers.image.title="Quorate: a node of a cluster of rate limiters" \
       org.opencontainers.image.version="0.3.0" \
       org.opencontainers.image.licenses="Apache-2.0"
-COPY --from=limiter-build /image /
+COPY --from=limiter-build /source/target/limiter-image /
 USER 65532:65532
 ENTRYPOINT ["/ratelimiter"]

@@ -3,7 +3,7 @@
 #   docker compose up --build --wait
 #   curl -X POST 'http://localhost:9999/rate/increment?client_id=alice'     # through nginx
 #   curl 'http://localhost:20002/rate/check?client_id=alice'                # from the second node
-#   k6 run tests/k6/bucket.js                                               # the load test of the /bucket API
+#   k6 run tests/system/doors/bucket.js                                     # the load test of the /bucket API
 #   docker compose exec limiter-1 /ratelimiter status
 #
 # All ports are published on 127.0.0.1 only. The nodes' are 20001 to 20003 for data, 20101 to 20103 for administration,
@@ -14,7 +14,8 @@ name: quorate
 
 x-limiter: &limiter
   image: quorate/ratelimiter:0.3.0
-  build: {context: ., target: limiter}
+  # limiter-1 builds the image for all three. Concurrent builds of one tag can fail with "already exists".
+  pull_policy: never
   restart: unless-stopped
   # Time to finish running requests and to transfer the leadership.
   stop_grace_period: 30s
@@ -36,6 +37,7 @@ x-environment: &environment
 services:
   limiter-1:
     <<: *limiter
+    build: {context: ., target: limiter}
     environment: {<<: *environment, NODE_ID: limiter-1}
     ports:
     - 127.0.0.1:20001:20001
