@@ -1,5 +1,5 @@
-# Publishes a version when its tag is pushed. The variable REGISTRY names the registry and the namespace there, and the
-# secrets REGISTRY_USER and REGISTRY_TOKEN allow to write to it.
+# Publishes a version when its tag is pushed. The variable REGISTRY names the registry and the namespace there, such as
+# ghcr.io/acme, and the secrets REGISTRY_USER and REGISTRY_TOKEN allow to write to it.
 name: Release
 on:
   push: {tags: ['v*']}
@@ -7,21 +7,36 @@ permissions: {contents: read}
 
 env:
   REGISTRY: ${{ vars.REGISTRY }}
-  VERSION: ${{ github.ref_name }}
+  TAG: ${{ github.ref_name }}
+defaults:
+  run: {shell: bash}
 
 jobs:
-  images:
+  programs:
     strategy:
       matrix:
         include:
         - {runner: ubuntu-24.04, architecture: amd64}
         - {runner: ubuntu-24.04-arm, architecture: arm64}
     runs-on: ${{ matrix.runner }}
+    # The programs need at most the glibc of the system that builds them. Debian 12 has 2.36, older than the runner's.
+    container: rust:1.95.0-bookworm
     steps:
     - uses: actions/checkout@v5
+    - name: Compare the tag with the version
+      run: |
+        release/version "$TAG"
+        : "${REGISTRY:?set this variable of the repository to HOST/NAMESPACE}"
+    - name: Install Rust and skopeo
+      run: |
+        rustup toolchain install 1.95.0 --profile minimal --component clippy,rustfmt
+        rustup default 1.95.0
+        apt-get update
+        apt-get install --yes --no-install-recommends skopeo
     - uses: actions/setup-go@v6
       with: {go-version-file: images/go.mod, cache: false}
-    - run: make images
+    - run: release/dist --programs-only
+    - run: images/build
     - name: Push an image for this architecture
       env:
         ARCHITECTURE: ${{ matrix.architecture }}
@@ -29,51 +44,49 @@ jobs:
       run: |
         for image in ratelimiter operator; do
           skopeo copy --dest-creds "$USER_AND_TOKEN" "docker-archive:target/images/$image.tar" \
-            "docker://$REGISTRY/$image:${VERSION#v}-$ARCHITECTURE"
+            "docker://$REGISTRY/$image:${TAG#v}-$ARCHITECTURE"
         done
-    - name: Build the plugin for kubectl
-      run: |
-        # Contains the C library, because users may have an older one.
-        target=$(rustc --print host-tuple)
-        RUSTFLAGS='-C target-feature=+crt-static' \
-          cargo build --locked --release --package quorate-kubectl --target "$target"
-        tar --create --gzip --file kubectl-quorate-${{ matrix.architecture }}.tar.gz LICENSE \
-          --directory "target/$target/release" kubectl-quorate
     - uses: actions/upload-artifact@v5
-      with: {name: 'kubectl-quorate-${{ matrix.architecture }}', path: kubectl-quorate-*.tar.gz}
+      with: {name: 'programs-${{ matrix.architecture }}', path: target/dist/*.tar.gz, if-no-files-found: error}
 
   publish:
-    needs: images
+    needs: programs
     runs-on: ubuntu-24.04
     # The signature names this workflow, by a token that GitHub issues.
     permissions: {contents: write, id-token: write}
     steps:
     - uses: actions/checkout@v5
     - uses: sigstore/cosign-installer@v3
+    - uses: actions/download-artifact@v6
+      with: {pattern: programs-*, merge-multiple: true, path: target/archives}
+    - run: release/dist
+      env:
+        ARCHIVES: target/archives
+        REPOSITORY_URL: ${{ github.server_url }}/${{ github.repository }}
     - name: Log in
       env:
         REGISTRY_USER: ${{ secrets.REGISTRY_USER }}
         REGISTRY_TOKEN: ${{ secrets.REGISTRY_TOKEN }}
       run: |
-        docker login --username "$REGISTRY_USER" --password-stdin "${REGISTRY%%/*}" <<<"$REGISTRY_TOKEN"
-        helm registry login --username "$REGISTRY_USER" --password-stdin "${REGISTRY%%/*}" <<<"$REGISTRY_TOKEN"
+        host=${REGISTRY%%/*}
+        docker login --username "$REGISTRY_USER" --password-stdin "$host" <<<"$REGISTRY_TOKEN"
+        helm registry login --username "$REGISTRY_USER" --password-stdin "${host/#docker.io/registry-1.docker.io}" \
+          <<<"$REGISTRY_TOKEN"
     - name: Publish and sign the images
       run: |
         for image in ratelimiter operator; do
-          name=$REGISTRY/$image:${VERSION#v}
+          name=$REGISTRY/$image:${TAG#v}
           docker buildx imagetools create --tag "$name" "$name-amd64" "$name-arm64"
-          digest=$(docker buildx imagetools inspect "$name" --format '{{.Manifest.Digest}}')
+          digest=$(docker buildx imagetools inspect "$name" --format '{{json .Manifest}}' | jq --raw-output .digest)
           cosign sign --yes --recursive "$REGISTRY/$image@$digest"
         done
-    - name: Publish the chart
+    - name: Publish and sign the chart
       run: |
-        helm package helm/quorate --version "${VERSION#v}" --app-version "${VERSION#v}"
-        helm push "quorate-${VERSION#v}.tgz" "oci://$REGISTRY/charts"
-    - uses: actions/download-artifact@v6
-      with: {pattern: kubectl-quorate-*, merge-multiple: true}
-    - name: Publish the plugin for kubectl
+        chart=$(release/publish-chart "target/dist/quorate-${TAG#v}.tgz")
+        cosign sign --yes "$chart"
+    - name: Sign the checksums, and publish all files
       env: {GH_TOKEN: '${{ github.token }}'}
       run: |
-        releases=${{ github.server_url }}/${{ github.repository }}/releases/download
-        kubectl/krew "${VERSION#v}" "$releases/$VERSION" kubectl-quorate-*.tar.gz >quorate.yaml
-        gh release create "$VERSION" --generate-notes kubectl-quorate-*.tar.gz quorate.yaml
+        cosign sign-blob --yes --bundle target/dist/SHA256SUMS.bundle target/dist/SHA256SUMS
+        gh release create "$TAG" --verify-tag --generate-notes \
+          --notes "The images and the chart are in \`$REGISTRY\`." target/dist/*
