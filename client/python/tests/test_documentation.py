@@ -24,7 +24,7 @@ SLOTS = REPOSITORY / "docs/guides/concurrency.md"
 ELSEWHERE = {
     "make run": "the cluster of these tests takes its place",
     "tests/python.sh": "runs these tests",
-    "pip install client/python": "tests/python.sh runs it",
+    "pip install ./client/python": "tests/python.sh runs it",
 }
 """Commands that are not run here, and why."""
 

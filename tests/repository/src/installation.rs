@@ -1,6 +1,9 @@
 //! The files for the installation agree with their sources. Scenarios on a real Kubernetes cluster test whether they
 //! work.
 
+use std::path::Path;
+use std::process::{Command, Output};
+
 use quorate_harness::files::{repository_path, repository_text};
 use serde::Deserialize;
 use serde_yaml::Value;
@@ -108,10 +111,14 @@ fn compose_file_matches_dockerfile_and_nginx() {
         repository_text("compose/nginx.conf"),
         repository_text("compose/prometheus.yml"),
     );
+    let services = value["services"].as_mapping().unwrap().values();
+    let builds: Vec<_> = services.filter_map(|service| service.get("build")).collect();
+    assert_eq!(builds.len(), 1, "only one service may build the image: concurrent builds of one tag can fail");
+    let stage = builds[0]["target"].as_str().unwrap();
     for name in ["limiter-1", "limiter-2", "limiter-3"] {
         let limiter = &value["services"][name];
         assert_eq!(limiter["image"], Value::from(format!("quorate/ratelimiter:{VERSION}")));
-        let stage = limiter["build"]["target"].as_str().unwrap();
+        assert_eq!(limiter["pull_policy"], "never", "{name} must use the image that Compose builds");
         assert!(dockerfile.contains(&format!(" AS {stage}\n")), "the Dockerfile must have a stage {stage}");
         let (_, image) = dockerfile.split_once(&format!(" AS {stage}\n")).unwrap();
         let image = image.split("\nFROM ").next().unwrap();
@@ -136,10 +143,84 @@ fn compose_file_matches_dockerfile_and_nginx() {
     }
 }
 
+/// Copies the Docker context of the repository at `root` into the directory `copy`.
+fn copy_docker_context(root: &Path, copy: &Path) -> Output {
+    Command::new("bash").arg(root.join("tests/docker-context.sh")).arg(copy).output().unwrap()
+}
+
+#[test]
+fn docker_context_has_the_whole_workspace_and_no_build_results() {
+    let copy = tempfile::tempdir().unwrap();
+    let copied = copy_docker_context(&repository_path(""), copy.path());
+    assert!(copied.status.success(), "{}", String::from_utf8_lossy(&copied.stderr));
+    let arguments = ["metadata", "--locked", "--offline", "--no-deps", "--format-version=1"];
+    let metadata = Command::new(env!("CARGO")).args(arguments).current_dir(&copy).output().unwrap();
+    assert!(metadata.status.success(), "{}", String::from_utf8_lossy(&metadata.stderr));
+    for needed in ["Cargo.lock", "Makefile", "README.md", "images/collect", "images/sbom", "node/proto"] {
+        assert!(copy.path().join(needed).exists(), ".dockerignore must not exclude {needed}");
+    }
+    for excluded in [".git", "target"] {
+        assert!(!copy.path().join(excluded).exists(), ".dockerignore must exclude {excluded}");
+    }
+}
+
+#[test]
+fn copy_of_the_docker_context_follows_dockers_patterns_or_fails() {
+    let root = tempfile::tempdir().unwrap();
+    let kept = ["a/data/file", "database", "a/b/cached"];
+    let excluded = ["data/file", "a/b/c", "cache/file", "a/b/cache/file"];
+    for file in kept.iter().chain(&excluded).chain(&["tests/docker-context.sh"]).map(|file| root.path().join(file)) {
+        std::fs::create_dir_all(file.parent().unwrap()).unwrap();
+        std::fs::write(file, repository_text("tests/docker-context.sh")).unwrap();
+    }
+    let copy_with = |patterns: &str| {
+        std::fs::write(root.path().join(".dockerignore"), patterns).unwrap();
+        let copy = tempfile::tempdir().unwrap();
+        (copy_docker_context(root.path(), copy.path()), copy)
+    };
+
+    // Unlike in .gitignore, a name without a slash matches only in the root.
+    let (copied, copy) = copy_with("# database\n\ndata\n**/cache\na/b/c");
+    assert!(copied.status.success(), "{}", String::from_utf8_lossy(&copied.stderr));
+    let modified = |root: &Path, file: &str| root.join(file).metadata().and_then(|file| file.modified()).ok();
+    for file in kept {
+        assert_eq!(modified(copy.path(), file), modified(root.path(), file), "{file}");
+    }
+    for file in excluded {
+        assert!(!copy.path().join(file).exists(), "{file}");
+    }
+
+    for pattern in ["*", "!data", "*.md", "/data", "data/", "a/../data", "a/**/c", " data"] {
+        let (refused, _) = copy_with(pattern);
+        let message = String::from_utf8_lossy(&refused.stderr);
+        assert!(!refused.status.success() && message.contains("is not supported"), "{pattern}: {message}");
+    }
+}
+
+#[test]
+fn dockerfile_and_release_use_the_rust_version_of_the_workspace() {
+    let rust = env!("CARGO_PKG_RUST_VERSION");
+    assert!(repository_text("Dockerfile").contains(&format!("FROM rust:{rust}-")));
+    let workflow = repository_text(".github/workflows/release.yaml");
+    for pin in ["container: rust:", "rustup toolchain install ", "rustup default "] {
+        assert!(workflow.contains(&format!("{pin}{rust}.")), "release.yaml must contain `{pin}{rust}.PATCH`");
+    }
+}
+
+#[test]
+fn installation_guides_name_the_current_version() {
+    for page in ["docs/guides/install.md", "docs/guides/rust.md", "SECURITY.md"] {
+        let text = repository_text(page);
+        let numbers = text.split(|c: char| !c.is_ascii_digit() && c != '.').map(|number| number.trim_matches('.'));
+        let versions: Vec<_> = numbers.filter(|number| number.split('.').count() == 3).collect();
+        assert!(!versions.is_empty() && versions.iter().all(|version| *version == VERSION), "{page}: {versions:?}");
+    }
+}
+
 #[test]
 fn images_list_all_crates_of_their_programs() {
     for (package, library) in [("quorate-node", "openraft"), ("quorate-operator", "kube")] {
-        let list = std::process::Command::new(repository_path("images/sbom")).arg(package).output().unwrap();
+        let list = Command::new(repository_path("images/sbom")).arg(package).output().unwrap();
         assert!(list.status.success(), "{}", String::from_utf8_lossy(&list.stderr));
         let list: serde_json::Value = serde_json::from_slice(&list.stdout).unwrap();
         assert_eq!(
