@@ -3,7 +3,7 @@
 #   docker compose up --build --wait
 #   curl -X POST 'http://localhost:9999/rate/increment?client_id=alice'     # through nginx
 #   curl 'http://localhost:20002/rate/check?client_id=alice'                # from the second node
-#   k6 run tests/system/doors/bucket.js                                     # the load test of the /bucket API
+#   k6 run tests/k6/bucket.js                                               # the load test of the /bucket API
 #   docker compose exec limiter-1 /ratelimiter status
 #
 # All ports are published on 127.0.0.1 only. The nodes' are 20001 to 20003 for data, 20101 to 20103 for administration,
