@@ -463,6 +463,13 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              denied:
+                description: |-
+                  The requests that the nodes denied because of it since each of them started, rounded down, as text: `0`, `20+`,
+                  `5k+`. It decreases when a pod restarts, unlike `deniedRequests`, and is updated at most every 30 s.
+                maxLength: 16
+                nullable: true
+                type: string
               deniedRequests:
                 description: |-
                   A lower bound of the requests that its cluster denied because of it, rounded down to 1, 2 or 5 times a power of
@@ -604,6 +611,17 @@ spec:
                   rule: self == 'none' || (duration(self.split('/')[1]) >= duration('1ms') && duration(self.split('/')[1]) <= duration('8784h'))
                 - message: is used only when the cluster is created, so it cannot change; use a QuotaPolicy instead
                   rule: self == oldSelf
+              drainDelay:
+                description: |-
+                  How long a pod that stops or leaves keeps serving, so that the Service and clients with open connections can move
+                  to other pods. Requests can fail if it is too short. The grace period of the pods is 20s longer. Absent: 10s.
+                maxLength: 28
+                nullable: true
+                pattern: ^([0-9]{1,5}(h|m|s|ms)){1,4}$
+                type: string
+                x-kubernetes-validations:
+                - message: is out of bounds; give 0s to 5m
+                  rule: duration(self) <= duration('5m')
               image:
                 default:
                   pullPolicy: IfNotPresent

@@ -98,6 +98,11 @@ pub struct RateLimitClusterSpec {
     /// How pods are replaced after a change.
     #[serde(default)]
     pub rollout: Rollout,
+    /// How long a pod that stops or leaves keeps serving, so that the Service and clients with open connections can move
+    /// to other pods. Requests can fail if it is too short. The grace period of the pods is 20s longer. Absent: 10s.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[x_kube(validation = Rule::new("duration(self) <= duration('5m')").message("is out of bounds; give 0s to 5m"))]
+    pub drain_delay: Option<Duration>,
     /// How the operator recovers from losses.
     #[serde(default)]
     pub recovery: Recovery,

@@ -14,6 +14,7 @@ use quorate_operator::cluster::state::ClusterState;
 use quorate_operator::cluster::validate::{DesiredCluster, validate};
 use quorate_operator::names::{Names, TEMPLATE_ANNOTATION};
 use quorate_operator::template_generation::Generation;
+use serde::Deserialize as _;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -124,6 +125,24 @@ fn template_generation_follows_the_version_or_the_spec() {
     let named = |spec: &Value| template_name(&desired(spec));
     let asked = json!({"version": "0.2.0", "podTemplate": {"generation": 2}});
     assert_eq!(named(&asked), named(&json!({"version": "0.2.0"})), "choosing the default explicitly changes nothing");
+}
+
+#[test]
+fn drain_delay_adds_only_its_variable_and_sets_the_grace_period() {
+    let pod = |spec: &Value| {
+        let objects = rendered(&build(&desired(spec), Size { pods: 3, voters: 3, voting_pods: 3 }, OPERATOR));
+        let mut objects = serde_yaml::Deserializer::from_str(&objects).map(|it| Value::deserialize(it).unwrap());
+        objects.find(|object| object["kind"] == "StatefulSet").unwrap()["spec"]["template"]["spec"].take()
+    };
+    for version in ["0.1.0", "0.2.0"] {
+        for (delay, grace_seconds) in [("0s", 20), ("1s500ms", 22), ("10s", 30), ("5m", 320)] {
+            let mut expected = pod(&json!({"version": version}));
+            expected["terminationGracePeriodSeconds"] = grace_seconds.into();
+            let variables = expected["containers"][0]["env"].as_array_mut().unwrap();
+            variables.push(json!({"name": "DRAIN_DELAY", "value": delay}));
+            assert_eq!(pod(&json!({"version": version, "drainDelay": delay})), expected, "{version}, {delay}");
+        }
+    }
 }
 
 #[test]

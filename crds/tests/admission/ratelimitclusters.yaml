@@ -173,6 +173,16 @@
 - name: progress_deadline_too_long
   spec: {version: 0.1.0, rollout: {progressDeadline: 25h}}
   refused: 'spec.rollout.progressDeadline'
+- name: drain_delay_none
+  spec: {version: 0.1.0, drainDelay: 0s}
+- name: drain_delay_longest
+  spec: {version: 0.3.0, drainDelay: 5m}
+- name: drain_delay_too_long
+  spec: {version: 0.3.0, drainDelay: 5m1ms}
+  refused: 'spec.drainDelay'
+- name: drain_delay_a_number
+  spec: {version: 0.3.0, drainDelay: 10}
+  refused: 'spec.drainDelay'
 - name: progress_deadline_a_number
   spec: {version: 0.1.0, rollout: {progressDeadline: 60}}
   refused: 'spec.rollout.progressDeadline'

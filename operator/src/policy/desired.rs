@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use quorate_api::spec::{API_VERSION, KIND};
+use quorate_api::spec::{API_VERSION, KIND, PolicyDocument};
 use quorate_crds::{QuotaPolicy, QuotaPolicySpec, Reason, ResourceSpec, SET_BYTES_MAX};
 use quorate_limits::{Owner, Policy, PolicyName};
 use serde::{Deserialize as _, Serialize};
@@ -76,7 +76,7 @@ impl Content {
 #[derive(Serialize)]
 #[serde(untagged)]
 pub enum PolicyResource {
-    Known(Box<QuotaPolicy>),
+    Known(Box<PolicyDocument>),
     /// With the spec as a node returned it.
     Unparsed(Value),
 }

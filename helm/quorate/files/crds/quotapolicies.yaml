@@ -440,6 +440,13 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              denied:
+                description: |-
+                  The requests that the nodes denied because of it since each of them started, rounded down, as text: `0`, `20+`,
+                  `5k+`. It decreases when a pod restarts, unlike `deniedRequests`, and is updated at most every 30 s.
+                maxLength: 16
+                nullable: true
+                type: string
               deniedRequests:
                 description: |-
                   A lower bound of the requests that its cluster denied because of it, rounded down to 1, 2 or 5 times a power of

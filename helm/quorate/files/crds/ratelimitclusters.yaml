@@ -97,6 +97,17 @@ spec:
                   rule: self == 'none' || (duration(self.split('/')[1]) >= duration('1ms') && duration(self.split('/')[1]) <= duration('8784h'))
                 - message: is used only when the cluster is created, so it cannot change; use a QuotaPolicy instead
                   rule: self == oldSelf
+              drainDelay:
+                description: |-
+                  How long a pod that stops or leaves keeps serving, so that the Service and clients with open connections can move
+                  to other pods. Requests can fail if it is too short. The grace period of the pods is 20s longer. Absent: 10s.
+                maxLength: 28
+                nullable: true
+                pattern: ^([0-9]{1,5}(h|m|s|ms)){1,4}$
+                type: string
+                x-kubernetes-validations:
+                - message: is out of bounds; give 0s to 5m
+                  rule: duration(self) <= duration('5m')
               image:
                 default:
                   pullPolicy: IfNotPresent

@@ -4,7 +4,8 @@
 
 use std::hash::Hasher;
 
-use k8s_openapi::api::core::v1::PodTemplateSpec;
+use k8s_openapi::api::core::v1::{EnvVar, PodSpec, PodTemplateSpec};
+use quorate_api::Duration;
 use siphasher::sip::SipHasher13;
 
 use crate::cluster::validate::DesiredCluster;
@@ -13,6 +14,9 @@ use crate::template_generation::Generation;
 
 mod generation_1;
 mod generation_2;
+
+/// The time that a node gets after its drain delay, for its last requests. Pods with the default delay get the same.
+const GRACE_AFTER_DRAIN_SECONDS: i64 = 20;
 
 pub(super) fn template(desired: &DesiredCluster) -> PodTemplateSpec {
     let mut template = unnamed(desired);
@@ -37,8 +41,22 @@ fn name_of(template: &PodTemplateSpec) -> String {
 
 fn unnamed(desired: &DesiredCluster) -> PodTemplateSpec {
     let first = generation_1::template(desired);
-    match desired.template_generation {
+    let mut template = match desired.template_generation {
         Generation::One => first,
         Generation::Two => generation_2::template(desired, first),
+    };
+    if let Some((delay, spec)) = desired.spec.drain_delay.zip(template.spec.as_mut()) {
+        set_drain_delay(spec, delay);
+    }
+    template
+}
+
+/// Limiters of every version have this setting, so it belongs to no generation.
+fn set_drain_delay(spec: &mut PodSpec, delay: Duration) {
+    let seconds = i64::try_from(delay.as_nanos().div_ceil(1_000_000_000)).ok();
+    spec.termination_grace_period_seconds = seconds.map(|seconds| seconds + GRACE_AFTER_DRAIN_SECONDS);
+    for container in &mut spec.containers {
+        let variable = EnvVar { name: "DRAIN_DELAY".to_owned(), value: Some(delay.to_string()), value_from: None };
+        container.env.get_or_insert_default().push(variable);
     }
 }
