@@ -13,6 +13,7 @@ import pytest
 from quorate import AsyncClient, Client, Unavailable
 
 from .cluster import Cluster
+from .durations import documented_duration
 from .fake_node import FakeNode
 
 OK = b"HTTP/1.1 200 OK\r\ncontent-type: application/json\r\n"
@@ -55,7 +56,7 @@ def test_slow_answer_does_not_exceed_the_timeout() -> None:
         started = time.monotonic()
         with pytest.raises(Unavailable, match="took longer"):
             client.check("a")
-        assert time.monotonic() - started < 2
+        documented_duration("a check with a timeout of 0.5 s", time.monotonic() - started, 2)
 
 
 @pytest.mark.parametrize("body", [b"<html>", b"[]", b"{}", b'{"admitted":true,"limits":[{}]}'])

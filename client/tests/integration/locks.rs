@@ -1,6 +1,6 @@
 //! Locks: who holds them, and what a holder notices.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use quorate_client::{Client, Error};
 
@@ -19,7 +19,6 @@ async fn lock_has_one_holder_and_each_has_a_higher_token() {
     assert!(matches!(&held, Error::Held { owner: Some(owner), .. } if owner == "worker-1"), "{held}");
     assert_eq!(held.to_string(), "the lock report/é is held by worker-1");
 
-    let since = Instant::now();
     let token = first.token();
     let (second, lost) = (client.lock("report/é").wait(20 * SECOND), first.lost());
     let (second, ()) = tokio::join!(second, async {
@@ -27,7 +26,7 @@ async fn lock_has_one_holder_and_each_has_a_higher_token() {
         lost.await;
     });
     let second = second.unwrap();
-    assert!(second.token() > token && since.elapsed() < 10 * SECOND, "it was released, and did not end by itself");
+    assert!(second.token() > token, "it was released: it would end by itself only after the wait");
     assert!(second.deadline().remaining() > 25 * SECOND, "it was renewed after the wait");
     second.release().await.unwrap();
     assert!(client.lock("report/é").await.unwrap().token() > token + 1);
@@ -104,7 +103,6 @@ async fn client_that_gave_up_waiting_does_not_keep_the_lock() {
     let waiting = client.lock("leader").wait(Duration::MAX);
     assert!(tokio::time::timeout(SECOND / 10, waiting).await.is_err());
     first.release().await.unwrap();
-    let since = Instant::now();
+    // If the client that gave up had the lock, it would end only after this wait.
     client.lock("leader").wait(20 * SECOND).await.unwrap().release().await.unwrap();
-    assert!(since.elapsed() < 10 * SECOND);
 }

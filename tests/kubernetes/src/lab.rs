@@ -24,14 +24,14 @@ use quorate_harness::readme::{self, INSTALL};
 pub const TIMEOUT: Duration = Duration::from_mins(2);
 /// The nodes of the cluster that `tests/kubernetes/up` starts.
 pub const NODES: [&str; 3] = ["node1", "node2", "node3"];
-/// The number of free volumes on each node when a scenario begins: enough for two at the same time.
-const VOLUMES: usize = 5;
+/// The number of free volumes on each node when a scenario begins: enough for four at the same time.
+const VOLUMES: usize = 9;
 
 /// Upgrades the operator. Settings that follow replace all earlier ones.
 pub const HELM_UPGRADE: &str =
     "helm upgrade quorate helm/quorate --namespace quorate-system --reset-values --wait --timeout 2m";
 
-/// Two scenarios at the same time share the operator and the volumes, so they prepare these one after the other.
+/// Scenarios that run at the same time share the operator and the volumes, so they prepare these one after the other.
 static PREPARING: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 /// A Kubernetes cluster: the one that `tests/kubernetes/up` has started, or any other.
@@ -225,7 +225,7 @@ impl Lab {
     }
 
     /// The permissions that the operator has and has not used since the cluster was started.
-    #[expect(clippy::await_holding_lock, reason = "scenarios run one after another, so nothing else takes it")]
+    #[expect(clippy::await_holding_lock, reason = "this scenario runs alone, so nothing else takes it")]
     pub async fn unused_permissions(&self) -> Vec<String> {
         let mut audit_log = self.audit_log.lock();
         audit_log.read_new_entries();

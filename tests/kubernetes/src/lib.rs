@@ -1,8 +1,8 @@
 //! Shared code for testing the operator on a real Kubernetes cluster. The scenarios themselves are in
 //! `tests/kubernetes/suite`.
 //!
-//! Nothing here starts Kubernetes. `tests/kubernetes/scenarios` loads the images and runs the scenarios one after
-//! another on one cluster, each in its own namespaces. A [`lab::Lab`] is that cluster, and a
+//! Nothing here starts Kubernetes. `tests/kubernetes/scenarios` loads the images and runs the scenarios
+//! on one cluster, each in its own namespaces. A [`lab::Lab`] is that cluster, and a
 //! [`namespace::TestNamespace`] is one such namespace. [`service_clients::ServiceClients`] put load on limiters.
 //! [`audit_log::AuditLog`] finds requests for which the operator lacks a permission, and permissions that it does not
 //! use.

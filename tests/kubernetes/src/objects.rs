@@ -20,8 +20,15 @@ pub fn next_version() -> String {
     format!("{minor}.{}", patch.parse::<u64>().expect("a number") + 1)
 }
 
-/// A `RateLimitCluster` with this number of limiters. Its claims are deleted with it.
+/// A `RateLimitCluster` with this number of limiters. Its claims are deleted with it, and its pods stop quickly.
 pub fn cluster(name: &str, replicas: usize) -> Value {
+    let mut cluster = cluster_for_clients(name, replicas);
+    cluster["spec"]["drainDelay"] = "1s".into();
+    cluster
+}
+
+/// Like [`cluster`], but with the default drain delay, with which no request of a client may fail.
+pub fn cluster_for_clients(name: &str, replicas: usize) -> Value {
     json!({
         "apiVersion": API_VERSION,
         "kind": "RateLimitCluster",
@@ -30,7 +37,7 @@ pub fn cluster(name: &str, replicas: usize) -> Value {
             "version": VERSION,
             "replicas": replicas,
             "storage": {"retention": {"onDelete": "Delete"}},
-            // Up to nine limiters share two cores.
+            // Up to twenty limiters share two cores.
             "resources": {"requests": {"cpu": "10m", "memory": "32Mi"}},
         },
     })

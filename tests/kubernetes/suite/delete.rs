@@ -8,13 +8,13 @@ use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::Api;
 use kube::api::{DeleteParams, ListParams};
-use quorate_harness::cluster::{eventually, figure};
+use quorate_harness::cluster::{documented_duration, eventually};
 use quorate_kubernetes_tests::lab::{Lab, TIMEOUT};
 use quorate_kubernetes_tests::namespace::TestNamespace;
 use quorate_kubernetes_tests::objects::{cluster, policy};
 use serde_json::json;
 
-const DELETION_TIMEOUT: Duration = Duration::from_mins(1);
+const DELETION_MAX: Duration = Duration::from_mins(1);
 const POLICIES: usize = 20;
 
 pub async fn deleted_cluster_removes_its_objects_but_not_retained_claims(lab: &Lab) {
@@ -32,17 +32,15 @@ pub async fn deleted_cluster_removes_its_objects_but_not_retained_claims(lab: &L
     for name in ["kept", "gone"] {
         namespace.delete("RateLimitCluster", name).await;
     }
-    eventually(DELETION_TIMEOUT, "both clusters and all their objects are deleted", async || {
+    eventually(TIMEOUT, "both clusters and all their objects are deleted", async || {
         let remaining = remaining_objects(&namespace).await;
         if remaining.is_empty() { Ok(()) } else { Err(remaining.join(", ")) }
     })
     .await;
-    figure(&format!("two clusters: deleted after {:.1} s", started.elapsed().as_secs_f64()));
-    eventually(DELETION_TIMEOUT, "the claims of one cluster are deleted", async || {
-        match namespace.claims("gone").await.len() {
-            0 => Ok(()),
-            remaining => Err(format!("{remaining} remain")),
-        }
+    documented_duration("deletion of two clusters", started.elapsed(), DELETION_MAX);
+    eventually(TIMEOUT, "the claims of one cluster are deleted", async || match namespace.claims("gone").await.len() {
+        0 => Ok(()),
+        remaining => Err(format!("{remaining} remain")),
     })
     .await;
     let kept = namespace.claims("kept").await;
@@ -54,7 +52,7 @@ pub async fn namespace_with_a_cluster_is_deleted_within_a_minute(lab: &Lab) {
     let namespace = lab.create_namespace("delete-namespace").await;
     create_policies(&namespace).await;
     let took = delete_and_wait(&namespace).await;
-    figure(&format!("namespace with a cluster and {POLICIES} policies: deleted after {took:.1} s"));
+    documented_duration(&format!("deletion of a namespace with a cluster and {POLICIES} policies"), took, DELETION_MAX);
 }
 
 pub async fn namespace_is_deleted_within_a_minute_without_the_operator(lab: &Lab) {
@@ -63,7 +61,7 @@ pub async fn namespace_is_deleted_within_a_minute_without_the_operator(lab: &Lab
     create_policies(&namespace).await;
     lab.run_revoking_permissions("helm uninstall quorate --namespace quorate-system --wait").await;
     let took = delete_and_wait(&namespace).await;
-    figure(&format!("namespace without an operator: deleted after {took:.1} s"));
+    documented_duration("deletion of a namespace without an operator", took, DELETION_MAX);
     lab.install_operator().await;
 }
 
@@ -79,19 +77,17 @@ async fn create_policies(namespace: &TestNamespace<'_>) {
     }
 }
 
-async fn delete_and_wait(namespace: &TestNamespace<'_>) -> f64 {
+async fn delete_and_wait(namespace: &TestNamespace<'_>) -> Duration {
     let namespaces = Api::<Namespace>::all(namespace.client.clone());
     let started = Instant::now();
     namespaces.delete(namespace.name(), &DeleteParams::default()).await.unwrap();
-    eventually(DELETION_TIMEOUT, "the namespace is deleted", async || {
-        match namespaces.get_opt(namespace.name()).await {
-            Ok(None) => Ok(()),
-            Ok(Some(remaining)) => Err(serde_json::to_string(&remaining.status).unwrap()),
-            Err(error) => Err(error.to_string()),
-        }
+    eventually(TIMEOUT, "the namespace is deleted", async || match namespaces.get_opt(namespace.name()).await {
+        Ok(None) => Ok(()),
+        Ok(Some(remaining)) => Err(serde_json::to_string(&remaining.status).unwrap()),
+        Err(error) => Err(error.to_string()),
     })
     .await;
-    started.elapsed().as_secs_f64()
+    started.elapsed()
 }
 
 /// All objects that belong to clusters, except claims.

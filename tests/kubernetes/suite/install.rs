@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use k8s_openapi::api::apps::v1::StatefulSet;
-use quorate_harness::cluster::{eventually, figure};
+use quorate_harness::cluster::{documented_duration, eventually, figure};
 use quorate_harness::files::{repository_path, target_folder};
 use quorate_harness::readme::{self, INSTALL};
 use quorate_kubernetes_tests::commands::{apply, kubectl, run_shell, try_kubectl, try_run_shell};
@@ -42,8 +42,7 @@ pub async fn readme_commands_start_a_cluster_that_serves_requests(lab: &Lab) {
         }
     }
     let took = first_decision.expect("a decision after a cluster was applied");
-    figure(&format!("README commands: {:.1} s from apply to the first decision", took.as_secs_f64()));
-    assert!(took < FIRST_DECISION_WITHIN, "{took:?}");
+    documented_duration("README commands, from apply to the first decision", took, FIRST_DECISION_WITHIN);
     kubectl("delete pod client --wait=false");
     kubectl("delete quotapolicies,ratelimitclusters,persistentvolumeclaims --all --wait=false");
 }

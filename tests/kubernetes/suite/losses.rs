@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::Api;
 use kube::api::DeleteParams;
 use quorate_harness::client::{Client, Outcome};
-use quorate_harness::cluster::{eventually, figure};
+use quorate_harness::cluster::{documented_duration, eventually, figure};
 use quorate_kubernetes_tests::commands::{kubectl, run_shell, run_tool, start_operator, stop_operator};
 use quorate_kubernetes_tests::lab::{HELM_UPGRADE, Lab};
 use quorate_kubernetes_tests::namespace::TestNamespace;
@@ -195,7 +195,7 @@ pub async fn operator_is_down_decisions_continue_and_it_repairs_later(lab: &Lab)
 
 /// Twice the time for which a lease is valid without being renewed, because the other operator may just have checked
 /// it.
-const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(30);
+const TAKEOVER_MAX: Duration = Duration::from_secs(30);
 
 pub async fn second_operator_takes_over_when_the_first_is_deleted_or_killed(lab: &Lab) {
     lab.install_operator().await;
@@ -222,12 +222,13 @@ pub async fn second_operator_takes_over_when_the_first_is_deleted_or_killed(lab:
         let pod = first.split('_').next().unwrap_or_default();
         run_shell(&format!("{command} {pod}"));
         let started = Instant::now();
-        eventually(TAKEOVER_TIMEOUT, "another operator holds the lease", async || match holder().await {
+        eventually(TIMEOUT, "another operator holds the lease", async || match holder().await {
             other if other.is_empty() || other == first => Err(other),
             _ => Ok(()),
         })
         .await;
         let taken_over = started.elapsed();
+        documented_duration(&format!("takeover from an operator that was {how}"), taken_over, TAKEOVER_MAX);
         namespace.kubectl(&format!(
             "patch ratelimitcluster edge --type merge --patch {{\"spec\":{{\"allowedNamespaces\":[\"{how}\"]}}}}"
         ));

@@ -1,20 +1,20 @@
 //! Tests the operator on a real Kubernetes cluster of three nodes, beginning with the README's first command.
 //!
 //! `tests/kubernetes/scenarios` runs these scenarios, or those whose names contain its argument, on the cluster that
-//! `tests/kubernetes/up` has started. `make test-kubernetes` does all of it. They run in this order, one after another
-//! except for those that use only a namespace of their own and measure no short times.
+//! `tests/kubernetes/up` has started. `make test-kubernetes` does all of it. They run in three phases, in the order of
+//! their lists.
 //! On an existing cluster, scenarios are skipped that need features of our own test cluster; their names are printed.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
+use std::process::ExitCode;
 use std::time::Instant;
 
 use libtest_mimic::{Arguments, Failed, Trial};
-use quorate_harness::cluster::figure;
+use quorate_harness::cluster::{checks_durations, figure};
 use quorate_kubernetes_tests::lab::Lab;
 use tokio::runtime::Runtime;
-use tokio::sync::RwLock;
 
 mod admission;
 mod delete;
@@ -29,32 +29,11 @@ mod scale;
 mod security;
 mod stops;
 
-/// Scenarios hold this lock: those that can run next to another one share it.
-static HOST: RwLock<()> = RwLock::const_new(());
-
 struct Scenario {
     name: &'static str,
     /// Features that only our own test cluster has.
     needs: &'static [&'static str],
     run: fn(&'static Lab) -> Pin<Box<dyn Future<Output = ()>>>,
-}
-
-impl Scenario {
-    /// Whether another such scenario may run at the same time. It needs a namespace of its own, and the same operator all
-    /// the time.
-    fn is_shared(&self) -> bool {
-        let shared = [
-            "scale::",
-            "plugin::",
-            "metrics::pod_monitor",
-            "losses::deleted_claim",
-            "losses::cluster_recreated",
-            "security::network",
-            "security::certificate",
-            "security::tenant",
-        ];
-        shared.iter().any(|start| self.name.starts_with(start))
-    }
 }
 
 macro_rules! scenarios {
@@ -67,73 +46,87 @@ macro_rules! scenarios {
     };
 }
 
-const SCENARIOS: &[Scenario] = &scenarios![
-    install::readme_commands_start_a_cluster_that_serves_requests,
+/// Begins with no operator installed.
+const FIRST: &[Scenario] = &scenarios![install::readme_commands_start_a_cluster_that_serves_requests,];
+
+/// These use only namespaces of their own, and need the same operator all the time. The longest come first.
+const SIDE_BY_SIDE: &[Scenario] = &scenarios![
+    plugin::kubectl_plugin_finds_mistakes_explains_and_operates needs "this repository's chart as release quorate",
+    security::certificate_of_cert_manager_replaces_the_operators,
+    scale::pod_template_generation_can_be_pinned_and_moves_pod_by_pod,
+    losses::deleted_claim_and_pod_are_replaced_by_a_new_member,
+    scale::cluster_scaled_to_five_and_back_under_load_no_request_fails,
+    scale::version_without_an_image_stops_at_one_pod_and_can_be_reverted,
+    scale::even_number_of_pods_has_an_odd_number_of_voters,
+    scale::cluster_scaled_to_one_and_back_under_load_no_request_fails,
+    scale::upgrade_under_load_fails_no_request_and_replaces_the_leader_last,
+    scale::deleted_pod_serves_for_a_drain_delay_beyond_the_default_grace_period,
     install::all_manifests_pass_the_server_side_dry_run,
     install::namespace_editors_may_write_policies_but_no_clusters,
-    install::operator_of_one_namespace_needs_permissions_only_there,
-    install::operator_upgraded_and_reinstalled_restarts_no_limiter,
     install::same_program_results_in_the_same_image needs "the tool that builds images",
-    scale::cluster_scaled_to_five_and_back_under_load_no_request_fails,
-    scale::cluster_scaled_to_one_and_back_under_load_no_request_fails,
-    scale::version_without_an_image_stops_at_one_pod_and_can_be_reverted,
-    scale::upgrade_under_load_fails_no_request_and_replaces_the_leader_last,
-    scale::pod_template_generation_can_be_pinned_and_moves_pod_by_pod,
-    scale::even_number_of_pods_has_an_odd_number_of_voters,
     scale::manually_scaled_statefulset_is_restored,
-    losses::lost_pods_processes_and_nodes_keep_quorum_and_counters needs "killed processes and drained nodes",
-    losses::operator_is_down_decisions_continue_and_it_repairs_later,
-    losses::second_operator_takes_over_when_the_first_is_deleted_or_killed needs "killed processes",
-    stops::operator_stopped_at_any_write_reaches_the_same_state,
     policies::policy_created_changed_and_deleted_is_in_force_within_a_second,
     policies::policies_of_other_namespaces_need_permission_of_the_cluster,
     policies::policies_changed_through_the_admin_api_are_restored,
-    policies::restarted_operator_writes_nothing_if_nothing_changed,
-    policies::two_thousand_policies_on_one_cluster_are_enforced needs "the audit log of the API server",
-    plugin::kubectl_plugin_finds_mistakes_explains_and_operates needs "this repository's chart as release quorate",
     metrics::pod_monitor_selects_the_limiters_and_their_metrics_port,
-    losses::deleted_claim_and_pod_are_replaced_by_a_new_member,
     losses::cluster_recreated_over_its_claims_keeps_its_counters,
     security::network_policy_admits_only_the_operator_to_the_admin_port needs "the firewall of its nodes",
-    security::certificate_of_cert_manager_replaces_the_operators,
     security::tenant_sets_quotas_only_for_its_domains,
     security::stranger_changes_neither_policies_nor_members,
-    security::plain_cluster_is_encrypted_and_rotated_under_load_no_request_fails,
     admission::specs_are_accepted_or_refused_as_the_tables_say,
     admission::invalid_specs_are_refused_by_kubectl_create_and_apply,
     admission::policy_of_a_newer_operator_is_reported_and_stays_in_force,
     foreign_objects::existing_service_is_left_unchanged_and_the_cluster_waits,
     foreign_objects::orphaned_cluster_keeps_serving_and_is_adopted_as_documented,
-    metrics::service_monitor_selects_the_service_with_operator_metrics,
     delete::deleted_cluster_removes_its_objects_but_not_retained_claims,
     delete::namespace_with_a_cluster_is_deleted_within_a_minute,
+];
+
+/// These change the operator, its permissions or the nodes, or keep the API server busy.
+const ALONE: &[Scenario] = &scenarios![
+    install::operator_of_one_namespace_needs_permissions_only_there,
+    install::operator_upgraded_and_reinstalled_restarts_no_limiter,
+    losses::lost_pods_processes_and_nodes_keep_quorum_and_counters needs "killed processes and drained nodes",
+    losses::operator_is_down_decisions_continue_and_it_repairs_later,
+    losses::second_operator_takes_over_when_the_first_is_deleted_or_killed needs "killed processes",
+    stops::operator_stopped_at_any_write_reaches_the_same_state,
+    policies::restarted_operator_writes_nothing_if_nothing_changed,
+    security::plain_cluster_is_encrypted_and_rotated_under_load_no_request_fails,
+    metrics::service_monitor_selects_the_service_with_operator_metrics,
     delete::namespace_is_deleted_within_a_minute_without_the_operator,
+    policies::two_thousand_policies_on_one_cluster_are_enforced needs "the audit log of the API server",
     // Must be last: it reports every permission that no other scenario has used.
     permissions::operator_has_no_unused_permissions needs "the audit log of the API server",
 ];
 
-fn main() {
+fn main() -> ExitCode {
     let mut arguments = Arguments::from_args();
-    arguments.test_threads = Some(2);
+    let phases = [(FIRST, 1), (SIDE_BY_SIDE, if checks_durations() { 1 } else { 4 }), (ALONE, 1)];
     if arguments.list {
-        libtest_mimic::run(&arguments, SCENARIOS.iter().map(|it| Trial::test(it.name, || Ok(()))).collect()).exit();
+        let all = phases.iter().flat_map(|(scenarios, _)| *scenarios);
+        return libtest_mimic::run(&arguments, all.map(|it| Trial::test(it.name, || Ok(()))).collect()).exit_code();
     }
     // These live as long as the program.
     let runtime: &Runtime = Box::leak(Box::new(Runtime::new().expect("threads")));
     let lab: &Lab = Box::leak(Box::new(runtime.block_on(Lab::connect())));
-    let trials = SCENARIOS.iter().map(|scenario| {
-        let is_skipped = !lab.is_own && !scenario.needs.is_empty();
-        if is_skipped {
-            println!("skipped: {}: needs {}", scenario.name, scenario.needs.join(", "));
+    let mut result = ExitCode::SUCCESS;
+    for (scenarios, threads) in phases {
+        let trials = scenarios.iter().map(|scenario| {
+            let is_skipped = !lab.is_own && !scenario.needs.is_empty();
+            if is_skipped {
+                println!("skipped: {}: needs {}", scenario.name, scenario.needs.join(", "));
+            }
+            Trial::test(scenario.name, || run(runtime, lab, scenario)).with_ignored_flag(is_skipped)
+        });
+        arguments.test_threads = Some(threads);
+        if libtest_mimic::run(&arguments, trials.collect()).has_failed() {
+            result = ExitCode::FAILURE;
         }
-        Trial::test(scenario.name, || run(runtime, lab, scenario)).with_ignored_flag(is_skipped)
-    });
-    libtest_mimic::run(&arguments, trials.collect()).exit();
+    }
+    result
 }
 
 fn run(runtime: &Runtime, lab: &Lab, scenario: &Scenario) -> Result<(), Failed> {
-    let _shared = scenario.is_shared().then(|| runtime.block_on(HOST.read()));
-    let _exclusive = (!scenario.is_shared()).then(|| runtime.block_on(HOST.write()));
     let started = Instant::now();
     // Lives as long as the program.
     let lab: &Lab = Box::leak(Box::new(lab.for_scenario()));

@@ -6,7 +6,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use kube::api::{DeleteParams, ListParams};
 use quorate_api::http::{Owner, PolicySet};
 use quorate_harness::client::{Client, Outcome};
-use quorate_harness::cluster::{eventually, figure, pause};
+use quorate_harness::cluster::{documented_duration, eventually, figure, pause};
 use quorate_kubernetes_tests::admin::administrator;
 use quorate_kubernetes_tests::commands::{kubectl, wait_for_operator};
 use quorate_kubernetes_tests::lab::{Lab, TIMEOUT};
@@ -66,9 +66,9 @@ pub async fn policy_created_changed_and_deleted_is_in_force_within_a_second(lab:
         ("deleted", "no longer enforced", &mut deleted),
     ] {
         times.sort_unstable();
-        let [p50, p95] = [times[ROUNDS / 2], times[ROUNDS * 95 / 100]].map(|time| time.as_millis());
-        figure(&format!("QuotaPolicy {what} {ROUNDS} times: {outcome} after {p50} ms (p50), {p95} ms (p95)"));
-        assert!(p95 < 1000, "{what}: {times:?}");
+        let p50 = times[ROUNDS / 2].as_millis();
+        figure(&format!("QuotaPolicy {what} {ROUNDS} times: {outcome} after {p50} ms (p50)"));
+        documented_duration(&format!("QuotaPolicy {what}, p95"), times[ROUNDS * 95 / 100], Duration::from_secs(1));
     }
     let status = namespace.status("edge").await;
     eprintln!("status.policies of the cluster: {}", status["policies"]);

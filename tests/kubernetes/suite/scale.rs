@@ -1,15 +1,18 @@
 //! Scales and upgrades a cluster while clients send requests.
 
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
-use quorate_harness::client::Client;
+use quorate_harness::client::{Client, Outcome};
 use quorate_harness::cluster::{eventually, figure};
 use quorate_kubernetes_tests::lab::Lab;
 use quorate_kubernetes_tests::namespace::TestNamespace;
-use quorate_kubernetes_tests::objects::{VERSION, has_condition, healthy_voters, next_version};
+use quorate_kubernetes_tests::objects::{
+    HTTP_PORT, VERSION, cluster, cluster_for_clients, has_condition, healthy_voters, next_version,
+};
 use quorate_kubernetes_tests::service_clients::ServiceClients;
 use quorate_kubernetes_tests::watcher::Watcher;
 use serde_json::{Value, json};
@@ -27,8 +30,12 @@ async fn update(namespace: &TestNamespace<'_>, fields: &Value) -> Duration {
     started.elapsed()
 }
 
+async fn create_for_clients<'a>(lab: &'a Lab, namespace: &str) -> TestNamespace<'a> {
+    lab.create_cluster_from(namespace, &cluster_for_clients("edge", 3), "load", QUOTA, TIMEOUT).await
+}
+
 pub async fn cluster_scaled_to_five_and_back_under_load_no_request_fails(lab: &Lab) {
-    let namespace = lab.create_cluster("scale", "load", QUOTA, TIMEOUT).await;
+    let namespace = create_for_clients(lab, "scale").await;
     let watcher = Watcher::start(&namespace, "edge").await;
     let clients = ServiceClients::increments(namespace.service("edge").await, "load").start();
 
@@ -61,7 +68,7 @@ pub async fn cluster_scaled_to_five_and_back_under_load_no_request_fails(lab: &L
 }
 
 pub async fn cluster_scaled_to_one_and_back_under_load_no_request_fails(lab: &Lab) {
-    let namespace = lab.create_cluster("single", "load", QUOTA, TIMEOUT).await;
+    let namespace = create_for_clients(lab, "single").await;
     let clients = ServiceClients::increments(namespace.service("edge").await, "load").start();
     let budgets = namespace.api::<PodDisruptionBudget>();
 
@@ -80,7 +87,7 @@ pub async fn cluster_scaled_to_one_and_back_under_load_no_request_fails(lab: &La
 
 pub async fn version_without_an_image_stops_at_one_pod_and_can_be_reverted(lab: &Lab) {
     const NO_IMAGE: &str = "0.404.0";
-    let namespace = lab.create_cluster("no-image", "load", QUOTA, TIMEOUT).await;
+    let namespace = create_for_clients(lab, "no-image").await;
     let before = namespace.pod_uids("edge").await;
     let clients = ServiceClients::increments(namespace.service("edge").await, "load").start();
 
@@ -110,7 +117,7 @@ pub async fn version_without_an_image_stops_at_one_pod_and_can_be_reverted(lab: 
 }
 
 pub async fn upgrade_under_load_fails_no_request_and_replaces_the_leader_last(lab: &Lab) {
-    let namespace = lab.create_cluster("rollout", "load", QUOTA, TIMEOUT).await;
+    let namespace = create_for_clients(lab, "rollout").await;
     let watcher = Watcher::start(&namespace, "edge").await;
     let clients = ServiceClients::increments(namespace.service("edge").await, "load").start();
 
@@ -197,6 +204,23 @@ pub async fn manually_scaled_statefulset_is_restored(lab: &Lab) {
     .await;
     namespace.wait_until_reconciled(TIMEOUT, "edge").await;
     assert_eq!(voters(&namespace).await["current"], 3);
+}
+
+pub async fn deleted_pod_serves_for_a_drain_delay_beyond_the_default_grace_period(lab: &Lab) {
+    const DELAY: Duration = Duration::from_secs(35);
+    let mut edge = cluster("edge", 1);
+    edge["spec"]["drainDelay"] = format!("{}s", DELAY.as_secs()).into();
+    let namespace = lab.create_cluster_from("drain-delay", &edge, "load", QUOTA, TIMEOUT).await;
+    let address = namespace.pods("edge").await.remove(0).status.and_then(|status| status.pod_ip).unwrap();
+    let address = SocketAddr::new(address.parse().unwrap(), HTTP_PORT);
+    let deleted = Instant::now();
+    namespace.delete("RateLimitCluster", "edge").await;
+    eventually(TIMEOUT, "the limiter stops", async || match Client::new(address).increment("load").await {
+        Outcome::Failed => Ok(()),
+        other => Err(format!("{other:?}")),
+    })
+    .await;
+    assert!(deleted.elapsed() >= DELAY, "it served for only {:?}", deleted.elapsed());
 }
 
 async fn remaining(namespace: &TestNamespace<'_>) -> u64 {

@@ -1,6 +1,6 @@
 //! Strangers are refused, and keys are replaced while requests continue.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
@@ -15,7 +15,7 @@ use quorate_kubernetes_tests::commands::{apply, curl_in_pod, kubectl, run_shell,
 use quorate_kubernetes_tests::lab::{HELM_UPGRADE, Lab, TIMEOUT};
 use quorate_kubernetes_tests::namespace::TestNamespace;
 use quorate_kubernetes_tests::network_policy::enforce;
-use quorate_kubernetes_tests::objects::{cluster, policy};
+use quorate_kubernetes_tests::objects::{cluster, cluster_for_clients, policy};
 use quorate_kubernetes_tests::service_clients::ServiceClients;
 use quorate_operator::keys::Keys;
 use serde_json::{Value, json};
@@ -89,7 +89,7 @@ pub async fn network_policy_admits_only_the_operator_to_the_admin_port(lab: &Lab
 }
 
 pub async fn plain_cluster_is_encrypted_and_rotated_under_load_no_request_fails(lab: &Lab) {
-    let mut edge = cluster("edge", 3);
+    let mut edge = cluster_for_clients("edge", 3);
     edge["spec"]["tls"] = json!({"mode": "Plain"});
     let namespace = lab.create_cluster_from("security-rotation", &edge, "load", QUOTA, TIMEOUT).await;
     namespace.wait_for_reason(TIMEOUT, EDGE, "Encrypted", ("False", "Plain")).await;
@@ -97,15 +97,22 @@ pub async fn plain_cluster_is_encrypted_and_rotated_under_load_no_request_fails(
     let address = namespace.service("edge").await;
     let clients = ServiceClients::increments(address, "load-0").start();
 
+    let started = Instant::now();
     namespace.patch_spec("edge", &json!({"tls": {"mode": "Require"}})).await;
     namespace.wait_for_reason(TIMEOUT, EDGE, "Encrypted", ("False", "ChangingEncryption")).await;
-    // The previous release knows neither keys nor these pods, and its definitions remove `spec.tls`.
+    // The operator is rolled back in the middle of the change.
     let previous = std::env::var("QUORATE_PREVIOUS_CHART").expect("tests/kubernetes/scenarios sets it");
     lab.run_revoking_permissions(&HELM_UPGRADE.replace("helm/quorate", &previous)).await;
-    let message = namespace.wait_for_reason(TIMEOUT, EDGE, "Degraded", ("True", "NotOurs")).await;
-    assert!(message.contains("NetworkPolicy"), "{message}");
+    if std::env::var("QUORATE_PREVIOUS_VERSION").as_deref() == Ok("0.1.0") {
+        // It knows neither keys nor these pods, and its definitions remove `spec.tls`.
+        let message = namespace.wait_for_reason(TIMEOUT, EDGE, "Degraded", ("True", "NotOurs")).await;
+        assert!(message.contains("NetworkPolicy"), "{message}");
+    } else {
+        namespace.wait_for_condition(PHASES_MAX, EDGE, "Encrypted", "True").await;
+    }
     lab.run_revoking_permissions(HELM_UPGRADE).await;
-    let encrypted = namespace.wait_for_condition(PHASES_MAX, EDGE, "Encrypted", "True").await;
+    namespace.wait_for_condition(PHASES_MAX, EDGE, "Encrypted", "True").await;
+    let encrypted = started.elapsed();
     namespace.wait_for_reason(PHASES_MAX, EDGE, "Encrypted", ("True", "KeysInUse")).await;
     let before = stored_keys(&namespace, "edge").await;
     namespace.patch_spec("edge", &json!({"tls": {"mode": "Require", "rotate": "1"}})).await;
@@ -140,8 +147,8 @@ fn assert_keys_are_secret(namespace: &TestNamespace<'_>, keys: &Keys) {
         assert!(!secrets.iter().any(|secret| text.contains(secret)), "a key is in the output of {command}");
     }
     let limits = run_shell(
-        "for name in ratelimiter quorate-operator; do for process in $(pgrep -x \"$(echo $name | cut -c 1-15)\"); do \
-         grep 'Max core file size' /proc/$process/limits; done; done",
+        "for name in ratelimiter quorate-operator; do for process in $(pgrep -f \"^/$name\"); do \
+         grep -s 'Max core file size' /proc/$process/limits || true; done; done",
     );
     assert!(limits.lines().count() >= 4, "three nodes and an operator: {limits}");
     assert!(limits.lines().all(|line| line.split_whitespace().nth(4) == Some("0")), "{limits}");

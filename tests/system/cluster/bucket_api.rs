@@ -48,7 +48,7 @@ async fn put_policy(cluster: &Cluster, hits: u64, window: &str) {
 async fn name_requested_by_many_clients_is_created_once() {
     const NAMES: usize = 20;
     const CLIENTS: usize = 12;
-    let cluster = ClusterBuilder::new(3).exclusive().start().await;
+    let cluster = ClusterBuilder::new(3).under_load().start().await;
     let mut clients = JoinSet::new();
     for number in 0..CLIENTS {
         let mut client = cluster.node(number % 3).client();
@@ -84,7 +84,7 @@ async fn name_requested_by_many_clients_is_created_once() {
 /// Its lock was shared by all requests of a process, so it excluded none of them.
 #[tokio::test(flavor = "multi_thread")]
 async fn concurrent_requests_of_one_bucket_admit_exactly_the_limit() {
-    let cluster = ClusterBuilder::new(3).exclusive().start().await;
+    let cluster = ClusterBuilder::new(3).under_load().start().await;
     let one = create_bucket(cluster.node(0), "through one").await;
     let received = statuses((0..8).map(|_| client_of(cluster.node(0), &one)).collect(), "/example", 25).await;
     assert_eq!((count(&received, 200), count(&received, 429)), (100, 100), "{received:?}");
@@ -211,7 +211,7 @@ async fn bucket_counters_expire_and_names_can_be_deleted() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn new_bucket_id_is_known_to_all_nodes_immediately() {
-    let cluster = ClusterBuilder::new(3).exclusive().start().await;
+    let cluster = ClusterBuilder::new(3).under_load().start().await;
     for round in 0..60 {
         let id = create_bucket(cluster.node(round % 3), &format!("client-{round}")).await;
         for other in [1, 2] {
@@ -233,7 +233,7 @@ async fn new_bucket_id_is_known_to_all_nodes_immediately() {
 #[tokio::test(flavor = "multi_thread")]
 async fn bucket_limit_reached_returns_507_until_a_name_is_deleted() {
     const NAMES: usize = 10_000;
-    let cluster = ClusterBuilder::new(1).exclusive().start().await;
+    let cluster = ClusterBuilder::new(1).under_load().start().await;
     let node = cluster.node(0);
     let next = Arc::new(AtomicUsize::new(0));
     let mut clients = JoinSet::new();

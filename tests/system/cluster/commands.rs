@@ -4,7 +4,9 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use quorate_harness::client::{Outcome, limit, policy};
-use quorate_harness::cluster::{ClusterBuilder, Node, Signal, TIMEOUT, binary, eventually, run_command};
+use quorate_harness::cluster::{
+    ClusterBuilder, Node, Signal, TIMEOUT, binary, documented_duration, eventually, run_command,
+};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
@@ -107,7 +109,7 @@ async fn status_says_why_a_node_is_not_ready_and_how_many_voters_are_missing() {
     let (is_answered, text) = status();
     node.signal(Signal::CONT);
     assert!(!is_answered && text.contains("did not respond within 5s; ask another node with --server"), "{text}");
-    assert!(asked.elapsed() < Duration::from_secs(10), "{:?}", asked.elapsed());
+    documented_duration("status of a frozen node", asked.elapsed(), Duration::from_secs(10));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -54,7 +54,7 @@ async fn work(mut client: Client, number: u64) -> Option<Duration> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_more_clients_than_slots_work_although_some_vanish_and_the_leader_is_killed() {
-    let cluster = ClusterBuilder::new(3).exclusive().start().await;
+    let cluster = ClusterBuilder::new(3).under_load().start().await;
     let limits = json!([{"name": "running", "algorithm": "Concurrency", "limit": SLOTS, "holdTimeout": "3s"}]);
     cluster.node(0).admin_client().put_policy(&policy("jobs", "jobs", &limits)).await.unwrap();
     let mut clients = JoinSet::new();

@@ -9,7 +9,7 @@ use serde_json::json;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn leader_drained_under_load_transfers_leadership_no_request_fails() {
-    let cluster = ClusterBuilder::new(3).exclusive().set("DRAIN_DELAY", "3s").start().await;
+    let cluster = ClusterBuilder::new(3).under_load().set("DRAIN_DELAY", "3s").start().await;
     let quota = policy("drained", "drain", &json!([limit("FixedWindow", 100_000_000, "24h")]));
     cluster.node(0).admin_client().put_policy(&quota).await.unwrap();
     let leader = cluster.leader().await;
@@ -54,8 +54,12 @@ async fn leader_drained_under_load_transfers_leadership_no_request_fails() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_restarted_one_by_one_under_load_no_request_fails() {
-    let cluster =
-        ClusterBuilder::new(3).exclusive().set("DRAIN_DELAY", "1s").set("DEFAULT_LIMIT", "100000000/24h").start().await;
+    let cluster = ClusterBuilder::new(3)
+        .under_load()
+        .set("DRAIN_DELAY", "1s")
+        .set("DEFAULT_LIMIT", "100000000/24h")
+        .start()
+        .await;
     let running = Load { connections: 6, ..Load::increments(cluster.addresses(), "rolled") }.start();
     for node in cluster.nodes() {
         node.stop().await;
@@ -70,8 +74,12 @@ async fn nodes_restarted_one_by_one_under_load_no_request_fails() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn voter_decommissioned_under_load_drains_first_no_request_fails() {
-    let cluster =
-        ClusterBuilder::new(2).exclusive().set("DRAIN_DELAY", "2s").set("DEFAULT_LIMIT", "100000000/24h").start().await;
+    let cluster = ClusterBuilder::new(2)
+        .under_load()
+        .set("DRAIN_DELAY", "2s")
+        .set("DEFAULT_LIMIT", "100000000/24h")
+        .start()
+        .await;
     let leader = cluster.leader().await;
     let (decommissioned, remaining) = (cluster.node(leader), cluster.node(1 - leader));
     let members = remaining.client().cluster_status().await.unwrap().members;

@@ -439,7 +439,7 @@ async fn reflection_lists_the_services_and_describes_their_messages() {
 #[tokio::test(flavor = "multi_thread")]
 async fn three_nodes_under_load_from_envoys_admit_exactly_the_limit() {
     const LIMIT: usize = 1000;
-    let cluster = ClusterBuilder::new(3).exclusive().start().await;
+    let cluster = ClusterBuilder::new(3).under_load().start().await;
     put_policies(&cluster, &[hourly_policy("p", "", LIMIT as u64)]).await;
     let mut envoys = JoinSet::new();
     for number in 0..48 {

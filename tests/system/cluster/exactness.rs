@@ -29,7 +29,7 @@ async fn three_nodes_under_load_on_a_token_bucket_admit_exactly_its_burst() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn two_policies_admit_exactly_the_smaller_limit_and_are_charged_equally() {
-    let cluster = ClusterBuilder::new(3).exclusive().start().await;
+    let cluster = ClusterBuilder::new(3).under_load().start().await;
     let mut admin = cluster.node(1).admin_client();
     admin.put_policy(&policy("small", "run-", &json!([limit("FixedWindow", LIMIT, "24h")]))).await.unwrap();
     admin.put_policy(&policy("large", "run-", &json!([limit("SlidingWindow", LIMIT * 2, "24h")]))).await.unwrap();
@@ -45,7 +45,7 @@ async fn two_policies_admit_exactly_the_smaller_limit_and_are_charged_equally() 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn requests_of_seven_hits_are_admitted_while_seven_are_left() {
-    let cluster = ClusterBuilder::new(3).exclusive().start().await;
+    let cluster = ClusterBuilder::new(3).under_load().start().await;
     let bucket = policy("sevens", "seven", &json!([limit("FixedWindow", LIMIT, "24h")]));
     cluster.node(2).admin_client().put_policy(&bucket).await.unwrap();
     let load = Load {
@@ -107,7 +107,7 @@ async fn entries(cluster: &Cluster) -> u64 {
 }
 
 async fn assert_exact_policy(name: &str, limit: &Value) {
-    let cluster = ClusterBuilder::new(3).exclusive().start().await;
+    let cluster = ClusterBuilder::new(3).under_load().start().await;
     let policy = policy("exact", "run-", &json!([limit]));
     cluster.node(0).admin_client().put_policy(&policy).await.unwrap();
     let started = Instant::now();

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use quorate_harness::client::{Client, limit, policy};
-use quorate_harness::cluster::{Cluster, ClusterBuilder, Node, TIMEOUT, eventually, figure};
+use quorate_harness::cluster::{Cluster, ClusterBuilder, Node, TIMEOUT, documented_duration, eventually, figure};
 use quorate_harness::grpc::{GrpcConnection, RateLimitRequest};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
@@ -111,7 +111,7 @@ async fn leader_killed_under_load_on_example_the_limit_holds() {
 }
 
 async fn leader_killed(api: &'static str) {
-    let cluster = ClusterBuilder::new(3).exclusive().start().await;
+    let cluster = ClusterBuilder::new(3).under_load().start().await;
     let quota = policy("p", "", &json!([limit("FixedWindow", LIMIT, "24h")]));
     let id = limit_all_apis(&cluster, quota).await;
     let leader = cluster.leader().await;
@@ -157,5 +157,5 @@ async fn leader_killed(api: &'static str) {
         "the leader killed under load at {api}: {admitted} of {LIMIT} admitted, {unavailable} unavailable, the \
          slowest decision took {slowest:.2?}"
     ));
-    assert!(slowest < Duration::from_secs(3));
+    documented_duration(&format!("the slowest decision at {api}"), slowest, Duration::from_secs(3));
 }

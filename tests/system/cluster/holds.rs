@@ -47,7 +47,7 @@ async fn request_with_an_id_but_without_a_quorum_follows_the_policies() {
 /// in full, also after it has ended. The short window ends while streams run.
 #[tokio::test(flavor = "multi_thread")]
 async fn token_streams_are_charged_exactly_while_leaders_are_killed() {
-    let cluster = ClusterBuilder::new(3).exclusive().start().await;
+    let cluster = ClusterBuilder::new(3).under_load().start().await;
     let short = json!({"name": "short", "algorithm": "FixedWindow", "limit": 10 * BUDGET, "window": "1s"});
     let budget = policy("budget", "llm", &json!([limit("FixedWindow", BUDGET, "24h"), short]));
     cluster.node(0).admin_client().put_policy(&budget).await.unwrap();
@@ -90,7 +90,7 @@ async fn token_streams_are_charged_exactly_while_leaders_are_killed() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn streams_that_outlast_their_window_give_nothing_to_the_next() {
-    let cluster = ClusterBuilder::new(3).exclusive().start().await;
+    let cluster = ClusterBuilder::new(3).under_load().start().await;
     let budget = |window| policy("budget", "llm", &json!([limit("FixedWindow", BUDGET, window)]));
     cluster.node(0).admin_client().put_policy(&budget("3s")).await.unwrap();
     let mut client = Client::with_targets(cluster.addresses(), 1);

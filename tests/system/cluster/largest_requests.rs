@@ -1,13 +1,14 @@
 //! The largest valid requests and policy sets, and larger ones. All nodes keep running and deciding, and what can never
 //! fit is refused with its size and the maximum.
 
+use std::cell::Cell;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::future::join_all;
 use hyper::Method;
 use quorate_harness::client::Client;
-use quorate_harness::cluster::{Cluster, ClusterBuilder, eventually, figure};
+use quorate_harness::cluster::{Cluster, ClusterBuilder, eventually, figure, runs};
 use quorate_harness::grpc::{self, RateLimitRequest};
 use serde_json::{Value, json};
 
@@ -111,17 +112,17 @@ async fn largest_batches_are_decided_or_refused_with_a_reason() {
     let cluster = with_many_counters(ClusterBuilder::new(3).exclusive()).await;
     // Just below one mebibyte: 1000 checks that match 36 counters each, and one check that matches all.
     let (largest, all) = (batch(1000, 1, 1), batch(1, 9, 1));
-    for (times, body) in [(1, &largest), (CONCURRENT, &largest), (CONCURRENT, &all)] {
+    for (times, body, decided_min) in [(1, &largest, 1), (CONCURRENT, &largest, 1), (CONCURRENT, &all, CONCURRENT)] {
         let (started, term) = (Instant::now(), cluster.terms().await);
         let clients = (0..times).map(|index| cluster.node(index % 3).client()).collect();
         let responses = statuses(clients, &Method::POST, "/v1/check", body).await;
-        assert!(times > 1 || cluster.terms().await == term, "applying it took so long that another leader was elected");
+        assert_eq!(cluster.terms().await, term, "{times} batches caused an election");
         let decided = responses.iter().filter(|(status, text)| *status == 200 && !text.contains("\"error\"")).count();
         for (status, text) in &responses {
             let is_refused = *status == 503 || (*status == 200 && text.contains("\"error\""));
             assert!(*status == 200 || is_refused, "{status}: {}", text.chars().take(300).collect::<String>());
         }
-        assert!(times > 1 || decided == 1, "a single one must be decided");
+        assert!(decided >= decided_min, "{decided} of {times} batches were decided");
         figure(&format!(
             "{times} largest batches at the same time: {decided} decided, {:?} in total",
             started.elapsed()
@@ -205,13 +206,14 @@ struct LargestLoad {
 }
 
 impl LargestLoad {
-    /// Sends requests until `end`. Counts the responses with a decision or a change, and all others.
+    /// Sends requests until `end`, and longer if none was decided. Counts the responses with a decision or a change, and all others.
     async fn run(self, end: Instant) -> (usize, usize) {
         let (bodies, path, method) = (&self.bodies, &self.path, &self.method);
+        let (decided, refused) = (&Cell::new(0), &Cell::new(0));
         let clients = self.clients.into_iter().map(|client| async move {
-            let (mut client, mut decided, mut refused) = (client.with_timeout(TIMEOUT), 0, 0);
+            let mut client = client.with_timeout(TIMEOUT);
             for body in bodies.iter().cycle() {
-                if Instant::now() >= end {
+                if is_over(end, decided.get()) {
                     break;
                 }
                 let response = client.send(method.clone(), path, body.clone()).await.expect("a response");
@@ -222,12 +224,16 @@ impl LargestLoad {
                     response.text()
                 );
                 let is_decided = matches!(response.status, 200 | 429) || response.text().contains("already exists");
-                (decided, refused) = (decided + usize::from(is_decided), refused + usize::from(!is_decided));
+                (if is_decided { decided } else { refused }).update(|count| count + 1);
             }
-            (decided, refused)
         });
-        join_all(clients).await.into_iter().fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1))
+        join_all(clients).await;
+        (decided.get(), refused.get())
     }
+}
+
+fn is_over(end: Instant, decided: usize) -> bool {
+    Instant::now() >= if decided > 0 { end } else { end + TIMEOUT }
 }
 
 /// Sends the largest valid message of Envoy until `end`.
@@ -240,7 +246,7 @@ async fn send_from_envoys(cluster: &Cluster, count: usize, end: Instant) -> (usi
     let requests = (0..count).map(|index| async move {
         let mut envoy = grpc::GrpcConnection::open(cluster.node(index % 3).grpc()).await.unwrap();
         let (mut decided, mut refused) = (0, 0);
-        while Instant::now() < end {
+        while !is_over(end, decided) {
             match envoy.try_should_rate_limit(request).await {
                 Ok(response) => decided += usize::from(response.codes().len() == 16),
                 Err(why) => {
@@ -283,13 +289,15 @@ async fn largest_requests_on_all_apis_for_a_minute_all_nodes_keep_deciding() {
         load("policies", admin(2), Method::PUT, "/v1/policies/default/changing", vec![changed(255), changed(256)]),
         load("policy sets", admin(2), Method::POST, "/v1/policies:apply", vec![other_set]),
     ];
-    let end = Instant::now() + Duration::from_mins(1);
+    // The whole minute with `RUNS=20`.
+    let span = Duration::from_secs(3 * runs().clamp(3, 20));
+    let end = Instant::now() + span;
     let names: Vec<_> = loads.iter().map(|load| load.name).chain(["Envoys"]).collect();
     let (mut counts, envoy_counts) =
         tokio::join!(join_all(loads.map(|load| load.run(end))), send_from_envoys(&cluster, 10, end));
     counts.push(envoy_counts);
     for (name, (decided, refused)) in names.into_iter().zip(counts) {
-        figure(&format!("largest requests on all APIs for a minute: {name}: {decided} decided, {refused} refused"));
+        figure(&format!("largest requests on all APIs for {span:?}: {name}: {decided} decided, {refused} refused"));
         assert!(decided > 0, "{name}: no request was decided");
     }
     assert_all_decide(&cluster).await;

@@ -16,7 +16,7 @@ fn leased(name: &str, limits: &Value) -> Value {
 }
 
 async fn cluster(policies: &[Value]) -> Cluster {
-    let cluster = ClusterBuilder::new(3).exclusive().start().await;
+    let cluster = ClusterBuilder::new(3).under_load().start().await;
     for policy in policies {
         cluster.node(0).admin_client().put_policy(policy).await.unwrap();
     }

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quorate_harness::client::Client;
-use quorate_harness::cluster::{Cluster, ClusterBuilder, Signal, TIMEOUT, binary, eventually, figure, pause};
+use quorate_harness::cluster::{
+    Cluster, ClusterBuilder, Signal, TIMEOUT, binary, documented_duration, eventually, figure, pause,
+};
 use quorate_harness::lock_client::{FencedServer, LockClient};
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt as _;
@@ -28,9 +30,13 @@ async fn get(cluster: &Cluster, node: usize, path: &str) -> Value {
     cluster.node(node).client().with_timeout(TIMEOUT).get(path).await.unwrap().expect_status(200).json()
 }
 
-/// All members support locks as soon as the leader has raised the feature level.
 async fn cluster(nodes: u8) -> Cluster {
-    let cluster = ClusterBuilder::new(nodes).exclusive().start().await;
+    start(ClusterBuilder::new(nodes)).await
+}
+
+/// All members support locks as soon as the leader has raised the feature level.
+async fn start(builder: ClusterBuilder) -> Cluster {
+    let cluster = builder.start().await;
     eventually(TIMEOUT, "locks are supported", async || {
         let answer = post(&cluster, 0, "/v1/owners/nobody/renew", &json!({"ttl": "1s"})).await;
         if answer.0 == 200 { Ok(()) } else { Err(answer.1.to_string()) }
@@ -42,7 +48,7 @@ async fn cluster(nodes: u8) -> Cluster {
 #[tokio::test(flavor = "multi_thread")]
 async fn two_hundred_clients_want_one_lock_while_leaders_are_killed_one_has_it() {
     const CLIENTS: usize = 200;
-    let cluster = cluster(3).await;
+    let cluster = start(ClusterBuilder::new(3).under_load()).await;
     let (server, until) = (Arc::new(FencedServer::default()), Instant::now() + fight());
     let mut clients = JoinSet::new();
     for first in 0..CLIENTS {
@@ -160,10 +166,10 @@ async fn client_that_disconnects_or_whose_node_is_killed_blocks_nobody_for_long(
     cluster.node(follower).kill();
     cluster.node(other).client().send(hyper::Method::DELETE, &release, "".into()).await.unwrap().expect_status(200);
     let began = Instant::now();
-    let ask = json!({"owner": "b", "ttl": "1m", "wait": "4s"});
+    let ask = json!({"owner": "b", "ttl": "1m", "wait": "20s"});
     let (status, next) = post(&cluster, other, "/v1/locks/l", &ask).await;
     assert_eq!(status, 200, "{next}");
-    figure(&format!("three clients of a killed node block the next one for {:.1?}", began.elapsed()));
+    documented_duration("three clients of a killed node block the next one", began.elapsed(), Duration::from_secs(4));
     for wait in waits {
         wait.await.unwrap().unwrap_err();
     }
@@ -286,7 +292,7 @@ async fn commands_run_one_after_the_other_and_end_before_their_lock() {
     let (output, killed) = tokio::join!(run(stubborn), ends);
     let output = output.unwrap();
     assert_eq!(output.status.code(), Some(137), "{output:?}");
-    assert!(killed.elapsed() < Duration::from_secs(4), "{:?}", killed.elapsed());
+    documented_duration("a command outlives the quorum by", killed.elapsed(), Duration::from_secs(4));
     assert!(std::fs::read_to_string(&log).unwrap().contains("stop"));
 }
 

@@ -70,7 +70,7 @@ async fn kill_two_nodes(cluster: &Cluster, what: &str, killed: [usize; 2], is_si
 
 #[tokio::test(flavor = "multi_thread")]
 async fn last_running_node_reports_that_there_is_no_leader() {
-    let cluster = ClusterBuilder::new(3).exclusive().start().await;
+    let cluster = ClusterBuilder::new(3).start().await;
     for is_simultaneous in [true, false] {
         let how = if is_simultaneous { "both at the same time" } else { "one after the other" };
         let leader = cluster.leader().await;

@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use quorate_harness::client::{CheckResponse, Client, HttpResponse, Outcome, check_body, limit, policy};
-use quorate_harness::cluster::{Cluster, ClusterBuilder, Signal, TIMEOUT, eventually, figure, pause};
+use quorate_harness::cluster::{Cluster, ClusterBuilder, Signal, TIMEOUT, documented_duration, eventually, pause};
 use quorate_harness::load::{Load, assert_charged};
 use serde_json::{Value, json};
 
@@ -126,7 +126,7 @@ async fn pause_and_resume(cluster: &Cluster, node: usize, role: &str) -> Duratio
 
 #[tokio::test(flavor = "multi_thread")]
 async fn node_paused_for_ten_seconds_returns_no_stale_results() {
-    let cluster = ClusterBuilder::new(3).exclusive().start().await;
+    let cluster = ClusterBuilder::new(3).under_load().start().await;
     let mut admin = cluster.node(0).admin_client();
     for (name, hits) in [("load", 1_000_000), ("ledger", LEDGER), ("edge", EDGE), ("changed", 100)] {
         let limits = json!([limit("FixedWindow", hits, "24h")]);
@@ -138,8 +138,11 @@ async fn node_paused_for_ten_seconds_returns_no_stale_results() {
         let leader = cluster.leader().await;
         let node = if role == "leader" { leader } else { (leader + 1) % 3 };
         let outage = pause_and_resume(&cluster, node, role).await;
-        figure(&format!("{role} paused for {PAUSE:?} under load: the other nodes decide after {outage:.2?}"));
-        assert!(outage < OUTAGE_MAX, "{role}: {outage:?}");
+        documented_duration(
+            &format!("{role} paused for {PAUSE:?} under load, until others decide"),
+            outage,
+            OUTAGE_MAX,
+        );
         cluster.wait_until_ready().await;
     }
 }

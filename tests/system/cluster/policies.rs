@@ -92,7 +92,7 @@ async fn policy_deleted_and_created_again_starts_with_a_full_quota() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn policy_changed_under_load_is_in_force_everywhere_once_acknowledged() {
-    let cluster = ClusterBuilder::new(3).exclusive().start().await;
+    let cluster = ClusterBuilder::new(3).under_load().start().await;
     let quota = |change: u64| policy("moving", "load", &json!([limit("FixedWindow", 1_000_000 + change, "24h")]));
     cluster.node(0).admin_client().put_policy(&quota(0)).await.unwrap();
     let load = Load {
@@ -130,7 +130,7 @@ async fn policy_changed_under_load_is_in_force_everywhere_once_acknowledged() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn limit_lowered_to_zero_under_load_admits_no_later_request() {
-    let cluster = ClusterBuilder::new(3).exclusive().start().await;
+    let cluster = ClusterBuilder::new(3).under_load().start().await;
     let quota = |limit_now| policy("gate", "load", &json!([limit("TokenBucket", limit_now, "24h")]));
     let mut admin = cluster.node(1).admin_client();
     for round in 0..3 {

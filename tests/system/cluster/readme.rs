@@ -1,4 +1,4 @@
-//! The requests in the README return the responses that it shows. `make test-faults` also runs the command that starts
+//! The requests in the README return the responses that it shows. `make test-first-run` also runs the command that starts
 //! its cluster.
 
 use quorate_harness::cluster::{ClusterBuilder, DATA_PORT, GRPC_PORT};

@@ -10,7 +10,7 @@ use quorate_harness::load::Load;
 
 async fn start() -> Cluster {
     let builder = ClusterBuilder::new(3).set("DEFAULT_LIMIT", "100000000/24h").set("LD_PRELOAD", "{dir}/slow.so");
-    let cluster = builder.exclusive().build().await;
+    let cluster = builder.under_load().build().await;
     let (source, library) = (repository_path("tests/system/cluster/slow_flushes.c"), cluster.dir().join("slow.so"));
     assert!(Command::new("cc").args(["-shared", "-fPIC", "-o"]).args([library, source]).status().unwrap().success());
     for node in cluster.nodes() {
@@ -80,7 +80,7 @@ async fn two_disks_are_slow_metrics_name_them_and_one_repair_is_enough() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn leaders_get_no_processor_time_elections_repeat_until_they_do() {
-    let cluster = ClusterBuilder::new(3).set("DEFAULT_LIMIT", "100000000/24h").exclusive().start().await;
+    let cluster = ClusterBuilder::new(3).set("DEFAULT_LIMIT", "100000000/24h").under_load().start().await;
     let term = async |node: usize| cluster.node(node % 3).client().metric("quorate_raft_term").await.unwrap();
     let first = term(0).await;
     // The alert fires after more than three elections.

@@ -28,7 +28,7 @@ async fn sum(cluster: &quorate_harness::cluster::Cluster, metric: &str) -> u64 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn metrics_and_heaviest_clients_equal_what_clients_counted() {
-    let cluster = ClusterBuilder::new(3).exclusive().start().await;
+    let cluster = ClusterBuilder::new(3).under_load().start().await;
     let policy = policy("use", "use-", &json!([limit("FixedWindow", LIMIT, "24h")]));
     cluster.node(0).admin_client().put_policy(&policy).await.unwrap();
     let (mut admitted, mut denied, mut counted) = (0, 0, BTreeMap::new());
@@ -77,7 +77,7 @@ async fn metrics_and_heaviest_clients_equal_what_clients_counted() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn metrics_equal_what_clients_counted_in_every_api_with_leases_and_holds() {
-    let cluster = ClusterBuilder::new(3).exclusive().start().await;
+    let cluster = ClusterBuilder::new(3).under_load().start().await;
     wait_for_reservations(cluster.node(0)).await;
     let mut leased = hourly_policy("leased", "one", LIMIT);
     leased["spec"]["consistency"] = json!("Leased");
@@ -142,7 +142,7 @@ async fn metrics_count_reservations_locks_and_requests_that_wait_for_them() {
 /// that they take no counters.
 #[tokio::test(flavor = "multi_thread")]
 async fn last_of_two_thousand_policies_is_the_busiest_memory_is_bounded() {
-    let cluster = ClusterBuilder::new(1).exclusive().start().await;
+    let cluster = ClusterBuilder::new(1).under_load().start().await;
     use_many_policies(&cluster, "p").await;
     let (node, mut client) = (cluster.node(0), cluster.node(0).client());
     let before = node.resident_bytes();
@@ -185,7 +185,7 @@ async fn log_of_denials_has_a_sample_of_each_policy() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn thousand_policies_have_labels_and_deleted_ones_free_theirs() {
-    let cluster = ClusterBuilder::new(1).exclusive().start().await;
+    let cluster = ClusterBuilder::new(1).under_load().start().await;
     for (name, others) in [("first", 1000), ("second", 2000)] {
         use_many_policies(&cluster, name).await;
         let labelled = r#"quorate_decisions_total{door="http",limit="only",policy="default/"#;

@@ -36,7 +36,7 @@ impl QuotaDomain {
     /// Three nodes, whose `/v1/authorize` counts by this key.
     pub(super) async fn cluster(self) -> Cluster {
         ClusterBuilder::new(3)
-            .exclusive()
+            .under_load()
             .set("AUTHORIZE_DESCRIPTORS", format!("{}=header:X-Client-Id", self.key()))
             .start()
             .await

@@ -42,7 +42,7 @@ async fn two_envoys_with_ext_authz_admit_exactly_the_limit() {
 }
 
 async fn assert_exact(recipe: &str) {
-    let cluster = ClusterBuilder::new(3).exclusive().start().await;
+    let cluster = ClusterBuilder::new(3).under_load().start().await;
     put_edge_policy(&cluster, LIMIT).await;
     let backend = Backend::start(&cluster).await;
     let envoys = start_two_envoys(&cluster, &backend, recipe).await;
@@ -132,7 +132,7 @@ async fn ext_authz_forwards_denials_that_clients_cannot_influence() {
 #[tokio::test(flavor = "multi_thread")]
 async fn leader_behind_envoy_killed_under_load_the_limit_holds() {
     for recipe in [RATE_LIMIT_SERVICE, EXT_AUTHZ] {
-        let cluster = ClusterBuilder::new(3).exclusive().start().await;
+        let cluster = ClusterBuilder::new(3).under_load().start().await;
         put_edge_policy(&cluster, LIMIT).await;
         let backend = Backend::start(&cluster).await;
         let nodes: Vec<_> = cluster.nodes().iter().map(|node| limiter_address(node, recipe)).collect();

@@ -8,11 +8,11 @@ use quorate_harness::gateways::{Gateway, program_path};
 use quorate_harness::load::{count, statuses};
 use serde_json::{Value, json};
 
-const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/doors/bucket.js");
+const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../k6/bucket.js");
 
 #[tokio::test(flavor = "multi_thread")]
 async fn k6_through_nginx_gets_exactly_100_admissions_from_three_nodes() {
-    let cluster = ClusterBuilder::new(3).exclusive().start().await;
+    let cluster = ClusterBuilder::new(3).under_load().start().await;
     let nginx = Gateway::nginx_of_compose(&cluster, &cluster.addresses()).await;
     let summary = cluster.dir().join("k6.json");
     let mut k6 = Command::new(program_path("K6_BIN"));

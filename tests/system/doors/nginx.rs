@@ -12,7 +12,7 @@ const LIMIT: u64 = 300;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_recipe_admits_exactly_the_limit_over_three_nodes() {
-    let cluster = ClusterBuilder::new(3).exclusive().start().await;
+    let cluster = ClusterBuilder::new(3).under_load().start().await;
     put_edge_policy(&cluster, LIMIT).await;
     let backend = Backend::start(&cluster).await;
     for (number, recipe) in [(0, "nginx-403.conf"), (1, "nginx-429.conf"), (2, "nginx-open.conf")] {

@@ -7,7 +7,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use quorate_harness::cluster::{Cluster, Node, TIMEOUT, eventually, figure, runs};
+use quorate_harness::cluster::{Cluster, Node, TIMEOUT, documented_duration, eventually, figure, runs};
 use tokio::task::JoinSet;
 
 use super::apis::{ApiConnection, ApiGateways, Decision, QuotaDomain};
@@ -165,7 +165,7 @@ async fn leader_killed(quota: QuotaDomain) {
             total(results(), Decision::Unavailable),
             total(results(), Decision::GatewayError)
         ));
-        assert!(outage < Duration::from_secs(3), "{}: {outage:?}", api.name);
+        documented_duration(&format!("the failover at {}", api.name), outage, Duration::from_secs(3));
     }
 }
 

@@ -12,7 +12,7 @@ use super::{PATH, cluster_without_quorum, decision, from_guide, put_edge_policy,
 #[tokio::test(flavor = "multi_thread")]
 async fn traefik_admits_exactly_the_limit() {
     const LIMIT: u64 = 300;
-    let cluster = ClusterBuilder::new(3).exclusive().start().await;
+    let cluster = ClusterBuilder::new(3).under_load().start().await;
     put_edge_policy(&cluster, LIMIT).await;
     let backend = Backend::start(&cluster).await;
     let traefik = Gateway::traefik(&cluster, 0, &backend, cluster.node(0).data(), &[]).await;

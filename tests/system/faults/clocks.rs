@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use quorate_harness::client::{Outcome, policy};
-use quorate_harness::cluster::{Cluster, ClusterBuilder, TIMEOUT, eventually, figure};
+use quorate_harness::cluster::{Cluster, ClusterBuilder, TIMEOUT, documented_duration, eventually, figure};
 use serde_json::{Value, json};
 
 const WINDOW: Duration = Duration::from_secs(5);
@@ -33,8 +33,7 @@ fn libfaketime() -> PathBuf {
 
 /// Three nodes whose wall clocks are changed by [`set_clock`].
 async fn start(fakes_monotonic: bool) -> Cluster {
-    let cluster =
-        ClusterBuilder::new(3).exclusive().set("LD_PRELOAD", libfaketime().display().to_string()).build().await;
+    let cluster = ClusterBuilder::new(3).set("LD_PRELOAD", libfaketime().display().to_string()).build().await;
     for (index, node) in cluster.nodes().iter().enumerate() {
         node.set("FAKETIME_TIMESTAMP_FILE", clock_file(&cluster, index).display().to_string());
         node.set("FAKETIME_NO_CACHE", "1");
@@ -125,7 +124,7 @@ async fn wait_for_window_end(cluster: &Cluster, window_start: &WindowStart, id: 
         assert!(span >= WINDOW, "{kind}: the window of {WINDOW:?} ended after {span:?}, {what}");
         latest = latest.max(sent.saturating_duration_since(window_start.ended + WINDOW));
     }
-    assert!(latest < ELECTION_MAX, "the window of {WINDOW:?} was longer by {latest:?}, {what}");
+    documented_duration(&format!("the delay of a window's end, {what}"), latest, ELECTION_MAX);
     latest
 }
 

@@ -7,6 +7,5 @@ mod clocks;
 mod connections;
 mod counters;
 mod partitions;
-mod readme;
 mod slow_links;
 mod storage;

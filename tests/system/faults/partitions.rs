@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use quorate_harness::client::{Outcome, limit, policy};
-use quorate_harness::cluster::{Cluster, ClusterBuilder, TIMEOUT, eventually, figure, pause};
+use quorate_harness::cluster::{Cluster, ClusterBuilder, TIMEOUT, documented_duration, eventually, figure, pause};
 use quorate_harness::load::{Load, LoadHistory, assert_charged};
 use quorate_harness::netns::TestNetwork;
 use serde_json::json;
@@ -44,7 +44,7 @@ struct OwnRequests {
 }
 
 async fn start(net: &TestNetwork, nodes: u8) -> Cluster {
-    let cluster = ClusterBuilder::new(nodes).at_locations(net.locations()).exclusive().start().await;
+    let cluster = ClusterBuilder::new(nodes).at_locations(net.locations()).under_load().start().await;
     let policy = policy("part", "part-", &json!([limit("FixedWindow", LIMIT, "24h")]));
     cluster.node(0).admin_client().put_policy(&policy).await.unwrap();
     cluster
@@ -83,7 +83,7 @@ async fn assert_unavailable(cluster: &Cluster, nodes: &[usize], client_id: &str,
     });
     own.unknown += nodes.len() as u64;
     let longest = futures::future::join_all(responses).await.into_iter().max().unwrap_or_default();
-    assert!(longest < DEADLINE + DELAY_MAX, "reported after {longest:?}");
+    documented_duration("an answer without a majority", longest, DEADLINE + DELAY_MAX);
     longest
 }
 
@@ -117,7 +117,7 @@ async fn partition_and_heal(cluster: &Cluster, net: &TestNetwork, fault: &Fault<
     let decided_alone = during.filter(|record| record.is_decided()).count();
     assert_eq!(decided_alone, 0, "{}: decided without a majority", fault.name);
     assert_requests_charged(cluster, &history, &own, &client_id).await;
-    assert!(recovered < RECOVERY_MAX, "{}: all nodes decide only {recovered:?} after the repair", fault.name);
+    documented_duration(&format!("{}: until all nodes decide after the repair", fault.name), recovered, RECOVERY_MAX);
     let name = fault.name;
     format!(
         "{name}: the majority decides after {decided:.2?}, the others report unavailability after {reported:.2?}, \

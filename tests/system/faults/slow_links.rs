@@ -50,7 +50,7 @@ async fn applied_index(cluster: &Cluster, node: usize) -> u64 {
 /// Sends one body every `pause_time` to the leader, while the links in `slow` are slow.
 async fn send_batches_over_slow_links(slow: fn(usize) -> Vec<usize>, pause_time: Duration, what: &str) {
     let net = TestNetwork::of(3);
-    let cluster = ClusterBuilder::new(3).at_locations(net.locations()).exclusive().start().await;
+    let cluster = ClusterBuilder::new(3).at_locations(net.locations()).under_load().start().await;
     cluster.node(0).admin_client().put_policy(&many_limits()).await.unwrap();
     let leader = cluster.leader().await;
     for host in slow(leader) {

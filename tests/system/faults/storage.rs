@@ -146,7 +146,7 @@ fn first_index(log: &FileLog) -> u64 {
 
 /// Three nodes, each on its own disk of 32 MiB with 4 MiB in reserve.
 async fn cluster_on_small_disks() -> (Cluster, Vec<TestFileSystem>) {
-    let builder = ClusterBuilder::new(3).exclusive().set("DEFAULT_LIMIT", "1000/24h").set("DISK_RESERVE", "4MiB");
+    let builder = ClusterBuilder::new(3).under_load().set("DEFAULT_LIMIT", "1000/24h").set("DISK_RESERVE", "4MiB");
     let cluster = builder.build().await;
     let disks = cluster.nodes().iter().map(|node| TestFileSystem::in_memory(node.data_dir(), 32)).collect();
     cluster.start_nodes(..).await;
@@ -260,7 +260,7 @@ async fn all_disks_are_full_decisions_resume_with_space_nothing_is_lost() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn fsync_fails_the_node_exits_with_the_reason_the_others_decide() {
-    let builder = ClusterBuilder::new(3).exclusive().set("DEFAULT_LIMIT", "1000/24h");
+    let builder = ClusterBuilder::new(3).under_load().set("DEFAULT_LIMIT", "1000/24h");
     let cluster = builder.build().await;
     let node = cluster.node(0);
     let disk = TestFileSystem::ext4(node.data_dir(), &cluster.dir().join("image"), 64);

@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use super::host_lock::HostLock;
+use super::host_lock::{HostLock, Share};
 use super::{Cluster, Node};
 
 /// A /24 of loopback addresses for one cluster. A listener on one of its addresses reserves it.
@@ -72,14 +72,6 @@ impl Addresses {
     }
 }
 
-#[derive(Clone, Copy, Debug)]
-enum LockMode {
-    Shared,
-    Exclusive,
-    /// For a second cluster in one test. Taking the lock again could deadlock with a test that waits for exclusive use.
-    None,
-}
-
 /// Where a node runs, if not on an address of the cluster's subnet.
 #[derive(Clone, Debug)]
 pub struct NodeLocation {
@@ -97,7 +89,8 @@ pub struct ClusterBuilder {
     launcher: Vec<String>,
     program: Option<PathBuf>,
     contacts: Option<u8>,
-    lock: LockMode,
+    /// `None` for a second cluster in one test. Taking the lock again could deadlock with a test that waits for it.
+    share: Option<Share>,
     on_ipv6: bool,
     settings: Vec<(String, String)>,
 }
@@ -107,9 +100,18 @@ impl ClusterBuilder {
     /// quickly.
     pub fn new(nodes: u8) -> Self {
         let (locations, launcher, program, settings) = Default::default();
-        Self { nodes, locations, launcher, program, contacts: None, lock: LockMode::Shared, on_ipv6: false, settings }
-            .set("DEFAULT_LIMIT", "none")
-            .set("DRAIN_DELAY", "200ms")
+        Self {
+            nodes,
+            locations,
+            launcher,
+            program,
+            contacts: None,
+            share: Some(Share::Small),
+            on_ipv6: false,
+            settings,
+        }
+        .set("DEFAULT_LIMIT", "none")
+        .set("DRAIN_DELAY", "200ms")
     }
 
     /// Sets a setting of every node. `{dir}` in the value is replaced by the cluster's folder.
@@ -151,24 +153,29 @@ impl ClusterBuilder {
         self
     }
 
-    /// Gives the test exclusive use of this host.
+    /// For a test that sends requests as fast as they are answered: fewer other tests run next to it.
+    pub fn under_load(mut self) -> Self {
+        self.share = Some(Share::Load);
+        self
+    }
+
+    /// Gives the test exclusive use of this host: for fixed ports, and for work that keeps the nodes busy for seconds.
     pub fn exclusive(mut self) -> Self {
-        self.lock = LockMode::Exclusive;
+        self.share = Some(Share::Whole);
         self
     }
 
     /// For a second cluster in one test: it uses the lock that `_other` holds.
     pub fn with_lock_of(mut self, _other: &Cluster) -> Self {
-        self.lock = LockMode::None;
+        self.share = None;
         self
     }
 
     /// Reserves addresses and creates the folder, but starts nothing.
     pub async fn build(self) -> Cluster {
-        let lock = match self.lock {
-            LockMode::Shared => Some(HostLock::shared().await),
-            LockMode::Exclusive => Some(HostLock::exclusive().await),
-            LockMode::None => None,
+        let lock = match self.share {
+            Some(share) => Some(HostLock::acquire(share).await),
+            None => None,
         };
         let addresses =
             if self.on_ipv6 { Addresses::Ipv6Ports(PortRange::claim()) } else { Addresses::Subnet(Subnet::claim()) };

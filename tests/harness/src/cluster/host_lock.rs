@@ -1,18 +1,26 @@
-//! Decides which tests may use this host at the same time.
+//! Decides which tests may use this host at the same time. It works within one test program.
 
 use std::sync::LazyLock;
 
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
 
-/// The number of clusters that run at the same time. Most of them only wait for something, on any number of cores.
-const CLUSTERS: u32 = 6;
-static PERMITS: Semaphore = Semaphore::const_new(CLUSTERS as usize);
+const PERMITS_MAX: u32 = 12;
+static PERMITS: Semaphore = Semaphore::const_new(PERMITS_MAX as usize);
 
 /// The number of tests that share the host or wait for that.
 static SHARING: LazyLock<watch::Sender<usize>> = LazyLock::new(|| watch::Sender::new(0));
 
-/// A cluster holds this lock until it is dropped. Tests under load or with time measurements have the host to themselves;
-/// all others share it.
+/// How much of the host a test uses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Share {
+    /// It mostly waits, so six such clusters run at the same time on any number of cores.
+    Small,
+    /// It sends requests as fast as they are answered. Two of these, and one small one, run at the same time.
+    Load,
+    Whole,
+}
+
+/// A cluster holds this lock until it is dropped.
 #[derive(Debug)]
 pub(super) struct HostLock {
     _permits: SemaphorePermit<'static>,
@@ -20,16 +28,20 @@ pub(super) struct HostLock {
 }
 
 impl HostLock {
-    pub(super) async fn shared() -> Self {
-        let sharing = Some(Sharing::new());
-        Self { _permits: PERMITS.acquire().await.expect("never closed"), _sharing: sharing }
-    }
-
-    /// Lets all tests go first that share the host. Otherwise, each of these would wait for the one before it, because
-    /// the two kinds alternate in the list of tests.
-    pub(super) async fn exclusive() -> Self {
-        SHARING.subscribe().wait_for(|sharing| *sharing == 0).await.expect("never closed");
-        Self { _permits: PERMITS.acquire_many(CLUSTERS).await.expect("never closed"), _sharing: None }
+    pub(super) async fn acquire(share: Share) -> Self {
+        let permits = match share {
+            _ if super::checks_durations() => PERMITS_MAX,
+            Share::Small => 2,
+            Share::Load => 5,
+            Share::Whole => PERMITS_MAX,
+        };
+        let sharing = (share != Share::Whole).then(Sharing::new);
+        if sharing.is_none() {
+            // All tests go first that share the host. Otherwise, the host would run empty before each of these, because
+            // the kinds alternate in the list of tests.
+            SHARING.subscribe().wait_for(|sharing| *sharing == 0).await.expect("never closed");
+        }
+        Self { _permits: PERMITS.acquire_many(permits).await.expect("never closed"), _sharing: sharing }
     }
 }
 

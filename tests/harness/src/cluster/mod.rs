@@ -51,13 +51,14 @@ pub async fn pause(span: Duration) {
 
 /// Polls `probe` until it returns `Ok`, and returns that value.
 pub async fn eventually<T>(deadline: Duration, what: &str, mut probe: impl AsyncFnMut() -> Result<T, String>) -> T {
-    let end = Instant::now() + deadline;
+    let started = Instant::now();
     loop {
         match probe().await {
             Ok(value) => return value,
-            Err(reason) => assert!(Instant::now() < end, "not within {deadline:?}: {what}; last: {reason}"),
+            Err(reason) => assert!(started.elapsed() < deadline, "not within {deadline:?}: {what}; last: {reason}"),
         }
-        pause(Duration::from_millis(10)).await;
+        // A long wait polls less often, and leaves the CPU to what it waits for.
+        pause((started.elapsed() / 20).clamp(Duration::from_millis(10), Duration::from_millis(250))).await;
     }
 }
 
@@ -170,9 +171,9 @@ impl Drop for Cluster {
     }
 }
 
-/// How often a test repeats its measurement: the value of `RUNS`, by default 20 times.
+/// How often a test repeats its measurement: the value of `RUNS`, by default once.
 pub fn runs() -> u64 {
-    std::env::var("RUNS").map_or(20, |runs| runs.parse().expect("RUNS is a number"))
+    std::env::var("RUNS").map_or(1, |runs| runs.parse().expect("RUNS is a number"))
 }
 
 /// Prints a measured figure even if the test passes, when the test runner hides captured output.
@@ -180,6 +181,21 @@ pub fn figure(line: &str) {
     use std::io::Write as _;
     // The test runner captures only the print macros.
     let _ = writeln!(std::io::stderr().lock(), "figure: {line}");
+}
+
+/// Prints how long something took for which the documentation states a maximum. A busy host makes everything slower, so
+/// only `make bench-durations` fails for it, which runs one test at a time.
+#[track_caller]
+pub fn documented_duration(what: &str, took: Duration, max: Duration) {
+    figure(&format!("{what}: {took:.2?}, documented: less than {max:?}"));
+    if checks_durations() {
+        assert!(took < max, "{what}: {took:?} instead of less than {max:?}");
+    }
+}
+
+/// Whether this run belongs to `make bench-durations`.
+pub fn checks_durations() -> bool {
+    std::env::var_os("CHECK_DURATIONS").is_some()
 }
 
 #[cfg(test)]

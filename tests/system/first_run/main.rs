@@ -1,0 +1,58 @@
+//! Runs the README's `make run` literally, with its build. It uses fixed ports, which are only certain to be free in a
+//! new network namespace.
+#![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::os::unix::process::CommandExt as _;
+use std::path::PathBuf;
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+
+use quorate_harness::client::Client;
+use quorate_harness::cluster::{HEALTH_PORT, Signal, eventually, figure};
+use quorate_harness::files::repository_path;
+use quorate_harness::readme::{PROTOCOLS, TRY_IT, send_requests};
+use rustix::process::{Pid, kill_process_group};
+
+/// The gate builds with the CPU time that other tests leave.
+const BUILD_TIMEOUT: Duration = Duration::from_hours(1);
+
+/// A process with all processes that it started. Dropping this terminates them.
+struct ProcessGroup(Child);
+
+impl Drop for ProcessGroup {
+    fn drop(&mut self) {
+        if let Some(group) = Pid::from_raw(self.0.id().cast_signed()) {
+            let _ = kill_process_group(group, Signal::TERM);
+        }
+        let _ = self.0.wait();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn make_run_starts_the_cluster_of_the_readme() {
+    let checkout = PathBuf::from(std::env::var_os("CHECKOUT").expect("run this test with `make test-first-run`"));
+    let mut make = Command::new("make");
+    make.arg("run").current_dir(&checkout).stdin(Stdio::null()).process_group(0);
+    for inherited in ["MAKEFLAGS", "MAKELEVEL", "PROFILE"] {
+        make.env_remove(inherited);
+    }
+    let (started, mut make) = (Instant::now(), ProcessGroup(make.spawn().unwrap()));
+
+    let local = |port: u16| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
+    for port in HEALTH_PORT..HEALTH_PORT + 3 {
+        eventually(BUILD_TIMEOUT, "the node is ready", async || {
+            assert_eq!(make.0.try_wait().unwrap(), None, "`make run` has exited");
+            match Client::new(local(port)).get("/ready").await {
+                Ok(response) if response.status == 200 => Ok(()),
+                other => Err(format!("{other:?}")),
+            }
+        })
+        .await;
+    }
+    figure(&format!("make run: three nodes are ready after {:.0?}", started.elapsed()));
+    assert!(checkout.join("ratelimiter").is_file(), "the tutorial calls ./ratelimiter");
+    for heading in [TRY_IT, PROTOCOLS] {
+        send_requests(&repository_path("README.md"), heading, local).await;
+    }
+}
