@@ -1,11 +1,13 @@
 # The commands for developers and CI. `make help` lists them.
 
 CARGO ?= cargo
-# Seeds of the simulation: how many, and the first.
-SEEDS ?= 500
-FIRST ?= 0
+# The profile of `make run`.
+run: PROFILE ?= quick
+# Seeds of `make simulate`: how many, and the first.
+simulate: SEEDS ?= 500
+simulate: FIRST ?= 0
 # The benchmark: rounds over all its rows, and seconds of each row in each round.
-RUNS ?= 5
+bench: RUNS ?= 5
 SECONDS ?= 4
 
 # How long each parser is fuzzed, and which; all of them unless named.
@@ -14,32 +16,33 @@ PARSERS ?=
 
 TARGET = $(abspath $(or $(CARGO_TARGET_DIR),target))
 
-.PHONY: help build run images test test-faults test-doors test-python fuzz simulate bench generate kubernetes-up kubernetes-down \
-	test-alerts test-page test-upgrade test-kubernetes smoke-kubernetes chaos-operator docs check verify instructions fix
+.PHONY: help build run dist images test test-faults test-doors test-python test-first-run test-dist fuzz simulate bench \
+	bench-durations generate kubernetes-up kubernetes-down test-alerts test-page test-upgrade test-kubernetes \
+	smoke-kubernetes chaos-operator docs check verify advisories instructions fix
 
 help: ## List all targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
 
-build: ## Build the node as ./ratelimiter
+build: ## Build the optimized node as ./ratelimiter
 	$(CARGO) build --locked --release --package quorate-node
-	cp $(TARGET)/release/ratelimiter ratelimiter
+	install $(TARGET)/release/ratelimiter ratelimiter
 
-run: build ## Start three nodes on ports 20001 to 20003, with data below ./data
+run: ## Build ./ratelimiter quickly and start three nodes on ports 20001 to 20003, with data below ./data
+	$(CARGO) build --locked --profile $(PROFILE) --package quorate-node
+	install $(TARGET)/$(PROFILE:dev=debug)/ratelimiter ratelimiter
+	$(if $(filter release,$(PROFILE)),,@echo "== this build is not optimized; to measure or deploy: make build, or make run PROFILE=release")
 	./ratelimiter dev
+
+dist: ## Build what a release publishes below target/dist; REGISTRY=host/name is where its images will be
+	@command -v helm >/dev/null || tests/tools.sh helm
+	CARGO="$(CARGO)" PATH="$$PATH:$(TARGET)/tools/bin" release/dist
 
 images: ## Build the images of node and operator below target/images, for docker load or kind load image-archive
 	$(CARGO) build --locked --release --package quorate-node --package quorate-operator
 	images/build
 
-test: ## Run all tests that need no special rights: units, properties, the simulation, clusters of processes
-	@echo "== building the programs that tests start"
-	CARGO="$(CARGO)" tests/programs.sh
-	@echo "== testing; the simulation runs $(SEEDS) seeds"
-	@# Tests of clusters mostly wait, so there are more threads than cores. They limit the number of clusters themselves.
-	SEEDS=$(SEEDS) FIRST=$(FIRST) $(CARGO) test --locked --workspace --no-fail-fast; status=$$?; \
-	RUST_TEST_THREADS=50 $(CARGO) test --locked --workspace --test cluster || status=$$?; exit $$status
-	@echo "== fuzzing every parser for a short time"
-	CARGO="$(CARGO)" tests/fuzz.sh 20000
+test: ## Run all tests that need only Rust and a C compiler: units, properties, the simulation, clusters of processes
+	CARGO="$(CARGO)" tests/test.sh
 
 fuzz: ## Fuzz every parser for ten minutes each; for less: make fuzz PARSERS="frame batch" FUZZ=60s
 	CARGO="$(CARGO)" tests/fuzz.sh $(FUZZ) $(PARSERS)
@@ -51,7 +54,7 @@ test-doors: ## Test the APIs behind a real Envoy, nginx, Traefik and k6, which i
 	CARGO="$(CARGO)" tests/doors.sh
 
 test-alerts: ## Test alerts and dashboards with Prometheus and real nodes; needs Debian, or Prometheus
-	tests/alerts/run
+	CARGO="$(CARGO)" tests/alerts/run
 
 test-page: ## Test the page at /ui in Chromium, which it installs from Debian
 	CARGO="$(CARGO)" tests/page.sh
@@ -59,15 +62,23 @@ test-page: ## Test the page at /ui in Chromium, which it installs from Debian
 test-python: ## Check and test the Python client, in a virtual environment below target/python
 	CARGO="$(CARGO)" tests/python.sh
 
+test-first-run: ## Test `make run` and the README's requests in a copy of Docker's build context; needs root
+	CARGO="$(CARGO)" tests/first-run.sh
+
+test-dist: ## Package the programs of the tests as a release does, install the packages and get a decision
+	CARGO="$(CARGO)" tests/programs.sh
+	tests/tools.sh helm python
+	PATH="$(TARGET)/tools/bin:$$PATH" tests/dist.sh
+
 test-upgrade: ## Replace nodes of the previous release with this one under load; builds that release
 	CARGO="$(CARGO)" tests/upgrade.sh
 
 simulate: ## Run only the simulation: make simulate SEEDS=1000 FIRST=5000; LARGE=1 for requests near the size limits
-	$(CARGO) run --locked --config profile.dev.package.quorate-node.opt-level=1 --package quorate-tests --bin simulate -- \
-	--seeds $(SEEDS) --first $(FIRST) $(if $(LARGE),--large)
+	$(CARGO) build --locked --workspace --bin simulate
+	$(TARGET)/debug/simulate --seeds $(SEEDS) --first $(FIRST) $(if $(LARGE),--large)
 
 generate: ## Generate manifests and two pages of the documentation from the resources' types and the chart
-	$(CARGO) build --locked --package quorate-crds --bin crdgen
+	$(CARGO) build --locked --workspace --bin crdgen
 	@mkdir -p manifests/crds
 	for what in ratelimitclusters quotapolicies; do \
 	$${CARGO_TARGET_DIR:-target}/debug/crdgen $$what >manifests/crds/$$what.yaml || exit 1; done
@@ -101,27 +112,36 @@ bench: ## Measure the performance in about 25 minutes; an estimate: RUNS=1 SECON
 	$(if $(filter peers,$(or $(ONLY),peers)),@tests/bench/peers.sh $(TARGET)/tools)
 	@echo "== building the program, the bare server and the benchmark, optimised"
 	$(CARGO) build --locked --release --package quorate-node
-	$(CARGO) build --locked --release --package quorate-tests --bin bare_server --bin bench
+	$(CARGO) build --locked --release --package quorate-bench --bin bare_server --bin bench
 	@mkdir -p $(TARGET)/bench
 	ulimit -n "$$(ulimit -Hn)"; RATELIMITER_BIN=$(TARGET)/release/ratelimiter TMPDIR=$(TARGET)/bench \
 	$(TARGET)/release/bench --runs $(RUNS) --seconds $(SECONDS) $(if $(ONLY),--only $(ONLY))
+
+bench-durations: ## Check the documented durations, such as that of a failover, on an idle machine; needs root
+	CARGO="$(CARGO)" tests/bench/durations.sh
 
 docs: ## Build the documentation as a site below target/book
 	@command -v $(TARGET)/tools/bin/mdbook >/dev/null || { echo "== installing mdbook below $(TARGET)/tools"; \
 	$(CARGO) install mdbook --locked --root $(TARGET)/tools; }
 	$(TARGET)/tools/bin/mdbook build docs --dest-dir $(TARGET)/book
 
-check: ## Run the fast checks: lints, units and layers; less than a minute once everything is built
+check: ## Run the fast checks: lints, units, layers and links
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy --locked --workspace --all-targets -- --deny warnings
-	$(CARGO) test --locked --workspace --lib --test architecture --test documentation --test golden
+	$(CARGO) test --locked --workspace --exclude quorate-simulation --lib --test golden --quiet
 
-verify: ## Check formatting, lints, API documentation, and the licences and known vulnerabilities of dependencies
+verify: ## Check formatting, lints of all languages, API documentation, and the licences of dependencies
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy --locked --workspace --all-targets -- --deny warnings
-	$(CARGO) clippy --locked --workspace --test cluster --test faults --test doors --test kubernetes --test upgrade -- --deny warnings
+	@# `--all-targets` leaves out the tests that `cargo test` does not run, and the fuzzer.
+	$(CARGO) clippy --locked --workspace --test '*' --bins --features quorate-fuzz/libfuzzer -- --deny warnings
 	RUSTDOCFLAGS="--deny warnings" $(CARGO) doc --locked --workspace --no-deps
-	CARGO="$(CARGO)" tests/dependencies.sh
+	tests/dependencies.sh
+	tests/lint/test
+	tests/lint/run
+
+advisories: ## Check the dependencies for known vulnerabilities; needs the internet
+	tests/dependencies.sh advisories
 
 instructions: ## Count the instructions of a decision; fails if they are 5 % more than recorded
 	CARGO="$(CARGO)" tests/instructions.sh

@@ -2,19 +2,17 @@
 # fuzz.sh RUNS|SECONDSs [PARSER...]: fuzzes every parser of the node (node/src/parsers.rs), or those named, with this
 # number of inputs, or for this number of seconds each (600s). libFuzzer derives the inputs from those in
 # tests/fuzz/corpus. `KEEP=1` adds inputs that reached new code to that corpus.
-set -euo pipefail
-cd "$(dirname "$0")/.."
-cargo=${CARGO:-cargo}
+# shellcheck source=common.sh
+source "$(dirname "$0")/common.sh"
 amount=${1:?the first argument must be a number of inputs or a time in seconds (600s)}
 shift
 
-target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 # Only our own crates are instrumented for libFuzzer. Dependencies are built as usual.
 export RUSTC_WORKSPACE_WRAPPER="$PWD/tests/fuzz/rustc-with-coverage"
 # A short run would be shorter than the optimization.
 optimization=()
 [[ $amount != *s ]] || optimization=(--config 'profile.dev.package.quorate-node.opt-level=1')
-"$cargo" build --locked --workspace --bin fuzz "${optimization[@]}"
+build --bin fuzz --features quorate-fuzz/libfuzzer "${optimization[@]}"
 unset RUSTC_WORKSPACE_WRAPPER
 
 case $amount in

@@ -1,25 +1,11 @@
 #!/usr/bin/env bash
-# Tests the page at /ui in a real Chromium. Installs Chromium from Debian if it is missing, and the libraries below
-# target/page. With SHOTS=FOLDER it also saves the screenshots of docs/images.
-set -euo pipefail
-cd "$(dirname "$0")/.."
-cargo=${CARGO:-cargo}
-target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+# Tests the page at /ui in a real Chromium. With SHOTS=FOLDER it also saves the screenshots of docs/images.
+# shellcheck source=common.sh
+source "$(dirname "$0")/common.sh"
 
-missing=()
-command -v chromium >/dev/null || missing+=(chromium fonts-dejavu-core)
-command -v npm >/dev/null || missing+=(nodejs npm)
-if [ ${#missing[@]} -gt 0 ]; then
-  [ "$(id -u)" = 0 ] || { echo "install ${missing[*]} first, or run this as root" >&2; exit 1; }
-  echo "== installing ${missing[*]}"
-  apt-get update -qq
-  DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}"
-fi
+tests/tools.sh page
+build --bin ratelimiter
 
-echo "== building the program that the test starts"
-tests/programs.sh
-
-echo "== testing"
 mkdir -p "$target/page"
 cp tests/page/package.json tests/page/package-lock.json tests/page/test.mjs "$target/page"
 cd "$target/page"

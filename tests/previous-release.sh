@@ -1,35 +1,50 @@
 #!/usr/bin/env bash
-# Builds the previous release from the history of this repository, for tests of upgrades and rollbacks. Afterwards
-# target/upgrade contains ratelimiter, quorate-operator, and the chart in `quorate`.
-set -euo pipefail
-cd "$(dirname "$0")/.."
-cargo=${CARGO:-cargo}
-target=${CARGO_TARGET_DIR:-$PWD/target}
+# Builds the previous release, or the one that PREVIOUS names, from the history of this repository, for tests of upgrades
+# and rollbacks. Prints the folder that contains its ratelimiter, its quorate-operator, and its chart in `quorate`.
+# shellcheck source=common.sh
+source "$(dirname "$0")/common.sh"
 
-# The last commit of 0.1.0. Each release names its predecessor here.
-commit=f76de2e3172a5a518b114c58348744bc09105efb
-output=$target/upgrade
+version=${PREVIOUS:-0.2.0}
+case $version in
+0.1.0) commit=f76de2e3172a5a518b114c58348744bc09105efb ;;
+0.2.0) commit=66ecf3f90ed46bdf9f18994290aa571964881231 ;;
+*) echo "PREVIOUS: $version is not a release; use 0.1.0 or 0.2.0" >&2 && exit 1 ;;
+esac
+output=$target/releases/$version
+echo "$output"
+exec >&2
+mkdir -p "$target/releases"
+exec 9>"$output.lock"
+flock 9
 
 [[ $(cat "$output/commit" 2>/dev/null) != "$commit" ]] || exit 0
-git cat-file -e "$commit^{commit}" 2>/dev/null || { echo "this clone has no history of the previous release; fetch it with: git fetch --unshallow" >&2; exit 1; }
-echo "== building the previous release"
+if ! git cat-file -e "$commit^{commit}" 2>/dev/null; then
+  echo "this clone has no history of release $version; fetch it with: git fetch --unshallow"
+  exit 1
+fi
+echo "== building release $version"
 rm -rf "$output"
-mkdir -p "$output/source"
-git archive "$commit" | tar -x -C "$output/source"
-# It uses the libraries that tests/programs.sh has compiled. For that it needs the same versions, profiles and features.
-# Cargo enables the features of all selected packages, so a package that is never built depends on the current programs.
-cp Cargo.lock "$output/source"
-sed -i '/^\[profile/,$d; s/^members = \[/&"current", /' "$output/source/Cargo.toml"
-sed -n '/^\[profile/,$p' Cargo.toml >>"$output/source/Cargo.toml"
-install -D /dev/null "$output/source/current/src/lib.rs"
-cat >"$output/source/current/Cargo.toml" <<END
-package = { name = "current", edition = "2024" }
-[dependencies]
-quorate-node = { path = "$PWD/node" }
-quorate-operator = { path = "$PWD/operator", features = ["libraries-of-tests"] }
-END
-"$cargo" build --manifest-path "$output/source/Cargo.toml" --target-dir "$target" --bins \
-  --package quorate-node@0.1.0 --package quorate-operator@0.1.0 --package current
-mv "$target/debug/ratelimiter" "$target/debug/quorate-operator" "$output/source/helm/quorate" "$output"
-rm -rf "$output/source"
+source=$output/source
+mkdir -p "$source"
+git archive "$commit" | tar -x -C "$source"
+# It uses the libraries that are compiled for this version. For that it needs the same versions, profiles and features.
+# Cargo enables the features of all selected packages, so a package that is never built depends on all current crates.
+cp Cargo.lock "$source"
+sed -i '/^\[profile/,$d; s/^members = \[/&"current", /' "$source/Cargo.toml"
+sed -n '/^\[profile/,$p' Cargo.toml >>"$source/Cargo.toml"
+install -D /dev/null "$source/current/src/lib.rs"
+{
+  printf 'package = { name = "current", edition = "2024" }\n[dependencies]\n'
+  for crate in {client,kubectl,node,operator,tests/{bench,harness,kubernetes,simulation}}/; do
+    echo "$(sed -n '0,/^name = "\(.*\)"/s//\1/p' "$crate/Cargo.toml") = { path = \"$PWD/$crate\" }"
+  done
+  # What only tests depend on.
+  sed -n '/^\[dev-dependencies/,/^$/s/\.workspace = true//p' tests/system/Cargo.toml | grep -v '^quorate-' |
+    while read -r library; do grep "^$library = " Cargo.toml; done
+} >"$source/current/Cargo.toml"
+# With a target directory of its own, it does not replace the programs that other tests are running.
+CARGO_BUILD_BUILD_DIR=${CARGO_BUILD_BUILD_DIR:-$target} "$cargo" build --manifest-path "$source/Cargo.toml" \
+  --target-dir "$source/target" --bins --package "quorate-node@$version" --package "quorate-operator@$version" --package current
+mv "$source"/target/debug/{ratelimiter,quorate-operator} "$source/helm/quorate" "$output"
+rm -rf "$source"
 echo "$commit" >"$output/commit"

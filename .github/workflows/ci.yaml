@@ -13,9 +13,10 @@ jobs:
     - uses: actions/checkout@v5
       # The previous release is built from the history.
       with: {fetch-depth: 0}
+    - run: rustup toolchain install 1.95.0 --profile minimal --component clippy,rustfmt && rustup default 1.95.0
     - uses: actions/setup-go@v6
       with: {go-version-file: tests/kubernetes/go/go.mod, cache: false}
-    # The tests get Kubernetes, Traefik and k6 from conda-forge.
+    # The tests get most of their tools from conda-forge.
     - uses: mamba-org/setup-micromamba@v2
       with: {micromamba-binary-path: /usr/local/bin/micromamba}
     # The tests of faults, gateways and Kubernetes need root.

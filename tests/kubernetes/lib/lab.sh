@@ -10,7 +10,7 @@ repository=$(cd "$here/../.." && pwd)
 
 # Built files are kept. All running state is below one folder, which `down` removes.
 cache=${QUORATE_KUBERNETES_CACHE:-$repository/target/kubernetes}
-bin=$cache/bin
+bin=$(realpath -m "${CARGO_TARGET_DIR:-$repository/target}")/tools/bin
 images=$cache/images
 run=${QUORATE_KUBERNETES_RUN:-$repository/target/kubernetes/run}
 

@@ -10,7 +10,7 @@ machine_boot() {
   cgroups_make "$name"
   (
     cgroups_enter "$name"
-    exec setsid unshare --net --mount --pid --fork --kill-child --mount-proc "$bin/pause"
+    exec setsid unshare --net --mount --pid --fork --kill-child --mount-proc "$cache/bin/pause"
   ) </dev/null >>"$run/$name/log/machine.log" 2>&1 &
   outer=$!
   await 10 "process 1 of $name" machine_find_init "$name" "$outer"
@@ -37,7 +37,7 @@ machine_boot() {
 # Process 1 runs its final program once its own /proc is mounted.
 machine_find_init() {
   local init
-  init=$(pgrep --parent "$2") && [[ $(readlink "/proc/$init/exe") == "$(readlink -f "$bin/pause")" ]] &&
+  init=$(pgrep --parent "$2") && [[ $(readlink "/proc/$init/exe") == "$(readlink -f "$cache/bin/pause")" ]] &&
     record "$run/$1/init.pid" "$init"
 }
 

@@ -14,3 +14,17 @@ fn crates_have_no_cycles_and_use_lower_layers_only() {
     let found: Vec<_> = found.collect();
     assert!(found.is_empty(), "{}", found.join("\n"));
 }
+
+#[test]
+fn only_the_operator_links_the_kubernetes_api() {
+    let libraries = |package: &str| {
+        let mut tree = std::process::Command::new(env!("CARGO"));
+        tree.args(["tree", "--locked", "--edges", "normal", "--prefix", "none", "--package", package]);
+        let output = tree.current_dir(repository_path("")).output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8(output.stdout).unwrap()
+    };
+    let is_kubernetes = |line: &str| line.starts_with("k8s-openapi ") || line.starts_with("kube");
+    assert!(libraries("quorate-operator").lines().any(is_kubernetes));
+    assert_eq!(libraries("quorate-node").lines().find(|line| is_kubernetes(line)), None);
+}
