@@ -25,6 +25,11 @@ pub struct QuotaPolicyStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 256))]
     pub limits: Option<String>,
+    /// The requests that the nodes denied because of it since each of them started, rounded down, as text: `0`, `20+`,
+    /// `5k+`. It decreases when a pod restarts, unlike `deniedRequests`, and is updated at most every 30 s.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 16))]
+    pub denied: Option<String>,
     /// A lower bound of the requests that its cluster denied because of it, rounded down to 1, 2 or 5 times a power of
     /// ten. It never decreases, and is updated at most every 30 s.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -24,6 +24,8 @@ const PODS_MAX: usize = 32;
 #[derive(Debug, Default)]
 pub struct DenialCounts {
     polled: Option<Instant>,
+    /// The pods of the last poll. `counts` also has those that were deleted before.
+    current_pods: Vec<String>,
     counts: BTreeMap<String, DeniedAnswer>,
     totals: HashMap<String, Total>,
     /// Policies with new denials, or with admitted requests that nearly used up a limit.
@@ -53,6 +55,7 @@ impl DenialCounts {
             return;
         }
         self.polled = Some(Instant::now());
+        self.current_pods = pods.iter().map(|target| target.pod.clone()).collect();
         let answers = join_all(pods.iter().map(|target| limiters.denied(target))).await;
         for (target, answer) in pods.iter().zip(answers) {
             match answer {
@@ -93,11 +96,7 @@ impl DenialCounts {
     /// pod has responded, or if no pod counts the policy separately.
     pub fn total(&mut self, policy: &QuotaPolicy, reported: u64) -> Option<u64> {
         let name = policy_ref(&policy_name(policy));
-        let counts = self
-            .counts
-            .values()
-            .filter_map(|answer| answer.policies.get(&name).copied().or_else(|| answer.is_complete.then_some(0)));
-        let sum = counts.reduce(u64::saturating_add)?;
+        let sum = sum(self.counts.values(), &name)?;
         let uid = &policy.metadata.uid;
         let total = self.totals.entry(name).or_insert_with(|| Total { uid: uid.clone(), denied: sum });
         if total.uid != *uid {
@@ -107,11 +106,24 @@ impl DenialCounts {
         Some(total.denied)
     }
 
+    /// The requests that this policy denied on the current pods since each of them started. `None` as for
+    /// [`total`](Self::total).
+    pub fn since_start(&self, policy: &QuotaPolicy) -> Option<u64> {
+        sum(self.current_pods.iter().filter_map(|pod| self.counts.get(pod)), &policy_ref(&policy_name(policy)))
+    }
+
     pub fn retain<'a>(&mut self, policies: impl Iterator<Item = &'a QuotaPolicy>) {
         let names: std::collections::HashSet<_> = policies.map(|policy| policy_ref(&policy_name(policy))).collect();
         self.totals.retain(|name, _| names.contains(name));
         self.news.retain(|name, _| names.contains(name));
     }
+}
+
+/// Adds up the denials of a policy; `None` if none of the answers counts it separately.
+fn sum<'a>(answers: impl Iterator<Item = &'a DeniedAnswer>, policy: &str) -> Option<u64> {
+    answers
+        .filter_map(|answer| answer.policies.get(policy).copied().or_else(|| answer.is_complete.then_some(0)))
+        .reduce(u64::saturating_add)
 }
 
 /// How many were added since `before`. A smaller count than then means that the node has restarted.

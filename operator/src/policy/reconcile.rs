@@ -19,7 +19,7 @@ use super::desired::{Content, CurrentPolicies, CurrentPolicy, DesiredPolicies, U
 use super::namespace_labels::NamespaceLabels;
 use super::push::{PolicyPusher, PushRequest, PushResult};
 use super::select::{Candidate, policy_name, select};
-use super::status::{LiveMembers, PolicyState, changed_status, policy_status};
+use super::status::{DeniedRequests, LiveMembers, PolicyState, changed_status, policy_status};
 use super::status_writer::{StatusWriter, Write, version_of, write_cluster};
 use crate::context::Context;
 use crate::error::Error;
@@ -216,7 +216,10 @@ impl PolicyReconciler {
             }
             let denied_before =
                 current.and_then(|status| status.denied_requests).map_or(0, |denied| denied.max(0).unsigned_abs());
-            let denied = self.denials.total(&candidate.resource, denied_before);
+            let denied = DeniedRequests {
+                total: self.denials.total(&candidate.resource, denied_before),
+                since_start: self.denials.since_start(&candidate.resource),
+            };
             let mut update = policy_status(&candidate.resource, current, &self.key, &state, denied, &now);
             if let Some(status) = changed_status(current, update.status, is_settled) {
                 update.status = status;

@@ -61,14 +61,22 @@ pub struct PolicyStatusUpdate {
     pub findings: [Finding; 2],
 }
 
-/// Computes the status of a policy. `current` is its present status; `denied` is the number of requests that it denied,
-/// if known.
+/// The numbers of requests that a policy denied; `None` if unknown.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct DeniedRequests {
+    /// Including earlier runs of the nodes, for `status.deniedRequests`.
+    pub total: Option<u64>,
+    /// Since each of the current nodes started, for `status.denied`.
+    pub since_start: Option<u64>,
+}
+
+/// Computes the status of a policy. `current` is its present status.
 pub fn policy_status(
     policy: &QuotaPolicy,
     current: Option<&QuotaPolicyStatus>,
     cluster: &ClusterKey,
     state: &PolicyState<'_>,
-    denied: Option<u64>,
+    denied: DeniedRequests,
     now: &Time,
 ) -> PolicyStatusUpdate {
     let findings = findings(&policy.spec, cluster, state);
@@ -84,7 +92,8 @@ pub fn policy_status(
         status.revision = i64::try_from(*revision).ok();
         let is_on = policy.spec.enforcement != Enforcement::Disabled;
         status.enforced_on = members.filter(|_| is_on).map(|m| format!("{}/{}", m.enforcing(*revision), m.count()));
-        status.denied_requests = denied.map(rounded_down).or(status.denied_requests);
+        status.denied = denied.since_start.map(denied_text);
+        status.denied_requests = denied.total.map(rounded_down).or(status.denied_requests);
     }
     for finding in &findings {
         set_condition(&mut status.conditions, finding, policy.metadata.generation, now);
@@ -217,6 +226,17 @@ fn rounded_down(denied: u64) -> i64 {
         _ => size,
     };
     i64::try_from(step).unwrap_or(i64::MAX)
+}
+
+/// A number of requests as in `status.denied`: `0`, `20+`, `5k+`.
+fn denied_text(denied: u64) -> String {
+    match rounded_down(denied) {
+        0 => "0".to_owned(),
+        step @ 1_000_000_000.. => format!("{}G+", step / 1_000_000_000),
+        step @ 1_000_000.. => format!("{}M+", step / 1_000_000),
+        step @ 1_000.. => format!("{}k+", step / 1_000),
+        step => format!("{step}+"),
+    }
 }
 
 #[cfg(test)]

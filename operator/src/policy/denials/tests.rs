@@ -47,6 +47,21 @@ fn restarted_pods_keep_their_denied_requests() {
 }
 
 #[test]
+fn count_since_start_decreases_when_a_pod_restarts_or_is_deleted() {
+    let a = policy("shop/a", "edge", 1);
+    let mut counts =
+        DenialCounts { current_pods: vec!["edge-0".to_owned(), "edge-1".to_owned()], ..DenialCounts::default() };
+    assert_eq!(counts.since_start(&a), None);
+    counts.record("edge-0", answer(7, true));
+    counts.record("edge-1", answer(5, true));
+    assert_eq!(counts.since_start(&a), Some(12));
+    counts.record("edge-0", answer(1, true));
+    assert_eq!(counts.since_start(&a), Some(6));
+    counts.current_pods.pop();
+    assert_eq!(counts.since_start(&a), Some(1));
+}
+
+#[test]
 fn new_denials_and_nearly_used_limits_are_news_once() {
     let a = policy("shop/a", "edge", 1);
     let mut counts = DenialCounts::default();

@@ -144,6 +144,8 @@ async fn denied_requests_of_all_nodes_are_summed_and_rounded() {
     assert!(scene.reconcile().await);
     let denied = |name| scene.kubernetes.get(&path(name)).unwrap()["status"]["deniedRequests"].clone();
     assert_eq!((denied("shop/a"), denied("shop/b")), (5.into(), 0.into()));
+    let text = |name| scene.kubernetes.get(&path(name)).unwrap()["status"]["denied"].clone();
+    assert_eq!((text("shop/a"), text("shop/b")), ("5+".into(), "0".into()));
 }
 
 #[tokio::test]

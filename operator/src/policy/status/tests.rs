@@ -11,7 +11,12 @@ fn update(
     state: &PolicyState<'_>,
     second: i64,
 ) -> PolicyStatusUpdate {
-    policy_status(policy, current, &edge(), state, Some(0), &at(second))
+    policy_status(policy, current, &edge(), state, counted(Some(0)), &at(second))
+}
+
+/// The numbers of a cluster whose nodes have never restarted.
+fn counted(denied: Option<u64>) -> DeniedRequests {
+    DeniedRequests { total: denied, since_start: denied }
 }
 
 fn accepted(revision: u64, members: &LiveMembers) -> PolicyState<'_> {
@@ -83,7 +88,7 @@ fn policy_with_a_concurrency_limit_warns_that_gateways_take_no_slots() {
 fn number_of_denied_requests_is_kept_while_nobody_counts() {
     let (policy, members) = (policy("shop/search", "edge", 100), LiveMembers(vec![7, 7, 7]));
     let denied = |current: Option<&QuotaPolicyStatus>, state: &PolicyState<'_>, denied| {
-        policy_status(&policy, current, &edge(), state, denied, &at(1)).status
+        policy_status(&policy, current, &edge(), state, counted(denied), &at(1)).status
     };
     let before = denied(None, &accepted(7, &members), Some(12));
     let rejection = Rejection::new(Reason::Invalid, "no");
@@ -105,7 +110,8 @@ fn unchanged_status_is_not_written() {
             None
         );
     }
-    let denied = policy_status(&policy, Some(&first), &edge(), &accepted(7, &members), Some(12), &at(99)).status;
+    let denied =
+        policy_status(&policy, Some(&first), &edge(), &accepted(7, &members), counted(Some(12)), &at(99)).status;
     assert_eq!(changed_status(Some(&first), denied, false).unwrap().denied_requests, Some(10));
 }
 
@@ -173,4 +179,24 @@ fn number_of_denied_requests_is_rounded_down() {
         assert_eq!(rounded_down(rounded.unsigned_abs()), rounded);
     }
     assert_eq!(rounded_down(u64::MAX), i64::MAX);
+}
+
+#[test]
+fn denied_is_the_rounded_count_since_the_nodes_started_as_text() {
+    let (policy, members) = (policy("shop/search", "edge", 100), LiveMembers(vec![7, 7, 7]));
+    for (since_start, text) in [
+        (None, None),
+        (Some(0), Some("0")),
+        (Some(4), Some("2+")),
+        (Some(999), Some("500+")),
+        (Some(1_000), Some("1k+")),
+        (Some(54_321), Some("50k+")),
+        (Some(2_000_000), Some("2M+")),
+        (Some(7_000_000_000), Some("5G+")),
+    ] {
+        let denied = DeniedRequests { total: Some(10_000_000_000), since_start };
+        let status = policy_status(&policy, None, &edge(), &accepted(7, &members), denied, &at(1)).status;
+        assert_eq!((status.denied.as_deref(), status.denied_requests), (text, Some(10_000_000_000)));
+    }
+    assert!(denied_text(u64::MAX).len() <= 16, "the schema allows 16 characters");
 }
