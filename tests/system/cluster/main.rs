@@ -32,6 +32,8 @@ mod paused_node;
 mod policies;
 mod rate_api;
 mod readme;
+mod released_data;
+mod released_names;
 mod security;
 mod slow_nodes;
 mod traces;
