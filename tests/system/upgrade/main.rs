@@ -1,13 +1,14 @@
-//! Replaces nodes of the previous release one after the other while clients send requests.
+//! Replaces nodes of a release one after the other while clients send requests.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 
-use std::path::PathBuf;
+use std::path::Path;
 use std::time::Duration;
 
+use bytes::Bytes;
 use hyper::Method;
-use quorate_harness::client::{Client, limit, policy};
+use quorate_harness::client::{Client, Outcome, limit, policy};
 use quorate_harness::cluster::{Cluster, ClusterBuilder, Node, TIMEOUT, eventually, figure, pause};
-use quorate_harness::load::Load;
+use quorate_harness::load::{Load, RunningLoad};
 use serde_json::{Value, json};
 
 const LIMIT: u64 = 10_000_000;
@@ -18,8 +19,8 @@ async fn used(client: &mut Client, id: &str) -> u64 {
     LIMIT - client.check(id).await.unwrap().remaining_quota.expect("a limit")
 }
 
-/// Requests whose commands the previous release cannot read.
-fn new_requests() -> [(&'static str, Value); 3] {
+/// Requests whose commands version 0.1.0 cannot read.
+fn level_2_requests() -> [(&'static str, Value); 3] {
     let descriptors = json!([[{"key": "client_id", "value": "new"}]]);
     [
         ("/v1/locks/l", json!({"owner": "a", "ttl": "1m"})),
@@ -41,8 +42,7 @@ async fn write_snapshot(node: &Node) {
     node.unset("DISK_RESERVE");
 }
 
-/// Applies a policy set that only members of this release accept: its log entry is larger than the previous release
-/// could send.
+/// Applies a policy set that needs feature level 2: it is larger than a log entry of version 0.1.0.
 async fn apply_large_policy_set(cluster: &Cluster) {
     let overrides: Vec<_> = (0..256)
         .map(|index| {
@@ -67,11 +67,14 @@ async fn apply_large_policy_set(cluster: &Cluster) {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn nodes_upgraded_one_by_one_under_load_count_every_hit_once() {
-    let previous_release =
-        PathBuf::from(std::env::var_os("RELEASE_BEFORE").expect("run this test with `make test-upgrade`"));
-    let cluster = ClusterBuilder::new(3).exclusive().program(&previous_release).start().await;
+/// Starts three nodes of the release whose program this variable names.
+async fn cluster_of(variable: &str) -> Cluster {
+    let program = std::env::var_os(variable).unwrap_or_else(|| panic!("{variable} is not set; see tests/upgrade.sh"));
+    ClusterBuilder::new(3).exclusive().program(Path::new(&program)).start().await
+}
+
+/// Creates a policy for each algorithm, and starts to send requests for each to all nodes.
+async fn start_loads(cluster: &Cluster) -> Vec<(&'static str, RunningLoad)> {
     let mut admin = cluster.node(0).admin_client();
     for algorithm in ALGORITHMS {
         let limits = json!([limit(algorithm, LIMIT, "24h")]);
@@ -81,40 +84,16 @@ async fn nodes_upgraded_one_by_one_under_load_count_every_hit_once() {
         let load = Load::increments(cluster.addresses(), algorithm);
         (algorithm, Load { connections: 8, ..load }.start())
     };
-    let loads = ALGORITHMS.map(start);
-    let mut leased = policy("leased", "leased", &json!([limit("FixedWindow", LIMIT, "24h")]));
-    leased["spec"]["consistency"] = json!("Leased");
-    for node in cluster.nodes() {
-        pause(Duration::from_secs(1)).await;
-        if let Some(upgraded) = cluster.nodes().iter().find(|other| other.name() < node.name()) {
-            let refused = upgraded.admin_client().put_policy(&leased).await.unwrap_err();
-            assert!(refused.contains("older release"), "{refused}");
-            for (path, body) in new_requests() {
-                let refused = upgraded.client().post(path, &body).await.unwrap().expect_status(503).text();
-                assert!(refused.contains("not all members"), "{path}: {refused}");
-            }
-        } else {
-            write_snapshot(node).await;
-        }
-        node.stop().await;
-        node.set_program(None);
-        node.start();
-        node.wait_until_ready().await;
-    }
-    apply_large_policy_set(&cluster).await;
-    for (path, body) in new_requests() {
-        cluster.node(0).client().post(path, &body).await.unwrap().expect_status(200);
-    }
-    admin.put_policy(&leased).await.unwrap();
-    let requests = Load { requests: 10_000, ..Load::increments(cluster.addresses(), "leased") };
-    assert_eq!(requests.run().await.admitted(), 10_000);
-    assert!(cluster.node(0).client().metric("quorate_leases_requests_total").await.unwrap() > 0);
-    pause(Duration::from_secs(1)).await;
+    ALGORITHMS.map(start).into()
+}
+
+/// Stops the loads, and checks on every node that each admitted hit was charged once.
+async fn assert_counted_once(cluster: &Cluster, loads: Vec<(&str, RunningLoad)>) {
     for (algorithm, load) in loads {
         let history = load.stop().await;
         let (admitted, unknown) = (history.admitted(), history.unknown());
         figure(&format!("upgraded under load, {algorithm}: {admitted} admitted, {unknown} unknown"));
-        assert_eq!(history.count(quorate_harness::client::Outcome::Denied), 0);
+        assert_eq!(history.count(Outcome::Denied), 0);
         for node in cluster.nodes() {
             let used = used(&mut node.client(), algorithm).await;
             // A token bucket refills during the test.
@@ -123,4 +102,160 @@ async fn nodes_upgraded_one_by_one_under_load_count_every_hit_once() {
             assert!((used_min..=admitted + unknown).contains(&used), "{algorithm}: {used} used; {errors:?}");
         }
     }
+}
+
+/// Restarts a node with this version.
+async fn upgrade(node: &Node) {
+    node.stop().await;
+    node.set_program(None);
+    node.start();
+    node.wait_until_ready().await;
+}
+
+fn leased_policy() -> Value {
+    let mut leased = policy("leased", "leased", &json!([limit("FixedWindow", LIMIT, "24h")]));
+    leased["spec"]["consistency"] = json!("Leased");
+    leased
+}
+
+/// Sends a request that is safe to repeat until the cluster decides it, and returns the body of its success.
+async fn post(node: &Node, path: &str, body: &Value) -> Value {
+    let response = eventually(TIMEOUT, path, async || match node.client().post(path, body).await {
+        Ok(response) if response.status == 503 => Err(response.text()),
+        result => result.map_err(|error| error.to_string()),
+    });
+    response.await.expect_status(200).json()
+}
+
+/// A lock, a reservation of 10 hits, and a check of 3 hits with an idempotency key.
+#[derive(Debug, PartialEq)]
+struct Claims {
+    /// The name of the lock, and the id of the client and of its requests.
+    name: String,
+    token: u64,
+    hold: String,
+}
+
+impl Claims {
+    /// Acquires the lock and reserves the hits. A repetition must return the same claims, and charge nothing.
+    async fn make(node: &Node, name: &str) -> Self {
+        let descriptors = json!([[{"key": "client_id", "value": name}]]);
+        let lock = post(node, &format!("/v1/locks/{name}"), &json!({"owner": "a", "ttl": "24h", "id": name})).await;
+        let reservation = json!({"descriptors": descriptors, "hits": 10, "ttl": "24h", "id": format!("{name}-hold")});
+        let hold = post(node, "/v1/holds", &reservation).await["hold"]["id"].as_str().unwrap().to_owned();
+        Self { name: name.to_owned(), token: lock["token"].as_u64().unwrap(), hold }
+    }
+
+    async fn check_once(&self, node: &Node) {
+        let descriptors = json!([[{"key": "client_id", "value": self.name}]]);
+        post(node, "/v1/check", &json!({"descriptors": descriptors, "hits": 3, "id": self.name})).await;
+    }
+
+    async fn assert_in_force(&self, node: &Node) {
+        assert_eq!(Self::make(node, &self.name).await, *self, "on {}", node.name());
+        assert_eq!(used(&mut node.client(), &self.name).await, 13, "{} on {}", self.name, node.name());
+        let rival = json!({"owner": "b", "ttl": "24h"});
+        node.client().post(&format!("/v1/locks/{}", self.name), &rival).await.unwrap().expect_status(409);
+    }
+
+    /// Settles the reservation and passes the lock on. Returns the next holder's fencing token.
+    async fn end(&self, node: &Node) -> u64 {
+        let settled = post(node, &format!("/v1/holds/{}/settle", self.hold), &json!({"hits": 4})).await;
+        assert_eq!((&settled["charged"], &settled["refunded"]), (&json!(4), &json!(6)));
+        assert_eq!(used(&mut node.client(), &self.name).await, 7);
+        let lock = format!("/v1/locks/{}", self.name);
+        let release = format!("{lock}?owner=a&token={}", self.token);
+        node.client().send(Method::DELETE, &release, Bytes::new()).await.unwrap().expect_status(200);
+        post(node, &lock, &json!({"owner": "b", "ttl": "24h"})).await["token"].as_u64().unwrap()
+    }
+}
+
+/// Sends requests until the node has admitted one from a lease. Returns the number of all that it admitted.
+async fn admit_from_leases(node: &Node) -> u64 {
+    let load = Load { connections: 2, ..Load::increments(vec![node.data()], "leased") }.start();
+    let admitted = async || node.client().metric("quorate_leases_requests_total").await;
+    let before = admitted().await.unwrap();
+    eventually(TIMEOUT, "the node admits requests from a lease", async || match admitted().await? {
+        now if now > before => Ok(()),
+        now => Err(format!("it still reports {now}")),
+    })
+    .await;
+    load.stop().await.admitted()
+}
+
+/// Locks, reservations, idempotency keys and leases work on old and new members at each step, and survive.
+#[tokio::test(flavor = "multi_thread")]
+async fn nodes_upgraded_one_by_one_under_load_count_every_hit_once() {
+    let cluster = cluster_of("RELEASE_BEFORE").await;
+    let mut admin = cluster.node(0).admin_client();
+    admin.put_policy(&policy("claims", "claims", &json!([limit("FixedWindow", LIMIT, "24h")]))).await.unwrap();
+    eventually(TIMEOUT, "the feature level allows leases", async || admin.put_policy(&leased_policy()).await).await;
+    let loads = start_loads(&cluster).await;
+    let (mut all_claims, mut leased) = (Vec::new(), 0);
+    for (index, node) in cluster.nodes().iter().enumerate() {
+        pause(Duration::from_secs(1)).await;
+        let claims = Claims::make(node, &format!("claims-{index}")).await;
+        claims.check_once(node).await;
+        leased += admit_from_leases(node).await;
+        if index == 0 {
+            write_snapshot(node).await;
+        }
+        upgrade(node).await;
+        // An idempotency key is kept for a minute, so only this step repeats the check.
+        claims.check_once(node).await;
+        all_claims.push(claims);
+        for node in cluster.nodes() {
+            for claims in &all_claims {
+                claims.assert_in_force(node).await;
+            }
+            leased += admit_from_leases(node).await;
+        }
+    }
+    apply_large_policy_set(&cluster).await;
+    let mut last_token = all_claims.iter().map(|claims| claims.token).max().unwrap();
+    for (claims, node) in all_claims.iter().zip(cluster.nodes().iter().rev()) {
+        let token = claims.end(node).await;
+        assert!(token > last_token, "fencing token {token} follows {last_token}");
+        last_token = token;
+    }
+    // Leases that were not returned count as used, so there is no exact upper bound.
+    eventually(TIMEOUT, "all leases have ended", async || {
+        let status: Value = cluster.node(0).client().get("/v1/cluster").await.unwrap().json();
+        if status["leases"] == 0 { Ok(()) } else { Err(status.to_string()) }
+    })
+    .await;
+    let charged = used(&mut cluster.node(0).client(), "leased").await;
+    assert!(charged >= leased, "{leased} hits were admitted with leases, but only {charged} are charged");
+    assert_counted_once(&cluster, loads).await;
+}
+
+/// What needs feature level 2 is refused while a member has version 0.1.0, and works afterwards.
+#[tokio::test(flavor = "multi_thread")]
+async fn from_0_1_new_features_wait_for_all_members_and_hits_count_once() {
+    let cluster = cluster_of("RELEASE_0_1").await;
+    let loads = start_loads(&cluster).await;
+    for node in cluster.nodes() {
+        pause(Duration::from_secs(1)).await;
+        if let Some(upgraded) = cluster.nodes().iter().find(|other| other.name() < node.name()) {
+            let refused = upgraded.admin_client().put_policy(&leased_policy()).await.unwrap_err();
+            assert!(refused.contains("older release"), "{refused}");
+            for (path, body) in level_2_requests() {
+                let refused = upgraded.client().post(path, &body).await.unwrap().expect_status(503).text();
+                assert!(refused.contains("not all members"), "{path}: {refused}");
+            }
+        } else {
+            write_snapshot(node).await;
+        }
+        upgrade(node).await;
+    }
+    apply_large_policy_set(&cluster).await;
+    for (path, body) in level_2_requests() {
+        cluster.node(0).client().post(path, &body).await.unwrap().expect_status(200);
+    }
+    cluster.node(0).admin_client().put_policy(&leased_policy()).await.unwrap();
+    let requests = Load { requests: 10_000, ..Load::increments(cluster.addresses(), "leased") };
+    assert_eq!(requests.run().await.admitted(), 10_000);
+    assert!(cluster.node(0).client().metric("quorate_leases_requests_total").await.unwrap() > 0);
+    pause(Duration::from_secs(1)).await;
+    assert_counted_once(&cluster, loads).await;
 }
