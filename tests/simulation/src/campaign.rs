@@ -10,9 +10,11 @@ use quorate_harness::deadline::with_deadline;
 
 /// One in this many seeds is run twice. Both runs must be equal.
 const REPLAY_EVERY: u64 = 10;
-/// A seed takes less than a second. One that takes this long never ends, because a task loops while virtual time does
+/// A seed takes a few seconds at most. One that takes this long never ends, because a task loops while virtual time does
 /// not advance. The simulator's runtime detects this, but cannot always report it, because it holds a lock.
 const SEED_TIME_MAX: Duration = Duration::from_mins(2);
+/// From this many seeds on, every kind of event must occur. The rarest ones take tens of seeds.
+const ALL_EVENTS_SEEDS_MIN: u64 = 100;
 /// The campaign stops after this many failures.
 const FAILURES_MAX: usize = 3;
 
@@ -76,13 +78,14 @@ impl Campaign {
         }
     }
 
-    /// Describes what failed: violated guarantees, and events that never occurred.
+    /// Describes what failed: violated guarantees, and events that never occurred in a long campaign.
     pub fn failure(&self) -> Option<String> {
         if !self.failures.is_empty() {
             return Some(self.failures.join("\n\n"));
         }
         let missing = self.totals.missing();
-        (!missing.is_empty()).then(|| format!("these events occurred in no seed: {}", missing.join(", ")))
+        (self.seeds >= ALL_EVENTS_SEEDS_MIN && !missing.is_empty())
+            .then(|| format!("these events occurred in no seed: {}", missing.join(", ")))
     }
 
     /// A summary in one or two lines.

@@ -34,7 +34,7 @@ const CROWD_MAX: u64 = 12;
 type Response<T> = Option<Result<T, Unavailable>>;
 
 /// A request, and what the oracles need to check its response.
-struct SentRequest {
+pub(super) struct SentRequest {
     keys: Vec<Key>,
     request: Request,
     counters: Vec<CounterId>,
@@ -65,7 +65,7 @@ pub async fn client(run: Arc<Run>) {
             70..82 => check(&run, running, Consistency::Linearizable).await,
             82..87 => create_or_delete_name(&run, running).await,
             87..89 => find_name(&run, running).await,
-            89..91 => change_policy(&run, running, workload::changed_policy()).await,
+            89..91 => put_policy(&run, running, workload::changed_policy(), any_deadline()).await,
             91..93 => reset(&run, running).await,
             93..95 => use_lock(&run, running).await,
             95..97 => use_slots(&run, running).await,
@@ -76,11 +76,15 @@ pub async fn client(run: Arc<Run>) {
 }
 
 impl SentRequest {
-    fn new(run: &Run, running: &RunningNode, keys: Vec<Key>, hits: i64) -> Self {
+    pub(super) fn new(run: &Run, running: &RunningNode, keys: Vec<Key>, hits: i64) -> Self {
         let request = workload::request(&keys, hits);
         let counters = matched_counters(running, &request);
         let baseline = run.witness().begin(&counters);
         Self { keys, request, counters, baseline, deadline: any_deadline() }
+    }
+
+    pub(super) fn with_deadline(self, deadline: Duration) -> Self {
+        Self { deadline, ..self }
     }
 
     /// The status of each counter in the response.
@@ -100,7 +104,7 @@ impl SentRequest {
     }
 
     /// Reports the response to a request that charges counters.
-    fn report_decision(&self, run: &Run, response: Response<Verdict>) {
+    pub(super) fn report_decision(&self, run: &Run, response: Response<Verdict>) {
         let hits = self.request.hits;
         match response {
             Some(Ok(verdict)) => {
@@ -177,19 +181,29 @@ async fn decide(run: &Run, running: &RunningNode) {
     let keys = any_keys();
     let is_refund = keys.len() == 1 && keys[0].kind == Kind::Loose && chance::happens(100);
     let hits = if is_refund { -1 } else { 1 + i64::try_from(chance::below(3)).unwrap() };
-    let sent = SentRequest::new(run, running, keys, hits);
-    let what = format!("decide {} {hits}", names_of(&sent.keys));
-    let call = running.node.limiter().decide(&sent.request, sent.deadline);
-    let response = send(run, running, &what, sent.deadline, call, describe).await;
-    sent.report_decision(run, response);
+    send_decision(run, running, &SentRequest::new(run, running, keys, hits)).await;
 }
 
-pub async fn check(run: &Run, running: &RunningNode, consistency: Consistency) {
+/// Returns whether the request was admitted; `None` without a decision.
+pub(super) async fn send_decision(run: &Run, running: &RunningNode, sent: &SentRequest) -> Option<bool> {
+    let what = format!("decide {} {}", names_of(&sent.keys), sent.request.hits);
+    let call = running.node.limiter().decide(&sent.request, sent.deadline);
+    let response = send(run, running, &what, sent.deadline, call, describe).await;
+    let admitted = response.as_ref().and_then(|it| it.as_ref().ok()).map(|verdict| verdict.admitted);
+    sent.report_decision(run, response);
+    admitted
+}
+
+async fn check(run: &Run, running: &RunningNode, consistency: Consistency) {
     let mut sent = SentRequest::new(run, running, any_keys(), 0);
     if consistency == Consistency::Local {
         // A local read may be stale, so it is not compared with what clients knew before.
         sent.baseline = Baseline::default();
     }
+    send_check(run, running, &sent, consistency).await;
+}
+
+pub(super) async fn send_check(run: &Run, running: &RunningNode, sent: &SentRequest, consistency: Consistency) {
     let what = format!("{consistency:?} check {}", names_of(&sent.keys));
     let call = running.node.limiter().check(&sent.request, consistency, sent.deadline);
     let response = send(run, running, &what, sent.deadline, call, describe).await;
@@ -341,9 +355,8 @@ fn changed_at(running: &RunningNode, policy: &Policy, answered: u64) -> u64 {
     running.node.rules().find(&policy.name).map_or(0, |(_, _, revision, _)| revision.min(answered))
 }
 
-pub async fn change_policy(run: &Run, running: &RunningNode, policy: Policy) {
+pub async fn put_policy(run: &Run, running: &RunningNode, policy: Policy, deadline: Duration) {
     let change = PolicyChange::Put(Owner::Api, vec![policy.clone()]);
-    let deadline = any_deadline();
     let call = running.node.limiter().change_policies(change, deadline);
     let what = format!("change the limit of {} to {}", policy.name.name, policy.limits[0].limit);
     let response = send(run, running, &what, deadline, call, |outcome| format!("{outcome:?}")).await;

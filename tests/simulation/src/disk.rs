@@ -4,7 +4,7 @@
 //! then is it reported. A crash keeps a given number of the queued writes, because a real disk may have written more
 //! than it has reported, and drops the rest. Handles opened before a crash can no longer change anything.
 //!
-//! The disk can also be full for a while, fail a flush, and be restored to an earlier state.
+//! The disk can also be full for a while, stall or fail a flush, and be restored to an earlier state.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -76,6 +76,8 @@ struct DiskState {
     identity: Option<Identity>,
     /// While the disk is full, flushes wait.
     full: bool,
+    /// Flushes wait until the current node is gone.
+    stalled: bool,
     /// Flushes fail until the current node is gone.
     failing: bool,
 }
@@ -136,12 +138,17 @@ impl SimDisk {
         state.queued.clear();
         state.written = state.durable.clone();
         state.epoch += 1;
-        state.failing = false;
+        (state.stalled, state.failing) = (false, false);
     }
 
     /// Makes the disk full, or frees its space again.
     pub fn set_full(&self, full: bool) {
         self.state().full = full;
+    }
+
+    /// Lets no flush of the log complete until the node is gone.
+    pub fn stall_flushes(&self) {
+        self.state().stalled = true;
     }
 
     /// Makes all flushes fail until the node is gone.
@@ -239,9 +246,9 @@ impl Handle {
         }
     }
 
-    /// Waits until the disk has space.
-    async fn wait_for_space(&self) {
-        while self.current_state().is_ok_and(|state| state.full) {
+    /// Waits until the disk has space and does not stall.
+    async fn wait_until_writable(&self) {
+        while self.current_state().is_ok_and(|state| state.full || state.stalled) {
             Sim::sleep(SPACE_POLL_INTERVAL).await;
         }
     }
@@ -286,7 +293,7 @@ impl LogStore for Handle {
         let handle = self.clone();
         Sim::spawn(async move {
             handle.disk.flush_time.pass().await;
-            handle.wait_for_space().await;
+            handle.wait_until_writable().await;
             {
                 // After a crash no flush is reported.
                 let Ok(mut state) = handle.current_state() else { return };

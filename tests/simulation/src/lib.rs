@@ -2,7 +2,7 @@
 //!
 //! [`run`] runs one seed: a [`world`] of nodes on [`host`]s, a [`network`] and [`disk`]s that fail, [`clients`] that
 //! send requests, a [`nemesis`] that injects faults, and [`oracles`] that check the product's guarantees. [`campaign`]
-//! runs many seeds.
+//! runs many seeds. [`scenarios`] replace the random faults with scripts.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
@@ -30,8 +30,8 @@ pub mod network;
 pub mod oracles;
 mod panics;
 mod platform;
-pub mod replays;
 pub mod run;
+pub mod scenarios;
 #[cfg(test)]
 mod storage_suite;
 #[cfg(test)]

@@ -7,6 +7,7 @@ use quorate_limits::DecommissionOutcome;
 use quorate_node::bugs::{self, Bug};
 use quorate_node::platform::Platform as _;
 
+use super::disk::SimDisk;
 use super::run::Run;
 use super::world::World;
 use super::{Sim, chance};
@@ -149,13 +150,18 @@ fn lose_log(run: &Arc<Run>) {
     let disk = run.world().disk(host);
     crash(run, host, move || {
         if bugs::active(Bug::EmptyDiskOldId) {
-            let identity = disk.open().identity.load().unwrap();
-            disk.wipe();
-            if let Some(identity) = identity {
-                disk.open().identity.save(&identity).unwrap();
-            }
+            erase_disk(&disk);
         }
     });
+}
+
+/// Erases the disk of a host that is down. With [`Bug::EmptyDiskOldId`] it keeps the identity.
+pub fn erase_disk(disk: &SimDisk) {
+    let identity = disk.identity().filter(|_| bugs::active(Bug::EmptyDiskOldId));
+    disk.wipe();
+    if let Some(identity) = identity {
+        disk.open().identity.save(&identity).unwrap();
+    }
 }
 
 /// Crashes a host and replaces its disk with an empty one, unless another disk is missing. The host comes back as a new

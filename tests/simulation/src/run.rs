@@ -360,7 +360,7 @@ impl Run {
 
     /// Checks the final state after all clients have stopped. All nodes must reach the same state, and it must agree
     /// with the responses that clients received.
-    async fn check_final_state(&self) {
+    pub async fn check_final_state(&self) {
         let complete = self.world.eventually(REPLACEMENT_TIMEOUT, |_| self.has_all_members().then_some(())).await;
         if complete.is_err() && self.is_passing() {
             let leader = self.world.leader().map(|leader| leader.status());

@@ -71,6 +71,10 @@ impl RunningNode {
         self.host.run_now(|| self.node.status())
     }
 
+    pub fn is_ready(&self) -> bool {
+        self.host.run_now(|| self.node.ready().is_ok())
+    }
+
     /// Awaits `what` on the node's host. Returns `None` if the node crashes first, as a client sees a broken
     /// connection. Waits while the host is paused.
     pub async fn until_crash<T: Send>(&self, what: impl Future<Output = T> + Send) -> Option<T> {
@@ -303,11 +307,20 @@ impl World {
 
     /// Simulates a power loss on a host. Unflushed writes are lost, except for a random number of the first ones.
     pub fn crash(&self, host: usize) -> bool {
+        self.crash_keeping(host, |unflushed| if chance::happens(500) { 0 } else { chance::index(unflushed + 1) })
+    }
+
+    /// Crashes a host, which loses all unflushed writes.
+    pub fn lose_power(&self, host: usize) {
+        self.crash_keeping(host, |_| 0);
+    }
+
+    fn crash_keeping(&self, host: usize, kept_of: impl FnOnce(usize) -> usize) -> bool {
         let Some((running, crash)) = self.hosts()[host].running.take() else { return false };
         self.hosts()[host].expected_stop = None;
         let disk = self.hosts()[host].disk.clone();
         let unflushed = disk.unflushed();
-        let kept = if chance::happens(500) { 0 } else { chance::index(unflushed + 1) };
+        let kept = kept_of(unflushed);
         self.history().record(format_args!("crash {host} with {kept} of {unflushed} unflushed writes kept"));
         self.network.crash(running.incarnation);
         disk.crash(kept);
@@ -316,6 +329,15 @@ impl World {
         running.host.resume();
         Sim::spawn(async move { running.host.run(running.node.stop()).await });
         true
+    }
+
+    /// Cuts all links of a host, in both directions.
+    pub fn cut_off(&self, host: usize) {
+        self.history().record(format_args!("cut off {host}"));
+        for other in (0..self.config.hosts()).filter(|other| *other != host) {
+            self.network.cut(host, other);
+            self.network.cut(other, host);
+        }
     }
 
     /// Pauses a host's processes for `span`. Returns `false` if no node runs there or if it is already paused.

@@ -100,8 +100,8 @@ impl Ledger {
         current.filter(|it| it.charge.counters.contains(&counter)).map(|it| it.charge.hits.unsigned_abs()).sum()
     }
 
-    /// A node has restarted or left, and its clients no longer wait.
-    pub(super) fn node_is_gone(&mut self) {
+    /// A node has restarted, left or stays down, and its clients no longer wait.
+    pub fn node_is_gone(&mut self) {
         self.lock_queues.node_is_gone();
         self.slots.node_is_gone();
     }
