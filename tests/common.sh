@@ -7,14 +7,16 @@ target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 # What tests/tools.sh installs.
 PATH=$target/tools/bin:$PATH
 
+programs=(--bin ratelimiter --bin quorate-operator --bin kubectl-quorate)
+
 # build TARGET…: builds targets such as `--bin ratelimiter`. With `--workspace` each library has the same features
 # whatever is built, so it is compiled once.
 build() { "$cargo" build --locked --workspace "$@"; }
 
-# test_program NAME: builds the node and a test target, and prints the path of the latter. Unlike `cargo test`, it can
+# test_program NAME: builds the programs and a test target, and prints the path of the latter. Unlike `cargo test`, it can
 # be started while another build has locked the target directory.
 test_program() {
-  build --bin ratelimiter --test "$1" --message-format json-render-diagnostics |
+  build "${programs[@]}" --test "$1" --message-format json-render-diagnostics |
     sed -n 's/.*"kind":\["test"\].*"executable":"\([^"]*\)".*/\1/p' | grep .
 }
 

@@ -11,7 +11,7 @@ shift
 export RUSTC_WORKSPACE_WRAPPER="$PWD/tests/fuzz/rustc-with-coverage"
 # A short run would be shorter than the optimization.
 optimization=()
-[[ $amount != *s ]] || optimization=(--config 'profile.dev.package.quorate-node.opt-level=1')
+[[ $amount == *s ]] || optimization=(--profile test)
 build --bin fuzz --features quorate-fuzz/libfuzzer "${optimization[@]}"
 unset RUSTC_WORKSPACE_WRAPPER
 

@@ -3,4 +3,4 @@
 # shellcheck source=common.sh
 source "$(dirname "$0")/common.sh"
 
-build --bin ratelimiter --bin quorate-operator --bin kubectl-quorate
+build "${programs[@]}"

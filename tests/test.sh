@@ -4,7 +4,7 @@
 # shellcheck source=common.sh
 source "$(dirname "$0")/common.sh"
 
-echo "== building the node and the tests of clusters"
+echo "== building the programs and the tests of clusters"
 clusters=$(test_program cluster)
 
 echo "== testing clusters of processes, and building the other tests"
