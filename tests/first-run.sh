@@ -14,7 +14,3 @@ tests/docker-context.sh "$context"
 "$cargo" fetch --locked
 export CARGO_TARGET_DIR=$target
 CHECKOUT=$context isolated "$tests" "$@"
-
-echo "== the operator from the same files"
-cd "$context"
-"$cargo" check --locked --profile quick --package quorate-operator

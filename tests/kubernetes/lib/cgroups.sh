@@ -28,6 +28,9 @@ cgroups_make() {
   local tree
   for tree in $(cgroup_trees); do
     cgroup_prepare "$tree/$lab"
+    # Eight times the usual weight, because `nice` does not make a build give way to processes of another cgroup.
+    [[ ! -e $tree/$lab/cpu.weight ]] || echo 800 >"$tree/$lab/cpu.weight"
+    [[ ! -e $tree/$lab/cpu.shares ]] || echo 8192 >"$tree/$lab/cpu.shares"
     cgroup_prepare "$tree/$lab/$1"
     cgroup_prepare "$tree/$lab/$1/system"
   done

@@ -41,7 +41,7 @@ EOF
     --bind-address="$control_address" --advertise-address="$control_address" --secure-port=6443 \
     --service-cluster-ip-range="$service_range" \
     --authorization-mode=Node,RBAC --enable-admission-plugins=NodeRestriction,OwnerReferencesPermissionEnforcement --allow-privileged=true \
-    --anonymous-auth=false --client-ca-file="$pki/ca.crt" \
+    --enable-priority-and-fairness=false --anonymous-auth=false --client-ca-file="$pki/ca.crt" \
     --tls-cert-file="$pki/api-server.crt" --tls-private-key-file="$pki/api-server.key" \
     --kubelet-certificate-authority="$pki/ca.crt" \
     --kubelet-client-certificate="$pki/kubelet-client.crt" --kubelet-client-key="$pki/kubelet-client.key" \

@@ -58,7 +58,8 @@ machine_daemon() {
   shift 2
   (
     cgroups_enter "$name"
-    exec setsid nsenter --target "$init" --mount --net --pid -- env TMPDIR=/var/lib/tmp "$@"
+    # Go collects garbage less often: CPU time is scarcer here than memory.
+    exec setsid nsenter --target "$init" --mount --net --pid -- env TMPDIR=/var/lib/tmp GOGC=400 "$@"
   ) </dev/null >>"$run/$name/log/$component.log" 2>&1 &
   record "$run/$name/$component.pid" $!
 }

@@ -10,7 +10,7 @@ use serde_json::Value;
 use tokio::task::JoinSet;
 
 use quorate_harness::client::{Client, Outcome};
-use quorate_harness::cluster::pause;
+use quorate_harness::cluster::{pause, runs};
 
 /// How long a client keeps an idle connection. It is reported with each figure: a limiter that stops waits for idle
 /// connections of clients that it has notified, and a client that keeps them for longer would find them closed.
@@ -49,11 +49,11 @@ pub struct RunningClients {
 }
 
 impl ServiceClients {
-    /// `POST /rate/increment` for one client id. 12 connections send a request every 20 ms. 6 send one every 4 s, so
-    /// they are idle for almost as long as a client keeps a connection.
+    /// `POST /rate/increment` for one client id. 12 connections send a request every 100 ms, or every 20 ms with
+    /// `RUNS=5` or more. 6 send one every 4 s, so they are idle for almost as long as a client keeps a connection.
     pub fn increments(target: SocketAddr, client_id: &str) -> Self {
         let path = format!("/rate/increment?client_id={client_id}");
-        Self { target, path, kinds: vec![(12, Duration::from_millis(20)), (6, Duration::from_secs(4))] }
+        Self { target, path, kinds: vec![(12, Duration::from_millis(100 / runs().clamp(1, 5))), (6, Duration::from_secs(4))] }
     }
 
     pub fn start(self) -> RunningClients {

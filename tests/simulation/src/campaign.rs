@@ -67,7 +67,8 @@ impl Campaign {
         self.seeds += 1;
         self.totals.add(&report.totals);
         if report.violation.is_some() {
-            self.failures.push(report.to_string());
+            let large = if report.is_large { " LARGE=1" } else { "" };
+            self.failures.push(format!("{report}\nreplay: make simulate SEEDS=1 FIRST={}{large}", report.seed));
         }
         if let Some(second) = second {
             self.replayed += 1;

@@ -65,8 +65,7 @@ impl fmt::Display for Report {
             writeln!(f, "{event}")?;
         }
         let violation = self.violation.as_deref().unwrap_or("all guarantees hold");
-        writeln!(f, "seed {}: {violation}", self.seed)?;
-        write!(f, "replay: make simulate SEEDS=1 FIRST={}{}", self.seed, if self.is_large { " LARGE=1" } else { "" })
+        write!(f, "seed {}: {violation}", self.seed)
     }
 }
 

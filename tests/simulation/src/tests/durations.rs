@@ -24,6 +24,7 @@ const CLIENTS_PER_HOST: usize = 3;
 
 /// The longest duration that `measure` returns on any seed. All guarantees must hold meanwhile.
 #[track_caller]
+#[expect(clippy::needless_pass_by_value, reason = "every caller writes the closure in place")]
 fn longest(what: &str, measure: impl AsyncFn(&Cluster) -> Duration) -> Duration {
     let config = || with_policy(cluster::config(), COUNTER.kind.policy(1_000_000));
     let mut longest = Duration::ZERO;
@@ -100,7 +101,7 @@ fn policy_changes_under_load_all_nodes_enforce_it_within_1_s() {
         // The acknowledgement comes later, when all leases of the earlier policies have ended.
         let follower = cluster.node(FOLLOWER);
         let change = clients::put_policy(&cluster.run, &follower, Kind::Changing.policy(LIMIT), DEADLINE);
-        under_load(cluster, async { futures::join!(timed(all_enforce), change).0 }).await
+        Box::pin(under_load(cluster, async { futures::join!(timed(all_enforce), change).0 })).await
     });
     assert!(delay < Duration::from_secs(1), "{delay:?}");
 }
