@@ -30,8 +30,7 @@ need_root() {
 isolated() {
   unshare --net --mount --propagation private sh -ec '
     ip link set lo up
-    mkdir -p /run/netns
-    mount -t tmpfs tmpfs /run/netns
+    mount --no-mtab -t tmpfs tmpfs /run
     exec "$@"
   ' isolated "$@"
 }
