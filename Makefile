@@ -1,13 +1,13 @@
 # The commands for developers and CI. `make help` lists them.
 
 CARGO ?= cargo
-# The profile of `make run`.
-run: PROFILE ?= quick
+# The profile of `make run`. PROFILE in the environment is often meant for other programs.
+RUN_PROFILE = $(if $(filter command line,$(origin PROFILE)),$(PROFILE),quick)
 # Seeds of `make simulate`: how many, and the first.
-simulate: SEEDS ?= 500
-simulate: FIRST ?= 0
+SEEDS ?= 500
+FIRST ?= 0
 # The benchmark: rounds over all its rows, and seconds of each row in each round.
-bench: RUNS ?= 5
+RUNS ?= 5
 SECONDS ?= 4
 
 # How long each parser is fuzzed, and which; all of them unless named.
@@ -25,12 +25,12 @@ help: ## List all targets
 
 build: ## Build the optimized node as ./ratelimiter
 	$(CARGO) build --locked --release --package quorate-node
-	install $(TARGET)/release/ratelimiter ratelimiter
+	install "$(TARGET)/release/ratelimiter" ratelimiter
 
 run: ## Build ./ratelimiter quickly and start three nodes on ports 20001 to 20003, with data below ./data
-	$(CARGO) build --locked --profile $(PROFILE) --package quorate-node
-	install $(TARGET)/$(PROFILE:dev=debug)/ratelimiter ratelimiter
-	$(if $(filter release,$(PROFILE)),,@echo "== this build is not optimized; to measure or deploy: make build, or make run PROFILE=release")
+	$(CARGO) build --locked --profile $(RUN_PROFILE) --package quorate-node
+	install "$(TARGET)/$(RUN_PROFILE:dev=debug)/ratelimiter" ratelimiter
+	$(if $(filter release,$(RUN_PROFILE)),,@echo "== this build is not optimized; to measure or deploy: make build, or make run PROFILE=release")
 	./ratelimiter dev
 
 dist: ## Build what a release publishes below target/dist; REGISTRY=host/name is where its images will be

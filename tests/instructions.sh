@@ -23,8 +23,9 @@ for clients in 100 20000; do
   many=$(count 60000 "$clients")
   few=$(count 20000 "$clients")
   now=$(((many - few) / 40000))
+  ((now > 0)) || { echo "more requests took no more instructions: $few, $many" >&2 && exit 1; }
   lines+=("$clients clients: $now")
-  [[ -z ${RECORD:-} ]] || continue
+  [[ ${RECORD:-} != 1 ]] || continue
   before=$(sed -n "s/^$clients clients: //p" "$recorded" | grep -x '[0-9]\+') ||
     { echo "$recorded has no figure for $clients clients; record one with RECORD=1" >&2 && exit 1; }
   echo "figure: instructions per decision, $clients clients: $now (recorded: $before)"
@@ -33,5 +34,5 @@ for clients in 100 20000; do
     result=1
   fi
 done
-[[ -z ${RECORD:-} ]] || printf '%s\n' "${lines[@]}" | tee "$recorded"
+[[ ${RECORD:-} != 1 ]] || printf '%s\n' "${lines[@]}" | tee "$recorded"
 exit "$result"

@@ -283,7 +283,8 @@ pub struct Rollout {
     /// Who replaces the pods.
     #[serde(default)]
     pub strategy: RolloutStrategy,
-    /// The time after which an operation is reported as stalled. It still continues.
+    /// The time after which an operation is reported as stalled. It still continues. If `drainDelay` is set, twice that
+    /// delay is added.
     #[serde(default = "ten_minutes")]
     #[x_kube(validation = Rule::new("duration(self) >= duration('30s') && duration(self) <= duration('24h')")
         .message("is out of bounds; give 30s to 24h"))]

@@ -41,7 +41,9 @@ pub fn status(
     now: &Time,
 ) -> StatusUpdate {
     let operation = plan.operation.map(|in_flight| operation(before, desired, plan, in_flight, now));
-    let deadline = Duration::from_nanos(desired.spec.rollout.progress_deadline.as_nanos());
+    // A member that leaves drains twice: before it is removed, and when its pod stops.
+    let drains = 2 * desired.spec.drain_delay.map_or(0, quorate_api::Duration::as_nanos);
+    let deadline = Duration::from_nanos(desired.spec.rollout.progress_deadline.as_nanos() + drains);
     let elapsed = operation.as_ref().filter(|_| !is_paused(plan.reason.as_str())).map(|operation| {
         // Negative if the clock was set back; it then counts as zero.
         Duration::try_from(now.0.duration_since(operation.started_at.0)).unwrap_or_default()

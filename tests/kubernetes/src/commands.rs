@@ -11,7 +11,7 @@ use serde_json::{Map, json};
 use super::lab::TIMEOUT;
 use super::namespace::TestNamespace;
 use super::objects::{NAMESPACE, OPERATOR};
-use quorate_harness::cluster::eventually;
+use crate::eventually;
 use quorate_harness::files::repository_path;
 
 /// Runs a shell command at the top of the repository, and returns its output.

@@ -16,7 +16,7 @@ use super::audit_log::AuditLog;
 use super::commands::{run_shell, run_tool, scale_operator, try_kubectl, try_run_shell, wait_for_operator};
 use super::namespace::TestNamespace;
 use super::objects::{NAMESPACE, OPERATOR, cluster, policy};
-use quorate_harness::cluster::eventually;
+use crate::eventually;
 use quorate_harness::files::repository_path;
 use quorate_harness::readme::{self, INSTALL};
 

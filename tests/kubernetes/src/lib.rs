@@ -21,6 +21,8 @@
     reason = "only the tests of this repository use this crate"
 )]
 
+use std::time::Duration;
+
 pub mod admin;
 pub mod audit_log;
 pub mod commands;
@@ -31,3 +33,9 @@ pub mod objects;
 pub mod service_clients;
 pub mod stop_at_write;
 pub mod watcher;
+
+/// Polls `probe` until it returns `Ok`, and returns that value. Each poll costs the API server CPU time that the pods need,
+/// so there are only five a second.
+pub async fn eventually<T>(deadline: Duration, what: &str, probe: impl AsyncFnMut() -> Result<T, String>) -> T {
+    quorate_harness::cluster::poll_every(Duration::from_millis(200), deadline, what, probe).await
+}

@@ -13,7 +13,7 @@ use tokio::net::TcpStream;
 
 use super::commands::kubectl;
 use super::objects::{HTTP_PORT, cluster, condition, has_condition};
-use quorate_harness::cluster::eventually;
+use crate::eventually;
 
 /// How long Kubernetes nodes may take to learn the pods of a Service.
 const SERVICE_TIMEOUT: Duration = Duration::from_secs(30);

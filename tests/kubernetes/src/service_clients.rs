@@ -53,7 +53,11 @@ impl ServiceClients {
     /// `RUNS=5` or more. 6 send one every 4 s, so they are idle for almost as long as a client keeps a connection.
     pub fn increments(target: SocketAddr, client_id: &str) -> Self {
         let path = format!("/rate/increment?client_id={client_id}");
-        Self { target, path, kinds: vec![(12, Duration::from_millis(100 / runs().clamp(1, 5))), (6, Duration::from_secs(4))] }
+        Self {
+            target,
+            path,
+            kinds: vec![(12, Duration::from_millis(100 / runs().clamp(1, 5))), (6, Duration::from_secs(4))],
+        }
     }
 
     pub fn start(self) -> RunningClients {

@@ -14,8 +14,9 @@ use serde_json::Value;
 use tokio::task::JoinSet;
 
 use super::namespace::TestNamespace;
+use crate::eventually;
 use quorate_harness::client::Client;
-use quorate_harness::cluster::{eventually, pause};
+use quorate_harness::cluster::pause;
 
 /// The interval between two reads of the members.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);

@@ -3,9 +3,10 @@
 use hyper::{Method, Request};
 use kube::api::DeleteParams;
 use quorate_harness::client::Client;
-use quorate_harness::cluster::{eventually, figure};
+use quorate_harness::cluster::figure;
 use quorate_harness::files::repository_text;
 use quorate_kubernetes_tests::commands::{kubectl, try_kubectl};
+use quorate_kubernetes_tests::eventually;
 use quorate_kubernetes_tests::lab::{Lab, TIMEOUT};
 use quorate_kubernetes_tests::namespace::TestNamespace;
 use quorate_kubernetes_tests::objects::{API_VERSION, policy};

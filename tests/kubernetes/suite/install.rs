@@ -3,10 +3,11 @@
 use std::time::{Duration, Instant};
 
 use k8s_openapi::api::apps::v1::StatefulSet;
-use quorate_harness::cluster::{documented_duration, eventually, figure};
+use quorate_harness::cluster::{documented_duration, figure};
 use quorate_harness::files::{repository_path, target_folder};
 use quorate_harness::readme::{self, INSTALL};
 use quorate_kubernetes_tests::commands::{apply, kubectl, run_shell, try_kubectl, try_run_shell};
+use quorate_kubernetes_tests::eventually;
 use quorate_kubernetes_tests::lab::{HELM_UPGRADE, Lab, TIMEOUT};
 use quorate_kubernetes_tests::namespace::TestNamespace;
 use quorate_kubernetes_tests::objects::{cluster, has_condition};

@@ -7,7 +7,8 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use quorate_harness::client::{Client, Outcome};
-use quorate_harness::cluster::{eventually, figure};
+use quorate_harness::cluster::figure;
+use quorate_kubernetes_tests::eventually;
 use quorate_kubernetes_tests::lab::Lab;
 use quorate_kubernetes_tests::namespace::TestNamespace;
 use quorate_kubernetes_tests::objects::{

@@ -493,7 +493,9 @@ spec:
                 properties:
                   progressDeadline:
                     default: 10m
-                    description: The time after which an operation is reported as stalled. It still continues.
+                    description: |-
+                      The time after which an operation is reported as stalled. It still continues. If `drainDelay` is set, twice that
+                      delay is added.
                     maxLength: 28
                     pattern: ^([0-9]{1,5}(h|m|s|ms)){1,4}$
                     type: string

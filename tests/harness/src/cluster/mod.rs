@@ -50,15 +50,24 @@ pub async fn pause(span: Duration) {
 }
 
 /// Polls `probe` until it returns `Ok`, and returns that value.
-pub async fn eventually<T>(deadline: Duration, what: &str, mut probe: impl AsyncFnMut() -> Result<T, String>) -> T {
+pub async fn eventually<T>(deadline: Duration, what: &str, probe: impl AsyncFnMut() -> Result<T, String>) -> T {
+    poll_every(Duration::from_millis(10), deadline, what, probe).await
+}
+
+/// Like [`eventually`], with another pause between the polls.
+pub async fn poll_every<T>(
+    interval: Duration,
+    deadline: Duration,
+    what: &str,
+    mut probe: impl AsyncFnMut() -> Result<T, String>,
+) -> T {
     let started = Instant::now();
     loop {
         match probe().await {
             Ok(value) => return value,
             Err(reason) => assert!(started.elapsed() < deadline, "not within {deadline:?}: {what}; last: {reason}"),
         }
-        // A long wait polls less often, and leaves the CPU to what it waits for.
-        pause((started.elapsed() / 20).clamp(Duration::from_millis(10), Duration::from_millis(250))).await;
+        pause(interval).await;
     }
 }
 

@@ -1,8 +1,8 @@
 //! What Flux and Argo CD see: the conditions `Reconciling` and `Stalled`, and the result of the guide's health script.
 
-use quorate_harness::cluster::eventually;
 use quorate_harness::files::repository_text;
 use quorate_kubernetes_tests::commands::run_shell;
+use quorate_kubernetes_tests::eventually;
 use quorate_kubernetes_tests::lab::TIMEOUT;
 use quorate_kubernetes_tests::namespace::TestNamespace;
 use quorate_kubernetes_tests::objects::condition;

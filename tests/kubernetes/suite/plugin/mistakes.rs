@@ -1,7 +1,7 @@
 //! Mistakes that users make, and what `kubectl quorate check` says about each.
 
-use quorate_harness::cluster::eventually;
 use quorate_kubernetes_tests::commands::apply;
+use quorate_kubernetes_tests::eventually;
 use quorate_kubernetes_tests::lab::{Lab, TIMEOUT};
 use quorate_kubernetes_tests::namespace::TestNamespace;
 use quorate_kubernetes_tests::objects::{cluster, policy};
