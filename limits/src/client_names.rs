@@ -186,11 +186,11 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::command::Command;
+    use crate::base::time::ClusterTime;
+    use crate::log::command::Command;
+    use crate::log::outcome::Outcome;
     use crate::machine::StateMachine;
-    use crate::outcome::Outcome;
     use crate::testing::World;
-    use crate::time::ClusterTime;
 
     fn create(name: &str, id: u128) -> ClientNameCommand {
         ClientNameCommand::Create { name: name.to_owned(), id: ClientNameId(id) }

@@ -6,7 +6,7 @@ use std::hash::Hasher;
 use serde::{Deserialize, Serialize};
 use siphasher::sip128::SipHasher13;
 
-use crate::time::ClusterTime;
+use crate::base::time::ClusterTime;
 
 /// Number of former members that are remembered, the newest. A node that was away while this many others left is not
 /// notified of its removal.

@@ -5,21 +5,21 @@ use std::sync::Arc;
 
 use siphasher::sip128::{Hasher128, SipHasher13};
 
+use crate::base::feature_level::{RESERVATIONS, STAGED_POLICIES};
+use crate::base::settings::Settings;
+use crate::base::time::ClusterTime;
 use crate::client_names::ClientNames;
-use crate::command::CounterId;
-use crate::counters::Counters;
 use crate::decide::DecisionContext;
-use crate::feature_level::{HOLDS, STAGED_POLICIES};
-use crate::holds::Holds;
 use crate::locks::Locks;
+use crate::log::command::CounterId;
+use crate::log::sessions::Sessions;
 use crate::members::Members;
 use crate::policy::Policy;
-use crate::policy_table::PolicyTable;
-use crate::sessions::Sessions;
-use crate::settings::Settings;
-use crate::slot_queues::SlotQueues;
-use crate::staging::Staging;
-use crate::time::ClusterTime;
+use crate::policy::staging::Staging;
+use crate::tables::counters::Counters;
+use crate::tables::policy_table::PolicyTable;
+use crate::tables::reservation_table::ReservationTable;
+use crate::tables::slot_queues::SlotQueues;
 
 /// The whole replicated state; by default that before the bootstrap. Clones share everything large.
 #[derive(Clone, Debug, Default)]
@@ -35,13 +35,13 @@ pub(crate) struct ReplicatedState {
     pub client_names: ClientNames,
     pub staging: Arc<Staging>,
     pub locks: Locks,
-    pub holds: Holds,
+    pub reservations: ReservationTable,
     pub slot_queues: SlotQueues,
     pub counters: Counters,
 }
 
 impl ReplicatedState {
-    /// Whether the cluster has reached this [feature level](crate::feature_level).
+    /// Whether the cluster has reached this [feature level](crate::base::feature_level).
     pub fn reaches(&self, level: u32) -> bool {
         self.feature_level >= level
     }
@@ -53,9 +53,20 @@ impl ReplicatedState {
 
     pub fn decision_context(&self, now: ClusterTime) -> DecisionContext<'_> {
         let (feature_level, counters_max) = (self.feature_level, self.settings.counters_max);
-        let (table, counters, holds) = (&*self.table, &self.counters, &self.holds);
+        let (table, counters, reservations) = (&*self.table, &self.counters, &self.reservations);
         let (queues, locks, reserve, place) = (&self.slot_queues, &self.locks, None, None);
-        DecisionContext { now, feature_level, table, counters, holds, queues, locks, reserve, place, counters_max }
+        DecisionContext {
+            now,
+            feature_level,
+            table,
+            counters,
+            reservations,
+            queues,
+            locks,
+            reserve,
+            place,
+            counters_max,
+        }
     }
 
     pub fn hash(&self) -> u128 {
@@ -77,9 +88,9 @@ impl ReplicatedState {
         if self.reaches(STAGED_POLICIES) {
             self.staging.hash(&mut hasher);
         }
-        if self.reaches(HOLDS) {
+        if self.reaches(RESERVATIONS) {
             self.locks.hash(&mut hasher);
-            self.holds.hash(&mut hasher);
+            self.reservations.hash(&mut hasher);
             self.slot_queues.hash(&mut hasher);
         }
         hasher.write_u64(self.counters.len());

@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 
 use bytes::Bytes;
-use quorate_limits::{ClusterTime, HoldId, PartOutcome, StateMachine};
+use quorate_limits::{ClusterTime, PartOutcome, ReservationId, StateMachine};
 
 use crate::storage::LogId;
 
@@ -18,7 +18,7 @@ pub enum Step<'a> {
     /// A snapshot replaced the state. It includes the log up to this position, according to the node that created it.
     Installed(Option<LogId>),
     /// A node admitted a request from a lease.
-    Leased { hold: HoldId, hits: u64 },
+    Leased { reservation: ReservationId, hits: u64 },
     /// A leader created a stamp, from the state that it has applied so far.
     Stamped(ClusterTime),
 }

@@ -2,15 +2,15 @@
 
 use proptest::prelude::*;
 
-use crate::algorithm::life_ns;
-use crate::command::{Charge, Command, PolicyChange};
-use crate::feature_level::{LIMIT_STATES_AFTER_REQUEST, SLIDING_SLOTS};
-use crate::outcome::{Decision, LimitState, Outcome};
+use crate::base::feature_level::{LIMIT_STATES_AFTER_REQUEST, SLIDING_BINS};
+use crate::base::settings::Settings;
+use crate::base::time::ClusterTime;
+use crate::log::command::{Charge, Command, PolicyChange};
+use crate::log::outcome::{Decision, LimitState, Outcome};
+use crate::policy::request::GivenLimit;
 use crate::policy::{Algorithm, Enforcement, Limit, Override, Owner, Policy, PolicyOptions};
-use crate::request::GivenLimit;
-use crate::settings::Settings;
+use crate::tables::algorithm::life_ns;
 use crate::testing::{ALGORITHMS, SECOND, World, client, decision, limit, policy, policy_name, request, settings};
-use crate::time::ClusterTime;
 
 fn with_limit(name: &str, hits: u64) -> Policy {
     Policy { limits: vec![limit("minute", Algorithm::FixedWindow, hits, 60 * SECOND)], ..policy(name) }
@@ -80,7 +80,7 @@ fn refund_and_charge_on_one_counter_are_summed() {
 }
 
 /// A request that charges client `a` once with each of these numbers.
-fn charges(hits: &[i64]) -> crate::request::Request {
+fn charges(hits: &[i64]) -> crate::policy::request::Request {
     let paths: Vec<String> = (0..hits.len()).map(|number| number.to_string()).collect();
     let entries: Vec<_> = paths.iter().map(|path| [("client_id", "a"), ("path", path.as_str())]).collect();
     let mut request = request(0, &entries.iter().map(|entries| &entries[..]).collect::<Vec<_>>());
@@ -284,7 +284,7 @@ fn full_share_refuses_new_counters_and_keeps_live_ones() {
 fn sliding_window_that_cannot_grow_merges_its_slots() {
     let limits = vec![limit("minute", Algorithm::SlidingWindow, 5, 60 * SECOND)];
     let mut world = tight(vec![Policy { limits, ..policy("p") }]);
-    world.raise(SLIDING_SLOTS);
+    world.raise(SLIDING_BINS);
     for left in [4, 3, 2, 1, 0] {
         assert_eq!(remaining(&world.pass(SECOND).decision(&client("a", 1))), [left]);
         assert!(world.machine.counters() <= 2);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::command::{Acquire, Acquired, LockCommand, LockEvent, LockName, LockOutcome, OwnerStatus};
 use super::lock::{Holder, Lock, Waiter};
 use super::{LOCK_WAITERS_MAX, LOCKS_BYTES_MAX, Locks, OWNER_LOCKS_MAX, OwnerName, Subject, Tables, UNCONFIRMED_NS};
-use crate::time::ClusterTime;
+use crate::base::time::ClusterTime;
 
 /// Maximum number of locks that end without a request while one entry is applied. The next entry continues.
 const DUE_MAX: usize = 4096;

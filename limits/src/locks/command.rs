@@ -180,7 +180,7 @@ pub struct OwnerStatus {
 
 impl OwnerStatus {
     /// Adds a reservation of the owner: its time, or `None` if it was lost.
-    pub(crate) fn add_hold(&mut self, left_ns: Option<u64>) {
+    pub(crate) fn add_reservation(&mut self, left_ns: Option<u64>) {
         match left_ns {
             None => self.lost += 1,
             Some(left_ns) => {

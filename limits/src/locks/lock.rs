@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::command::{Acquire, LockName};
-use crate::time::ClusterTime;
+use crate::base::time::ClusterTime;
 
 /// How long a client keeps its place in the queue after its request has ended, so that it can ask again.
 const PLACE_KEPT_NS: u64 = 5_000_000_000;

@@ -23,8 +23,8 @@ pub use self::command::{
 use self::lock::{Holder, Lock, Waiter};
 use self::owner::Owner;
 pub(crate) use self::stored::StoredLocks;
-use crate::domain_memory::DomainMemory;
-use crate::time::ClusterTime;
+use crate::base::domain_memory::DomainMemory;
+use crate::base::time::ClusterTime;
 
 /// Maximum memory of all locks, in bytes. One domain may have half of it.
 pub const LOCKS_BYTES_MAX: u64 = 128 << 20;

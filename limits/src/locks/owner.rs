@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::command::LockName;
-use crate::time::ClusterTime;
+use crate::base::time::ClusterTime;
 
 /// How long an owner can find out which locks it has lost.
 const LOSSES_KEPT_NS: u64 = 60_000_000_000;

@@ -10,8 +10,8 @@ use super::command::LockName;
 use super::lock::Lock;
 use super::owner::Losses;
 use super::{Locks, Subject, Tables};
-use crate::codec;
-use crate::time::ClusterTime;
+use crate::base::codec;
+use crate::base::time::ClusterTime;
 
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct StoredLocks {

@@ -1,15 +1,15 @@
 mod properties;
 
 use super::*;
-use crate::command::Command;
-use crate::feature_level::HOLDS;
+use crate::base::feature_level::RESERVATIONS;
+use crate::log::command::Command;
+use crate::log::outcome::Outcome;
 use crate::machine::StateMachine;
-use crate::outcome::Outcome;
 use crate::testing::{SECOND, World};
 
 fn world() -> World {
     let mut world = World::new(vec![]);
-    world.raise(HOLDS);
+    world.raise(RESERVATIONS);
     world
 }
 

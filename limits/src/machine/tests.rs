@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 
 use super::*;
-use crate::algorithm::{self, CounterValue};
-use crate::command::{Charge, Run, SessionId};
-use crate::feature_level::LIMIT_STATES_AFTER_REQUEST;
+use crate::base::feature_level::LIMIT_STATES_AFTER_REQUEST;
+use crate::log::command::{Charge, Run, SessionId};
+use crate::log::outcome::{Decision, LimitState, PolicyOutcome};
+use crate::machine::snapshot::Frozen;
 use crate::members::DecommissionOutcome;
-use crate::outcome::{Decision, LimitState, PolicyOutcome};
 use crate::policy::{Algorithm, Enforcement, Limit, Owner, Policy, PolicyId, PolicyOptions};
-use crate::snapshot::Frozen;
+use crate::tables::algorithm::{self, CounterValue};
 use crate::testing::history::{History, events, policies, requests};
 use crate::testing::{SECOND, SESSION, World, client, decision, limit, members, policy, request, settings};
 

@@ -1,10 +1,10 @@
 //! The cost of a decision is linear in its counters, whatever the outcome.
 
-use crate::command::{Charge, Command, CounterId};
-use crate::outcome::{Decision, Outcome};
+use crate::base::settings::Settings;
+use crate::base::step_count;
+use crate::log::command::{Charge, Command, CounterId};
+use crate::log::outcome::{Decision, Outcome};
 use crate::policy::{Algorithm, Enforcement, Policy};
-use crate::settings::Settings;
-use crate::step_count;
 use crate::testing::{SECOND, World, client, limit, policy};
 
 /// Policies, and charges of each.
@@ -32,10 +32,10 @@ fn many(world: &World, hits: i64, distinct: usize) -> Command {
 }
 
 /// Checks the outcome of a command, and that it takes no more steps than allowed.
-fn cost(world: &mut World, command: Command, holds: impl FnOnce(&Outcome) -> bool) {
+fn cost(world: &mut World, command: Command, reservations: impl FnOnce(&Outcome) -> bool) {
     step_count::take();
     let outcome = world.send(vec![command]).remove(0);
-    assert!(holds(&outcome), "{outcome:?}");
+    assert!(reservations(&outcome), "{outcome:?}");
     let (steps, counters) = (step_count::take(), (POLICIES * CHARGES) as u64);
     assert!(steps <= counters * STEPS_EACH, "{steps} steps for {counters} counters");
 }

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use crate::command::{Command, Part, Run, SessionId};
+use crate::base::settings::Settings;
+use crate::base::time::ClusterTime;
+use crate::log::command::{Command, Part, Run, SessionId};
+use crate::log::outcome::Outcome;
 use crate::machine::StateMachine;
-use crate::outcome::Outcome;
 use crate::policy::{Algorithm, Policy};
-use crate::settings::Settings;
 use crate::testing::{SECOND, World, client, limit, policy, settings};
-use crate::time::ClusterTime;
 
 const MILLISECOND: u64 = SECOND / 1000;
 

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use proptest::prelude::*;
 
 use super::{ALGORITHMS, SECOND, SESSION, World, descriptor, limit, policy, policy_name, settings};
+use crate::base::settings::Settings;
 use crate::client_names::{ClientNameCommand, ClientNameId};
-use crate::command::{Batch, Command, Part, PolicyChange, Run, SessionId};
+use crate::log::command::{Batch, Command, Part, PolicyChange, Run, SessionId};
+use crate::policy::request::Request;
 use crate::policy::{Algorithm, Enforcement, KeyMatch, Owner, Policy, ValueMatch};
-use crate::request::Request;
-use crate::settings::Settings;
 
 /// What happens to a cluster.
 #[derive(Clone, Debug)]

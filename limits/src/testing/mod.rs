@@ -7,13 +7,13 @@ pub mod history;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::command::{Batch, Command, Part, PolicyChange, Run, Sequence, SessionId};
+use crate::base::settings::Settings;
+use crate::base::time::ClusterTime;
+use crate::log::command::{Batch, Command, Part, PolicyChange, Run, Sequence, SessionId};
+use crate::log::outcome::{Decision, Outcome, PartOutcome, PolicyOutcome};
 use crate::machine::StateMachine;
-use crate::outcome::{Decision, Outcome, PartOutcome, PolicyOutcome};
+use crate::policy::request::{Descriptor, Request};
 use crate::policy::{Algorithm, Enforcement, Limit, OnUnavailable, Owner, Policy, PolicyName, PolicyOptions};
-use crate::request::{Descriptor, Request};
-use crate::settings::Settings;
-use crate::time::ClusterTime;
 
 pub const SECOND: u64 = 1_000_000_000;
 pub const SESSION: SessionId = SessionId(0xfeed);

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use openraft_rt::{AsyncRuntime, Instant as _, Select2};
-use quorate_limits::feature_level::{HOLDS, NUMBERED_SESSIONS};
+use quorate_limits::feature_level::{NUMBERED_SESSIONS, RESERVATIONS};
 use quorate_limits::{
     DecommissionOutcome, EncodedCommands, EncodedPart, Outcome, Part, PartOutcome, SessionId, StateMachine,
     decode_outcomes,
@@ -172,7 +172,7 @@ impl<P: Platform> Courier<P> {
                     return Some(self.queue.submit(part).await);
                 }
                 // Older nodes do not know the message with a span.
-                let answer = match Span::current().filter(|_| self.consensus.state().has_reached(HOLDS)) {
+                let answer = match Span::current().filter(|_| self.consensus.state().has_reached(RESERVATIONS)) {
                     Some(span) => {
                         self.call(leader, Kind::TracedForward, &with_trace(span.to_remote(), part.as_bytes())).await?
                     }

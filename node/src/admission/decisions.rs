@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use openraft_rt::Instant as _;
 use quorate_limits::{
-    Charge, Command, Decision, EncodedCommands, Enforcement, HoldId, LimitState, Matched, OnUnavailable, Outcome,
-    Request, Rules, SmallVec, TooLarge,
+    Charge, Command, Decision, EncodedCommands, Enforcement, LimitState, Matched, OnUnavailable, Outcome, Request,
+    ReservationId, Rules, SmallVec, TooLarge,
 };
 
 use super::freshness::FORGOTTEN;
@@ -225,7 +225,8 @@ impl<P: Platform> Limiter<P> {
         let admitted = matched.is_leased.then(|| self.leases.admit(matched, || lease_id::<P>(rules, request)))??;
         #[cfg(feature = "testing")]
         self.consensus.state().read(|state| {
-            let step = crate::probe::Step::Leased { hold: admitted.0, hits: matched.charges[0].hits.unsigned_abs() };
+            let step =
+                crate::probe::Step::Leased { reservation: admitted.0, hits: matched.charges[0].hits.unsigned_abs() };
             crate::probe::show(&step, state);
         });
         Some(admitted.1)
@@ -342,8 +343,8 @@ impl<P: Platform> Limiter<P> {
     }
 }
 
-fn lease_id<P: Platform>(rules: &Rules, request: &Request) -> HoldId {
-    HoldId(rules.id_in(&request.domain, P::random()))
+fn lease_id<P: Platform>(rules: &Rules, request: &Request) -> ReservationId {
+    ReservationId(rules.id_in(&request.domain, P::random()))
 }
 
 fn gives_back(action: Action, matched: &Matched) -> bool {

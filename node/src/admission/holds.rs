@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use futures::future;
 use openraft_rt::Instant as _;
-use quorate_limits::feature_level::HOLDS;
+use quorate_limits::feature_level::RESERVATIONS;
 use quorate_limits::{
-    Attempt, Attempted, Command, Decision, EncodedCommands, HoldCommand, HoldId, HoldOutcome, LiveHold, Matched,
-    Outcome, Request, RequestKey, Reserve, Rules, SmallVec, TooLarge,
+    Attempt, Attempted, Command, Decision, EncodedCommands, LiveHold, Matched, Outcome, Request, RequestKey,
+    ReservationCommand, ReservationId, ReservationOutcome, Reserve, Rules, SmallVec, TooLarge,
 };
 
 use super::decisions::{RECALL_PAUSE, unavailable};
@@ -45,7 +45,7 @@ pub struct AttemptVerdict {
     /// The hits that were charged.
     pub hits: i64,
     /// The reservation, and its time from the moment at which the client sent the request.
-    pub hold: Option<(HoldId, Duration)>,
+    pub hold: Option<(ReservationId, Duration)>,
     is_queued: bool,
 }
 
@@ -57,9 +57,9 @@ struct Sending<P: Platform> {
 
 impl<P: Platform> Limiter<P> {
     /// Up to `max` reservations that are in force as far as this node knows, from the next one that ends.
-    pub fn live_holds(&self, max: usize) -> Vec<LiveHold> {
+    pub fn live_reservations(&self, max: usize) -> Vec<LiveHold> {
         let now = self.consensus.clock().now();
-        self.consensus.state().read(|state| state.live_holds(now, max))
+        self.consensus.state().read(|state| state.live_reservations(now, max))
     }
 
     /// Decides a request with options. The inner error is an outcome that is no verdict.
@@ -72,7 +72,7 @@ impl<P: Platform> Limiter<P> {
         request: &Request,
         options: AttemptOptions,
         deadline: Duration,
-    ) -> Result<Result<AttemptVerdict, HoldOutcome>, Unavailable> {
+    ) -> Result<Result<AttemptVerdict, ReservationOutcome>, Unavailable> {
         let answer = self.attempt_until_decided(request, options, deadline).await;
         if let Ok(Ok(AttemptVerdict { verdict, .. })) = &answer {
             verdict.note(&self.usage, request);
@@ -85,18 +85,18 @@ impl<P: Platform> Limiter<P> {
         request: &Request,
         options: AttemptOptions,
         deadline: Duration,
-    ) -> Result<Result<AttemptVerdict, HoldOutcome>, Unavailable> {
+    ) -> Result<Result<AttemptVerdict, ReservationOutcome>, Unavailable> {
         let rules = self.consensus.state().rules();
         self.check_joined(&rules)?;
-        if !self.reaches(HOLDS).await {
-            return Ok(Err(HoldOutcome::NotYet));
+        if !self.reaches(RESERVATIONS).await {
+            return Ok(Err(ReservationOutcome::NotYet));
         }
         let AttemptOptions { is_partial: partial, key, reservation } = options;
         let wait = reservation.as_ref().map_or(Duration::ZERO, |reservation| reservation.wait);
         let owner = reservation.as_ref().and_then(|reservation| reservation.owner.clone());
         let until = P::now() + wait;
         let reserve = reservation.map(|Reservation { ttl, slots, .. }| {
-            let hold = HoldId(rules.id_in(&request.domain, P::random()));
+            let hold = ReservationId(rules.id_in(&request.domain, P::random()));
             Reserve { hold, ttl_ns: nanos(ttl), slots, wait_ns: nanos(wait) }
         });
         let attempt = Attempt { revision: 0, charges: SmallVec::new(), partial, key, reserve, owner };
@@ -152,7 +152,7 @@ impl<P: Platform> Limiter<P> {
         request: &Request,
         sending: &mut Sending<P>,
         deadline: Duration,
-    ) -> Result<Result<AttemptVerdict, HoldOutcome>, Unavailable> {
+    ) -> Result<Result<AttemptVerdict, ReservationOutcome>, Unavailable> {
         let until = P::now() + deadline;
         let mut rules = self.consensus.state().rules();
         loop {
@@ -189,9 +189,10 @@ impl<P: Platform> Limiter<P> {
         &self,
         sending: &mut Sending<P>,
         until: Instant<P>,
-    ) -> Result<Option<Result<Attempted, HoldOutcome>>, UnavailableReason> {
-        let commands =
-            EncodedCommands::from_iter([Command::Hold(HoldCommand::Attempt(Box::new(sending.attempt.clone())))]);
+    ) -> Result<Option<Result<Attempted, ReservationOutcome>>, UnavailableReason> {
+        let commands = EncodedCommands::from_iter([Command::Reservation(ReservationCommand::Attempt(Box::new(
+            sending.attempt.clone(),
+        )))]);
         if commands.bytes() > REQUEST_BYTES_MAX {
             return Err(UnavailableReason::TooLarge(TooLarge { bytes: commands.bytes(), max: REQUEST_BYTES_MAX }));
         }
@@ -211,8 +212,8 @@ impl<P: Platform> Limiter<P> {
                 self.freshness.forget();
             }
             return match outcome {
-                Some(Outcome::Hold(HoldOutcome::Attempted(attempted))) => Ok(Some(Ok(attempted))),
-                Some(Outcome::Hold(outcome)) => Ok(Some(Err(outcome))),
+                Some(Outcome::Reservation(ReservationOutcome::Attempted(attempted))) => Ok(Some(Ok(attempted))),
+                Some(Outcome::Reservation(outcome)) => Ok(Some(Err(outcome))),
                 Some(Outcome::Rematch) => Ok(None),
                 Some(Outcome::Recalled(_)) if gives_back || P::now() < recalled_until => {
                     P::sleep(RECALL_PAUSE).await;
@@ -231,13 +232,17 @@ impl<P: Platform> Limiter<P> {
     ///
     /// # Errors
     /// When it is not known within `deadline` whether it took effect. The same command again has the same result.
-    pub async fn change_hold(&self, command: HoldCommand, deadline: Duration) -> Result<HoldOutcome, Unavailable> {
+    pub async fn change_hold(
+        &self,
+        command: ReservationCommand,
+        deadline: Duration,
+    ) -> Result<ReservationOutcome, Unavailable> {
         self.check_joined(&self.consensus.state().rules())?;
-        if !self.reaches(HOLDS).await {
-            return Ok(HoldOutcome::NotYet);
+        if !self.reaches(RESERVATIONS).await {
+            return Ok(ReservationOutcome::NotYet);
         }
-        let outbox = if matches!(command, HoldCommand::Find(_)) { &self.reads } else { &self.commits };
-        Ok(self.one(outbox, "about a reservation", Command::Hold(command), P::now() + deadline).await?)
+        let outbox = if matches!(command, ReservationCommand::Find(_)) { &self.reads } else { &self.commits };
+        Ok(self.one(outbox, "about a reservation", Command::Reservation(command), P::now() + deadline).await?)
     }
 }
 

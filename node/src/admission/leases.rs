@@ -12,8 +12,8 @@ use openraft_rt::Instant as _;
 use parking_lot::{Mutex, MutexGuard};
 use quorate_limits::leases::{LEASE_NS_MAX, lease_ns};
 use quorate_limits::{
-    Charge, Command, CounterId, Decision, HoldCommand, HoldId, HoldOutcome, Leased, LimitState, Matched, Outcome,
-    Rules, SmallVec,
+    Charge, Command, CounterId, Decision, Leased, LimitState, Matched, Outcome, ReservationCommand, ReservationId,
+    ReservationOutcome, Rules, SmallVec,
 };
 use tokio::sync::Notify;
 
@@ -89,7 +89,7 @@ struct Entry<P: Platform> {
     charges: SmallVec<[Charge; 1]>,
     lease: Option<Lease<P>>,
     /// The lease that is being taken.
-    taking: Option<HoldId>,
+    taking: Option<ReservationId>,
     /// The demand since this time.
     since: Instant<P>,
     requests: u32,
@@ -100,7 +100,7 @@ struct Entry<P: Platform> {
 }
 
 struct Lease<P: Platform> {
-    id: HoldId,
+    id: ReservationId,
     hits: u64,
     used: u64,
     taken: Instant<P>,
@@ -134,7 +134,7 @@ impl<P: Platform> Lease<P> {
     }
 
     fn to_return(&self) -> Command {
-        HoldCommand::ReturnLease { hold: self.id, used: self.used }.into()
+        ReservationCommand::ReturnLease { reservation: self.id, used: self.used }.into()
     }
 }
 
@@ -223,7 +223,11 @@ impl<P: Platform> Leases<P> {
     }
 
     /// Admits a request if a lease covers it. `new_id` generates the id of the next lease.
-    pub fn admit(&self, matched: &Matched, new_id: impl FnOnce() -> HoldId) -> Option<(HoldId, Decision)> {
+    pub fn admit(
+        &self,
+        matched: &Matched,
+        new_id: impl FnOnce() -> ReservationId,
+    ) -> Option<(ReservationId, Decision)> {
         let key = key_of(&matched.charges);
         let mut entries = self.shard(key);
         let entry = entries.get_mut(&key).filter(|entry| entry.is_of(matched))?;
@@ -236,7 +240,7 @@ impl<P: Platform> Leases<P> {
 
     /// Notes a request that the cluster has admitted. Denied ones are no demand: they would take quota that nobody uses,
     /// and cause log entries.
-    pub fn note_admitted(&self, rules: &Rules, matched: &Matched, new_id: impl FnOnce() -> HoldId) {
+    pub fn note_admitted(&self, rules: &Rules, matched: &Matched, new_id: impl FnOnce() -> ReservationId) {
         let mut limits = matched.charges.iter().flat_map(|charge| rules.limits(charge));
         if counters_of(&matched.charges).count() > COUNTERS_MAX || limits.any(|limit| lease_ns(limit).is_none()) {
             return;
@@ -263,16 +267,16 @@ impl<P: Platform> Leases<P> {
     }
 
     /// Asks for the next lease when it is time.
-    fn note_demand(&self, key: u128, entry: &mut Entry<P>, hits: u64, new_id: impl FnOnce() -> HoldId) {
+    fn note_demand(&self, key: u128, entry: &mut Entry<P>, hits: u64, new_id: impl FnOnce() -> ReservationId) {
         let now = P::now();
         entry.note_request(hits, now);
         if entry.needs_lease(now) && self.may_hold(entry) {
             let wanted = i64::try_from(entry.wanted(now)).unwrap_or(i64::MAX);
-            let hold = new_id();
-            entry.taking = Some(hold);
+            let reservation = new_id();
+            entry.taking = Some(reservation);
             entry.restart_demand(now);
             let charges = entry.charges.iter().map(|charge| Charge { hits: wanted, ..charge.clone() }).collect();
-            let request = quorate_limits::Lease { hold, revision: entry.revision, charges };
+            let request = quorate_limits::Lease { reservation, revision: entry.revision, charges };
             self.next.lock().taken.push((key, request));
             self.changed.notify_waiters();
         }
@@ -358,33 +362,36 @@ impl<P: Platform> Leases<P> {
 
     async fn take(self: Arc<Self>, taken: Vec<(u128, quorate_limits::Lease)>) {
         let (sent, suspended) = (P::now(), P::suspended());
-        let requests = taken.iter().map(|(_, request)| HoldCommand::Lease(Box::new(request.clone())).into());
+        let requests = taken.iter().map(|(_, request)| ReservationCommand::Lease(Box::new(request.clone())).into());
         let outcomes = self.commits.submit(requests.collect(), sent + SECOND).await;
         #[cfg(feature = "testing")]
         let sent = if crate::bugs::active(crate::bugs::Bug::LeaseFromReceipt) { P::now() } else { sent };
         let Ok(outcomes) = outcomes else {
             for (key, request) in taken {
                 // The node may have got it, but uses nothing of it.
-                self.next.lock().returned.push(HoldCommand::ReturnLease { hold: request.hold, used: 0 }.into());
-                self.took(key, request.hold, None);
+                self.next
+                    .lock()
+                    .returned
+                    .push(ReservationCommand::ReturnLease { reservation: request.reservation, used: 0 }.into());
+                self.took(key, request.reservation, None);
             }
             return;
         };
         for ((key, request), outcome) in taken.into_iter().zip(outcomes) {
             let lease = match outcome {
-                Outcome::Hold(HoldOutcome::Leased(leased)) if leased.hits > 0 => {
-                    Some(Lease::new(request.hold, leased, sent, suspended))
+                Outcome::Reservation(ReservationOutcome::Leased(leased)) if leased.hits > 0 => {
+                    Some(Lease::new(request.reservation, leased, sent, suspended))
                 }
                 _ => None,
             };
-            self.took(key, request.hold, lease);
+            self.took(key, request.reservation, lease);
         }
     }
 
     /// Uses a lease from now on, and returns the previous one.
-    fn took(&self, key: u128, hold: HoldId, taken: Option<Lease<P>>) {
+    fn took(&self, key: u128, reservation: ReservationId, taken: Option<Lease<P>>) {
         let mut entries = self.shard(key);
-        let Some(entry) = entries.get_mut(&key).filter(|entry| entry.taking == Some(hold)) else {
+        let Some(entry) = entries.get_mut(&key).filter(|entry| entry.taking == Some(reservation)) else {
             return self.give_back(taken);
         };
         entry.taking = None;
@@ -434,7 +441,7 @@ impl<P: Platform> Leases<P> {
 
 impl<P: Platform> Lease<P> {
     /// A lease that was requested at `sent`. The cluster counts its time from a later moment.
-    fn new(id: HoldId, leased: Leased, sent: Instant<P>, suspended: Duration) -> Self {
+    fn new(id: ReservationId, leased: Leased, sent: Instant<P>, suspended: Duration) -> Self {
         let (part, whole) = USABLE;
         #[cfg(feature = "testing")]
         let part = if crate::bugs::active(crate::bugs::Bug::LeaseWithoutMargin) { whole } else { part };

@@ -145,7 +145,7 @@ struct Observer<P: Platform> {
 impl<P: Platform> StateObserver for Observer<P> {
     fn changed(&self, changes: Changes) {
         self.leases.recall(&changes.recalled_leases);
-        self.waiters.changed(changes.locks, &changes.called_holds);
+        self.waiters.changed(changes.locks, &changes.called_waiters);
     }
 
     fn replaced(&self, machine: &StateMachine) {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft_rt::Instant as _;
-use quorate_limits::feature_level::HOLDS;
+use quorate_limits::feature_level::RESERVATIONS;
 use quorate_limits::{
     Acquire, Command, EncodedCommands, LockCommand, LockName, LockOutcome, LockQuery, LockStatus, UNCONFIRMED_NS, Wait,
 };
@@ -57,7 +57,7 @@ impl<P: Platform> Limiter<P> {
         outbox: &Arc<Outbox<P>>,
         command: LockCommand,
     ) -> Result<LockOutcome, UnavailableReason> {
-        if !self.reaches(HOLDS).await {
+        if !self.reaches(RESERVATIONS).await {
             return Ok(LockOutcome::NotYet);
         }
         self.one(outbox, "about a lock", Command::Lock(command), P::now() + LOCK_DEADLINE).await
@@ -69,7 +69,7 @@ impl<P: Platform> Limiter<P> {
     /// When it is not known whether the client has got the lock. The same request again answers that.
     pub async fn acquire_lock(&self, mut acquire: Acquire, wait: Duration) -> Result<LockOutcome, Unavailable> {
         self.check_joined(&self.consensus.state().rules())?;
-        if !self.reaches(HOLDS).await {
+        if !self.reaches(RESERVATIONS).await {
             return Ok(LockOutcome::NotYet);
         }
         let sent = P::now();

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use quorate_limits::{Acquired, HoldId, LockEvent, LockName, StateMachine};
+use quorate_limits::{Acquired, LockEvent, LockName, ReservationId, StateMachine};
 use tokio::sync::{Notify, oneshot};
 
 use crate::platform::wait_until;
@@ -21,7 +21,7 @@ struct Waiting {
     /// Requests for a lock, by their random number.
     asks: BTreeMap<u64, Ask>,
     /// Requests for reservations that wait for slots.
-    calls: BTreeMap<HoldId, Arc<Notify>>,
+    calls: BTreeMap<ReservationId, Arc<Notify>>,
     /// Those who want to know when a lock changes, each under a number of its own.
     watches: BTreeMap<(LockName, u64), Arc<Notify>>,
     last_watch: u64,
@@ -73,15 +73,15 @@ impl Waiters {
 
     /// Notifies when a request can have its slots, or when nobody can wait here any more. Call
     /// [`forget_call`](Self::forget_call) at the end.
-    pub fn call(&self, hold: HoldId) -> Arc<Notify> {
+    pub fn call(&self, reservation: ReservationId) -> Arc<Notify> {
         let called = Arc::new(Notify::new());
-        self.waiting.lock().calls.insert(hold, Arc::clone(&called));
+        self.waiting.lock().calls.insert(reservation, Arc::clone(&called));
         self.began.notify_waiters();
         called
     }
 
-    pub fn forget_call(&self, hold: HoldId) {
-        self.waiting.lock().calls.remove(&hold);
+    pub fn forget_call(&self, reservation: ReservationId) {
+        self.waiting.lock().calls.remove(&reservation);
     }
 
     /// Ends all waits, now and from now on. Clients can continue at another node, and keep their places.
@@ -129,12 +129,12 @@ impl Drop for LockWatch {
 
 impl Waiters {
     /// A batch has changed these locks, and these requests can have their slots.
-    pub fn changed(&self, locks: Vec<LockEvent>, called: &[HoldId]) {
+    pub fn changed(&self, locks: Vec<LockEvent>, called: &[ReservationId]) {
         if locks.is_empty() && called.is_empty() {
             return;
         }
         let mut waiting = self.waiting.lock();
-        called.iter().filter_map(|hold| waiting.calls.get(hold)).for_each(|called| called.notify_one());
+        called.iter().filter_map(|reservation| waiting.calls.get(reservation)).for_each(|called| called.notify_one());
         for LockEvent { lock, granted } in locks {
             if let Some((ask, acquired)) = granted
                 && let Some(ask) = waiting.asks.remove(&ask)

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_limits::{Command, EncodedCommands, HoldCommand, HoldId, LockCommand, LockName, Outcome};
+use quorate_limits::{Command, EncodedCommands, LockCommand, LockName, Outcome, ReservationCommand, ReservationId};
 use tokio::sync::oneshot;
 
 use super::outbox::Outbox;
@@ -25,9 +25,9 @@ pub(super) enum Ask {
         lock: LockName,
         ask: u64,
     },
-    /// See [`HoldCommand::GiveUp`].
+    /// See [`ReservationCommand::GiveUp`].
     Slots {
-        hold: HoldId,
+        reservation: ReservationId,
         place: u128,
     },
 }
@@ -36,7 +36,9 @@ impl Ask {
     fn give_up(&self) -> Command {
         match self {
             Self::Lock { lock, ask } => Command::Lock(LockCommand::GiveUp { lock: lock.clone(), ask: *ask }),
-            Self::Slots { hold, place } => Command::Hold(HoldCommand::GiveUp { hold: *hold, place: *place }),
+            Self::Slots { reservation, place } => {
+                Command::Reservation(ReservationCommand::GiveUp { reservation: *reservation, place: *place })
+            }
         }
     }
 }
@@ -53,7 +55,7 @@ impl<P: Platform> Drop for WaitingClient<P> {
     fn drop(&mut self) {
         match &self.ask {
             Ask::Lock { ask, .. } => self.waiters.forget(*ask),
-            Ask::Slots { hold, .. } => self.waiters.forget_call(*hold),
+            Ask::Slots { reservation, .. } => self.waiters.forget_call(*reservation),
         }
         if self.gives_up {
             submit(&self.commits, self.ask.give_up());

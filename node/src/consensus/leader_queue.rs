@@ -225,7 +225,7 @@ impl<P: Platform> LeaderQueue<P> {
         if P::now().saturating_duration_since(used) < QUIET_AFTER {
             return TICK;
         }
-        let is_quiet = |machine: &StateMachine| machine.holds() == 0 && machine.counters() <= QUIET_COUNTERS;
+        let is_quiet = |machine: &StateMachine| machine.reservations() == 0 && machine.counters() <= QUIET_COUNTERS;
         // A large entry is applied for a second. This must not wait for it.
         if self.consensus.state().try_read(is_quiet).unwrap_or(true) { QUIET_TICK } else { TICK }
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use parking_lot::{Mutex, MutexGuard};
 use quorate_limits::leases::LEASE_NS_MAX;
-use quorate_limits::{ClusterTime, CounterId, HoldId, LockEvent, Rules, Run, StateMachine};
+use quorate_limits::{ClusterTime, CounterId, LockEvent, ReservationId, Rules, Run, StateMachine};
 use tokio::sync::Notify;
 
 use crate::platform::{long_work, wait_until};
@@ -22,7 +22,7 @@ pub struct Changes {
     /// Locks that have changed.
     pub locks: Vec<LockEvent>,
     /// Waiting requests that can have their slots.
-    pub called_holds: Vec<HoldId>,
+    pub called_waiters: Vec<ReservationId>,
     /// Counters whose leases must be returned.
     pub recalled_leases: Vec<CounterId>,
 }
@@ -180,7 +180,7 @@ impl State {
         self.next_awaited.store(next, Ordering::Relaxed);
         let changes = Changes {
             locks: machine.take_lock_events(),
-            called_holds: machine.take_called_holds(),
+            called_waiters: machine.take_called_waiters(),
             recalled_leases: machine.take_recalled_leases(),
         };
         if !Arc::ptr_eq(&self.runs.load(), machine.runs()) {

@@ -59,7 +59,7 @@ impl<P: Platform> Node<P> {
             ready: self.ready().is_ok(),
             counters: self.consensus.state().read(StateMachine::counters),
             locks: self.consensus.state().read(StateMachine::locks),
-            holds: self.consensus.state().read(StateMachine::holds),
+            holds: self.consensus.state().read(StateMachine::reservations),
             slots_in_use: self.consensus.state().read(|state| state.slots_by_limit(now)),
             waiting_for_locks,
             waiting_for_slots,

@@ -2,7 +2,7 @@
 
 use futures::future::join_all;
 use quorate_limits::PolicyName;
-use quorate_limits::feature_level::HOLDS;
+use quorate_limits::feature_level::RESERVATIONS;
 
 use super::Node;
 use super::status::SURVEY_TIMEOUT;
@@ -27,7 +27,7 @@ impl<P: Platform> Node<P> {
         let members = self.consensus.view().membership.members;
         let others = members.keys().filter(|id| **id != link.me());
         // Older nodes do not know the request.
-        let knows = self.consensus.state().has_reached(HOLDS);
+        let knows = self.consensus.state().has_reached(RESERVATIONS);
         let asked = others.filter(|_| knows).map(|id| link.usage_of(*id, policy, SURVEY_TIMEOUT));
         let mut usage = self.limiter.usage(policy);
         let mut spans = vec![usage.span];

@@ -39,7 +39,7 @@ pub enum Kind {
     Status = 10,
     /// A notice to a node that its disk is stale.
     StaleDisk = 11,
-    /// What clients have used. Needs [`HOLDS`](quorate_limits::feature_level::HOLDS).
+    /// What clients have used. Needs [`RESERVATIONS`](quorate_limits::feature_level::RESERVATIONS).
     Usage = 12,
     /// [`Self::Forward`] for a request that is traced: a span, and the part. Needs the same feature level.
     TracedForward = 13,

@@ -127,7 +127,7 @@ fn new_state_machine(algorithm: Algorithm) -> StateMachine {
     let change = Command::ChangePolicies(put);
     let put = Part::Commands { session: SessionId(1), sequence: 1, commands: Arc::new(vec![change]) };
     let session = Part::OpenSession { node: 2, run: Run { boot: 1, name: 2 }, session: SESSION };
-    let parts = vec![open, put, session, Part::RaiseFeatureLevel(quorate_limits::feature_level::SLIDING_SLOTS)];
+    let parts = vec![open, put, session, Part::RaiseFeatureLevel(quorate_limits::feature_level::SLIDING_BINS)];
     state.apply(&Batch { stamp: ClusterTime(1_000_000_000), parts });
     state
 }

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::{env, fs};
 
-use quorate_limits::feature_level::SLIDING_SLOTS;
+use quorate_limits::feature_level::SLIDING_BINS;
 use quorate_limits::{
     Algorithm, Batch, ClientNameCommand, ClientNameId, ClusterTime, Command, EncodedCommands, Owner, Part,
     PolicyChange, Request, Settings, StateMachine, encode_outcomes,
@@ -62,7 +62,7 @@ fn history() -> (Vec<Batch>, StateMachine) {
 /// A state of feature level 2, with a sliding window in several slots.
 fn slots() -> StateMachine {
     let mut state = history().1;
-    let raise = Batch { stamp: ClusterTime::default(), parts: vec![Part::RaiseFeatureLevel(SLIDING_SLOTS)] };
+    let raise = Batch { stamp: ClusterTime::default(), parts: vec![Part::RaiseFeatureLevel(SLIDING_BINS)] };
     state.apply(&raise);
     for sequence in 6..9 {
         let matched = state.rules().match_request(&Request { hits: 1, ..Request::of_client("client-7") });

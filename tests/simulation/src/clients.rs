@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_limits::{
-    ClientNameOutcome, CounterId, HoldCommand, HoldOutcome, Owner, Policy, PolicyChange, PolicyOutcome, Request,
+    ClientNameOutcome, CounterId, Owner, Policy, PolicyChange, PolicyOutcome, Request, ReservationCommand,
+    ReservationOutcome,
 };
 use quorate_node::admission::{AttemptOptions, AttemptVerdict, Consistency, Reservation, Unavailable, Verdict};
 use quorate_node::platform::Platform as _;
@@ -277,7 +278,7 @@ async fn reserve(run: &Run, running: &RunningNode) {
                 break;
             }
             // An earlier request was admitted, and its reservation has ended.
-            Some(Ok(Err(HoldOutcome::Ended))) => break,
+            Some(Ok(Err(ReservationOutcome::Ended))) => break,
             // Nothing was sent to the cluster.
             Some(Ok(Err(_))) => return,
             // It may have been denied, which is not kept.
@@ -286,19 +287,20 @@ async fn reserve(run: &Run, running: &RunningNode) {
         let Some(next) = any_running(run) else { break };
         running = next;
     }
-    let Some(AttemptVerdict { verdict, hold, .. }) = verdict else {
+    let Some(AttemptVerdict { verdict, reservation, .. }) = verdict else {
         return run.witness().record_unknown(&sent.counters, hits);
     };
     let status = |(key, counter): (&Key, &CounterId)| CounterStatus { key: *key, counter: *counter, remaining: 0 };
     let statuses: Vec<_> = sent.keys.iter().zip(&sent.counters).map(status).collect();
     let decision = (hits, verdict.admitted, verdict.revision);
     run.verify(|witness, ledger| witness.decided(ledger, &sent.baseline, &statuses, decision));
-    let Some((hold, _)) = hold else { return };
+    let Some((reservation, _)) = reservation else { return };
     Sim::sleep(chance::millis(0, if chance::happens(500) { 600 } else { 3000 })).await;
     let used = chance::below(hits.unsigned_abs() + 2);
     for _ in 0..TRIES {
         let Some(running) = any_running(run) else { return };
-        let call = running.node.limiter().change_hold(HoldCommand::Settle { hold, hits: used }, sent.deadline);
+        let call =
+            running.node.limiter().change_hold(ReservationCommand::Settle { reservation, hits: used }, sent.deadline);
         let what = format!("settle {id} with {used}");
         if let Some(Ok(_)) = send(run, &running, &what, sent.deadline, call, |answer| format!("{answer:?}")).await {
             return;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft_rt::Instant as _;
-use quorate_limits::{Acquire, HoldCommand, LockCommand, LockName, LockOutcome};
+use quorate_limits::{Acquire, LockCommand, LockName, LockOutcome, ReservationCommand};
 use quorate_node::admission::{AttemptOptions, AttemptVerdict, Reservation};
 use quorate_node::platform::Platform as _;
 
@@ -109,7 +109,7 @@ pub async fn use_slots(run: &Run, running: &RunningNode) {
     let response = send(run, running, &what, wait + LARGE_DEADLINE, call, |answer| {
         format!("{answer:?}").chars().take(90).collect()
     });
-    let Some(Ok(Ok(AttemptVerdict { hold: Some((hold, left)), .. }))) = response.await else { return };
+    let Some(Ok(Ok(AttemptVerdict { reservation: Some((reservation, left)), .. }))) = response.await else { return };
     let until = usable_until(sent, left);
     if Sim::now() >= until {
         return;
@@ -118,7 +118,7 @@ pub async fn use_slots(run: &Run, running: &RunningNode) {
     work(until).await;
     run.witness().slots.end(slots);
     if let Some(running) = any_running(run).filter(|_| chance::happens(700)) {
-        let call = running.node.limiter().change_hold(HoldCommand::Release(hold), LARGE_DEADLINE);
+        let call = running.node.limiter().change_hold(ReservationCommand::Release(reservation), LARGE_DEADLINE);
         send(run, &running, "release slots", LARGE_DEADLINE, call, |outcome| format!("{outcome:?}")).await;
     }
 }

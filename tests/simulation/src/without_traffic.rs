@@ -29,7 +29,7 @@ pub async fn check(run: &Run) {
         let (request, all) = (slot_request(), reserve_slots(SLOTS, TTL, WAIT));
         let lock = limiter.acquire_lock(acquire("x", TTL), WAIT);
         let (lock, slots) = futures::join!(lock, limiter.attempt(&request, all, WAIT));
-        if matches!(lock, Ok(LockOutcome::Held(_))) || matches!(&slots, Ok(Ok(slots)) if slots.hold.is_none()) {
+        if matches!(lock, Ok(LockOutcome::Held(_))) || matches!(&slots, Ok(Ok(slots)) if slots.reservation.is_none()) {
             let what = format_args!("a client waited in vain without traffic: {lock:?}, {slots:?}");
             return run.world().history().record_violation(what);
         }

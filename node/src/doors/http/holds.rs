@@ -13,7 +13,7 @@ use quorate_api::http::{
 };
 use quorate_api::locks::RenewedAnswer;
 use quorate_api::usage::{HeldCharge, HoldList, LiveHold};
-use quorate_limits::{HoldCommand, HoldId, HoldOutcome, Request, Rules, SLOTS_MAX, Settled};
+use quorate_limits::{Request, ReservationCommand, ReservationId, ReservationOutcome, Rules, SLOTS_MAX, Settled};
 use serde_json::json;
 
 use super::answer::{HandlerResult, PathParts, Whole, bad_request};
@@ -41,7 +41,7 @@ pub(super) fn routes() -> Router<Arc<Doors>> {
 /// `GET /v1/holds`: reservations in force, of the domains that the sender may use.
 pub(super) async fn list(State(doors): SharedDoors, sender: Sender) -> Response<Body> {
     let rules = doors.node.rules();
-    let live = doors.node.limiter().live_holds(LISTED_MAX).into_iter();
+    let live = doors.node.limiter().live_reservations(LISTED_MAX).into_iter();
     let own = live.filter(|hold| sender.may_use(|domain| rules.is_id_in(domain, hold.id.0)));
     let holds = own.map(|hold| LiveHold {
         owner: hold.owner().map(ToOwned::to_owned),
@@ -118,7 +118,7 @@ pub(super) async fn attempt(
     // A client that has agreed to wait does not make the decision slow.
     let since = since + wait.min(since.elapsed());
     let (verdict, hits, hold) = match outcome {
-        Ok(Ok(AttemptVerdict { verdict, hits, hold, .. })) => (verdict, hits, hold),
+        Ok(Ok(AttemptVerdict { verdict, hits, reservation, .. })) => (verdict, hits, reservation),
         Ok(Err(outcome)) => return Ok(respond(&outcome)),
         Err(unavailable) => {
             let answer = if is_reservation {
@@ -143,15 +143,20 @@ pub(super) async fn attempt(
 }
 
 /// Sends a command for the reservation with this id.
-async fn send(doors: &Doors, sender: &Sender, id: &str, command: impl FnOnce(HoldId) -> HoldCommand) -> HandlerResult {
+async fn send(
+    doors: &Doors,
+    sender: &Sender,
+    id: &str,
+    command: impl FnOnce(ReservationId) -> ReservationCommand,
+) -> HandlerResult {
     let Some(hold) = u128::from_str_radix(id, 16).ok().filter(|_| id.len() == 32) else {
         return Err(bad_request(format!("{id:?} is not the id of a reservation; use hold.id of the response")));
     };
     let rules = doors.node.rules();
     if !sender.may_use(|domain| rules.is_id_in(domain, hold)) {
-        return Ok(respond(&HoldOutcome::Unknown));
+        return Ok(respond(&ReservationOutcome::Unknown));
     }
-    Ok(match doors.node.limiter().change_hold(command(HoldId(hold)), DECISION_DEADLINE).await {
+    Ok(match doors.node.limiter().change_hold(command(ReservationId(hold)), DECISION_DEADLINE).await {
         Ok(outcome) => respond(&outcome),
         Err(Unavailable { reason, .. }) => answer::unavailable(reason),
     })
@@ -167,7 +172,7 @@ async fn settle(
     if hits > HITS_MAX.unsigned_abs() {
         return Err(bad_request(format!("hits: {hits} is out of bounds; give 0 to {HITS_MAX}")));
     }
-    send(&doors, &sender, &id, |hold| HoldCommand::Settle { hold, hits }).await
+    send(&doors, &sender, &id, |hold| ReservationCommand::Settle { reservation: hold, hits }).await
 }
 
 async fn renew(
@@ -178,52 +183,52 @@ async fn renew(
 ) -> HandlerResult {
     let RenewHoldBody { ttl } = parse_body(&body).map_err(bad_request)?;
     let ttl_ns = nanos(span("ttl", ttl, TTL).map_err(bad_request)?);
-    send(&doors, &sender, &id, |hold| HoldCommand::Renew { hold, ttl_ns }).await
+    send(&doors, &sender, &id, |hold| ReservationCommand::Renew { reservation: hold, ttl_ns }).await
 }
 
 async fn release(State(doors): SharedDoors, sender: Sender, PathParts(id): PathParts<String>) -> HandlerResult {
-    send(&doors, &sender, &id, HoldCommand::Release).await
+    send(&doors, &sender, &id, ReservationCommand::Release).await
 }
 
 async fn find(State(doors): SharedDoors, sender: Sender, PathParts(id): PathParts<String>) -> HandlerResult {
-    send(&doors, &sender, &id, HoldCommand::Find).await
+    send(&doors, &sender, &id, ReservationCommand::Find).await
 }
 
-fn respond(outcome: &HoldOutcome) -> Response<Body> {
+fn respond(outcome: &ReservationOutcome) -> Response<Body> {
     match *outcome {
-        HoldOutcome::Settled(Settled { charged, refunded, overdrawn }) => {
+        ReservationOutcome::Settled(Settled { charged, refunded, overdrawn }) => {
             answer::json(StatusCode::OK, &SettledAnswer { charged, refunded, overdrawn })
         }
-        HoldOutcome::Live { left_ns } => {
+        ReservationOutcome::Live { left_ns } => {
             answer::json(StatusCode::OK, &RenewedAnswer { expires_in_seconds: own_seconds(left_ns) })
         }
-        HoldOutcome::Released(released) => answer::json(StatusCode::OK, &json!({ "released": released })),
-        HoldOutcome::OtherRequest => {
+        ReservationOutcome::Released(released) => answer::json(StatusCode::OK, &json!({ "released": released })),
+        ReservationOutcome::OtherRequest => {
             let text = "this id was used for another request, or this reservation was settled with other hits; nothing \
                         was changed";
             answer::error(StatusCode::CONFLICT, text)
         }
-        HoldOutcome::Ended => {
+        ReservationOutcome::Ended => {
             answer::error(StatusCode::CONFLICT, "this reservation has ended; make a new one, with a new id")
         }
-        HoldOutcome::Unknown => {
+        ReservationOutcome::Unknown => {
             let text = "there is no such reservation, or it has ended; it can be settled for a minute after its end";
             answer::error(StatusCode::NOT_FOUND, text)
         }
-        HoldOutcome::TooManyOfOwner { max } => {
+        ReservationOutcome::TooManyOfOwner { max } => {
             let text = format!("this owner has {max} reservations already; release some");
             answer::error(StatusCode::INSUFFICIENT_STORAGE, text)
         }
-        HoldOutcome::Full { bytes, max } => {
+        ReservationOutcome::Full { bytes, max } => {
             let text = format!("reservations and kept answers take {bytes} bytes of memory, of {max}; settle some");
             answer::error(StatusCode::SERVICE_UNAVAILABLE, text)
         }
-        HoldOutcome::NotYet => {
+        ReservationOutcome::NotYet => {
             let text = "not all members support reservations and ids yet; upgrade all of them";
             answer::error(StatusCode::SERVICE_UNAVAILABLE, text)
         }
         // Only `attempt` gets it.
-        HoldOutcome::Attempted(_) | HoldOutcome::Leased(_) => {
+        ReservationOutcome::Attempted(_) | ReservationOutcome::Leased(_) => {
             answer::error(StatusCode::INTERNAL_SERVER_ERROR, "unexpected outcome")
         }
     }

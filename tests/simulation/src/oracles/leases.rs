@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_limits::{Algorithm, CounterId, HoldId, Limit};
+use quorate_limits::{Algorithm, CounterId, Limit, ReservationId};
 
 /// The domain of these policies. Its counters are checked only here.
 pub const DOMAIN: &str = "leased";
@@ -11,7 +11,7 @@ pub const DOMAIN: &str = "leased";
 /// All leases in the log, and all hits that were used, from leases and by decisions of the cluster.
 #[derive(Default)]
 pub struct LeaseLedger {
-    leases: BTreeMap<HoldId, Lease>,
+    leases: BTreeMap<ReservationId, Lease>,
     used: BTreeMap<CounterId, Used>,
     /// The stamp of each entry, by the last true time at which a leader made it.
     stamps: BTreeMap<u64, u64>,
@@ -45,7 +45,13 @@ impl LeaseLedger {
         *latest = stamp.max(*latest);
     }
 
-    pub fn taken(&mut self, id: HoldId, (limit, counter): (Limit, CounterId), revision: u64, (hits, end): (u64, u64)) {
+    pub fn taken(
+        &mut self,
+        id: ReservationId,
+        (limit, counter): (Limit, CounterId),
+        revision: u64,
+        (hits, end): (u64, u64),
+    ) {
         let (uses, is_returned) = (Vec::new(), false);
         self.leases.insert(id, Lease { counter, limit, revision, hits, end, uses, is_returned });
     }
@@ -54,7 +60,7 @@ impl LeaseLedger {
     ///
     /// # Errors
     /// The lease does not allow it.
-    pub fn used(&mut self, id: HoldId, hits: u64, revision: u64, at: u64) -> Result<(), String> {
+    pub fn used(&mut self, id: ReservationId, hits: u64, revision: u64, at: u64) -> Result<(), String> {
         let lease = self.leases.get_mut(&id).ok_or_else(|| format!("{id:?} is used, but was never taken"))?;
         lease.uses.push((at, hits));
         let used: u64 = lease.uses.iter().map(|(_, hits)| hits).sum();
@@ -72,7 +78,7 @@ impl LeaseLedger {
 
     /// # Errors
     /// Another number of hits was used.
-    pub fn returned(&mut self, id: HoldId, used: u64) -> Result<(), String> {
+    pub fn returned(&mut self, id: ReservationId, used: u64) -> Result<(), String> {
         let Some(lease) = self.leases.get_mut(&id) else {
             return Err(format!("{id:?} is returned, but was never taken"));
         };

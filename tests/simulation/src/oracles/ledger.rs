@@ -7,11 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quorate_limits::encoded::{BATCH_BYTES_MAX, BATCH_BYTES_TARGET};
-use quorate_limits::feature_level::SLIDING_SLOTS;
+use quorate_limits::feature_level::SLIDING_BINS;
 use quorate_limits::{
-    Batch, Charge, Command, CounterId, Decision, HoldId, Limit, LockOutcome, Outcome, Owner, Part, PartOutcome, Policy,
-    PolicyChange, PolicyConflict, PolicyId, PolicyOutcome, Sequence, SessionId, SetId, StagedOutcome, StagingCommand,
-    StateMachine,
+    Batch, Charge, Command, CounterId, Decision, Limit, LockOutcome, Outcome, Owner, Part, PartOutcome, Policy,
+    PolicyChange, PolicyConflict, PolicyId, PolicyOutcome, ReservationId, Sequence, SessionId, SetId, StagedOutcome,
+    StagingCommand, StateMachine,
 };
 use quorate_node::probe::Step;
 use quorate_node::storage::LogId;
@@ -65,7 +65,7 @@ pub struct Ledger {
     /// The staged pieces of policy sets.
     staged: BTreeMap<SetId, BTreeMap<u32, Vec<Policy>>>,
     names: RegisteredNames,
-    holds: BTreeMap<HoldId, Reserved>,
+    holds: BTreeMap<ReservationId, Reserved>,
     lock_queues: LockQueues,
     slots: SlotLedger,
     /// The locks, reservations and kept answers in memory.
@@ -177,12 +177,12 @@ impl Ledger {
                 self.time.made(stamp.0, elapsed_ns);
                 Ok(None)
             }
-            Step::Leased { hold, hits } => {
+            Step::Leased { reservation, hits } => {
                 self.counts.leased_requests += 1;
                 let rules = state.rules();
                 let revisions = rules.policies().filter(|(.., policy)| policy.domain == leases::DOMAIN);
                 let revision = revisions.map(|(_, _, revision, _)| revision).max().unwrap_or(0);
-                self.leases.used(*hold, *hits, revision, elapsed_ns).map(|()| None)
+                self.leases.used(*reservation, *hits, revision, elapsed_ns).map(|()| None)
             }
             Step::Installed(at) => self.installed(*at, state).map(|()| None),
             Step::Applied { at, payload, outcomes } => {
@@ -216,7 +216,7 @@ impl Ledger {
                 ensure(state.now().0 == self.now, || {
                     format!("entry {at}: cluster time went to {} ns instead of {} ns", state.now().0, self.now)
                 })?;
-                self.in_memory = state.locks() + state.holds();
+                self.in_memory = state.locks() + state.reservations();
                 self.lock_queues.check(state).map_err(|what| format!("entry {at}: {what}"))?;
                 Ok(Some(state_hash))
             }
@@ -364,7 +364,7 @@ impl Ledger {
                 self.counts.names += u64::from(self.names.apply(command, outcome)?);
                 Ok(())
             }
-            (Command::Hold(command), Outcome::Hold(outcome)) => self.hold(command, outcome),
+            (Command::Reservation(command), Outcome::Reservation(outcome)) => self.reservation(command, outcome),
             (Command::Lock(command), Outcome::Lock(outcome)) => {
                 self.lock_queues.apply(command, self.now);
                 self.counts.locks += u64::from(matches!(outcome, LockOutcome::Acquired(_)));
@@ -388,7 +388,7 @@ impl Ledger {
     fn decided_beside_leases(&mut self, charges: &[Charge], decision: &Decision) -> CheckResult {
         let at = self.time.made_at(self.stamp);
         for (limit, counter, hits) in self.matched_limits(charges)?.into_iter().filter(|_| decision.admitted) {
-            if self.level >= SLIDING_SLOTS {
+            if self.level >= SLIDING_BINS {
                 self.leases.admitted(counter, limit, hits.unsigned_abs(), at);
             } else {
                 self.leases.admitted_earlier(counter, limit, hits.unsigned_abs());

@@ -1,7 +1,7 @@
 //! A second implementation of the algorithms. It calculates everything from the full list of charges: slow, but
 //! obviously correct.
 
-use quorate_limits::feature_level::SLIDING_SLOTS;
+use quorate_limits::feature_level::SLIDING_BINS;
 use quorate_limits::{Algorithm, Limit};
 
 /// A charge: cluster time in nanoseconds, and hits. Negative hits are a refund.
@@ -10,7 +10,7 @@ pub type Charge = (u64, i64);
 /// All charges of a counter.
 #[derive(Clone, Debug, Default)]
 pub struct Charges {
-    /// Charges made below the feature level [`SLIDING_SLOTS`].
+    /// Charges made below the feature level [`SLIDING_BINS`].
     before: Vec<Charge>,
     /// Charges made from that level on.
     since: Vec<Charge>,
@@ -32,7 +32,7 @@ impl Charges {
     pub fn add(&mut self, limit: &Limit, level: u32, charge @ (now, hits): Charge) {
         if limit.algorithm == Algorithm::TokenBucket {
             self.change_bucket(limit, now, i128::from(hits) * i128::from(limit.window_ns));
-        } else if level < SLIDING_SLOTS {
+        } else if level < SLIDING_BINS {
             self.before.push(charge);
         } else {
             self.since.push(charge);
@@ -57,7 +57,7 @@ impl Charges {
     pub fn reset(&mut self, limit: &Limit, now: u64, kept: u64) {
         match limit.algorithm {
             _ if kept == 0 => *self = Self::default(),
-            Algorithm::FixedWindow => self.refund(limit, SLIDING_SLOTS, (now, u64::MAX), kept),
+            Algorithm::FixedWindow => self.refund(limit, SLIDING_BINS, (now, u64::MAX), kept),
             Algorithm::SlidingWindow => {
                 let used = last_window(limit, &self.before, &self.since, now);
                 self.take_oldest(limit, used.saturating_sub(kept), 0, now);
@@ -135,7 +135,7 @@ impl Charges {
         let all = self.all();
         match limit.algorithm {
             Algorithm::FixedWindow => limit.limit.saturating_sub(fixed_window(limit.window_ns, &all, now).1),
-            Algorithm::SlidingWindow if level >= SLIDING_SLOTS => {
+            Algorithm::SlidingWindow if level >= SLIDING_BINS => {
                 limit.limit.saturating_sub(last_window(limit, &self.before, &self.since, now))
             }
             Algorithm::SlidingWindow => limit.limit.saturating_sub(two_windows(limit.window_ns, &all, now)),
@@ -246,7 +246,7 @@ mod tests {
         let limit = limit(Algorithm::SlidingWindow);
         let charges = Charges { before: vec![(50, 3), (150, 2)], since: vec![(160, 1)], ..Charges::default() };
         for (now, left) in [(160, 4), (249, 4), (250, 7), (259, 7), (260, 10)] {
-            assert_eq!(charges.remaining(&limit, SLIDING_SLOTS, now), left, "at {now}");
+            assert_eq!(charges.remaining(&limit, SLIDING_BINS, now), left, "at {now}");
         }
     }
 

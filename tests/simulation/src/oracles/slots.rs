@@ -3,14 +3,14 @@
 
 use std::collections::BTreeMap;
 
-use quorate_limits::{Attempt, Attempted, HoldCommand, HoldId, HoldOutcome};
+use quorate_limits::{Attempt, Attempted, ReservationCommand, ReservationId, ReservationOutcome};
 
 /// The requests in the log for the only limit on slots.
 #[derive(Default)]
 pub struct SlotLedger {
-    taken: BTreeMap<HoldId, Slots>,
+    taken: BTreeMap<ReservationId, Slots>,
     /// In the order in which they asked. Clients wait for less time than a node may be silent.
-    waiting: Vec<(HoldId, Slots)>,
+    waiting: Vec<(ReservationId, Slots)>,
 }
 
 /// How many slots a request has or wants, and until which cluster time.
@@ -27,25 +27,26 @@ impl SlotLedger {
     /// It was admitted although too few were free, or left too few for those in front of it.
     pub fn attempted(&mut self, attempt: &Attempt, attempted: &Attempted, limit: u64, now: u64) -> Result<(), String> {
         let reserve = attempt.reserve.ok_or("a request for slots makes no reservation")?;
-        let place = self.waiting.iter().position(|(hold, _)| *hold == reserve.hold);
+        let place = self.waiting.iter().position(|(reservation, _)| *reservation == reserve.reservation);
         let wanted = Slots { count: reserve.slots, until: if attempted.is_queued { now + reserve.wait_ns } else { 0 } };
         match place {
             Some(place) => self.waiting[place].1 = wanted,
-            None => self.waiting.push((reserve.hold, wanted)),
+            None => self.waiting.push((reserve.reservation, wanted)),
         }
-        let Some((hold, left_ns)) = attempted.hold else { return Ok(()) };
-        if reserve.hold != hold {
-            return Err(format!("the answer names another reservation, {hold:?}"));
+        let Some((reservation, left_ns)) = attempted.reservation else { return Ok(()) };
+        if reserve.reservation != reservation {
+            return Err(format!("the answer names another reservation, {reservation:?}"));
         }
-        self.taken.insert(hold, Slots { count: reserve.slots, until: now + left_ns });
+        self.taken.insert(reservation, Slots { count: reserve.slots, until: now + left_ns });
         let live = |slots: &Slots| if now < slots.until { slots.count } else { 0 };
         let taken: u64 = self.taken.values().map(live).sum();
         if taken > limit {
             return Err(format!("reservations have {taken} of {limit} slots at {now} ns"));
         }
-        let ahead: u64 = self.waiting.iter().take_while(|(other, _)| *other != hold).map(|(_, it)| live(it)).sum();
+        let ahead: u64 =
+            self.waiting.iter().take_while(|(other, _)| *other != reservation).map(|(_, it)| live(it)).sum();
         if taken + ahead > limit {
-            return Err(format!("{hold:?} passed requests for {ahead} slots; {taken} of {limit} are taken"));
+            return Err(format!("{reservation:?} passed requests for {ahead} slots; {taken} of {limit} are taken"));
         }
         Ok(())
     }
@@ -56,13 +57,19 @@ impl SlotLedger {
     }
 
     /// Applies another command. Returns whether it concerns one of these reservations.
-    pub fn changed(&mut self, command: &HoldCommand, outcome: &HoldOutcome) -> bool {
+    pub fn changed(&mut self, command: &ReservationCommand, outcome: &ReservationOutcome) -> bool {
         match (command, outcome) {
-            (HoldCommand::Release(hold) | HoldCommand::GiveUp { hold, .. }, HoldOutcome::Released(was_live)) => {
+            (
+                ReservationCommand::Release(reservation) | ReservationCommand::GiveUp { reservation, .. },
+                ReservationOutcome::Released(was_live),
+            ) => {
                 if *was_live {
-                    self.taken.remove(hold);
+                    self.taken.remove(reservation);
                 }
-                self.waiting.iter_mut().filter(|(other, _)| other == hold).for_each(|(_, wanted)| wanted.until = 0);
+                self.waiting
+                    .iter_mut()
+                    .filter(|(other, _)| other == reservation)
+                    .for_each(|(_, wanted)| wanted.until = 0);
                 true
             }
             _ => false,

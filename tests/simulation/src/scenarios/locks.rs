@@ -14,18 +14,18 @@ use crate::{Sim, clients, hold_clients};
 /// A client holds and releases the lock. The next one acquires it from a new leader.
 pub fn failover_between_two_holders(seed: u64, bug: Option<Bug>) -> Report {
     script(seed, bug, config, async |cluster| {
-        hold(cluster, FOLLOWER).await.release(cluster).await;
+        reservation(cluster, FOLLOWER).await.release(cluster).await;
         cluster.world().crash(LEADER);
         let has_leader = cluster.world().eventually(TIMEOUT, World::leader).await;
         has_leader.expect("the other nodes elect a leader");
-        hold(cluster, FOLLOWER).await;
+        reservation(cluster, FOLLOWER).await;
     })
 }
 
 /// One client holds the lock, a second one waits in vain, and then a third one asks for it.
 pub fn waiter_gives_up_while_the_lock_is_held(seed: u64, bug: Option<Bug>) -> Report {
     script(seed, bug, config, async |cluster| {
-        hold(cluster, LEADER).await;
+        reservation(cluster, LEADER).await;
         acquire(cluster, FOLLOWER, Duration::from_millis(200)).await;
         acquire(cluster, OTHER_FOLLOWER, Duration::ZERO).await;
     })
@@ -34,7 +34,7 @@ pub fn waiter_gives_up_while_the_lock_is_held(seed: u64, bug: Option<Bug>) -> Re
 /// The lock is released while a client whose wait has ended still has its place in the queue.
 pub fn release_after_a_wait_has_ended(seed: u64, bug: Option<Bug>) -> Report {
     script(seed, bug, config, async |cluster| {
-        let holder = hold(cluster, LEADER).await;
+        let holder = reservation(cluster, LEADER).await;
         acquire(cluster, FOLLOWER, Duration::from_millis(200)).await;
         holder.release(cluster).await;
     })
@@ -43,7 +43,7 @@ pub fn release_after_a_wait_has_ended(seed: u64, bug: Option<Bug>) -> Report {
 /// Two clients begin to wait, one after the other. Then the lock is released.
 pub fn release_with_two_waiters(seed: u64, bug: Option<Bug>) -> Report {
     script(seed, bug, config, async |cluster| {
-        let holder = hold(cluster, LEADER).await;
+        let holder = reservation(cluster, LEADER).await;
         let first = acquire(cluster, FOLLOWER, Duration::from_secs(1));
         let second = async {
             Sim::sleep(COMMIT_TIME).await;
@@ -75,7 +75,7 @@ impl Holder {
 }
 
 /// A new client acquires the lock, which must be free.
-pub async fn hold(cluster: &Cluster, host: usize) -> Holder {
+pub async fn reservation(cluster: &Cluster, host: usize) -> Holder {
     acquire(cluster, host, Duration::ZERO).await.expect("the lock is free")
 }
 

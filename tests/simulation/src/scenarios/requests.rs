@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_limits::HoldCommand;
+use quorate_limits::ReservationCommand;
 use quorate_node::admission::{AttemptOptions, AttemptVerdict, Consistency};
 use quorate_node::bugs::Bug;
 use quorate_node::platform::Platform as _;
@@ -71,13 +71,13 @@ pub fn settlement_in_the_next_window(seed: u64, bug: Option<Bug>) -> Report {
     script(seed, bug, config, async |cluster| {
         let (leader, counter) = (cluster.node(LEADER), Key { kind: Kind::Short, client: "a" });
         let sent = SentRequest::new(&cluster.run, &leader, vec![counter], 3);
-        let AttemptVerdict { verdict, hold, .. } = attempt(cluster, LEADER, counter, 3, reservation()).await;
+        let AttemptVerdict { verdict, reservation, .. } = attempt(cluster, LEADER, counter, 3, reservation()).await;
         sent.report_decision(&cluster.run, Some(Ok(verdict)));
 
         // The window is 400 ms long.
         sleep_ms(500).await;
         cluster.admit(LEADER, counter, 3).await;
-        let settle = HoldCommand::Settle { hold: hold.expect("the hits are reserved").0, hits: 0 };
+        let settle = ReservationCommand::Settle { reservation: reservation.expect("the hits are reserved").0, hits: 0 };
         leader.until_crash(leader.node.limiter().change_hold(settle, TIMEOUT)).await.unwrap().unwrap();
     })
 }

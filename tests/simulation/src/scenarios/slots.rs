@@ -41,5 +41,5 @@ pub async fn take(cluster: &Cluster, host: usize, slots: u64, wait: Duration) ->
     let (running, request) = (cluster.node(host), slot_request());
     let call = running.node.limiter().attempt(&request, reserve_slots(slots, TTL, wait), TIMEOUT);
     let answer = running.until_crash(call).await.unwrap().expect("the cluster decides");
-    answer.expect("the outcome is a verdict").hold.is_some()
+    answer.expect("the outcome is a verdict").reservation.is_some()
 }

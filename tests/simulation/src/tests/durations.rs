@@ -144,7 +144,7 @@ fn partition_ends_all_nodes_decide_within_5_s() {
 #[test]
 fn waiters_of_a_crashed_node_block_the_queue_for_at_most_3_s() {
     let blocked = longest("five waiters of a crashed node block a lock's queue", async |cluster| {
-        let holder = locks::hold(cluster, LEADER).await;
+        let holder = locks::reservation(cluster, LEADER).await;
         let lost = join_all((0..5).map(|_| locks::acquire(cluster, FOLLOWER, TIMEOUT)));
         let survivor = async {
             Sim::sleep(COMMIT_TIME).await;
@@ -170,7 +170,7 @@ fn waiters_of_a_crashed_node_block_the_queue_for_at_most_3_s() {
 fn wait_for_a_lock_or_a_slot_ends_the_client_is_answered_then() {
     const WAIT: Duration = Duration::from_secs(2);
     let answered = longest("until a client that waits in vain for 2 s is answered", async |cluster| {
-        locks::hold(cluster, LEADER).await;
+        locks::reservation(cluster, LEADER).await;
         assert!(slots::take(cluster, LEADER, SLOTS, Duration::ZERO).await);
         let lock = |host| timed(async move { assert!(locks::acquire(cluster, host, WAIT).await.is_none()) });
         let slot = |host| timed(async move { assert!(!slots::take(cluster, host, 1, WAIT).await) });

@@ -1,6 +1,8 @@
 //! The ledger's checks of reservations, slots and leases.
 
-use quorate_limits::{Algorithm, Charge, CounterId, HoldCommand, HoldId, HoldOutcome, Limit, Settled};
+use quorate_limits::{
+    Algorithm, Charge, CounterId, Limit, ReservationCommand, ReservationId, ReservationOutcome, Settled,
+};
 
 use super::{CheckResult, Ledger, ensure};
 
@@ -19,16 +21,17 @@ pub(super) struct Reserved {
 }
 
 impl Ledger {
-    pub(super) fn hold(&mut self, command: &HoldCommand, outcome: &HoldOutcome) -> CheckResult {
+    pub(super) fn reservation(&mut self, command: &ReservationCommand, outcome: &ReservationOutcome) -> CheckResult {
         match (command, outcome) {
-            (HoldCommand::Attempt(attempt), HoldOutcome::Attempted(attempted)) => {
+            (ReservationCommand::Attempt(attempt), ReservationOutcome::Attempted(attempted)) => {
                 let first = self.matched_limits(&attempt.charges)?.into_iter().next();
                 if let Some((limit, ..)) = first.filter(|(limit, ..)| limit.algorithm == Algorithm::Concurrency) {
-                    self.counts.slots += u64::from(attempted.hold.is_some());
+                    self.counts.slots += u64::from(attempted.reservation.is_some());
                     self.counts.slot_waits += u64::from(attempted.is_queued);
                     return self.slots.attempted(attempt, attempted, limit.limit, self.now);
                 }
-                let (wanted, made) = (attempt.reserve.map(|reserve| reserve.hold), attempted.hold.map(|(id, _)| id));
+                let (wanted, made) =
+                    (attempt.reserve.map(|reserve| reserve.reservation), attempted.reservation.map(|(id, _)| id));
                 if made.is_some() && wanted != made {
                     self.counts.repeated_requests += 1;
                     return ensure(made.is_some_and(|id| self.holds.contains_key(&id)), || {
@@ -36,7 +39,7 @@ impl Ledger {
                     });
                 }
                 self.decided(&attempt.charges, &attempted.decision)?;
-                if let Some((id, left_ns)) = attempted.hold {
+                if let Some((id, left_ns)) = attempted.reservation {
                     self.counts.reservations += 1;
                     let (charge, end) = (attempt.charges[0].clone(), self.now + left_ns);
                     let limit = self.matched_limits(&attempt.charges)?.remove(0).0;
@@ -44,34 +47,40 @@ impl Ledger {
                 }
                 Ok(())
             }
-            (HoldCommand::Settle { hold, hits }, HoldOutcome::Settled(settled)) => self.settle(*hold, *hits, *settled),
-            (HoldCommand::Lease(lease), HoldOutcome::Leased(leased)) => {
+            (ReservationCommand::Settle { reservation, hits }, ReservationOutcome::Settled(settled)) => {
+                self.settle(*reservation, *hits, *settled)
+            }
+            (ReservationCommand::Lease(lease), ReservationOutcome::Leased(leased)) => {
                 if leased.hits > 0 {
                     self.counts.leases += 1;
                     let (limit, counter, _) = self.matched_limits(&lease.charges)?.remove(0);
                     let end = self.now + leased.ttl_ns;
-                    self.leases.taken(lease.hold, (limit, counter), lease.revision, (leased.hits, end));
+                    self.leases.taken(lease.reservation, (limit, counter), lease.revision, (leased.hits, end));
                 }
                 Ok(())
             }
-            (HoldCommand::ReturnLease { hold, used }, HoldOutcome::Settled(_)) => self.leases.returned(*hold, *used),
-            // The lease was never taken, or ended long ago. Or not all members support leases yet.
-            (HoldCommand::ReturnLease { .. }, HoldOutcome::Unknown | HoldOutcome::NotYet)
-            | (HoldCommand::Lease(_), HoldOutcome::NotYet) => Ok(()),
-            // A repeated request whose reservation has ended, and a settlement that is too late.
-            (HoldCommand::Attempt(_), HoldOutcome::Ended) | (HoldCommand::Settle { .. }, HoldOutcome::Unknown) => {
-                Ok(())
+            (ReservationCommand::ReturnLease { reservation, used }, ReservationOutcome::Settled(_)) => {
+                self.leases.returned(*reservation, *used)
             }
+            // The lease was never taken, or ended long ago. Or not all members support leases yet.
+            (ReservationCommand::ReturnLease { .. }, ReservationOutcome::Unknown | ReservationOutcome::NotYet)
+            | (ReservationCommand::Lease(_), ReservationOutcome::NotYet) => Ok(()),
+            // A repeated request whose reservation has ended, and a settlement that is too late.
+            (ReservationCommand::Attempt(_), ReservationOutcome::Ended)
+            | (ReservationCommand::Settle { .. }, ReservationOutcome::Unknown) => Ok(()),
             _ if self.slots.changed(command, outcome) => Ok(()),
             _ => Err(format!("unexpected outcome of {command:?}: {outcome:?}")),
         }
     }
 
     /// Replaces the reserved hits by those that were used.
-    fn settle(&mut self, hold: HoldId, used: u64, settled: Settled) -> CheckResult {
-        let reserved = self.holds.get_mut(&hold).ok_or_else(|| format!("{hold:?} was settled, but never made"))?;
+    fn settle(&mut self, reservation: ReservationId, used: u64, settled: Settled) -> CheckResult {
+        let reserved =
+            self.holds.get_mut(&reservation).ok_or_else(|| format!("{reservation:?} was settled, but never made"))?;
         if let Some(first) = reserved.settled.replace(settled) {
-            return ensure(first == settled, || format!("{hold:?} was settled as {first:?}, and then as {settled:?}"));
+            return ensure(first == settled, || {
+                format!("{reservation:?} was settled as {first:?}, and then as {settled:?}")
+            });
         }
         let Reserved { charge, limit: limit_then, charged_at, .. } = reserved.clone();
         let (limit, counter, hits) = self.matched_limits(&[charge])?.remove(0);

@@ -1,0 +1,20 @@
+//! The rules of apply that depend on the cluster's feature level. All members apply the same log, so a rule must change
+//! for all of them at the same entry: the one that raises the level. The leader writes it only when every member
+//! supports the level.
+
+/// The process that opens a session numbers it ([`crate::Part::OpenNumberedSession`]), and snapshots have version 2.
+pub const NUMBERED_SESSIONS: u32 = 2;
+
+/// Policy sets may be sent in pieces ([`crate::Command::Staging`]), and the size of all policies is bounded
+/// ([`crate::Policy::TABLE_BYTES_MAX`]).
+pub const STAGED_POLICIES: u32 = 2;
+
+/// Each limit state in a decision is that after the whole request. Below this level it is that after the charges up to
+/// its own.
+pub const LIMIT_STATES_AFTER_REQUEST: u32 = 2;
+
+/// Sliding windows count hits in up to 129 bins. Below this level they count in two windows, which is less exact.
+pub const SLIDING_BINS: u32 = 2;
+
+/// Locks and reservations ([`crate::Command::Lock`], [`crate::Command::Reservation`]).
+pub const RESERVATIONS: u32 = 2;

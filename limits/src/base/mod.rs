@@ -1,0 +1,10 @@
+//! Time, encoding, settings and small helpers. Nothing here knows of policies or commands.
+
+pub mod codec;
+pub mod domain_memory;
+pub mod feature_level;
+pub mod key_positions;
+pub mod settings;
+pub mod small_vec;
+pub mod step_count;
+pub mod time;

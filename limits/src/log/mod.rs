@@ -1,0 +1,6 @@
+//! The content of the log and its results: commands, outcomes, their encoding, and the sessions that make a part count once.
+
+pub mod command;
+pub mod encoded;
+pub mod outcome;
+pub mod sessions;

@@ -1,0 +1,179 @@
+//! The results of applying parts and commands.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use smallvec::SmallVec;
+
+use crate::base::small_vec;
+use crate::client_names::ClientNameOutcome;
+use crate::locks::LockOutcome;
+use crate::log::command::{ReservationId, Run};
+use crate::members::DecommissionOutcome;
+use crate::policy::staging::StagedOutcome;
+use crate::policy::{Owner, PolicyId, PolicyName};
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PartOutcome {
+    /// Applied, now or by an earlier copy: one outcome for each command.
+    Applied(Arc<Vec<Outcome>>),
+    /// The cluster is bootstrapped, the session is open, or the feature level is reached.
+    Done,
+    /// The session was never opened, or has ended; nothing was charged. For a part that opens a session: it was not
+    /// opened, because a later one was, because there are already [`crate::log::sessions::SESSIONS_MAX`] nodes, or because
+    /// another node has a session with this id.
+    UnknownSession,
+    /// The sequence number is below those whose results are kept. This copy of the part charged nothing.
+    SequenceTooOld,
+    /// The node runs on an older copy of its disk.
+    StaleDisk {
+        latest: Run,
+    },
+    Decommission(DecommissionOutcome),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Outcome {
+    Decided(Decision),
+    /// The policies changed since the request was matched, so it must be matched again. Nothing was charged.
+    Rematch,
+    /// The request needs a new counter, but the policy has used up its share. Nothing was charged.
+    CountersFull(PolicyId),
+    Reset,
+    Policies(PolicyOutcome),
+    ClientName(ClientNameOutcome),
+    Staged(StagedOutcome),
+    Lock(LockOutcome),
+    Reservation(ReservationOutcome),
+    /// Nothing was decided, because nodes must return leases first. They do so now, so ask again. Contains the denial if
+    /// they return nothing.
+    Recalled(Decision),
+}
+
+/// Conversions for callers that know which outcome their command has. The error is the outcome, if it is another one.
+macro_rules! try_from_outcome {
+    ($($variant:ident($result:ident)),+) => {
+        $(impl TryFrom<Outcome> for $result {
+            type Error = Outcome;
+
+            fn try_from(outcome: Outcome) -> Result<Self, Outcome> {
+                if let Outcome::$variant(result) = outcome { Ok(result) } else { Err(outcome) }
+            }
+        })+
+    };
+}
+
+try_from_outcome!(
+    Policies(PolicyOutcome),
+    ClientName(ClientNameOutcome),
+    Staged(StagedOutcome),
+    Lock(LockOutcome),
+    Reservation(ReservationOutcome)
+);
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Decision {
+    /// Whether every enforced limit admits the request.
+    pub admitted: bool,
+    /// In the order of the charges, then of each policy's limits.
+    #[serde(with = "small_vec")]
+    pub limits: SmallVec<[LimitState; 2]>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ReservationOutcome {
+    Attempted(Attempted),
+    /// The same id was used for another request, or the reservation was settled with other hits. Nothing changed.
+    OtherRequest,
+    /// The owner has as many reservations as one may have.
+    TooManyOfOwner {
+        max: u32,
+    },
+    /// Reservations and kept answers have used up their memory. Nothing was charged.
+    Full {
+        bytes: u64,
+        max: u64,
+    },
+    Settled(Settled),
+    /// The reservation is in force for this time, from the stamp of the entry.
+    Live {
+        left_ns: u64,
+    },
+    /// Whether the reservation was in force until now.
+    Released(bool),
+    Ended,
+    /// There is no such reservation, or it ended long ago.
+    Unknown,
+    /// Some members do not support reservations yet.
+    NotYet,
+    Leased(Leased),
+}
+
+/// Quota that a node has got in advance.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Leased {
+    /// The state of the limits when all hits are used.
+    pub decision: Decision,
+    /// How many hits of each limit the node may admit; 0 if it got no lease.
+    pub hits: u64,
+    /// For how long, from the stamp of the entry.
+    pub ttl_ns: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Attempted {
+    /// The revision against which the request was matched; an earlier one in the answer to a repetition.
+    pub revision: u64,
+    pub decision: Decision,
+    /// The hits that were charged to each limit; less than requested only for a partial request.
+    pub hits: i64,
+    /// The reservation, and its time from the stamp of the entry.
+    pub reservation: Option<(ReservationId, u64)>,
+    /// Whether a denied request has a place in a queue for slots.
+    pub is_queued: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Settled {
+    pub charged: u64,
+    /// Hits that are available again.
+    pub refunded: u64,
+    /// Hits that were charged beyond a limit.
+    pub overdrawn: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LimitState {
+    pub remaining: u64,
+    /// Nanoseconds until the full limit is available again, if nothing more is charged.
+    pub reset_ns: u64,
+    /// Nanoseconds until this limit would admit the same request; 0 when it admits it now, `u64::MAX` when it never can
+    /// (more hits than the limit).
+    pub retry_ns: u64,
+    /// Whether the request exceeds this limit, which may also be that of a shadow policy.
+    pub exceeded: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PolicyOutcome {
+    /// In effect from this revision. Applying the same policies again changes nothing and keeps the revision.
+    Applied { revision: u64 },
+    /// The change was refused; nothing changed.
+    Conflict(PolicyConflict),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PolicyConflict {
+    OwnedBy(PolicyName, Owner),
+    /// More policies than [`crate::Policy::COUNT_MAX`].
+    TooMany {
+        max: u32,
+    },
+    /// All policies together would take more bytes, encoded, than [`crate::Policy::TABLE_BYTES_MAX`].
+    TooLarge {
+        bytes: u64,
+        max: u64,
+    },
+    /// Pieces of the staged set are missing, because it was not completed in time.
+    Incomplete,
+}

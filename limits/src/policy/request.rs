@@ -1,0 +1,62 @@
+//! A request to the limiter: a domain, descriptors and hits (the model of Envoy's rate limit service).
+
+use serde::{Deserialize, Serialize};
+
+use crate::policy::condition_index::value_of;
+use crate::policy::{Algorithm, Limit};
+
+/// An ordered list of key-value entries that describes one aspect of a request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Descriptor {
+    pub entries: Vec<(String, String)>,
+    /// Hits of this descriptor alone; `None` uses those of the request.
+    pub hits: Option<i64>,
+    pub limit: Option<GivenLimit>,
+}
+
+/// A limit that the request itself sets. It replaces the number of hits in those matching limits that have the same
+/// window. Their counters stay the same, as with any other change of that number. It never adds a limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GivenLimit {
+    /// Hits per window, at most [`Limit::LIMIT_MAX`].
+    pub hits: u64,
+    pub window_ns: u64,
+}
+
+impl GivenLimit {
+    /// Whether it replaces this limit's number of hits. It never does for a token bucket, which has two numbers (limit
+    /// and burst), because one says nothing about the other, nor for a limit on slots, which has no window.
+    pub fn replaces(self, limit: &Limit) -> bool {
+        self.window_ns == limit.window_ns
+            && matches!(limit.algorithm, Algorithm::FixedWindow | Algorithm::SlidingWindow)
+    }
+}
+
+impl Descriptor {
+    /// A descriptor of these entries, without hits or a limit of its own.
+    pub fn of<'a>(entries: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
+        let entries = entries.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+        Self { entries, hits: None, limit: None }
+    }
+
+    /// The value of the first entry with this key.
+    pub fn value(&self, key: &str) -> Option<&str> {
+        value_of(&self.entries, key)
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Request {
+    pub domain: String,
+    /// Either all descriptors are charged or none.
+    pub descriptors: Vec<Descriptor>,
+    /// How much to charge. Defaults to 1; 0 only reads, a negative number is a refund.
+    pub hits: i64,
+}
+
+impl Request {
+    /// The request of the simple API: one hit on the descriptor `[("client_id", id)]` of domain `default`.
+    pub fn of_client(client_id: &str) -> Self {
+        Self { domain: "default".to_owned(), descriptors: vec![Descriptor::of([("client_id", client_id)])], hits: 1 }
+    }
+}

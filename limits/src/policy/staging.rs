@@ -1,0 +1,169 @@
+//! Policy sets that are too large for one command. They arrive in pieces, which are kept here until all have arrived.
+//! Then they take effect as one change, at one revision.
+//!
+//! The sender identifies a set by a random number. Pieces may arrive more than once and in any order. A set that is not
+//! completed within [`STAGED_LIFE`] of its last piece is dropped, with the next piece or tick.
+
+use std::collections::BTreeMap;
+use std::hash::Hasher;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use siphasher::sip128::{Hasher128, SipHasher13};
+
+use crate::base::codec;
+use crate::base::time::ClusterTime;
+use crate::policy::{Owner, Policy};
+
+/// Maximum size of all staged pieces, encoded: that of one largest set. A piece beyond it is refused.
+pub const STAGED_BYTES_MAX: u64 = Policy::TABLE_BYTES_MAX;
+/// Maximum number of pieces in a set. A piece has at least one policy.
+pub const PIECES_MAX: u32 = Policy::COUNT_MAX;
+pub const STAGED_LIFE: Duration = Duration::from_secs(10);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct SetId(pub u64);
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum StagingCommand {
+    /// Keep a piece. The same piece again changes nothing.
+    Stage {
+        set: SetId,
+        /// The piece's number, from 0.
+        piece: u32,
+        policies: Vec<Policy>,
+    },
+    /// Replace all policies of the owner with those of the set, which is then dropped.
+    ReplaceAll { owner: Owner, set: SetId, pieces: u32 },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum StagedOutcome {
+    Kept,
+    /// The piece does not fit: the set is too large, or other sets are staged at the same time.
+    NoRoom {
+        /// The size of the staged pieces in bytes.
+        waiting: u64,
+        max: u64,
+    },
+    /// No member may stage policies yet, because some run an older release.
+    NotYet,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Staging {
+    sets: BTreeMap<SetId, StagedSet>,
+    bytes: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct StagedSet {
+    /// When its last piece arrived.
+    last: ClusterTime,
+    pieces: BTreeMap<u32, Piece>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Piece {
+    /// The encoded size of its policies, as [`Policy::encoded_bytes`] returns it.
+    bytes: u64,
+    digest: u128,
+    policies: Vec<Policy>,
+}
+
+impl Piece {
+    fn new(policies: Vec<Policy>) -> Self {
+        let (mut bytes, mut hasher) = (0, SipHasher13::new());
+        for policy in &policies {
+            let encoded = codec::encode(policy);
+            hasher.write(&encoded);
+            bytes += encoded.len() as u64;
+        }
+        Self { bytes, digest: hasher.finish128().as_u128(), policies }
+    }
+}
+
+impl Staging {
+    /// Keeps a piece of a set. If it does not fit, the whole set is dropped: its sender gives up, and of several large
+    /// sets at the same time one must succeed.
+    pub fn stage(&mut self, set: SetId, piece: u32, policies: &[Policy], now: ClusterTime) -> StagedOutcome {
+        self.expire(now);
+        if let Some(staged) = self.sets.get_mut(&set)
+            && staged.pieces.contains_key(&piece)
+        {
+            staged.last = now;
+            return StagedOutcome::Kept;
+        }
+        let kept = Piece::new(policies.to_vec());
+        if self.bytes + kept.bytes > STAGED_BYTES_MAX || piece >= PIECES_MAX || policies.is_empty() {
+            let refused = StagedOutcome::NoRoom { waiting: self.bytes, max: STAGED_BYTES_MAX };
+            self.remove(set);
+            return refused;
+        }
+        self.bytes += kept.bytes;
+        let staged = self.sets.entry(set).or_insert_with(|| StagedSet { last: now, pieces: BTreeMap::new() });
+        staged.last = now;
+        staged.pieces.insert(piece, kept);
+        StagedOutcome::Kept
+    }
+
+    /// Removes and returns a set; `None` unless all of its pieces have arrived.
+    pub fn take(&mut self, set: SetId, pieces: u32, now: ClusterTime) -> Option<Vec<Policy>> {
+        self.expire(now);
+        let is_whole = |staged: &StagedSet| {
+            staged.pieces.len() == pieces as usize
+                && staged.pieces.keys().zip(0..pieces).all(|(at, wanted)| *at == wanted)
+        };
+        self.sets.get(&set).filter(|staged| is_whole(staged))?;
+        let staged = self.remove(set)?;
+        Some(staged.pieces.into_values().flat_map(|piece| piece.policies).collect())
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.sets.is_empty()
+    }
+
+    pub fn expire(&mut self, now: ClusterTime) {
+        let expired: Vec<SetId> =
+            self.sets.iter().filter(|(_, staged)| staged.last + STAGED_LIFE <= now).map(|(set, _)| *set).collect();
+        for set in expired {
+            self.remove(set);
+        }
+    }
+
+    fn remove(&mut self, set: SetId) -> Option<StagedSet> {
+        let staged = self.sets.remove(&set)?;
+        self.bytes -= staged.pieces.values().map(|piece| piece.bytes).sum::<u64>();
+        Some(staged)
+    }
+
+    /// Feeds all sets to a state hash. Linear in the number of pieces, not in their size.
+    pub fn hash(&self, hasher: &mut SipHasher13) {
+        hasher.write_u64(self.bytes);
+        for (set, staged) in &self.sets {
+            hasher.write_u64(set.0);
+            hasher.write_u64(staged.last.0);
+            for (at, piece) in &staged.pieces {
+                hasher.write_u32(*at);
+                hasher.write(&piece.digest.to_le_bytes());
+            }
+        }
+    }
+
+    pub fn from_stored(stored: Self) -> Result<Self, &'static str> {
+        let mut bytes = 0;
+        for piece in stored.sets.values().flat_map(|staged| staged.pieces.values()) {
+            if Piece::new(piece.policies.clone()) != *piece {
+                return Err("staged policies that do not match their hash");
+            }
+            bytes += piece.bytes;
+        }
+        if bytes != stored.bytes {
+            return Err("staged policies that do not match their size");
+        }
+        if bytes <= STAGED_BYTES_MAX { Ok(stored) } else { Err("too many staged policies") }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,192 @@
+//! The algorithms, as pure functions from a counter, the time, a limit and hits to the charged counter and the limit's
+//! state.
+//!
+//! A counter stores what was *used*, never what is left. So after a change of a limit, window or burst, the existing
+//! use is measured against the new values as if they had always applied. All arithmetic uses integers. Products use 128
+//! bits, which hold the product of any two `u64`.
+//!
+//! `Concurrency` has no counters; see [`slots`](crate::decide::slots). Here it behaves as if they were never used.
+
+mod fixed_window;
+pub mod sliding_bins;
+mod sliding_window;
+mod token_bucket;
+
+use std::sync::Arc;
+
+use crate::base::feature_level::SLIDING_BINS;
+use crate::base::time::ClusterTime;
+use crate::log::outcome::LimitState;
+use crate::policy::{Algorithm, Limit};
+
+/// The words of a counter. The first is an instant of cluster time in nanoseconds, from which the counter's life is
+/// measured ([`life_ns`]). The algorithm defines the others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CounterWords(pub [u64; 3]);
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CounterValue {
+    pub words: CounterWords,
+    pub layout: CounterLayout,
+}
+
+/// How to interpret a counter's words.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum CounterLayout {
+    /// As its algorithm defines them; for a sliding window, as [`sliding_window`] does.
+    Words,
+    /// As [`sliding_bins`] defines them, with the older bins, if there are any.
+    Bins(Option<Arc<[u8]>>),
+}
+
+/// Bytes per unit of weight: about the size of a counter without bins.
+const WEIGHT_BYTES: u64 = 80;
+/// Memory that older bins take in addition to their bytes: id, references, position on a page.
+const OLDER_BYTES: u64 = 72;
+
+impl CounterValue {
+    fn of_words(words: [u64; 3]) -> Self {
+        Self { words: CounterWords(words), layout: CounterLayout::Words }
+    }
+
+    /// How much of `counters_max` it uses: 1, plus 1 for each 80 bytes of older bins, rounded up.
+    pub fn weight(&self) -> u64 {
+        match &self.layout {
+            CounterLayout::Bins(Some(older)) => 1 + (OLDER_BYTES + older.len() as u64).div_ceil(WEIGHT_BYTES),
+            CounterLayout::Words | CounterLayout::Bins(None) => 1,
+        }
+    }
+}
+
+/// The result of a charge, before it is written.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Evaluation {
+    /// The counter after the charge; `None` when nothing changes (a denial, 0 hits, or nothing to refund).
+    pub charged: Option<CounterValue>,
+    /// The state of the limit after the charge. When it is exceeded, the state without the charge.
+    pub limit_state: LimitState,
+}
+
+impl Evaluation {
+    fn admitted(charged: Option<CounterValue>, remaining: u64, reset_ns: u64) -> Self {
+        Self { charged, limit_state: LimitState { remaining, reset_ns, retry_ns: 0, exceeded: false } }
+    }
+
+    fn exceeded(remaining: u64, reset_ns: u64, retry_ns: u64) -> Self {
+        Self { charged: None, limit_state: LimitState { remaining, reset_ns, retry_ns, exceeded: true } }
+    }
+}
+
+/// Evaluates `hits` on a counter by the rules of a feature level. `None` is a counter that was never used.
+///
+/// 0 hits only read the limit, and negative hits are a refund. Neither is ever denied. A refund never takes the use
+/// below zero, and has no effect on a counter that was never used or has expired.
+pub fn evaluate(
+    counter: Option<&CounterValue>,
+    now: ClusterTime,
+    limit: &Limit,
+    hits: i64,
+    feature_level: u32,
+) -> Evaluation {
+    let words = counter.map(|value| value.words);
+    match limit.algorithm {
+        Algorithm::FixedWindow => fixed_window::evaluate(words, now.0, limit, hits),
+        Algorithm::SlidingWindow if feature_level >= SLIDING_BINS => {
+            sliding_bins::evaluate(counter, now.0, limit, hits)
+        }
+        Algorithm::SlidingWindow => sliding_window::evaluate(words, now.0, limit, hits),
+        Algorithm::TokenBucket => token_bucket::evaluate(words, now.0, limit, hits),
+        Algorithm::Concurrency => Evaluation::admitted(None, limit.limit, 0),
+    }
+}
+
+/// The most hits that a limit admits at once.
+pub fn capacity(limit: &Limit) -> u64 {
+    if limit.algorithm == Algorithm::TokenBucket { token_bucket::capacity(limit) } else { limit.limit }
+}
+
+/// The hits that count now.
+pub fn used(counter: Option<&CounterValue>, now: ClusterTime, limit: &Limit) -> u64 {
+    let words = counter.map(|value| value.words);
+    match limit.algorithm {
+        Algorithm::FixedWindow => fixed_window::used(words, now.0, limit),
+        Algorithm::SlidingWindow => sliding_bins::used(counter, now.0, limit),
+        Algorithm::TokenBucket => token_bucket::used(words, now.0, limit),
+        Algorithm::Concurrency => 0,
+    }
+}
+
+/// Charges before this time no longer count in a counter.
+pub fn counts_since(counter: &CounterValue, now: ClusterTime, limit: &Limit) -> ClusterTime {
+    match limit.algorithm {
+        Algorithm::FixedWindow => ClusterTime(counter.words.0[0]),
+        Algorithm::SlidingWindow => ClusterTime((now.0 + 1).saturating_sub(limit.window_ns)),
+        Algorithm::TokenBucket => ClusterTime((now.0 + 1).saturating_sub(token_bucket::life_ns(limit))),
+        Algorithm::Concurrency => now,
+    }
+}
+
+/// Leaves only `hits` of the use, the newest.
+pub fn leave(counter: &CounterValue, now: ClusterTime, limit: &Limit, hits: u64) -> CounterValue {
+    match limit.algorithm {
+        Algorithm::FixedWindow => {
+            let used = fixed_window::used(Some(counter.words), now.0, limit);
+            fixed_window::give_back(counter.words, now.0, limit, used.saturating_sub(hits), now.0).0
+        }
+        Algorithm::SlidingWindow => sliding_bins::leave(counter, now.0, limit, hits),
+        Algorithm::TokenBucket => {
+            let used = token_bucket::used(Some(counter.words), now.0, limit);
+            token_bucket::give_back(counter.words, now.0, limit, (used.saturating_sub(hits), 0), now.0).0
+        }
+        Algorithm::Concurrency => counter.clone(),
+    }
+}
+
+/// Charges `hits` even beyond the limit. Needs [`SLIDING_BINS`].
+pub fn overdraw(counter: Option<&CounterValue>, now: ClusterTime, limit: &Limit, hits: u64) -> CounterValue {
+    let words = counter.map(|value| value.words);
+    match limit.algorithm {
+        Algorithm::FixedWindow => fixed_window::overdraw(words, now.0, limit, hits),
+        Algorithm::SlidingWindow => sliding_bins::overdraw(counter, now.0, limit, hits),
+        Algorithm::TokenBucket => token_bucket::overdraw(words, now.0, limit, hits),
+        Algorithm::Concurrency => CounterValue { words: CounterWords([now.0, 0, 0]), layout: CounterLayout::Words },
+    }
+}
+
+/// Gives back `hits` of a charge that was made at `charged_at`, as far as they still count. Returns the counter and how
+/// many hits these are. Never gives back what has refilled or belongs to another window. `others` are hits that were in
+/// use beside the charge for certain; 0 if that is not known. Needs [`SLIDING_BINS`].
+pub fn give_back(
+    counter: &CounterValue,
+    now: ClusterTime,
+    limit: &Limit,
+    hits: u64,
+    others: u64,
+    charged_at: ClusterTime,
+) -> (CounterValue, u64) {
+    let (words, charged_at) = (counter.words, charged_at.0);
+    match limit.algorithm {
+        Algorithm::FixedWindow => fixed_window::give_back(words, now.0, limit, hits, charged_at),
+        Algorithm::SlidingWindow => sliding_bins::give_back(counter, now.0, limit, hits, charged_at),
+        Algorithm::TokenBucket => token_bucket::give_back(words, now.0, limit, (hits, others), charged_at),
+        Algorithm::Concurrency => (counter.clone(), 0),
+    }
+}
+
+/// How long after the instant in its first word any counter of this limit has expired, in nanoseconds. An expired
+/// counter is equivalent to one that was never used. A counter in bins expires after half of this time.
+pub fn life_ns(limit: &Limit) -> u64 {
+    match limit.algorithm {
+        Algorithm::FixedWindow => limit.window_ns,
+        Algorithm::SlidingWindow => limit.window_ns.saturating_mul(2),
+        Algorithm::TokenBucket => token_bucket::life_ns(limit),
+        Algorithm::Concurrency => 0,
+    }
+}
+
+fn saturate(value: u128) -> u64 {
+    u64::try_from(value).unwrap_or(u64::MAX)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,8 @@
+//! The tables of the replicated state. Each keeps its own indexes and bounds, and decides no request.
+
+pub mod algorithm;
+pub mod counters;
+pub mod matcher;
+pub mod policy_table;
+pub mod reservation_table;
+pub mod slot_queues;

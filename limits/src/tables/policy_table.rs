@@ -1,0 +1,343 @@
+//! The policies in the replicated state: their owners, the revisions at which they changed, and how a change is
+//! applied.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::Hasher;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use siphasher::sip128::{Hasher128, SipHasher13};
+
+use crate::base::codec;
+use crate::log::command::{Charge, PolicyChange};
+use crate::log::outcome::{PolicyConflict, PolicyOutcome};
+use crate::policy::leases;
+use crate::policy::{Algorithm, Consistency, Enforcement, Limit, Owner, Policy, PolicyId, PolicyName};
+use crate::tables::algorithm;
+
+#[derive(Clone, Debug)]
+pub(crate) struct PolicyRow {
+    pub owner: Owner,
+    /// The table's revision at which this policy last changed.
+    pub revision: u64,
+    /// The table's revision at which the policy's domain last changed; the same in all rows of a domain.
+    pub domain_revision: u64,
+    pub policy: Arc<Policy>,
+    /// The limits as they are counted: the policy's, and those of each override. Empty if they are counted as they are.
+    counted: Vec<Vec<Limit>>,
+    /// The longest life of a counter of each algorithm, in nanoseconds.
+    lives_ns: [u64; 4],
+    bytes: u64,
+    digest: u128,
+    /// The same after a change that does not affect which limit counts in which counter, or its window: after one of
+    /// `limit` or `burst`, for example.
+    pub counting: u64,
+}
+
+impl PolicyRow {
+    fn new(id: PolicyId, owner: Owner, revision: u64, policy: Arc<Policy>) -> Self {
+        let mut hasher = SipHasher13::new();
+        hasher.write_u32(id.0);
+        hasher.write_u64(revision);
+        let encoded = codec::encode(&(owner, &policy));
+        hasher.write(&encoded);
+        let (bytes, digest) = (encoded.len() as u64, hasher.finish128().as_u128());
+        let stated = || std::iter::once(&policy.limits).chain(policy.overrides.iter().map(|over| &over.limits));
+        let counted: Vec<Vec<Limit>> = match policy.options.consistency {
+            Consistency::Exact => Vec::new(),
+            Consistency::Leased => stated().map(|limits| limits.iter().map(leases::counted).collect()).collect(),
+        };
+        let all: Vec<&Limit> =
+            if counted.is_empty() { stated().flatten().collect() } else { counted.iter().flatten().collect() };
+        let mut lives_ns = [0; 4];
+        for limit in &all {
+            let longest = &mut lives_ns[limit.algorithm as usize];
+            *longest = algorithm::life_ns(limit).max(*longest);
+        }
+        let counting = counting(&policy, &all);
+        Self { owner, revision, domain_revision: revision, policy, counted, lives_ns, bytes, digest, counting }
+    }
+
+    /// The limits with this override, as they are counted; `None` when the policy has no such override.
+    pub fn limits(&self, overridden: Option<u16>) -> Option<&[Limit]> {
+        if self.counted.is_empty() {
+            return self.stated_limits(overridden);
+        }
+        self.counted.get(overridden.map_or(0, |index| usize::from(index) + 1)).map(Vec::as_slice)
+    }
+
+    /// The limits with this override, as the policy states them; `None` when the policy has no such override.
+    pub fn stated_limits(&self, overridden: Option<u16>) -> Option<&[Limit]> {
+        match overridden {
+            None => Some(&self.policy.limits),
+            Some(index) => self.policy.overrides.get(usize::from(index)).map(|over| over.limits.as_slice()),
+        }
+    }
+
+    /// See [`algorithm::life_ns`]; for any counter of this policy, whichever of its limits and overrides it belongs to.
+    pub fn life_ns(&self, algorithm: Algorithm) -> u64 {
+        self.lives_ns[algorithm as usize]
+    }
+}
+
+/// See [`PolicyRow::counting`]. Reservations keep it in the replicated state, so all releases must compute the same.
+fn counting(policy: &Policy, limits: &[&Limit]) -> u64 {
+    let mut hasher = SipHasher13::new();
+    let matches: Vec<_> = policy.overrides.iter().map(|over| &over.matches).collect();
+    hasher.write(&codec::encode(&matches));
+    for limit in limits {
+        hasher.write(&codec::encode(&(&limit.name, limit.algorithm, limit.window_ns)));
+    }
+    hasher.finish128().h1
+}
+
+#[derive(Clone, Debug, Default)]
+struct Domain {
+    revision: u64,
+    policies: BTreeSet<PolicyId>,
+}
+
+/// All policies. Cheap to share, copied when it changes.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct PolicyTable {
+    revision: u64,
+    next_id: u32,
+    rows: BTreeMap<PolicyId, PolicyRow>,
+    names: BTreeMap<PolicyName, PolicyId>,
+    domains: BTreeMap<String, Domain>,
+    /// The encoded size of all policies.
+    bytes: u64,
+}
+
+impl PolicyTable {
+    pub fn revision(&self) -> u64 {
+        self.revision
+    }
+
+    pub fn row(&self, id: PolicyId) -> Option<&PolicyRow> {
+        self.rows.get(&id)
+    }
+
+    pub fn rows(&self) -> impl Iterator<Item = (PolicyId, &PolicyRow)> {
+        self.rows.iter().map(|(id, row)| (*id, row))
+    }
+
+    /// The shortest time for which enforced limits on slots let a reservation with these charges last, in nanoseconds.
+    pub fn hold_timeout(&self, charges: &[Charge]) -> Option<u64> {
+        let rows = charges.iter().filter_map(|charge| Some((charge, self.row(charge.policy)?)));
+        let enforced = rows.filter(|(_, row)| row.policy.enforcement == Enforcement::Enforce);
+        let limits = enforced.filter_map(|(charge, row)| row.limits(charge.overridden)).flatten();
+        limits.filter(|limit| limit.algorithm == Algorithm::Concurrency).map(|limit| limit.window_ns).min()
+    }
+
+    pub fn find(&self, name: &PolicyName) -> Option<(PolicyId, &PolicyRow)> {
+        let id = *self.names.get(name)?;
+        Some((id, self.rows.get(&id)?))
+    }
+
+    pub fn domains(&self) -> impl Iterator<Item = &String> {
+        self.domains.keys()
+    }
+
+    /// The revision of a domain and its policies, by id.
+    pub fn domain(&self, name: &str) -> Option<(u64, impl Iterator<Item = (PolicyId, &PolicyRow)>)> {
+        let domain = self.domains.get(name)?;
+        Some((domain.revision, domain.policies.iter().filter_map(|id| Some((*id, self.rows.get(id)?)))))
+    }
+
+    /// Applies a change as a whole or refuses it as a whole. It must not grow the table above `bytes_max`. Adds the
+    /// domains that it changes to `touched`.
+    pub fn change(&mut self, change: &PolicyChange, bytes_max: u64, touched: &mut BTreeSet<String>) -> PolicyOutcome {
+        let plan = match self.plan(change, bytes_max) {
+            Ok(plan) => plan,
+            Err(conflict) => return PolicyOutcome::Conflict(conflict),
+        };
+        if !plan.puts.is_empty() || !plan.deletes.is_empty() {
+            self.revision += 1;
+            let mut domains = BTreeSet::new();
+            for id in plan.deletes {
+                self.remove(id, &mut domains);
+            }
+            for (id, row) in plan.puts {
+                self.put(id, row, &mut domains);
+            }
+            self.revise(&domains);
+            touched.append(&mut domains);
+        }
+        PolicyOutcome::Applied { revision: self.revision }
+    }
+
+    /// Plans a change: the rows of the policies that differ from the current ones, and the ids to remove.
+    fn plan(&self, change: &PolicyChange, bytes_max: u64) -> Result<Plan, PolicyConflict> {
+        let (owner, puts, names): (Owner, &[Policy], &[PolicyName]) = match change {
+            PolicyChange::Put(owner, policies) | PolicyChange::ReplaceAll(owner, policies) => (*owner, policies, &[]),
+            PolicyChange::Delete(owner, names) => (*owner, &[], names),
+        };
+        // If a change has two policies with the same name, the later one wins.
+        let puts: BTreeMap<&PolicyName, &Policy> = puts.iter().map(|policy| (&policy.name, policy)).collect();
+        for name in puts.keys().copied().chain(names) {
+            if let Some((_, row)) = self.find(name)
+                && row.owner != owner
+                && row.owner != Owner::Builtin
+            {
+                return Err(PolicyConflict::OwnedBy(name.clone(), row.owner));
+            }
+        }
+        let mut deletes: BTreeSet<PolicyId> = names.iter().filter_map(|name| self.names.get(name).copied()).collect();
+        if matches!(change, PolicyChange::ReplaceAll(..)) {
+            let left_out = self.rows().filter(|(_, row)| row.owner == owner && !puts.contains_key(&row.policy.name));
+            deletes.extend(left_out.map(|(id, _)| id));
+        }
+        let new = puts.keys().filter(|name| !self.names.contains_key(**name)).count();
+        let ids_left = usize::try_from(u32::MAX - self.next_id).unwrap_or(usize::MAX);
+        if self.rows.len() - deletes.len() + new > Policy::COUNT_MAX as usize || new > ids_left {
+            return Err(PolicyConflict::TooMany { max: Policy::COUNT_MAX });
+        }
+        let differs = |policy: &Policy| {
+            self.find(&policy.name).is_none_or(|(_, row)| row.owner != owner || *row.policy != *policy)
+        };
+        let mut last_id = self.next_id;
+        let row = |policy: &Policy| {
+            let id = self.names.get(&policy.name).copied().unwrap_or_else(|| {
+                last_id += 1;
+                PolicyId(last_id)
+            });
+            (id, PolicyRow::new(id, owner, self.revision + 1, Arc::new(policy.clone())))
+        };
+        let plan = Plan { puts: puts.into_values().filter(|policy| differs(policy)).map(row).collect(), deletes };
+        let bytes = self.bytes_after(&plan);
+        // A table that is already too large may still shrink.
+        if bytes > bytes_max && bytes > self.bytes {
+            return Err(PolicyConflict::TooLarge { bytes, max: bytes_max });
+        }
+        Ok(plan)
+    }
+
+    fn bytes_after(&self, plan: &Plan) -> u64 {
+        let replaced = plan.deletes.iter().chain(plan.puts.iter().map(|(id, _)| id));
+        let removed: u64 = replaced.filter_map(|id| self.rows.get(id)).map(|row| row.bytes).sum();
+        let added: u64 = plan.puts.iter().map(|(_, row)| row.bytes).sum();
+        (self.bytes + added).saturating_sub(removed)
+    }
+
+    fn remove(&mut self, id: PolicyId, touched: &mut BTreeSet<String>) {
+        if let Some(row) = self.rows.remove(&id) {
+            self.bytes -= row.bytes;
+            self.names.remove(&row.policy.name);
+            self.leave_domain(id, &row.policy.domain, touched);
+        }
+    }
+
+    fn put(&mut self, id: PolicyId, row: PolicyRow, touched: &mut BTreeSet<String>) {
+        let policy = Arc::clone(&row.policy);
+        self.next_id = self.next_id.max(id.0);
+        self.bytes += row.bytes;
+        if let Some(before) = self.rows.insert(id, row) {
+            self.bytes -= before.bytes;
+            self.leave_domain(id, &before.policy.domain, touched);
+        }
+        self.enter_domain(id, &policy);
+        touched.insert(policy.domain.clone());
+    }
+
+    fn enter_domain(&mut self, id: PolicyId, policy: &Policy) {
+        self.names.insert(policy.name.clone(), id);
+        self.domains.entry(policy.domain.clone()).or_default().policies.insert(id);
+    }
+
+    fn leave_domain(&mut self, id: PolicyId, domain: &str, touched: &mut BTreeSet<String>) {
+        touched.insert(domain.to_owned());
+        if let Some(entry) = self.domains.get_mut(domain) {
+            entry.policies.remove(&id);
+        }
+    }
+
+    /// Sets the revision of the domains to the table's, and removes domains without policies.
+    fn revise(&mut self, domains: &BTreeSet<String>) {
+        for name in domains {
+            let Some(domain) = self.domains.get_mut(name) else { continue };
+            domain.revision = self.revision;
+            for id in &domain.policies {
+                if let Some(row) = self.rows.get_mut(id) {
+                    row.domain_revision = self.revision;
+                }
+            }
+            if domain.policies.is_empty() {
+                self.domains.remove(name);
+            }
+        }
+    }
+
+    /// Feeds the whole table to a state hash. Linear in the number of policies, not in their size.
+    pub fn hash(&self, hasher: &mut SipHasher13) {
+        hasher.write_u64(self.revision);
+        hasher.write_u32(self.next_id);
+        for (id, row) in &self.rows {
+            hasher.write_u32(id.0);
+            hasher.write(&row.digest.to_le_bytes());
+            hasher.write_u64(row.domain_revision);
+        }
+    }
+
+    pub fn to_stored(&self) -> StoredTable {
+        let rows = self.rows().map(|(id, row)| StoredPolicy {
+            id,
+            owner: row.owner,
+            revision: row.revision,
+            domain_revision: row.domain_revision,
+            policy: Arc::clone(&row.policy),
+        });
+        StoredTable { revision: self.revision, next_id: self.next_id, rows: rows.collect() }
+    }
+
+    /// Restores the table from a snapshot. The error says what is inconsistent.
+    pub fn from_stored(stored: StoredTable) -> Result<Self, &'static str> {
+        let mut table = Self { revision: stored.revision, next_id: stored.next_id, ..Self::default() };
+        if stored.rows.len() > Policy::COUNT_MAX as usize {
+            return Err("too many policies");
+        }
+        for StoredPolicy { id, owner, revision, domain_revision, policy } in stored.rows {
+            if id.0 > stored.next_id || table.rows.last_key_value().is_some_and(|(last, _)| *last >= id) {
+                return Err("policies out of order");
+            }
+            if table.names.contains_key(&policy.name) {
+                return Err("two policies with the same name");
+            }
+            table.enter_domain(id, &policy);
+            if let Some(domain) = table.domains.get_mut(&policy.domain) {
+                if domain.policies.len() > 1 && domain.revision != domain_revision {
+                    return Err("two revisions for the same domain");
+                }
+                domain.revision = domain_revision;
+            }
+            let row = PolicyRow { domain_revision, ..PolicyRow::new(id, owner, revision, policy) };
+            table.bytes += row.bytes;
+            table.rows.insert(id, row);
+        }
+        Ok(table)
+    }
+}
+
+struct Plan {
+    puts: Vec<(PolicyId, PolicyRow)>,
+    deletes: BTreeSet<PolicyId>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct StoredTable {
+    revision: u64,
+    next_id: u32,
+    rows: Vec<StoredPolicy>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct StoredPolicy {
+    id: PolicyId,
+    owner: Owner,
+    revision: u64,
+    domain_revision: u64,
+    policy: Arc<Policy>,
+}
+
+#[cfg(test)]
+mod tests;
