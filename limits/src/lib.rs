@@ -44,8 +44,8 @@ pub use log::command::{
 };
 pub use log::encoded::{EncodedBatch, EncodedCommands, EncodedPart, PartPacker, decode_outcomes, encode_outcomes};
 pub use log::outcome::{
-    Attempted, Decision, Leased, LimitState, Outcome, PartOutcome, PolicyConflict, PolicyOutcome, ReservationOutcome,
-    Settled,
+    Attempted, Decision, Leased, LimitLabel, LimitState, Outcome, PartOutcome, PolicyConflict, PolicyOutcome, Repeated,
+    ReservationOutcome, Settled,
 };
 pub use log::{encoded, sessions};
 pub use machine::StateMachine;

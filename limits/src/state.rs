@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use siphasher::sip128::{Hasher128, SipHasher13};
 
-use crate::base::feature_level::{RESERVATIONS, STAGED_POLICIES};
+use crate::base::codec;
+use crate::base::feature_level::{EXACT_COMBINATIONS, RESERVATIONS, STAGED_POLICIES};
 use crate::base::settings::Settings;
 use crate::base::time::ClusterTime;
 use crate::client_names::ClientNames;
@@ -18,7 +19,7 @@ use crate::policy::Policy;
 use crate::policy::staging::Staging;
 use crate::tables::counters::Counters;
 use crate::tables::policy_table::PolicyTable;
-use crate::tables::reservation_table::ReservationTable;
+use crate::tables::reservation_table::{ReservationTable, legacy};
 use crate::tables::slot_queues::SlotQueues;
 
 /// The whole replicated state; by default that before the bootstrap. Clones share everything large.
@@ -44,6 +45,20 @@ impl ReplicatedState {
     /// Whether the cluster has reached this [feature level](crate::base::feature_level).
     pub fn reaches(&self, level: u32) -> bool {
         self.feature_level >= level
+    }
+
+    /// Raises the feature level, and converts what the new one keeps differently.
+    pub fn raise(&mut self, level: u32) {
+        if !self.reaches(EXACT_COMBINATIONS) && level >= EXACT_COMBINATIONS {
+            Arc::make_mut(&mut self.table).set_traceable_since(&[]);
+            legacy::upgrade(&mut self.reservations, self.now);
+        }
+        if level > self.feature_level {
+            self.feature_level = level;
+            if let Ok(locks) = Locks::from_stored(self.locks.to_stored(), level) {
+                self.locks = locks;
+            }
+        }
     }
 
     /// Maximum size of all policies in bytes; older releases have no maximum.
@@ -90,8 +105,11 @@ impl ReplicatedState {
         }
         if self.reaches(RESERVATIONS) {
             self.locks.hash(&mut hasher);
-            self.reservations.hash(&mut hasher);
+            hasher.write(&codec::encode(&self.reservations.to_stored()));
             self.slot_queues.hash(&mut hasher);
+        }
+        if self.reaches(EXACT_COMBINATIONS) {
+            hasher.write(&codec::encode(&(self.table.traceable_since(), self.reservations.additions())));
         }
         hasher.write_u64(self.counters.len());
         HashOfRest { hasher, cursor: self.counters.cursor }

@@ -1,21 +1,31 @@
 //! The memory that the records of each domain take. One domain may take half of what the others leave free, so that none
 //! ever takes everything.
 
-use std::collections::BTreeMap;
+use imbl::OrdMap;
+
+/// The part of an id that shows its domain; see [`Rules::id_in`](crate::Rules::id_in).
+pub fn domain_of(id: u128) -> u64 {
+    u64::try_from(id >> 64).unwrap_or_default()
+}
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DomainMemory<D> {
-    of_each: BTreeMap<D, u64>,
+pub struct DomainMemory<D: Ord> {
+    of_each: OrdMap<D, u64>,
     total: u64,
 }
 
-impl<D> Default for DomainMemory<D> {
+impl<D: Ord> Default for DomainMemory<D> {
     fn default() -> Self {
-        Self { of_each: BTreeMap::new(), total: 0 }
+        Self { of_each: OrdMap::new(), total: 0 }
     }
 }
 
-impl<D: Ord> DomainMemory<D> {
+impl<D: Ord + Clone> DomainMemory<D> {
+    #[cfg(any(test, feature = "testing"))]
+    pub fn total(&self) -> u64 {
+        self.total
+    }
+
     pub fn of(&self, domain: &D) -> u64 {
         self.of_each.get(domain).copied().unwrap_or(0)
     }

@@ -18,3 +18,11 @@ pub const SLIDING_BINS: u32 = 2;
 
 /// Locks and reservations ([`crate::Command::Lock`], [`crate::Command::Reservation`]).
 pub const RESERVATIONS: u32 = 2;
+
+/// Stored use changes only by charges, refunds and time, whichever options are combined; a renewal has a constant cost; and
+/// only what is in force counts against a bound. Snapshots have version 3. What differs below this level is in the modules
+/// named `legacy`.
+pub const EXACT_COMBINATIONS: u32 = 3;
+
+/// The highest level that this release can apply.
+pub const LATEST: u32 = EXACT_COMBINATIONS;

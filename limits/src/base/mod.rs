@@ -3,6 +3,7 @@
 pub mod codec;
 pub mod domain_memory;
 pub mod feature_level;
+pub mod indexes;
 pub mod key_positions;
 pub mod settings;
 pub mod small_vec;

@@ -13,6 +13,12 @@ use serde::{Deserialize, Serialize};
 pub struct ClusterTime(pub u64);
 
 impl ClusterTime {
+    pub(crate) const NEVER: Self = Self(u64::MAX);
+
+    pub(crate) fn after(self, ns: u64) -> Self {
+        Self(self.0.saturating_add(ns))
+    }
+
     /// The time since `earlier`; zero when that is later.
     pub fn since(self, earlier: Self) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))

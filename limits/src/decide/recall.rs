@@ -21,10 +21,11 @@ impl DecisionContext<'_> {
             return Outcome::Recalled(Decision::default());
         }
         match self.decide(revision, charges, writes) {
-            Outcome::Decided(decision) if !decision.admitted && self.reservations.leases() > 0 => {
+            Outcome::Decided(decision) if !decision.admitted && self.reservations.charges.leases() > 0 => {
                 let exceeded = enforced(self, charges, &decision).filter(|(_, _, state)| state.exceeded);
                 let leased = exceeded.map(|(_, counter, state)| {
-                    (state.retry_ns < u64::MAX && self.reservations.is_leased(counter, self.now)).then_some(counter)
+                    (state.retry_ns < u64::MAX && self.reservations.charges.is_leased(counter, self.now))
+                        .then_some(counter)
                 });
                 let Some(counters) = leased.collect::<Option<SmallVec<[CounterId; 2]>>>() else {
                     return Outcome::Decided(decision);
@@ -39,9 +40,9 @@ impl DecisionContext<'_> {
     /// Adds the counters of these charges to `recalled` of which nodes hold leases. Returns whether there are any.
     pub fn recall<'c>(&self, charges: impl Iterator<Item = &'c Charge>, recalled: &mut Vec<CounterId>) -> bool {
         let before = recalled.len();
-        if self.reservations.leases() > 0 {
+        if self.reservations.charges.leases() > 0 {
             let counters = charges.flat_map(|charge| &charge.counters).copied();
-            recalled.extend(counters.filter(|counter| self.reservations.is_leased(*counter, self.now)));
+            recalled.extend(counters.filter(|counter| self.reservations.charges.is_leased(*counter, self.now)));
         }
         recalled.len() > before
     }

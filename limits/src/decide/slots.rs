@@ -3,8 +3,9 @@
 //! The slots in use are always the sum over the reservations in force. They are in no counter, so nothing that expires,
 //! resets or gives back counters can change them.
 
-use crate::decide::DecisionContext;
-use crate::log::command::{CounterId, Reserve};
+use super::DecisionContext;
+use super::writes::{Write, Writes};
+use crate::log::command::{Charge, CounterId, Reserve};
 use crate::log::outcome::LimitState;
 use crate::policy::Limit;
 
@@ -14,27 +15,42 @@ pub const SLOTS_MAX: u64 = 1_000_000;
 const RETRY_NS: u64 = 1_000_000_000;
 
 impl DecisionContext<'_> {
-    /// Evaluates a limit on slots for a request that has taken `earlier` of them already, with other descriptors. Returns
-    /// the limit's state and how many the request takes then. Only a reservation takes slots; any other request is just
-    /// denied when none is free.
-    pub fn evaluate_slots(&self, counter: CounterId, limit: &Limit, hits: i64, earlier: u64) -> (LimitState, u64) {
+    /// Evaluates a limit on slots, after the earlier charges of the request, and records the slots that it takes. Only a
+    /// reservation takes slots; any other request is just denied when none is free.
+    pub(super) fn take_slots(
+        &self,
+        charge: &Charge,
+        limit: &Limit,
+        id: CounterId,
+        may_repeat: bool,
+        writes: &mut Writes,
+    ) -> LimitState {
+        let earlier = writes.get(id).map_or(0, |write| write.hits.unsigned_abs());
         let (wanted, taken) = match self.reserve {
             Some(Reserve { slots, .. }) => (earlier + slots, earlier + slots),
-            None => (u64::from(hits > 0), 0),
+            None => (u64::from(charge.hits > 0), 0),
         };
-        let free = self.free_slots(counter, limit);
-        if wanted <= free {
-            return (self.slots_state(counter, limit, taken), taken);
-        }
-        let retry_ns = if wanted > limit.limit { u64::MAX } else { RETRY_NS };
-        (LimitState { retry_ns, exceeded: true, ..self.slots_state(counter, limit, 0) }, earlier)
+        let (state, taken) = if wanted <= self.free_slots(id, limit) {
+            (self.slots_state(id, limit, taken), taken)
+        } else {
+            let retry_ns = if wanted > limit.limit { u64::MAX } else { RETRY_NS };
+            // A later descriptor adds to what this one wants, or a request that can never fit would get a place in the queue.
+            let taken = if self.is_legacy() { earlier } else { taken };
+            (LimitState { retry_ns, exceeded: true, ..self.slots_state(id, limit, 0) }, taken)
+        };
+        let (policy, algorithm, hits) = (charge.policy, limit.algorithm, taken.cast_signed());
+        writes.put(
+            Write { charged: None, id, policy, algorithm, hits, forgiven: 0, weight: 0, repeated: false },
+            may_repeat,
+        );
+        state
     }
 
     /// The state of a limit on slots if this request takes so many.
-    pub fn slots_state(&self, counter: CounterId, limit: &Limit, taken: u64) -> LimitState {
-        let own = self.reserve.filter(|_| taken > 0).map(|reserve| self.now.0.saturating_add(reserve.ttl_ns));
-        let last = self.reservations.slot_ends(counter, self.now).next_back().map(|(end, _)| end.0);
-        let reset_ns = own.max(last).map_or(0, |end| end - self.now.0);
+    pub(super) fn slots_state(&self, counter: CounterId, limit: &Limit, taken: u64) -> LimitState {
+        let own = self.reserve.filter(|_| taken > 0).map(|reserve| self.now.after(reserve.ttl_ns));
+        let last = self.reservations.last_slot_end(counter, self.now, limit.window_ns);
+        let reset_ns = own.max(last).map_or(0, |end| end.0.saturating_sub(self.now.0));
         let remaining = self.free_slots(counter, limit).saturating_sub(taken);
         LimitState { remaining, reset_ns, retry_ns: 0, exceeded: false }
     }
@@ -44,7 +60,7 @@ impl DecisionContext<'_> {
         let ahead = self.queues.ahead(counter, self.place, |node| self.locks.is_heard(node, self.now));
         #[cfg(feature = "testing")]
         let ahead = if crate::bugs::SLOT_QUEUE_IGNORED.get() { 0 } else { ahead };
-        limit.limit.saturating_sub(self.reservations.slots_in_use(counter, self.now)).saturating_sub(ahead)
+        limit.limit.saturating_sub(self.reservations.charges.slots_in_use(counter, self.now)).saturating_sub(ahead)
     }
 }
 

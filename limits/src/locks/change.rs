@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::command::{Acquire, Acquired, LockCommand, LockEvent, LockName, LockOutcome, OwnerStatus};
 use super::lock::{Holder, Lock, Waiter};
+use super::owner::Owner;
 use super::{LOCK_WAITERS_MAX, LOCKS_BYTES_MAX, Locks, OWNER_LOCKS_MAX, OwnerName, Subject, Tables, UNCONFIRMED_NS};
 use crate::base::time::ClusterTime;
 
@@ -16,21 +17,22 @@ const OFFERED_AGAIN_NS: u64 = 500_000_000;
 impl Locks {
     /// Ends what is due.
     pub fn advance(&mut self, now: ClusterTime, events: &mut Vec<LockEvent>) {
-        if self.0.due.first().is_none_or(|(due, _)| *due > now) {
+        if self.0.due.get_min().is_none_or(|(due, _)| *due > now) {
             return;
         }
         let mut change = Change { tables: Arc::make_mut(&mut self.0), now, events };
         for _ in 0..DUE_MAX {
             // Those for which somebody waits come first.
-            let awaited = change.tables.awaited.first().filter(|(due, _)| *due <= now);
+            let awaited = change.tables.awaited.get_min().filter(|(due, _)| *due <= now);
             let next = awaited.map(|(due, name)| (*due, Subject::Lock(name.clone())));
-            let Some(next) = next.or_else(|| change.tables.due.first().filter(|(due, _)| *due <= now).cloned()) else {
+            let Some(next) = next.or_else(|| change.tables.due.get_min().filter(|(due, _)| *due <= now).cloned())
+            else {
                 break;
             };
             change.tables.due.remove(&next);
             match next.1 {
                 Subject::Lock(name) => change.update(&name, |_, _| ()),
-                Subject::Owner(name) => change.forget_owner(&name),
+                Subject::Owner(name) => change.tables.change_owner(&name, Owner::forget_losses),
             }
         }
     }
@@ -207,6 +209,9 @@ impl Change<'_> {
             if lock.queue[at].is_asking(self.now) {
                 self.notify(name, &lock.queue[at], holder.token, holder.until);
                 holder.ask = None;
+                if !self.tables.is_legacy() {
+                    holder.delay_ns = holder.delay_ns.max(lock.queue[at].delay_ns);
+                }
             }
             self.leave_queue(name, lock, at);
         }
@@ -244,8 +249,17 @@ impl Change<'_> {
     fn acquire_lock(&mut self, lock: &mut Lock, node: u64, acquire: &Acquire) -> LockOutcome {
         let Acquire { lock: name, owner, id, ttl_ns, permits, delay_ns, wait } = acquire;
         let until = self.after(*ttl_ns);
+        if !self.tables.is_legacy() {
+            if lock.contradicts(acquire, self.now) {
+                return LockOutcome::Held(self.tables.status_of(name, lock, self.now));
+            }
+            self.drop_kept_place(name, lock, acquire);
+        }
         if let Some(at) = lock.repeated(acquire) {
             let holder = &mut lock.holders[at];
+            if !self.tables.is_legacy() {
+                (holder.permits, holder.delay_ns) = (holder.permits.min(*permits), holder.delay_ns.max(*delay_ns));
+            }
             // Its client may know of the lock through either request, so none of them can give it up alone.
             (holder.until, holder.ask) = (holder.until.max(until), None);
             let left_ns = self.tables.end_of(&name.domain, holder).0 - self.now.0;
@@ -253,7 +267,7 @@ impl Change<'_> {
         }
         let place = lock.place(owner, id);
         let ended = lock.queue.iter().position(|it| it.owner == *owner && it.id == *id && !it.is_asking(self.now));
-        let room = if ended.is_none() { self.check_room(name, owner) } else { Ok(()) };
+        let room = if ended.is_none() { self.check_room(name, lock, owner) } else { Ok(()) };
         let is_full = room.is_err() || lock.queue.len() >= LOCK_WAITERS_MAX;
         if place.is_none()
             && let Err(full) = room
@@ -294,11 +308,30 @@ impl Change<'_> {
         LockOutcome::Queued
     }
 
+    /// A place that is only kept for another client gives way in a full queue.
+    fn drop_kept_place(&mut self, name: &LockName, lock: &mut Lock, acquire: &Acquire) {
+        if lock.queue.len() >= LOCK_WAITERS_MAX
+            && lock.place(&acquire.owner, &acquire.id).is_none()
+            && let Some(at) = lock.queue.iter().position(|waiter| !waiter.is_asking(self.now))
+        {
+            self.leave_queue(name, lock, at);
+        }
+    }
+
     /// Checks that the owner may take another lock, and that the locks of this domain have not used up its share, and all
     /// locks theirs.
-    fn check_room(&self, name: &LockName, owner: &Arc<str>) -> Result<(), LockOutcome> {
-        let owner = self.tables.owners.get(&(Arc::clone(&name.domain), Arc::clone(owner)));
-        if owner.is_some_and(|owner| owner.places >= OWNER_LOCKS_MAX) {
+    fn check_room(&self, name: &LockName, lock: &Lock, owner: &Arc<str>) -> Result<(), LockOutcome> {
+        let is_full = |known: &Arc<Owner>| {
+            // `lock` is not in the table while it changes.
+            let others = known.locks.keys().filter_map(|name| self.tables.locks.get(name).map(|lock| &**lock));
+            let waiters = others.chain([lock]).flat_map(|lock| &lock.queue);
+            let kept = waiters.filter(|waiter| waiter.owner == *owner && !waiter.is_asking(self.now));
+            known.places >= OWNER_LOCKS_MAX
+                && (self.tables.is_legacy()
+                    || known.held >= OWNER_LOCKS_MAX as u64
+                    || known.places - kept.count() >= OWNER_LOCKS_MAX)
+        };
+        if self.tables.owners.get(&(Arc::clone(&name.domain), Arc::clone(owner))).is_some_and(is_full) {
             return Err(LockOutcome::TooManyLocks { max: u32::try_from(OWNER_LOCKS_MAX).unwrap_or(u32::MAX) });
         }
         let full = self.tables.bytes.full(&name.domain, LOCKS_BYTES_MAX);
@@ -427,46 +460,30 @@ impl Change<'_> {
         LockOutcome::Owner(status)
     }
 
-    fn forget_owner(&mut self, name: &OwnerName) {
-        self.tables.note_idle(name, false);
-        self.tables.remove_owner(name);
-    }
-
     /// Notes that an owner holds a lock, or waits for it.
     fn join(&mut self, name: &LockName, owner: &Arc<str>) {
-        let owner_name = (Arc::clone(&name.domain), Arc::clone(owner));
-        if self.tables.owners.get(&owner_name).is_some_and(|owner| owner.locks.is_empty()) {
-            self.tables.note_idle(&owner_name, false);
-        }
-        let owner = self.tables.owner_mut(&owner_name);
-        *owner.locks.entry(name.clone()).or_default() += 1;
-        owner.places += 1;
+        self.tables.change_owner(&(Arc::clone(&name.domain), Arc::clone(owner)), |owner| owner.join(name));
     }
 
     /// Notes that an owner no longer holds a lock, or no longer waits for it.
     fn leave(&mut self, name: &LockName, owner: &Arc<str>, how: Left) {
-        let owner_name = (Arc::clone(&name.domain), Arc::clone(owner));
-        let Some(owner) = self.tables.owners.get_mut(&owner_name).map(Arc::make_mut) else { return };
-        if how != Left::Queue {
-            owner.held -= 1;
-        }
-        if how == Left::Lost {
-            owner.losses.add(&name.name, self.now);
-        }
-        if let Some(count) = owner.locks.get_mut(name) {
-            *count -= 1;
-            owner.places -= 1;
-            if *count == 0 {
-                owner.locks.remove(name);
+        let now = self.now;
+        self.tables.change_owner(&(Arc::clone(&name.domain), Arc::clone(owner)), |owner| {
+            owner.held -= u64::from(how != Left::Queue);
+            if how == Left::Lost {
+                owner.losses.add(&name.name, now);
             }
-        }
-        if owner.locks.is_empty() {
-            (owner.until, owner.first_end) = Default::default();
-            if owner.losses.known(self.now).is_some() {
-                self.tables.note_idle(&owner_name, true);
-            } else {
-                self.tables.remove_owner(&owner_name);
+            if let Some(count) = owner.locks.get_mut(name) {
+                *count -= 1;
+                owner.places -= 1;
+                if *count == 0 {
+                    owner.locks.remove(name);
+                }
             }
-        }
+            if owner.locks.is_empty() {
+                (owner.until, owner.first_end) = Default::default();
+                owner.losses = owner.losses.known(now).cloned().unwrap_or_default();
+            }
+        });
     }
 }

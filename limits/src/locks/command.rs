@@ -179,15 +179,13 @@ pub struct OwnerStatus {
 }
 
 impl OwnerStatus {
-    /// Adds a reservation of the owner: its time, or `None` if it was lost.
-    pub(crate) fn add_reservation(&mut self, left_ns: Option<u64>) {
-        match left_ns {
-            None => self.lost += 1,
-            Some(left_ns) => {
-                self.left_ns = if self.held == 0 { left_ns } else { self.left_ns.min(left_ns) };
-                self.held += 1;
-            }
+    /// Adds what the owner has of reservations.
+    pub(crate) fn add(&mut self, reservations: &Self) {
+        if reservations.held > 0 && (self.held == 0 || reservations.left_ns < self.left_ns) {
+            self.left_ns = reservations.left_ns;
         }
+        self.held += reservations.held;
+        self.lost += reservations.lost;
     }
 }
 

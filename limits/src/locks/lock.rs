@@ -74,6 +74,18 @@ impl Lock {
         self.holders.iter().position(|holder| holder.owner == acquire.owner && holder.id == acquire.id)
     }
 
+    /// Whether a request has the owner and id of an earlier one, but `permits` that cannot be granted along with it: fewer than
+    /// there are holders, or others than a waiting request has.
+    pub fn contradicts(&self, acquire: &Acquire, now: ClusterTime) -> bool {
+        let is_other = |waiter: &Waiter| {
+            (&waiter.owner, &waiter.id) == (&acquire.owner, &acquire.id)
+                && waiter.is_asking(now)
+                && waiter.permits != acquire.permits
+        };
+        (self.repeated(acquire).is_some() && self.holders.len() > acquire.permits as usize)
+            || self.queue.iter().any(is_other)
+    }
+
     /// The first place in the queue of a request with this owner and id. Its repetitions follow it.
     pub fn place(&self, owner: &Arc<str>, id: &Arc<str>) -> Option<usize> {
         self.queue.iter().position(|waiter| waiter.owner == *owner && waiter.id == *id)

@@ -12,9 +12,11 @@ mod lock;
 mod owner;
 mod stored;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
+
+use imbl::{OrdMap, OrdSet};
 
 pub use self::command::{
     Acquire, Acquired, HolderStatus, LockCommand, LockEvent, LockName, LockOutcome, LockQuery, LockStatus, OwnerStatus,
@@ -24,6 +26,8 @@ use self::lock::{Holder, Lock, Waiter};
 use self::owner::Owner;
 pub(crate) use self::stored::StoredLocks;
 use crate::base::domain_memory::DomainMemory;
+use crate::base::feature_level::EXACT_COMBINATIONS;
+use crate::base::indexes::set_member;
 use crate::base::time::ClusterTime;
 
 /// Maximum memory of all locks, in bytes. One domain may have half of it.
@@ -40,24 +44,28 @@ pub const LISTED_MAX: usize = 1000;
 pub const UNCONFIRMED_NS: u64 = 3_000_000_000;
 /// About the memory of an owner without its texts.
 const OWNER_BYTES: u64 = 700;
+/// For each lock that it holds or waits for, and for each that it has lost: their entries in its lists, and in the indexes.
+const PLACE_BYTES: u64 = 200;
+const LOSS_BYTES: u64 = 32;
 /// Clients whose node was silent for this long are passed over, and keep their place.
 const SILENT_NS: u64 = 3_000_000_000;
 
-/// All locks and their owners. Clones share them until one of the clones changes.
-#[derive(Clone, Debug, Default)]
+/// All locks and their owners. Clones share those that neither of them changes.
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Locks(Arc<Tables>);
 
 /// A domain and an owner.
 type OwnerName = (Arc<str>, Arc<str>);
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq)]
 struct Tables {
-    locks: BTreeMap<LockName, Arc<Lock>>,
-    owners: BTreeMap<OwnerName, Arc<Owner>>,
+    feature_level: u32,
+    locks: OrdMap<LockName, Arc<Lock>>,
+    owners: OrdMap<OwnerName, Arc<Owner>>,
     /// What to check when, without a request.
-    due: BTreeSet<(ClusterTime, Subject)>,
+    due: OrdSet<(ClusterTime, Subject)>,
     /// Those in `due` for which somebody waits.
-    awaited: BTreeSet<(ClusterTime, LockName)>,
+    awaited: OrdSet<(ClusterTime, LockName)>,
     /// When something was last applied that each node sent.
     heard: BTreeMap<u64, ClusterTime>,
     /// About the memory that the locks of each domain take.
@@ -68,7 +76,7 @@ struct Tables {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Subject {
     Lock(LockName),
-    /// It holds nothing, and its losses are forgotten then.
+    /// Its losses are forgotten then.
     Owner(OwnerName),
 }
 
@@ -127,7 +135,7 @@ impl Locks {
 
     /// When a lock for which somebody waits changes without a request.
     pub fn next_awaited(&self) -> Option<ClusterTime> {
-        self.0.awaited.first().map(|(at, _)| *at)
+        self.0.awaited.get_min().map(|(at, _)| *at)
     }
 
     /// Whether a node has sent something within the last seconds.
@@ -138,6 +146,12 @@ impl Locks {
     /// Number of locks in memory.
     pub fn len(&self) -> usize {
         self.0.locks.len()
+    }
+
+    /// The memory that all locks and owners count for.
+    #[cfg(any(test, feature = "testing"))]
+    pub fn counted_bytes(&self) -> u64 {
+        self.0.bytes.total()
     }
 }
 
@@ -150,31 +164,35 @@ impl Tables {
         renewed.map_or(holder.until, |owner| owner.until.max(holder.until))
     }
 
-    /// Begins or ends to remember an owner that has only lost locks.
-    fn note_idle(&mut self, name: &OwnerName, is_idle: bool) {
-        let Some(owner) = self.owners.get(name) else { return };
-        let due = (owner.losses.forgotten_at(), Subject::Owner(name.clone()));
-        let (before, after) = if is_idle { (0, owner.losses.bytes()) } else { (owner.losses.bytes(), 0) };
+    fn is_legacy(&self) -> bool {
+        self.feature_level < EXACT_COMBINATIONS
+    }
+
+    /// Changes an owner, which exists as long as it has locks, places in queues or losses.
+    fn change_owner(&mut self, name: &OwnerName, change: impl FnOnce(&mut Owner)) {
+        let known = self.owners.remove(name);
+        if let Some(owner) = &known {
+            self.index_owner(name, owner, false);
+        }
+        let mut owner = known.unwrap_or_default();
+        change(Arc::make_mut(&mut owner));
+        if !owner.locks.is_empty() || !owner.losses.is_empty() {
+            self.index_owner(name, &owner, true);
+            self.owners.insert(name.clone(), owner);
+        }
+    }
+
+    fn index_owner(&mut self, name: &OwnerName, owner: &Owner, is_added: bool) {
+        let mut bytes = name.1.len() as u64 + OWNER_BYTES;
+        if !owner.losses.is_empty() && (owner.locks.is_empty() || !self.is_legacy()) {
+            bytes += owner.losses.bytes();
+            set_member(&mut self.due, (owner.losses.forgotten_at(), Subject::Owner(name.clone())), is_added);
+        }
+        if !self.is_legacy() {
+            bytes += PLACE_BYTES * owner.places as u64 + LOSS_BYTES * owner.losses.names.len() as u64;
+        }
+        let (before, after) = if is_added { (0, bytes) } else { (bytes, 0) };
         self.bytes.resize(Arc::clone(&name.0), before, after);
-        if is_idle {
-            self.due.insert(due);
-        } else {
-            self.due.remove(&due);
-        }
-    }
-
-    /// Adds an owner, unless it exists.
-    fn owner_mut(&mut self, name: &OwnerName) -> &mut Owner {
-        if !self.owners.contains_key(name) {
-            self.bytes.resize(Arc::clone(&name.0), 0, name.1.len() as u64 + OWNER_BYTES);
-        }
-        Arc::make_mut(self.owners.entry(name.clone()).or_default())
-    }
-
-    fn remove_owner(&mut self, name: &OwnerName) {
-        if self.owners.remove(name).is_some() {
-            self.bytes.resize(Arc::clone(&name.0), name.1.len() as u64 + OWNER_BYTES, 0);
-        }
     }
 
     fn is_heard(&self, node: u64, now: ClusterTime) -> bool {

@@ -13,7 +13,7 @@ const LOSSES_KEPT_NS: u64 = 60_000_000_000;
 /// Maximum number of names of lost locks.
 const LOST_NAMES_MAX: usize = 100;
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Owner {
     /// It keeps the locks that it has renewed together at least until then.
     pub until: ClusterTime,
@@ -28,6 +28,22 @@ pub struct Owner {
     /// None of these ends earlier. Zero until they are renewed together.
     pub first_end: ClusterTime,
     pub losses: Losses,
+}
+
+impl Owner {
+    /// Notes that it holds a lock, or waits for it.
+    pub fn join(&mut self, lock: &LockName) {
+        *self.locks.entry(lock.clone()).or_default() += 1;
+        self.places += 1;
+    }
+
+    /// Snapshots omit an owner that has neither losses nor a renewal, so nothing else may remain of it.
+    pub fn forget_losses(&mut self) {
+        self.losses = Losses::default();
+        if self.until == ClusterTime(0) {
+            self.last_renewed = 0;
+        }
+    }
 }
 
 /// The locks that an owner has lost because their time ended.

@@ -59,11 +59,11 @@ impl Locks {
     }
 
     /// The error says what is inconsistent.
-    pub fn from_stored(stored: StoredLocks) -> Result<Self, &'static str> {
+    pub fn from_stored(stored: StoredLocks, feature_level: u32) -> Result<Self, &'static str> {
         let StoredLocks { last_token, heard, locks, owners } = stored;
-        let mut tables = Tables { heard, last_token, ..Tables::default() };
+        let mut tables = Tables { feature_level, heard, last_token, ..Tables::default() };
         for (name, lock) in locks {
-            if tables.locks.last_key_value().is_some_and(|(last, _)| *last >= name) {
+            if tables.locks.get_max().is_some_and(|(last, _)| *last >= name) {
                 return Err("locks out of order");
             }
             if lock.holders.iter().any(|holder| holder.token > last_token) {
@@ -71,10 +71,10 @@ impl Locks {
             }
             let holders = lock.holders.iter().map(|holder| (&holder.owner, 1));
             for (owner, held) in holders.chain(lock.queue.iter().map(|waiter| (&waiter.owner, 0))) {
-                let owner = tables.owner_mut(&(Arc::clone(&name.domain), Arc::clone(owner)));
-                owner.held += held;
-                *owner.locks.entry(name.clone()).or_default() += 1;
-                owner.places += 1;
+                tables.change_owner(&(Arc::clone(&name.domain), Arc::clone(owner)), |owner| {
+                    owner.held += held;
+                    owner.join(&name);
+                });
             }
             tables.bytes.resize(Arc::clone(&name.domain), 0, lock.bytes(&name));
             tables.due.insert((lock.due, Subject::Lock(name.clone())));
@@ -84,13 +84,10 @@ impl Locks {
             tables.locks.insert(name, lock);
         }
         for StoredOwner { domain, name, until, first_end, last_renewed, losses } in owners {
-            let name = (domain, name);
-            let owner = tables.owner_mut(&name);
-            (owner.until, owner.first_end, owner.last_renewed) = (until, first_end, last_renewed);
-            owner.losses = losses;
-            if owner.locks.is_empty() {
-                tables.note_idle(&name, true);
-            }
+            tables.change_owner(&(domain, name), |owner| {
+                (owner.until, owner.first_end, owner.last_renewed, owner.losses) =
+                    (until, first_end, last_renewed, losses);
+            });
         }
         Ok(Self(Arc::new(tables)))
     }

@@ -1,7 +1,7 @@
 mod properties;
 
 use super::*;
-use crate::base::feature_level::RESERVATIONS;
+use crate::base::feature_level::LATEST;
 use crate::log::command::Command;
 use crate::log::outcome::Outcome;
 use crate::machine::StateMachine;
@@ -9,7 +9,7 @@ use crate::testing::{SECOND, World};
 
 fn world() -> World {
     let mut world = World::new(vec![]);
-    world.raise(RESERVATIONS);
+    world.raise(LATEST);
     world
 }
 
@@ -369,9 +369,36 @@ fn queue_and_memory_are_bounded() {
     // Clients whose node has failed ask again.
     assert_eq!(world.lock(LockCommand::Acquire(waiting(acquire("l", "7"), 9999))), LockOutcome::Queued);
     let bytes = world.machine.state.locks.0.bytes.clone();
-    assert!((1000 * 4096..1100 * 4096).contains(&bytes.of(&"default".into())), "{bytes:?}");
+    assert!((1200 * 4096..1300 * 4096).contains(&bytes.of(&"default".into())), "{bytes:?}");
     let rest = LOCKS_BYTES_MAX / 2 - bytes.of(&"default".into());
     Arc::make_mut(&mut world.machine.state.locks.0).bytes.resize("default".into(), 0, rest);
     let full = world.lock(LockCommand::Acquire(acquire("m", "a")));
     assert_eq!(full, LockOutcome::Full { bytes: LOCKS_BYTES_MAX / 2, max: LOCKS_BYTES_MAX / 2 });
+}
+
+#[test]
+fn holder_that_asks_again_with_fewer_permits_is_refused_or_bound_by_them() {
+    let mut world = world();
+    let shared = |owner| Acquire { permits: 1000, ..acquire("l", owner) };
+    let (first, second) = (world.token(shared("r1")), world.token(shared("r2")));
+    assert!(
+        matches!(world.lock(LockCommand::Acquire(acquire("l", "r1"))), LockOutcome::Held(status) if status.holders == 2)
+    );
+    world.release("l", "r2", second);
+    assert_eq!(world.token(acquire("l", "r1")), first);
+    assert!(matches!(world.lock(LockCommand::Acquire(shared("r2"))), LockOutcome::Held(_)), "it is exclusive now");
+    // A repetition would get the lock together with the request that waits.
+    assert_eq!(world.lock(LockCommand::Acquire(waiting(shared("r2"), 1))), LockOutcome::Queued);
+    assert!(matches!(world.lock(LockCommand::Acquire(waiting(acquire("l", "r2"), 2))), LockOutcome::Held(_)));
+}
+
+#[test]
+fn repetition_that_gets_the_lock_keeps_the_delay_of_the_request_that_waited() {
+    let mut world = world();
+    world.token(acquire("l", "first"));
+    world.lock(LockCommand::Acquire(waiting(Acquire { delay_ns: 5 * SECOND, ..acquire("l", "next") }, 1)));
+    // Its node has been silent, so the lock is still free when the repetition comes.
+    world.pass(10 * SECOND).token(acquire("l", "next"));
+    world.pass(14 * SECOND).tick();
+    assert!(matches!(world.lock(LockCommand::Acquire(acquire("l", "last"))), LockOutcome::Held(_)));
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use siphasher::sip::SipHasher13;
+use siphasher::sip128::{self, Hasher128 as _};
 use smallvec::SmallVec;
 
 use crate::base::settings::Settings;
@@ -20,6 +21,15 @@ use crate::policy::{Limit, Owner, Policy, PolicyId, PolicyName};
 /// The 128-bit identity of a counter: a keyed hash of policy, limit name, algorithm, `countBy` keys and their values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CounterId(pub [u8; 16]);
+
+impl CounterId {
+    /// The counter of the same client and limit for one of the limit's views; see `tables/views.rs`.
+    pub(crate) fn of_view(self, view: &Limit) -> Self {
+        let mut hasher = sip128::SipHasher13::new_with_key(&self.0);
+        view.terms().into_iter().for_each(|word| hasher.write_u64(word));
+        Self(hasher.finish128().as_bytes())
+    }
+}
 
 /// Serialised as one byte string. serde would write an array byte by byte, which would be the slowest part of a batch.
 impl Serialize for CounterId {
@@ -249,9 +259,14 @@ pub struct Charge {
 impl Charge {
     /// A limit of the charge's policy, with the number that the request itself sets, if there is one.
     pub fn effective_limit<'a>(&self, limit: &'a Limit) -> Cow<'a, Limit> {
+        self.counted_limit(limit, limit)
+    }
+
+    /// The same for a limit that is `counted` with another window than the policy has `stated`.
+    pub(crate) fn counted_limit<'a>(&self, stated: &Limit, counted: &'a Limit) -> Cow<'a, Limit> {
         match self.given {
-            Some(given) if given.replaces(limit) => Cow::Owned(Limit { limit: given.hits, ..limit.clone() }),
-            _ => Cow::Borrowed(limit),
+            Some(given) if given.replaces(stated) => Cow::Owned(Limit { limit: given.hits, ..counted.clone() }),
+            _ => Cow::Borrowed(counted),
         }
     }
 }

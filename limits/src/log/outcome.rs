@@ -107,6 +107,35 @@ pub enum ReservationOutcome {
     /// Some members do not support reservations yet.
     NotYet,
     Leased(Leased),
+    /// The answer to a request whose idempotency key was admitted before. Needs
+    /// [`EXACT_COMBINATIONS`](crate::feature_level::EXACT_COMBINATIONS).
+    Repeated(Box<Repeated>),
+}
+
+/// A first answer, with everything that is needed to render it although the policies may have changed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Repeated {
+    /// With the revision of all policies, and only the limits that have a label. Its hits are 0 if no policy matched.
+    pub attempted: Attempted,
+    pub labels: Arc<[LimitLabel]>,
+}
+
+/// What an answer says about a limit, in addition to its state.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LimitLabel {
+    pub policy: PolicyName,
+    pub name: String,
+    /// Hits per window, the burst of a bucket, or slots.
+    pub capacity: u64,
+    /// 0 for a limit on slots.
+    pub window_ns: u64,
+}
+
+impl LimitLabel {
+    /// About its memory, with the limit's state.
+    pub(crate) fn bytes(&self) -> u64 {
+        (144 + self.policy.namespace.len() + self.policy.name.len() + self.name.len()) as u64
+    }
 }
 
 /// Quota that a node has got in advance.

@@ -10,7 +10,7 @@ use siphasher::sip128::{Hasher128, SipHasher13};
 
 use crate::base::codec;
 use crate::log::command::{Run, Sequence, SessionId};
-use crate::log::outcome::{Outcome, PartOutcome, ReservationOutcome};
+use crate::log::outcome::{LimitLabel, Outcome, PartOutcome, ReservationOutcome};
 
 /// Number of results kept for each session, and how far behind the highest sequence a part may still arrive.
 pub const RESULTS_KEPT: u64 = 64;
@@ -232,6 +232,9 @@ fn states_of(outcome: &Outcome) -> u64 {
     match outcome {
         Outcome::Decided(decision) => 1 + decision.limits.len() as u64,
         Outcome::Reservation(ReservationOutcome::Attempted(attempted)) => 1 + attempted.decision.limits.len() as u64,
+        Outcome::Reservation(ReservationOutcome::Repeated(repeated)) => {
+            1 + repeated.labels.iter().map(LimitLabel::bytes).sum::<u64>() / 32
+        }
         Outcome::Lock(outcome) => 1 + outcome.text_bytes() / 32,
         _ => 1,
     }

@@ -1,23 +1,27 @@
 //! The replicated state machine: the only way to change the replicated state.
 
+#[cfg(any(test, feature = "testing"))]
+mod audit;
 pub mod snapshot;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::base::feature_level::{NUMBERED_SESSIONS, RESERVATIONS, STAGED_POLICIES};
+use crate::base::feature_level::{EXACT_COMBINATIONS, NUMBERED_SESSIONS, RESERVATIONS, STAGED_POLICIES};
 use crate::base::settings::Settings;
 use crate::base::time::ClusterTime;
 use crate::client_names::ClientNames;
 use crate::decide::Writes;
 use crate::locks::{Acquired, LockCommand, LockEvent, LockName, LockOutcome, LockQuery};
 use crate::log::command::{
-    Batch, Command, CounterId, Part, PolicyChange, ReservationCommand, ReservationId, Run, Sequence, SessionId,
+    Batch, Command, CounterId, Part, PolicyChange, RequestKey, ReservationCommand, ReservationId, Run, Sequence,
+    SessionId,
 };
-use crate::log::outcome::{Decision, Outcome, PartOutcome, PolicyConflict, PolicyOutcome, ReservationOutcome};
+use crate::log::outcome::{Outcome, PartOutcome, PolicyConflict, PolicyOutcome, ReservationOutcome};
 use crate::members::Members;
 use crate::policy::staging::{StagedOutcome, StagingCommand};
 use crate::policy::{Owner, PolicyId};
+use crate::reservations::Ledger;
 use crate::state::ReplicatedState;
 use crate::tables::matcher::Rules;
 use crate::tables::policy_table::PolicyTable;
@@ -33,6 +37,9 @@ const SWEEP_TICK: u64 = 4096;
 /// After a counter did not fit, the sweep is faster by this many counters for each batch, until it has visited every
 /// counter once.
 const SWEEP_FAST: u64 = 16_384;
+
+/// About how many reservations learn of their owner's renewal with each batch.
+const RENEWED_MAX: usize = 256;
 
 /// Number of commands whose counters are loaded into the processor's cache together.
 const WARMED: usize = 64;
@@ -83,14 +90,18 @@ impl StateMachine {
         self.lock_events.clear();
         self.recalled_leases.clear();
         self.state.locks.advance(self.state.now, &mut self.lock_events);
-        self.state.refund_ended_holds();
+        self.ledger().expire();
+        // Also ends waits whose time is over, which must not block the requests of this batch.
+        self.called_waiters = if self.state.reaches(EXACT_COMBINATIONS) { self.call_waiters() } else { Vec::new() };
         let counters_before = self.state.counters.len();
         let mut touched = BTreeSet::new();
         let outcomes = batch.parts.iter().map(|part| self.apply_part(part, &mut touched)).collect();
         if !touched.is_empty() {
             self.rules = Arc::new(self.rules.updated(Arc::clone(&self.state.table), &touched));
         }
-        self.called_waiters = self.state.call_waiting();
+        self.state.reservations.apply_renewals(RENEWED_MAX);
+        let called = self.call_waiters();
+        self.called_waiters.extend(called);
         self.sweep(batch.parts.is_empty(), self.state.counters.len().saturating_sub(counters_before));
         outcomes
     }
@@ -123,10 +134,14 @@ impl StateMachine {
             Command::ClientName(command) => Outcome::ClientName(self.state.client_names.evaluate(command)),
             Command::Lock(LockCommand::Read(query)) => {
                 let now = now.max(self.state.now);
-                Outcome::Lock(self.with_reservations(query, self.state.locks.query(now, query), now))
+                let mut outcome = self.state.locks.query(now, query);
+                if let (LockQuery::FindOwner { domain, owner }, LockOutcome::Owner(status)) = (query, &mut outcome) {
+                    status.add(&self.state.reservations.owners.status(&self.rules.owner_key(domain, owner), now));
+                }
+                Outcome::Lock(outcome)
             }
             Command::Reservation(ReservationCommand::Find(reservation)) => {
-                Outcome::Reservation(self.state.live_hold(*reservation, now.max(self.state.now)))
+                Outcome::Reservation(self.find(*reservation, now.max(self.state.now)))
             }
             // These cannot be evaluated by themselves.
             Command::Reset { .. } | Command::Staging(_) | Command::Lock(_) | Command::Reservation(_) => {
@@ -177,12 +192,41 @@ impl StateMachine {
 
     /// None of an owner's locks and reservations ends sooner than this; 0 if it has none.
     pub fn owner_left_ns(&self, domain: &Arc<str>, owner: &Arc<str>, now: ClusterTime) -> u64 {
-        let locks = self.state.locks.owner_summary(&(Arc::clone(domain), Arc::clone(owner)), now);
-        let query = LockQuery::FindOwner { domain: Arc::clone(domain), owner: Arc::clone(owner) };
-        match self.with_reservations(&query, LockOutcome::Owner(locks), now) {
-            LockOutcome::Owner(status) => status.left_ns,
+        let mut status = self.state.locks.owner_summary(&(Arc::clone(domain), Arc::clone(owner)), now);
+        status.add(&self.state.reservations.owners.status(&self.rules.owner_key(domain, owner), now));
+        status.left_ns
+    }
+
+    /// When the next reservation frees slots or gives hits back. That takes an entry, so the leader should write one then.
+    pub fn next_expiry(&self) -> Option<ClusterTime> {
+        self.state.reservations.next_expiry()
+    }
+
+    /// The counters in the reservations that a batch would end. Applying it takes time for each, although the batch is small.
+    pub fn ended_counters(&self, batch: &Batch) -> usize {
+        let reservations = &self.state.reservations;
+        let counters = |command: &Command| match command {
+            Command::Reservation(
+                ReservationCommand::Settle { reservation, .. }
+                | ReservationCommand::GiveUp { reservation, .. }
+                | ReservationCommand::Release(reservation),
+            ) => reservations.get(*reservation).map_or(0, |reservation| reservation.charges.len()),
+            Command::Lock(LockCommand::ReleaseOwner { domain, owner }) => {
+                reservations.owners.charges(&self.rules.owner_key(domain, owner))
+            }
             _ => 0,
-        }
+        };
+        let parts = batch.parts.iter().filter(|_| reservations.len() > 0);
+        parts
+            .map(
+                |part| if let Part::Commands { commands, .. } = part { commands.iter().map(counters).sum() } else { 0 },
+            )
+            .sum()
+    }
+
+    /// Whether a request with this key was admitted, so that its repetition charges nothing.
+    pub fn is_answered(&self, key: RequestKey) -> bool {
+        self.state.reservations.repeat(key, self.state.now).is_some()
     }
 
     /// Number of reservations and kept answers in memory.
@@ -197,12 +241,12 @@ impl StateMachine {
 
     /// Number of leases that nodes have not returned yet.
     pub fn leases(&self) -> usize {
-        self.state.reservations.leases()
+        self.state.reservations.charges.leases()
     }
 
     /// The slots that all clients together use of each limit, by policy and the limit's name. Omits unused limits.
     pub fn slots_by_limit(&self, now: ClusterTime) -> BTreeMap<(PolicyId, Arc<str>), u64> {
-        self.state.reservations.slots_by_limit(now)
+        self.state.reservations.charges.slots_by_limit(now)
     }
 
     /// A deliberate bug.
@@ -290,7 +334,7 @@ impl StateMachine {
                 PartOutcome::Done
             }
             Part::RaiseFeatureLevel(level) => {
-                self.state.feature_level = self.state.feature_level.max(*level);
+                self.state.raise(*level);
                 PartOutcome::Done
             }
             Part::Decommission { node } => {
@@ -326,23 +370,8 @@ impl StateMachine {
 
     fn apply_command(&mut self, node: u64, command: &Command, touched: &mut BTreeSet<String>) -> Outcome {
         match command {
-            Command::Decide { revision, charges } => {
-                let context = self.state.decision_context(self.state.now);
-                let outcome = context.decide_or_recall(*revision, charges, &mut self.writes, &mut self.recalled_leases);
-                self.state.charge(charges, &outcome, &mut self.writes);
-                outcome
-            }
-            Command::Reset { revision, charges } => {
-                let context = self.state.decision_context(self.state.now);
-                if !context.is_current(*revision, charges) {
-                    return Outcome::Rematch;
-                }
-                if context.recall(charges.iter(), &mut self.recalled_leases) {
-                    return Outcome::Recalled(Decision::default());
-                }
-                self.state.reset(charges);
-                Outcome::Reset
-            }
+            Command::Decide { revision, charges } => self.ledger().decide(*revision, charges),
+            Command::Reset { revision, charges } => self.ledger().reset(*revision, charges),
             Command::ChangePolicies(change) => Outcome::Policies(self.change_policies(change, touched)),
             Command::ClientName(command) => Outcome::ClientName(self.state.client_names.apply(command)),
             Command::Staging(command) => self.stage(command, touched),
@@ -350,48 +379,59 @@ impl StateMachine {
             Command::Reservation(_) if !self.state.reaches(RESERVATIONS) => {
                 Outcome::Reservation(ReservationOutcome::NotYet)
             }
-            Command::Reservation(command) => {
-                self.state.apply_hold(node, command, &mut self.writes, &mut self.recalled_leases)
-            }
-            Command::Lock(command) => {
-                let outcome = self.state.locks.apply(node, command, self.state.now, &mut self.lock_events);
-                let (domain, owner) = match command {
-                    LockCommand::RenewOwner { domain, owner, .. } | LockCommand::ReleaseOwner { domain, owner } => {
-                        (Arc::clone(domain), Arc::clone(owner))
-                    }
-                    _ => return Outcome::Lock(outcome),
-                };
-                let any = self.rules.domain_id(&domain);
-                if let LockCommand::RenewOwner { ttl_ns, .. } = command {
-                    self.state.renew_owned(any, &owner, *ttl_ns);
-                }
-                let outcome = self.with_reservations(
-                    &LockQuery::FindOwner { domain, owner: Arc::clone(&owner) },
-                    outcome,
-                    self.now(),
-                );
-                if let LockCommand::ReleaseOwner { .. } = command {
-                    self.state.release_owned(any, &owner);
-                }
-                Outcome::Lock(outcome)
-            }
+            Command::Reservation(command) => self.apply_to_reservations(node, command),
+            Command::Lock(command) => Outcome::Lock(self.apply_to_locks(node, command)),
         }
     }
 
-    /// Adds the reservations of an owner to what the locks report about it.
-    fn with_reservations(&self, query: &LockQuery, outcome: LockOutcome, now: ClusterTime) -> LockOutcome {
-        match (query, outcome) {
-            (LockQuery::FindOwner { domain, owner }, LockOutcome::Owner(mut status)) => {
-                let reservations = &self.state.reservations;
-                let owned =
-                    reservations.owned(self.rules.domain_id(domain), owner).filter_map(|id| reservations.get(id));
-                for reservation in owned.filter(|reservation| reservation.ending.is_none()) {
-                    status.add_reservation(reservation.is_live(now).then(|| reservation.end.0 - now.0));
-                }
-                LockOutcome::Owner(status)
+    fn ledger(&mut self) -> Ledger<'_> {
+        Ledger { state: &mut self.state, writes: &mut self.writes, recalled: &mut self.recalled_leases }
+    }
+
+    fn apply_to_reservations(&mut self, node: u64, command: &ReservationCommand) -> Outcome {
+        let mut ledger = self.ledger();
+        Outcome::Reservation(match *command {
+            ReservationCommand::Attempt(ref attempt) => return ledger.attempt(node, attempt),
+            ReservationCommand::Lease(ref lease) => return ledger.lease(lease),
+            ReservationCommand::Settle { reservation, hits } => ledger.settle(reservation, hits),
+            ReservationCommand::Renew { reservation, ttl_ns } => ledger.renew(reservation, ttl_ns),
+            ReservationCommand::Release(reservation) => ledger.release(reservation),
+            ReservationCommand::GiveUp { reservation, place } => ledger.give_up(reservation, place),
+            ReservationCommand::ReturnLease { reservation, used } => ledger.return_lease(reservation, used),
+            ReservationCommand::Find(reservation) => self.find(reservation, self.state.now),
+        })
+    }
+
+    fn find(&self, id: ReservationId, now: ClusterTime) -> ReservationOutcome {
+        let left_ns = self.state.reservations.left_ns(id, now);
+        left_ns.map_or(ReservationOutcome::Unknown, |left_ns| ReservationOutcome::Live { left_ns })
+    }
+
+    /// A command for an owner applies to its reservations too.
+    fn apply_to_locks(&mut self, node: u64, command: &LockCommand) -> LockOutcome {
+        let now = self.state.now;
+        let mut outcome = self.state.locks.apply(node, command, now, &mut self.lock_events);
+        if let LockCommand::RenewOwner { domain, owner, .. } | LockCommand::ReleaseOwner { domain, owner } = command
+            && let LockOutcome::Owner(status) = &mut outcome
+        {
+            let owner = self.rules.owner_key(domain, owner);
+            if let LockCommand::RenewOwner { ttl_ns, .. } = command {
+                self.ledger().renew_owned(owner.clone(), *ttl_ns);
             }
-            (_, outcome) => outcome,
+            status.add(&self.state.reservations.owners.status(&owner, now));
+            if let LockCommand::ReleaseOwner { .. } = command {
+                self.ledger().release_owned(&owner);
+            }
         }
+        outcome
+    }
+
+    /// The waiting requests that can have their slots now.
+    fn call_waiters(&mut self) -> Vec<ReservationId> {
+        let ReplicatedState { now, reservations, locks, slot_queues, .. } = &mut self.state;
+        let (now, index) = (*now, &reservations.charges);
+        let usage = |counter| (index.slots_in_use(counter, now), index.slot_ends(counter, now).next());
+        slot_queues.call(now, usage, |node| locks.is_heard(node, now))
     }
 
     fn change_policies(&mut self, change: &PolicyChange, touched: &mut BTreeSet<String>) -> PolicyOutcome {
@@ -426,8 +466,14 @@ impl StateMachine {
         let fast_steps = state.fast_sweep_steps.min(SWEEP_FAST);
         state.fast_sweep_steps -= fast_steps;
         let steps = if tick { SWEEP_TICK } else { SWEEP_BATCH } + created.saturating_mul(SWEEP_CREATED) + fast_steps;
-        let table = &state.table;
-        state.counters.sweep(state.now, steps, |policy, algorithm| Some(table.row(policy)?.life_ns(algorithm)));
+        let (table, has_debts) = (&state.table, state.reaches(EXACT_COMBINATIONS));
+        state.counters.sweep(state.now, steps, |policy, counter| {
+            let row = table.row(policy)?;
+            Some(
+                row.life_ns(counter.algorithm())
+                    .saturating_mul(1 + u64::from(has_debts && row.may_be_in_debt(counter))),
+            )
+        });
     }
 }
 

@@ -5,7 +5,7 @@
 //!     | state hash: u128
 //! ```
 //! Version 2 adds counters in bins, each followed by its older bins (length: u16 | bins). Its header ends with the
-//! `HeaderAdditions`.
+//! `HeaderAdditions`, and that of version 3 then with `ExactAdditions`.
 //!
 //! Integers are little-endian. The same state always gives the same bytes. The hash covers the whole state, so there is
 //! no other checksum.
@@ -17,7 +17,7 @@ use std::vec;
 use serde::{Deserialize, Serialize};
 
 use crate::base::codec;
-use crate::base::feature_level::SLIDING_BINS;
+use crate::base::feature_level::{EXACT_COMBINATIONS, SLIDING_BINS};
 use crate::base::settings::Settings;
 use crate::base::time::ClusterTime;
 use crate::client_names::{ClientNames, StoredClientNames};
@@ -32,12 +32,12 @@ use crate::state::{HashOfRest, ReplicatedState};
 use crate::tables::algorithm::{CounterLayout, CounterValue, CounterWords, sliding_bins};
 use crate::tables::counters::{self, Counter, CounterKind, CounterShard, Counters};
 use crate::tables::policy_table::{PolicyTable, StoredTable};
-use crate::tables::reservation_table::{ReservationTable, StoredReservations};
+use crate::tables::reservation_table::{ReservationAdditions, ReservationTable, StoredReservations};
 use crate::tables::slot_queues::{SlotQueues, StoredSlotQueues};
 
-/// The versions of a snapshot: the first below the feature level [`SLIDING_BINS`], the second from there on. Both can
-/// be read.
-pub const VERSIONS: [u8; 2] = [1, 2];
+/// The versions of a snapshot: the second from the feature level [`SLIDING_BINS`] on, the third from
+/// [`EXACT_COMBINATIONS`]. All can be read.
+pub const VERSIONS: [u8; 3] = [1, 2, 3];
 
 /// One counter: id, three words, policy, algorithm.
 const COUNTER_BYTES: usize = 16 + 3 * 8 + 4 + 1;
@@ -50,9 +50,7 @@ const HASH_BYTES: usize = 16;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotError {
-    #[error(
-        "the snapshot has version {0}, but this release reads only versions 1 and 2; run the release that wrote it"
-    )]
+    #[error("the snapshot has version {0}, but this release reads only versions 1 to 3; run the release that wrote it")]
     Version(u8),
     /// Truncated, or not a snapshot at all.
     #[error("the snapshot is truncated after {0} bytes; fetch it from another member")]
@@ -81,6 +79,14 @@ struct HeaderAdditions {
     locks: StoredLocks,
     reservations: StoredReservations,
     slot_queues: StoredSlotQueues,
+    #[serde(skip)]
+    exact: ExactAdditions,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct ExactAdditions {
+    traceable_since: Vec<u64>,
+    reservations: ReservationAdditions,
 }
 
 impl Header {
@@ -101,27 +107,29 @@ impl Header {
     /// The state with this header and these counters. The error says what is inconsistent.
     fn into_state(self, added: HeaderAdditions, mut counters: Counters) -> Result<ReplicatedState, &'static str> {
         counters.cursor = self.cursor;
+        let mut table = PolicyTable::from_stored(self.table)?;
+        table.set_traceable_since(&added.exact.traceable_since);
         Ok(ReplicatedState {
             settings: self.settings,
             now: self.now,
             feature_level: self.feature_level,
             fast_sweep_steps: self.fast_sweep_steps,
-            table: Arc::new(PolicyTable::from_stored(self.table)?),
+            table: Arc::new(table),
             sessions: Sessions::from_stored(self.sessions, added.session_numbers)?,
             members: Members::from_stored(self.members)?,
             client_names: ClientNames::from_stored(self.client_names)?,
             staging: Arc::new(Staging::from_stored(Arc::unwrap_or_clone(added.staging))?),
-            locks: Locks::from_stored(added.locks)?,
-            reservations: ReservationTable::from_stored(added.reservations)?,
+            locks: Locks::from_stored(added.locks, self.feature_level)?,
+            reservations: ReservationTable::from_stored(added.reservations, added.exact.reservations)?,
             slot_queues: SlotQueues::from_stored(added.slot_queues)?,
             counters,
         })
     }
 }
 
-/// The version of a state's snapshot. Everything that version 2 adds came with the same feature level.
+/// The version of a state's snapshot.
 fn version_of(state: &ReplicatedState) -> u8 {
-    VERSIONS[usize::from(state.reaches(SLIDING_BINS))]
+    VERSIONS[usize::from(state.reaches(SLIDING_BINS)) + usize::from(state.reaches(EXACT_COMBINATIONS))]
 }
 
 /// The state at one instant, independent of the running machine. Keeps the counters of that instant in memory until it
@@ -166,8 +174,13 @@ impl Frozen {
                 locks: state.locks.to_stored(),
                 reservations: state.reservations.to_stored(),
                 slot_queues: state.slot_queues.to_stored(),
+                exact: ExactAdditions::default(),
             };
             header = codec::append(header, &added);
+        }
+        if version > VERSIONS[1] {
+            let (traceable_since, reservations) = (state.table.traceable_since(), state.reservations.additions());
+            header = codec::append(header, &ExactAdditions { traceable_since, reservations });
         }
         let mut piece = vec![version];
         piece.extend((header.len() as u64).to_le_bytes());
@@ -380,8 +393,8 @@ impl Decoder {
             return Err(SnapshotError::Truncated(self.length));
         };
         let state = header.into_state(added, self.counters).map_err(SnapshotError::Content)?;
-        if version_of(&state) < self.version {
-            return Err(SnapshotError::Content("a version above its feature level"));
+        if version_of(&state) < self.version || (state.reaches(EXACT_COMBINATIONS) && self.version < VERSIONS[2]) {
+            return Err(SnapshotError::Content("a version that does not fit its feature level"));
         }
         if state.hash_of_rest().with(self.sum) == self.hash {
             Ok(StateMachine::from_state(state))
@@ -397,6 +410,9 @@ fn decode_header(bytes: &[u8], version: u8) -> Result<(Header, HeaderAdditions),
     let mut added = HeaderAdditions::default();
     if version > VERSIONS[0] {
         (added, rest) = postcard::take_from_bytes(rest).map_err(unreadable)?;
+    }
+    if version > VERSIONS[1] {
+        (added.exact, rest) = postcard::take_from_bytes(rest).map_err(unreadable)?;
     }
     if rest.is_empty() { Ok((header, added)) } else { Err(SnapshotError::Content("extra bytes after the header")) }
 }

@@ -56,7 +56,8 @@ impl Model {
         for charge in charges {
             for (index, id) in charge.counters.iter().enumerate() {
                 let limit = rules.limit(charge, index).unwrap();
-                let evaluation = algorithm::evaluate(self.counters.get(id), now, limit, charge.hits, self.level);
+                let evaluation =
+                    algorithm::legacy::evaluate(self.counters.get(id), now, limit, charge.hits, self.level);
                 if let Some(state) = evaluation.charged {
                     self.counters.insert(*id, state);
                 }

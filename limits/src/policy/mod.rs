@@ -72,6 +72,20 @@ impl Limit {
     pub fn capacity(&self) -> u64 {
         if self.algorithm == Algorithm::TokenBucket { self.burst } else { self.limit }
     }
+
+    /// The values that decide how long a hit counts: the window, and for a bucket also its rate and its burst.
+    pub(crate) fn terms(&self) -> [u64; 3] {
+        if self.algorithm == Algorithm::TokenBucket {
+            [self.window_ns, self.limit, self.burst]
+        } else {
+            [self.window_ns, 0, 0]
+        }
+    }
+
+    /// Whether a bucket refills more slowly than another.
+    pub(crate) fn is_slower_than(&self, other: &Self) -> bool {
+        u128::from(self.limit) * u128::from(other.window_ns) < u128::from(other.limit) * u128::from(self.window_ns)
+    }
 }
 
 impl Policy {

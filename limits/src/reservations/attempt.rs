@@ -1,109 +1,133 @@
 //! Requests that are charged once however often they are sent, partly if necessary, or only for a while.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use smallvec::SmallVec;
 
-use crate::base::key_positions::KeyPositions;
-use crate::base::time::ClusterTime;
-use crate::decide::{DecisionContext, Writes, enforced, left, limits_of};
+use super::Ledger;
+use crate::base::domain_memory::domain_of;
+use crate::decide::{DecisionContext, Writes, enforced, left};
 use crate::locks::OWNER_LOCKS_MAX;
-use crate::log::command::{Attempt, Charge, CounterId, ReservationId, Reserve};
-use crate::log::outcome::{Attempted, Decision, Outcome, ReservationOutcome};
-use crate::policy::Algorithm;
-use crate::state::ReplicatedState;
-use crate::tables::algorithm;
-use crate::tables::reservation_table::{Reservation, ReservedCharge, slots_free_at};
+use crate::log::command::{Attempt, Charge, RequestKey, Reserve};
+use crate::log::outcome::{Attempted, Decision, LimitLabel, Outcome, ReservationOutcome};
+use crate::policy::{Algorithm, Enforcement};
+use crate::tables::reservation_table::Reservation;
 use crate::tables::slot_queues::Waiter;
 
-/// How many different times reservations in one window are counted under.
-const KEPT_SLICES: u64 = 32;
 /// The longest time of a reservation to which no policy applies.
 const UNCHARGED_NS_MAX: u64 = 60_000_000_000;
 /// A request with more counters than this is tried only twice with fewer hits.
 const OFTEN_TRIED_MAX: usize = 1024;
+/// An idempotency record has the first limits of its answer that fit into this memory: about 25.
+const LABELS_BYTES_MAX: u64 = 4096;
 
-impl ReplicatedState {
-    /// Writes what a decision charges.
-    pub fn charge(&mut self, charges: &[Charge], outcome: &Outcome, writes: &mut Writes) {
-        let counters = &mut self.counters;
-        writes.take(|id, policy, algorithm, value| counters.put(id, policy, algorithm, value));
-        if matches!(outcome, Outcome::CountersFull(_)) || writes.squeezed {
-            self.fast_sweep_steps = self.counters.round_steps();
-        }
-        let refunds = charges.iter().filter(|charge| charge.hits < 0);
-        if matches!(outcome, Outcome::Decided(decision) if decision.admitted) {
-            refunds.flat_map(|charge| &charge.counters).for_each(|counter| self.reservations.forget_leases(*counter));
-        }
-    }
-
-    pub fn attempt(
-        &mut self,
-        node: u64,
-        attempt: &Attempt,
-        writes: &mut Writes,
-        recalled: &mut Vec<CounterId>,
-    ) -> Outcome {
+impl Ledger<'_> {
+    pub fn attempt(&mut self, node: u64, attempt: &Attempt) -> Outcome {
         let Attempt { revision, charges, partial, key, reserve, owner } = attempt;
+        let now = self.state.now;
         // Before the revision is compared: the request may have been admitted by older policies.
-        if let Some(answer) = key.and_then(|key| self.reservations.answer(key, self.now)) {
-            return Outcome::Reservation(answer);
-        }
-        let id = key.map(|key| key.id).or(reserve.map(|reserve| reserve.reservation.0));
-        if let Some(full) = id.and_then(|id| self.reservations.full(id)) {
-            return Outcome::Reservation(full);
-        }
-        if let Some((reserve, owner)) = reserve.zip(owner.as_ref())
-            && self.reservations.is_owner_full(reserve.reservation, owner)
+        if let Some(outcome) =
+            key.and_then(|key| self.state.reservations.repeat(key, now)).or_else(|| self.refusal(attempt))
         {
-            return Outcome::Reservation(ReservationOutcome::TooManyOfOwner {
-                max: u32::try_from(OWNER_LOCKS_MAX).unwrap_or(u32::MAX),
-            });
+            return Outcome::Reservation(outcome);
         }
-        let reserve = reserve.map(|reserve| Reserve { ttl_ns: self.shortest_ns(charges, reserve.ttl_ns), ..reserve });
-        let place = id.filter(|_| reserve.is_some());
+        let timeout_ns = self.timeout_ns(charges);
+        let reserve = reserve.map(|reserve| Reserve { ttl_ns: reserve.ttl_ns.min(timeout_ns), ..reserve });
+        let place = reserve.map(|reserve| key.map_or(reserve.reservation.0, |key| key.id));
+        let context = DecisionContext { reserve, place, ..self.state.decision_context(now) };
         let mut charges = Cow::Borrowed(charges);
-        let context = DecisionContext { reserve, place, ..self.decision_context(self.now) };
-        let mut outcome = context.decide_or_recall(*revision, &charges, writes, recalled);
-        if matches!(outcome, Outcome::Recalled(_)) {
-            return outcome;
-        }
+        let mut outcome = context.decide_or_recall(*revision, &charges, self.writes, self.recalled);
         if let Outcome::Decided(decision) = &outcome
             && !decision.admitted
             && *partial
         {
             let requested = charges.iter().map(|charge| charge.hits).max().unwrap_or(0);
             let most = left(&context, &charges, decision).min(requested - 1);
-            (charges, outcome) = decide_part(&context, *revision, &charges, most, outcome, writes);
+            (charges, outcome) = decide_part(&context, *revision, &charges, most, outcome, self.writes);
         }
-        let held = reserve.map_or_else(Vec::new, |reserve| self.reserved_charges(&charges, reserve, writes));
-        self.charge(&charges, &outcome, writes);
-        let is_queued = match (&outcome, reserve, place) {
-            (Outcome::Decided(decision), Some(reserve), Some(place)) => {
-                self.enter_queue(node, &charges, decision, reserve, place)
-            }
-            _ => false,
-        };
+        let uses_quota = self.writes.uses_quota();
+        let reserved = reserve.map_or_else(Vec::new, |reserve| self.reserved_charges(&charges, reserve));
+        self.charge(&charges, &outcome);
         let Outcome::Decided(decision) = outcome else { return outcome };
-        let hits = charges.first().map_or(0, |charge| charge.hits);
-        let mut attempted = Attempted { revision: *revision, decision, hits, reservation: None, is_queued };
-        if attempted.decision.admitted {
-            if let Some(Reserve { reservation, ttl_ns, .. }) = reserve {
-                let end = ClusterTime(self.now.0.saturating_add(ttl_ns));
-                let (charged_at, request, owner) = (self.now, key.map(|key| key.id), owner.clone());
-                self.reservations.begin(
-                    reservation,
-                    Reservation { end, charged_at, charges: held, ending: None, request, owner, is_lease: false },
-                );
-                attempted.reservation = Some((reservation, ttl_ns));
-            }
-            if let Some(key) = *key {
-                self.reservations.keep_answer(key, attempted.clone(), self.now);
-            }
-        } else {
-            attempted.hits = 0;
+        if let Some(place) = place.filter(|_| decision.admitted && !uses_quota && !self.is_legacy())
+            && let Some(full) = self.full(place, false)
+        {
+            return Outcome::Reservation(full);
+        }
+        let is_queued = reserve
+            .zip(place)
+            .is_some_and(|(reserve, place)| self.enter_queue(node, &charges, &decision, reserve, place));
+        let hits = charges.first().filter(|_| decision.admitted).map_or(0, |charge| charge.hits);
+        let reservation = reserve.filter(|_| decision.admitted).map(|reserve| (reserve.reservation, reserve.ttl_ns));
+        if let Some((id, ttl_ns)) = reservation {
+            let (request, owner) = (key.map(|key| key.id), owner.clone());
+            let reservation = Reservation { request, owner, ..self.reservation(reserved, hits, ttl_ns, timeout_ns) };
+            self.state.reservations.begin(id, reservation);
+        }
+        let attempted = Attempted { revision: *revision, decision, hits, reservation, is_queued };
+        if let Some(key) = key.filter(|_| attempted.decision.admitted) {
+            self.keep_answer(key, &charges, &attempted, uses_quota);
         }
         Outcome::Reservation(ReservationOutcome::Attempted(attempted))
+    }
+
+    /// The outcome if the request needs a record for which there is no memory, or its owner has too many.
+    fn refusal(&self, Attempt { charges, key, reserve, owner, .. }: &Attempt) -> Option<ReservationOutcome> {
+        let id = key.map(|key| key.id).or(reserve.map(|reserve| reserve.reservation.0))?;
+        let hits = charges.first().map_or(0, |charge| charge.hits);
+        // A request that changes nothing can do without a record. A refund cannot, or a repetition would refund again.
+        let needs_record = self.is_legacy() || reserve.is_some() || hits != 0;
+        let full = self.full(id, hits >= 0 || self.is_legacy()).filter(|_| needs_record);
+        let owner =
+            reserve.zip(owner.as_ref()).map(|(reserve, owner)| (domain_of(reserve.reservation.0), Arc::clone(owner)));
+        let has_too_many = owner.is_some_and(|owner| self.state.reservations.owners.is_full(&owner));
+        let max = u32::try_from(OWNER_LOCKS_MAX).unwrap_or(u32::MAX);
+        full.or(has_too_many.then_some(ReservationOutcome::TooManyOfOwner { max }))
+    }
+
+    /// The longest time for which a reservation is made or renewed. Without any limit it only takes memory.
+    fn timeout_ns(&self, charges: &[Charge]) -> u64 {
+        let unlimited = if charges.is_empty() { UNCHARGED_NS_MAX } else { u64::MAX };
+        self.state.table.hold_timeout(charges, Enforcement::Enforce).unwrap_or(unlimited)
+    }
+
+    /// Keeps the answer to an admitted request as its client sees it. A read needs no record. Another request that has charged
+    /// nothing gets one only while there is plenty of memory.
+    fn keep_answer(&mut self, key: RequestKey, charges: &[Charge], attempted: &Attempted, uses_quota: bool) {
+        let now = self.state.now;
+        if self.is_legacy() {
+            return self.state.reservations.keep_answer(key, attempted.clone(), None, now);
+        }
+        let is_needed = uses_quota || attempted.hits < 0 || attempted.reservation.is_some();
+        if !is_needed && ((attempted.hits == 0 && !charges.is_empty()) || self.full(key.id, false).is_some()) {
+            return;
+        }
+        let (table, mut bytes) = (&self.state.table, 0);
+        let rows = charges.iter().filter_map(|charge| Some((charge, table.row(charge.policy)?)));
+        let stated = rows.flat_map(|(charge, row)| {
+            row.stated_limits(charge.overridden)
+                .unwrap_or_default()
+                .iter()
+                .map(move |limit| (charge, &row.policy, limit))
+        });
+        let shown = stated
+            .zip(&attempted.decision.limits)
+            .filter(|((_, policy, _), _)| policy.enforcement == Enforcement::Enforce);
+        let labelled = shown.map(|((charge, policy, limit), state)| {
+            let window_ns = if limit.algorithm == Algorithm::Concurrency { 0 } else { limit.window_ns };
+            let capacity = charge.effective_limit(limit).capacity();
+            (LimitLabel { policy: policy.name.clone(), name: limit.name.clone(), capacity, window_ns }, *state)
+        });
+        let (labels, limits): (Vec<_>, _) = labelled
+            .take_while(|(label, _)| {
+                bytes += label.bytes();
+                bytes <= LABELS_BYTES_MAX
+            })
+            .unzip();
+        let kept =
+            Attempted { revision: table.revision(), decision: Decision { admitted: true, limits }, ..*attempted };
+        self.state.reservations.keep_answer(key, kept, Some(labels.into()), now);
     }
 
     /// Gives a request a place in the queue for slots if only slots are missing, and otherwise takes its place away.
@@ -115,7 +139,7 @@ impl ReplicatedState {
         reserve: Reserve,
         place: u128,
     ) -> bool {
-        let context = self.decision_context(self.now);
+        let context = self.state.decision_context(self.state.now);
         let exceeded = enforced(&context, charges, decision).filter(|(_, _, state)| state.exceeded);
         let exceeded = exceeded.map(|(limit, counter, state)| {
             let is_awaited = limit.algorithm == Algorithm::Concurrency && state.retry_ns < u64::MAX;
@@ -125,77 +149,18 @@ impl ReplicatedState {
         let first = awaited.and_then(|limits| limits.first().copied());
         let Some((limit, counter)) = first.filter(|_| reserve.wait_ns > 0) else {
             if decision.admitted {
-                self.slot_queues.leave(place, self.now);
+                self.state.slot_queues.leave(place, self.state.now);
             } else {
                 // It blocks nobody if it has to wait for something else.
-                self.slot_queues.give_up(reserve.reservation, place, first.is_some(), self.now);
+                self.state.slot_queues.give_up(reserve.reservation, place, first.is_some(), self.state.now);
             }
             return false;
         };
         let slots = reserve.slots * context.limits(charges).filter(|(_, _, other)| *other == counter).count() as u64;
-        self.locks.heard(node, self.now);
-        let until = ClusterTime(self.now.0.saturating_add(reserve.wait_ns));
+        self.state.locks.heard(node, self.state.now);
+        let until = self.state.now.after(reserve.wait_ns);
         let waiter = Waiter { place, reservation: reserve.reservation, slots, limit, node, until, is_asking: true };
-        self.slot_queues.join(counter, waiter, self.now)
-    }
-
-    /// The waiting requests that can have their slots now.
-    pub fn call_waiting(&mut self) -> Vec<ReservationId> {
-        let (now, reservations, locks) = (self.now, &self.reservations, &self.locks);
-        let usage = |counter| {
-            (reservations.slots_in_use(counter, now), reservations.slot_ends(counter, now).next().map(|(end, _)| end))
-        };
-        self.slot_queues.call(now, usage, |node| locks.is_heard(node, now))
-    }
-
-    /// The shortest time for which limits on slots let a reservation last, at most `ttl_ns`. Without any limit it only
-    /// takes memory.
-    fn shortest_ns(&self, charges: &[Charge], ttl_ns: u64) -> u64 {
-        if charges.is_empty() {
-            return ttl_ns.min(UNCHARGED_NS_MAX);
-        }
-        self.table.hold_timeout(charges).map_or(ttl_ns, |timeout| timeout.min(ttl_ns))
-    }
-
-    /// The counters that a decision charges, each once.
-    pub fn reserved_charges(&self, charges: &[Charge], reserve: Reserve, writes: &Writes) -> Vec<ReservedCharge> {
-        let end = ClusterTime(self.now.0.saturating_add(reserve.ttl_ns));
-        let mut positions = KeyPositions::default();
-        let mut held: Vec<ReservedCharge> = Vec::new();
-        for charge in charges {
-            let Some(row) = self.table.row(charge.policy) else { continue };
-            for (limit, counter) in limits_of(row, charge).filter(|(_, counter)| writes.charges(**counter)) {
-                if let Some(known) = held.get_mut(positions.get_or_insert(*counter)) {
-                    known.times += 1;
-                    continue;
-                }
-                let (hits, kept_at) = if limit.algorithm == Algorithm::Concurrency {
-                    (reserve.slots, slots_free_at(self.now, end))
-                } else {
-                    let slice = (limit.window_ns / KEPT_SLICES).max(1);
-                    let kept_at = self.now.0.checked_next_multiple_of(slice).unwrap_or(u64::MAX);
-                    (charge.hits.unsigned_abs(), ClusterTime(kept_at))
-                };
-                held.push(ReservedCharge {
-                    policy: charge.policy,
-                    counting: row.counting,
-                    overridden: charge.overridden,
-                    limit: limit.name.as_str().into(),
-                    algorithm: limit.algorithm,
-                    window_ns: limit.window_ns,
-                    capacity: algorithm::capacity(&limit),
-                    rate: limit.limit,
-                    revision: self.table.revision(),
-                    counter: *counter,
-                    hits,
-                    times: 1,
-                    used_before: 0,
-                    kept_at,
-                    on_expiry: row.policy.options.on_expiry,
-                });
-            }
-        }
-        held
+        self.state.slot_queues.join(counter, waiter, self.state.now, self.state.feature_level)
     }
 }
 
@@ -234,6 +199,3 @@ fn decide_part<'a>(
         None => (Cow::Owned(charges.clone()), denied),
     }
 }
-
-#[cfg(test)]
-pub mod tests;

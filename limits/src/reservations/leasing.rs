@@ -4,39 +4,40 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 
+use super::Ledger;
 use crate::base::time::ClusterTime;
-use crate::decide::{Writes, enforced};
+use crate::decide::enforced;
 use crate::log::command::{Charge, Lease, ReservationId, Reserve};
 use crate::log::outcome::{Decision, Leased, Outcome, ReservationOutcome};
 use crate::policy::leases::{LEASE_NS_MAX, LEASE_NS_MIN, lease_ns};
 use crate::policy::{Algorithm, OnExpiry};
-use crate::state::ReplicatedState;
 use crate::tables::algorithm;
 use crate::tables::reservation_table::{Reservation, ReservedCharge};
 
-impl ReplicatedState {
+impl Ledger<'_> {
     /// Charges hits for a node: at most its share of half of what is left, so that something remains for the others.
     /// Many clients may share a counter, each with its own lease. All leases together get at most half too.
-    pub fn lease(&mut self, lease: &Lease, writes: &mut Writes) -> Outcome {
+    pub fn lease(&mut self, lease: &Lease) -> Outcome {
         let Lease { reservation, revision, charges } = lease;
         let with = |hits: i64| -> SmallVec<[Charge; 1]> {
             charges.iter().map(|charge| Charge { hits, ..charge.clone() }).collect()
         };
-        let context = self.decision_context(self.now);
-        let outcome = context.decide(*revision, &with(0), writes);
+        let context = self.state.decision_context(self.state.now);
+        let outcome = context.decide(*revision, &with(0), self.writes);
         let Outcome::Decided(unused) = outcome else { return outcome };
-        let nodes = self.members.present().len().max(1) as u64;
+        let nodes = self.state.members.present().len().max(1) as u64;
         let wanted = charges.iter().map(|charge| charge.hits).min().unwrap_or(0);
         let shares = enforced(&context, charges, &unused).map(|(_, counter, state)| {
-            let half =
-                (state.remaining / nodes).min(state.remaining.saturating_sub(self.reservations.leased(counter))) / 2;
+            let half = (state.remaining / nodes)
+                .min(state.remaining.saturating_sub(self.state.reservations.charges.leased(counter)))
+                / 2;
             let times = charges.iter().filter(|charge| charge.counters.contains(&counter)).count().max(1);
             i64::try_from(half / times as u64).unwrap_or(i64::MAX)
         });
         let share = shares.min().unwrap_or(0);
-        let hits = if self.reservations.is_half_full(reservation.0) { 0 } else { wanted.min(share) };
+        let hits = if self.full(reservation.0, false).is_some() { 0 } else { wanted.min(share) };
         let charged = with(hits);
-        let outcome = if hits > 0 { context.decide(*revision, &charged, writes) } else { Outcome::Rematch };
+        let outcome = if hits > 0 { context.decide(*revision, &charged, self.writes) } else { Outcome::Rematch };
         let leased = match outcome {
             Outcome::Decided(decision) if decision.admitted => {
                 self.shortest_lease_ns(&charged, &decision).map(|ttl_ns| (decision, ttl_ns))
@@ -44,36 +45,33 @@ impl ReplicatedState {
             _ => None,
         };
         let Some((decision, ttl_ns)) = leased else {
-            writes.clear();
+            self.writes.clear();
             return Outcome::Reservation(ReservationOutcome::Leased(Leased { decision: unused, hits: 0, ttl_ns: 0 }));
         };
-        let mut held = self.reserved_charges(
-            &charged,
-            Reserve { reservation: *reservation, ttl_ns, slots: 1, wait_ns: 0 },
-            writes,
-        );
-        for charge in &mut held {
+        let mut reserved =
+            self.reserved_charges(&charged, Reserve { reservation: *reservation, ttl_ns, slots: 1, wait_ns: 0 });
+        for charge in &mut reserved {
             // If its node does not return it, all of it may have been used.
             charge.on_expiry = OnExpiry::Keep;
-            charge.used_before = self.used_for_certain(charge);
+            charge.used_before = self.used_for_certain(charge).unwrap_or(0);
         }
-        let outcome = Outcome::Decided(decision.clone());
-        self.charge(&charged, &outcome, writes);
-        let (end, charged_at) = (ClusterTime(self.now.0.saturating_add(ttl_ns)), self.now);
-        let (ending, request, owner) = (None, None, None);
-        self.reservations.begin(
-            *reservation,
-            Reservation { end, charged_at, charges: held, ending, request, owner, is_lease: true },
-        );
+        self.charge(&charged, &Outcome::Decided(decision.clone()));
+        let lease = Reservation { is_lease: true, ..self.reservation(reserved, hits, ttl_ns, ttl_ns) };
+        self.state.reservations.begin(*reservation, lease);
         Outcome::Reservation(ReservationOutcome::Leased(Leased { decision, hits: hits.unsigned_abs(), ttl_ns }))
     }
 
     /// The hits of a counter that are in use and not in a reservation or lease, of which some may be given back.
-    fn used_for_certain(&self, charge: &ReservedCharge) -> u64 {
-        let value = self.counters.get(charge.counter, charge.policy);
-        let Some((limit, value)) = self.limit_of(charge).zip(value) else { return 0 };
-        let open = self.reservations.leased(charge.counter) + self.reservations.kept(charge.counter, ClusterTime(0));
-        algorithm::used(Some(&value), self.now, limit).saturating_sub(open)
+    fn used_for_certain(&self, charge: &ReservedCharge) -> Option<u64> {
+        let (now, limit) = (self.state.now, charge.limit_in(&self.state.table)?);
+        let (mut value, index) =
+            (self.state.counters.get(charge.counter, charge.policy)?, &self.state.reservations.charges);
+        if self.is_legacy() {
+            value = algorithm::legacy::viewed(&value, now, &limit);
+        }
+        let open = index.leased(charge.counter) + index.kept(charge.counter, ClusterTime(0));
+        let refilling = !self.is_legacy() && algorithm::is_refilling(&value, now, &limit);
+        Some(algorithm::used(Some(&value), now, &limit).saturating_sub(open + u64::from(refilling)))
     }
 
     /// How long a node may use hits that were charged now. `decision` has the state after the charge.
@@ -81,7 +79,7 @@ impl ReplicatedState {
         let mut states = decision.limits.iter();
         let mut shortest = LEASE_NS_MAX;
         for charge in charges {
-            let row = self.table.row(charge.policy).filter(|row| row.policy.is_leased())?;
+            let row = self.state.table.row(charge.policy).filter(|row| row.policy.is_leased())?;
             for (limit, state) in row.stated_limits(charge.overridden)?.iter().zip(states.by_ref()) {
                 let window_ns = if limit.algorithm == Algorithm::FixedWindow { state.reset_ns } else { u64::MAX };
                 shortest = shortest.min(lease_ns(limit)?).min(window_ns);
@@ -91,12 +89,13 @@ impl ReplicatedState {
     }
 
     pub fn return_lease(&mut self, reservation: ReservationId, used: u64) -> ReservationOutcome {
-        let Some(lease) = self.reservations.get(reservation).filter(|reservation| reservation.is_lease).map(Arc::clone)
+        let Some(lease) =
+            self.state.reservations.get(reservation).filter(|reservation| reservation.is_lease).map(Arc::clone)
         else {
             return ReservationOutcome::Unknown;
         };
         let settled = self.replace_hits(&lease, used);
-        self.reservations.forget(reservation);
+        self.state.reservations.forget(reservation);
         ReservationOutcome::Settled(settled)
     }
 }

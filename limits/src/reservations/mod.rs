@@ -1,5 +1,39 @@
-//! Reservations, leases and requests with an idempotency key, as operations on the state.
+//! Every change of counters and reservations: decisions, resets, reservations, leases and requests with an idempotency key.
 
-pub mod attempt;
+mod attempt;
+mod charging;
 mod leasing;
+mod legacy;
+mod lifetime;
 mod settlement;
+#[cfg(test)]
+pub mod tests;
+
+use crate::base::feature_level::EXACT_COMBINATIONS;
+use crate::decide::Writes;
+use crate::log::command::CounterId;
+use crate::log::outcome::ReservationOutcome;
+use crate::state::ReplicatedState;
+use crate::tables::reservation_table::{self, RESERVATIONS_BYTES_MAX};
+
+/// The state while a command changes it.
+pub(crate) struct Ledger<'a> {
+    pub state: &'a mut ReplicatedState,
+    /// Empty between decisions, and kept only to reuse its memory.
+    pub writes: &'a mut Writes,
+    /// The counters whose leases must be returned, because a request waits for them.
+    pub recalled: &'a mut Vec<CounterId>,
+}
+
+impl Ledger<'_> {
+    fn is_legacy(&self) -> bool {
+        !self.state.reaches(EXACT_COMBINATIONS)
+    }
+
+    /// The refusal of a record with this id for which there is no memory. What `uses_quota` may take all of it, anything else
+    /// only half: no client can fill it for the others without using its own quota.
+    fn full(&self, id: u128, uses_quota: bool) -> Option<ReservationOutcome> {
+        let bytes_max = if self.is_legacy() { reservation_table::legacy::BYTES_MAX } else { RESERVATIONS_BYTES_MAX };
+        self.state.reservations.full(id, if uses_quota { bytes_max } else { bytes_max / 2 })
+    }
+}

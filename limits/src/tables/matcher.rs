@@ -8,12 +8,14 @@ use std::sync::Arc;
 use siphasher::sip128::{Hasher128, SipHasher13};
 use smallvec::SmallVec;
 
+use crate::base::domain_memory::domain_of;
 use crate::base::settings::Settings;
-use crate::log::command::{Charge, CounterId, RequestKey, ReservationId};
+use crate::log::command::{Charge, CounterId, RequestKey};
 use crate::policy::condition_index::{ConditionIndex, all_hold, value_of};
 use crate::policy::request::{Descriptor, Request};
 use crate::policy::{Enforcement, KeyMatch, Limit, Owner, Policy, PolicyId, PolicyName, ValueMatch};
 use crate::tables::policy_table::PolicyTable;
+use crate::tables::reservation_table::OwnerKey;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Matched {
@@ -84,10 +86,11 @@ impl Rules {
         self.limits(charge).get(index)
     }
 
-    /// The shortest time for which limits on slots let a reservation for this request last, in nanoseconds. `None` if
-    /// the request takes no slots.
+    /// The time of a reservation for this request that names none, in nanoseconds: the shortest `holdTimeout` of enforced
+    /// policies, or else of shadow policies. `None` if the request takes no slots.
     pub fn hold_timeout(&self, request: &Request) -> Option<u64> {
-        self.table.hold_timeout(&self.match_request(request).charges)
+        let charges = self.match_request(request).charges;
+        [Enforcement::Enforce, Enforcement::Shadow].into_iter().find_map(|it| self.table.hold_timeout(&charges, it))
     }
 
     pub fn policy(&self, id: PolicyId) -> Option<&Policy> {
@@ -122,9 +125,9 @@ impl Rules {
         u128::from(hasher.finish128().h1) << 64 | u128::from(low)
     }
 
-    /// The first id of a domain, by which [`ReservationTable`](crate::tables::reservation_table::ReservationTable) finds everything in it.
-    pub(crate) fn domain_id(&self, domain: &str) -> ReservationId {
-        ReservationId(self.id_in(domain, 0))
+    /// The key by which the reservations of an owner are found.
+    pub(crate) fn owner_key(&self, domain: &str, owner: &Arc<str>) -> OwnerKey {
+        (domain_of(self.id_in(domain, 0)), Arc::clone(owner))
     }
 
     /// Whether [`id_in`](Self::id_in) has made this id for this domain.

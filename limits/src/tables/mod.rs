@@ -6,3 +6,4 @@ pub mod matcher;
 pub mod policy_table;
 pub mod reservation_table;
 pub mod slot_queues;
+pub mod views;

@@ -14,8 +14,10 @@ use crate::log::outcome::{PolicyConflict, PolicyOutcome};
 use crate::policy::leases;
 use crate::policy::{Algorithm, Consistency, Enforcement, Limit, Owner, Policy, PolicyId, PolicyName};
 use crate::tables::algorithm;
+use crate::tables::counters::Counter;
+use crate::tables::views::{self, Variants};
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct PolicyRow {
     pub owner: Owner,
     /// The table's revision at which this policy last changed.
@@ -25,6 +27,12 @@ pub(crate) struct PolicyRow {
     pub policy: Arc<Policy>,
     /// The limits as they are counted: the policy's, and those of each override. Empty if they are counted as they are.
     counted: Vec<Vec<Limit>>,
+    /// The [views](views::shared) of those limits whose counters they share.
+    views: Vec<Vec<Limit>>,
+    /// Hits that were charged at this revision or later can be given back; see [`views::stays_traceable`].
+    pub traceable_since: u64,
+    /// A bucket whose use is above this may be in debt.
+    smallest_burst: u64,
     /// The longest life of a counter of each algorithm, in nanoseconds.
     lives_ns: [u64; 4],
     bytes: u64,
@@ -55,7 +63,68 @@ impl PolicyRow {
             *longest = algorithm::life_ns(limit).max(*longest);
         }
         let counting = counting(&policy, &all);
-        Self { owner, revision, domain_revision: revision, policy, counted, lives_ns, bytes, digest, counting }
+        let buckets = all.iter().filter(|limit| limit.algorithm == Algorithm::TokenBucket);
+        let smallest_burst = buckets.map(|limit| limit.burst).min().unwrap_or(0);
+        let (domain_revision, traceable_since, views) = (revision, revision, Vec::new());
+        let mut row = Self {
+            owner,
+            revision,
+            domain_revision,
+            policy,
+            counted,
+            views,
+            traceable_since,
+            smallest_burst,
+            lives_ns,
+            bytes,
+            digest,
+            counting,
+        };
+        let views = row
+            .policy
+            .limits
+            .iter()
+            .map(|limit| views::shared(&row.policy, &row.variants(&limit.name, limit.algorithm)));
+        row.views = views.filter(|views| !views.is_empty()).collect();
+        row
+    }
+
+    /// The row as the successor of another.
+    fn after(mut self, before: &Self) -> Self {
+        let conditions =
+            |row: &'_ Self| row.policy.overrides.iter().map(|over| over.matches.clone()).collect::<Vec<_>>();
+        let has_same_overrides = conditions(before) == conditions(&self);
+        let stays = |limit: &Limit| {
+            let (name, algorithm) = (&limit.name, limit.algorithm);
+            views::stays_traceable(
+                &before.variants(name, algorithm),
+                &self.variants(name, algorithm),
+                has_same_overrides,
+            )
+        };
+        // A view with a short window may have removed hits from a shared counter, which only the other views make up for.
+        let terms = |row: &Self| row.views.iter().flatten().map(Limit::terms).collect::<Vec<_>>();
+        if before.policy.limits.iter().all(stays) && (!before.has_views() || terms(before) == terms(&self)) {
+            self.traceable_since = before.traceable_since;
+        }
+        self
+    }
+
+    /// A limit as it is counted without an override and with each; empty if the policy has no such limit.
+    pub fn variants(&self, name: &str, algorithm: Algorithm) -> Variants<'_> {
+        let at = self.policy.limits.iter().position(|limit| limit.name == name && limit.algorithm == algorithm);
+        let lists =
+            std::iter::once(None).chain((0..=u16::MAX).map(Some)).map_while(|overridden| self.limits(overridden));
+        lists.filter_map(|limits| limits.get(at?)).collect()
+    }
+
+    pub fn has_views(&self) -> bool {
+        !self.views.is_empty()
+    }
+
+    /// The views that share the counters of this limit; empty if there is only one.
+    pub fn views(&self, limit: &Limit) -> &[Limit] {
+        self.views.iter().find(|views| views[0].name == limit.name).map_or(&[], Vec::as_slice)
     }
 
     /// The limits with this override, as they are counted; `None` when the policy has no such override.
@@ -78,6 +147,10 @@ impl PolicyRow {
     pub fn life_ns(&self, algorithm: Algorithm) -> u64 {
         self.lives_ns[algorithm as usize]
     }
+
+    pub fn may_be_in_debt(&self, counter: &Counter) -> bool {
+        counter.algorithm() == Algorithm::TokenBucket && counter.words().0[1] > self.smallest_burst
+    }
 }
 
 /// See [`PolicyRow::counting`]. Reservations keep it in the replicated state, so all releases must compute the same.
@@ -91,14 +164,14 @@ fn counting(policy: &Policy, limits: &[&Limit]) -> u64 {
     hasher.finish128().h1
 }
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq)]
 struct Domain {
     revision: u64,
     policies: BTreeSet<PolicyId>,
 }
 
 /// All policies. Cheap to share, copied when it changes.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct PolicyTable {
     revision: u64,
     next_id: u32,
@@ -122,10 +195,10 @@ impl PolicyTable {
         self.rows.iter().map(|(id, row)| (*id, row))
     }
 
-    /// The shortest time for which enforced limits on slots let a reservation with these charges last, in nanoseconds.
-    pub fn hold_timeout(&self, charges: &[Charge]) -> Option<u64> {
+    /// The shortest `holdTimeout` among the policies of these charges that have this enforcement, in nanoseconds.
+    pub fn hold_timeout(&self, charges: &[Charge], enforcement: Enforcement) -> Option<u64> {
         let rows = charges.iter().filter_map(|charge| Some((charge, self.row(charge.policy)?)));
-        let enforced = rows.filter(|(_, row)| row.policy.enforcement == Enforcement::Enforce);
+        let enforced = rows.filter(|(_, row)| row.policy.enforcement == enforcement);
         let limits = enforced.filter_map(|(charge, row)| row.limits(charge.overridden)).flatten();
         limits.filter(|limit| limit.algorithm == Algorithm::Concurrency).map(|limit| limit.window_ns).min()
     }
@@ -202,7 +275,8 @@ impl PolicyTable {
                 last_id += 1;
                 PolicyId(last_id)
             });
-            (id, PolicyRow::new(id, owner, self.revision + 1, Arc::new(policy.clone())))
+            let row = PolicyRow::new(id, owner, self.revision + 1, Arc::new(policy.clone()));
+            (id, if let Some(before) = self.rows.get(&id) { row.after(before) } else { row })
         };
         let plan = Plan { puts: puts.into_values().filter(|policy| differs(policy)).map(row).collect(), deletes };
         let bytes = self.bytes_after(&plan);
@@ -276,6 +350,18 @@ impl PolicyTable {
             hasher.write_u32(id.0);
             hasher.write(&row.digest.to_le_bytes());
             hasher.write_u64(row.domain_revision);
+        }
+    }
+
+    /// [`PolicyRow::traceable_since`] of each row. Snapshots have it from version 3 on.
+    pub fn traceable_since(&self) -> Vec<u64> {
+        self.rows.values().map(|row| row.traceable_since).collect()
+    }
+
+    /// Sets it for each row. Without a value, only what was charged since the policy's last change is traceable.
+    pub fn set_traceable_since(&mut self, revisions: &[u64]) {
+        for (at, row) in self.rows.values_mut().enumerate() {
+            row.traceable_since = revisions.get(at).copied().unwrap_or(row.revision);
         }
     }
 

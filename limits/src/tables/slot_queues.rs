@@ -5,13 +5,14 @@
 //! leaves the queue, so that it blocks nobody.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::Arc;
 
+use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 use siphasher::sip128::SipHasher13;
 
 use crate::base::codec;
-use crate::base::domain_memory::DomainMemory;
+use crate::base::domain_memory::{DomainMemory, domain_of};
+use crate::base::feature_level::EXACT_COMBINATIONS;
 use crate::base::time::ClusterTime;
 use crate::log::command::{CounterId, ReservationId};
 
@@ -26,17 +27,14 @@ const CALLED_AGAIN_NS: u64 = 500_000_000;
 /// About how many waiters are looked at while one entry is applied. The next entry continues.
 const VISITED_MAX: usize = 16_384;
 
-/// All queues. Clones share them until one of the clones changes.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct SlotQueues(Arc<Tables>);
-
-#[derive(Clone, Debug, Default)]
-struct Tables {
-    queues: BTreeMap<CounterId, Queue>,
+/// All queues. Clones share those that neither of them changes.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct SlotQueues {
+    queues: OrdMap<CounterId, Queue>,
     /// The queue of each place.
-    places: BTreeMap<u128, CounterId>,
+    places: OrdMap<u128, CounterId>,
     /// When to look at which queue.
-    due: BTreeSet<(ClusterTime, CounterId)>,
+    due: OrdSet<(ClusterTime, CounterId)>,
     /// The number of places of each domain.
     by_domain: DomainMemory<u64>,
 }
@@ -93,14 +91,14 @@ impl Queue {
 
 impl SlotQueues {
     pub fn is_empty(&self) -> bool {
-        self.0.queues.is_empty()
+        self.queues.is_empty()
     }
 
     /// The slots that are wanted in front of a place, or of a new one at the end. Clients whose nodes are silent do not
     /// count.
     pub fn ahead(&self, counter: CounterId, place: Option<u128>, is_heard: impl Fn(u64) -> bool) -> u64 {
-        let Some(queue) = self.0.queues.get(&counter) else { return 0 };
-        if place.and_then(|place| self.0.places.get(&place)) != Some(&counter) {
+        let Some(queue) = self.queues.get(&counter) else { return 0 };
+        if place.and_then(|place| self.places.get(&place)) != Some(&counter) {
             return queue.wanted.iter().filter(|(node, _)| is_heard(**node)).map(|(_, slots)| slots).sum();
         }
         let ahead = queue.waiters.iter().take_while(|waiter| Some(waiter.place) != place);
@@ -109,78 +107,77 @@ impl SlotQueues {
 
     /// Gives a request a place in a queue. One that has it already keeps it, and loses any in other queues. Returns
     /// whether there was room.
-    pub fn join(&mut self, counter: CounterId, waiter: Waiter, now: ClusterTime) -> bool {
-        let tables = Arc::make_mut(&mut self.0);
-        if tables.places.get(&waiter.place).is_some_and(|other| *other != counter) {
-            tables.leave(waiter.place, now);
+    pub fn join(&mut self, counter: CounterId, waiter: Waiter, now: ClusterTime, feature_level: u32) -> bool {
+        if self.places.get(&waiter.place).is_some_and(|other| *other != counter) {
+            self.leave(waiter.place, now);
         }
         let domain = domain_of(waiter.place);
-        let is_full = tables.by_domain.full(&domain, ALL_PLACES_MAX).is_some();
-        let queue = tables.queues.entry(counter).or_default();
-        // The state of those in front has not changed.
-        let due = if queue.waiters.is_empty() { now } else { queue.due.min(waiter.until) };
+        if feature_level >= EXACT_COMBINATIONS && !self.places.contains_key(&waiter.place) {
+            self.drop_kept_places(counter, domain, now);
+        }
+        let is_full = self.by_domain.full(&domain, ALL_PLACES_MAX).is_some();
+        let queue = self.queues.entry(counter).or_default();
+        let due = if queue.waiters.is_empty() || feature_level >= EXACT_COMBINATIONS {
+            now
+        } else {
+            queue.due.min(waiter.until)
+        };
         let has_place = |known: &Waiter| known.place == waiter.place;
         let is_over =
             |known: &Waiter| has_place(known) && (known.reservation == waiter.reservation || !known.is_asking);
         if let Some(at) = queue.waiters.iter().position(is_over) {
             queue.waiters[at] = waiter;
         } else if is_full || queue.waiters.len() >= PLACES_MAX {
-            tables.remove_unused(counter);
+            self.remove_unused(counter);
             return false;
         } else {
-            tables.by_domain.resize(domain, 0, 1);
-            tables.places.insert(waiter.place, counter);
+            self.by_domain.resize(domain, 0, 1);
+            self.places.insert(waiter.place, counter);
             let at = queue.waiters.iter().rposition(has_place).map_or(queue.waiters.len(), |last| last + 1);
             queue.waiters.insert(at, waiter);
         }
         queue.recount();
-        tables.look_at(counter, due);
+        self.look_at(counter, due);
         true
     }
 
-    /// Removes a request that has got its slots.
-    pub fn leave(&mut self, place: u128, now: ClusterTime) {
-        if self.0.places.contains_key(&place) {
-            Arc::make_mut(&mut self.0).leave(place, now);
+    /// Places that are only kept count against no bound: they give way when the queue is full or the domain's share is half so.
+    fn drop_kept_places(&mut self, counter: CounterId, domain: u64, now: ClusterTime) {
+        let is_crowded = self.queues.get(&counter).is_some_and(|queue| queue.waiters.len() >= PLACES_MAX);
+        if is_crowded || self.by_domain.full(&domain, ALL_PLACES_MAX / 2).is_some() {
+            self.retain(counter, |waiter| waiter.is_asking && now < waiter.until);
         }
     }
 
     /// Ends the wait of one request, but not that of a repetition. Its place is kept for a moment if it `may_return`.
     pub fn give_up(&mut self, reservation: ReservationId, place: u128, may_return: bool, now: ClusterTime) {
-        let Some(counter) = self.0.places.get(&place).copied() else { return };
-        let waiters = self.0.queues.get(&counter).into_iter().flat_map(|queue| &queue.waiters);
+        let Some(counter) = self.places.get(&place).copied() else { return };
+        let waiters = self.queues.get(&counter).into_iter().flat_map(|queue| &queue.waiters);
         if !waiters.clone().any(|waiter| waiter.reservation == reservation) {
             return;
         }
-        let tables = Arc::make_mut(&mut self.0);
         if may_return {
-            tables.stop(counter, |waiter| waiter.reservation == reservation, now);
+            self.stop(counter, |waiter| waiter.reservation == reservation, now);
         } else {
-            tables.leave(place, now);
+            self.leave(place, now);
         }
     }
 
     /// Ends the waits of all clients of a node, because it has restarted.
     pub fn end_waits(&mut self, node: u64, now: ClusterTime) {
-        if self.is_empty() {
-            return;
-        }
-        let tables = Arc::make_mut(&mut self.0);
-        for counter in tables.queues.keys().copied().collect::<Vec<_>>() {
-            tables.stop(counter, |waiter| waiter.node == node, now);
+        for counter in self.queues.keys().copied().collect::<Vec<_>>() {
+            self.stop(counter, |waiter| waiter.node == node, now);
         }
     }
 
     /// Notes that slots have become free.
     pub fn freed(&mut self, counter: CounterId, now: ClusterTime) {
-        if self.0.queues.contains_key(&counter) {
-            Arc::make_mut(&mut self.0).look_at(counter, now);
-        }
+        self.look_at(counter, now);
     }
 
     /// When to call somebody although nothing has happened.
     pub fn next_due(&self) -> Option<ClusterTime> {
-        self.0.due.first().map(|(due, _)| *due)
+        self.due.get_min().map(|(due, _)| *due)
     }
 
     /// Returns the requests that can have their slots now. `usage` returns the slots of a counter that are in use, and
@@ -195,14 +192,13 @@ impl SlotQueues {
         if self.next_due().is_none_or(|due| due > now) {
             return called;
         }
-        let tables = Arc::make_mut(&mut self.0);
         let mut visited = 0;
         while visited < VISITED_MAX
-            && let Some((_, counter)) = tables.due.first().copied().filter(|(due, _)| *due <= now)
+            && let Some((_, counter)) = self.due.get_min().copied().filter(|(due, _)| *due <= now)
         {
-            tables.remove_ended(counter, now);
+            self.remove_ended(counter, now);
             visited += 1;
-            let Some(queue) = tables.queues.get(&counter) else { continue };
+            let Some(queue) = self.queues.get(&counter) else { continue };
             visited += queue.waiters.len();
             let (in_use, next_free) = usage(counter);
             let (mut wanted, mut is_any_silent, before, mut last) = (in_use, false, called.len(), None);
@@ -224,7 +220,7 @@ impl SlotQueues {
             let again = is_any_silent || called.len() > before || next_free.is_none();
             let again = again.then(|| ClusterTime(now.0 + CALLED_AGAIN_NS));
             let due = [changes, next_free, again].into_iter().flatten().min().unwrap_or(now);
-            tables.look_at(counter, due.max(ClusterTime(now.0 + 1)));
+            self.look_at(counter, due.max(ClusterTime(now.0 + 1)));
         }
         called
     }
@@ -235,14 +231,14 @@ impl SlotQueues {
     }
 
     pub fn to_stored(&self) -> StoredSlotQueues {
-        StoredSlotQueues(self.0.queues.iter().map(|(counter, queue)| (*counter, queue.clone())).collect())
+        StoredSlotQueues(self.queues.iter().map(|(counter, queue)| (*counter, queue.clone())).collect())
     }
 
     /// The error says what is inconsistent.
     pub fn from_stored(stored: StoredSlotQueues) -> Result<Self, &'static str> {
-        let mut tables = Tables::default();
+        let mut tables = Self::default();
         for (counter, mut queue) in stored.0 {
-            if tables.queues.last_key_value().is_some_and(|(last, _)| *last >= counter) {
+            if tables.queues.get_max().is_some_and(|(last, _)| *last >= counter) {
                 return Err("queues for slots out of order");
             }
             for waiter in &queue.waiters {
@@ -255,16 +251,9 @@ impl SlotQueues {
             tables.due.insert((queue.due, counter));
             tables.queues.insert(counter, queue);
         }
-        Ok(Self(Arc::new(tables)))
+        Ok(tables)
     }
-}
 
-/// The part of a place that shows its domain; see [`Rules::id_in`](crate::Rules::id_in).
-fn domain_of(place: u128) -> u64 {
-    u64::try_from(place >> 64).unwrap_or_default()
-}
-
-impl Tables {
     /// Sets when to look at a queue.
     fn look_at(&mut self, counter: CounterId, due: ClusterTime) {
         let Some(queue) = self.queues.get_mut(&counter) else { return };
@@ -286,17 +275,20 @@ impl Tables {
         let Some(queue) = self.queues.get_mut(&counter) else { return };
         let removed: Vec<u128> = queue.waiters.iter().filter(|it| !keeps(it)).map(|waiter| waiter.place).collect();
         queue.waiters.retain(keeps);
+        // Repetitions may still wait.
+        let waiting: BTreeSet<u128> =
+            queue.waiters.iter().filter(|_| !removed.is_empty()).map(|waiter| waiter.place).collect();
         for place in removed {
             self.by_domain.resize(domain_of(place), 1, 0);
-            // Repetitions may still wait.
-            if !queue.waiters.iter().any(|waiter| waiter.place == place) {
+            if !waiting.contains(&place) {
                 self.places.remove(&place);
             }
         }
         queue.recount();
     }
 
-    fn leave(&mut self, place: u128, now: ClusterTime) {
+    /// Removes a request and its repetitions.
+    pub fn leave(&mut self, place: u128, now: ClusterTime) {
         let Some(counter) = self.places.get(&place).copied() else { return };
         self.retain(counter, |waiter| waiter.place != place);
         self.look_at(counter, now);

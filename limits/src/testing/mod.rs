@@ -1,5 +1,7 @@
 //! Helpers for the tests of this crate, and tests that concern several of its modules.
 
+mod bounds;
+mod combinations;
 mod decision_cost;
 mod forerunner_a;
 pub mod history;
@@ -90,16 +92,17 @@ impl World {
     }
 
     pub fn send(&mut self, commands: Vec<Command>) -> Vec<Outcome> {
-        self.sequence += 1;
-        let batch = self.batch(vec![Part::Commands {
-            session: SESSION,
-            sequence: self.sequence,
-            commands: Arc::new(commands),
-        }]);
+        let part = self.part(commands);
+        let batch = self.batch(vec![part]);
         match self.machine.apply(&batch).as_slice() {
             [PartOutcome::Applied(outcomes)] => outcomes.to_vec(),
             other => panic!("not applied: {other:?}"),
         }
+    }
+
+    pub fn part(&mut self, commands: Vec<Command>) -> Part {
+        self.sequence += 1;
+        Part::Commands { session: SESSION, sequence: self.sequence, commands: Arc::new(commands) }
     }
 
     pub fn batch(&self, parts: Vec<Part>) -> Batch {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_limits::{ClientNameCommand, ClientNameId, ClientNameOutcome, Command};
 
-use super::outbox::Outbox;
+use super::pipeline::Outbox;
 use super::{Limiter, Unavailable};
 use crate::platform::{Instant, Platform};
 

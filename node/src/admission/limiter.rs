@@ -1,17 +1,17 @@
 //! The entry point for the APIs, and what all kinds of requests share.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use openraft_rt::Instant as _;
 use quorate_limits::{Command, DecommissionOutcome, EncodedCommands, Outcome, PolicyName, Rules, StateMachine};
 
-use super::freshness::Freshness;
+use super::known_denials::{Freshness, RecentDenials};
 use super::leases::Leases;
-use super::outbox::{Outbox, Purpose};
-use super::recent_denials::RecentDenials;
+use super::pipeline::{Outbox, Outcomes, Purpose};
 use super::usage::Usage;
-use super::waiters::Waiters;
+use super::wait::{self, Awaited, Turns, Waiters, WaitingClient};
 use super::{Courier, Unavailable, UnavailableReason};
 use crate::consensus::{Changes, Consensus, StateObserver};
 use crate::peers::usage::UsageAnswer;
@@ -28,10 +28,12 @@ pub struct Limiter<P: Platform> {
     pub(super) commits: Arc<Outbox<P>>,
     pub(super) reads: Arc<Outbox<P>>,
     pub(super) waiters: Arc<Waiters>,
+    pub(super) turns: Arc<Turns>,
     pub(super) leases: Arc<Leases<P>>,
     pub(super) recent_denials: RecentDenials,
     pub(super) freshness: Arc<Freshness<P>>,
     pub(super) usage: Usage<P>,
+    awaits_policies: AtomicBool,
 }
 
 impl<P: Platform> Limiter<P> {
@@ -43,8 +45,29 @@ impl<P: Platform> Limiter<P> {
         let observer = Observer { waiters: Arc::clone(&waiters), leases: Arc::clone(&leases) };
         consensus.state().set_observer(Arc::new(observer));
         let freshness = Arc::new(Freshness::new(consensus.clone(), Arc::clone(&courier)));
-        let recent_denials = RecentDenials::default();
-        Self { consensus, courier, commits, reads, waiters, leases, recent_denials, freshness, usage: Usage::default() }
+        let (recent_denials, turns, usage, awaits_policies) = Default::default();
+        Self {
+            consensus,
+            courier,
+            commits,
+            reads,
+            waiters,
+            turns,
+            leases,
+            recent_denials,
+            freshness,
+            usage,
+            awaits_policies,
+        }
+    }
+
+    /// Starts or stops refusing decisions, because policies that this node was started with are not in force yet.
+    pub fn await_policies(&self, awaits: bool) {
+        self.awaits_policies.store(awaits, Ordering::Relaxed);
+    }
+
+    pub fn awaits_policies(&self) -> bool {
+        self.awaits_policies.load(Ordering::Relaxed)
     }
 
     /// Checks that this node belongs to a cluster, without which there are no decisions.
@@ -62,6 +85,25 @@ impl<P: Platform> Limiter<P> {
     /// moment after it is ready.
     pub(super) async fn reaches(&self, level: u32) -> bool {
         P::timeout(LEVEL_WAIT, self.consensus.state().reached(level)).await.is_some()
+    }
+
+    pub(super) fn waiting_client(&self, awaited: Awaited) -> WaitingClient<P> {
+        WaitingClient::new(awaited, Arc::clone(&self.waiters), Arc::clone(&self.commits))
+    }
+
+    /// Shows regularly that clients of this node wait, for the lifetime of the node.
+    pub fn keep_waiting(&self) -> impl Future<Output = ()> + Send + use<P> {
+        wait::keep_waiting(Arc::clone(&self.waiters), Arc::clone(&self.commits))
+    }
+
+    /// Ends all waits at this node, because it is stopping.
+    pub fn stop_waiting(&self) {
+        self.waiters.close();
+    }
+
+    /// Number of requests to this node that wait for a lock, and for a reservation.
+    pub fn waiting_clients(&self) -> (usize, usize) {
+        self.waiters.len()
     }
 
     /// Returns leases in time, for the lifetime of the node.
@@ -125,13 +167,22 @@ impl<P: Platform> Limiter<P> {
         command: Command,
         until: Instant<P>,
     ) -> Result<Answer, UnavailableReason> {
-        let mut outcomes = outbox.submit(EncodedCommands::from_iter([command]), until).await?;
-        let unexpected = &self.courier.unexpected;
-        let outcome = outcomes.pop().ok_or_else(|| unexpected.note(asked, &outcomes))?;
+        let outcomes = outbox.submit(EncodedCommands::from_iter([command]), until).await?;
         if !Arc::ptr_eq(outbox, &self.reads) {
             // It may have given hits or slots back.
             self.freshness.forget();
         }
+        self.only(asked, outcomes)
+    }
+
+    /// The outcome of a single command.
+    pub(super) fn only<Answer: TryFrom<Outcome, Error = Outcome>>(
+        &self,
+        asked: &str,
+        mut outcomes: Outcomes,
+    ) -> Result<Answer, UnavailableReason> {
+        let unexpected = &self.courier.unexpected;
+        let outcome = outcomes.pop().ok_or_else(|| unexpected.note(asked, &outcomes))?;
         Answer::try_from(outcome).map_err(|outcome| unexpected.note(asked, &outcome))
     }
 }

@@ -9,8 +9,8 @@ use quorate_limits::{
     Acquire, Command, EncodedCommands, LockCommand, LockName, LockOutcome, LockQuery, LockStatus, UNCONFIRMED_NS, Wait,
 };
 
-use super::outbox::Outbox;
-use super::waiting::{Ask, submit};
+use super::pipeline::Outbox;
+use super::wait::{Awaited, submit};
 use super::{Limiter, Unavailable, UnavailableReason};
 use crate::platform::Platform;
 
@@ -77,11 +77,10 @@ impl<P: Platform> Limiter<P> {
         let ask = P::random();
         acquire.wait = Some(Wait { ask, for_ns: u64::try_from(wait.as_nanos()).unwrap_or(u64::MAX) });
         let granted = (!wait.is_zero()).then(|| self.waiters.wait(ask, acquire.lock.clone()));
-        let waiting = self.waiting_client(Ask::Lock { lock: acquire.lock.clone(), ask });
+        let waiting = self.waiting_client(Awaited::Lock { lock: acquire.lock.clone(), ask });
         let command = EncodedCommands::from_iter([Command::Lock(LockCommand::Acquire(acquire.clone()))]);
-        let (outcome, mut waiting) = self.send_for(waiting, command, P::now() + LOCK_DEADLINE).await?;
-        let outcome =
-            LockOutcome::try_from(outcome).map_err(|other| self.courier.unexpected.note("about a lock", &other))?;
+        let (outcome, mut waiting) = waiting.send(command, P::now() + LOCK_DEADLINE).await?;
+        let outcome = self.only("about a lock", outcome)?;
         let Some(granted) = granted.filter(|_| outcome == LockOutcome::Queued) else {
             waiting.gives_up = false;
             return Ok(outcome);

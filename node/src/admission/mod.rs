@@ -5,30 +5,22 @@
 //! same sequence number, so it counts once. This module does not know HTTP or gRPC.
 
 mod buckets;
-mod courier;
-mod decisions;
-mod freshness;
-mod heavy_clients;
-mod holds;
+mod decide;
+mod known_denials;
 mod leases;
 mod limiter;
 mod locks;
-mod outbox;
+mod pipeline;
 mod policy_change;
-mod recent_denials;
-mod recent_recalls;
-mod session;
-mod unexpected;
 mod usage;
 mod verdict;
-mod waiters;
-mod waiting;
+mod wait;
 
 use std::time::Duration;
 
-pub use courier::Courier;
-pub use holds::{AttemptOptions, AttemptVerdict, Reservation};
+pub use decide::{AttemptOptions, AttemptVerdict, Reservation};
 pub use limiter::Limiter;
+pub use pipeline::Courier;
 pub use verdict::{Consistency, LimitReport, Unavailable, UnavailableReason, Verdict};
 
 /// The maximum size of the commands of one request, or of one batch of requests, in bytes: 1 MiB, about 60,000

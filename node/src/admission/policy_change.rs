@@ -10,7 +10,7 @@ use quorate_limits::{
     StateMachine, TooLarge,
 };
 
-use super::freshness::FORGOTTEN;
+use super::known_denials::FORGOTTEN;
 use super::{Limiter, PARTS_IN_FLIGHT_MAX, Unavailable, UnavailableReason};
 use crate::peers::travel_time;
 use crate::platform::{Instant, Platform};

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_limits::{
-    Algorithm, Decision, Enforcement, Matched, OnUnavailable, Override, Policy, PolicyName, Request, Rules, TooLarge,
+    Algorithm, CounterId, Decision, Enforcement, LimitLabel, LimitState, Matched, OnUnavailable, Override, Policy,
+    PolicyName, Repeated, Request, Rules, TooLarge,
 };
 
 use super::usage::{Usage, is_nearly_used};
@@ -28,6 +29,8 @@ pub struct Verdict {
     rules: Arc<Rules>,
     matched: Matched,
     decision: Decision,
+    /// What the first answer has said about the limits, if the request is a repetition. Nothing is matched then.
+    labels: Option<Arc<[LimitLabel]>>,
 }
 
 /// The state of one limit after a decision.
@@ -51,7 +54,22 @@ pub struct LimitReport<'a> {
     pub shadow: bool,
 }
 
-impl LimitReport<'_> {
+impl<'a> LimitReport<'a> {
+    fn new(policy: &'a PolicyName, name: &'a str, limit: u64, window_ns: u64, state: &LimitState) -> Self {
+        Self {
+            descriptor: 0,
+            policy,
+            name,
+            limit,
+            window: Duration::from_nanos(window_ns),
+            remaining: state.remaining,
+            reset: Duration::from_nanos(state.reset_ns),
+            retry: (state.retry_ns != u64::MAX).then(|| Duration::from_nanos(state.retry_ns)),
+            exceeded: state.exceeded,
+            shadow: false,
+        }
+    }
+
     /// Orders limits by the time until they would admit the request. One that never will is the last.
     pub fn wait(&self) -> impl Ord + use<> {
         (self.retry.is_none(), self.retry)
@@ -65,7 +83,26 @@ impl LimitReport<'_> {
 
 impl Verdict {
     pub fn new(rules: Arc<Rules>, matched: Matched, decision: Decision) -> Self {
-        Self { admitted: decision.admitted, revision: rules.revision(), rules, matched, decision }
+        Self { admitted: decision.admitted, revision: rules.revision(), rules, matched, decision, labels: None }
+    }
+
+    pub(super) fn repeated(rules: Arc<Rules>, Repeated { attempted, labels }: Repeated) -> Self {
+        Self {
+            revision: attempted.revision,
+            labels: Some(labels),
+            ..Self::new(rules, Matched::default(), attempted.decision)
+        }
+    }
+
+    /// Of the limits that refill and deny the request, the one that does so for the longest time: its counter, the override
+    /// that applies, and that time. `None` if there is none, or if one of them never admits the request.
+    pub(super) fn refill(&self) -> Option<((CounterId, Option<u16>), Duration)> {
+        let counters =
+            self.matched.charges.iter().flat_map(|charge| charge.counters.iter().map(|id| (*id, charge.overridden)));
+        let denying =
+            counters.zip(self.limits()).filter(|(_, limit)| limit.exceeded && !limit.shadow && !limit.window.is_zero());
+        let (counter, limit) = denying.max_by_key(|(_, limit)| limit.wait())?;
+        Some((counter, limit.retry?))
     }
 
     /// Every policy that applies, with the index of the descriptor that it matches, and the override that it uses. Its
@@ -91,26 +128,30 @@ impl Verdict {
     /// Every limit that applies, charge by charge. Empty when no policy matches.
     pub fn limits(&self) -> impl Iterator<Item = LimitReport<'_>> {
         let mut rest = self.decision.limits.as_slice();
-        self.matched.charges.iter().zip(&self.matched.descriptors).flat_map(move |(charge, descriptor)| {
-            let states = rest.split_off(..charge.counters.len()).unwrap_or_default();
-            let policy = self.rules.policy(charge.policy);
-            self.rules.limits(charge).iter().zip(states).filter_map(move |(limit, state)| {
-                let policy = policy?;
-                let has_window = limit.algorithm != Algorithm::Concurrency;
-                Some(LimitReport {
-                    descriptor: *descriptor,
-                    policy: &policy.name,
-                    name: &limit.name,
-                    limit: charge.effective_limit(limit).capacity(),
-                    window: Duration::from_nanos(if has_window { limit.window_ns } else { 0 }),
-                    remaining: state.remaining,
-                    reset: Duration::from_nanos(state.reset_ns),
-                    retry: (state.retry_ns != u64::MAX).then(|| Duration::from_nanos(state.retry_ns)),
-                    exceeded: state.exceeded,
-                    shadow: policy.enforcement == Enforcement::Shadow,
+        let matched =
+            self.matched.charges.iter().zip(&self.matched.descriptors).flat_map(move |(charge, descriptor)| {
+                let states = rest.split_off(..charge.counters.len()).unwrap_or_default();
+                let policy = self.rules.policy(charge.policy);
+                self.rules.limits(charge).iter().zip(states).filter_map(move |(limit, state)| {
+                    let policy = policy?;
+                    let window_ns = if limit.algorithm == Algorithm::Concurrency { 0 } else { limit.window_ns };
+                    let report = LimitReport::new(
+                        &policy.name,
+                        &limit.name,
+                        charge.effective_limit(limit).capacity(),
+                        window_ns,
+                        state,
+                    );
+                    Some(LimitReport {
+                        descriptor: *descriptor,
+                        shadow: policy.enforcement == Enforcement::Shadow,
+                        ..report
+                    })
                 })
-            })
-        })
+            });
+        let repeated = self.labels.as_deref().unwrap_or_default().iter().zip(&self.decision.limits);
+        matched
+            .chain(repeated.map(|(it, state)| LimitReport::new(&it.policy, &it.name, it.capacity, it.window_ns, state)))
     }
 }
 
@@ -135,6 +176,8 @@ pub enum UnavailableReason {
     NotJoined,
     #[error("this node was removed from its cluster; stop it, or restart it to let it join again as a new node")]
     Removed,
+    #[error("the policies of this node's files are not in force yet; its log says what they wait for")]
+    AwaitsPolicies,
     #[error("no decision in time; the cluster may be without a leader")]
     Deadline,
     #[error("too many requests are waiting on this node")]
@@ -164,6 +207,7 @@ impl UnavailableReason {
             Self::Deadline | Self::OutcomeLost | Self::Internal => true,
             Self::NotJoined
             | Self::Removed
+            | Self::AwaitsPolicies
             | Self::Overloaded
             | Self::CountersFull
             | Self::DiskFull

@@ -175,8 +175,8 @@ impl<P: Platform> LeaderQueue<P> {
         // The last empty entry: when, and for which awaited time. And when the last other one was proposed.
         let (mut ticked, mut ticked_for, mut used) = (P::now(), ClusterTime::default(), P::now());
         loop {
-            // What somebody waits for changes exactly then.
-            let awaited = self.consensus.state().next_awaited();
+            // Something changes exactly then.
+            let awaited = self.consensus.state().next_due();
             let until_awaited = if awaited == ticked_for || !self.is_proposing() {
                 TICK
             } else {

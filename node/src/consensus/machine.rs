@@ -20,9 +20,11 @@ use crate::step_times::StepTimes;
 use crate::storage::{Image, LogId, SnapshotStore, invalid};
 
 /// The highest feature level that this release can apply.
-pub const FEATURE_LEVEL: u32 = 2;
+pub const FEATURE_LEVEL: u32 = quorate_limits::feature_level::LATEST;
 /// An entry up to this size is applied within milliseconds.
 const SHORT_ENTRY_BYTES: usize = 128 << 10;
+/// So is one that ends reservations with this many counters.
+const SHORT_ENTRY_COUNTERS: usize = 4096;
 
 pub struct Machine<P: Platform> {
     pub(super) state: Arc<State>,
@@ -76,8 +78,9 @@ impl<P: Platform> Machine<P> {
         self.last = meta.last_log_id;
         self.membership = meta.last_membership;
         let mut shared = self.state.lock();
-        *shared = machine;
+        let replaced = std::mem::replace(&mut *shared, machine);
         self.state.publish_replaced(shared);
+        long_work(|| drop(replaced));
         #[cfg(feature = "testing")]
         self.show(&crate::probe::Step::Installed(head.last));
         Ok(())
@@ -89,12 +92,14 @@ impl<P: Platform> Machine<P> {
     }
 
     fn apply_proposal(&self, proposal: &Proposal) -> io::Result<Applied> {
-        let batch = Batch::decode(&proposal.0).map_err(|error| invalid(format!("log entry: {error}")))?;
-        if proposal.0.len() > SHORT_ENTRY_BYTES || batch.parts.iter().any(changes_policies) {
-            long_work(|| self.apply_batch(&batch))
-        } else {
-            self.apply_batch(&batch)
+        let decode = || Batch::decode(&proposal.0).map_err(|error| invalid(format!("log entry: {error}")));
+        if proposal.0.len() > SHORT_ENTRY_BYTES {
+            return long_work(|| self.apply_batch(&decode()?));
         }
+        let batch = decode()?;
+        let is_long = batch.parts.iter().any(rebuilds_indexes)
+            || self.state.read(|machine| machine.ended_counters(&batch)) > SHORT_ENTRY_COUNTERS;
+        if is_long { long_work(|| self.apply_batch(&batch)) } else { self.apply_batch(&batch) }
     }
 
     fn apply_batch(&self, batch: &Batch) -> io::Result<Applied> {
@@ -115,10 +120,11 @@ impl<P: Platform> Machine<P> {
     }
 }
 
-/// Even a small change may have all policies of a domain indexed again.
-fn changes_policies(part: &Part) -> bool {
+/// Even a small change may have all policies of a domain indexed again, and a new feature level converts whole tables.
+fn rebuilds_indexes(part: &Part) -> bool {
     let is_change = |command: &Command| matches!(command, Command::ChangePolicies(_) | Command::Staging(_));
-    matches!(part, Part::Commands { commands, .. } if commands.iter().any(is_change))
+    matches!(part, Part::RaiseFeatureLevel(_))
+        || matches!(part, Part::Commands { commands, .. } if commands.iter().any(is_change))
 }
 
 impl<P: Platform> Snapshots<P> {
@@ -217,7 +223,8 @@ impl<P: Platform> RaftSnapshotBuilder<Types<P>> for Builder<P> {
         let began = P::now();
         let head = Head::new(self.last, &self.membership);
         let image = image::when_space::<P, _>(|| self.snapshots.store.begin()).await?;
-        for piece in std::iter::once(head.encode()).chain(frozen.into_pieces(self.snapshots.piece_bytes)) {
+        for piece in std::iter::once(head.encode()).chain(long_work(|| frozen.into_pieces(self.snapshots.piece_bytes)))
+        {
             let piece = Bytes::from(piece);
             image::when_space::<P, _>(|| Arc::clone(&image).append(piece.clone())).await?;
         }

@@ -17,6 +17,9 @@ use crate::step_times::StepTimes;
 /// If the state is locked for longer, a large entry is being applied.
 const SHORT_WAIT: Duration = Duration::from_millis(10);
 
+/// Reservations that expire within 20 ms share an entry.
+const EXPIRY_STEP_NS: u64 = 20_000_000;
+
 /// What a batch has changed for nodes and their clients.
 pub struct Changes {
     /// Locks that have changed.
@@ -52,6 +55,8 @@ pub struct State {
     older_leases_end: AtomicU64,
     /// The cluster time at which something for which somebody waits changes without a request.
     next_awaited: AtomicU64,
+    /// The cluster time at which the next reservation expires, rounded up to [`EXPIRY_STEP_NS`].
+    next_expiry: AtomicU64,
     /// How long it took to apply each batch, and to make each snapshot.
     pub apply_times: StepTimes,
     pub snapshot_times: Arc<StepTimes>,
@@ -77,6 +82,7 @@ impl State {
             policies_changed,
             older_leases_end,
             next_awaited: AtomicU64::new(u64::MAX),
+            next_expiry: AtomicU64::new(u64::MAX),
             apply_times: StepTimes::default(),
             snapshot_times: Arc::default(),
         }
@@ -139,14 +145,14 @@ impl State {
         ClusterTime(self.older_leases_end.load(Ordering::Relaxed))
     }
 
-    /// When something for which somebody waits changes without a request.
-    pub fn next_awaited(&self) -> ClusterTime {
-        ClusterTime(self.next_awaited.load(Ordering::Relaxed))
+    /// When an entry should be applied even without a request: somebody waits for a change then, or a reservation expires.
+    pub fn next_due(&self) -> ClusterTime {
+        ClusterTime(self.next_awaited.load(Ordering::Relaxed).min(self.next_expiry.load(Ordering::Relaxed)))
     }
 
     /// Whether somebody waits for a lock or for slots.
     pub fn is_awaited(&self) -> bool {
-        self.next_awaited() < ClusterTime(u64::MAX)
+        self.next_awaited.load(Ordering::Relaxed) < u64::MAX
     }
 
     /// Whether this id belongs to a former member, as far as this node has applied the log. Such an id is never used
@@ -178,6 +184,9 @@ impl State {
     pub(super) fn publish(&self, mut machine: MutexGuard<'_, StateMachine>) {
         let next = machine.next_awaited().map_or(u64::MAX, |at| at.0);
         self.next_awaited.store(next, Ordering::Relaxed);
+        let expiry =
+            machine.next_expiry().and_then(|at| at.0.max(machine.now().0 + 1).checked_next_multiple_of(EXPIRY_STEP_NS));
+        self.next_expiry.store(expiry.unwrap_or(u64::MAX), Ordering::Relaxed);
         let changes = Changes {
             locks: machine.take_lock_events(),
             called_waiters: machine.take_called_waiters(),

@@ -190,13 +190,22 @@ impl<P: Platform> Node<P> {
         self.bootstrap.identity()
     }
 
+    /// Succeeds if this node [is a working member](Self::check_member), and the policies of its files are in force.
+    ///
+    /// # Errors
+    /// Why it is not ready.
+    pub fn ready(&self) -> Result<(), String> {
+        self.check_member()?;
+        if self.limiter.awaits_policies() { Err(UnavailableReason::AwaitsPolicies.to_string()) } else { Ok(()) }
+    }
+
     /// Succeeds if this node has caught up since its start, and is neither draining nor leaving its cluster. Fails too
     /// if it is a cluster by itself, and the nodes with which it was started are another cluster: each of them would
     /// admit the whole limit.
     ///
     /// # Errors
     /// Why it is not ready.
-    pub fn ready(&self) -> Result<(), String> {
+    pub fn check_member(&self) -> Result<(), String> {
         if self.consensus.link().was_removed() {
             Err(UnavailableReason::Removed.to_string())
         } else if self.is_draining() {

@@ -11,6 +11,7 @@ use quorate_node::admission::{AttemptOptions, AttemptVerdict, Consistency, Reser
 use quorate_node::platform::Platform as _;
 
 use super::hold_clients::{use_lock, use_slots};
+use super::option_clients::use_options;
 use super::oracles::names;
 use super::oracles::witness::{Baseline, CounterStatus};
 use super::run::Run;
@@ -61,7 +62,8 @@ pub async fn client(run: Arc<Run>) {
             continue;
         }
         match chance::below(100) {
-            0..67 => decide(&run, running).await,
+            0..64 => decide(&run, running).await,
+            64..67 => use_options(&run).await,
             67..70 => use_leases(&run, running).await,
             70..82 => check(&run, running, Consistency::Linearizable).await,
             82..87 => create_or_delete_name(&run, running).await,
@@ -299,8 +301,10 @@ async fn reserve(run: &Run, running: &RunningNode) {
     let used = chance::below(hits.unsigned_abs() + 2);
     for _ in 0..TRIES {
         let Some(running) = any_running(run) else { return };
-        let call =
-            running.node.limiter().change_hold(ReservationCommand::Settle { reservation, hits: used }, sent.deadline);
+        let call = running
+            .node
+            .limiter()
+            .change_reservation(ReservationCommand::Settle { reservation, hits: used }, sent.deadline);
         let what = format!("settle {id} with {used}");
         if let Some(Ok(_)) = send(run, &running, &what, sent.deadline, call, |answer| format!("{answer:?}")).await {
             return;

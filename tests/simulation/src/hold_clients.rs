@@ -118,7 +118,7 @@ pub async fn use_slots(run: &Run, running: &RunningNode) {
     work(until).await;
     run.witness().slots.end(slots);
     if let Some(running) = any_running(run).filter(|_| chance::happens(700)) {
-        let call = running.node.limiter().change_hold(ReservationCommand::Release(reservation), LARGE_DEADLINE);
+        let call = running.node.limiter().change_reservation(ReservationCommand::Release(reservation), LARGE_DEADLINE);
         send(run, &running, "release slots", LARGE_DEADLINE, call, |outcome| format!("{outcome:?}")).await;
     }
 }

@@ -27,6 +27,7 @@ mod hold_clients;
 pub mod host;
 pub mod nemesis;
 pub mod network;
+pub mod option_clients;
 pub mod oracles;
 mod panics;
 mod platform;

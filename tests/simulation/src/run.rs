@@ -438,7 +438,8 @@ fn random_config(is_large: bool) -> WorldConfig {
         snapshot_piece_bytes: 1 << (if is_large { 16 } else { 6 } + chance::below(9)),
         ..Tuning::default()
     };
-    let first_feature_level = if chance::happens(OLD_BUILDS_PERMILLE) { 1 } else { FEATURE_LEVEL };
+    let first_feature_level =
+        if chance::happens(OLD_BUILDS_PERMILLE) { [1, 2][chance::index(2)] } else { FEATURE_LEVEL };
     let slow_disks_permille = if chance::happens(500) { 0 } else { 500 };
     let are_accurate = chance::happens(500);
     // Real clocks drift by a ten-thousandth at most. Guarantees that hold with a drift of a tenth hold for them too.

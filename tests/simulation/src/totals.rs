@@ -11,7 +11,7 @@ use super::oracles::ledger::LogCounts;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Totals([(&'static str, u64); EVENTS]);
 
-const EVENTS: usize = 39;
+const EVENTS: usize = 40;
 
 impl Default for Totals {
     fn default() -> Self {
@@ -57,6 +57,7 @@ impl Totals {
             ("leased requests", log.leased_requests),
             ("recalled leases", log.recalled_leases),
             ("repeated requests", log.repeated_requests),
+            ("commands with any options", log.modelled),
             ("rematches", log.rematches),
             ("pieces of policy sets", log.staged_pieces),
             ("large entries", log.large_entries),

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_harness::client::{Client, limit, policy};
-use quorate_harness::cluster::{ClusterBuilder, TIMEOUT, eventually, figure, pause};
+use quorate_harness::cluster::{ClusterBuilder, TIMEOUT, eventually, figure, pause, poll_every};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
@@ -12,6 +12,7 @@ use super::gateway_apis::cluster_without_quorum;
 const STREAMS: u64 = 1000;
 const RESERVED: u64 = 1000;
 const BUDGET: u64 = 10_000_000;
+const WAITING: &str = "quorate_hold_requests_waiting";
 
 fn request(more: &Value) -> Value {
     let mut body = json!({"descriptors": [[{"key": "client_id", "value": "llm"}]]});
@@ -113,6 +114,82 @@ async fn streams_that_outlast_their_window_give_nothing_to_the_next() {
         charged += used.saturating_sub(RESERVED);
     }
     assert_eq!(BUDGET - remaining(&mut client).await, charged);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn repeated_request_gets_its_first_answer_whatever_becomes_of_the_policy() {
+    let cluster = ClusterBuilder::new(1).set("DEFAULT_LIMIT", "none").start().await;
+    let (mut client, mut admin) = (cluster.node(0).client(), cluster.node(0).admin_client());
+    let budget = |hits| policy("budget", "llm", &json!([limit("FixedWindow", hits, "24h")]));
+    let [early, late] = ["early", "late"].map(|id| request(&json!({"hits": 50, "partial": true, "id": id})));
+    let unlimited = ask(&mut client, "/v1/check", &early).await;
+    admin.put_policy(&budget(10)).await.unwrap();
+    let limited = ask(&mut client, "/v1/check", &late).await;
+    assert_eq!((&unlimited["granted"], &limited["granted"]), (&json!(50), &json!(10)));
+    assert_eq!((&unlimited["limits"], &limited["limits"][0]["limit"]), (&json!([]), &json!(10)));
+    let mut disabled = budget(10);
+    disabled["spec"]["enforcement"] = json!("Disabled");
+    for changed in [budget(10), disabled, budget(1000)] {
+        admin.put_policy(&changed).await.unwrap();
+        assert_eq!(ask(&mut client, "/v1/check", &early).await, unlimited, "{changed}");
+        assert_eq!(ask(&mut client, "/v1/check", &late).await, limited, "{changed}");
+    }
+    assert_eq!(remaining(&mut client).await, 990);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn shadow_limit_on_slots_refuses_nothing_and_counts_what_it_would_enforce() {
+    let cluster = ClusterBuilder::new(1).start().await;
+    let slots = json!([{"name": "slots", "algorithm": "Concurrency", "limit": 1, "holdTimeout": "1h"}]);
+    let (mut client, mut shadow) = (cluster.node(0).client(), policy("slots", "llm", &slots));
+    shadow["spec"]["enforcement"] = json!("Shadow");
+    eventually(TIMEOUT, "the policy is accepted", async || cluster.node(0).admin_client().put_policy(&shadow).await)
+        .await;
+    let first = ask(&mut client, "/v1/holds", &request(&json!({}))).await;
+    assert_eq!(ask(&mut client, "/v1/holds", &request(&json!({}))).await["admitted"], true);
+    cluster.node(0).admin_client().put_policy(&policy("slots", "llm", &slots)).await.unwrap();
+    assert_eq!(remaining(&mut client).await, 0);
+    settle(&mut client, &first, 0).await;
+    assert_eq!(remaining(&mut client).await, 1);
+}
+
+/// The 20th request waits for 5 hits and the others for one each, while hits come back one at a time.
+#[tokio::test(flavor = "multi_thread")]
+async fn requests_that_wait_for_a_rate_limit_are_served_in_their_order_at_a_constant_cost() {
+    const WAITERS: u64 = 100;
+    let cluster = ClusterBuilder::new(1).start().await;
+    let (node, mut client) = (cluster.node(0), cluster.node(0).client());
+    let bucket = |rate: u64| {
+        let limits = json!([{"name": "only", "algorithm": "TokenBucket", "limit": rate, "window": "10s", "burst": 5}]);
+        policy("bucket", "llm", &limits)
+    };
+    node.admin_client().put_policy(&bucket(1)).await.unwrap();
+    ask(&mut client, "/v1/holds", &request(&json!({"hits": 5, "ttl": "1h"}))).await;
+    let mut waiters = JoinSet::new();
+    for number in 0..WAITERS {
+        let body = request(&json!({"hits": if number == 20 { 5 } else { 1 }, "ttl": "1h", "wait": "1m"}));
+        let mut client = node.client().with_timeout(Duration::from_secs(70));
+        waiters.spawn(async move { (number, ask(&mut client, "/v1/holds", &body).await["admitted"] == true) });
+        poll_every(Duration::ZERO, TIMEOUT, "the request waits", async || {
+            let waiting = node.client().metric(WAITING).await?;
+            if waiting == number + 1 { Ok(()) } else { Err(format!("{waiting} wait")) }
+        })
+        .await;
+    }
+    let log_bytes = || -> u64 {
+        let files = std::fs::read_dir(node.data_dir().join("log")).unwrap();
+        files.map(|file| file.unwrap().metadata().unwrap().len()).sum()
+    };
+    let before = log_bytes();
+    node.admin_client().put_policy(&bucket(200)).await.unwrap();
+    let served = waiters.join_all().await;
+    assert!(served.iter().all(|(_, is_admitted)| *is_admitted), "{served:?}");
+    let each = (log_bytes() - before) / WAITERS;
+    figure(&format!("{WAITERS} requests that wait for a rate limit: {each} bytes of log for each"));
+    let place = served.iter().position(|(number, _)| *number == 20).unwrap();
+    // Answers on different connections can pass each other.
+    assert!((10..30).contains(&place), "the request for 5 hits was served after {place} others");
+    assert!((100..1000).contains(&each), "{each} bytes of log for each");
 }
 
 async fn settle(client: &mut Client, reserved: &Value, used: u64) -> Value {

@@ -2,12 +2,12 @@
 
 use std::fmt::Write as _;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use hyper::Method;
 use quorate_harness::client::{Outcome, check_body, limit, policy};
-use quorate_harness::cluster::{Cluster, ClusterBuilder, Signal, TIMEOUT, eventually, figure};
+use quorate_harness::cluster::{Cluster, ClusterBuilder, Signal, TIMEOUT, eventually, figure, poll_every};
 use quorate_harness::load::Load;
 use serde_json::{Value, json};
 
@@ -194,6 +194,26 @@ async fn policy_files_are_applied_at_start_and_on_sighup() {
     .await;
     wait_for_file_policies(&cluster, &[("one", Some(11)), ("three", Some(3)), ("four", Some(4))]).await;
     assert_eq!(client.increment("one").await, Outcome::Admitted);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn node_decides_nothing_before_the_policies_of_its_files_are_in_force() {
+    let cluster = ClusterBuilder::new(1).set("POLICIES", "{dir}/policies").set("DEFAULT_LIMIT", "none").build().await;
+    let (folder, node) = (cluster.dir().join("policies"), cluster.node(0));
+    std::fs::create_dir(&folder).unwrap();
+    // At the first start, and after a restart with a policy for further clients.
+    for client in ["first", "second"] {
+        write_policies(&folder, "a.yaml", &[(client, client, 0)]);
+        node.start();
+        let outcome = poll_every(Duration::ZERO, TIMEOUT, "the first decision", async || {
+            match node.client().increment(client).await {
+                decided @ (Outcome::Admitted | Outcome::Denied) => Ok(decided),
+                other => Err(format!("{other:?}")),
+            }
+        });
+        assert_eq!(outcome.await, Outcome::Denied, "{client}");
+        node.stop().await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -4,19 +4,19 @@ use std::sync::Arc;
 use proptest::prelude::*;
 
 use super::*;
-use crate::base::feature_level::RESERVATIONS;
+use crate::base::feature_level::LATEST;
 use crate::locks::{LockCommand, LockOutcome, OwnerStatus};
 use crate::log::command::{Attempt, Command, Part, RequestKey, ReservationCommand, ReservationId, Run, SessionId};
 use crate::log::outcome::{Attempted, Outcome, ReservationOutcome};
 use crate::machine::StateMachine;
 use crate::policy::{Algorithm, Enforcement, Policy};
-use crate::reservations::attempt::tests::ten_seconds;
+use crate::reservations::tests::ten_seconds;
 use crate::testing::{SECOND, World, client, limit, policy, request};
 
 /// Three slots, each for at most a minute.
 fn world() -> World {
     let mut world = World::new(vec![of_slots(3)]);
-    world.raise(RESERVATIONS);
+    world.raise(LATEST);
     world
 }
 
@@ -52,8 +52,10 @@ fn slots_of_all_clients_are_summed_for_each_limit() {
     world.reservation(ReservationCommand::Release(ReservationId(0)));
     world.machine = StateMachine::decode(&world.bytes()).unwrap();
     assert_eq!(in_use(&world), [2]);
-    assert_eq!(in_use(world.pass(10 * SECOND - SECOND / 2)), [1]);
-    assert!(in_use(world.pass(SECOND)).is_empty());
+    world.pass(9 * SECOND).tick();
+    assert_eq!(in_use(&world), [1]);
+    world.pass(SECOND).tick();
+    assert!(in_use(&world).is_empty());
 }
 
 #[test]
@@ -67,8 +69,9 @@ fn slots_are_free_again_after_release_settlement_or_time() {
     assert!(world.reserve(7, "a", 1) && !world.reserve(8, "a", 1));
     world.pass(10 * SECOND - 1);
     assert!(!world.reserve(10, "a", 1));
-    world.pass(10 * SECOND / 32);
-    assert_eq!(world.remaining("a"), 3, "without a tick in between");
+    assert_eq!(world.machine.next_expiry(), Some(crate::ClusterTime(world.now + 1)), "the leader writes an entry then");
+    world.pass(1).tick();
+    assert_eq!(world.remaining("a"), 3);
     assert!(world.reserve(11, "a", 1));
 }
 
@@ -94,9 +97,9 @@ fn reservation_lasts_no_longer_than_the_limit_allows() {
     world.pass(SECOND);
     let renewed = world.reservation(ReservationCommand::Renew { reservation: ReservationId(1), ttl_ns: hour });
     assert_eq!(renewed, ReservationOutcome::Live { left_ns: 60 * SECOND });
-    world.pass(60 * SECOND - 1);
+    world.pass(60 * SECOND - 1).tick();
     assert_eq!(world.remaining("a"), 2);
-    world.pass(60 * SECOND / 32);
+    world.pass(1).tick();
     assert_eq!(world.remaining("a"), 3);
     let matched = world.machine.rules().hold_timeout(&client("a", 1));
     assert_eq!(matched, Some(60 * SECOND));
@@ -289,7 +292,7 @@ fn owner_renews_and_releases_reservations_together_with_locks() {
     };
     world.pass(5 * SECOND);
     assert_eq!(of_owner(&mut world, true), (2, 0, 20 * SECOND));
-    world.pass(10 * SECOND);
+    world.pass(10 * SECOND).tick();
     assert_eq!(world.remaining("a"), 1, "only the one without an owner has ended");
     assert_eq!(of_owner(&mut world, false), (2, 0, 10 * SECOND));
     assert_eq!((world.remaining("a"), of_owner(&mut world, true)), (3, (0, 0, 0)));
@@ -336,7 +339,7 @@ proptest! {
     fn reservations_never_have_more_slots_than_the_limit_and_none_is_lost(steps in steps()) {
         const LIMIT: u64 = 5;
         let mut world = World::new(vec![of_slots(LIMIT)]);
-        world.raise(RESERVATIONS);
+        world.raise(LATEST);
         // The slots and the end of each reservation in force.
         let mut live: BTreeMap<u128, (u64, u64)> = BTreeMap::new();
         let mut last = 0;

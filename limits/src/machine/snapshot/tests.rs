@@ -42,13 +42,25 @@ fn newer_world() -> World {
     world
 }
 
+/// A state with everything that version 3 added.
+fn newest_world() -> World {
+    let mut world = world();
+    world.raise(EXACT_COMBINATIONS);
+    let (key, reserve) =
+        (Some(crate::RequestKey { id: 1, fingerprint: 2 }), Some(crate::reservations::tests::ten_seconds(3)));
+    let attempt = crate::Attempt { key, reserve, owner: Some("o".into()), ..world.attempt_of("a", 1) };
+    world.attempt(attempt);
+    assert_eq!(world.bytes()[0], 3);
+    world
+}
+
 fn refusal(bytes: &[u8]) -> Option<SnapshotError> {
     StateMachine::decode(bytes).err()
 }
 
 #[test]
 fn every_single_byte_of_damage_is_detected() {
-    for world in [world(), binned(), newer_world()] {
+    for world in [world(), binned(), newer_world(), newest_world()] {
         damage(&world.bytes());
     }
 }
@@ -93,7 +105,7 @@ fn unknown_version_is_refused_with_advice() {
     assert_eq!(error, SnapshotError::Version(9));
     assert_eq!(
         error.to_string(),
-        "the snapshot has version 9, but this release reads only versions 1 and 2; run the release that wrote it"
+        "the snapshot has version 9, but this release reads only versions 1 to 3; run the release that wrote it"
     );
 }
 

@@ -15,7 +15,7 @@ fn leased(algorithm: Algorithm, hits: u64, window_ns: u64) -> Policy {
 
 fn world(policy: Policy) -> World {
     let mut world = World::new(vec![]);
-    world.raise(crate::base::feature_level::RESERVATIONS);
+    world.raise(crate::base::feature_level::LATEST);
     world.put(policy);
     world
 }
@@ -302,4 +302,15 @@ fn bucket_that_was_lowered_gets_back_no_hits_of_others() {
         give_back(&mut world, HOLD, 0);
         assert_eq!(world.remaining("a"), 0, "{case}");
     }
+}
+
+#[test]
+fn returned_lease_gives_back_no_part_of_a_hit_that_others_have_used() {
+    let mut world = world(leased(Algorithm::TokenBucket, 100, 100 * SECOND));
+    let full = world.remaining("a");
+    world.decide(&client("a", 2));
+    assert_eq!(take(world.pass(SECOND / 2), HOLD, &client("a", 10)).hits, 10);
+    world.pass(3 * SECOND).decide(&client("a", 5));
+    give_back(&mut world, HOLD, 0);
+    assert_eq!(world.pass(SECOND / 2).remaining("a"), full - 5, "half of a hit has refilled");
 }

@@ -1,20 +1,21 @@
 //! The algorithms, as pure functions from a counter, the time, a limit and hits to the charged counter and the limit's
 //! state.
 //!
-//! A counter stores what was *used*, never what is left. So after a change of a limit, window or burst, the existing
-//! use is measured against the new values as if they had always applied. All arithmetic uses integers. Products use 128
+//! A counter stores what was *used*, never what is left, and a limit is a view on that. So after a change of a limit,
+//! window or burst, the existing use is measured against the new values as if they had applied since the last charge.
+//! All arithmetic uses integers. Products use 128
 //! bits, which hold the product of any two `u64`.
 //!
 //! `Concurrency` has no counters; see [`slots`](crate::decide::slots). Here it behaves as if they were never used.
 
 mod fixed_window;
+pub mod legacy;
 pub mod sliding_bins;
-mod sliding_window;
 mod token_bucket;
+mod two_windows;
 
 use std::sync::Arc;
 
-use crate::base::feature_level::SLIDING_BINS;
 use crate::base::time::ClusterTime;
 use crate::log::outcome::LimitState;
 use crate::policy::{Algorithm, Limit};
@@ -33,7 +34,7 @@ pub struct CounterValue {
 /// How to interpret a counter's words.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CounterLayout {
-    /// As its algorithm defines them; for a sliding window, as [`sliding_window`] does.
+    /// As its algorithm defines them; for a sliding window, as [`two_windows`] does.
     Words,
     /// As [`sliding_bins`] defines them, with the older bins, if there are any.
     Bins(Option<Arc<[u8]>>),
@@ -77,24 +78,15 @@ impl Evaluation {
     }
 }
 
-/// Evaluates `hits` on a counter by the rules of a feature level. `None` is a counter that was never used.
+/// Evaluates `hits` on a counter. `None` is a counter that was never used.
 ///
 /// 0 hits only read the limit, and negative hits are a refund. Neither is ever denied. A refund never takes the use
 /// below zero, and has no effect on a counter that was never used or has expired.
-pub fn evaluate(
-    counter: Option<&CounterValue>,
-    now: ClusterTime,
-    limit: &Limit,
-    hits: i64,
-    feature_level: u32,
-) -> Evaluation {
+pub fn evaluate(counter: Option<&CounterValue>, now: ClusterTime, limit: &Limit, hits: i64) -> Evaluation {
     let words = counter.map(|value| value.words);
     match limit.algorithm {
         Algorithm::FixedWindow => fixed_window::evaluate(words, now.0, limit, hits),
-        Algorithm::SlidingWindow if feature_level >= SLIDING_BINS => {
-            sliding_bins::evaluate(counter, now.0, limit, hits)
-        }
-        Algorithm::SlidingWindow => sliding_window::evaluate(words, now.0, limit, hits),
+        Algorithm::SlidingWindow => sliding_bins::evaluate(counter, now.0, limit, hits),
         Algorithm::TokenBucket => token_bucket::evaluate(words, now.0, limit, hits),
         Algorithm::Concurrency => Evaluation::admitted(None, limit.limit, 0),
     }
@@ -116,6 +108,11 @@ pub fn used(counter: Option<&CounterValue>, now: ClusterTime, limit: &Limit) -> 
     }
 }
 
+/// Whether one of the [`used`] hits has partly refilled.
+pub fn is_refilling(counter: &CounterValue, now: ClusterTime, limit: &Limit) -> bool {
+    limit.algorithm == Algorithm::TokenBucket && token_bucket::is_refilling(counter.words, now.0, limit)
+}
+
 /// Charges before this time no longer count in a counter.
 pub fn counts_since(counter: &CounterValue, now: ClusterTime, limit: &Limit) -> ClusterTime {
     match limit.algorithm {
@@ -126,36 +123,48 @@ pub fn counts_since(counter: &CounterValue, now: ClusterTime, limit: &Limit) -> 
     }
 }
 
-/// Leaves only `hits` of the use, the newest.
-pub fn leave(counter: &CounterValue, now: ClusterTime, limit: &Limit, hits: u64) -> CounterValue {
+/// Gives back up to `hits`, the oldest first, but leaves `kept`.
+pub fn refund(counter: &CounterValue, now: ClusterTime, limit: &Limit, hits: u64, kept: u64) -> CounterValue {
+    let used = used(Some(counter), now, limit);
+    let taken = hits.min(used.saturating_sub(kept));
     match limit.algorithm {
-        Algorithm::FixedWindow => {
-            let used = fixed_window::used(Some(counter.words), now.0, limit);
-            fixed_window::give_back(counter.words, now.0, limit, used.saturating_sub(hits), now.0).0
-        }
-        Algorithm::SlidingWindow => sliding_bins::leave(counter, now.0, limit, hits),
-        Algorithm::TokenBucket => {
-            let used = token_bucket::used(Some(counter.words), now.0, limit);
-            token_bucket::give_back(counter.words, now.0, limit, (used.saturating_sub(hits), 0), now.0).0
-        }
+        Algorithm::FixedWindow => fixed_window::give_back(counter.words, now.0, limit, taken, now.0).0,
+        Algorithm::SlidingWindow => sliding_bins::leave(counter, now.0, limit, used - taken),
+        Algorithm::TokenBucket => token_bucket::refund(counter.words, now.0, limit, hits, kept),
         Algorithm::Concurrency => counter.clone(),
     }
 }
 
-/// Charges `hits` even beyond the limit. Needs [`SLIDING_BINS`].
-pub fn overdraw(counter: Option<&CounterValue>, now: ClusterTime, limit: &Limit, hits: u64) -> CounterValue {
+/// Leaves only `kept` hits, also of use that this limit does not see.
+pub fn reset(counter: &CounterValue, now: ClusterTime, limit: &Limit, kept: u64) -> CounterValue {
+    match limit.algorithm {
+        Algorithm::TokenBucket => token_bucket::reset(counter.words, now.0, limit, kept),
+        _ => refund(counter, now, limit, u64::MAX, kept),
+    }
+}
+
+/// Charges `hits` even beyond the limit. Returns the counter, and how many of them it has added.
+pub fn overdraw(counter: Option<&CounterValue>, now: ClusterTime, limit: &Limit, hits: u64) -> (CounterValue, u64) {
     let words = counter.map(|value| value.words);
     match limit.algorithm {
-        Algorithm::FixedWindow => fixed_window::overdraw(words, now.0, limit, hits),
-        Algorithm::SlidingWindow => sliding_bins::overdraw(counter, now.0, limit, hits),
+        Algorithm::FixedWindow => (fixed_window::overdraw(words, now.0, limit, hits), hits),
+        Algorithm::SlidingWindow => (sliding_bins::overdraw(counter, now.0, limit, hits), hits),
         Algorithm::TokenBucket => token_bucket::overdraw(words, now.0, limit, hits),
-        Algorithm::Concurrency => CounterValue { words: CounterWords([now.0, 0, 0]), layout: CounterLayout::Words },
+        Algorithm::Concurrency => (CounterValue::of_words([now.0, 0, 0]), 0),
+    }
+}
+
+/// Lets a fixed window begin now, with its hits, if it has ended by this limit. A longer one still sees these hits.
+pub fn keep_open(counter: &mut CounterValue, now: ClusterTime, limit: &Limit) {
+    let start = &mut counter.words.0[0];
+    if limit.algorithm == Algorithm::FixedWindow && now.0.saturating_sub(*start) >= limit.window_ns {
+        *start = now.0;
     }
 }
 
 /// Gives back `hits` of a charge that was made at `charged_at`, as far as they still count. Returns the counter and how
 /// many hits these are. Never gives back what has refilled or belongs to another window. `others` are hits that were in
-/// use beside the charge for certain; 0 if that is not known. Needs [`SLIDING_BINS`].
+/// use beside the charge for certain; 0 if that is not known.
 pub fn give_back(
     counter: &CounterValue,
     now: ClusterTime,
@@ -174,7 +183,8 @@ pub fn give_back(
 }
 
 /// How long after the instant in its first word any counter of this limit has expired, in nanoseconds. An expired
-/// counter is equivalent to one that was never used. A counter in bins expires after half of this time.
+/// counter is equivalent to one that was never used. A counter in bins expires after half of this time, and a bucket
+/// in debt after twice this time.
 pub fn life_ns(limit: &Limit) -> u64 {
     match limit.algorithm {
         Algorithm::FixedWindow => limit.window_ns,

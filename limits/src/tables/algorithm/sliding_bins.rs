@@ -27,7 +27,7 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 
-use super::sliding_window::Windows;
+use super::two_windows::Windows;
 use super::{CounterLayout, CounterValue, CounterWords, Evaluation};
 use crate::policy::Limit;
 

@@ -3,15 +3,25 @@
 use proptest::prelude::*;
 
 use super::*;
+use crate::base::feature_level::{LATEST, SLIDING_BINS};
 use crate::testing::{SECOND, limit};
 
 /// Each algorithm, with a feature level at which it has its own rules.
-const RULES: [(Algorithm, u32); 4] = [
-    (Algorithm::FixedWindow, SLIDING_BINS),
+const RULES: [(Algorithm, u32); 5] = [
+    (Algorithm::FixedWindow, LATEST),
     (Algorithm::SlidingWindow, SLIDING_BINS - 1),
-    (Algorithm::SlidingWindow, SLIDING_BINS),
+    (Algorithm::SlidingWindow, LATEST),
     (Algorithm::TokenBucket, SLIDING_BINS),
+    (Algorithm::TokenBucket, LATEST),
 ];
+
+fn evaluate(counter: Option<&CounterValue>, now: ClusterTime, limit: &Limit, hits: i64, level: u32) -> Evaluation {
+    if level < LATEST {
+        legacy::evaluate(counter, now, limit, hits, level)
+    } else {
+        super::evaluate(counter, now, limit, hits)
+    }
+}
 
 /// One step on a counter, this long after the previous one.
 #[derive(Clone, Copy, Debug)]
@@ -287,7 +297,8 @@ proptest! {
     ) {
         let limit = Limit { burst, ..limit("l", algorithm, hits, window) };
         let bins = algorithm == Algorithm::SlidingWindow && level >= SLIDING_BINS;
-        let life_ns = if bins { life_ns(&limit) / 2 } else { life_ns(&limit) };
+        let may_owe = limit.algorithm == Algorithm::TokenBucket && level == LATEST && words[1] > limit.burst;
+        let life_ns = if bins { life_ns(&limit) / 2 } else { life_ns(&limit) * (1 + u64::from(may_owe)) };
         let layout = if bins { CounterLayout::Bins(None) } else { CounterLayout::Words };
         let now = ClusterTime(words[0] + life_ns + later);
         let old = evaluate(Some(&CounterValue { words: CounterWords(words), layout }), now, &limit, charge, level);

@@ -58,6 +58,12 @@ impl Counters {
         self.weights.get(&policy).copied().unwrap_or(0)
     }
 
+    /// Whether both have the same sums.
+    #[cfg(any(test, feature = "testing"))]
+    pub fn weighs_like(&self, other: &Self) -> bool {
+        (self.len, self.weight, &self.weights) == (other.len, other.weight, &other.weights)
+    }
+
     /// The sum of all counters' hashes.
     pub fn sum(&self) -> u128 {
         let counters = self.iter().map(|(counter, value)| hash(counter, &value));
@@ -127,11 +133,11 @@ impl Counters {
     }
 
     /// Continues the sweep by this many `steps`, at most one full round, and drops expired counters. `life_ns` returns
-    /// how long counters of a policy live; `None` drops them.
-    pub fn sweep(&mut self, now: ClusterTime, mut steps: u64, life_ns: impl Fn(PolicyId, Algorithm) -> Option<u64>) {
+    /// how long a counter lives; `None` drops it.
+    pub fn sweep(&mut self, now: ClusterTime, mut steps: u64, life_ns: impl Fn(PolicyId, &Counter) -> Option<u64>) {
         let expired = |counter: &&Counter| {
             let age = now.0.saturating_sub(counter.words().0[0]);
-            let life_ns = life_ns(counter.policy(), counter.algorithm());
+            let life_ns = life_ns(counter.policy(), counter);
             life_ns.is_none_or(|life| age >= if counter.has_bins() { life / 2 } else { life })
         };
         let mut dropped = Vec::new();

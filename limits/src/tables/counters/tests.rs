@@ -138,7 +138,7 @@ proptest! {
             grown.remove(*id, PolicyId(1));
         }
         let visited = std::cell::Cell::new(0);
-        let visit = |_: PolicyId, _: Algorithm| {
+        let visit = |_: PolicyId, _: &Counter| {
             visited.set(visited.get() + 1);
             Some(u64::MAX)
         };

@@ -1,4 +1,4 @@
-//! What is stored of one reservation, and of one answer.
+//! What is stored of one reservation or lease.
 
 use std::sync::Arc;
 
@@ -6,30 +6,49 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::time::ClusterTime;
 use crate::log::command::{CounterId, ReservationId};
-use crate::log::outcome::{Attempted, Settled};
-use crate::policy::{Algorithm, OnExpiry, PolicyId};
+use crate::log::outcome::Settled;
+use crate::policy::{Algorithm, Limit, OnExpiry, PolicyId};
+use crate::tables::policy_table::PolicyTable;
+use crate::tables::views;
 
-/// How long the answer to a request is kept, and how long after its end a reservation can be settled.
+/// How long an idempotency record is kept, and how long after its end a reservation can be settled.
 pub(super) const KEPT_NS: u64 = 60_000_000_000;
 /// How long after its end a lease can be returned.
 const LEASE_KEPT_NS: u64 = 5_000_000_000;
-/// About the memory of a reservation or an answer, of each counter in it, and of each limit's state.
-pub(super) const RECORD_BYTES: u64 = 260;
-pub(super) const COUNTER_BYTES: u64 = 180;
-const LIMIT_STATE_BYTES: u64 = 32;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Reservation {
+    /// An owner's [`Renewal`](super::owners::Renewal) may have extended it.
     pub end: ClusterTime,
     pub charged_at: ClusterTime,
     /// Empty once it is settled or released.
-    pub charges: Vec<ReservedCharge>,
+    pub charges: Arc<[ReservedCharge]>,
     pub ending: Option<Ending>,
-    /// The id of the request, whose answer is kept as long as the reservation.
+    /// The id of the request, whose idempotency record is kept as long as the reservation.
     pub request: Option<u128>,
     pub owner: Option<Arc<str>>,
-    /// Whether a node admits requests from it. See [`leases`](crate::policy::leases).
+    /// Whether a node admits requests from it. See [`leases`](crate::leases).
     pub is_lease: bool,
+    /// `None` below [`EXACT_COMBINATIONS`](crate::feature_level::EXACT_COMBINATIONS). Snapshots store it separately.
+    #[serde(skip)]
+    pub summary: Option<Summary>,
+}
+
+/// What holds for all charges together. A renewal needs nothing else, so it never reads them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Summary {
+    /// The hits of the request. A bucket that owes its burst has added fewer.
+    pub hits: u64,
+    pub renewed_at: ClusterTime,
+    /// The longest time for which a renewal extends the reservation.
+    pub timeout_ns: u64,
+    /// The shortest `holdTimeout` of the slots that it still takes. That of a shadow policy does not shorten the
+    /// reservation, but frees its own slots.
+    pub slots_ns: Option<u64>,
+    /// Whether hits are given back when it expires.
+    pub has_refund: bool,
+    /// Whether its expiry was applied.
+    pub has_expired: bool,
 }
 
 /// How a reservation ended before its time.
@@ -45,6 +64,7 @@ pub(crate) struct ReservedCharge {
     pub policy: PolicyId,
     /// How the policy counted. If that has changed, the override may be another one.
     pub counting: u64,
+    /// The index of the override, or [`Self::VIEW`].
     pub overridden: Option<u16>,
     pub limit: Arc<str>,
     pub algorithm: Algorithm,
@@ -56,14 +76,14 @@ pub(crate) struct ReservedCharge {
     /// The revision of all policies.
     pub revision: u64,
     pub counter: CounterId,
-    /// The hits of the request; for `Concurrency` the slots that it took.
+    /// The hits of the request that were added to the counter and not given back; for `Concurrency` the slots that it takes.
     pub hits: u64,
     /// How often the request was charged to this counter.
     pub times: u32,
     /// For a lease, the hits that were in use before it, and that are not in another reservation or lease.
     pub used_before: u64,
     /// When it was charged, rounded up: at most a few dozen different times count in a window, however many
-    /// reservations there are. For `Concurrency` it is when the slots become free.
+    /// reservations there are. For `Concurrency` it is [`ClusterTime::NEVER`]: slots are in use until they are freed.
     pub kept_at: ClusterTime,
     pub on_expiry: OnExpiry,
 }
@@ -83,56 +103,83 @@ impl LiveReservation {
 
     /// The limits that it was charged to, and its hits or slots there.
     pub fn charges(&self) -> impl Iterator<Item = (PolicyId, &str, u64)> {
-        self.reservation.charges.iter().map(|charge| (charge.policy, &*charge.limit, charge.hits))
+        let charges = self.reservation.charges.iter().filter(|charge| !charge.is_of_view());
+        charges.map(|charge| (charge.policy, &*charge.limit, charge.hits))
     }
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct IdempotencyRecord {
-    pub fingerprint: u128,
-    pub attempted: Attempted,
-    pub until: ClusterTime,
+impl Summary {
+    pub fn of(charges: &[ReservedCharge], hits: u64, renewed_at: ClusterTime, timeout_ns: u64) -> Self {
+        let slots_ns = charges.iter().filter(|charge| charge.takes_slots()).map(|charge| charge.window_ns).min();
+        let has_refund = charges.iter().any(ReservedCharge::is_refunded_at_end);
+        Self { hits, renewed_at, timeout_ns, slots_ns, has_refund, has_expired: false }
+    }
 }
 
 impl Reservation {
-    pub fn is_live(&self, now: ClusterTime) -> bool {
-        self.ending.is_none() && now < self.end
-    }
-
     pub(super) fn forgotten_at(&self) -> ClusterTime {
-        ClusterTime(self.end.0.saturating_add(if self.is_lease { LEASE_KEPT_NS } else { KEPT_NS }))
+        self.end.after(if self.is_lease { LEASE_KEPT_NS } else { KEPT_NS })
     }
 
-    /// Whether hits are given back when its time ends.
-    pub(super) fn has_refund(&self) -> bool {
-        self.charges.iter().any(|charge| charge.is_refunded_at_end() && charge.hits > 0)
+    /// When something must be freed or given back, unless it is renewed or ends before.
+    pub(super) fn expires_at(&self) -> Option<ClusterTime> {
+        let Some(summary) = self.summary else {
+            return self.charges.iter().any(ReservedCharge::is_refunded_at_end).then_some(self.end);
+        };
+        let slots = summary.slots_ns.map(|ns| summary.renewed_at.after(ns).min(self.end));
+        let end = (summary.has_refund || self.owner.is_some()).then_some(self.end);
+        slots.or(end).filter(|_| self.ending.is_none() && !summary.has_expired)
     }
 
-    pub(super) fn bytes(&self) -> u64 {
-        let owner = self.owner.as_ref().map_or(0, |owner| owner.len() as u64);
-        RECORD_BYTES + owner + self.charges.len() as u64 * COUNTER_BYTES
+    /// The hits of a charge that a settlement need not charge again.
+    pub fn covered(&self, charge: &ReservedCharge) -> u64 {
+        let unrefunded = self.summary.filter(|summary| !summary.has_expired || charge.on_expiry == OnExpiry::Keep);
+        unrefunded.map_or(0, |summary| summary.hits).max(charge.hits)
     }
-}
 
-impl IdempotencyRecord {
-    pub(super) fn bytes(&self) -> u64 {
-        RECORD_BYTES + self.attempted.decision.limits.len() as u64 * LIMIT_STATE_BYTES
+    /// Keeps it in force until `until`, as far as its timeout allows at `now`.
+    pub(super) fn extend(&mut self, now: ClusterTime, until: ClusterTime) {
+        if let Some(summary) = &mut self.summary {
+            summary.renewed_at = summary.renewed_at.max(now);
+            self.end = self.end.max(until.min(now.after(summary.timeout_ns)));
+        }
     }
 }
 
 impl ReservedCharge {
+    /// In place of an override, this marks the counter of a [view](views). Its terms never change.
+    pub const VIEW: Option<u16> = Some(u16::MAX);
+
+    pub fn is_of_view(&self) -> bool {
+        self.overridden == Self::VIEW
+    }
+
     /// The hits that the counter gets for a request of so many hits.
     pub fn total(&self, hits: u64) -> u64 {
         hits.saturating_mul(u64::from(self.times))
     }
 
-    /// When its slots become free, and their limit. `None` for hits.
-    pub(super) fn slots_key(&self) -> Option<(ClusterTime, PolicyId, Arc<str>)> {
-        (self.algorithm == Algorithm::Concurrency).then(|| (self.kept_at, self.policy, Arc::clone(&self.limit)))
+    pub fn takes_slots(&self) -> bool {
+        self.algorithm == Algorithm::Concurrency && self.hits > 0
     }
 
-    /// Whether its hits are given back if the reservation is not settled.
+    /// Whether it has hits that are given back if the reservation is not settled.
     pub fn is_refunded_at_end(&self) -> bool {
-        self.on_expiry == OnExpiry::Refund && self.algorithm != Algorithm::Concurrency
+        self.on_expiry == OnExpiry::Refund && self.algorithm != Algorithm::Concurrency && self.hits > 0
+    }
+
+    /// The limit that counts in its counter now. `None` if that is gone, or if a change of the policy has left open which
+    /// override applies, and that makes a difference.
+    pub fn limit_in(&self, table: &PolicyTable) -> Option<Limit> {
+        let row = table.row(self.policy)?;
+        if self.is_of_view() {
+            let (name, algorithm) = (self.limit.to_string(), self.algorithm);
+            return Some(Limit { name, algorithm, limit: self.rate, window_ns: self.window_ns, burst: self.capacity });
+        }
+        if row.counting == self.counting {
+            return row.limits(self.overridden)?.iter().find(|limit| limit.name == *self.limit).cloned();
+        }
+        let variants = row.variants(&self.limit, self.algorithm);
+        variants.first().copied().filter(|_| views::are_alike(&variants)).cloned()
     }
 }

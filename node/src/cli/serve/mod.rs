@@ -52,10 +52,9 @@ pub(super) async fn run(args: &ServeArgs) -> Result<(), Failure> {
     let _ = setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) });
     let settings = Settings::read(args, &Host::find()).map_err(|errors| Failure::Invalid(texts(&errors)))?;
     telemetry::start(&settings.log).map_err(Failure::Failed)?;
-    if let Some(path) = &settings.policies {
-        // Reported now, so that the person who starts the node sees invalid files immediately.
-        policy_files::check(path).map_err(|errors| Failure::Invalid(texts(&errors)))?;
-    }
+    // Reported now, so that the person who starts the node sees invalid files immediately.
+    let policies = settings.policies.as_deref().map_or(Ok(None), policy_files::check);
+    let policies = policies.map_err(|errors| Failure::Invalid(texts(&errors)))?;
     let mut signals = Signals::listen(settings.stop_with_stdin)
         .map_err(|error| Failure::Failed(format!("cannot listen for signals: {error}")))?;
     let ports = Ports::bind(&settings.listen).await.map_err(Failure::of)?;
@@ -80,6 +79,9 @@ pub(super) async fn run(args: &ServeArgs) -> Result<(), Failure> {
     let threads = ClientThreads::start().map_err(|error| Failure::Failed(format!("cannot start threads: {error}")))?;
     let running = RunningNode::start(&settings, &security, raft, discovery).await.map_err(Failure::Failed)?;
     let node = &running.node;
+    if let Some(policies) = policies {
+        policy_files::await_in_force(node, policies);
+    }
     let rate_limits = Some(rls::RateLimits::new(node, &metrics, &security.clients));
     let rls = Routes { rate_limits, ..rls::routes(node, &security.clients).map_err(Failure::of)?.into() };
     let failed_handshakes = Some(metrics.refused_clients.with_label_values(&["handshake"]));
@@ -156,7 +158,7 @@ async fn serve_until_ended(
         match (action, policies) {
             (SignalAction::Reload, Some(path)) => match policy_files::check(path) {
                 // Replacing the old proposal aborts it, if it still waits for a leader.
-                Ok(()) => drop(proposing.replace(policy_files::propose(node, path))),
+                Ok(_) => drop(proposing.replace(policy_files::propose(node, path))),
                 Err(errors) => policy_files::log_invalid(&errors),
             },
             (SignalAction::Reload, None) => tracing::info!("nothing to reload: POLICIES is not set"),

@@ -17,24 +17,38 @@ use crate::platform::{Tokio, long_work};
 
 /// Pause before the same policies are proposed again.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
-/// Interval at which to poll whether the node is ready. Short, because the limits in the files are not enforced before
-/// the proposal.
+/// Interval at which to poll whether the node has caught up, and whether the files are in force. It decides nothing until then.
 const READY_PAUSE: Duration = Duration::from_millis(20);
 
-/// Checks the files without proposing them. A missing one is only logged, because its volume may not be mounted yet; the
-/// policies in force stay meanwhile.
+/// Reads the files without proposing them. `None` if there is none, which is only logged, because its volume may not be
+/// mounted yet; the policies in force stay meanwhile.
 ///
 /// # Errors
 /// What is wrong with the files.
-pub(super) fn check(path: &Path) -> Result<(), Vec<FileError>> {
+pub(super) fn check(path: &Path) -> Result<Option<Vec<Policy>>, Vec<FileError>> {
     match read_policies(path) {
-        Ok(_) => Ok(()),
+        Ok(policies) => Ok(Some(policies)),
         Err(ReadError::NoFile(error)) => {
             tracing::warn!("no policies were read from files, the old policies stay in force: {error}");
-            Ok(())
+            Ok(None)
         }
         Err(ReadError::Invalid(errors)) => Err(errors),
     }
+}
+
+/// Keeps the node from deciding until the policies that it has read at its start are in force, or their proposal has ended.
+pub(super) fn await_in_force(node: &Arc<Node<Tokio>>, policies: Vec<Policy>) {
+    let (node, mut rules) = (Arc::clone(node), node.rules());
+    node.limiter().await_policies(differ(&rules, &policies));
+    tokio::spawn(async move {
+        while node.limiter().awaits_policies() {
+            tokio::time::sleep(READY_PAUSE).await;
+            let before = std::mem::replace(&mut rules, node.rules());
+            if !Arc::ptr_eq(&before, &rules) && !long_work(|| differ(&rules, &policies)) {
+                node.limiter().await_policies(false);
+            }
+        }
+    });
 }
 
 pub(super) fn log_invalid(errors: &[FileError]) {
@@ -57,18 +71,21 @@ impl Drop for PolicyProposal {
 pub(super) fn propose(node: &Arc<Node<Tokio>>, path: &Path) -> PolicyProposal {
     let (node, path) = (Arc::clone(node), path.to_owned());
     PolicyProposal(tokio::spawn(async move {
-        // Until it is ready, the node's own rules may be older than those in force.
-        while node.ready().is_err() {
+        // Until it has caught up, the node's own rules may be older than those in force.
+        while node.check_member().is_err() {
             tokio::time::sleep(READY_PAUSE).await;
         }
         loop {
             // Read again each time: another node may have proposed newer files since, and this must not undo that.
             match long_work(|| read_policies(&path)) {
-                Ok(policies) if try_propose(&node, &policies).await => return,
-                Ok(_) | Err(ReadError::NoFile(_)) => tokio::time::sleep(RETRY_PAUSE).await,
-                Err(ReadError::Invalid(errors)) => return log_invalid(&errors),
+                Ok(policies) if try_propose(&node, &policies).await => break,
+                Ok(_) => {}
+                Err(ReadError::NoFile(_)) => node.limiter().await_policies(false),
+                Err(ReadError::Invalid(errors)) => break log_invalid(&errors),
             }
+            tokio::time::sleep(RETRY_PAUSE).await;
         }
+        node.limiter().await_policies(false);
     }))
 }
 
@@ -94,6 +111,10 @@ async fn try_propose(node: &Node<Tokio>, policies: &[Policy]) -> bool {
         }
         Err(unavailable) => {
             tracing::warn!("the policies of the files are not in force yet: {}", unavailable.reason);
+            if unavailable.reason == UnavailableReason::OlderMembers {
+                // A rolling upgrade replaces the older members only after this node is ready.
+                node.limiter().await_policies(false);
+            }
             false
         }
     }
@@ -138,7 +159,7 @@ mod tests {
         let path = folder.path();
         assert!(matches!(read_policies(path), Err(ReadError::NoFile(_))) && check(path).is_ok());
         std::fs::write(path.join("none.yaml"), "").unwrap();
-        assert_eq!((read_policies(path), check(path)), (Ok(vec![]), Ok(())));
+        assert_eq!((read_policies(path), check(path)), (Ok(vec![]), Ok(Some(vec![]))));
         std::fs::write(path.join("wrong.yaml"), "a: 1").unwrap();
         assert!(check(path).is_err());
     }

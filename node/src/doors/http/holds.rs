@@ -156,7 +156,7 @@ async fn send(
     if !sender.may_use(|domain| rules.is_id_in(domain, hold)) {
         return Ok(respond(&ReservationOutcome::Unknown));
     }
-    Ok(match doors.node.limiter().change_hold(command(ReservationId(hold)), DECISION_DEADLINE).await {
+    Ok(match doors.node.limiter().change_reservation(command(ReservationId(hold)), DECISION_DEADLINE).await {
         Ok(outcome) => respond(&outcome),
         Err(Unavailable { reason, .. }) => answer::unavailable(reason),
     })
@@ -228,7 +228,7 @@ fn respond(outcome: &ReservationOutcome) -> Response<Body> {
             answer::error(StatusCode::SERVICE_UNAVAILABLE, text)
         }
         // Only `attempt` gets it.
-        ReservationOutcome::Attempted(_) | ReservationOutcome::Leased(_) => {
+        ReservationOutcome::Attempted(_) | ReservationOutcome::Repeated(_) | ReservationOutcome::Leased(_) => {
             answer::error(StatusCode::INTERNAL_SERVER_ERROR, "unexpected outcome")
         }
     }

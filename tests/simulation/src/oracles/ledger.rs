@@ -20,6 +20,7 @@ pub use self::counts::LogCounts;
 use self::holds::Reserved;
 use super::leases::{self, LeaseLedger};
 use super::locks::LockQueues;
+use super::model::ModelCheck;
 use super::names::RegisteredNames;
 use super::reference;
 use super::slots::SlotLedger;
@@ -71,6 +72,7 @@ pub struct Ledger {
     /// The locks, reservations and kept answers in memory.
     in_memory: usize,
     leases: LeaseLedger,
+    model: ModelCheck,
     charges: BTreeMap<CounterId, reference::Charges>,
     level: u32,
     tallies: BTreeMap<CounterId, Tally>,
@@ -177,6 +179,7 @@ impl Ledger {
                 self.time.made(stamp.0, elapsed_ns);
                 Ok(None)
             }
+            Step::Leased { reservation, .. } if self.model.has_lease(*reservation) => Ok(None),
             Step::Leased { reservation, hits } => {
                 self.counts.leased_requests += 1;
                 let rules = state.rules();
@@ -237,6 +240,7 @@ impl Ledger {
         self.time.entered(term, batch.stamp.0, self.now)?;
         self.leases.stamped(batch.stamp.0, self.time.made_at(batch.stamp.0));
         self.stamp = batch.stamp.0;
+        self.model.advance(self.now);
         ensure(batch.parts.len() == outcomes.len(), || {
             "the number of outcomes differs from the number of parts".to_owned()
         })?;
@@ -328,6 +332,10 @@ impl Ledger {
     }
 
     fn command(&mut self, command: &Command, outcome: &Outcome) -> CheckResult {
+        if let Some(checked) = self.model.apply(command, outcome) {
+            self.counts.modelled += 1;
+            return checked;
+        }
         match (command, outcome) {
             (Command::Decide { charges, .. }, Outcome::Decided(decision)) if self.is_leased(charges) => {
                 self.decided_beside_leases(charges, decision)
@@ -346,7 +354,7 @@ impl Ledger {
             (Command::Reset { charges, .. }, Outcome::Reset) => {
                 for (limit, id, _) in self.matched_limits(charges)? {
                     let kept = self.kept(&limit, id);
-                    self.charges.entry(id).or_default().reset(&limit, self.now, kept);
+                    self.charges.entry(id).or_default().reset(&limit, self.level, self.now, kept);
                 }
                 Ok(())
             }
@@ -355,8 +363,11 @@ impl Ledger {
                 match change {
                     PolicyChange::Put(owner, policies) => self.put(*owner, policies),
                     PolicyChange::ReplaceAll(owner, policies) => self.replace(*owner, policies),
-                    PolicyChange::Delete(..) => return Err("a policy was deleted, which no client requests".to_owned()),
+                    PolicyChange::Delete(_, names) => {
+                        self.policies.retain(|_, (_, policy)| !names.contains(&policy.name));
+                    }
                 }
+                self.model.set_policies(&self.policies);
                 Ok(())
             }
             (Command::Staging(command), outcome) => self.staging(command, outcome),

@@ -4,11 +4,12 @@
 //! implementation of the counters, and cluster [`time`] with true time. The [`witness`] compares the responses that
 //! clients received with the ledger. [`names`] does the same for names of buckets, and
 //! [`locks`] checks that a lock never has two holders, and [`slots`] the same for limits on slots. [`leases`] checks what
-//! nodes admit by themselves.
+//! nodes admit by themselves. [`model`] follows the clients that combine all options.
 
 pub mod leases;
 pub mod ledger;
 pub mod locks;
+pub mod model;
 pub mod names;
 pub mod reference;
 pub mod slots;

@@ -1,7 +1,7 @@
 //! A second implementation of the algorithms. It calculates everything from the full list of charges: slow, but
 //! obviously correct.
 
-use quorate_limits::feature_level::SLIDING_BINS;
+use quorate_limits::feature_level::{EXACT_COMBINATIONS, SLIDING_BINS};
 use quorate_limits::{Algorithm, Limit};
 
 /// A charge: cluster time in nanoseconds, and hits. Negative hits are a refund.
@@ -25,13 +25,15 @@ struct BucketChange {
     rate: u64,
     /// One hit is `window_ns` units.
     units: i128,
+    /// The feature level, which decides how much of the use before it counts.
+    level: u32,
 }
 
 impl Charges {
     /// Adds a charge that was made at this feature level.
     pub fn add(&mut self, limit: &Limit, level: u32, charge @ (now, hits): Charge) {
         if limit.algorithm == Algorithm::TokenBucket {
-            self.change_bucket(limit, now, i128::from(hits) * i128::from(limit.window_ns));
+            self.change_bucket(limit, level, now, i128::from(hits) * i128::from(limit.window_ns));
         } else if level < SLIDING_BINS {
             self.before.push(charge);
         } else {
@@ -39,8 +41,8 @@ impl Charges {
         }
     }
 
-    fn change_bucket(&mut self, limit: &Limit, at: u64, units: i128) {
-        self.changes.push(BucketChange { at, rate: limit.limit, units });
+    fn change_bucket(&mut self, limit: &Limit, level: u32, at: u64, units: i128) {
+        self.changes.push(BucketChange { at, rate: limit.limit, units, level });
     }
 
     fn all(&self) -> Vec<Charge> {
@@ -54,7 +56,7 @@ impl Charges {
     }
 
     /// Forgets all hits except for the `kept` newest.
-    pub fn reset(&mut self, limit: &Limit, now: u64, kept: u64) {
+    pub fn reset(&mut self, limit: &Limit, level: u32, now: u64, kept: u64) {
         match limit.algorithm {
             _ if kept == 0 => *self = Self::default(),
             Algorithm::FixedWindow => self.refund(limit, SLIDING_BINS, (now, u64::MAX), kept),
@@ -63,9 +65,11 @@ impl Charges {
                 self.take_oldest(limit, used.saturating_sub(kept), 0, now);
             }
             Algorithm::TokenBucket => {
-                let (level, window) = (self.bucket_level(limit, now), u128::from(limit.window_ns));
-                let units = (level.div_ceil(window).saturating_sub(kept.into()) * window).min(level);
-                self.change_bucket(limit, now, -units.cast_signed());
+                let (used, window) = (self.bucket_use(limit, level, now), u128::from(limit.window_ns));
+                // Below this level, the part of a hit that has refilled stays.
+                let counted = if level < EXACT_COMBINATIONS { used.next_multiple_of(window) } else { used };
+                let units = counted.saturating_sub(u128::from(kept) * window).min(used);
+                self.change_bucket(limit, level, now, -units.cast_signed());
             }
             Algorithm::Concurrency => {}
         }
@@ -81,7 +85,7 @@ impl Charges {
     }
 
     /// Gives back `hits` of a reservation that was charged at `charged_at`. Returns how many of them still counted.
-    pub fn give_back(&mut self, limit: &Limit, hits: u64, charged_at: u64, now: u64) -> u64 {
+    pub fn give_back(&mut self, limit: &Limit, level: u32, hits: u64, charged_at: u64, now: u64) -> u64 {
         match limit.algorithm {
             Algorithm::FixedWindow => {
                 let (start, used) = fixed_window(limit.window_ns, &self.all(), now);
@@ -95,9 +99,11 @@ impl Charges {
             Algorithm::TokenBucket => {
                 let window = u128::from(limit.window_ns);
                 let drained = u128::from(now - charged_at) * u128::from(limit.limit);
-                let units = (u128::from(hits) * window).saturating_sub(drained).min(self.bucket_level(limit, now));
+                let units = (u128::from(hits) * window).saturating_sub(drained).min(self.bucket_use(limit, level, now));
+                // From this level on, a refund does not fix the rate at which the bucket has drained since the last charge.
+                let at = self.changes.last().filter(|_| level >= EXACT_COMBINATIONS).map_or(now, |last| last.at);
                 if units > 0 {
-                    self.change_bucket(limit, now, -units.cast_signed());
+                    self.change_bucket(limit, level, at, -units.cast_signed());
                 }
                 u64::try_from(units.div_ceil(window)).unwrap()
             }
@@ -117,17 +123,18 @@ impl Charges {
         hits - left.unsigned_abs()
     }
 
-    /// The level of a bucket that drains by `limit` hits per window, and overflows at its burst. One hit is `window_ns`
-    /// units.
-    fn bucket_level(&self, limit: &Limit, now: u64) -> u128 {
-        let full = u128::from(limit.burst) * u128::from(limit.window_ns);
-        let read = BucketChange { at: now, rate: limit.limit, units: 0 };
-        let (mut level, mut since) = (0_u128, 0);
-        for BucketChange { at, rate, units } in self.changes.iter().copied().chain([read]) {
-            let drained = level.saturating_sub(u128::from(at - since) * u128::from(rate));
-            (level, since) = (drained.strict_add_signed(units).min(full), at);
+    /// The use of a bucket that drains by `limit` hits per window. It overflows at its burst, and from
+    /// [`EXACT_COMBINATIONS`] on at twice that. One hit is `window_ns` units.
+    fn bucket_use(&self, limit: &Limit, level: u32, now: u64) -> u128 {
+        let burst = u128::from(limit.burst) * u128::from(limit.window_ns);
+        let read = BucketChange { at: now, rate: limit.limit, units: 0, level };
+        let (mut used, mut since) = (0_u128, 0);
+        for BucketChange { at, rate, units, level } in self.changes.iter().copied().chain([read]) {
+            let counted = used.min(if level < EXACT_COMBINATIONS { burst } else { 2 * burst });
+            let drained = counted.saturating_sub(u128::from(at - since) * u128::from(rate));
+            (used, since) = (drained.strict_add_signed(units), at);
         }
-        level
+        used
     }
 
     /// The remaining hits at `now`, at this feature level.
@@ -140,7 +147,8 @@ impl Charges {
             }
             Algorithm::SlidingWindow => limit.limit.saturating_sub(two_windows(limit.window_ns, &all, now)),
             Algorithm::TokenBucket => {
-                limit.burst - u64::try_from(self.bucket_level(limit, now).div_ceil(limit.window_ns.into())).unwrap()
+                let used = self.bucket_use(limit, level, now).div_ceil(limit.window_ns.into());
+                limit.burst.saturating_sub(used.try_into().unwrap())
             }
             // See the oracle for slots.
             Algorithm::Concurrency => limit.limit,

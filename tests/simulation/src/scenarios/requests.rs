@@ -78,7 +78,7 @@ pub fn settlement_in_the_next_window(seed: u64, bug: Option<Bug>) -> Report {
         sleep_ms(500).await;
         cluster.admit(LEADER, counter, 3).await;
         let settle = ReservationCommand::Settle { reservation: reservation.expect("the hits are reserved").0, hits: 0 };
-        leader.until_crash(leader.node.limiter().change_hold(settle, TIMEOUT)).await.unwrap().unwrap();
+        leader.until_crash(leader.node.limiter().change_reservation(settle, TIMEOUT)).await.unwrap().unwrap();
     })
 }
 

@@ -190,7 +190,7 @@ proptest! {
             now += step.after_ns;
             let hits = step.hits(limit.limit);
             let words = value.as_ref().map(|value: &CounterValue| value.words);
-            let evaluation = super::super::sliding_window::evaluate(words, now, &limit, hits);
+            let evaluation = super::super::two_windows::evaluate(words, now, &limit, hits);
             if !evaluation.limit_state.exceeded {
                 log.take_in(now, hits);
             }
@@ -222,7 +222,7 @@ fn client_within_its_limit_is_never_denied() {
             let mut value = None;
             let admitted = (0..requests).filter(|number| {
                 let now = ClusterTime(17 + number * pause * millisecond);
-                let evaluation = crate::tables::algorithm::evaluate(value.as_ref(), now, &limit, 1, level);
+                let evaluation = crate::tables::algorithm::legacy::evaluate(value.as_ref(), now, &limit, 1, level);
                 value = evaluation.charged.or(value.take());
                 !evaluation.limit_state.exceeded
             });

@@ -81,7 +81,7 @@ async fn check_with_an_id_is_charged_once_and_a_partial_one_gets_what_is_left() 
     let part = post(&alone, "/v1/check", request(&json!({ "hits": 900, "partial": true }))).await;
     assert_eq!((part.status.as_u16(), &part.json()["granted"]), (200, &json!(700)));
     let usage = alone.node.limiter().usage(None).policies.into_values().next().unwrap();
-    assert_eq!(usage.hits, 2 * 300 + 700, "a repetition counts again, and a partial request as granted");
+    assert_eq!(usage.hits, 300 + 700, "a repetition does not count, and a partial request as granted");
     let nothing = post(&alone, "/v1/check", request(&json!({ "hits": 1, "partial": true }))).await;
     assert_eq!((nothing.status.as_u16(), &nothing.json()["granted"]), (429, &json!(0)));
     assert_eq!(post(&alone, "/v1/check", request(&json!({ "hits": -50 }))).await.status.as_u16(), 200);

@@ -35,6 +35,8 @@ pub struct LogCounts {
     pub recalled_leases: u64,
     /// Requests that were admitted before, and not charged again.
     pub repeated_requests: u64,
+    /// Commands that the reference model has checked.
+    pub modelled: u64,
     /// Staged pieces of policy sets that are too large for one command.
     pub staged_pieces: u64,
     /// Entries so large that only a single command can be the reason.

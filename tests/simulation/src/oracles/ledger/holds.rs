@@ -47,6 +47,13 @@ impl Ledger {
                 }
                 Ok(())
             }
+            (ReservationCommand::Attempt(_), ReservationOutcome::Repeated(first)) => {
+                self.counts.repeated_requests += 1;
+                let made = first.attempted.reservation.map(|(id, _)| id);
+                ensure(made.is_some_and(|id| self.holds.contains_key(&id)), || {
+                    format!("the answer names the reservation {made:?}, which does not exist")
+                })
+            }
             (ReservationCommand::Settle { reservation, hits }, ReservationOutcome::Settled(settled)) => {
                 self.settle(*reservation, *hits, *settled)
             }
@@ -62,11 +69,11 @@ impl Ledger {
             (ReservationCommand::ReturnLease { reservation, used }, ReservationOutcome::Settled(_)) => {
                 self.leases.returned(*reservation, *used)
             }
-            // The lease was never taken, or ended long ago. Or not all members support leases yet.
+            // The lease was never taken, or ended long ago. Or not all members support leases yet. Or a request is repeated
+            // whose reservation has ended, or a settlement is too late.
             (ReservationCommand::ReturnLease { .. }, ReservationOutcome::Unknown | ReservationOutcome::NotYet)
-            | (ReservationCommand::Lease(_), ReservationOutcome::NotYet) => Ok(()),
-            // A repeated request whose reservation has ended, and a settlement that is too late.
-            (ReservationCommand::Attempt(_), ReservationOutcome::Ended)
+            | (ReservationCommand::Lease(_), ReservationOutcome::NotYet)
+            | (ReservationCommand::Attempt(_), ReservationOutcome::Ended)
             | (ReservationCommand::Settle { .. }, ReservationOutcome::Unknown) => Ok(()),
             _ if self.slots.changed(command, outcome) => Ok(()),
             _ => Err(format!("unexpected outcome of {command:?}: {outcome:?}")),
@@ -92,7 +99,7 @@ impl Ledger {
             // After several changes, the product does not know whether the bucket was slower in between.
             0
         } else {
-            charges.give_back(&limit, more.unsigned_abs(), charged_at, self.now)
+            charges.give_back(&limit, self.level, more.unsigned_abs(), charged_at, self.now)
         };
         ensure((settled.charged, settled.refunded) == (used, refunded), || {
             let algorithm = limit.algorithm;

@@ -1,4 +1,4 @@
-//! The sliding windows below feature level 2. From there on [`super::sliding_bins`] replaces them. A counter has two
+//! The sliding windows below feature level 2. From there on `sliding_bins` replaces them. A counter has two
 //! windows: hits of the current one count in full, hits of the previous one by the share that the sliding window still
 //! covers.
 //!

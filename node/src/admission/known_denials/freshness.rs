@@ -11,7 +11,7 @@ use openraft_rt::Instant as _;
 use parking_lot::Mutex;
 use quorate_limits::EncodedCommands;
 
-use super::Courier;
+use crate::admission::Courier;
 use crate::consensus::Consensus;
 use crate::platform::{Instant, Platform};
 

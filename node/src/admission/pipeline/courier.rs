@@ -15,9 +15,9 @@ use quorate_limits::{
 };
 use tracing::{debug, info};
 
-use super::UnavailableReason;
 use super::session::{Numbered, Session};
 use super::unexpected::Unexpected;
+use crate::admission::UnavailableReason;
 use crate::consensus::{Consensus, LeaderQueue, NotLeader, Refused};
 use crate::peers::forward::{ForwardAnswer, ReadAnswer, with_trace};
 use crate::peers::stale_disk::StaleDisk;

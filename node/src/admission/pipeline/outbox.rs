@@ -9,7 +9,8 @@ use quorate_limits::encoded::{BATCH_BYTES_TARGET, PART_COMMANDS_MAX};
 use quorate_limits::{EncodedCommands, Outcome, SmallVec};
 use tokio::sync::oneshot;
 
-use super::{Courier, PARTS_IN_FLIGHT_MAX, UnavailableReason};
+use super::Courier;
+use crate::admission::{PARTS_IN_FLIGHT_MAX, UnavailableReason};
 use crate::platform::{Instant, Platform, others_first};
 use crate::traces::{Span, in_span};
 

@@ -1,12 +1,14 @@
 use proptest::prelude::*;
 
-use super::*;
-use crate::base::feature_level::RESERVATIONS;
+use crate::base::feature_level::LATEST;
 use crate::base::settings::Settings;
 use crate::base::step_count;
+use crate::log::command::{Attempt, ReservationId, Reserve};
 use crate::log::command::{Command, PolicyChange, RequestKey, ReservationCommand};
 use crate::log::outcome::Settled;
+use crate::log::outcome::{Attempted, Outcome, ReservationOutcome};
 use crate::machine::StateMachine;
+use crate::policy::Algorithm;
 use crate::policy::request::Request;
 use crate::policy::{KeyMatch, OnExpiry, Overdraft, Override, Owner, Policy, PolicyOptions, ValueMatch};
 use crate::testing::{ALGORITHMS, SECOND, World, client, limit, policy, request, settings};
@@ -16,7 +18,7 @@ const LIMIT: u64 = 1000;
 fn world(algorithm: Algorithm) -> World {
     let limits = vec![limit("main", algorithm, LIMIT, 60 * SECOND)];
     let mut world = World::new(vec![Policy { limits, ..policy("p") }]);
-    world.raise(RESERVATIONS);
+    world.raise(LATEST);
     world
 }
 
@@ -47,6 +49,7 @@ impl World {
     pub fn attempt(&mut self, attempt: Attempt) -> Attempted {
         match self.reservation(ReservationCommand::Attempt(Box::new(attempt))) {
             ReservationOutcome::Attempted(attempted) => attempted,
+            ReservationOutcome::Repeated(first) => first.attempted,
             other => panic!("{other:?}"),
         }
     }
@@ -117,7 +120,7 @@ fn refund_goes_only_where_the_charge_still_counts() {
 fn unused_hits_are_given_back_although_a_little_has_refilled() {
     let limits = vec![limit("main", Algorithm::TokenBucket, 10, 3600 * SECOND)];
     let mut world = World::new(vec![Policy { limits, ..policy("p") }]);
-    world.raise(RESERVATIONS);
+    world.raise(LATEST);
     for reservation in 0..30 {
         assert!(world.reserve(reservation, "a", 1), "{reservation}");
         world.pass(SECOND / 100);
@@ -135,7 +138,7 @@ fn reservation_is_settled_after_a_change_of_the_limit_alone() {
         Policy { limits: limits(60 * SECOND), overrides, ..policy("p") }
     };
     let mut world = World::new(vec![with_limit(1000)]);
-    world.raise(RESERVATIONS);
+    world.raise(LATEST);
     assert!(world.reserve(1, "a", 400) && world.reserve(2, "b", 400));
     world.send(vec![Command::ChangePolicies(PolicyChange::Put(Owner::Api, vec![with_limit(1001)]))]);
     assert_eq!((world.settle(1, 10).refunded, world.settle(2, 10).refunded), (390, 390));
@@ -232,7 +235,7 @@ fn partial_request_that_no_counter_is_left_for_is_denied_after_a_few_attempts() 
     let limits = vec![limit("main", Algorithm::FixedWindow, 100_000, 60 * SECOND)];
     let settings = Settings { counters_max: 4, ..settings() };
     let mut world = World::with(settings, vec![Policy { limits, ..policy("p") }]);
-    world.raise(RESERVATIONS);
+    world.raise(LATEST);
     world.decide(&client("a", 1));
     let partial = Attempt { partial: true, ..world.attempt_of("b", 200_000) };
     step_count::take();
@@ -268,13 +271,13 @@ fn changed_policy_never_loses_what_others_have_used() {
     // The override moves, or appears after the reservation.
     for (before, hits) in [(with(&[&short, &long]), 900), (with(&[&short]), 0)] {
         let mut world = World::new(vec![before]);
-        world.raise(RESERVATIONS);
+        world.raise(LATEST);
         world.decide(&client("a", hits));
         assert!(world.reserve(1, "a", 50));
         world.put(with(&[&long]));
-        let used = world.pass(2 * SECOND).decision(&client("a", 30)).limits[0].remaining;
+        let left = world.pass(2 * SECOND).decision(&client("a", 30)).limits[0].remaining;
         world.settle(1, 60);
-        assert_eq!(world.remaining("a"), used);
+        assert_eq!(world.remaining("a"), left - 10);
     }
     // A counter of another algorithm is another one.
     let mut world = world(Algorithm::FixedWindow);
@@ -414,7 +417,7 @@ proptest! {
 fn world_with(algorithm: Algorithm, options: PolicyOptions) -> World {
     let limits = vec![limit("main", algorithm, LIMIT, 60 * SECOND)];
     let mut world = World::new(vec![Policy { limits, options, ..policy("p") }]);
-    world.raise(RESERVATIONS);
+    world.raise(LATEST);
     world
 }
 

@@ -11,15 +11,15 @@ use crate::platform::wait_until;
 
 #[derive(Default)]
 pub struct Waiters {
-    waiting: Mutex<Waiting>,
+    waiting: Mutex<WaitingRequests>,
     /// A request began to wait.
     began: Notify,
 }
 
 #[derive(Default)]
-struct Waiting {
+struct WaitingRequests {
     /// Requests for a lock, by their random number.
-    asks: BTreeMap<u64, Ask>,
+    asks: BTreeMap<u64, LockRequest>,
     /// Requests for reservations that wait for slots.
     calls: BTreeMap<ReservationId, Arc<Notify>>,
     /// Those who want to know when a lock changes, each under a number of its own.
@@ -29,7 +29,7 @@ struct Waiting {
     is_closed: bool,
 }
 
-struct Ask {
+struct LockRequest {
     lock: LockName,
     granted: oneshot::Sender<Acquired>,
     /// Whether the request is known to be in the queue.
@@ -54,7 +54,7 @@ impl Waiters {
         let (granted, receiver) = oneshot::channel();
         let mut waiting = self.waiting.lock();
         if !waiting.is_closed {
-            waiting.asks.insert(ask, Ask { lock, granted, is_queued: false });
+            waiting.asks.insert(ask, LockRequest { lock, granted, is_queued: false });
             self.began.notify_waiters();
         }
         receiver

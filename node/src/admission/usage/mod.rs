@@ -4,6 +4,8 @@
 //! The hits of every policy are exact. Sketches of clients take more memory, so they go to the busiest policies if there
 //! is not enough for all.
 
+mod heavy_clients;
+
 use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::mem;
@@ -14,7 +16,7 @@ use openraft_rt::Instant as _;
 use parking_lot::{Mutex, RwLock};
 use quorate_limits::{Decision, LimitState, Matched, Policy, PolicyId, PolicyName, Request, Rules};
 
-use super::heavy_clients::{Ending, HeavyClients};
+use self::heavy_clients::{Ending, HeavyClients};
 use crate::peers::usage::{PolicyUsage, REPORTED_CLIENTS, REPORTED_POLICIES, UsageAnswer};
 use crate::platform::{Instant, Platform};
 

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use tracing::error;
 
-use super::UnavailableReason;
+use crate::admission::UnavailableReason;
 
 /// The number of characters of such an answer that are logged.
 const SHOWN_CHARACTERS_MAX: usize = 256;

@@ -3,6 +3,8 @@
 //! For counters that clients often ask for, the node holds a [lease](quorate_limits::leases). It takes the next one
 //! before the last is used up or over, and returns what it did not use.
 
+mod recent_recalls;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -17,9 +19,9 @@ use quorate_limits::{
 };
 use tokio::sync::Notify;
 
+use self::recent_recalls::RecentRecalls;
 use super::nanos;
-use super::outbox::Outbox;
-use super::recent_recalls::RecentRecalls;
+use super::pipeline::Outbox;
 use crate::platform::{Instant, Platform, wait_until};
 
 /// Maximum number of combinations of counters for which a node holds leases. With two counters each they take 12 MiB.

@@ -1,0 +1,140 @@
+//! Limits on hits: evaluates a charge on a counter, and on those of the limit's [views](crate::tables::views).
+
+use super::DecisionContext;
+use super::writes::{Write, Writes};
+use crate::log::command::{Charge, CounterId};
+use crate::log::outcome::LimitState;
+use crate::policy::{Limit, Overdraft, PolicyId};
+use crate::tables::algorithm::{self, CounterValue, Evaluation, legacy};
+use crate::tables::policy_table::PolicyRow;
+
+/// How a counter takes the hits of a request.
+#[derive(Clone, Copy)]
+enum Admission {
+    /// By the policy's rule.
+    Checked(Overdraft),
+    /// The counter is that of another view, which does not apply to this request but sees its hits.
+    Unchecked,
+}
+
+impl DecisionContext<'_> {
+    /// The views of a limit that have counters of their own.
+    pub fn views<'a>(&self, row: &'a PolicyRow, limit: &Limit) -> &'a [Limit] {
+        if self.is_legacy() { &[] } else { row.views(limit) }
+    }
+
+    /// Evaluates one charge on one limit, after the earlier charges of the request, and records the writes.
+    pub(super) fn charge_hits(
+        &self,
+        row: &PolicyRow,
+        charge: &Charge,
+        limit: &Limit,
+        id: CounterId,
+        may_repeat: bool,
+        writes: &mut Writes,
+    ) -> LimitState {
+        let (policy, checked) = (charge.policy, Admission::Checked(row.policy.options.overdraft));
+        let earlier = writes.get(id).map_or(0, |write| write.hits);
+        let hits = charge.hits.saturating_add(earlier);
+        let write = |id: CounterId, limit: &Limit, admission: Admission, writes: &mut Writes| {
+            let value = self.counters.get(id, policy);
+            let (Evaluation { charged, limit_state }, forgiven) =
+                self.evaluate(value.as_ref(), admission, limit, id, hits);
+            let (algorithm, weight) = (limit.algorithm, value.map_or(0, |value| value.weight()));
+            writes.put(Write { charged, id, policy, algorithm, hits, forgiven, weight, repeated: false }, may_repeat);
+            limit_state
+        };
+        let (mut state, views) = (write(id, limit, checked, writes), self.views(row, limit));
+        for view in views {
+            let id = id.of_view(view);
+            if view.terms() == limit.terms() {
+                state = tighter(state, write(id, limit, checked, writes));
+            } else if writes.get(id).is_some()
+                || algorithm::used(self.counters.get(id, policy).as_ref(), self.now, view) > 0
+            {
+                write(id, view, Admission::Unchecked, writes);
+            }
+        }
+        if state.exceeded && !views.is_empty() {
+            // One of the two counters may have been evaluated as charged.
+            state = LimitState { retry_ns: state.retry_ns, exceeded: true, ..self.hits_state(policy, limit, id, None) };
+        }
+        state
+    }
+
+    /// The state of a limit after these writes, or without any.
+    pub(super) fn hits_state(
+        &self,
+        policy: PolicyId,
+        limit: &Limit,
+        id: CounterId,
+        writes: Option<&Writes>,
+    ) -> LimitState {
+        let read = |id: CounterId| {
+            let written = writes.and_then(|writes| writes.get(id)?.charged.clone());
+            self.evaluate_plain(written.or_else(|| self.counters.get(id, policy)).as_ref(), limit, 0).limit_state
+        };
+        let has_views = self.table.row(policy).is_some_and(|row| !self.views(row, limit).is_empty());
+        if has_views { tighter(read(id), read(id.of_view(limit))) } else { read(id) }
+    }
+
+    /// Also returns the hits that are admitted but not added.
+    fn evaluate(
+        &self,
+        value: Option<&CounterValue>,
+        admission: Admission,
+        limit: &Limit,
+        id: CounterId,
+        hits: i64,
+    ) -> (Evaluation, u64) {
+        let (now, size) = (self.now, hits.unsigned_abs());
+        let written = |charged: CounterValue| Evaluation {
+            limit_state: self.evaluate_plain(Some(&charged), limit, 0).limit_state,
+            charged: Some(charged),
+        };
+        if let Some(value) = value.filter(|_| hits < 0) {
+            let kept = self.reservations.charges.kept(id, algorithm::counts_since(value, now, limit));
+            if kept > 0 {
+                let refund = if self.is_legacy() { legacy::refund } else { algorithm::refund };
+                return (written(refund(value, now, limit, size, kept)), 0);
+            }
+        }
+        let exact = match admission {
+            Admission::Checked(Overdraft::Allow) if hits >= 0 => {
+                // Denied only when nothing is left, and then even with 0 hits. Gateways ask so before they know the cost.
+                let one = self.evaluate_plain(value, limit, 1);
+                if one.limit_state.exceeded {
+                    return (one, 0);
+                }
+                self.evaluate_plain(value, limit, hits)
+            }
+            Admission::Checked(_) => return (self.evaluate_plain(value, limit, hits), 0),
+            Admission::Unchecked => self.evaluate_plain(value, limit, hits),
+        };
+        if !exact.limit_state.exceeded {
+            return (exact, 0);
+        }
+        let (charged, added) = if self.is_legacy() {
+            (legacy::overdraw(value, now, limit, size), size)
+        } else {
+            algorithm::overdraw(value, now, limit, size)
+        };
+        (written(charged), size - added)
+    }
+
+    fn evaluate_plain(&self, value: Option<&CounterValue>, limit: &Limit, hits: i64) -> Evaluation {
+        if self.is_legacy() {
+            return legacy::evaluate(value, self.now, limit, hits, self.feature_level);
+        }
+        algorithm::evaluate(value, self.now, limit, hits)
+    }
+}
+
+fn tighter(one: LimitState, other: LimitState) -> LimitState {
+    LimitState {
+        remaining: one.remaining.min(other.remaining),
+        reset_ns: one.reset_ns.max(other.reset_ns),
+        retry_ns: one.retry_ns.max(other.retry_ns),
+        exceeded: one.exceeded || other.exceeded,
+    }
+}

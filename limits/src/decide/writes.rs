@@ -1,0 +1,110 @@
+//! The changes of counters that a decision would make.
+
+use std::collections::BTreeSet;
+
+use crate::base::key_positions::KeyPositions;
+use crate::base::step_count;
+use crate::log::command::CounterId;
+use crate::policy::{Algorithm, PolicyId};
+use crate::tables::algorithm::{CounterValue, sliding_bins};
+
+#[derive(Debug)]
+pub(super) struct Write {
+    /// The counter after the charge; `None` when it does not change.
+    pub charged: Option<CounterValue>,
+    pub id: CounterId,
+    pub policy: PolicyId,
+    pub algorithm: Algorithm,
+    /// The sum of all charges on the counter so far, or the slots taken. 0 if they are not charged after all.
+    pub hits: i64,
+    /// Those of them that a bucket did not add, because it owes its burst.
+    pub forgiven: u64,
+    /// The counter's weight before the decision; 0 for a new one.
+    pub weight: u64,
+    /// Whether the request charges it more than once.
+    pub repeated: bool,
+}
+
+impl Write {
+    fn is_charge(&self) -> bool {
+        self.hits > 0 && (self.charged.is_some() || self.algorithm == Algorithm::Concurrency)
+    }
+}
+
+/// Above this capacity, the list's memory is freed after the decision.
+const WRITES_KEPT: usize = 4096;
+
+/// The changes that a decision would make. No two writes have the same counter.
+#[derive(Debug, Default)]
+pub(crate) struct Writes {
+    pub(super) list: Vec<Write>,
+    /// The position of each counter's write, when the request has several charges.
+    positions: KeyPositions<CounterId>,
+    /// Whether counters had to merge bins because they could not grow.
+    pub squeezed: bool,
+}
+
+impl Writes {
+    pub fn clear(&mut self) {
+        self.list.clear();
+        self.positions.clear();
+        self.squeezed = false;
+    }
+
+    /// Removes the writes and passes the changed counters to `put`.
+    pub fn take(&mut self, mut put: impl FnMut(CounterId, PolicyId, Algorithm, CounterValue)) {
+        for Write { charged, id, policy, algorithm, .. } in self.list.drain(..) {
+            if let Some(value) = charged {
+                put(id, policy, algorithm, value);
+            }
+        }
+        if self.list.capacity() > WRITES_KEPT {
+            self.list = Vec::new();
+            self.positions = KeyPositions::default();
+        }
+    }
+
+    /// The hits or slots that are added to a counter; `None` if it is not charged.
+    pub fn added(&self, id: CounterId) -> Option<u64> {
+        // A request with a single charge has few writes, and no positions.
+        let write = self.get(id).or_else(|| self.list.iter().find(|write| write.id == id));
+        write.filter(|write| write.is_charge()).map(|write| write.hits.unsigned_abs() - write.forgiven)
+    }
+
+    /// Whether any counter gets hits or slots.
+    pub fn uses_quota(&self) -> bool {
+        self.list.iter().any(Write::is_charge)
+    }
+
+    pub(super) fn get(&self, id: CounterId) -> Option<&Write> {
+        self.list.get(self.positions.get(id)?)
+    }
+
+    /// Adds a write, or replaces that of its counter. Only one that `may_repeat` can be found again.
+    pub(super) fn put(&mut self, write: Write, may_repeat: bool) {
+        let position = if may_repeat { self.positions.get_or_insert(write.id) } else { self.list.len() };
+        match self.list.get_mut(position) {
+            Some(earlier) => *earlier = Write { repeated: true, ..write },
+            None => self.list.push(write),
+        }
+    }
+
+    /// Merges bins of existing counters of these policies, so that none gets heavier than before.
+    pub(super) fn squeeze(&mut self, policies: &BTreeSet<PolicyId>) {
+        for write in self.list.iter_mut().filter(|write| write.weight > 0 && policies.contains(&write.policy)) {
+            step_count::add();
+            if let Some(charged) = &mut write.charged {
+                sliding_bins::squeeze(charged, write.weight);
+            }
+        }
+        self.squeezed = !policies.is_empty();
+    }
+
+    /// Leaves all counters of these policies unchanged.
+    pub(super) fn drop_policies(&mut self, policies: &BTreeSet<PolicyId>) {
+        for write in self.list.iter_mut().filter(|write| policies.contains(&write.policy)) {
+            step_count::add();
+            (write.charged, write.hits) = (None, 0);
+        }
+    }
+}

@@ -1,0 +1,24 @@
+//! Lets tests check the indexes and the accounting of memory. Built only with the feature `testing`.
+
+use super::StateMachine;
+use crate::base::feature_level::EXACT_COMBINATIONS;
+
+impl StateMachine {
+    /// The first table whose indexes differ from those of `rebuilt`, which was restored from a snapshot of this state.
+    pub fn stale_index(&self, rebuilt: &Self) -> Option<&'static str> {
+        let (own, other) = (&self.state, &rebuilt.state);
+        let tables = [
+            ("policies", own.table == other.table || !own.reaches(EXACT_COMBINATIONS)),
+            ("counters", own.counters.weighs_like(&other.counters)),
+            ("reservations", own.reservations == other.reservations),
+            ("queues for slots", own.slot_queues == other.slot_queues),
+            ("locks", own.locks == other.locks),
+        ];
+        tables.into_iter().find(|(_, is_equal)| !is_equal).map(|(name, _)| name)
+    }
+
+    /// The memory that reservations, idempotency records and locks count against their bounds, in bytes.
+    pub fn counted_bytes(&self) -> u64 {
+        self.state.reservations.counted_bytes() + self.state.locks.counted_bytes()
+    }
+}

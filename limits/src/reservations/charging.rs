@@ -1,0 +1,150 @@
+//! Writes decisions and resets to the counters.
+
+use std::sync::Arc;
+
+use super::Ledger;
+use crate::base::key_positions::KeyPositions;
+use crate::base::time::ClusterTime;
+use crate::log::command::{Charge, CounterId, Reserve};
+use crate::log::outcome::{Decision, Outcome};
+use crate::policy::{Algorithm, Limit, PolicyId};
+use crate::tables::algorithm;
+use crate::tables::reservation_table::{Reservation, ReservedCharge, Summary, legacy};
+
+/// How many different times reservations in one window are counted under.
+const KEPT_SLICES: u64 = 32;
+
+impl Ledger<'_> {
+    pub fn decide(&mut self, revision: u64, charges: &[Charge]) -> Outcome {
+        let context = self.state.decision_context(self.state.now);
+        let outcome = context.decide_or_recall(revision, charges, self.writes, self.recalled);
+        self.charge(charges, &outcome);
+        outcome
+    }
+
+    /// Writes what a decision charges.
+    pub(super) fn charge(&mut self, charges: &[Charge], outcome: &Outcome) {
+        let state = &mut *self.state;
+        self.writes.take(|id, policy, algorithm, value| state.counters.put(id, policy, algorithm, value));
+        if matches!(outcome, Outcome::CountersFull(_)) || self.writes.squeezed {
+            state.fast_sweep_steps = state.counters.round_steps();
+        }
+        if matches!(outcome, Outcome::Decided(decision) if decision.admitted) {
+            let refunded = charges.iter().filter(|charge| charge.hits < 0).flat_map(|charge| &charge.counters);
+            refunded.for_each(|counter| state.reservations.forget_leases(*counter));
+        }
+    }
+
+    /// Resets the counters of a request, except for what reservations keep of them.
+    pub fn reset(&mut self, revision: u64, charges: &[Charge]) -> Outcome {
+        let table = Arc::clone(&self.state.table);
+        let context = self.state.decision_context(self.state.now);
+        if !context.is_current(revision, charges) {
+            return Outcome::Rematch;
+        }
+        if context.recall(charges.iter(), self.recalled) {
+            return Outcome::Recalled(Decision::default());
+        }
+        for (charge, row) in charges.iter().filter_map(|charge| Some((charge, table.row(charge.policy)?))) {
+            for (limit, id) in row.limits(charge.overridden).unwrap_or_default().iter().zip(&charge.counters) {
+                self.state.reservations.forget_leases(*id);
+                self.reset_counter(*id, charge.policy, limit);
+                for view in self.state.decision_context(self.state.now).views(row, limit) {
+                    self.reset_counter(id.of_view(view), charge.policy, view);
+                }
+            }
+        }
+        Outcome::Reset
+    }
+
+    fn reset_counter(&mut self, id: CounterId, policy: PolicyId, limit: &Limit) {
+        let (now, Some(value)) = (self.state.now, self.state.counters.get(id, policy)) else { return };
+        let rest = match self.state.reservations.charges.kept(id, algorithm::counts_since(&value, now, limit)) {
+            0 => return self.state.counters.remove(id, policy),
+            kept if self.is_legacy() => algorithm::legacy::refund(&value, now, limit, u64::MAX, kept),
+            kept => algorithm::reset(&value, now, limit, kept),
+        };
+        self.state.counters.put(id, policy, limit.algorithm, rest);
+    }
+
+    /// The counters that the present writes charge, each once.
+    pub(super) fn reserved_charges(&self, charges: &[Charge], reserve: Reserve) -> Vec<ReservedCharge> {
+        let context = self.state.decision_context(self.state.now);
+        let (mut positions, mut reserved) = (KeyPositions::default(), Vec::<ReservedCharge>::new());
+        for (charge, row) in charges.iter().filter_map(|charge| Some((charge, self.state.table.row(charge.policy)?))) {
+            for (limit, id) in context.limits_of(row, charge) {
+                let views =
+                    context.views(row, &limit).iter().map(|view| (view, id.of_view(view), ReservedCharge::VIEW));
+                for (limit, counter, overridden) in std::iter::once((&*limit, id, charge.overridden)).chain(views) {
+                    let Some(added) = self.writes.added(counter) else { continue };
+                    if let Some(known) = reserved.get_mut(positions.get_or_insert(counter)) {
+                        known.times += 1;
+                        continue;
+                    }
+                    reserved.push(ReservedCharge {
+                        policy: charge.policy,
+                        counting: row.counting,
+                        overridden,
+                        limit: limit.name.as_str().into(),
+                        algorithm: limit.algorithm,
+                        window_ns: limit.window_ns,
+                        capacity: algorithm::capacity(limit),
+                        rate: limit.limit,
+                        revision: self.state.table.revision(),
+                        counter,
+                        hits: added,
+                        times: 1,
+                        used_before: 0,
+                        kept_at: self.kept_at(limit, added, reserve.ttl_ns),
+                        on_expiry: row.policy.options.on_expiry,
+                    });
+                }
+            }
+        }
+        for charge in &mut reserved {
+            charge.hits /= u64::from(charge.times);
+        }
+        reserved
+    }
+
+    /// See [`ReservedCharge::kept_at`].
+    fn kept_at(&self, limit: &Limit, hits: u64, ttl_ns: u64) -> ClusterTime {
+        let now = self.state.now;
+        let at = match limit.algorithm {
+            Algorithm::Concurrency if self.is_legacy() => return legacy::slots_free_at(now, now.after(ttl_ns)),
+            Algorithm::Concurrency => return ClusterTime::NEVER,
+            // More than the burst takes longer to refill than other charges count.
+            Algorithm::TokenBucket if hits > limit.burst && !self.is_legacy() => now.after(algorithm::life_ns(limit)),
+            _ => now,
+        };
+        ClusterTime(at.0.checked_next_multiple_of((limit.window_ns / KEPT_SLICES).max(1)).unwrap_or(u64::MAX))
+    }
+
+    /// A reservation that begins now, and that a renewal extends by at most `timeout_ns`.
+    pub(super) fn reservation(
+        &self,
+        charges: Vec<ReservedCharge>,
+        hits: i64,
+        ttl_ns: u64,
+        timeout_ns: u64,
+    ) -> Reservation {
+        let now = self.state.now;
+        let summary = (!self.is_legacy()).then(|| Summary::of(&charges, hits.unsigned_abs(), now, timeout_ns));
+        #[cfg(feature = "testing")]
+        let summary = summary.map(|summary| match summary.slots_ns {
+            Some(_) if crate::bugs::SLOTS_FREED_EARLY.get() => Summary { slots_ns: Some(ttl_ns / 2), ..summary },
+            _ => summary,
+        });
+        let (end, charges) = (now.after(ttl_ns), charges.into());
+        Reservation {
+            end,
+            charged_at: now,
+            charges,
+            ending: None,
+            request: None,
+            owner: None,
+            is_lease: false,
+            summary,
+        }
+    }
+}

@@ -1,0 +1,140 @@
+//! Reservations after they were made: renewed, settled, released, or ended by time.
+
+use std::sync::Arc;
+
+use super::{Ledger, legacy};
+use crate::log::command::ReservationId;
+use crate::log::outcome::ReservationOutcome;
+use crate::policy::Algorithm;
+use crate::tables::reservation_table::{self, Ending, OwnerKey, ReservedCharge, Summary};
+
+/// About how many records and counters expire or are forgotten while one entry is applied. The next entry continues.
+const EXPIRED_MAX: usize = 2048;
+
+impl Ledger<'_> {
+    pub fn renew(&mut self, id: ReservationId, ttl_ns: u64) -> ReservationOutcome {
+        let now = self.state.now;
+        if self.is_legacy() {
+            legacy::renew(self.state, id, ttl_ns);
+        } else if self.is_live(id) && self.state.reservations.get(id).is_some_and(|it| !it.is_lease) {
+            self.state.reservations.renew(id, now, ttl_ns);
+        }
+        match self.state.reservations.left_ns(id, now) {
+            Some(left_ns) => ReservationOutcome::Live { left_ns },
+            None if self.state.reservations.get(id).is_some() => ReservationOutcome::Ended,
+            None => ReservationOutcome::Unknown,
+        }
+    }
+
+    pub fn renew_owned(&mut self, owner: OwnerKey, ttl_ns: u64) {
+        if self.is_legacy() {
+            return self.owned(&owner).into_iter().for_each(|id| legacy::renew(self.state, id, ttl_ns));
+        }
+        self.state.reservations.owners.renew(owner, self.state.now, self.state.now.after(ttl_ns));
+    }
+
+    pub fn release_owned(&mut self, owner: &OwnerKey) {
+        self.owned(owner).into_iter().for_each(|id| _ = self.release(id));
+    }
+
+    fn owned(&self, owner: &OwnerKey) -> Vec<ReservationId> {
+        self.state.reservations.owners.open(owner).map(|(_, id)| id).collect()
+    }
+
+    fn is_live(&self, id: ReservationId) -> bool {
+        self.state.reservations.left_ns(id, self.state.now).is_some()
+    }
+
+    pub fn release(&mut self, id: ReservationId) -> ReservationOutcome {
+        let is_live = self.is_live(id);
+        if is_live {
+            self.end(id, Ending::Released);
+        }
+        ReservationOutcome::Released(is_live)
+    }
+
+    /// See [`ReservationCommand::GiveUp`](crate::ReservationCommand::GiveUp).
+    pub fn give_up(&mut self, id: ReservationId, place: u128) -> ReservationOutcome {
+        self.state.slot_queues.give_up(id, place, true, self.state.now);
+        // A request with an id may be repeated, and then gets the reservation.
+        let is_unclaimed = place == id.0 && self.is_live(id);
+        if is_unclaimed {
+            self.settle(id, 0);
+        }
+        ReservationOutcome::Released(is_unclaimed)
+    }
+
+    pub fn settle(&mut self, id: ReservationId, hits: u64) -> ReservationOutcome {
+        let Some(reservation) = self.state.reservations.get(id).map(Arc::clone) else {
+            return ReservationOutcome::Unknown;
+        };
+        match reservation.ending {
+            Some(Ending::Settled(settled)) if settled.charged == hits => ReservationOutcome::Settled(settled),
+            Some(Ending::Settled(_)) => ReservationOutcome::OtherRequest,
+            Some(Ending::Released) => ReservationOutcome::Ended,
+            None => {
+                let settled = self.replace_hits(&reservation, hits);
+                self.end(id, Ending::Settled(settled));
+                ReservationOutcome::Settled(settled)
+            }
+        }
+    }
+
+    /// Ends a reservation before its time. Others may wait for its slots.
+    fn end(&mut self, id: ReservationId, ending: Ending) {
+        let (now, state) = (self.state.now, &mut *self.state);
+        let (mut uses_quota, mut request) = (false, None);
+        state.reservations.change_charges(id, |reservation, charges| {
+            (reservation.ending, reservation.end, request) =
+                (Some(ending), reservation.end.min(now), reservation.request);
+            for charge in charges.drain(..) {
+                if charge.algorithm == Algorithm::Concurrency {
+                    state.slot_queues.freed(charge.counter, now);
+                } else {
+                    uses_quota = !matches!(ending, Ending::Settled(settled) if settled.charged == 0);
+                }
+            }
+        });
+        if !uses_quota && !self.is_legacy() && self.full(id.0, false).is_some() {
+            self.state.reservations.forget(id);
+            request.and_then(|request| self.state.reservations.remove_record(request));
+        }
+    }
+
+    /// Frees the slots of reservations whose time has ended, gives their hits back where policies say so, and forgets old ones.
+    pub fn expire(&mut self) {
+        let (now, mut budget) = (self.state.now, EXPIRED_MAX);
+        if self.is_legacy() {
+            let expired = reservation_table::legacy::advance(&mut self.state.reservations, now);
+            return expired.into_iter().for_each(|id| self.expire_one(id));
+        }
+        while let Some(id) = self.state.reservations.next_expired(now, &mut budget) {
+            self.expire_one(id);
+        }
+    }
+
+    fn expire_one(&mut self, id: ReservationId) {
+        let Some(reservation) = self.state.reservations.get(id).map(Arc::clone) else { return };
+        let now = self.state.now;
+        let has_expired = reservation.end <= now;
+        let is_refunded = |charge: &ReservedCharge| has_expired && charge.is_refunded_at_end();
+        for charge in reservation.charges.iter().filter(|charge| is_refunded(charge)) {
+            self.give_back(&reservation, charge, 0);
+        }
+        let state = &mut *self.state;
+        state.reservations.change_charges(id, |reservation, charges| {
+            charges.iter_mut().filter(|charge| is_refunded(charge)).for_each(|charge| charge.hits = 0);
+            let Some(Summary { hits, renewed_at, timeout_ns, .. }) = reservation.summary else { return };
+            let is_freed = |charge: &ReservedCharge| {
+                #[cfg(feature = "testing")]
+                let has_expired = has_expired || crate::bugs::SLOTS_FREED_EARLY.get();
+                charge.takes_slots() && (has_expired || renewed_at.after(charge.window_ns) <= now)
+            };
+            for charge in charges.iter_mut().filter(|charge| is_freed(charge)) {
+                charge.hits = 0;
+                state.slot_queues.freed(charge.counter, now);
+            }
+            reservation.summary = Some(Summary { has_expired, ..Summary::of(charges, hits, renewed_at, timeout_ns) });
+        });
+    }
+}

@@ -1,0 +1,31 @@
+//! The memory that records count for, with their entries in all indexes. A test compares it with the allocator's figures.
+
+use super::idempotency::IdempotencyRecord;
+use super::legacy;
+use super::record::Reservation;
+use crate::log::outcome::LimitLabel;
+
+/// Maximum memory of all reservations and idempotency records, in bytes. Those of one domain may take half of it.
+pub const RESERVATIONS_BYTES_MAX: u64 = 256 << 20;
+
+const RECORD_BYTES: u64 = 400;
+/// For each counter of a reservation, without the limit's name.
+const CHARGE_BYTES: u64 = 380;
+/// For a reservation's owner, without its name.
+const OWNER_BYTES: u64 = 400;
+
+pub fn of_reservation(reservation: &Reservation) -> u64 {
+    if reservation.summary.is_none() {
+        return legacy::reservation_bytes(reservation);
+    }
+    let owner = reservation.owner.as_ref().map_or(0, |owner| OWNER_BYTES + owner.len() as u64);
+    let charges: u64 = reservation.charges.iter().map(|charge| CHARGE_BYTES + charge.limit.len() as u64).sum();
+    RECORD_BYTES + owner + charges
+}
+
+pub fn of_record(record: &IdempotencyRecord) -> u64 {
+    match &record.labels {
+        Some(labels) => RECORD_BYTES + labels.iter().map(LimitLabel::bytes).sum::<u64>(),
+        None => legacy::record_bytes(record),
+    }
+}

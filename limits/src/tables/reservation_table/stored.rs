@@ -1,0 +1,66 @@
+//! Reservations in a snapshot. The indexes are not stored.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::ReservationTable;
+use super::idempotency::IdempotencyRecord;
+use super::owners::{OwnerKey, Renewal};
+use super::record::{Reservation, Summary};
+use crate::log::command::ReservationId;
+use crate::log::outcome::LimitLabel;
+
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct StoredReservations {
+    reservations: Vec<(ReservationId, Arc<Reservation>)>,
+    records: Vec<(u128, Arc<IdempotencyRecord>)>,
+}
+
+/// What snapshots of version 3 add, in the order of the lists above.
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct ReservationAdditions {
+    summaries: Vec<Summary>,
+    labels: Vec<Option<Arc<[LimitLabel]>>>,
+    renewals: Vec<(OwnerKey, Renewal)>,
+}
+
+impl ReservationTable {
+    pub fn to_stored(&self) -> StoredReservations {
+        StoredReservations {
+            reservations: self.reservations.iter().map(|(id, reservation)| (*id, Arc::clone(reservation))).collect(),
+            records: self.records.iter().map(|(id, record)| (*id, Arc::clone(record))).collect(),
+        }
+    }
+
+    pub fn additions(&self) -> ReservationAdditions {
+        ReservationAdditions {
+            summaries: self.reservations.values().filter_map(|reservation| reservation.summary).collect(),
+            labels: self.records.values().map(|record| record.labels.clone()).collect(),
+            renewals: self.owners.renewals.iter().map(|(owner, renewal)| (owner.clone(), *renewal)).collect(),
+        }
+    }
+
+    /// The error says what is inconsistent.
+    pub fn from_stored(stored: StoredReservations, added: ReservationAdditions) -> Result<Self, &'static str> {
+        if !stored.reservations.is_sorted_by(|one, next| one.0 < next.0) {
+            return Err("reservations out of order");
+        }
+        if !stored.records.is_sorted_by(|one, next| one.0 < next.0) {
+            return Err("answers out of order");
+        }
+        let (mut table, mut summaries, mut labels) =
+            (Self::default(), added.summaries.into_iter(), added.labels.into_iter());
+        for (id, reservation) in stored.reservations {
+            table.begin(id, Reservation { summary: summaries.next(), ..Arc::unwrap_or_clone(reservation) });
+        }
+        for (id, record) in stored.records {
+            table.insert_record(
+                id,
+                IdempotencyRecord { labels: labels.next().flatten(), ..Arc::unwrap_or_clone(record) },
+            );
+        }
+        table.owners.renewals = added.renewals.into_iter().collect();
+        Ok(table)
+    }
+}

@@ -1,0 +1,55 @@
+//! The *views* of a limit: the different [terms](Limit::terms) that it has with and without overrides.
+//!
+//! A charge removes from a counter what no longer counts by the request's own view. If another view reads the same
+//! counter, that could be hits that still count there. So where one client can come with several views, each view that it
+//! uses has a counter of its own next to the shared one, and a request must fit into both.
+
+use crate::policy::{Algorithm, Limit, Policy};
+
+/// One limit of a policy, without an override and then with each.
+pub type Variants<'a> = Vec<&'a Limit>;
+
+/// The distinct views of a limit if they can share a counter; otherwise none.
+pub fn shared(policy: &Policy, variants: &Variants<'_>) -> Vec<Limit> {
+    // An override that depends only on what the policy counts by applies to all requests of a counter, or to none.
+    let mut conditions = policy.overrides.iter().flat_map(|over| &over.matches);
+    let can_share = conditions.any(|condition| !policy.count_by.contains(&condition.key));
+    let mut views = variants.clone();
+    views.sort_by_key(|view| view.terms());
+    views.dedup_by_key(|view| view.terms());
+    let is_shared = can_share && views.len() > 1 && views[0].algorithm != Algorithm::Concurrency;
+    if is_shared { views.into_iter().cloned().collect() } else { Vec::new() }
+}
+
+pub fn are_alike(variants: &Variants<'_>) -> bool {
+    variants.windows(2).all(|pair| pair[0].terms() == pair[1].terms())
+}
+
+/// A limit by which a hit counts at least as long as by any of these.
+pub fn slowest(variants: &Variants<'_>) -> Option<Limit> {
+    let burst = variants.iter().map(|limit| limit.burst).max()?;
+    let slowest = variants.iter().copied().reduce(|one, other| {
+        let is_bucket = one.algorithm == Algorithm::TokenBucket;
+        if (is_bucket && other.is_slower_than(one)) || (!is_bucket && other.window_ns > one.window_ns) {
+            other
+        } else {
+            one
+        }
+    })?;
+    Some(Limit { burst, ..slowest.clone() })
+}
+
+/// Whether a charge's own terms and the present ones still show how much of it counts after a change of its limit. They do
+/// not if a window was shorter in between, or a bucket faster or smaller.
+pub fn stays_traceable(before: &Variants<'_>, after: &Variants<'_>, has_same_overrides: bool) -> bool {
+    let stays = |before: &Limit, after: &Limit| match before.algorithm {
+        Algorithm::FixedWindow | Algorithm::SlidingWindow => after.window_ns >= before.window_ns,
+        Algorithm::TokenBucket => !after.is_slower_than(before) && after.burst >= before.burst,
+        Algorithm::Concurrency => true,
+    };
+    match after.first() {
+        None => false,
+        Some(_) if has_same_overrides => before.iter().zip(after).all(|(before, after)| stays(before, after)),
+        Some(only) => are_alike(after) && before.iter().all(|before| stays(before, only)),
+    }
+}

@@ -1,0 +1,216 @@
+//! Requests that are charged once however often they are sent, partly if necessary, or only for a while.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future;
+use openraft_rt::Instant as _;
+use quorate_limits::feature_level::RESERVATIONS;
+use quorate_limits::{
+    Attempt, Attempted, Command, Decision, LiveReservation, Matched, Outcome, Request, RequestKey, ReservationCommand,
+    ReservationId, ReservationOutcome, Reserve, Rules, SmallVec,
+};
+
+use super::evaluation::{Action, Evaluated};
+use crate::admission::wait::{Awaited, Place, WaitingClient};
+use crate::admission::{Limiter, Unavailable, UnavailableReason, Verdict, nanos};
+use crate::platform::Platform;
+
+/// What an attempt asks for, in addition to the request itself.
+#[derive(Clone, Debug, Default)]
+pub struct AttemptOptions {
+    /// Charge fewer hits if not all of them are left.
+    pub is_partial: bool,
+    pub key: Option<RequestKey>,
+    pub reservation: Option<Reservation>,
+}
+
+#[derive(Clone, Debug)]
+pub struct Reservation {
+    pub ttl: Duration,
+    /// How many slots it takes of each limit on slots.
+    pub slots: u64,
+    /// How long to wait if it would be denied.
+    pub wait: Duration,
+    /// Who can renew it together with others, and with locks.
+    pub owner: Option<Arc<str>>,
+}
+
+/// The verdict of an attempt.
+#[derive(Clone, Debug)]
+pub struct AttemptVerdict {
+    pub verdict: Verdict,
+    /// The hits that were charged.
+    pub hits: i64,
+    /// The reservation, and its time from the moment at which the client sent the request.
+    pub reservation: Option<(ReservationId, Duration)>,
+    is_queued: bool,
+}
+
+/// The inner error is an outcome that is no verdict.
+type AttemptResult = Result<Result<AttemptVerdict, ReservationOutcome>, Unavailable>;
+
+impl<P: Platform> Limiter<P> {
+    /// Up to `max` reservations that are in force as far as this node knows, from the next one that ends.
+    pub fn live_reservations(&self, max: usize) -> Vec<LiveReservation> {
+        let now = self.consensus.clock().now();
+        self.consensus.state().read(|state| state.live_reservations(now, max))
+    }
+
+    /// Decides a request with options.
+    ///
+    /// # Errors
+    /// When there is no decision within `deadline`, after waiting. With a key, the same request again is charged only
+    /// once.
+    pub async fn attempt(&self, request: &Request, options: AttemptOptions, deadline: Duration) -> AttemptResult {
+        let rules = self.consensus.state().rules();
+        self.check_joined(&rules)?;
+        if !self.reaches(RESERVATIONS).await {
+            return Ok(Err(ReservationOutcome::NotYet));
+        }
+        let AttemptOptions { is_partial: partial, key, reservation } = options;
+        let reserve = reservation.as_ref().map(|Reservation { ttl, slots, wait, .. }| Reserve {
+            reservation: ReservationId(rules.id_in(&request.domain, P::random())),
+            ttl_ns: nanos(*ttl),
+            slots: *slots,
+            wait_ns: nanos(*wait),
+        });
+        let owner = reservation.and_then(|reservation| reservation.owner);
+        let attempt = Attempt { revision: 0, charges: SmallVec::new(), partial, key, reserve, owner };
+        let answer = match reserve.filter(|reserve| reserve.wait_ns > 0) {
+            None => self.attempt_once(request, &attempt, deadline, &mut None).await,
+            Some(reserve) => self.attempt_and_wait(request, attempt, reserve, deadline).await,
+        };
+        if let Ok(Ok(AttemptVerdict { verdict, .. })) = &answer {
+            verdict.note(&self.usage, request);
+        }
+        answer
+    }
+
+    /// Sends an attempt again whenever it may be admitted: when the cluster calls it for its slots, or when it is the first
+    /// of this node that waits for a limit, and that has refilled. When its wait ends, it is sent a last time.
+    async fn attempt_and_wait(
+        &self,
+        request: &Request,
+        mut attempt: Attempt,
+        reserve: Reserve,
+        deadline: Duration,
+    ) -> AttemptResult {
+        let (began, id) = (P::now(), reserve.reservation);
+        let left = || (began + Duration::from_nanos(reserve.wait_ns)).saturating_duration_since(P::now());
+        let called = self.waiters.call(id);
+        let awaited = Awaited::Slots { reservation: id, place: attempt.key.map_or(id.0, |key| key.id) };
+        let (mut client, mut place) =
+            (Some(self.waiting_client(awaited)), self.place_behind_others(request, &attempt, left()));
+        loop {
+            if let Some(place) = place.as_mut().filter(|place| !place.is_first() && !self.waiters.is_closed()) {
+                P::timeout(left(), future::select(pin!(called.notified()), pin!(place.become_first()))).await;
+            }
+            attempt.reserve = Some(Reserve { wait_ns: nanos(left()), ..reserve });
+            let (rules, waited) = (self.consensus.state().rules(), P::now().saturating_duration_since(began));
+            let mut answer = self.attempt_once(request, &attempt, deadline, &mut client).await?;
+            let Ok(AttemptVerdict { verdict, reservation, is_queued, .. }) = &mut answer else { return Ok(answer) };
+            // The client counts from the moment at which it sent the request.
+            *reservation = reservation.map(|(id, ttl)| (id, ttl + waited));
+            // Nobody knows whether hits are given back earlier, so it asks again when they have refilled.
+            let refill = verdict.refill().filter(|(_, retry)| *retry < left());
+            let again = if *is_queued { Some(left()) } else { refill.map(|(_, retry)| retry) };
+            let Some(again) = again.filter(|again| !again.is_zero() && !self.waiters.is_closed()) else {
+                if let Some(client) = &mut client {
+                    client.gives_up = !verdict.admitted;
+                }
+                return Ok(answer);
+            };
+            place =
+                refill.map(|(key, _)| place.filter(|place| place.key == key).unwrap_or_else(|| self.turns.join(key)));
+            if place.as_ref().is_none_or(Place::is_first) {
+                P::timeout(again, future::select(pin!(called.notified()), pin!(self.matches_anew(request, rules))))
+                    .await;
+            }
+        }
+    }
+
+    /// A place behind the requests that wait for a limit of this one. `None` if there are none, if it has its answer already,
+    /// or if it will be denied whatever they get.
+    fn place_behind_others(&self, request: &Request, attempt: &Attempt, wait: Duration) -> Option<Place> {
+        let rules = self.consensus.state().rules();
+        let matched = rules.match_request(request);
+        let key = self.turns.find(&matched)?;
+        let is_answered = attempt.key.is_some_and(|key| self.consensus.state().read(|state| state.is_answered(key)));
+        let denial =
+            self.own_denial(&matched).filter(|_| !attempt.partial).map(|denial| Verdict::new(rules, matched, denial));
+        let denies_longer = |verdict: Verdict| {
+            verdict.limits().any(|limit| {
+                limit.exceeded
+                    && !limit.shadow
+                    && limit.retry.is_none_or(|retry| retry >= wait && !limit.window.is_zero())
+            })
+        };
+        (!is_answered && !denial.is_some_and(denies_longer)).then(|| self.turns.join(key))
+    }
+
+    /// Waits until other policies apply to a request than these.
+    async fn matches_anew(&self, request: &Request, mut rules: Arc<Rules>) {
+        let revision = rules.match_request(request).revision;
+        while rules.match_request(request).revision == revision {
+            rules = self.consensus.state().rules_other_than(&rules).await;
+        }
+    }
+
+    async fn attempt_once(
+        &self,
+        request: &Request,
+        attempt: &Attempt,
+        deadline: Duration,
+        client: &mut Option<WaitingClient<P>>,
+    ) -> AttemptResult {
+        let requests = std::slice::from_ref(request);
+        let evaluated = self.evaluate(requests, Action::Attempt(attempt), (P::now(), deadline), client).await.pop();
+        let Evaluated { rules, mut matched, outcome, .. } = evaluated.ok_or(UnavailableReason::Internal)??;
+        let (verdict, Attempted { hits, reservation, is_queued, .. }) = match outcome {
+            Outcome::Reservation(ReservationOutcome::Repeated(first)) => {
+                let attempted = first.attempted.clone();
+                (Verdict::repeated(rules, *first), attempted)
+            }
+            // The repetition of a request from below feature level 3, whose policies have changed.
+            Outcome::Reservation(ReservationOutcome::Attempted(first)) if first.revision != matched.revision => {
+                (Verdict::new(rules, Matched::default(), Decision { admitted: true, limits: SmallVec::new() }), first)
+            }
+            Outcome::Reservation(ReservationOutcome::Attempted(attempted)) => {
+                if attempted.decision.admitted {
+                    // The usage of clients counts what was granted.
+                    matched.charges.iter_mut().for_each(|charge| charge.hits = charge.hits.min(attempted.hits));
+                }
+                (Verdict::new(rules, matched, attempted.decision.clone()), attempted)
+            }
+            Outcome::Reservation(outcome) => return Ok(Err(outcome)),
+            Outcome::Recalled(denial) => {
+                let verdict = Verdict::new(rules, matched, denial);
+                return Ok(Ok(AttemptVerdict { verdict, hits: 0, reservation: None, is_queued: false }));
+            }
+            other => return Err(self.courier.unexpected.note("for a decision", &other).into()),
+        };
+        // If no policy has matched, no limit has reduced them.
+        let hits = if verdict.admitted && hits == 0 { request.hits } else { hits };
+        let reservation = reservation.map(|(id, left_ns)| (id, Duration::from_nanos(left_ns)));
+        Ok(Ok(AttemptVerdict { verdict, hits, reservation, is_queued }))
+    }
+
+    /// Settles, renews, releases or finds a reservation.
+    ///
+    /// # Errors
+    /// When it is not known within `deadline` whether it took effect. The same command again has the same result.
+    pub async fn change_reservation(
+        &self,
+        command: ReservationCommand,
+        deadline: Duration,
+    ) -> Result<ReservationOutcome, Unavailable> {
+        self.check_joined(&self.consensus.state().rules())?;
+        if !self.reaches(RESERVATIONS).await {
+            return Ok(ReservationOutcome::NotYet);
+        }
+        let outbox = if matches!(command, ReservationCommand::Find(_)) { &self.reads } else { &self.commits };
+        Ok(self.one(outbox, "about a reservation", Command::Reservation(command), P::now() + deadline).await?)
+    }
+}

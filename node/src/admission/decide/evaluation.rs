@@ -1,0 +1,268 @@
+//! Matches requests, has them evaluated, and matches them again if the policies have changed or leases were recalled.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use openraft_rt::Instant as _;
+use quorate_limits::{
+    Attempt, Charge, Command, EncodedCommands, Enforcement, Matched, OnUnavailable, Outcome, Request,
+    ReservationCommand, Rules, TooLarge,
+};
+
+use crate::admission::pipeline::Outcomes;
+use crate::admission::wait::WaitingClient;
+use crate::admission::{Consistency, Limiter, REQUEST_BYTES_MAX, Unavailable, UnavailableReason};
+use crate::platform::{Instant, Platform};
+
+/// The first and the longest pause before a request is decided again for which leases were recalled.
+const RECALL_PAUSE: Duration = Duration::from_millis(5);
+const PAUSE_MAX: Duration = Duration::from_millis(50);
+
+#[derive(Clone, Copy)]
+pub enum Action<'a> {
+    Decide,
+    Check(Consistency),
+    Reset,
+    /// Its revision and charges are replaced by those of the match.
+    Attempt(&'a Attempt),
+}
+
+/// The outcome that stands for a request, and how the request was matched for it.
+pub struct Evaluated {
+    pub rules: Arc<Rules>,
+    pub matched: Matched,
+    pub outcome: Outcome,
+    /// Whether this node has decided by itself.
+    pub is_local: bool,
+}
+
+type Evaluation = Result<Evaluated, Unavailable>;
+
+impl<P: Platform> Limiter<P> {
+    /// The first round of [`evaluate`](Self::evaluate) without its lists. They would take a third of the allocations of a request.
+    pub(super) async fn evaluate_single(
+        &self,
+        request: &Request,
+        action: Action<'_>,
+        deadline: Duration,
+    ) -> Evaluation {
+        let rules = self.rules_in_force()?;
+        let matched = rules.match_request(request);
+        if let Some(outcome) = self.outcome_here(action, &rules, request, &matched) {
+            return Ok(Evaluated { rules, matched, outcome, is_local: true });
+        }
+        let (began, mut commands) = (P::now(), EncodedCommands::default());
+        encode(&mut commands, action, &matched).map_err(UnavailableReason::TooLarge)?;
+        let outcomes = self.send(action, std::slice::from_ref(&matched), commands, began + deadline).await;
+        let outcome = outcomes.and_then(|mut outcomes| outcomes.pop().ok_or(UnavailableReason::Internal));
+        if let Some(evaluation) = self.conclude(action, &rules, matched, outcome, began + deadline / 2) {
+            return evaluation;
+        }
+        // Nothing was charged. Boxed, because it is rare and large.
+        let mut again =
+            Box::pin(self.evaluate(std::slice::from_ref(request), action, (began, deadline), &mut None)).await;
+        again.pop().unwrap_or_else(|| Err(UnavailableReason::Deadline.into()))
+    }
+
+    /// Returns one evaluation for each request, in their order. A `client` that may wait sends its commands itself.
+    pub(super) async fn evaluate(
+        &self,
+        requests: &[Request],
+        action: Action<'_>,
+        (began, deadline): (Instant<P>, Duration),
+        client: &mut Option<WaitingClient<P>>,
+    ) -> Vec<Evaluation> {
+        let all = |reason: UnavailableReason| requests.iter().map(|_| Err(reason.into())).collect::<Vec<Evaluation>>();
+        let mut rules = match self.rules_in_force() {
+            Ok(rules) => rules,
+            Err(reason) => return all(reason),
+        };
+        let (until, mut evaluations, mut recall_pause) =
+            (began + deadline, all(UnavailableReason::Deadline), RECALL_PAUSE);
+        let mut open: Vec<usize> = (0..requests.len()).collect();
+        loop {
+            let (matched, commands) = match self.prepare(action, &rules, requests, &mut open, &mut evaluations) {
+                Ok(prepared) if !open.is_empty() => prepared,
+                Ok(_) => return evaluations,
+                Err(too_large) => {
+                    for at in open {
+                        evaluations[at] = Err(UnavailableReason::TooLarge(too_large).into());
+                    }
+                    return evaluations;
+                }
+            };
+            let outcomes = match client.take() {
+                None => self.send(action, &matched, commands, until).await,
+                Some(waiting) => waiting.send(commands, until).await.map(|(outcomes, waiting)| {
+                    *client = Some(waiting);
+                    outcomes
+                }),
+            };
+            let (mut outcomes, mut is_outdated) = (outcomes.map(IntoIterator::into_iter), false);
+            for (at, matched) in std::mem::take(&mut open).into_iter().zip(matched) {
+                let outcomes = outcomes.as_mut().map_err(|reason| *reason);
+                let outcome = outcomes.and_then(|outcomes| outcomes.next().ok_or(UnavailableReason::Internal));
+                is_outdated |= matches!(outcome, Ok(Outcome::Rematch));
+                match self.conclude(action, &rules, matched, outcome, began + deadline / 2) {
+                    Some(evaluation) => evaluations[at] = evaluation,
+                    None => open.push(at),
+                }
+            }
+            if open.is_empty() {
+                return evaluations;
+            }
+            if !is_outdated {
+                P::sleep(recall_pause).await;
+                recall_pause = (2 * recall_pause).min(PAUSE_MAX);
+                continue;
+            }
+            // The log is ahead of this node, or was when the commands were evaluated. Wait for the newer rules.
+            let newer = self.consensus.state().rules_other_than(&rules);
+            let Some(newer) = P::timeout(until.saturating_duration_since(P::now()), newer).await else {
+                for at in open {
+                    let charges = rules.match_request(&requests[at]).charges;
+                    evaluations[at] = Err(unavailable(UnavailableReason::Deadline, &rules, &charges));
+                }
+                return evaluations;
+            };
+            rules = newer;
+        }
+    }
+
+    fn rules_in_force(&self) -> Result<Arc<Rules>, UnavailableReason> {
+        // In this order, so that the rules are not older than the end of the wait.
+        let (awaits_policies, rules) = (self.awaits_policies(), self.consensus.state().rules());
+        self.check_joined(&rules)?;
+        if awaits_policies { Err(UnavailableReason::AwaitsPolicies) } else { Ok(rules) }
+    }
+
+    /// Matches the open requests and encodes their commands. Decides those that this node can decide by itself, which are
+    /// no longer open then.
+    ///
+    /// # Errors
+    /// When the commands take more than [`REQUEST_BYTES_MAX`]. The reported size is that of all commands up to there. The
+    /// rest is not even matched, because a few bytes of a request may match thousands of policies.
+    fn prepare(
+        &self,
+        action: Action<'_>,
+        rules: &Arc<Rules>,
+        requests: &[Request],
+        open: &mut Vec<usize>,
+        evaluations: &mut [Evaluation],
+    ) -> Result<(Vec<Matched>, EncodedCommands), TooLarge> {
+        let (mut all, mut commands) = (VecDeque::with_capacity(open.len()), EncodedCommands::default());
+        for at in open.iter() {
+            let matched = rules.match_request(&requests[*at]);
+            // Nothing of a batch that is too large is decided, not even here.
+            if open.len() > 1 {
+                encode(&mut commands, action, &matched)?;
+            }
+            all.push_back(matched);
+        }
+        // Earlier requests of a batch come first, so this ends at the first that needs the cluster.
+        for at in open.iter() {
+            let outcome = all.front().and_then(|first| self.outcome_here(action, rules, &requests[*at], first));
+            let Some(outcome) = outcome else { break };
+            let Some(matched) = all.pop_front() else { break };
+            evaluations[*at] = Ok(Evaluated { rules: Arc::clone(rules), matched, outcome, is_local: true });
+        }
+        open.drain(..open.len() - all.len());
+        if commands.count() != all.len() {
+            commands = EncodedCommands::default();
+            all.iter().try_for_each(|matched| encode(&mut commands, action, matched))?;
+        }
+        Ok((all.into(), commands))
+    }
+
+    fn outcome_here(&self, action: Action<'_>, rules: &Rules, request: &Request, matched: &Matched) -> Option<Outcome> {
+        matches!(action, Action::Decide).then(|| self.decide_here(rules, request, matched))?.map(Outcome::Decided)
+    }
+
+    async fn send(
+        &self,
+        action: Action<'_>,
+        matched: &[Matched],
+        commands: EncodedCommands,
+        until: Instant<P>,
+    ) -> Result<Outcomes, UnavailableReason> {
+        // Nothing would be charged, so no log entry is needed.
+        let charges_nothing = matched.iter().flat_map(|matched| &matched.charges).all(|charge| charge.hits == 0);
+        let is_denied = |outcome: &Outcome| matches!(outcome, Outcome::Decided(decision) if !decision.admitted);
+        match action {
+            Action::Check(Consistency::Local) => {
+                let (now, state) = (self.consensus.clock().now(), self.consensus.state());
+                Ok(state.read(|state| {
+                    matched.iter().map(|matched| state.evaluate(now, &command(action, matched))).collect()
+                }))
+            }
+            Action::Check(Consistency::Linearizable) => self.reads.submit(commands, until).await,
+            Action::Decide if charges_nothing => self.reads.submit(commands, until).await,
+            Action::Decide if self.would_deny(matched) => match self.reads.submit(commands.clone(), until).await {
+                Ok(outcomes) if outcomes.iter().all(is_denied) => Ok(outcomes),
+                // The leader knows better, or does not answer.
+                _ => self.commits.submit(commands, until).await,
+            },
+            Action::Decide | Action::Reset | Action::Attempt(_) => self.commits.submit(commands, until).await,
+        }
+    }
+
+    /// `None` if the request must be sent again. Leases are returned within milliseconds, unless their node has failed, so
+    /// after `recalled_until` a denial stands.
+    fn conclude(
+        &self,
+        action: Action<'_>,
+        rules: &Arc<Rules>,
+        matched: Matched,
+        outcome: Result<Outcome, UnavailableReason>,
+        recalled_until: Instant<P>,
+    ) -> Option<Evaluation> {
+        let gives_back = matches!(action, Action::Reset) || matched.charges.iter().any(|charge| charge.hits < 0);
+        let reason = match outcome {
+            Ok(Outcome::Rematch) => return None,
+            Ok(Outcome::Recalled(_))
+                if !matches!(action, Action::Check(_)) && (gives_back || P::now() < recalled_until) =>
+            {
+                return None;
+            }
+            Ok(Outcome::CountersFull(_)) => UnavailableReason::CountersFull,
+            Ok(outcome) => {
+                if gives_back {
+                    self.freshness.forget();
+                }
+                return Some(Ok(Evaluated { rules: Arc::clone(rules), matched, outcome, is_local: false }));
+            }
+            Err(reason) => reason,
+        };
+        Some(Err(unavailable(reason, rules, &matched.charges)))
+    }
+}
+
+/// Adds the command of a request, unless all of them together take more than [`REQUEST_BYTES_MAX`].
+fn encode(commands: &mut EncodedCommands, action: Action<'_>, matched: &Matched) -> Result<(), TooLarge> {
+    commands.push(&command(action, matched));
+    let bytes = commands.bytes();
+    if bytes > REQUEST_BYTES_MAX { Err(TooLarge { bytes, max: REQUEST_BYTES_MAX }) } else { Ok(()) }
+}
+
+fn command(action: Action<'_>, matched: &Matched) -> Command {
+    let (revision, charges) = (matched.revision, matched.charges.clone());
+    match action {
+        Action::Reset => Command::Reset { revision, charges },
+        Action::Decide | Action::Check(_) => Command::Decide { revision, charges },
+        Action::Attempt(attempt) => {
+            ReservationCommand::Attempt(Box::new(Attempt { revision, charges, ..attempt.clone() })).into()
+        }
+    }
+}
+
+/// Allows the request only if at least one enforced policy matches, and all of them set `Allow`.
+fn unavailable(reason: UnavailableReason, rules: &Rules, charges: &[Charge]) -> Unavailable {
+    let mut policies = charges
+        .iter()
+        .filter_map(|charge| rules.policy(charge.policy))
+        .filter(|policy| policy.enforcement == Enforcement::Enforce)
+        .peekable();
+    let allow = policies.peek().is_some() && policies.all(|policy| policy.on_unavailable == OnUnavailable::Allow);
+    Unavailable { reason, on_unavailable: if allow { OnUnavailable::Allow } else { OnUnavailable::Deny } }
+}

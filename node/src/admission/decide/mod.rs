@@ -1,0 +1,90 @@
+//! Decides requests: checks, resets and attempts. All of them take the same way through [`evaluation`].
+
+mod attempts;
+mod evaluation;
+mod local;
+
+use std::time::Duration;
+
+use quorate_limits::{Decision, Outcome, Request, SmallVec};
+
+pub use self::attempts::{AttemptOptions, AttemptVerdict, Reservation};
+use self::evaluation::{Action, Evaluated};
+use self::local::lease_id;
+use super::known_denials::FORGOTTEN;
+use super::{Consistency, Limiter, Unavailable, Verdict};
+use crate::platform::Platform;
+
+impl<P: Platform> Limiter<P> {
+    /// Decides a request. It is charged if it is admitted, and changes nothing if it is denied. With 0 hits it only
+    /// reads, like [`check`](Self::check).
+    ///
+    /// # Errors
+    /// When there is no decision within `deadline`. The request may still have been charged.
+    pub async fn decide(&self, request: &Request, deadline: Duration) -> Result<Verdict, Unavailable> {
+        self.evaluate_one(request, Action::Decide, deadline).await
+    }
+
+    /// Decides requests one by one, in order. Each sees the charges of those before it. Only those that must wait until
+    /// leases are returned come after the others.
+    pub async fn decide_all(&self, requests: &[Request], deadline: Duration) -> Vec<Result<Verdict, Unavailable>> {
+        let answers = self.evaluate(requests, Action::Decide, (P::now(), deadline), &mut None).await;
+        requests
+            .iter()
+            .zip(answers)
+            .map(|(request, answer)| self.to_verdict(Action::Decide, request, answer?))
+            .collect()
+    }
+
+    /// Evaluates a request without charging it.
+    ///
+    /// # Errors
+    /// When there is no result within `deadline`.
+    pub async fn check(
+        &self,
+        request: &Request,
+        consistency: Consistency,
+        deadline: Duration,
+    ) -> Result<Verdict, Unavailable> {
+        self.evaluate_one(request, Action::Check(consistency), deadline).await
+    }
+
+    /// Resets the counters that a request matches, as if they had never been used.
+    ///
+    /// # Errors
+    /// When it is not known within `deadline` whether it took effect.
+    pub async fn reset(&self, request: &Request, deadline: Duration) -> Result<(), Unavailable> {
+        self.evaluate_one(request, Action::Reset, deadline).await?;
+        self.others_forget(FORGOTTEN).await;
+        Ok(())
+    }
+
+    async fn evaluate_one(
+        &self,
+        request: &Request,
+        action: Action<'_>,
+        deadline: Duration,
+    ) -> Result<Verdict, Unavailable> {
+        self.to_verdict(action, request, self.evaluate_single(request, action, deadline).await?)
+    }
+
+    /// Also notes the decision for usage, leases and known denials.
+    fn to_verdict(&self, action: Action<'_>, request: &Request, evaluated: Evaluated) -> Result<Verdict, Unavailable> {
+        let Evaluated { rules, matched, outcome, is_local } = evaluated;
+        let decision = match outcome {
+            Outcome::Decided(decision) | Outcome::Recalled(decision) => decision,
+            Outcome::Reset => Decision { admitted: true, limits: SmallVec::new() },
+            other => return Err(self.courier.unexpected.note("for a decision", &other).into()),
+        };
+        if matches!(action, Action::Decide) {
+            self.usage.note(&rules, request, &matched, &decision);
+            if matched.is_leased && decision.admitted && !is_local {
+                self.leases.note_admitted(&rules, &matched, || lease_id::<P>(&rules, request));
+            }
+        }
+        if !decision.admitted && !is_local {
+            self.recent_denials.note(&matched);
+        }
+        Ok(Verdict::new(rules, matched, decision))
+    }
+}

@@ -1,0 +1,86 @@
+//! Requests that wait until a limit has refilled, in the order in which they came to this node.
+//!
+//! Only the first in a queue asks the cluster. So a request costs the same however many wait, and one for many hits is not
+//! passed by later ones for few.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use quorate_limits::{CounterId, Matched};
+use tokio::sync::OwnedMutexGuard;
+
+/// A counter, and the override by which it is limited.
+pub type QueueKey = (CounterId, Option<u16>);
+/// tokio's mutex is given to those who wait for it in their order.
+type Queue = Arc<tokio::sync::Mutex<()>>;
+
+#[derive(Default)]
+pub struct Turns(Mutex<BTreeMap<QueueKey, Queue>>);
+
+/// A request's place in a queue, until it is dropped.
+pub struct Place {
+    pub key: QueueKey,
+    turns: Arc<Turns>,
+    queue: Queue,
+    turn: Option<OwnedMutexGuard<()>>,
+}
+
+impl Turns {
+    pub fn join(self: &Arc<Self>, key: QueueKey) -> Place {
+        let queue = Arc::clone(self.0.lock().entry(key).or_default());
+        Place { key, turns: Arc::clone(self), turn: Arc::clone(&queue).try_lock_owned().ok(), queue }
+    }
+
+    /// The queue of the first counter of a request for which others wait.
+    pub fn find(&self, matched: &Matched) -> Option<QueueKey> {
+        let mut keys =
+            matched.charges.iter().flat_map(|charge| charge.counters.iter().map(|id| (*id, charge.overridden)));
+        let queues = self.0.lock();
+        keys.find(|key| queues.contains_key(key))
+    }
+}
+
+impl Place {
+    pub fn is_first(&self) -> bool {
+        self.turn.is_some()
+    }
+
+    pub async fn become_first(&mut self) {
+        self.turn = Some(Arc::clone(&self.queue).lock_owned().await);
+    }
+}
+
+impl Drop for Place {
+    fn drop(&mut self) {
+        self.turn = None;
+        let mut queues = self.turns.0.lock();
+        // Under the lock, so that of two places that are dropped together the second sees that it is the last.
+        drop(std::mem::take(&mut self.queue));
+        if queues.get(&self.key).is_some_and(|queue| Arc::strong_count(queue) == 1) {
+            queues.remove(&self.key);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::poll;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn places_become_first_in_their_order_and_the_last_one_removes_the_queue() {
+        let (turns, key) = (Arc::new(Turns::default()), (CounterId([1; 16]), None));
+        let [first, mut second, mut third] = [(); 3].map(|()| turns.join(key));
+        assert!(first.is_first() && !second.is_first() && turns.join((key.0, Some(0))).is_first());
+        let (mut second_waits, mut third_waits) = (Box::pin(second.become_first()), Box::pin(third.become_first()));
+        assert!(poll!(&mut second_waits).is_pending() && poll!(&mut third_waits).is_pending());
+        drop(first);
+        assert!(!turns.join(key).is_first(), "a newcomer passes nobody");
+        assert!(poll!(&mut third_waits).is_pending() && poll!(&mut second_waits).is_ready());
+        drop((second_waits, third_waits));
+        drop((second, third));
+        assert!(turns.0.lock().is_empty());
+    }
+}

@@ -1,0 +1,207 @@
+//! Random policies and requests with every option.
+//!
+//! Each struct is built with all of its fields, and each choice lists all variants of its enum. So a new field or variant
+//! does not compile until it is generated. There are few names and values, so that requests meet.
+
+use std::sync::Arc;
+
+use quorate_limits::feature_level::RESERVATIONS;
+use quorate_limits::{
+    Acquire, Algorithm, Consistency, Descriptor, Enforcement, GivenLimit, KeyMatch, Limit, LockName, OnExpiry,
+    OnUnavailable, Overdraft, Override, Policy, PolicyName, PolicyOptions, Request, ValueMatch, Wait,
+};
+use rand::rngs::Xoshiro256PlusPlus;
+use rand::{RngExt as _, SeedableRng as _};
+
+use crate::SECOND;
+
+const WINDOWS: [u64; 4] = [2 * SECOND, 10 * SECOND, 60 * SECOND, 3600 * SECOND];
+pub const CLIENTS: [&str; 2] = ["a", "b"];
+pub const PLANS: [&str; 3] = ["none", "gold", "trial"];
+
+/// Chooses a variant of an enum by its weight.
+macro_rules! variant {
+    ($generator:expr, $kind:ident: $($variant:ident => $weight:expr),+) => {{
+        let weight = |variant: &$kind| match variant { $($kind::$variant => $weight),+ };
+        $generator.weighted(&[$($kind::$variant),+], weight)
+    }};
+}
+
+pub struct Generator {
+    random: Xoshiro256PlusPlus,
+    domain: &'static str,
+    /// 1 if the cluster's feature level has reservations and the options that came with them, otherwise 0.
+    newer: u64,
+}
+
+impl Generator {
+    pub fn new(seed: u64, domain: &'static str, feature_level: u32) -> Self {
+        Self {
+            random: Xoshiro256PlusPlus::seed_from_u64(seed),
+            domain,
+            newer: u64::from(feature_level >= RESERVATIONS),
+        }
+    }
+
+    pub fn below(&mut self, end: u64) -> u64 {
+        self.random.random_range(0..end)
+    }
+
+    pub fn happens(&mut self, percent: u64) -> bool {
+        self.below(100) < percent
+    }
+
+    pub fn one_of<T: Clone>(&mut self, all: &[T]) -> T {
+        all[self.random.random_range(0..all.len())].clone()
+    }
+
+    pub fn weighted<T: Clone>(&mut self, all: &[T], weight: impl Fn(&T) -> u64) -> T {
+        let mut left = self.below(all.iter().map(&weight).sum());
+        all.iter().find(|it| left.checked_sub(weight(it)).map(|rest| left = rest).is_none()).unwrap().clone()
+    }
+
+    pub fn policy_name(&mut self) -> PolicyName {
+        PolicyName { namespace: self.domain.to_owned(), name: self.weighted(&["p", "p", "q", "r"], |_| 1).to_owned() }
+    }
+
+    pub fn policy(&mut self, name: PolicyName) -> Policy {
+        let newer = self.newer;
+        let limits: Vec<_> = ["one", "two"][..=usize::from(self.happens(25))].iter().map(|it| self.limit(it)).collect();
+        Policy {
+            name,
+            domain: self.domain.to_owned(),
+            matches: self.happens(10).then(|| self.condition()).into_iter().collect(),
+            count_by: vec![if self.happens(90) { "client_id" } else { "plan" }.to_owned()],
+            overrides: (0..self.one_of(&[0, 0, 1, 1, 2])).map(|_| self.overriding(&limits)).collect(),
+            limits,
+            enforcement: variant!(self, Enforcement: Enforce => 16, Shadow => 3, Disabled => 1),
+            on_unavailable: variant!(self, OnUnavailable: Deny => 3, Allow => 1),
+            options: PolicyOptions {
+                fallback: self.happens(10),
+                overdraft: variant!(self, Overdraft: Deny => 3, Allow => newer),
+                on_expiry: variant!(self, OnExpiry: Keep => 2, Refund => newer),
+                consistency: variant!(self, Consistency: Exact => 2, Leased => newer),
+            },
+        }
+    }
+
+    /// The policy with one of its parts taken from another random one.
+    pub fn changed(&mut self, policy: &Policy) -> Policy {
+        let (other, mut policy) = (self.policy(policy.name.clone()), policy.clone());
+        match self.below(10) {
+            0 => return other,
+            1 => policy.options = other.options,
+            2 => (policy.enforcement, policy.on_unavailable) = (other.enforcement, other.on_unavailable),
+            3 => policy.overrides.insert(0, self.overriding(&policy.limits)),
+            4 => policy.overrides.push(self.overriding(&policy.limits)),
+            5 => drop(policy.overrides.pop()),
+            6 => policy.overrides.iter_mut().for_each(|over| over.limits[0] = self.other_values(&over.limits[0])),
+            _ => policy.limits[0] = self.other_values(&policy.limits[0]),
+        }
+        policy.overrides.truncate(3);
+        policy
+    }
+
+    fn limit(&mut self, name: &str) -> Limit {
+        let newer = self.newer;
+        let algorithm =
+            variant!(self, Algorithm: FixedWindow => 2, SlidingWindow => 2, TokenBucket => 3, Concurrency => newer);
+        let limit = if algorithm == Algorithm::Concurrency { self.below(4) } else { self.amount() };
+        let burst = if self.happens(70) { limit } else { self.amount().max(1) };
+        Limit { name: name.to_owned(), algorithm, limit, window_ns: self.one_of(&WINDOWS), burst }
+    }
+
+    fn amount(&mut self) -> u64 {
+        if self.happens(2) { 0 } else { self.one_of(&[3, 10, 10, 30, 100, 100, 400]) }
+    }
+
+    fn other_values(&mut self, limit: &Limit) -> Limit {
+        let amount = if limit.algorithm == Algorithm::Concurrency { self.below(4) } else { self.amount() };
+        match self.below(5) {
+            0 | 1 => Limit { window_ns: self.one_of(&WINDOWS), ..limit.clone() },
+            2 => Limit { burst: amount.max(1), ..limit.clone() },
+            _ => Limit { limit: amount, burst: amount, ..limit.clone() },
+        }
+    }
+
+    fn overriding(&mut self, limits: &[Limit]) -> Override {
+        Override { matches: vec![self.condition()], limits: limits.iter().map(|it| self.other_values(it)).collect() }
+    }
+
+    fn condition(&mut self) -> KeyMatch {
+        let (key, text) =
+            if self.happens(60) { ("plan", self.one_of(&PLANS)) } else { ("client_id", self.one_of(&CLIENTS)) };
+        let values = [ValueMatch::Exact(text.to_owned()), ValueMatch::Prefix(text[..1].to_owned()), ValueMatch::Any];
+        let value = self.weighted(&values, |value| match value {
+            ValueMatch::Exact(_) => 8,
+            ValueMatch::Prefix(_) | ValueMatch::Any => 1,
+        });
+        KeyMatch { key: key.to_owned(), value }
+    }
+
+    /// A positive number of hits, sometimes far more than any limit.
+    pub fn hits(&mut self) -> u64 {
+        let end = self.one_of(&[1, 3, 3, 10, 10, 10, 50, 100, 1000]);
+        1 + self.below(end)
+    }
+
+    /// Hits for a check: also none, or a refund.
+    pub fn signed_hits(&mut self) -> i64 {
+        self.hits().cast_signed() * self.one_of(&[1, 1, 1, 1, 1, 1, 0, -1])
+    }
+
+    /// A request whose descriptors all have these hits.
+    pub fn request(&mut self, hits: i64) -> Request {
+        let limit = self.happens(10).then(|| GivenLimit { hits: self.amount(), window_ns: self.one_of(&WINDOWS) });
+        let count = self.one_of(&[1, 1, 1, 1, 1, 1, 2, 3]);
+        let descriptors = (0..count).map(|_| {
+            let client = self.weighted(&CLIENTS, |client| if *client == "a" { 4 } else { 1 });
+            let plan = self.weighted(&PLANS, |plan| if *plan == "none" { 3 } else { 1 });
+            Descriptor { entries: Descriptor::of([("client_id", client), ("plan", plan)]).entries, hits: None, limit }
+        });
+        Request { descriptors: descriptors.collect(), domain: self.domain.to_owned(), hits }
+    }
+
+    /// A check whose descriptors may have hits of their own, as those of Envoy.
+    pub fn check(&mut self) -> Request {
+        let hits = self.signed_hits();
+        let mut request = self.request(hits);
+        request.descriptors.iter_mut().for_each(|it| it.hits = self.happens(10).then(|| self.signed_hits()));
+        request
+    }
+
+    /// How long a reservation or a lock lasts.
+    pub fn ttl(&mut self) -> u64 {
+        self.one_of(&[1, 1, 3, 10, 30, 120]) * SECOND
+    }
+
+    pub fn wait(&mut self) -> u64 {
+        self.one_of(&[0, 0, SECOND / 2, 3 * SECOND, 20 * SECOND])
+    }
+
+    pub fn owner(&mut self) -> Arc<str> {
+        self.one_of(&["x", "y", "z"]).into()
+    }
+
+    pub fn acquire(&mut self, ask: u64) -> Acquire {
+        Acquire {
+            lock: LockName { domain: self.domain.into(), name: self.one_of(&["l", "l", "m"]).into() },
+            owner: self.owner(),
+            id: self.one_of(&["", "", "1"]).into(),
+            ttl_ns: self.ttl(),
+            permits: self.one_of(&[1, 2, 1000, 1000]),
+            delay_ns: if self.happens(20) { 2 * SECOND } else { 0 },
+            wait: self.happens(90).then(|| Wait { ask, for_ns: self.wait() }),
+        }
+    }
+
+    /// How far time jumps. Whole seconds often hit the end of a window or a reservation exactly.
+    pub fn span(&mut self) -> u64 {
+        let end = self.one_of(&[SECOND / 10, SECOND, SECOND, 3 * SECOND, 3 * SECOND, 12 * SECOND, 70 * SECOND]);
+        match self.below(40) {
+            0 => self.below(20_000 * SECOND),
+            1..20 => self.below(end).next_multiple_of(SECOND),
+            _ => self.below(end),
+        }
+    }
+}

@@ -1,0 +1,298 @@
+//! Sends random commands to a state machine, as the only node of a cluster would, and shows all outcomes to the model.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use quorate_limits::{
+    Attempt, Batch, ClusterTime, Command, Descriptor, Lease, LockCommand, LockName, LockOutcome, Matched, Outcome,
+    Owner, Part, PartOutcome, PolicyChange, Request, RequestKey, ReservationCommand, ReservationId, ReservationOutcome,
+    Reserve, Run, SessionId, Settings, StateMachine,
+};
+
+use crate::generator::{CLIENTS, Generator, PLANS};
+use crate::model::{Checked, Model, Violation};
+
+const DOMAIN: &str = "default";
+const SESSION: SessionId = SessionId(1);
+
+/// What clients remember of their earlier requests, to refer to them.
+#[derive(Default)]
+struct Memory {
+    attempts: Vec<(Request, Attempt)>,
+    reservations: Vec<ReservationId>,
+    /// Each with its hits.
+    leases: Vec<(ReservationId, u64)>,
+    /// Each with its owner and token.
+    locks: Vec<(LockName, Arc<str>, u64)>,
+    /// The requests for locks, by their number.
+    asks: BTreeMap<u64, (LockName, Arc<str>)>,
+}
+
+pub struct History {
+    pub machine: StateMachine,
+    /// Every batch so far.
+    pub log: Vec<Batch>,
+    /// Whether the model follows. It cannot continue after a violation.
+    pub is_checked: bool,
+    model: Model,
+    generator: Generator,
+    memory: Memory,
+    now: u64,
+    sequence: u64,
+    /// Requests without hits for every client and plan, which are read after each step.
+    reads: Vec<Command>,
+}
+
+impl History {
+    pub fn new(seed: u64, feature_level: u32) -> Self {
+        let settings = Settings { secret: *b"a test's secret!", counters_max: 100_000 };
+        let parts = vec![
+            Part::Bootstrap { settings, policies: Vec::new() },
+            Part::OpenSession { node: 1, run: Run { boot: 1, name: 1 }, session: SESSION },
+            Part::RaiseFeatureLevel(feature_level),
+        ];
+        let (mut machine, first) = (StateMachine::default(), Batch { stamp: ClusterTime(0), parts });
+        machine.apply(&first);
+        let (generator, model, memory) =
+            (Generator::new(seed, DOMAIN, feature_level), Model::default(), Memory::default());
+        Self {
+            machine,
+            log: vec![first],
+            is_checked: true,
+            model,
+            generator,
+            memory,
+            now: 0,
+            sequence: 0,
+            reads: Vec::new(),
+        }
+    }
+
+    /// Applies one random log entry. The class of a violation ends with the kind of this step.
+    pub fn step(&mut self) -> Checked {
+        let (name, command) = self.command();
+        let checked = self.apply(command).and_then(|()| self.read());
+        checked.map_err(|Violation { class, detail }| Violation { class: format!("{class}, at {name}"), detail })
+    }
+
+    fn command(&mut self) -> (&'static str, Option<Command>) {
+        let has_policies = self.machine.rules().policies().next().is_some();
+        let kind = if has_policies { self.generator.below(100) } else { 0 };
+        // Locks are granted as time passes and as commands are applied, and the model needs to know in which order.
+        if (kind < 70 && self.generator.happens(10)) || kind >= 82 {
+            self.now += self.generator.span();
+        }
+        let (reservation, hits) = (self.recent(|memory| &memory.reservations), self.generator.hits());
+        let (reservation, id) = (reservation.unwrap_or(ReservationId(0)), self.new_id());
+        let (name, command) = match kind {
+            0..5 => ("a policy change", Command::ChangePolicies(self.policy_change())),
+            5..22 => {
+                let request = self.generator.check();
+                let Matched { revision, charges, .. } = self.machine.rules().match_request(&request);
+                ("a check", Command::Decide { revision, charges })
+            }
+            22 => {
+                let request = self.generator.request(0);
+                let Matched { revision, charges, .. } = self.machine.rules().match_request(&request);
+                ("a reset", Command::Reset { revision, charges })
+            }
+            23..44 => ("an attempt", ReservationCommand::Attempt(Box::new(self.attempt(id))).into()),
+            44..49 => ("a settlement with 0 hits", ReservationCommand::Settle { reservation, hits: 0 }.into()),
+            49..56 => ("a settlement", ReservationCommand::Settle { reservation, hits }.into()),
+            56..59 => ("a renewal", ReservationCommand::Renew { reservation, ttl_ns: self.generator.ttl() }.into()),
+            59 => ("a release", ReservationCommand::Release(reservation).into()),
+            60 => ("a query", ReservationCommand::Find(reservation).into()),
+            61..63 => match self.give_up() {
+                Some(command) => ("a client that gives up", command.into()),
+                None => return ("a tick", None),
+            },
+            63..70 => match self.lease(id, hits) {
+                Some(command) => ("a lease", command.into()),
+                None => return ("a tick", None),
+            },
+            70..82 => ("a lock command", Command::Lock(self.lock_command())),
+            82..85 => {
+                let rebuilt = StateMachine::decode(&self.machine.freeze().encode()).unwrap();
+                assert_eq!(self.machine.stale_index(&rebuilt), None, "an index differs from its rebuild");
+                self.machine = rebuilt;
+                return ("a restart", None);
+            }
+            _ => return ("a tick", None),
+        };
+        (name, Some(command))
+    }
+
+    fn recent<T: Clone>(&mut self, list: impl Fn(&Memory) -> &Vec<T>) -> Option<T> {
+        let (list, end) = (list(&self.memory), self.generator.one_of(&[1, 3, 3, 8]));
+        list.iter().rev().nth(usize::try_from(self.generator.below(end)).unwrap()).cloned()
+    }
+
+    fn new_id(&self) -> ReservationId {
+        ReservationId(self.machine.rules().id_in(DOMAIN, self.log.len() as u64))
+    }
+
+    fn policy_change(&mut self) -> PolicyChange {
+        let (name, rules) = (self.generator.policy_name(), self.machine.rules());
+        let policy = match rules.find(&name) {
+            Some((.., policy)) => self.generator.changed(policy),
+            None => self.generator.policy(name.clone()),
+        };
+        let changes = [
+            PolicyChange::Put(Owner::Api, vec![policy.clone()]),
+            PolicyChange::ReplaceAll(Owner::Api, vec![policy]),
+            PolicyChange::Delete(Owner::Api, vec![name]),
+        ];
+        self.generator.weighted(&changes, |change| match change {
+            PolicyChange::Put(..) => 8,
+            PolicyChange::ReplaceAll(..) => 3,
+            PolicyChange::Delete(..) => 1,
+        })
+    }
+
+    /// A new attempt, or an earlier one again: by its client with its key, or by its node while it waits.
+    fn attempt(&mut self, id: ReservationId) -> Attempt {
+        let earlier = self.recent(|memory| &memory.attempts).filter(|_| self.generator.happens(30));
+        let earlier = earlier.filter(|(_, it)| it.key.is_some() || it.reserve.is_some());
+        let generator = &mut self.generator;
+        let (request, mut attempt) = earlier.unwrap_or_else(|| {
+            let reserve = generator.happens(80).then(|| Reserve {
+                reservation: id,
+                ttl_ns: generator.ttl(),
+                slots: generator.one_of(&[1, 1, 1, 2]),
+                wait_ns: generator.wait(),
+            });
+            let hits = if reserve.is_some() { generator.hits().cast_signed() } else { generator.signed_hits() };
+            let attempt = Attempt {
+                revision: 0,
+                charges: [].into_iter().collect(),
+                partial: generator.happens(25),
+                key: generator.happens(40).then_some(RequestKey { id: id.0 | 1 << 63, fingerprint: 0 }),
+                reserve,
+                owner: (reserve.is_some() && generator.happens(40)).then(|| generator.owner()),
+            };
+            (generator.request(hits), attempt)
+        });
+        if let Some(reserve) = &mut attempt.reserve
+            && (self.memory.reservations.contains(&reserve.reservation) || generator.happens(20))
+        {
+            reserve.reservation = id;
+        }
+        let Matched { revision, charges, .. } = self.machine.rules().match_request(&request);
+        (attempt.revision, attempt.charges) = (revision, charges);
+        self.memory.attempts.push((request, attempt.clone()));
+        attempt.key.iter_mut().for_each(|key| key.fingerprint = u128::from(generator.happens(5)));
+        attempt
+    }
+
+    fn give_up(&mut self) -> Option<ReservationCommand> {
+        let (_, attempt) = self.recent(|memory| &memory.attempts)?;
+        let reservation = attempt.reserve?.reservation;
+        if attempt.key.is_none() {
+            // No client has learned its id.
+            self.memory.reservations.retain(|other| *other != reservation);
+            self.memory
+                .attempts
+                .retain(|(_, other)| other.reserve.is_none_or(|other| other.reservation != reservation));
+        }
+        Some(ReservationCommand::GiveUp { reservation, place: attempt.key.map_or(reservation.0, |key| key.id) })
+    }
+
+    fn lease(&mut self, reservation: ReservationId, hits: u64) -> Option<ReservationCommand> {
+        if let Some((reservation, hits)) = self.recent(|memory| &memory.leases).filter(|_| self.generator.happens(60)) {
+            self.memory.leases.retain(|(other, _)| *other != reservation);
+            return Some(ReservationCommand::ReturnLease { reservation, used: self.generator.below(hits + 1) });
+        }
+        let request = self.generator.request(hits.cast_signed());
+        let Matched { revision, charges, is_leased, .. } = self.machine.rules().match_request(&request);
+        is_leased.then(|| ReservationCommand::Lease(Box::new(Lease { reservation, revision, charges })))
+    }
+
+    fn lock_command(&mut self) -> LockCommand {
+        let (ask, held) = (self.log.len() as u64, self.recent(|memory| &memory.locks));
+        let generator = &mut self.generator;
+        let (ttl_ns, earlier) = (generator.ttl(), self.memory.asks.iter().nth_back(generator.one_of(&[0, 1, 2])));
+        match (generator.below(20), held, earlier) {
+            (0..2, Some((lock, owner, token)), _) => LockCommand::Renew { lock, owner, token, ttl_ns },
+            (2..5, Some((lock, owner, token)), _) => LockCommand::Release { lock, owner, token },
+            (5, _, Some((ask, (lock, _)))) => LockCommand::GiveUp { lock: lock.clone(), ask: *ask },
+            (6..9, ..) => LockCommand::RenewOwner { domain: DOMAIN.into(), owner: generator.owner(), ttl_ns },
+            (9, ..) => LockCommand::ReleaseOwner { domain: DOMAIN.into(), owner: generator.owner() },
+            (10, ..) => LockCommand::StillWaiting,
+            _ => {
+                let acquire = generator.acquire(ask);
+                self.memory.asks.insert(ask, (acquire.lock.clone(), Arc::clone(&acquire.owner)));
+                LockCommand::Acquire(acquire)
+            }
+        }
+    }
+
+    fn apply(&mut self, command: Option<Command>) -> Checked {
+        self.sequence += u64::from(command.is_some());
+        let part =
+            |command| Part::Commands { session: SESSION, sequence: self.sequence, commands: Arc::new(vec![command]) };
+        let batch = Batch { stamp: ClusterTime(self.now), parts: command.clone().map(part).into_iter().collect() };
+        let outcomes = self.machine.apply(&batch);
+        self.log.push(batch);
+        let (events, called) = (self.machine.take_lock_events(), self.machine.take_called_waiters());
+        for (ask, acquired) in events.iter().filter_map(|event| event.granted) {
+            let (lock, owner) = self.memory.asks[&ask].clone();
+            self.memory.locks.push((lock, owner, acquired.token));
+        }
+        let applied = command.zip(outcomes.first()).map(|(command, outcome)| {
+            let PartOutcome::Applied(outcomes) = outcome else { panic!("not applied: {outcome:?}") };
+            self.remember(&command, &outcomes[0]);
+            (command, &outcomes[0])
+        });
+        if !self.is_checked {
+            return Ok(());
+        }
+        self.model.advance(self.now);
+        let Some((command, outcome)) = applied else { return self.model.end_entry(&events, &called) };
+        if let Command::ChangePolicies(_) = command {
+            self.follow_policies();
+        }
+        self.model.heard();
+        self.model.apply(&command, outcome)?;
+        self.model.end_entry(&events, &called)
+    }
+
+    fn remember(&mut self, command: &Command, outcome: &Outcome) {
+        match (command, outcome) {
+            (_, Outcome::Reservation(ReservationOutcome::Attempted(attempted))) => {
+                self.memory.reservations.extend(attempted.reservation.map(|(id, _)| id));
+            }
+            (
+                Command::Reservation(ReservationCommand::Lease(lease)),
+                Outcome::Reservation(ReservationOutcome::Leased(leased)),
+            ) if leased.hits > 0 => {
+                self.memory.leases.push((lease.reservation, leased.hits));
+            }
+            (Command::Lock(LockCommand::Acquire(acquire)), Outcome::Lock(LockOutcome::Acquired(acquired))) => {
+                self.memory.locks.push((acquire.lock.clone(), Arc::clone(&acquire.owner), acquired.token));
+            }
+            _ => {}
+        }
+    }
+
+    fn follow_policies(&mut self) {
+        let rules = self.machine.rules();
+        self.model.set_policies(rules.policies().map(|(id, .., policy)| (id, policy.clone())).collect());
+        self.reads.clear();
+        for (client, plan) in CLIENTS.into_iter().flat_map(|client| PLANS.map(|plan| (client, plan))) {
+            let descriptors = vec![Descriptor::of([("client_id", client), ("plan", plan)])];
+            let Matched { revision, charges, .. } =
+                rules.match_request(&Request { domain: DOMAIN.to_owned(), descriptors, hits: 0 });
+            let read = Command::Decide { revision, charges };
+            if !self.reads.contains(&read) {
+                self.reads.push(read);
+            }
+        }
+    }
+
+    /// Compares what every client has left, so that a wrong counter is found at the step that has caused it.
+    fn read(&mut self) -> Checked {
+        self.reads
+            .iter()
+            .try_for_each(|read| self.model.apply(read, &self.machine.evaluate(ClusterTime(self.now), read)))
+    }
+}

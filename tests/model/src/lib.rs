@@ -1,0 +1,28 @@
+//! What the documentation promises about quotas, reservations and locks, as a program.
+//!
+//! The [`Model`] keeps lists of charges, reservations and lock holders. It takes only data types from the product, and no
+//! arithmetic. It reads each command with the product's outcome, and reports a [`Violation`] if the documentation allows no
+//! such outcome. [`Generator`] makes random policies and requests, and [`History`] sends them to both.
+#![allow(
+    missing_docs,
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::missing_errors_doc,
+    clippy::missing_panics_doc,
+    reason = "all of this crate is test code, which panics to fail a test"
+)]
+
+mod generator;
+#[cfg(test)]
+mod golden;
+mod history;
+mod model;
+#[cfg(test)]
+mod tests;
+
+pub use generator::Generator;
+pub use history::History;
+pub use model::{Model, Violation};
+
+const SECOND: u64 = 1_000_000_000;

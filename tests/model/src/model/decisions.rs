@@ -1,0 +1,158 @@
+//! Checks a decision limit by limit, and charges it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_limits::{Algorithm, Charge, Consistency, Decision, Enforcement, LimitState, Overdraft, Policy};
+
+use super::counter::Counter;
+use super::slots::SlotRequest;
+use super::terms::View;
+use super::{Checked, CounterKey, Model, Violation, ensure};
+
+/// One limit of one charge.
+pub struct Line {
+    pub key: CounterKey,
+    pub name: String,
+    pub view: View,
+    pub charge: Charge,
+    pub is_enforced: bool,
+}
+
+/// The lines of one counter that a request has charged, and the hits that it added for certain.
+pub struct Charged {
+    pub lines: Vec<Line>,
+    pub added: u64,
+}
+
+impl Model {
+    pub(super) fn lines(&self, charges: &[Charge]) -> Vec<Line> {
+        let mut lines = Vec::new();
+        for charge in charges {
+            let policy = &self.policies[&charge.policy];
+            let limits = charge.overridden.map_or(&policy.limits, |at| &policy.overrides[usize::from(at)].limits);
+            lines.extend(limits.iter().zip(&charge.counters).map(|(limit, id)| Line {
+                key: (charge.policy, *id),
+                name: limit.name.clone(),
+                view: View::of(policy, limit, charge.given),
+                charge: charge.clone(),
+                is_enforced: policy.enforcement == Enforcement::Enforce,
+            }));
+        }
+        lines
+    }
+
+    /// The hits that count after `span`, if nothing more is charged: at least, and at most.
+    pub(super) fn used(&self, line: &Line, span: u64) -> (u64, u64) {
+        self.counters.get(&line.key).map_or((0, 0), |counter| counter.used(self.now + span, line.view.terms))
+    }
+
+    /// Checks a decision and charges it. Returns what it charged, by counter.
+    pub(super) fn decided(
+        &mut self,
+        charges: &[Charge],
+        request: Option<SlotRequest>,
+        decision: &Decision,
+    ) -> Result<Vec<Charged>, Violation> {
+        let lines = self.lines(charges);
+        ensure(lines.len() == decision.limits.len(), "a limit is missing", || format!("{decision:?}"))?;
+        let states = || lines.iter().zip(&decision.limits);
+        for (at, (line, state)) in states().enumerate() {
+            let earlier = lines[..=at].iter().filter(|other| other.key == line.key);
+            if line.view.terms.algorithm == Algorithm::Concurrency {
+                self.check_slots(line, request, earlier.count() as u64, state)?;
+            } else {
+                self.check_verdict(line, earlier.map(|line| line.charge.hits).sum(), state)?;
+            }
+        }
+        let is_denied = states().any(|(line, state)| state.exceeded && line.is_enforced);
+        ensure(is_denied != decision.admitted, "the verdict contradicts the limits", || format!("{decision:?}"))?;
+        // A shadow policy is charged only if it would admit the request itself.
+        let exceeded: BTreeSet<_> = states().filter(|(_, state)| state.exceeded).map(|(line, _)| line.key.0).collect();
+        let mut by_counter = BTreeMap::<CounterKey, Vec<Line>>::new();
+        for line in self.lines(charges).into_iter().filter(|line| !is_denied && !exceeded.contains(&line.key.0)) {
+            by_counter.entry(line.key).or_default().push(line);
+        }
+        let mut counters = Vec::new();
+        for lines in by_counter.into_values() {
+            counters.push(Charged { added: self.charge(&lines, request)?, lines });
+        }
+        self.forget_leases(charges.iter().filter(|charge| charge.hits < 0 && !is_denied));
+        states().try_for_each(|(line, state)| self.check_remaining(line, state))?;
+        Ok(counters)
+    }
+
+    fn charge(&mut self, lines: &[Line], request: Option<SlotRequest>) -> Result<u64, Violation> {
+        let (first, hits) = (&lines[0], lines.iter().map(|line| line.charge.hits).sum::<i64>());
+        if hits == 0 || first.view.terms.algorithm == Algorithm::Concurrency {
+            return Ok(0);
+        }
+        let views: Vec<View> = lines.iter().map(|line| line.view).collect();
+        if hits < 0 {
+            return self.refund(first, &views, hits.unsigned_abs()).map(|()| 0);
+        }
+        let counter = self.counters.entry(first.key).or_insert_with(|| Counter::new(&first.name));
+        let may_overdraw = self.policies[&first.key.0].options.overdraft == Overdraft::Allow;
+        Ok(counter.charge(self.now, &views, hits.unsigned_abs(), may_overdraw, request.map(|request| request.id)))
+    }
+
+    fn refund(&mut self, line: &Line, views: &[View], hits: u64) -> Checked {
+        ensure(!self.is_leased(line.key.1), "a refund does not wait for leases", || format!("{:?}", line.key))?;
+        let open = self.open_reservations(line.key);
+        if let Some(counter) = self.counters.get_mut(&line.key) {
+            counter.refund(self.now, views, hits, &open);
+        }
+        Ok(())
+    }
+
+    pub(super) fn reset(&mut self, charges: &[Charge]) -> Checked {
+        self.forget_leases(charges);
+        self.lines(charges).iter().try_for_each(|line| self.refund(line, &[line.view], u64::MAX))
+    }
+
+    /// Checks whether a limit is exceeded by the request's `hits` on its counter so far, and when it no longer is.
+    fn check_verdict(&self, line: &Line, hits: i64, state: &LimitState) -> Checked {
+        let overdraft = self.policies[&line.key.0].options.overdraft == Overdraft::Allow;
+        let needed = if overdraft && hits >= 0 { 1 } else { hits.max(0).unsigned_abs() };
+        let fits = |used: u64| needed == 0 || used + needed <= line.view.capacity;
+        let (least, most) = self.used(line, 0);
+        if !state.exceeded {
+            return self.ensure_of(line, fits(least), "admits too much", state);
+        }
+        self.ensure_of(line, !fits(most), "admits too little", state)?;
+        if state.retry_ns == u64::MAX {
+            return self.ensure_of(line, !fits(0), "reports that a request never fits", state);
+        }
+        self.ensure_of(line, fits(self.used(line, state.retry_ns).0), "asks for a retry too early", state)?;
+        let is_late = state.retry_ns > 0 && fits(self.used(line, state.retry_ns - 1).1);
+        self.ensure_of(line, !is_late, "asks for a retry too late", state)
+    }
+
+    fn check_remaining(&self, line: &Line, state: &LimitState) -> Checked {
+        if line.view.terms.algorithm == Algorithm::Concurrency {
+            return Ok(());
+        }
+        let ((least, most), capacity) = (self.used(line, 0), line.view.capacity);
+        self.ensure_of(line, state.remaining <= capacity.saturating_sub(least), "has too much left", state)?;
+        self.ensure_of(line, state.remaining >= capacity.saturating_sub(most), "has too little left", state)?;
+        let is_early = capacity > 0 && self.used(line, state.reset_ns).0 > 0;
+        let is_late = state.reset_ns > 0 && self.used(line, state.reset_ns - 1).1 == 0;
+        self.ensure_of(line, !is_early && !is_late, "reports a wrong reset", state)
+    }
+
+    fn ensure_of(&self, line: &Line, holds: bool, what: &str, state: &LimitState) -> Checked {
+        if holds {
+            return Ok(());
+        }
+        let (Policy { options, .. }, counter) = (&self.policies[&line.key.0], self.counters.get(&line.key));
+        let circumstances = [
+            (options.overdraft == Overdraft::Allow, " with overdraft"),
+            (options.consistency == Consistency::Leased && line.charge.given.is_some(), " leased with a given limit"),
+            (counter.is_some_and(|counter| counter.is_shared), " shared by overrides"),
+            (counter.is_some_and(|counter| counter.is_changed), " after a policy change"),
+        ];
+        let circumstances: String = circumstances.iter().filter(|(is, _)| *is).map(|(_, text)| *text).collect();
+        let class = format!("{:?}{circumstances} {what}", line.view.terms.algorithm);
+        let used = self.used(line, 0);
+        ensure(false, &class, || format!("{state:?} of {:?}, but {used:?} are used: {counter:?}", line.view))
+    }
+}

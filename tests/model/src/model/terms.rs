@@ -1,0 +1,61 @@
+//! How a limit counts, by docs/reference/policies.md.
+
+use quorate_limits::{Algorithm, Consistency, GivenLimit, Limit, Policy};
+
+use crate::SECOND;
+
+/// The values of a limit that decide how long hits count. `rate` and `burst` are 0 for a window.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Terms {
+    pub algorithm: Algorithm,
+    pub window: u64,
+    pub rate: u64,
+    pub burst: u64,
+}
+
+/// A limit as it applies to one request.
+#[derive(Clone, Copy, Debug)]
+pub struct View {
+    pub terms: Terms,
+    pub capacity: u64,
+}
+
+impl View {
+    pub fn of(policy: &Policy, stated: &Limit, given: Option<GivenLimit>) -> Self {
+        let &Limit { name: _, algorithm, limit, window_ns: window, burst } = stated;
+        let lease = (window / 20).min(SECOND);
+        let lease = if policy.options.consistency == Consistency::Leased && lease >= SECOND / 20 { lease } else { 0 };
+        if algorithm == Algorithm::TokenBucket {
+            let refill = (limit * lease).div_ceil(window);
+            let burst = if refill <= burst / 2 { burst - refill } else { burst };
+            let capacity = if limit == 0 { 0 } else { burst };
+            return Self { terms: Terms { algorithm, window, rate: limit, burst }, capacity };
+        }
+        let given = given.filter(|given| given.window_ns == window && algorithm != Algorithm::Concurrency);
+        let window = if algorithm == Algorithm::SlidingWindow { window + lease } else { window };
+        Self {
+            terms: Terms { algorithm, window, rate: 0, burst: 0 },
+            capacity: given.map_or(limit, |given| given.hits),
+        }
+    }
+
+    /// The limit of this name without an override, and then with each override.
+    pub fn all(policy: &Policy, name: &str) -> Vec<Self> {
+        let lists = std::iter::once(&policy.limits).chain(policy.overrides.iter().map(|over| &over.limits));
+        lists.flatten().filter(|limit| limit.name == name).map(|limit| Self::of(policy, limit, None)).collect()
+    }
+}
+
+impl Terms {
+    pub fn is_bucket(self) -> bool {
+        self.algorithm == Algorithm::TokenBucket
+    }
+
+    /// Terms by which a hit counts at least as long as by either.
+    pub fn slowest(self, other: Self) -> Self {
+        let pace = |one: Self, other: Self| u128::from(one.rate) * u128::from(other.window);
+        let is_slower =
+            if self.is_bucket() { pace(self, other) < pace(other, self) } else { self.window > other.window };
+        Self { burst: self.burst.max(other.burst), ..if is_slower { self } else { other } }
+    }
+}

@@ -1,0 +1,156 @@
+//! Compares the memory that records count against their bounds with what the allocator has handed out.
+//!
+//! The allocator counts for the whole program, so this is its only test.
+#![allow(clippy::unwrap_used, reason = "tests")]
+
+use std::alloc::System;
+use std::sync::Arc;
+
+use quorate_limits::feature_level::LATEST;
+use quorate_limits::{
+    Acquire, Algorithm, Attempt, Batch, ClusterTime, Command, Enforcement, Limit, LockCommand, LockName, Matched,
+    OnExpiry, OnUnavailable, Part, Policy, PolicyName, PolicyOptions, Request, RequestKey, ReservationCommand,
+    ReservationId, Reserve, Run, SessionId, Settings, StateMachine, Wait,
+};
+use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
+
+#[global_allocator]
+static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
+
+const RECORDS: u64 = 2000;
+const SECOND: u64 = 1_000_000_000;
+
+struct Node {
+    machine: StateMachine,
+    sequence: u64,
+    now: u64,
+}
+
+impl Node {
+    fn new(algorithm: Algorithm, limits: usize) -> Self {
+        let limit =
+            |at| Limit { name: format!("limit-{at}"), algorithm, limit: 1000, window_ns: 3600 * SECOND, burst: 1000 };
+        let policy = Policy {
+            name: PolicyName { namespace: "namespace".to_owned(), name: "policy".to_owned() },
+            domain: "default".to_owned(),
+            matches: Vec::new(),
+            count_by: vec!["client_id".to_owned()],
+            limits: (0..limits).map(limit).collect(),
+            overrides: Vec::new(),
+            enforcement: Enforcement::Enforce,
+            on_unavailable: OnUnavailable::Deny,
+            options: PolicyOptions { on_expiry: OnExpiry::Refund, ..PolicyOptions::default() },
+        };
+        let parts = vec![
+            Part::Bootstrap { settings: Settings { secret: [1; 16], counters_max: 1_000_000 }, policies: vec![policy] },
+            Part::OpenSession { node: 1, run: Run { boot: 1, name: 1 }, session: SessionId(1) },
+            Part::RaiseFeatureLevel(LATEST),
+        ];
+        let mut node = Self { machine: StateMachine::default(), sequence: 0, now: 0 };
+        node.machine.apply(&Batch { stamp: ClusterTime(0), parts });
+        // Counters have a bound of their own, so they exist before the measurement.
+        for number in 0..RECORDS {
+            let Matched { revision, charges, .. } = node.matched(number);
+            node.send(vec![Command::Decide { revision, charges }]);
+        }
+        node
+    }
+
+    fn matched(&self, client: u64) -> Matched {
+        self.machine.rules().match_request(&Request::of_client(&client.to_string()))
+    }
+
+    fn send(&mut self, commands: Vec<Command>) {
+        self.sequence += 1;
+        let parts =
+            vec![Part::Commands { session: SessionId(1), sequence: self.sequence, commands: Arc::new(commands) }];
+        self.machine.apply(&Batch { stamp: ClusterTime(self.now), parts });
+    }
+
+    /// The bytes in use, after the session has dropped its results.
+    fn allocated(&mut self) -> usize {
+        (0..64).for_each(|_| self.send(Vec::new()));
+        let stats = ALLOCATOR.stats();
+        stats.bytes_allocated - stats.bytes_deallocated
+    }
+
+    fn attempt(&self, number: u64, has_key: bool, reserves: bool, owner: Option<String>) -> Command {
+        let (Matched { revision, charges, .. }, id) =
+            (self.matched(number), u128::from(number.wrapping_mul(0x9e37_79b9_7f4a_7c15)));
+        let key = has_key.then_some(RequestKey { id, fingerprint: 0 });
+        let reserve = reserves.then_some(Reserve {
+            reservation: ReservationId(id),
+            ttl_ns: SECOND + number,
+            slots: 1,
+            wait_ns: 0,
+        });
+        ReservationCommand::Attempt(Box::new(Attempt {
+            revision,
+            charges,
+            partial: false,
+            key,
+            reserve,
+            owner: owner.map(Into::into),
+        }))
+        .into()
+    }
+}
+
+fn acquire(lock: &str, owner: &str, ttl_ns: u64, ask: u64) -> Command {
+    let (lock, wait) =
+        (LockName { domain: "default".into(), name: lock.into() }, Some(Wait { ask, for_ns: 60 * SECOND }));
+    Command::Lock(LockCommand::Acquire(Acquire {
+        lock,
+        owner: owner.into(),
+        id: "".into(),
+        ttl_ns,
+        permits: 1,
+        delay_ns: 0,
+        wait,
+    }))
+}
+
+/// Makes the command for a record with this number.
+type Recording = fn(&mut Node, u64) -> Command;
+
+#[test]
+fn counted_bytes_cover_real_bytes_and_are_less_than_three_times_as_many() {
+    let (fixed, slots) = (Algorithm::FixedWindow, Algorithm::Concurrency);
+    let cases: [(&str, Algorithm, usize, Recording); 10] = [
+        ("idempotency key", fixed, 1, |node, number| node.attempt(number, true, false, None)),
+        ("idempotency key, 16 limits", fixed, 16, |node, number| node.attempt(number, true, false, None)),
+        ("reservation", fixed, 1, |node, number| node.attempt(number, false, true, None)),
+        ("reservation, 16 limits", fixed, 16, |node, number| node.attempt(number, false, true, None)),
+        ("slots of 16 limits", slots, 16, |node, number| node.attempt(number, false, true, None)),
+        ("slot with an owner", slots, 1, |node, number| {
+            node.attempt(number, true, true, Some(format!("{number:256}")))
+        }),
+        ("lock", fixed, 1, |_, number| acquire(&number.to_string(), &number.to_string(), SECOND, number)),
+        ("locks of few owners", fixed, 1, |_, number| {
+            acquire(&format!("{number:256}"), &(number % 4).to_string(), SECOND, number)
+        }),
+        ("waiter", fixed, 1, |_, number| {
+            acquire(&format!("{:256}", number % 100), &number.to_string(), SECOND, number)
+        }),
+        ("lost lock", fixed, 1, |node, number| {
+            // Each owner keeps its first lock, and loses the others.
+            node.now += 1;
+            acquire(&format!("{number:256}"), &(number % 20).to_string(), if number < 20 { SECOND } else { 1 }, number)
+        }),
+    ];
+    let mut wrong = Vec::new();
+    for (name, algorithm, limits, command) in cases {
+        let mut node = Node::new(algorithm, limits);
+        let before = node.allocated();
+        for number in 0..RECORDS {
+            let command = command(&mut node, number);
+            node.send(vec![command]);
+        }
+        let (real, counted) = ((node.allocated() - before) as u64 / RECORDS, node.machine.counted_bytes() / RECORDS);
+        println!("figure: {name}: {real} bytes, {counted} counted");
+        if !(real..3 * real).contains(&counted) {
+            wrong.push(name);
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong:?}");
+}

@@ -1,0 +1,94 @@
+//! Simulated clients that use every option of policies and requests. The reference model checks their commands in the log.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_limits::{LockCommand, Owner, PolicyChange, Request, ReservationCommand};
+use quorate_model::Generator;
+use quorate_node::admission::{AttemptOptions, AttemptVerdict, Reservation, Unavailable};
+use quorate_node::consensus::FEATURE_LEVEL;
+use quorate_node::platform::Platform as _;
+
+use super::clients::{LARGE_DEADLINE, any_running, send};
+use super::oracles::model::DOMAIN;
+use super::run::Run;
+use super::world::RunningNode;
+use super::{Sim, chance};
+
+/// Sends a few requests that refer to each other, each through any node.
+pub async fn use_options(run: &Run) {
+    let mut generator = Generator::new(Sim::random(), DOMAIN, FEATURE_LEVEL);
+    // The model knows only the present feature level.
+    for _ in 0..if run.is_upgraded() { 4 } else { 0 } {
+        let Some(running) = any_running(run) else { return };
+        let (limiter, rules) = (running.node.limiter(), running.node.rules());
+        let has_policies = rules.policies().any(|(.., policy)| policy.domain == DOMAIN);
+        match if has_policies { generator.below(20) } else { 0 } {
+            0 | 1 => {
+                let name = generator.policy_name();
+                let change = match rules.find(&name) {
+                    Some(_) if generator.happens(10) => PolicyChange::Delete(Owner::Api, vec![name]),
+                    Some((.., policy)) => PolicyChange::Put(Owner::Api, vec![generator.changed(policy)]),
+                    None => PolicyChange::Put(Owner::Api, vec![generator.policy(name)]),
+                };
+                call(run, &running, "change", limiter.change_policies(change, LARGE_DEADLINE)).await;
+            }
+            2 => drop(call(run, &running, "reset", limiter.reset(&generator.request(0), LARGE_DEADLINE)).await),
+            3..9 => {
+                // Repeated, so that nodes take leases.
+                let request = generator.check();
+                for _ in 0..generator.one_of(&[1, 1, 6]) {
+                    call(run, &running, "check", limiter.decide(&request, LARGE_DEADLINE)).await;
+                }
+            }
+            _ => attempt(run, &mut generator).await,
+        }
+    }
+}
+
+async fn call<T: Send>(
+    run: &Run,
+    running: &RunningNode,
+    what: &str,
+    call: impl Future<Output = Result<T, Unavailable>> + Send,
+) -> Option<T> {
+    send(run, running, &format!("{what} with options"), 2 * LARGE_DEADLINE, call, |_| "answered".to_owned()).await?.ok()
+}
+
+async fn attempt(run: &Run, generator: &mut Generator) {
+    // Short times, so that a run sees their ends. The owner has one reservation, so that the model knows what is renewed.
+    let (id, ttl) = (format!("{:x}", Sim::random()), Duration::from_nanos(generator.ttl() / 20));
+    let owner: Option<Arc<str>> = generator.happens(40).then(|| id.as_str().into());
+    let (slots, wait) = (generator.one_of(&[1, 1, 2]), Duration::from_nanos(generator.wait() / 20));
+    let reservation = generator.happens(80).then(|| Reservation { ttl, slots, wait, owner: owner.clone() });
+    let hits = if reservation.is_some() { generator.hits().cast_signed() } else { generator.signed_hits() };
+    let (request, is_partial, has_key): (Request, _, _) =
+        (generator.request(hits), generator.happens(25), generator.happens(50));
+    let mut reserved = None;
+    for _ in 0..=u8::from(has_key) {
+        let Some(running) = any_running(run) else { return };
+        let key = has_key.then(|| running.node.rules().request_key("client", DOMAIN, &id, b""));
+        let options = AttemptOptions { is_partial, key, reservation: reservation.clone() };
+        let answer =
+            call(run, &running, "attempt", running.node.limiter().attempt(&request, options, LARGE_DEADLINE)).await;
+        if let Some(Ok(AttemptVerdict { reservation: Some((id, _)), .. })) = answer {
+            reserved = Some(id);
+        }
+    }
+    while let Some((reservation, running)) = reserved.filter(|_| generator.happens(70)).zip(any_running(run)) {
+        Sim::sleep(chance::millis(0, 100)).await;
+        let (limiter, ttl_ns) = (running.node.limiter(), generator.ttl() / 20);
+        let command = match (generator.below(8), owner.clone()) {
+            (0 | 1, Some(owner)) => {
+                let command = LockCommand::RenewOwner { domain: DOMAIN.into(), owner, ttl_ns };
+                call(run, &running, "renew an owner", limiter.change_lock(command)).await;
+                continue;
+            }
+            (2, _) => ReservationCommand::Renew { reservation, ttl_ns },
+            (3, _) => ReservationCommand::Release(reservation),
+            (4, _) => ReservationCommand::Settle { reservation, hits: 0 },
+            _ => ReservationCommand::Settle { reservation, hits: generator.hits() },
+        };
+        call(run, &running, "change a reservation", limiter.change_reservation(command, LARGE_DEADLINE)).await;
+    }
+}

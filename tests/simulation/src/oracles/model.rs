@@ -1,0 +1,63 @@
+//! Shows the commands of one domain to the reference model. Its clients use every option; see
+//! [`option_clients`](crate::option_clients).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_limits::{
+    Charge, Command, LockCommand, Outcome, Owner, Policy, PolicyId, ReservationCommand, ReservationId,
+};
+use quorate_model::Model;
+
+pub const DOMAIN: &str = "options";
+
+#[derive(Default)]
+pub struct ModelCheck {
+    model: Model,
+    /// The policies that the domain has or had, and its reservations and leases.
+    policies: BTreeSet<PolicyId>,
+    reservations: BTreeSet<ReservationId>,
+}
+
+impl ModelCheck {
+    pub fn advance(&mut self, now: u64) {
+        self.model.advance(now);
+    }
+
+    pub fn set_policies(&mut self, all: &BTreeMap<PolicyId, (Owner, Policy)>) {
+        let own = all.iter().filter(|(_, (_, policy))| policy.domain == DOMAIN);
+        self.policies.extend(own.clone().map(|(id, _)| *id));
+        self.model.set_policies(own.map(|(id, (_, policy))| (*id, policy.clone())).collect());
+    }
+
+    pub fn has_lease(&self, id: ReservationId) -> bool {
+        self.reservations.contains(&id)
+    }
+
+    /// Checks a command, unless it belongs to another domain. Only in this one do requests match no policy.
+    pub fn apply(&mut self, command: &Command, outcome: &Outcome) -> Option<Result<(), String>> {
+        let is_own = |charges: &[Charge]| charges.first().is_none_or(|charge| self.policies.contains(&charge.policy));
+        let (is_own, made) = match command {
+            Command::Decide { charges, .. } | Command::Reset { charges, .. } => (is_own(charges), None),
+            Command::Reservation(ReservationCommand::Attempt(attempt)) => {
+                (is_own(&attempt.charges), attempt.reserve.map(|reserve| reserve.reservation))
+            }
+            Command::Reservation(ReservationCommand::Lease(lease)) => (is_own(&lease.charges), Some(lease.reservation)),
+            Command::Reservation(
+                ReservationCommand::Settle { reservation, .. }
+                | ReservationCommand::Renew { reservation, .. }
+                | ReservationCommand::GiveUp { reservation, .. }
+                | ReservationCommand::ReturnLease { reservation, .. }
+                | ReservationCommand::Release(reservation)
+                | ReservationCommand::Find(reservation),
+            ) => (self.reservations.contains(reservation), None),
+            Command::Lock(LockCommand::RenewOwner { domain, .. }) => (**domain == *DOMAIN, None),
+            Command::Lock(_) | Command::ChangePolicies(_) | Command::Staging(_) | Command::ClientName(_) => {
+                (false, None)
+            }
+        };
+        (is_own && *outcome != Outcome::Rematch).then(|| {
+            self.reservations.extend(made);
+            self.model.apply(command, outcome).map_err(|violation| violation.to_string())
+        })
+    }
+}
