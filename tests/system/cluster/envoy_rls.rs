@@ -259,55 +259,65 @@ async fn invalid_gateway_config_is_an_error_invalid_client_input_is_denied() {
     let cluster = ClusterBuilder::new(1).start().await;
     put_policies(&cluster, &[hourly_policy("p", "", 100)]).await;
     let mut envoy = connection(cluster.node(0)).await;
-    let many = |count, descriptor: Descriptor| request_of(&vec![descriptor; count]);
-    let long = "v".repeat(257);
-    for (request, words) in [
-        (RateLimitRequest { domain: String::new(), ..request_of(&[client("a")]) }, "domain: is empty"),
-        (request_of(&[]), "descriptors: has 0 entries"),
-        (many(17, client("a")), "descriptors: has 17 entries"),
-        (request_of(&[Descriptor::default()]), "descriptors[0]: has 0 entries"),
-        (request_of(&[Descriptor::of(&[("", "v")])]), "descriptors[0][0].key: is empty"),
-        (request_of(&[Descriptor::of(&[(&long, "v")])]), "descriptors[0][0].key: has 257 bytes"),
-    ] {
-        // gRPC percent-encodes error messages.
-        let error = envoy.try_should_rate_limit(&request).await.unwrap_err().replace("%20", " ");
-        assert!(error.starts_with(&format!("status 3: {words}")), "{error}");
-    }
-    let big = "v".repeat(60 << 10);
-    for request in [
-        request_of(&[client("a"), client(&long)]),
-        many(16, client(&big)),
-        request_of(&[client("a").hits(u64::MAX)]),
-        request_of(&[client("a").hits(1_000_000_001)]),
-        RateLimitRequest { hits_addend: u32::MAX, ..request_of(&[client("a")]) },
+    let without_domain = RateLimitRequest { domain: String::new(), ..request_of(&[client("a")]) };
+    // gRPC percent-encodes error messages.
+    let error = envoy.try_should_rate_limit(&without_domain).await.unwrap_err().replace("%20", " ");
+    assert!(error.starts_with("status 3: domain: is empty"), "{error}");
+    let big = client(&"v".repeat(60 << 10));
+    for (request, statuses) in [
+        (request_of(&[client("a").hits(u64::MAX)]), 1),
+        (request_of(&[client("a").hits(1_000_000_001)]), 1),
+        (RateLimitRequest { hits_addend: u32::MAX, ..request_of(&[client("a")]) }, 1),
+        // Messages that are not read: too long, and with too many fields.
+        (request_of(&vec![big; 70]), 0),
+        (request_of(&vec![client("a"); 8200]), 0),
     ] {
         let response = envoy.should_rate_limit(&request).await;
-        assert_eq!(
-            (response.overall_code, response.codes()),
-            (OVER_LIMIT, vec![OVER_LIMIT; request.descriptors.len()])
-        );
+        assert_eq!((response.overall_code, response.codes()), (OVER_LIMIT, vec![OVER_LIMIT; statuses]));
         assert_eq!(response.headers()["x-ratelimit-decision"], "refused");
     }
     assert_eq!(remaining(cluster.node(0), "a").await, 100, "a refused request charges nothing");
-    // A header need not be UTF-8. An error would let such requests bypass the limit, because Envoy admits a request on
-    // errors.
-    let mut message = request_of(&[client("no-text")]).encode_to_vec();
-    let at = message.windows(7).position(|bytes| bytes == b"no-text").unwrap();
-    message[at] = 0xff;
-    let response = envoy.call(SHOULD_RATE_LIMIT, &[], &message).await.unwrap();
-    assert_eq!(response.status, 0, "{response:?}");
-    let response = RateLimitResponse::decode(response.body).unwrap();
-    assert_eq!((response.overall_code, response.headers()["x-ratelimit-decision"]), (OVER_LIMIT, "refused"));
-    // Invalid bytes, a message that is too long, and an unknown method.
-    let huge = many(16, client(&"v".repeat(100 << 10))).encode_to_vec();
+    // Invalid bytes, and unknown methods.
     for (path, message, status) in [
         (SHOULD_RATE_LIMIT, &[0xff; 9][..], 13),
-        (SHOULD_RATE_LIMIT, &huge, 11),
         ("/envoy.service.ratelimit.v3.RateLimitService/Other", b"", 12),
         ("/envoy.service.ratelimit.v2.RateLimitService/ShouldRateLimit", b"", 12),
     ] {
         assert_eq!(envoy.call(path, &[], message).await.unwrap().status, status, "{path}");
     }
+}
+
+/// Envoy admits a request after an error, so an error would let its client bypass all limits.
+#[tokio::test(flavor = "multi_thread")]
+async fn empty_long_binary_and_numerous_descriptors_are_decided_by_quota() {
+    let cluster = ClusterBuilder::new(1).start().await;
+    put_policies(&cluster, &[hourly_policy("p", "p-", 2)]).await;
+    let mut envoy = connection(cluster.node(0)).await;
+    let (long, others) = ("v".repeat(60 << 10), |count| vec![Descriptor::of(&[("other", "x")]); count]);
+    let wide: Vec<_> = std::iter::repeat_n(("other", "x"), 300).chain([("client_id", "p-wide")]).collect();
+    for (before, last) in [
+        (vec![Descriptor::default()], client("p-empty")),
+        (vec![Descriptor::of(&[("", "v"), (&long, "v")])], client("p-keys")),
+        (vec![Descriptor::of(&[("path", &long)]); 60], client("p-paths")),
+        (others(8000), client("p-many")),
+        (vec![], Descriptor::of(&wide)),
+        (vec![], client(&format!("p-{long}1"))),
+        (vec![], client(&format!("p-{long}2"))),
+        (vec![], client("p-binary?")),
+    ] {
+        let mut message = request_of(&[before.clone(), vec![last]].concat()).encode_to_vec();
+        if let Some(at) = message.windows(7).position(|bytes| bytes == b"binary?") {
+            message[at + 6] = 0xff;
+        }
+        for code in [OK, OK, OVER_LIMIT] {
+            let response = envoy.call(SHOULD_RATE_LIMIT, &[("grpc-timeout", "3S")], &message).await.unwrap();
+            let response = RateLimitResponse::decode(response.body).unwrap();
+            assert_eq!(response.codes(), [vec![OK; before.len()], vec![code]].concat());
+            assert_eq!(response.headers()["x-ratelimit-decision"], if code == OK { "admit" } else { "deny" });
+        }
+    }
+    let response = envoy.should_rate_limit(&request_of(&[])).await;
+    assert_eq!((response.overall_code, response.codes()), (OK, vec![]));
 }
 
 #[tokio::test(flavor = "multi_thread")]

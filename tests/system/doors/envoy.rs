@@ -71,12 +71,48 @@ async fn rate_limit_service_fills_envoys_own_headers_and_adds_ours() {
     let denied = client.get("/hello").await.unwrap();
     assert_eq!((decision(&denied), x_ratelimit(&denied)[1]), ((429, "deny"), "0"));
     assert!(denied.header("retry-after").parse::<u64>().unwrap() > 3500);
-    // A header that is too long to be counted does not bypass the limit.
-    let long = "x".repeat(300);
-    assert_eq!(decision(&envoy.client(&long).get("/").await.unwrap()), (429, "refused"));
-    // Neither does one that is not UTF-8.
-    let mut client = Client::new(envoy.address).header("x-client-id", b"\xff");
-    assert_eq!(decision(&client.get("/").await.unwrap()), (429, "refused"));
+    // A header that is long or not UTF-8 does not bypass the limit.
+    for mut client in [envoy.client(&"x".repeat(300)), Client::new(envoy.address).header("x-client-id", b"\xff")] {
+        for expected in [(200, "admit"), (200, "admit"), (429, "deny")] {
+            assert_eq!(decision(&client.get("/").await.unwrap()), expected);
+        }
+    }
+}
+
+/// With Envoy's defaults, an error of the service admits the request.
+#[tokio::test(flavor = "multi_thread")]
+async fn absent_optional_headers_8_kb_paths_and_300_descriptors_are_decided_by_quota() {
+    const ACTION: &str = "- request_headers: {header_name: x-client-id, descriptor_key: client_id}";
+    let cluster = ClusterBuilder::new(1).start().await;
+    put_edge_policy(&cluster, 2).await;
+    let mut paths = policy("paths", "", &json!([limit("FixedWindow", 3, "1h")]));
+    paths["spec"]["domain"] = json!("edge");
+    paths["spec"]["match"] = json!([{"key": "path", "prefix": "/long/"}]);
+    paths["spec"]["countBy"] = json!(["path"]);
+    cluster.node(0).admin_client().put_policy(&paths).await.unwrap();
+    let more = [
+        "request_headers: {header_name: x-plan, descriptor_key: plan, skip_if_absent: true}".to_owned(),
+        r#"request_headers: {header_name: ":path", descriptor_key: path}"#.to_owned(),
+    ];
+    let rules = (0..297).map(|rule| format!("generic_key: {{descriptor_value: rule-{rule}}}"));
+    let more: Vec<_> =
+        more.into_iter().chain(rules).map(|action| format!("\n{:18}- actions: [{{{action}}}]", "")).collect();
+    let actions = format!("{ACTION}{}", more.concat());
+    let changes = [(ACTION, actions.as_str()), ("failure_mode_deny: true", "failure_mode_deny: false")];
+    let backend = Backend::start(&cluster).await;
+    let envoy = Gateway::envoy(&cluster, 0, RATE_LIMIT_SERVICE, &backend, &[cluster.node(0).grpc()], &changes).await;
+    let long = |end: &str| format!("/long/{}{end}", "x".repeat(8 << 10));
+    let (admit, deny) = ((200, "admit"), (429, "deny"));
+    for (client, path, expected) in [
+        ("a", long("1"), admit),
+        ("a", long("1"), admit),
+        ("a", "/".to_owned(), deny),
+        ("b", long("1"), admit),
+        ("b", long("1"), deny),
+        ("b", long("2"), admit),
+    ] {
+        assert_eq!(decision(&envoy.client(client).get(&path).await.unwrap()), expected, "{client}");
+    }
 }
 
 /// The recipe for costs that the response reports.

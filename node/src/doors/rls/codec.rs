@@ -2,14 +2,21 @@
 
 use std::marker::PhantomData;
 
+use bytes::Buf as _;
 use prost::Message;
-use tonic::codec::BufferSettings;
+use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
+use tonic::Status;
+use tonic::codec::{BufferSettings, DecodeBuf, Decoder};
 use tonic_prost::{ProstDecoder, ProstEncoder};
 
 /// Enough for the usual message. A buffer grows for a larger one.
 const BUFFER_BYTES: usize = 512;
 /// tonic's default. It only matters for streams.
 const YIELD_BYTES: usize = 32 << 10;
+/// The most fields in a request and its descriptors. One of 2 bytes takes 80 in memory, so the length alone is no bound.
+const FIELDS_MAX: usize = 16_384;
+/// The number of `descriptors` in a request.
+const DESCRIPTORS_TAG: u32 = 2;
 
 #[derive(Default)]
 pub(super) struct Codec<Sent, Received>(PhantomData<(Sent, Received)>);
@@ -18,13 +25,55 @@ impl<Sent: Message + 'static, Received: Message + Default + 'static> tonic::code
     type Encode = Sent;
     type Decode = Received;
     type Encoder = ProstEncoder<Sent>;
-    type Decoder = ProstDecoder<Received>;
+    type Decoder = BoundedDecoder<Received>;
 
     fn encoder(&mut self) -> Self::Encoder {
         ProstEncoder::new(BufferSettings::new(BUFFER_BYTES, YIELD_BYTES))
     }
 
     fn decoder(&mut self) -> Self::Decoder {
-        ProstDecoder::new(BufferSettings::new(BUFFER_BYTES, YIELD_BYTES))
+        BoundedDecoder(ProstDecoder::new(BufferSettings::new(BUFFER_BYTES, YIELD_BYTES)))
     }
+}
+
+pub(super) struct BoundedDecoder<Received>(ProstDecoder<Received>);
+
+impl<Received: Message + Default> Decoder for BoundedDecoder<Received> {
+    type Item = Received;
+    type Error = Status;
+
+    fn decode(&mut self, message: &mut DecodeBuf<'_>) -> Result<Option<Received>, Status> {
+        if message.remaining() > 2 * FIELDS_MAX && count_fields(message.chunk(), 1) > FIELDS_MAX {
+            return Err(Status::out_of_range(format!(
+                "the request has more than {FIELDS_MAX} descriptors and entries"
+            )));
+        }
+        self.0.decode(message)
+    }
+
+    fn buffer_settings(&self) -> BufferSettings {
+        self.0.buffer_settings()
+    }
+}
+
+/// Counts the fields of a message, and those of its descriptors down to `depth`. Stops where it is invalid.
+pub(super) fn count_fields(mut message: &[u8], depth: u32) -> usize {
+    let mut count = 0;
+    while count <= FIELDS_MAX
+        && !message.is_empty()
+        && let Ok((tag, kind)) = decode_key(&mut message)
+    {
+        let mut content = message;
+        if skip_field(kind, tag, &mut message, DecodeContext::default()).is_err() {
+            break;
+        }
+        count += 1;
+        if depth > 0
+            && (tag, kind) == (DESCRIPTORS_TAG, WireType::LengthDelimited)
+            && decode_varint(&mut content).is_ok()
+        {
+            count += count_fields(&content[..content.len() - message.len()], depth - 1);
+        }
+    }
+    count
 }

@@ -21,7 +21,7 @@ use tonic::{Request, Response, Status, async_trait};
 use super::access::{Access, Origin, Sender};
 use super::caller::Caller;
 use super::http::DECISION_DEADLINE;
-use super::request_bounds::{DESCRIPTORS_MAX, check_bounds};
+use super::request_bounds::check_domain;
 use crate::admission::UnavailableReason;
 use crate::metrics::Metrics;
 use crate::node::Node;
@@ -48,9 +48,9 @@ pub const DEADLINE_DEFAULT: Duration = Duration::from_millis(15);
 /// would be lost.
 const RESPONSE_TIME_MAX: Duration = Duration::from_millis(50);
 const GRPC_TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
-/// The maximum size of a request, in bytes. Values are often headers, of which Envoy accepts 60 KiB, and each
-/// descriptor may contain one. Requests up to this size get a decision instead of an error.
-const MESSAGE_BYTES_MAX: usize = 1024 * 1024;
+/// The maximum size of a request, in bytes. Values are often headers, and each of hundreds of descriptors may contain one. A
+/// larger request is denied.
+const MESSAGE_BYTES_MAX: usize = 4 << 20;
 const SHOULD_RATE_LIMIT: &str = "/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit";
 
 /// The rate limit service. It is called without a router, which would take longer than the decision.
@@ -84,9 +84,11 @@ impl RateLimits {
                 Err(status) => return Either::Left(ok(status.into_http())),
             }
         }
-        let request = request.map(|body| body.map_err(|error| status::of_body(&*error)));
+        let request = request.map(|body| body.map_err(|error| status::of_decision_body(&*error)));
         // The server is always ready.
-        Either::Right(self.server.clone().call(request).map_ok(|response| response.map(Body::new)))
+        Either::Right(
+            self.server.clone().call(request).map_ok(|response| response::deny_if_too_large(response.map(Body::new))),
+        )
     }
 }
 
@@ -101,19 +103,12 @@ impl RateLimitService for RateLimiter {
         if let Some(sender) = asked.extensions().get::<Sender>() {
             sender.check_domain(&asked.get_ref().domain).map_err(|denied| status::of_denied(&denied))?;
         }
-        let asked = asked.into_inner();
-        let descriptors = asked.descriptors.len();
-        let refused = || Response::new(response::refused(descriptors.min(DESCRIPTORS_MAX)));
-        let request = match request::read(asked) {
-            Ok(request) => request,
-            Err(why) => {
-                tracing::debug!("refused a request from Envoy: {why}");
-                return Ok(refused());
-            }
-        };
-        if let Err(why) = check_bounds(&request) {
-            tracing::debug!("refused a request from Envoy: {why}");
-            return if request::is_too_big(&request) { Ok(refused()) } else { Err(Status::invalid_argument(why)) };
+        let request = request::read(asked.into_inner());
+        check_domain(&request.domain).map_err(Status::invalid_argument)?;
+        let descriptors = request.descriptors.len();
+        let refused = || Response::new(response::refused(descriptors));
+        if request::has_too_many_hits(&request) {
+            return Ok(refused());
         }
         match self.callers.decide(&request, deadline).await {
             Ok(verdict) => Ok(Response::new(response::decided(&verdict, descriptors))),
@@ -131,12 +126,13 @@ impl RateLimitService for RateLimiter {
 #[cfg(feature = "testing")]
 pub(crate) fn parse_message(bytes: &[u8]) {
     use prost::Message as _;
+    codec::count_fields(bytes, 1);
     let Ok(asked) = RateLimitRequest::decode(bytes) else { return };
     let again = RateLimitRequest::decode(asked.encode_to_vec().as_slice());
     assert!(again.is_ok_and(|again| again == asked), "it changed in a round trip");
-    let Ok(request) = request::read(asked) else { return };
-    let is_good = check_bounds(&request).is_ok();
-    assert!(!(is_good && request::is_too_big(&request)), "a request that is too big is out of bounds");
+    let request = request::read(asked);
+    let mut values = request.descriptors.iter().flat_map(|descriptor| &descriptor.entries);
+    assert!(values.all(|(_, value)| value.len() < 300), "values are bounded");
 }
 
 /// Parses a `grpc-timeout` as the service does, for the fuzzer.

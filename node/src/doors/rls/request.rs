@@ -1,6 +1,5 @@
 //! Converts Envoy's messages to requests.
 
-use std::string::FromUtf8Error;
 use std::time::Duration;
 
 use quorate_limits::{Descriptor, GivenLimit, Request};
@@ -10,26 +9,23 @@ use super::messages::envoy::extensions::common::ratelimit::v3::rate_limit_descri
 use super::messages::envoy::service::ratelimit::v3::RateLimitRequest;
 use super::messages::envoy::service::ratelimit::v3::rate_limit_response::rate_limit::Unit as ResponseUnit;
 use super::messages::envoy::r#type::v3::RateLimitUnit;
-use crate::doors::request_bounds::{ENTRY_BYTES_MAX, HITS_MAX};
+use crate::doors::request_bounds::{HITS_MAX, gateway_value};
 
-/// Converts a message to a request, unless a value is not UTF-8. Does not check its size.
-pub(super) fn read(asked: RateLimitRequest) -> Result<Request, FromUtf8Error> {
+/// Converts a message to a request. An empty descriptor matches no policy, and keeps its place among the others.
+pub(super) fn read(asked: RateLimitRequest) -> Request {
     let hits = i64::from(asked.hits_addend.max(1));
-    let descriptors: Result<Vec<_>, FromUtf8Error> =
-        asked.descriptors.into_iter().map(|asked| descriptor(asked, hits)).collect();
-    Ok(Request { domain: asked.domain, descriptors: descriptors?, hits })
+    let descriptors = asked.descriptors.into_iter().map(|asked| descriptor(asked, hits)).collect();
+    Request { domain: asked.domain, descriptors, hits }
 }
 
-fn descriptor(asked: RateLimitDescriptor, hits: i64) -> Result<Descriptor, FromUtf8Error> {
+fn descriptor(asked: RateLimitDescriptor, hits: i64) -> Descriptor {
     // A number beyond the range of `i64` is still refused as too large.
     let own = asked.hits_addend.map(|own| i64::try_from(own).unwrap_or(i64::MAX));
-    let entries: Result<Vec<_>, FromUtf8Error> =
-        asked.entries.into_iter().map(|entry| Ok((entry.key, String::from_utf8(entry.value)?))).collect();
-    Ok(Descriptor {
-        entries: entries?,
+    Descriptor {
+        entries: asked.entries.into_iter().map(|entry| (entry.key, gateway_value(entry.value))).collect(),
         hits: if asked.is_negative_hits { Some(-own.unwrap_or(hits)) } else { own },
         limit: asked.limit.and_then(given),
-    })
+    }
 }
 
 /// The limit that a request contains, unless its unit is unknown.
@@ -59,14 +55,10 @@ pub(super) fn unit(window: Duration) -> ResponseUnit {
     UNITS.iter().find(|(.., length)| *length == window).map_or(ResponseUnit::Unknown, |(_, unit, _)| *unit)
 }
 
-/// Whether the request exceeds a bound that a client of Envoy can influence: that of values, which are often headers,
-/// or that of hits, which may be a number of bytes.
-pub(super) fn is_too_big(request: &Request) -> bool {
-    let is_big = |descriptor: &Descriptor| {
-        descriptor.hits.is_some_and(|hits| hits.abs() > HITS_MAX)
-            || descriptor.entries.iter().any(|(_, value)| value.len() > ENTRY_BYTES_MAX)
-    };
-    request.hits > HITS_MAX || request.descriptors.iter().any(is_big)
+/// Whether a request has more hits than can be counted. A client of Envoy can influence them, if they are a number of bytes.
+pub(super) fn has_too_many_hits(request: &Request) -> bool {
+    let mut own = request.descriptors.iter().filter_map(|descriptor| descriptor.hits);
+    request.hits > HITS_MAX || own.any(|hits| hits.abs() > HITS_MAX)
 }
 
 #[cfg(test)]
@@ -74,14 +66,14 @@ mod tests {
     use super::*;
 
     fn asked(descriptor: RateLimitDescriptor) -> Request {
-        read(RateLimitRequest { domain: "d".to_owned(), descriptors: vec![descriptor], hits_addend: 7 }).unwrap()
+        read(RateLimitRequest { domain: "d".to_owned(), descriptors: vec![descriptor], hits_addend: 7 })
     }
 
     #[test]
     fn request_without_hits_counts_as_one() {
         for (given, hits) in [(0, 1), (1, 1), (5, 5), (u32::MAX, i64::from(u32::MAX))] {
             let asked = RateLimitRequest { hits_addend: given, ..RateLimitRequest::default() };
-            assert_eq!(read(asked).unwrap().hits, hits);
+            assert_eq!(read(asked).hits, hits);
         }
     }
 

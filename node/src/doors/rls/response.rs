@@ -1,8 +1,14 @@
 //! Renders the responses to Envoy.
 
-use axum::http::HeaderName;
+use axum::body::{Body, Bytes};
+use axum::http::header::CONTENT_TYPE;
+use axum::http::{HeaderMap, HeaderName, Response};
+use axum::response::IntoResponse as _;
+use http_body_util::{BodyExt as _, Full};
+use prost::Message as _;
 use prost_types::Duration;
 use quorate_limits::{OnUnavailable, SmallVec};
+use tonic::Status;
 
 use super::messages::envoy::config::core::v3::HeaderValue;
 use super::messages::envoy::service::ratelimit::v3::RateLimitResponse;
@@ -10,6 +16,8 @@ use super::messages::envoy::service::ratelimit::v3::rate_limit_response::{Code, 
 use super::request;
 use crate::admission::{LimitReport, Unavailable, Verdict};
 use crate::doors::headers::{self, whole_seconds};
+
+const OUT_OF_RANGE: &str = "11";
 
 /// The response with a decision. The status of each descriptor reports its tightest limit, and leaves out policies in
 /// shadow mode.
@@ -43,6 +51,18 @@ pub(super) fn undecided(unavailable: &Unavailable, descriptors: usize) -> RateLi
 /// Denies a request that is too large to be counted.
 pub(super) fn refused(descriptors: usize) -> RateLimitResponse {
     all(Code::OverLimit, headers::REFUSED, descriptors)
+}
+
+/// Replaces the error for a message that was too large to be read. Envoy would let the request pass after an error.
+pub(super) fn deny_if_too_large(response: Response<Body>) -> Response<Body> {
+    if response.headers().get(Status::GRPC_STATUS).is_none_or(|status| status != OUT_OF_RANGE) {
+        return response;
+    }
+    let message = refused(0).encode_to_vec();
+    let frame = [&[0][..], &u32::try_from(message.len()).unwrap_or_default().to_be_bytes(), &message].concat();
+    let trailers = HeaderMap::from_iter([(Status::GRPC_STATUS, 0.into())]);
+    let body = Full::new(Bytes::from(frame)).with_trailers(std::future::ready(Some(Ok(trailers))));
+    ([(CONTENT_TYPE, "application/grpc")], Body::new(body)).into_response()
 }
 
 fn all(code: Code, decision: &'static str, descriptors: usize) -> RateLimitResponse {

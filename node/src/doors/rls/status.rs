@@ -32,6 +32,15 @@ pub(super) fn of_body(error: &(dyn Error + 'static)) -> Status {
     }
 }
 
+/// Clients of Envoy can fill the memory for bodies with long headers. That is answered like a message that is too large.
+pub(super) fn of_decision_body(error: &(dyn Error + 'static)) -> Status {
+    if given_up(error) == Some(io::ErrorKind::ResourceBusy) {
+        Status::out_of_range(error.to_string())
+    } else {
+        of_body(error)
+    }
+}
+
 /// Whether a response has the status UNAUTHENTICATED.
 pub fn is_unauthenticated<B>(response: &Response<B>) -> bool {
     response.headers().get(Status::GRPC_STATUS).is_some_and(|status| status == "16")
