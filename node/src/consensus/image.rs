@@ -14,7 +14,7 @@ use super::convert::membership_to_raft;
 use super::types::{RaftLogId, SnapshotMeta, StoredMembership};
 use super::view::Membership;
 use crate::peers::{decode, encode};
-use crate::platform::Platform;
+use crate::platform::{Platform, long_work};
 use crate::storage::{Image, LogId, invalid, is_full};
 
 /// The first byte of an image.
@@ -88,10 +88,10 @@ pub async fn read_state(image: &Arc<dyn Image>, mut offset: u64, piece_bytes: us
     let mut decoder = Decoder::default();
     while offset < image.length() {
         let piece = read_piece(image, offset, piece_bytes).await?;
-        decoder.push(&piece).map_err(damaged)?;
+        long_work(|| decoder.push(&piece)).map_err(damaged)?;
         offset += piece.len() as u64;
     }
-    decoder.finish().map_err(damaged)
+    long_work(|| decoder.finish()).map_err(damaged)
 }
 
 /// Reads the whole image and compares its checksum, because data on a disk can be corrupted.
