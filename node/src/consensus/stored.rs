@@ -1,5 +1,6 @@
 //! Decodes the snapshots and log entries that consensus has stored, for people who inspect the disk of a stopped node.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
@@ -19,7 +20,8 @@ const PIECE_BYTES: usize = 1 << 20;
 pub enum StoredEntry {
     /// A new leader writes one.
     Blank,
-    Membership,
+    /// The names of the members, by their ids.
+    Membership(BTreeMap<u64, String>),
     Batch(Batch),
 }
 
@@ -30,7 +32,9 @@ pub enum StoredEntry {
 pub fn decode_entry(payload: &Bytes) -> io::Result<StoredEntry> {
     Ok(match decode_payload(payload)? {
         EntryPayload::Blank => StoredEntry::Blank,
-        EntryPayload::Membership(_) => StoredEntry::Membership,
+        EntryPayload::Membership(membership) => {
+            StoredEntry::Membership(membership.nodes().map(|(id, member)| (*id, member.name.clone())).collect())
+        }
         EntryPayload::Normal(Proposal(bytes)) => {
             StoredEntry::Batch(Batch::decode(&bytes).map_err(|error| invalid(format!("log entry: {error}")))?)
         }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use hyper::Method;
 use quorate_harness::client::{Client, Outcome, limit, policy};
-use quorate_harness::cluster::{Cluster, ClusterBuilder, Node, TIMEOUT, eventually, figure, pause};
+use quorate_harness::cluster::{Cluster, ClusterBuilder, Node, TIMEOUT, eventually, figure, pause, run_command};
 use quorate_harness::load::{Load, RunningLoad};
 use serde_json::{Value, json};
 
@@ -85,6 +85,29 @@ async fn start_loads(cluster: &Cluster) -> Vec<(&'static str, RunningLoad)> {
         (algorithm, Load { connections: 8, ..load }.start())
     };
     ALGORITHMS.map(start).into()
+}
+
+/// Stops the nodes, and checks that their snapshots and logs lead to the same state.
+async fn assert_equal_states(cluster: &Cluster) {
+    let index = cluster.node(0).client().stats().await.unwrap()["applied_index"].parse::<u64>().unwrap();
+    for node in cluster.nodes() {
+        eventually(TIMEOUT, "the node has caught up", async || match node.client().stats().await? {
+            stats if stats["applied_index"].parse::<u64>().unwrap() >= index => Ok(()),
+            stats => Err(format!("{stats:?}")),
+        })
+        .await;
+    }
+    cluster.nodes().iter().for_each(Node::kill);
+    let hash = |node: &Node, index: u64| {
+        let (is_read, text) =
+            run_command(&["inspect", node.data_dir().to_str().unwrap(), "--hash-at", &index.to_string()]);
+        assert!(is_read, "{text}");
+        text
+    };
+    let hashes: Vec<_> = cluster.nodes().iter().map(|node| hash(node, index)).collect();
+    assert!(hashes.iter().all(|other| *other == hashes[0]), "{hashes:?}");
+    assert_ne!(hash(cluster.node(0), index - 1), hashes[0]);
+    figure(&format!("upgraded: all nodes have the state {} after entry {index}", hashes[0].trim()));
 }
 
 /// Stops the loads, and checks on every node that each admitted hit was charged once.
@@ -197,7 +220,8 @@ async fn nodes_upgraded_one_by_one_under_load_count_every_hit_once() {
         let claims = Claims::make(node, &format!("claims-{index}")).await;
         claims.check_once(node).await;
         leased += admit_from_leases(node).await;
-        if index == 0 {
+        // The first node replays the whole log. The others continue from states that the old release has computed.
+        if index > 0 {
             write_snapshot(node).await;
         }
         upgrade(node).await;
@@ -227,6 +251,7 @@ async fn nodes_upgraded_one_by_one_under_load_count_every_hit_once() {
     let charged = used(&mut cluster.node(0).client(), "leased").await;
     assert!(charged >= leased, "{leased} hits were admitted with leases, but only {charged} are charged");
     assert_counted_once(&cluster, loads).await;
+    assert_equal_states(&cluster).await;
 }
 
 /// What needs feature level 2 is refused while a member has version 0.1.0, and works afterwards.

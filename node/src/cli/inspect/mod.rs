@@ -1,5 +1,7 @@
 //! `ratelimiter inspect DIR`: what is in the data folder of a stopped node. Changes nothing there.
 
+mod state_hash;
+
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -23,6 +25,9 @@ pub struct InspectArgs {
     /// How many of the last log entries to list; 0 for none
     #[arg(long, value_name = "NUMBER", default_value_t = 20)]
     pub entries: u64,
+    /// Prints only the hash of the state after this log entry. It is the same on all nodes of a cluster
+    #[arg(long, value_name = "INDEX", conflicts_with = "entries")]
+    pub hash_at: Option<u64>,
 }
 
 pub(super) async fn run(args: &InspectArgs) -> Result<(), Failure> {
@@ -31,6 +36,10 @@ pub(super) async fn run(args: &InspectArgs) -> Result<(), Failure> {
         OpenError::InUse(_) => Failure::Failed(format!("a node runs with {}; stop it first", dir.display())),
         error => Failure::of(error),
     })?;
+    if let Some(index) = args.hash_at {
+        println!("{:032x}", state_hash::at(dir, index).await.map_err(Failure::Failed)?);
+        return Ok(());
+    }
     let (text, errors) = report(dir, args.entries).await;
     print!("{text}");
     if errors.is_empty() { Ok(()) } else { Err(Failure::Failed(errors.join("\n"))) }
@@ -144,7 +153,7 @@ fn entry(record: &Record) -> Result<String, String> {
     let content = decode_entry(&record.payload).map_err(|error| format!("entry {}: {error}", record.id))?;
     let (kind, stamp, parts) = match &content {
         StoredEntry::Blank => ("blank", "-".to_owned(), "-".to_owned()),
-        StoredEntry::Membership => ("membership", "-".to_owned(), "-".to_owned()),
+        StoredEntry::Membership(_) => ("membership", "-".to_owned(), "-".to_owned()),
         StoredEntry::Batch(batch) => ("batch", seconds(batch.stamp), parts(batch)),
     };
     let [index, term, bytes] = [record.id.index, record.id.term, record.payload.len() as u64].map(|n| n.to_string());
@@ -289,10 +298,11 @@ last       entry 2 of term 2
     #[tokio::test]
     async fn folder_without_data_or_in_use_is_refused_with_the_remedy() {
         let folder = tempfile::tempdir().unwrap();
-        let inspect = async || match run(&InspectArgs { dir: folder.path().to_owned(), entries: 0 }).await {
-            Err(Failure::Failed(error)) => error,
-            other => panic!("{other:?}"),
-        };
+        let inspect =
+            async || match run(&InspectArgs { dir: folder.path().to_owned(), entries: 0, hash_at: None }).await {
+                Err(Failure::Failed(error)) => error,
+                other => panic!("{other:?}"),
+            };
         assert!(inspect().await.contains("give the data folder of one node, such as ./data/node-1"));
         assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0, "nothing was created");
         let _running = Disk::open(folder.path()).unwrap();
