@@ -6,6 +6,7 @@
 //! voters without a reachable quorum.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Deref;
 use std::time::Duration;
 
 use crate::observation::{Candidate, Member, Observation};
@@ -54,6 +55,7 @@ struct Removal<'a> {
 }
 
 pub fn plan(seen: &Observation) -> Plan {
+    let seen = Planner(seen);
     if seen.joint {
         return Plan { change: Some(Change::FinishJoint { retain: seen.is_demotion() }), waits: Vec::new() };
     }
@@ -68,7 +70,17 @@ pub fn plan(seen: &Observation) -> Plan {
     Plan { change, waits: distinct }
 }
 
-impl Observation {
+struct Planner<'a>(&'a Observation);
+
+impl Deref for Planner<'_> {
+    type Target = Observation;
+
+    fn deref(&self) -> &Observation {
+        self.0
+    }
+}
+
+impl Planner<'_> {
     fn next_change(&self, waits: &mut Vec<WaitReason>) -> Option<Change> {
         let mut removals = self.replacements(waits);
         removals.extend(self.decommissions(waits));

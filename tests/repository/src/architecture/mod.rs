@@ -1,14 +1,17 @@
-//! Compares the `use` lines of a crate with the layers that ARCHITECTURE.md defines for it.
+//! Compares the imports, paths and methods of a crate with the layers that ARCHITECTURE.md defines for it.
 //!
 //! A module may use only modules of lower layers, and the modules within a folder must not form a cycle. Paths to a
 //! module's own parents and children do not count: `super::` is how the parts of one module share its types.
+//!
+//! A type gets its methods only within its own top-level module. So a call of a method never goes to another layer than
+//! that of the type. Within that module, a call on `self` uses the file that defines the method.
 
 mod source;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use source::{Name, uses};
+use source::{Name, implementations, uses};
 
 /// The layers of a crate from top to bottom, each with the names of its top-level modules.
 pub type Layers = Vec<BTreeSet<String>>;
@@ -28,6 +31,11 @@ pub fn violations(src: &Path, layers: &Layers) -> Vec<String> {
     let mut found = unlisted(&uses, layers);
     found.extend(upward(&uses, layers));
     found.extend(cycles(&uses));
+    let strays = implementations(src).into_iter().filter(|(module, (home, _))| module.first() != home.first());
+    found
+        .extend(strays.map(|(module, (home, name))| {
+            format!("{} adds methods to {name} of {}", module.join("/"), home.join("/"))
+        }));
     found
 }
 

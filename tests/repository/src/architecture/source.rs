@@ -5,8 +5,8 @@ use std::fs;
 use std::path::Path;
 
 use quote::ToTokens as _;
-use syn::visit::{Visit, visit_item, visit_path};
-use syn::{Attribute, Item, ItemUse, UseTree, Visibility};
+use syn::visit::{Visit, visit_expr_method_call, visit_item, visit_item_impl, visit_path};
+use syn::{Attribute, Expr, ExprMethodCall, ImplItem, Item, ItemImpl, ItemUse, Type, UseTree, Visibility};
 
 /// The path of a module within its crate. The crate's root is empty.
 pub type Name = Vec<String>;
@@ -18,19 +18,64 @@ struct Module {
     imports: Vec<(String, Name, bool)>,
     /// The paths in all other code.
     paths: BTreeSet<Name>,
+    /// The methods that it gives to each type apart from traits, and those that it calls on `self` or `Self`.
+    methods: BTreeSet<(Name, String)>,
+    calls: BTreeSet<(Name, String)>,
+    /// The type whose `impl` block is being visited.
+    implementing: Option<Name>,
+}
+
+/// The module that defines a type, and the type's name.
+type TypeName = (Name, String);
+
+impl Module {
+    /// The type of this crate that a path means in this module, which is named `at`.
+    fn type_of(&self, modules: &BTreeMap<Name, Module>, at: &Name, path: &Name) -> Option<TypeName> {
+        let import =
+            self.imports.iter().find(|(known, ..)| path == std::slice::from_ref(known)).map(|(_, path, _)| path);
+        let home = if import.is_none() && path.len() == 1 {
+            at.clone()
+        } else {
+            defined_in(modules, at, import.unwrap_or(path))?
+        };
+        Some((home, import.unwrap_or(path).last()?.clone()))
+    }
+}
+
+/// The modules that give methods to a type, each with that type.
+pub fn implementations(src: &Path) -> BTreeSet<(Name, TypeName)> {
+    let mut modules = BTreeMap::new();
+    load(src, &Vec::new(), &mut modules);
+    definitions(&modules).into_iter().map(|((of, _), module)| (module, of)).collect()
+}
+
+/// The module that defines each method of each type.
+fn definitions(modules: &BTreeMap<Name, Module>) -> BTreeMap<(TypeName, String), Name> {
+    let methods =
+        modules.iter().flat_map(|(name, module)| module.methods.iter().map(move |method| (name, module, method)));
+    methods
+        .filter_map(|(name, module, (path, method))| {
+            Some(((module.type_of(modules, name, path)?, method.clone()), name.clone()))
+        })
+        .collect()
 }
 
 /// For each module, the modules of the same crate that it uses, each with the path that shows it.
 pub fn uses(src: &Path) -> BTreeMap<Name, BTreeMap<Name, String>> {
     let mut modules = BTreeMap::new();
     load(src, &Vec::new(), &mut modules);
+    let definitions = definitions(&modules);
     let used = |(name, module): (&Name, &Module)| {
         let firsts: BTreeSet<&String> = module.paths.iter().filter_map(|path| path.first()).collect();
         // An export alone uses nothing: a module that imports the name uses the module in which it is defined.
         let imports = module.imports.iter().filter(|(known, _, exported)| !exported || firsts.contains(known));
         let paths = imports.map(|(_, path, _)| path).chain(module.paths.iter().filter(|path| path.len() > 1));
         let targets = paths.filter_map(|path| Some((defined_in(&modules, name, path)?, path.join("::"))));
-        (name.clone(), targets.filter(|(target, _)| !target.is_empty() && target != name).collect())
+        let called = module.calls.iter().filter_map(|(path, method)| {
+            let of = module.type_of(&modules, name, path)?;
+            Some((definitions.get(&(of.clone(), method.clone()))?.clone(), format!("{}::{method}", of.1)))
+        });
+        (name.clone(), targets.chain(called).filter(|(target, _)| !target.is_empty() && target != name).collect())
     };
     modules.iter().filter(|(name, _)| !name.is_empty()).map(used).collect()
 }
@@ -81,7 +126,30 @@ impl<'a> Visit<'a> for Module {
         flatten(&item.tree, &mut Vec::new(), &mut |known, path| self.imports.push((known, path, exported)));
     }
 
+    fn visit_item_impl(&mut self, item: &'a ItemImpl) {
+        let Type::Path(of) = &*item.self_ty else { return visit_item_impl(self, item) };
+        let of: Name = of.path.segments.iter().map(|segment| segment.ident.to_string()).collect();
+        for member in item.items.iter().filter(|_| item.trait_.is_none()) {
+            if let ImplItem::Fn(method) = member {
+                self.methods.insert((of.clone(), method.sig.ident.to_string()));
+            }
+        }
+        let outer = self.implementing.replace(of);
+        visit_item_impl(self, item);
+        self.implementing = outer;
+    }
+
+    fn visit_expr_method_call(&mut self, call: &'a ExprMethodCall) {
+        if matches!(&*call.receiver, Expr::Path(receiver) if receiver.path.is_ident("self")) {
+            self.calls.extend(self.implementing.clone().map(|of| (of, call.method.to_string())));
+        }
+        visit_expr_method_call(self, call);
+    }
+
     fn visit_path(&mut self, path: &'a syn::Path) {
+        if let Some(last) = path.segments.last().filter(|_| path.segments[0].ident == "Self") {
+            self.calls.extend(self.implementing.clone().map(|of| (of, last.ident.to_string())));
+        }
         self.paths.insert(path.segments.iter().map(|segment| segment.ident.to_string()).collect());
         visit_path(self, path);
     }

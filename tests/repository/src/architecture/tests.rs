@@ -51,3 +51,16 @@ fn modules_missing_in_the_page_or_in_the_crate_are_reported() {
         ["new is in no layer", "lower is in a layer, but does not exist"]
     );
 }
+
+#[test]
+fn methods_outside_the_layer_of_their_type_and_cycles_of_methods_are_reported() {
+    let upper = ("upper.rs", "use crate::lower::Thing; impl Thing { fn f(&self) {} }");
+    assert_eq!(found(&[upper, ("lower.rs", "pub struct Thing;")]), ["upper adds methods to Thing of lower"]);
+    let files = [
+        ("lower/mod.rs", "mod one; mod two; pub struct Thing;"),
+        ("lower/one.rs", "use super::Thing; impl Thing { fn one(&self) { self.two() } }"),
+        ("lower/two.rs", "use super::Thing; impl Thing { fn two(&self) { Self::one(self) } }"),
+        ("upper.rs", ""),
+    ];
+    assert_eq!(found(&files), ["cycle in lower/: [\"one\", \"two\"]"]);
+}
