@@ -103,7 +103,7 @@ smoke-kubernetes: build ## Test the test cluster itself: start it, cause every n
 chaos-operator: ## On the running test cluster, stop the operator before and after each of its writes
 	STOP_AT=all tests/kubernetes/scenarios stops::
 
-bench: ## Measure the performance in about 25 minutes; an estimate: RUNS=1 SECONDS=3; a part: ONLY=decisions, scrapes, peers, locks
+bench: ## Measure the performance in about 25 minutes; an estimate: RUNS=1 SECONDS=3; a part: ONLY=decisions, scrapes, neighbours, peers, locks
 	@for program in wrk:wrk $(if $(filter locks,$(or $(ONLY),locks)),etcd:etcd-server) \
 	$(if $(filter peers,$(or $(ONLY),peers)),h2load:nghttp2-client redis-server:redis-server protoc:protobuf-compiler); do \
 	command -v "$${program%:*}" >/dev/null || { echo "== installing $${program#*:}"; \

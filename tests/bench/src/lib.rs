@@ -42,6 +42,7 @@ use quorate_harness::files::{repository_path, target_folder};
 mod apply;
 mod locks;
 mod memory;
+mod neighbours;
 mod paced;
 mod peers;
 mod plot;
@@ -148,6 +149,12 @@ pub async fn times_alone(options: Options) -> Result<(), String> {
 /// Measures only the size and the cost of scrapes, and prints them.
 pub async fn scrapes_alone(options: Options) -> Result<(), String> {
     println!("\n{}", report::table(&scrapes::measure(options).await?));
+    Ok(())
+}
+
+/// Measures only the response times next to a client with expensive requests, and prints them.
+pub async fn neighbours_alone(options: Options) -> Result<(), String> {
+    println!("\n{}", report::table(&neighbours::measure(options).await?));
     Ok(())
 }
 

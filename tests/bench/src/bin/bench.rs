@@ -3,7 +3,9 @@
 use std::process::ExitCode;
 
 use clap::{Parser, ValueEnum};
-use quorate_bench::{Options, apply_alone, locks_alone, memory_alone, peers_alone, run, scrapes_alone, times_alone};
+use quorate_bench::{
+    Options, apply_alone, locks_alone, memory_alone, neighbours_alone, peers_alone, run, scrapes_alone, times_alone,
+};
 
 /// Measures three nodes of the built program and a bare server, in turns.
 ///
@@ -33,6 +35,8 @@ enum Part {
     Locks,
     /// The memory of counters; half a minute.
     Memory,
+    /// Response times next to a client with the most expensive requests.
+    Neighbours,
     /// Other rate limiters, which must be installed.
     Peers,
     /// The size and the cost of scrapes.
@@ -48,6 +52,7 @@ async fn main() -> ExitCode {
         Some(Part::Apply) => apply_alone(),
         Some(Part::Locks) => locks_alone(Options { runs, seconds }).await,
         Some(Part::Memory) => memory_alone().await,
+        Some(Part::Neighbours) => neighbours_alone(Options { runs, seconds }).await,
         Some(Part::Peers) => peers_alone(Options { runs, seconds }).await,
         Some(Part::Scrapes) => scrapes_alone(Options { runs, seconds }).await,
         Some(Part::Times) => times_alone(Options { runs, seconds }).await,
@@ -66,6 +71,7 @@ async fn main() -> ExitCode {
 async fn everything(options: Options) -> Result<(), String> {
     run(options).await?;
     scrapes_alone(options).await?;
+    neighbours_alone(options).await?;
     peers_alone(options).await?;
     locks_alone(options).await
 }
