@@ -80,6 +80,7 @@ impl ReplicatedState {
             locks,
             reserve,
             place,
+            forgoes_overdraft: false,
             counters_max,
         }
     }

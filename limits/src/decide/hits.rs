@@ -7,6 +7,7 @@ use crate::log::outcome::LimitState;
 use crate::policy::{Limit, Overdraft, PolicyId};
 use crate::tables::algorithm::{self, CounterValue, Evaluation, legacy};
 use crate::tables::policy_table::PolicyRow;
+use crate::tables::views;
 
 /// How a counter takes the hits of a request.
 #[derive(Clone, Copy)]
@@ -33,18 +34,20 @@ impl DecisionContext<'_> {
         may_repeat: bool,
         writes: &mut Writes,
     ) -> LimitState {
-        let (policy, checked) = (charge.policy, Admission::Checked(row.policy.options.overdraft));
+        let overdraft = if self.forgoes_overdraft { Overdraft::Deny } else { row.policy.options.overdraft };
+        let (policy, checked) = (charge.policy, Admission::Checked(overdraft));
         let earlier = writes.get(id).map_or(0, |write| write.hits);
-        let hits = charge.hits.saturating_add(earlier);
+        let (hits, shared, views) = (charge.hits.saturating_add(earlier), id, self.views(row, limit));
         let write = |id: CounterId, limit: &Limit, admission: Admission, writes: &mut Writes| {
+            let sharing = if id == shared { views } else { &[] };
             let value = self.counters.get(id, policy);
             let (Evaluation { charged, limit_state }, forgiven) =
-                self.evaluate(value.as_ref(), admission, limit, id, hits);
+                self.evaluate(value.as_ref(), admission, (limit, sharing), id, hits);
             let (algorithm, weight) = (limit.algorithm, value.map_or(0, |value| value.weight()));
             writes.put(Write { charged, id, policy, algorithm, hits, forgiven, weight, repeated: false }, may_repeat);
             limit_state
         };
-        let (mut state, views) = (write(id, limit, checked, writes), self.views(row, limit));
+        let mut state = write(id, limit, checked, writes);
         for view in views {
             let id = id.of_view(view);
             if view.terms() == limit.terms() {
@@ -78,12 +81,12 @@ impl DecisionContext<'_> {
         if has_views { tighter(read(id), read(id.of_view(limit))) } else { read(id) }
     }
 
-    /// Also returns the hits that are admitted but not added.
+    /// Also returns the hits that are admitted but not added. `sharing` are all views that read this counter.
     fn evaluate(
         &self,
         value: Option<&CounterValue>,
         admission: Admission,
-        limit: &Limit,
+        (limit, sharing): (&Limit, &[Limit]),
         id: CounterId,
         hits: i64,
     ) -> (Evaluation, u64) {
@@ -117,7 +120,7 @@ impl DecisionContext<'_> {
         let (charged, added) = if self.is_legacy() {
             (legacy::overdraw(value, now, limit, size), size)
         } else {
-            algorithm::overdraw(value, now, limit, size)
+            views::overdraw(value, now, (limit, sharing), size)
         };
         (written(charged), size - added)
     }

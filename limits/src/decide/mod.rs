@@ -38,6 +38,8 @@ pub(crate) struct DecisionContext<'a> {
     /// Its place in a queue for slots, if it has one: the id of its [`RequestKey`](crate::RequestKey), or else of the
     /// reservation.
     pub place: Option<u128>,
+    /// Whether it asks for no more than is left, even where a policy allows an overdraft.
+    pub forgoes_overdraft: bool,
     /// Maximum number of counters.
     pub counters_max: u64,
 }

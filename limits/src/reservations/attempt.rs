@@ -35,7 +35,8 @@ impl Ledger<'_> {
         let timeout_ns = self.timeout_ns(charges);
         let reserve = reserve.map(|reserve| Reserve { ttl_ns: reserve.ttl_ns.min(timeout_ns), ..reserve });
         let place = reserve.map(|reserve| key.map_or(reserve.reservation.0, |key| key.id));
-        let context = DecisionContext { reserve, place, ..self.state.decision_context(now) };
+        let forgoes_overdraft = *partial && charges.iter().any(|charge| charge.hits > 0) && !self.is_legacy();
+        let context = DecisionContext { reserve, place, forgoes_overdraft, ..self.state.decision_context(now) };
         let mut charges = Cow::Borrowed(charges);
         let mut outcome = context.decide_or_recall(*revision, &charges, self.writes, self.recalled);
         if let Outcome::Decided(decision) = &outcome
@@ -165,7 +166,7 @@ impl Ledger<'_> {
 }
 
 /// Charges as many hits as possible, at most `most`. All of them fit, unless the request charges a counter more than
-/// once. `denied` is the answer if none fits.
+/// once. `denied` is the outcome for all of them.
 fn decide_part<'a>(
     context: &DecisionContext<'_>,
     revision: u64,
@@ -194,8 +195,13 @@ fn decide_part<'a>(
         rounds -= 1;
     }
     // Once more, because the last attempt may have been too large.
-    match (fits > 0).then(|| try_it(fits)).flatten() {
-        Some(outcome) => (Cow::Owned(with(fits)), outcome),
-        None => (Cow::Owned(charges.clone()), denied),
+    if let Some(outcome) = (fits > 0).then(|| try_it(fits)).flatten() {
+        return (Cow::Owned(with(fits)), outcome);
+    }
+    // It can be sent again as soon as one hit fits.
+    let is_for_several = !context.is_legacy() && charges.iter().any(|charge| charge.hits > 1);
+    match is_for_several.then(|| context.decide(revision, &with(1), writes)) {
+        Some(outcome @ Outcome::Decided(_)) => (Cow::Owned(with(1)), outcome),
+        _ => (Cow::Owned(charges.clone()), denied),
     }
 }

@@ -42,7 +42,8 @@ impl Ledger<'_> {
         };
         let (limit, before) = (views::slowest(&variants)?, state.counters.get(charge.counter, charge.policy));
         let used = algorithm::used(before.as_ref(), now, &limit);
-        let (mut after, added) = algorithm::overdraw(before.as_ref(), now, &limit, hits);
+        let sharing = if charge.is_of_view() { &[] } else { state.table.row(charge.policy)?.views(&limit) };
+        let (mut after, added) = views::overdraw(before.as_ref(), now, (&limit, sharing), hits);
         for variant in &variants {
             algorithm::keep_open(&mut after, now, variant);
         }

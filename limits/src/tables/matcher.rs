@@ -87,10 +87,20 @@ impl Rules {
     }
 
     /// The time of a reservation for this request that names none, in nanoseconds: the shortest `holdTimeout` of enforced
-    /// policies, or else of shadow policies. `None` if the request takes no slots.
+    /// policies, or else of shadow policies, or else of the domain's disabled policies. So switching a policy off refuses no request.
     pub fn hold_timeout(&self, request: &Request) -> Option<u64> {
         let charges = self.match_request(request).charges;
-        [Enforcement::Enforce, Enforcement::Shadow].into_iter().find_map(|it| self.table.hold_timeout(&charges, it))
+        let matched = [Enforcement::Enforce, Enforcement::Shadow]
+            .into_iter()
+            .find_map(|it| self.table.hold_timeout(&charges, it));
+        matched.or_else(|| {
+            let policies = self.policies().map(|(.., policy)| policy);
+            let disabled = policies.filter(|it| it.enforcement == Enforcement::Disabled && it.domain == request.domain);
+            let slots = disabled
+                .flat_map(|policy| &policy.limits)
+                .filter(|limit| limit.algorithm == crate::policy::Algorithm::Concurrency);
+            slots.map(|limit| limit.window_ns).min()
+        })
     }
 
     pub fn policy(&self, id: PolicyId) -> Option<&Policy> {

@@ -4,6 +4,8 @@
 //! counter, that could be hits that still count there. So where one client can come with several views, each view that it
 //! uses has a counter of its own next to the shared one, and a request must fit into both.
 
+use super::algorithm::{self, CounterValue};
+use crate::base::time::ClusterTime;
 use crate::policy::{Algorithm, Limit, Policy};
 
 /// One limit of a policy, without an override and then with each.
@@ -37,6 +39,20 @@ pub fn slowest(variants: &Variants<'_>) -> Option<Limit> {
         }
     })?;
     Some(Limit { burst, ..slowest.clone() })
+}
+
+/// Charges hits to a shared counter even beyond `limit`, like [`algorithm::overdraw`]. A small bucket sees only as much use as it
+/// can owe. If more is stored, writing its result would erase that, so the largest of the `views` takes the hits instead.
+pub fn overdraw(
+    counter: Option<&CounterValue>,
+    now: ClusterTime,
+    (limit, views): (&Limit, &[Limit]),
+    hits: u64,
+) -> (CounterValue, u64) {
+    let hides_use = counter.is_some_and(|counter| algorithm::hides_use(counter, limit));
+    let widest = views.iter().filter(|_| hides_use).max_by_key(|view| view.burst);
+    let sees_more = |view: &&Limit| algorithm::used(counter, now, view) > algorithm::used(counter, now, limit);
+    algorithm::overdraw(counter, now, widest.filter(sees_more).unwrap_or(limit), hits)
 }
 
 /// Whether a charge's own terms and the present ones still show how much of it counts after a change of its limit. They do

@@ -61,6 +61,48 @@ fn bucket_gives_back_only_what_an_overdraft_has_added() {
 }
 
 #[test]
+fn partial_request_gets_only_what_is_left_despite_overdraft() {
+    for algorithm in ALGORITHMS {
+        let mut world = world(with_overdraft(of(algorithm, 100, DAY)));
+        world.decide(&client("a", 99));
+        for (hits, granted) in [(1000, Some(1)), (1000, None), (0, None)] {
+            let answer = world.attempt(Attempt { partial: true, ..world.attempt_of("a", hits) });
+            assert_eq!(answer.decision.admitted.then_some(answer.hits), granted, "{algorithm:?}");
+        }
+    }
+}
+
+#[test]
+fn denied_partial_request_may_come_again_when_one_hit_fits() {
+    let mut world = world(of(Algorithm::TokenBucket, 10, 20 * SECOND));
+    world.decide(&client("a", 10));
+    let denied = world.attempt(Attempt { partial: true, ..world.attempt_of("a", 500) });
+    assert_eq!((denied.hits, denied.decision.limits[0].retry_ns), (0, 2 * SECOND));
+}
+
+#[test]
+fn settlement_above_a_reservation_under_a_smaller_override_erases_no_use() {
+    for (reserved, used, left) in [(30, 70, 0), (1, 85, 13)] {
+        let mut world = world(overridden(of(Algorithm::TokenBucket, 100, DAY), TRIAL, 30, DAY));
+        assert!(world.reserve_for(1, &on_trial(reserved)) && world.admits(&client("a", used)));
+        world.settle(1, reserved.unsigned_abs() + 1);
+        assert_eq!(world.remaining("a"), left);
+    }
+}
+
+#[test]
+fn overdraft_under_a_smaller_override_erases_no_use() {
+    let mut policy = with_overdraft(overridden(of(Algorithm::TokenBucket, 100, DAY), TRIAL, 100, DAY));
+    policy.overrides[0].limits[0].burst = 10;
+    let mut world = world(policy.clone());
+    world.decide(&client("a", 90));
+    // The small bucket has refilled its 20 hits, and so has the large one.
+    assert!(world.pass(DAY / 5).admits(&on_trial(15)));
+    world.put(Policy { overrides: Vec::new(), ..policy });
+    assert_eq!(world.remaining("a"), 15);
+}
+
+#[test]
 fn bucket_keeps_the_debt_of_one_settlement_when_another_gives_back() {
     let mut world = world(of(Algorithm::TokenBucket, 100, DAY));
     assert!(world.reserve(1, "a", 50) && world.reserve(2, "a", 50));
@@ -225,6 +267,14 @@ fn shadow_policy_gives_a_default_time_and_frees_its_slots_as_if_enforced() {
     assert!(world.pass(1).reserve(4, "a", 1));
     let found = world.reservation(ReservationCommand::Find(ReservationId(1)));
     assert_eq!(found, ReservationOutcome::Live { left_ns: 7 * SECOND });
+}
+
+#[test]
+fn disabled_policy_still_gives_a_default_time() {
+    let world = world(Policy { enforcement: Enforcement::Disabled, ..of(Algorithm::Concurrency, 1, 30 * SECOND) });
+    let elsewhere = Request { domain: "other".to_owned(), ..client("a", 1) };
+    let timeouts = [client("a", 1), elsewhere].map(|request| world.machine.rules().hold_timeout(&request));
+    assert_eq!(timeouts, [Some(30 * SECOND), None]);
 }
 
 #[test]

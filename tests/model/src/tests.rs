@@ -40,7 +40,7 @@ fn defects_of_feature_level_2_are_found_in_random_histories() {
         "TokenBucket reports a wrong reset, at a settlement",
         "SlidingWindow leased with a given limit admits too much, at a check",
         // A refund under an override erases what was used without it.
-        "TokenBucket shared by overrides has too much left, at a reset",
+        "TokenBucket shared by overrides has too much left, at a check",
         // A refund goes to hits of a later window.
         "SlidingWindow after a policy change has too much left, at a settlement",
         // Further hits are reported as charged, but are not.

@@ -108,6 +108,11 @@ pub fn used(counter: Option<&CounterValue>, now: ClusterTime, limit: &Limit) -> 
     }
 }
 
+/// Whether a counter stores more use than this limit can see.
+pub fn hides_use(counter: &CounterValue, limit: &Limit) -> bool {
+    limit.algorithm == Algorithm::TokenBucket && token_bucket::hides_use(counter.words, limit)
+}
+
 /// Whether one of the [`used`] hits has partly refilled.
 pub fn is_refilling(counter: &CounterValue, now: ClusterTime, limit: &Limit) -> bool {
     limit.algorithm == Algorithm::TokenBucket && token_bucket::is_refilling(counter.words, now.0, limit)

@@ -104,6 +104,10 @@ pub fn used(counter: Option<CounterWords>, now: u64, limit: &Limit) -> u64 {
     Bucket::at(counter, now, limit).used
 }
 
+pub fn hides_use(CounterWords([_, used, _]): CounterWords, limit: &Limit) -> bool {
+    used > used_max(limit)
+}
+
 pub fn is_refilling(counter: CounterWords, now: u64, limit: &Limit) -> bool {
     Bucket::at(Some(counter), now, limit).refilled > 0
 }

@@ -37,7 +37,7 @@ pub struct Counter {
     pub is_changed: bool,
     /// When it was last empty.
     empty_at: u64,
-    /// When a fixed window may have begun again with its hits. Earlier reservations no longer keep theirs.
+    /// When a fixed window may have begun again with its hits. It is open whether earlier reservations keep theirs.
     reopened_at: Option<u64>,
 }
 
@@ -157,6 +157,13 @@ impl Counter {
         if last.is_bucket() && may_overdraw && !self.is_exact() { 0 } else { added }
     }
 
+    /// Before an overdraft: other views of a bucket that is not exact may decide how much it owes.
+    pub fn see_if_inexact(&mut self, views: &[View]) {
+        if !self.is_exact() {
+            self.see(views);
+        }
+    }
+
     /// Charges what was used beyond a reservation. One of `views` applies, and `others` may see the hits too. `is_changed`
     /// is whether the policy's terms have changed since the reservation.
     pub fn charge_more(&mut self, now: u64, (views, others): (&[View], &[View]), is_changed: bool, hits: u64) {
@@ -169,8 +176,14 @@ impl Counter {
             self.sweep(now, views);
         }
         self.is_shared |= self.by_terms.keys().any(|other| *other != terms);
+        // A small bucket does not erase what a larger one has used.
+        let widest = others.iter().map(|view| view.terms).max_by_key(|terms| terms.burst);
+        let sees_more = |widest: &Terms| self.shared.at(now, *widest).hits() > self.shared.at(now, terms).hits() + 1;
+        let widest = widest.filter(|_| !self.is_changed && self.shared.exceeds_debt_max(terms)).filter(sees_more);
         let own = self.by_terms.get_mut(&terms).filter(|_| !self.is_changed);
-        for tally in [Some(&mut self.shared), own].into_iter().flatten() {
+        for (terms, tally) in
+            own.map(|own| (terms, own)).into_iter().chain([(widest.unwrap_or(terms), &mut self.shared)])
+        {
             tally.age(now, terms);
             tally.add(terms, entry);
         }
@@ -179,7 +192,9 @@ impl Counter {
             self.by_terms.values_mut().for_each(Tally::forget_window);
         }
         if self.is_changed && terms.algorithm == Algorithm::FixedWindow {
-            self.reopened_at = Some(now);
+            if others.iter().any(|view| view.terms != terms) {
+                self.reopened_at = Some(now);
+            }
             self.most.entries.iter_mut().for_each(|entry| entry.since.1 = now);
         }
         self.most.add(slowest, entry);
@@ -224,7 +239,9 @@ impl Counter {
     pub fn refund(&mut self, now: u64, views: &[View], hits: u64, open: &[OpenCharge]) {
         let (is_reset, units, last) = (hits == u64::MAX, u128::from(hits) * HIT, views.last().unwrap().terms);
         self.note_sharing(views);
-        let keeping = || open.iter().filter(|charge| self.reopened_at.is_none_or(|at| charge.at > at));
+        if open.iter().any(|charge| self.reopened_at.is_some_and(|at| charge.at <= at)) {
+            self.by_terms.values_mut().chain([&mut self.shared]).for_each(|tally| tally.entries.clear());
+        }
         let own = self.by_terms.iter_mut().map(|(terms, tally)| (*terms, tally));
         for (terms, tally) in own.chain([(last, &mut self.shared)]) {
             if terms.is_bucket() && !is_reset {
@@ -233,10 +250,10 @@ impl Counter {
                 tally.age(now, terms);
             }
             let before = tally.units();
-            tally.take_newest(units, |entry| keeping().all(|charge| Some(charge.id) != entry.reservation));
+            tally.take_newest(units, |entry| open.iter().all(|charge| Some(charge.id) != entry.reservation));
             let mut left = units - (before - tally.units());
             for entry in tally.entries.iter_mut().rev() {
-                let own = keeping().find(|charge| Some(charge.id) == entry.reservation);
+                let own = open.iter().find(|charge| Some(charge.id) == entry.reservation);
                 let kept =
                     own.filter(|charge| charge.terms == terms || !terms.is_bucket()).map_or(0, |charge| charge.hits.0);
                 // What a bucket has refilled of a reservation is not given back when it is settled, so nothing keeps it.

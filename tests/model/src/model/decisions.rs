@@ -90,8 +90,11 @@ impl Model {
         if hits < 0 {
             return self.refund(first, &views, hits.unsigned_abs()).map(|()| 0);
         }
-        let counter = self.counters.entry(first.key).or_insert_with(|| Counter::new(&first.name));
         let may_overdraw = self.policies[&first.key.0].options.overdraft == Overdraft::Allow;
+        let counter = self.counters.entry(first.key).or_insert_with(|| Counter::new(&first.name));
+        if may_overdraw && first.view.terms.is_bucket() {
+            counter.see_if_inexact(&View::all(&self.policies[&first.key.0], &first.name));
+        }
         Ok(counter.charge(self.now, &views, hits.unsigned_abs(), may_overdraw, request.map(|request| request.id)))
     }
 
@@ -111,7 +114,7 @@ impl Model {
 
     /// Checks whether a limit is exceeded by the request's `hits` on its counter so far, and when it no longer is.
     fn check_verdict(&self, line: &Line, hits: i64, state: &LimitState) -> Checked {
-        let overdraft = self.policies[&line.key.0].options.overdraft == Overdraft::Allow;
+        let overdraft = self.policies[&line.key.0].options.overdraft == Overdraft::Allow && !self.is_partial;
         let needed = if overdraft && hits >= 0 { 1 } else { hits.max(0).unsigned_abs() };
         let fits = |used: u64| needed == 0 || used + needed <= line.view.capacity;
         let (least, most) = self.used(line, 0);

@@ -57,6 +57,8 @@ pub struct Model {
     holders: Vec<Holder>,
     lock_waits: Vec<locks::Wait>,
     last_token: u64,
+    /// Whether the present command asks only for what is left.
+    is_partial: bool,
 }
 
 impl Model {
@@ -96,6 +98,7 @@ impl Model {
 
     /// Checks the outcome of a command that was matched against the current policies, and follows it.
     pub fn apply(&mut self, command: &Command, outcome: &Outcome) -> Checked {
+        self.is_partial = false;
         match (command, outcome) {
             (Command::Decide { charges, .. }, Outcome::Decided(decision)) => {
                 self.decided(charges, None, decision).map(drop)

@@ -136,12 +136,20 @@ impl Model {
         }
         let ReservationOutcome::Attempted(answer) = outcome else { return unexpected(attempt, outcome) };
         let (asked, is_admitted) = (charges.first().map_or(0, |charge| charge.hits), answer.decision.admitted);
+        self.is_partial = *partial && asked > 0;
         let is_granted = answer.hits == asked || (*partial && (1..asked).contains(&answer.hits));
         ensure(!is_admitted || is_granted, "a wrong number of hits is granted", || format!("{answer:?}"))?;
         if *partial && answer.hits < asked {
             self.check_no_more_fits(charges, answer)?;
         }
-        let hits = if is_admitted { answer.hits } else { asked };
+        // A partial request is denied, and has to wait, as one for a single hit.
+        let hits = if is_admitted {
+            answer.hits
+        } else if self.is_partial {
+            1
+        } else {
+            asked
+        };
         let charges: Vec<_> = charges.iter().map(|charge| Charge { hits, ..charge.clone() }).collect();
         let place = |id: ReservationId| key.map_or(id.0, |key| key.id);
         let request =
@@ -290,8 +298,11 @@ impl Model {
             }
             if used > hits {
                 let is_changed = self.changes.get(&line.key.0).is_some_and(|changes| *changes > part.changes);
-                let others =
-                    if is_changed || part.was_shared { [&all[..], &part.views].concat() } else { views.to_vec() };
+                let others = if is_changed || part.was_shared || !counter.is_exact() {
+                    [&all[..], &part.views].concat()
+                } else {
+                    views.to_vec()
+                };
                 counter.charge_more(self.now, (views, &others), is_changed, (used - hits) * times);
             }
         }

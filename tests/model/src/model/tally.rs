@@ -51,6 +51,11 @@ impl Tally {
         self.units().div_ceil(HIT).try_into().unwrap()
     }
 
+    /// Whether a bucket holds at least one hit more than these terms can owe.
+    pub fn exceeds_debt_max(&self, terms: Terms) -> bool {
+        terms.is_bucket() && self.units() >= debt_max(terms) + HIT
+    }
+
     /// A copy without what no longer counts.
     pub fn at(&self, now: u64, terms: Terms) -> Self {
         let mut tally = self.clone();
