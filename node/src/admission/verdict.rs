@@ -4,11 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_limits::{
-    Algorithm, CounterId, Decision, Enforcement, LimitLabel, LimitState, Matched, OnUnavailable, Override, Policy,
-    PolicyName, Repeated, Request, Rules, TooLarge,
+    Algorithm, Decision, Enforcement, LimitLabel, LimitState, Matched, OnUnavailable, Override, Policy, PolicyName,
+    Repeated, Request, Rules, TooLarge,
 };
 
 use super::usage::{Usage, is_nearly_used};
+use super::wait::{QueueKey, queue_keys};
 use crate::platform::Platform;
 
 /// How fresh a check must be.
@@ -32,6 +33,9 @@ pub struct Verdict {
     /// What the first answer has said about the limits, if the request is a repetition. Nothing is matched then.
     labels: Option<Arc<[LimitLabel]>>,
 }
+
+/// When to try again after a wait behind others. Nobody knows how much they will take.
+const BEHIND_OTHERS_RETRY_NS: u64 = 1_000_000_000;
 
 /// The state of one limit after a decision.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -94,15 +98,22 @@ impl Verdict {
         }
     }
 
-    /// Of the limits that refill and deny the request, the one that does so for the longest time: its counter, the override
-    /// that applies, and that time. `None` if there is none, or if one of them never admits the request.
-    pub(super) fn refill(&self) -> Option<((CounterId, Option<u16>), Duration)> {
-        let counters =
-            self.matched.charges.iter().flat_map(|charge| charge.counters.iter().map(|id| (*id, charge.overridden)));
+    /// Of the limits that refill and deny the request, the one that does so for the longest time: its queue, and that time.
+    /// `None` if there is none, or if one of them never admits the request.
+    pub(super) fn refill(&self) -> Option<(QueueKey, Duration)> {
+        let counters = queue_keys(&self.matched);
         let denying =
             counters.zip(self.limits()).filter(|(_, limit)| limit.exceeded && !limit.shadow && !limit.window.is_zero());
         let (counter, limit) = denying.max_by_key(|(_, limit)| limit.wait())?;
         Some((counter, limit.retry?))
+    }
+
+    /// Turns a read into the denial of a request whose wait has ended behind others. `None` if the queue's limit is gone.
+    pub(super) fn behind_others(mut self, key: QueueKey) -> Option<Self> {
+        let (_, state) = queue_keys(&self.matched).zip(&mut self.decision.limits).find(|(other, _)| *other == key)?;
+        (state.exceeded, state.retry_ns) = (true, state.retry_ns.max(BEHIND_OTHERS_RETRY_NS));
+        (self.admitted, self.decision.admitted) = (false, false);
+        Some(self)
     }
 
     /// Every policy that applies, with the index of the descriptor that it matches, and the override that it uses. Its
@@ -176,7 +187,7 @@ pub enum UnavailableReason {
     NotJoined,
     #[error("this node was removed from its cluster; stop it, or restart it to let it join again as a new node")]
     Removed,
-    #[error("the policies of this node's files are not in force yet; its log says what they wait for")]
+    #[error("the policies of this node's files are not in force yet; it has just started, or has no leader")]
     AwaitsPolicies,
     #[error("no decision in time; the cluster may be without a leader")]
     Deadline,

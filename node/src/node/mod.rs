@@ -225,6 +225,11 @@ impl<P: Platform> Node<P> {
         }
     }
 
+    /// Whether this node has applied what was committed when it started.
+    pub fn has_caught_up(&self) -> bool {
+        self.caught_up.load(Ordering::SeqCst)
+    }
+
     /// What is wrong if this node's data belongs to one cluster, and the nodes with which it was started to another.
     fn other_cluster(&self) -> Option<String> {
         let cluster = self.consensus.link().cluster()?;

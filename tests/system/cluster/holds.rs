@@ -192,6 +192,31 @@ async fn requests_that_wait_for_a_rate_limit_are_served_in_their_order_at_a_cons
     assert!((100..1000).contains(&each), "{each} bytes of log for each");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn first_waiter_is_not_passed_at_the_end_of_a_later_wait_and_gets_hits_that_are_given_back() {
+    let cluster = ClusterBuilder::new(1).start().await;
+    let (node, mut client) = (cluster.node(0), cluster.node(0).client());
+    node.admin_client().put_policy(&policy("budget", "llm", &json!([limit("FixedWindow", 5, "59s")]))).await.unwrap();
+    let reserved = ask(&mut client, "/v1/holds", &request(&json!({"hits": 4, "ttl": "1h"}))).await;
+    let mut first = node.client().with_timeout(Duration::from_secs(70));
+    let waits = request(&json!({"hits": 5, "ttl": "1h", "wait": "1m"}));
+    let first = tokio::spawn(async move { ask(&mut first, "/v1/holds", &waits).await });
+    let later = request(&json!({"hits": 1, "ttl": "1h", "wait": "200ms"}));
+    let denied = eventually(TIMEOUT, "the first request has its place", async || {
+        let answer = client.post("/v1/holds", &later).await.unwrap();
+        if answer.status == 429 {
+            return Ok(answer);
+        }
+        Err(settle(&mut client, &answer.json(), 0).await.to_string())
+    })
+    .await;
+    assert_eq!((denied.header("retry-after"), &denied.json::<Value>()["limits"][0]["remaining"]), ("1", &json!(1)));
+    pause(Duration::from_secs(1)).await;
+    settle(&mut client, &reserved, 0).await;
+    let limit = &first.await.unwrap()["limits"][0];
+    assert!(limit["resetSeconds"].as_u64().unwrap() < 59 && limit["remaining"] == 0, "in the same window: {limit}");
+}
+
 async fn settle(client: &mut Client, reserved: &Value, used: u64) -> Value {
     let path = format!("/v1/holds/{}/settle", reserved["hold"]["id"].as_str().unwrap());
     ask(client, &path, &json!({"hits": used})).await

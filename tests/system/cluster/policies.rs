@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use hyper::Method;
 use quorate_harness::client::{Outcome, check_body, limit, policy};
-use quorate_harness::cluster::{Cluster, ClusterBuilder, Signal, TIMEOUT, eventually, figure, poll_every};
+use quorate_harness::cluster::{Cluster, ClusterBuilder, Node, Signal, TIMEOUT, eventually, figure, poll_every};
 use quorate_harness::load::Load;
 use serde_json::{Value, json};
 
@@ -205,15 +205,34 @@ async fn node_decides_nothing_before_the_policies_of_its_files_are_in_force() {
     for client in ["first", "second"] {
         write_policies(&folder, "a.yaml", &[(client, client, 0)]);
         node.start();
-        let outcome = poll_every(Duration::ZERO, TIMEOUT, "the first decision", async || {
-            match node.client().increment(client).await {
-                decided @ (Outcome::Admitted | Outcome::Denied) => Ok(decided),
-                other => Err(format!("{other:?}")),
-            }
-        });
-        assert_eq!(outcome.await, Outcome::Denied, "{client}");
+        assert_eq!(first_decision(node, client).await, Outcome::Denied, "{client}");
         node.stop().await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn node_whose_old_state_matches_its_files_decides_nothing_by_other_policies_of_its_cluster() {
+    let cluster = ClusterBuilder::new(3).set("POLICIES", "{dir}/policies").set("DEFAULT_LIMIT", "none").build().await;
+    let (folder, node) = (cluster.dir().join("policies"), cluster.node(0));
+    std::fs::create_dir(&folder).unwrap();
+    write_policies(&folder, "a.yaml", &[("shut", "shut", 0)]);
+    cluster.start_nodes(..).await;
+    cluster.wait_until_ready().await;
+    node.stop().await;
+    write_policies(&folder, "a.yaml", &[("other", "other", 0)]);
+    cluster.node(1).signal(Signal::HUP);
+    eventually(TIMEOUT, "the policy is deleted", async || cluster.node(1).client().expect_admitted("shut").await).await;
+    write_policies(&folder, "a.yaml", &[("shut", "shut", 0)]);
+    node.start();
+    assert_eq!(first_decision(node, "shut").await, Outcome::Denied);
+}
+
+async fn first_decision(node: &Node, client: &str) -> Outcome {
+    poll_every(Duration::ZERO, TIMEOUT, "the first decision", async || match node.client().increment(client).await {
+        decided @ (Outcome::Admitted | Outcome::Denied) => Ok(decided),
+        other => Err(format!("{other:?}")),
+    })
+    .await
 }
 
 #[tokio::test(flavor = "multi_thread")]

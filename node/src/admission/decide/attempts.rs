@@ -13,9 +13,13 @@ use quorate_limits::{
 };
 
 use super::evaluation::{Action, Evaluated};
-use crate::admission::wait::{Awaited, Place, WaitingClient};
-use crate::admission::{Limiter, Unavailable, UnavailableReason, Verdict, nanos};
+use crate::admission::wait::{Awaited, Place, WaitingClient, queue_keys};
+use crate::admission::{Consistency, Limiter, Unavailable, UnavailableReason, Verdict, nanos};
 use crate::platform::Platform;
+
+/// How often the first request that waits for a limit looks whether hits were given back: once in this time for so many counters.
+const FREED_PAUSE: Duration = Duration::from_millis(100);
+const FREED_COUNTERS: usize = 64;
 
 /// What an attempt asks for, in addition to the request itself.
 #[derive(Clone, Debug, Default)]
@@ -89,7 +93,8 @@ impl<P: Platform> Limiter<P> {
     }
 
     /// Sends an attempt again whenever it may be admitted: when the cluster calls it for its slots, or when it is the first
-    /// of this node that waits for a limit, and that has refilled. When its wait ends, it is sent a last time.
+    /// of this node that waits for a limit, and that has refilled. When its wait ends, it is sent a last time, unless
+    /// others are still in front of it.
     async fn attempt_and_wait(
         &self,
         request: &Request,
@@ -104,8 +109,15 @@ impl<P: Platform> Limiter<P> {
         let (mut client, mut place) =
             (Some(self.waiting_client(awaited)), self.place_behind_others(request, &attempt, left()));
         loop {
-            if let Some(place) = place.as_mut().filter(|place| !place.is_first() && !self.waiters.is_closed()) {
-                P::timeout(left(), future::select(pin!(called.notified()), pin!(place.become_first()))).await;
+            if let Some(place) = place.as_mut().filter(|place| !place.is_first()) {
+                let span = if self.waiters.is_closed() { Duration::ZERO } else { left() };
+                P::timeout(span, future::select(pin!(called.notified()), pin!(place.become_first()))).await;
+                if !place.is_first()
+                    && !self.is_answered(&attempt)
+                    && let Some(verdict) = self.read(request, deadline).await?.behind_others(place.key)
+                {
+                    return Ok(Ok(AttemptVerdict { verdict, hits: 0, reservation: None, is_queued: false }));
+                }
             }
             attempt.reserve = Some(Reserve { wait_ns: nanos(left()), ..reserve });
             let (rules, waited) = (self.consensus.state().rules(), P::now().saturating_duration_since(began));
@@ -113,7 +125,6 @@ impl<P: Platform> Limiter<P> {
             let Ok(AttemptVerdict { verdict, reservation, is_queued, .. }) = &mut answer else { return Ok(answer) };
             // The client counts from the moment at which it sent the request.
             *reservation = reservation.map(|(id, ttl)| (id, ttl + waited));
-            // Nobody knows whether hits are given back earlier, so it asks again when they have refilled.
             let refill = verdict.refill().filter(|(_, retry)| *retry < left());
             let again = if *is_queued { Some(left()) } else { refill.map(|(_, retry)| retry) };
             let Some(again) = again.filter(|again| !again.is_zero() && !self.waiters.is_closed()) else {
@@ -125,8 +136,9 @@ impl<P: Platform> Limiter<P> {
             place =
                 refill.map(|(key, _)| place.filter(|place| place.key == key).unwrap_or_else(|| self.turns.join(key)));
             if place.as_ref().is_none_or(Place::is_first) {
-                P::timeout(again, future::select(pin!(called.notified()), pin!(self.matches_anew(request, rules))))
-                    .await;
+                let freed = self.until_freed(request, &attempt, place.is_some());
+                let changes = future::select(Box::pin(self.matches_anew(request, rules)), Box::pin(freed));
+                P::timeout(again, future::select(pin!(called.notified()), changes)).await;
             }
         }
     }
@@ -137,7 +149,6 @@ impl<P: Platform> Limiter<P> {
         let rules = self.consensus.state().rules();
         let matched = rules.match_request(request);
         let key = self.turns.find(&matched)?;
-        let is_answered = attempt.key.is_some_and(|key| self.consensus.state().read(|state| state.is_answered(key)));
         let denial =
             self.own_denial(&matched).filter(|_| !attempt.partial).map(|denial| Verdict::new(rules, matched, denial));
         let denies_longer = |verdict: Verdict| {
@@ -147,7 +158,32 @@ impl<P: Platform> Limiter<P> {
                     && limit.retry.is_none_or(|retry| retry >= wait && !limit.window.is_zero())
             })
         };
-        (!is_answered && !denial.is_some_and(denies_longer)).then(|| self.turns.join(key))
+        (!self.is_answered(attempt) && !denial.is_some_and(denies_longer)).then(|| self.turns.join(key))
+    }
+
+    fn is_answered(&self, attempt: &Attempt) -> bool {
+        attempt.key.is_some_and(|key| self.consensus.state().read(|state| state.is_answered(key)))
+    }
+
+    /// The state of a request's limits.
+    async fn read(&self, request: &Request, deadline: Duration) -> Result<Verdict, Unavailable> {
+        self.check(&Request { hits: 0, ..request.clone() }, Consistency::Local, deadline).await
+    }
+
+    /// Waits until this node's own state has room for a request that `waits_for_hits`, because others have given some back.
+    async fn until_freed(&self, request: &Request, attempt: &Attempt, waits_for_hits: bool) {
+        if !waits_for_hits {
+            return future::pending().await;
+        }
+        let hits = if attempt.partial { 1 } else { request.hits };
+        let matched = self.consensus.state().rules().match_request(&Request { hits, ..request.clone() });
+        let pauses = u32::try_from(queue_keys(&matched).count().div_ceil(FREED_COUNTERS)).unwrap_or(u32::MAX);
+        loop {
+            P::sleep(FREED_PAUSE * pauses.max(1)).await;
+            if self.own_denial(&matched).is_none() {
+                return;
+            }
+        }
     }
 
     /// Waits until other policies apply to a request than these.

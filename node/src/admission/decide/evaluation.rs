@@ -18,6 +18,8 @@ use crate::platform::{Instant, Platform};
 /// The first and the longest pause before a request is decided again for which leases were recalled.
 const RECALL_PAUSE: Duration = Duration::from_millis(5);
 const PAUSE_MAX: Duration = Duration::from_millis(50);
+/// How often a request looks whether the policies of a node that has just started are in force.
+const POLICIES_PAUSE: Duration = Duration::from_millis(10);
 
 #[derive(Clone, Copy)]
 pub enum Action<'a> {
@@ -47,7 +49,11 @@ impl<P: Platform> Limiter<P> {
         action: Action<'_>,
         deadline: Duration,
     ) -> Evaluation {
-        let rules = self.rules_in_force()?;
+        if self.awaits_policies() {
+            return self.evaluate_boxed(request, action, (P::now(), deadline)).await;
+        }
+        let rules = self.consensus.state().rules();
+        self.check_joined(&rules)?;
         let matched = rules.match_request(request);
         if let Some(outcome) = self.outcome_here(action, &rules, request, &matched) {
             return Ok(Evaluated { rules, matched, outcome, is_local: true });
@@ -59,10 +65,14 @@ impl<P: Platform> Limiter<P> {
         if let Some(evaluation) = self.conclude(action, &rules, matched, outcome, began + deadline / 2) {
             return evaluation;
         }
-        // Nothing was charged. Boxed, because it is rare and large.
-        let mut again =
-            Box::pin(self.evaluate(std::slice::from_ref(request), action, (began, deadline), &mut None)).await;
-        again.pop().unwrap_or_else(|| Err(UnavailableReason::Deadline.into()))
+        // Nothing was charged.
+        self.evaluate_boxed(request, action, (began, deadline)).await
+    }
+
+    /// Boxed, because it is rare and large.
+    async fn evaluate_boxed(&self, request: &Request, action: Action<'_>, times: (Instant<P>, Duration)) -> Evaluation {
+        let mut all = Box::pin(self.evaluate(std::slice::from_ref(request), action, times, &mut None)).await;
+        all.pop().unwrap_or_else(|| Err(UnavailableReason::Deadline.into()))
     }
 
     /// Returns one evaluation for each request, in their order. A `client` that may wait sends its commands itself.
@@ -74,10 +84,17 @@ impl<P: Platform> Limiter<P> {
         client: &mut Option<WaitingClient<P>>,
     ) -> Vec<Evaluation> {
         let all = |reason: UnavailableReason| requests.iter().map(|_| Err(reason.into())).collect::<Vec<Evaluation>>();
-        let mut rules = match self.rules_in_force() {
-            Ok(rules) => rules,
-            Err(reason) => return all(reason),
-        };
+        if let Err(reason) = self.check_joined(&self.consensus.state().rules()) {
+            return all(reason);
+        }
+        let are_in_force =
+            matches!(action, Action::Check(Consistency::Local)) || self.policies_in_force(began + deadline).await;
+        let mut rules = self.consensus.state().rules();
+        if !are_in_force {
+            let refuse =
+                |request| unavailable(UnavailableReason::AwaitsPolicies, &rules, &rules.match_request(request).charges);
+            return requests.iter().map(|request| Err(refuse(request))).collect();
+        }
         let (until, mut evaluations, mut recall_pause) =
             (began + deadline, all(UnavailableReason::Deadline), RECALL_PAUSE);
         let mut open: Vec<usize> = (0..requests.len()).collect();
@@ -130,11 +147,12 @@ impl<P: Platform> Limiter<P> {
         }
     }
 
-    fn rules_in_force(&self) -> Result<Arc<Rules>, UnavailableReason> {
-        // In this order, so that the rules are not older than the end of the wait.
-        let (awaits_policies, rules) = (self.awaits_policies(), self.consensus.state().rules());
-        self.check_joined(&rules)?;
-        if awaits_policies { Err(UnavailableReason::AwaitsPolicies) } else { Ok(rules) }
+    /// Waits until the policies that this node was started with are in force, and returns whether they are.
+    async fn policies_in_force(&self, until: Instant<P>) -> bool {
+        while self.awaits_policies() && P::now() < until {
+            P::sleep(POLICIES_PAUSE.min(until.saturating_duration_since(P::now()))).await;
+        }
+        !self.awaits_policies()
     }
 
     /// Matches the open requests and encodes their commands. Decides those that this node can decide by itself, which are

@@ -10,8 +10,8 @@ use parking_lot::Mutex;
 use quorate_limits::{CounterId, Matched};
 use tokio::sync::OwnedMutexGuard;
 
-/// A counter, and the override by which it is limited.
-pub type QueueKey = (CounterId, Option<u16>);
+/// A counter, and the override and the request's own limit by which it is limited.
+pub type QueueKey = (CounterId, Option<u16>, Option<u64>);
 /// tokio's mutex is given to those who wait for it in their order.
 type Queue = Arc<tokio::sync::Mutex<()>>;
 
@@ -34,11 +34,16 @@ impl Turns {
 
     /// The queue of the first counter of a request for which others wait.
     pub fn find(&self, matched: &Matched) -> Option<QueueKey> {
-        let mut keys =
-            matched.charges.iter().flat_map(|charge| charge.counters.iter().map(|id| (*id, charge.overridden)));
         let queues = self.0.lock();
-        keys.find(|key| queues.contains_key(key))
+        queue_keys(matched).find(|key| queues.contains_key(key))
     }
+}
+
+/// One for each limit of a request.
+pub fn queue_keys(matched: &Matched) -> impl Iterator<Item = QueueKey> {
+    matched.charges.iter().flat_map(|charge| {
+        charge.counters.iter().map(|id| (*id, charge.overridden, charge.given.map(|given| given.hits)))
+    })
 }
 
 impl Place {
@@ -71,9 +76,9 @@ mod tests {
 
     #[tokio::test]
     async fn places_become_first_in_their_order_and_the_last_one_removes_the_queue() {
-        let (turns, key) = (Arc::new(Turns::default()), (CounterId([1; 16]), None));
+        let (turns, key) = (Arc::new(Turns::default()), (CounterId([1; 16]), None, None));
         let [first, mut second, mut third] = [(); 3].map(|()| turns.join(key));
-        assert!(first.is_first() && !second.is_first() && turns.join((key.0, Some(0))).is_first());
+        assert!(first.is_first() && !second.is_first() && turns.join((key.0, Some(0), None)).is_first());
         let (mut second_waits, mut third_waits) = (Box::pin(second.become_first()), Box::pin(third.become_first()));
         assert!(poll!(&mut second_waits).is_pending() && poll!(&mut third_waits).is_pending());
         drop(first);

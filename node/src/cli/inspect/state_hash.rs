@@ -18,7 +18,7 @@ pub async fn at(dir: &Path, index: u64) -> Result<u128, String> {
     let first = covered.map_or(0, |id| id.index);
     let last = copy.log.state().last.map_or(0, |id| id.index).max(first);
     if !(first..=last).contains(&index) {
-        return Err(format!("--hash-at: the data in {} leads only to entries {first} to {last}", dir.display()));
+        return Err(format!("--hash-at: {} can replay only entries {first} to {last}", dir.display()));
     }
     let mut next = covered.map_or(0, |id| id.index + 1);
     while next <= index {

@@ -38,15 +38,17 @@ pub(super) fn check(path: &Path) -> Result<Option<Vec<Policy>>, Vec<FileError>> 
 
 /// Keeps the node from deciding until the policies that it has read at its start are in force, or their proposal has ended.
 pub(super) fn await_in_force(node: &Arc<Node<Tokio>>, policies: Vec<Policy>) {
-    let (node, mut rules) = (Arc::clone(node), node.rules());
-    node.limiter().await_policies(differ(&rules, &policies));
+    let (node, mut compared) = (Arc::clone(node), None);
+    node.limiter().await_policies(true);
     tokio::spawn(async move {
         while node.limiter().awaits_policies() {
-            tokio::time::sleep(READY_PAUSE).await;
-            let before = std::mem::replace(&mut rules, node.rules());
-            if !Arc::ptr_eq(&before, &rules) && !long_work(|| differ(&rules, &policies)) {
+            // Until it has caught up, the node's own rules may be older than those in force.
+            let rules = node.has_caught_up().then(|| node.rules());
+            let unseen = rules.filter(|rules| compared.replace(rules.revision()) != Some(rules.revision()));
+            if unseen.is_some_and(|rules| !long_work(|| differ(&rules, &policies))) {
                 node.limiter().await_policies(false);
             }
+            tokio::time::sleep(READY_PAUSE).await;
         }
     });
 }

@@ -156,7 +156,15 @@ async fn send(
     if !sender.may_use(|domain| rules.is_id_in(domain, hold)) {
         return Ok(respond(&ReservationOutcome::Unknown));
     }
-    Ok(match doors.node.limiter().change_reservation(command(ReservationId(hold)), DECISION_DEADLINE).await {
+    let command = command(ReservationId(hold));
+    let is_settlement = matches!(command, ReservationCommand::Settle { .. });
+    Ok(match doors.node.limiter().change_reservation(command, DECISION_DEADLINE).await {
+        Ok(ReservationOutcome::OtherRequest) => {
+            answer::error(StatusCode::CONFLICT, "this reservation was settled with other hits; nothing was changed")
+        }
+        Ok(ReservationOutcome::Ended) if is_settlement => {
+            answer::error(StatusCode::CONFLICT, "this reservation has ended by its release, so it cannot be settled")
+        }
         Ok(outcome) => respond(&outcome),
         Err(Unavailable { reason, .. }) => answer::unavailable(reason),
     })
@@ -204,9 +212,7 @@ fn respond(outcome: &ReservationOutcome) -> Response<Body> {
         }
         ReservationOutcome::Released(released) => answer::json(StatusCode::OK, &json!({ "released": released })),
         ReservationOutcome::OtherRequest => {
-            let text = "this id was used for another request, or this reservation was settled with other hits; nothing \
-                        was changed";
-            answer::error(StatusCode::CONFLICT, text)
+            answer::error(StatusCode::CONFLICT, "this id was used for another request; nothing was changed")
         }
         ReservationOutcome::Ended => {
             answer::error(StatusCode::CONFLICT, "this reservation has ended; make a new one, with a new id")
@@ -216,7 +222,7 @@ fn respond(outcome: &ReservationOutcome) -> Response<Body> {
             answer::error(StatusCode::NOT_FOUND, text)
         }
         ReservationOutcome::TooManyOfOwner { max } => {
-            let text = format!("this owner has {max} reservations already; release some");
+            let text = format!("this owner has {max} reservations already, or fewer with many limits; release some");
             answer::error(StatusCode::INSUFFICIENT_STORAGE, text)
         }
         ReservationOutcome::Full { bytes, max } => {

@@ -44,9 +44,7 @@ impl<Received: Message + Default> Decoder for BoundedDecoder<Received> {
 
     fn decode(&mut self, message: &mut DecodeBuf<'_>) -> Result<Option<Received>, Status> {
         if message.remaining() > 2 * FIELDS_MAX && count_fields(message.chunk(), 1) > FIELDS_MAX {
-            return Err(Status::out_of_range(format!(
-                "the request has more than {FIELDS_MAX} descriptors and entries"
-            )));
+            return Err(Status::out_of_range(format!("the request has more than {FIELDS_MAX} fields")));
         }
         self.0.decode(message)
     }
