@@ -107,7 +107,7 @@ impl Counter {
         slowest(&self.seen)
     }
 
-    fn see(&mut self, views: &[View]) {
+    pub fn see(&mut self, views: &[View]) {
         for view in views {
             self.most.change_window(view.terms);
         }
@@ -157,11 +157,9 @@ impl Counter {
         if last.is_bucket() && may_overdraw && !self.is_exact() { 0 } else { added }
     }
 
-    /// Before an overdraft: other views of a bucket that is not exact may decide how much it owes.
-    pub fn see_if_inexact(&mut self, views: &[View]) {
-        if !self.is_exact() {
-            self.see(views);
-        }
+    /// Whether an overdraft by these terms may be counted by those of a larger bucket.
+    pub fn may_hide_use(&self, terms: Terms) -> bool {
+        !self.is_exact() || self.seen.iter().any(|seen| seen.burst > terms.burst)
     }
 
     /// Charges what was used beyond a reservation. One of `views` applies, and `others` may see the hits too. `is_changed`

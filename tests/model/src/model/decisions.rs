@@ -92,8 +92,8 @@ impl Model {
         }
         let may_overdraw = self.policies[&first.key.0].options.overdraft == Overdraft::Allow;
         let counter = self.counters.entry(first.key).or_insert_with(|| Counter::new(&first.name));
-        if may_overdraw && first.view.terms.is_bucket() {
-            counter.see_if_inexact(&View::all(&self.policies[&first.key.0], &first.name));
+        if may_overdraw && views.iter().any(|view| view.terms.is_bucket() && counter.may_hide_use(view.terms)) {
+            counter.see(&View::all(&self.policies[&first.key.0], &first.name));
         }
         Ok(counter.charge(self.now, &views, hits.unsigned_abs(), may_overdraw, request.map(|request| request.id)))
     }

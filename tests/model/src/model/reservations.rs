@@ -298,7 +298,7 @@ impl Model {
             }
             if used > hits {
                 let is_changed = self.changes.get(&line.key.0).is_some_and(|changes| *changes > part.changes);
-                let others = if is_changed || part.was_shared || !counter.is_exact() {
+                let others = if is_changed || part.was_shared || counter.may_hide_use(views[0].terms) {
                     [&all[..], &part.views].concat()
                 } else {
                     views.to_vec()
