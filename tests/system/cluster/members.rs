@@ -266,11 +266,12 @@ async fn decommission_that_would_lose_the_quorum_waits_and_is_reported() {
             .output()
             .unwrap();
         let table = String::from_utf8(output.stdout).unwrap();
-        if table.contains("are needed") { Ok(table) } else { Err(table) }
+        // Right after the bootstrap it may have waited for two of three voters.
+        let is_shown = table.contains("1 of 2 voters are reachable and have caught up, but 2 are needed");
+        if is_shown { Ok(table) } else { Err(table) }
     })
     .await;
     assert!(table.contains(&format!("leaving: {} ({id})\n", healthy.name())), "{table}");
-    assert!(table.contains("1 of 2 voters are reachable and have caught up, but 2 are needed"), "{table}");
     assert_eq!(wait_for_status(healthy, "the status is available", |_| true).await.members.len(), 3);
 
     down.start();
