@@ -4,12 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_limits::{
-    Algorithm, Decision, Enforcement, LimitLabel, LimitState, Matched, OnUnavailable, Override, Policy, PolicyName,
-    Repeated, Request, Rules, TooLarge,
+    Algorithm, CounterId, Decision, Enforcement, LimitLabel, LimitState, Matched, OnUnavailable, Override, Policy,
+    PolicyName, Repeated, Request, Rules, TooLarge,
 };
 
 use super::usage::{Usage, is_nearly_used};
-use super::wait::{QueueKey, queue_keys};
 use crate::platform::Platform;
 
 /// How fresh a check must be.
@@ -32,6 +31,16 @@ pub struct Verdict {
     decision: Decision,
     /// What the first answer has said about the limits, if the request is a repetition. Nothing is matched then.
     labels: Option<Arc<[LimitLabel]>>,
+}
+
+/// What a request waits for: a counter, and the override and the request's own limit by which it is limited.
+pub type QueueKey = (CounterId, Option<u16>, Option<u64>);
+
+/// One for each limit of a request.
+pub fn queue_keys(matched: &Matched) -> impl Iterator<Item = QueueKey> {
+    matched.charges.iter().flat_map(|charge| {
+        charge.counters.iter().map(|id| (*id, charge.overridden, charge.given.map(|given| given.hits)))
+    })
 }
 
 /// When to try again after a wait behind others. Nobody knows how much they will take.

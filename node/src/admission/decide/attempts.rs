@@ -13,7 +13,8 @@ use quorate_limits::{
 };
 
 use super::evaluation::{Action, Evaluated};
-use crate::admission::wait::{Awaited, Place, WaitingClient, queue_keys};
+use crate::admission::verdict::queue_keys;
+use crate::admission::wait::{Awaited, Place, WaitingClient};
 use crate::admission::{Consistency, Limiter, Unavailable, UnavailableReason, Verdict, nanos};
 use crate::platform::Platform;
 

@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use quorate_limits::{CounterId, Matched};
+use quorate_limits::Matched;
 use tokio::sync::OwnedMutexGuard;
 
-/// A counter, and the override and the request's own limit by which it is limited.
-pub type QueueKey = (CounterId, Option<u16>, Option<u64>);
+use crate::admission::verdict::{QueueKey, queue_keys};
+
 /// tokio's mutex is given to those who wait for it in their order.
 type Queue = Arc<tokio::sync::Mutex<()>>;
 
@@ -39,13 +39,6 @@ impl Turns {
     }
 }
 
-/// One for each limit of a request.
-pub fn queue_keys(matched: &Matched) -> impl Iterator<Item = QueueKey> {
-    matched.charges.iter().flat_map(|charge| {
-        charge.counters.iter().map(|id| (*id, charge.overridden, charge.given.map(|given| given.hits)))
-    })
-}
-
 impl Place {
     pub fn is_first(&self) -> bool {
         self.turn.is_some()
@@ -71,6 +64,7 @@ impl Drop for Place {
 #[cfg(test)]
 mod tests {
     use futures::poll;
+    use quorate_limits::CounterId;
 
     use super::*;
 
