@@ -10,9 +10,10 @@ use quorate_harness::deadline::with_deadline;
 
 /// One in this many seeds is run twice. Both runs must be equal.
 const REPLAY_EVERY: u64 = 10;
-/// A seed takes a few seconds at most. One that takes this long never ends, because a task loops while virtual time does
-/// not advance. The simulator's runtime detects this, but cannot always report it, because it holds a lock.
-const SEED_TIME_MAX: Duration = Duration::from_mins(2);
+/// A seed takes a few seconds, or minutes at the lowest priority on a busy machine. One that takes this long never ends,
+/// because a task loops while virtual time does not advance. The simulator's runtime detects this, but cannot always
+/// report it, because it holds a lock.
+const SEED_TIME_MAX: Duration = Duration::from_mins(15);
 /// From this many seeds on, every kind of event must occur. The rarest ones take tens of seeds.
 const ALL_EVENTS_SEEDS_MIN: u64 = 100;
 /// The campaign stops after this many failures.
