@@ -17,7 +17,8 @@ pub fn shared(policy: &Policy, variants: &Variants<'_>) -> Vec<Limit> {
     let mut conditions = policy.overrides.iter().flat_map(|over| &over.matches);
     let can_share = conditions.any(|condition| !policy.count_by.contains(&condition.key));
     let mut views = variants.clone();
-    views.sort_by_key(|view| view.terms());
+    // Of equal terms the smallest limit stays, because a sliding window is only as precise as its limit asks for.
+    views.sort_by_key(|view| (view.terms(), view.limit));
     views.dedup_by_key(|view| view.terms());
     let is_shared = can_share && views.len() > 1 && views[0].algorithm != Algorithm::Concurrency;
     if is_shared { views.into_iter().cloned().collect() } else { Vec::new() }

@@ -167,11 +167,20 @@ fn request_under_a_faster_override_frees_nothing_of_the_slower_limit() {
 }
 
 #[test]
-fn policy_whose_overrides_share_counters_has_room_for_as_many_clients() {
-    for key in ["plan", "client_id"] {
+fn small_sliding_window_stays_exact_next_to_a_large_override_of_its_length() {
+    let large = overridden(of(Algorithm::SlidingWindow, 3, DAY), ("client_id", "b"), 400, 10 * SECOND);
+    let mut world = world(overridden(large, TRIAL, 3, 10 * SECOND));
+    assert!(world.admits(&on_trial(1)));
+    assert!(world.pass(5 * SECOND).admits(&client("a", 2)));
+    assert_eq!(world.pass(5 * SECOND).decision(&on_trial(0)).limits[0].remaining, 1);
+}
+
+#[test]
+fn policy_whose_overrides_share_counters_has_room_for_half_as_many_clients() {
+    for (key, clients) in [("plan", 1000), ("client_id", 2000)] {
         let mut world = world(overridden(of(Algorithm::TokenBucket, 100, DAY), (key, "x"), 10, DAY));
         let is_decided = |number: &u32| matches!(world.decide(&client(&number.to_string(), 1)), Outcome::Decided(_));
-        assert_eq!((0..2000).filter(is_decided).count(), 1000, "{key}");
+        assert_eq!((0..3000).filter(is_decided).count(), clients, "{key}");
     }
 }
 
