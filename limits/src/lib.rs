@@ -44,11 +44,12 @@ pub use log::command::{
 };
 pub use log::encoded::{EncodedBatch, EncodedCommands, EncodedPart, PartPacker, decode_outcomes, encode_outcomes};
 pub use log::outcome::{
-    Attempted, Decision, Leased, LimitLabel, LimitState, Outcome, PartOutcome, PolicyConflict, PolicyOutcome, Repeated,
-    ReservationOutcome, Settled,
+    Attempted, CountersMax, Decision, Leased, LimitLabel, LimitState, Outcome, PartOutcome, PolicyConflict,
+    PolicyOutcome, Repeated, ReservationOutcome, Settled,
 };
 pub use log::{encoded, sessions};
 pub use machine::StateMachine;
+pub use machine::restore::{PAUSE_MIN_NS, Restore};
 pub use machine::snapshot::{Decoder, Frozen, SnapshotError};
 pub use members::{DecommissionOutcome, Members};
 pub use policy::leases;

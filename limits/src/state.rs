@@ -3,6 +3,7 @@
 use std::hash::Hasher;
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
 use siphasher::sip128::{Hasher128, SipHasher13};
 
 use crate::base::codec;
@@ -39,6 +40,15 @@ pub(crate) struct ReplicatedState {
     pub reservations: ReservationTable,
     pub slot_queues: SlotQueues,
     pub counters: Counters,
+    pub origin: Option<Origin>,
+}
+
+/// The backup from which a cluster was started.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Origin {
+    pub backup: u128,
+    /// No node is ready until the cluster has had this many voters; 0 afterwards.
+    pub awaited_voters: u64,
 }
 
 impl ReplicatedState {
@@ -55,10 +65,16 @@ impl ReplicatedState {
         }
         if level > self.feature_level {
             self.feature_level = level;
-            if let Ok(locks) = Locks::from_stored(self.locks.to_stored(), level) {
+            if let Ok(locks) = Locks::from_stored(self.locks.to_stored(), level, self.locks.pause()) {
                 self.locks = locks;
             }
         }
+    }
+
+    /// Must follow every change of the policies.
+    pub fn index_domains(&mut self) {
+        let domains = self.table.domains().filter_map(|name| self.table.domain(name));
+        self.counters.weights.set_domains(domains.map(|(_, rows)| rows.map(|(id, _)| id)));
     }
 
     /// Maximum size of all policies in bytes; older releases have no maximum.
@@ -111,6 +127,7 @@ impl ReplicatedState {
         }
         if self.reaches(EXACT_COMBINATIONS) {
             hasher.write(&codec::encode(&(self.table.traceable_since(), self.reservations.additions())));
+            hasher.write(&codec::encode(&(self.locks.pause(), self.origin)));
         }
         hasher.write_u64(self.counters.len());
         HashOfRest { hasher, cursor: self.counters.cursor }

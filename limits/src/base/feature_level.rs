@@ -24,5 +24,12 @@ pub const RESERVATIONS: u32 = 2;
 /// named `legacy`.
 pub const EXACT_COMBINATIONS: u32 = 3;
 
+/// The maximum number of counters can change ([`crate::Command::SetCountersMax`]), and shares of it depend on what others
+/// leave free.
+pub const ELASTIC_SHARES: u32 = 3;
+
+/// The state records what a [restore](crate::StateMachine::restore) needs, and what it has left.
+pub const RESTORES: u32 = 3;
+
 /// The highest level that this release can apply.
 pub const LATEST: u32 = EXACT_COMBINATIONS;

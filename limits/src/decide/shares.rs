@@ -6,10 +6,11 @@ use smallvec::SmallVec;
 
 use super::DecisionContext;
 use super::writes::Writes;
+use crate::base::feature_level::ELASTIC_SHARES;
 use crate::base::key_positions::KeyPositions;
 use crate::policy::{Enforcement, PolicyId};
 use crate::tables::algorithm::CounterValue;
-use crate::tables::policy_table::PolicyRow;
+use crate::tables::counters::PolicyWeight;
 
 impl DecisionContext<'_> {
     /// Returns a policy whose share is too full for the new counters that it needs. A shadow policy with a full share
@@ -54,10 +55,22 @@ impl DecisionContext<'_> {
         None
     }
 
-    /// A policy may have a quarter of all counters, and half if each of its clients needs two.
     fn share_left(&self, policy: PolicyId) -> u64 {
-        let has_views = !self.is_legacy() && self.table.row(policy).is_some_and(PolicyRow::has_views);
-        (self.counters_max / if has_views { 2 } else { 4 }).max(1).saturating_sub(self.counters.weight_of(policy))
+        let weight = self.counters.weights.of(policy);
+        self.share(weight).saturating_sub(weight.own)
+    }
+
+    /// The weight that the counters of a policy may have: half of what the other policies leave free.
+    ///
+    /// With enough policies one domain could take everything that way. So a domain leaves an eighth of what the other domains
+    /// leave free, and each of its policies leaves a quarter of the rest to the next.
+    fn share(&self, PolicyWeight { own, domain }: PolicyWeight) -> u64 {
+        if self.feature_level < ELASTIC_SHARES {
+            return (self.counters_max / 4).max(1);
+        }
+        let free_of = |weight: u64| self.counters_max.saturating_sub(self.counters.weight() - weight);
+        let of_domain = free_of(own).saturating_sub(free_of(domain) / 8);
+        (free_of(own) / 2).min(of_domain - of_domain / 4).max(1)
     }
 
     /// The weight by which the counters of a policy may grow.

@@ -30,10 +30,11 @@ impl DecisionContext<'_> {
             Some(Reserve { slots, .. }) => (earlier + slots, earlier + slots),
             None => (u64::from(charge.hits > 0), 0),
         };
-        let (state, taken) = if wanted <= self.free_slots(id, limit) {
+        let pause_ns = if self.reserve.is_some() { self.locks.pause().left_ns(self.now) } else { 0 };
+        let (state, taken) = if pause_ns == 0 && wanted <= self.free_slots(id, limit) {
             (self.slots_state(id, limit, taken), taken)
         } else {
-            let retry_ns = if wanted > limit.limit { u64::MAX } else { RETRY_NS };
+            let retry_ns = if wanted > limit.limit { u64::MAX } else { RETRY_NS.max(pause_ns) };
             // A later descriptor adds to what this one wants, or a request that can never fit would get a place in the queue.
             let taken = if self.is_legacy() { earlier } else { taken };
             (LimitState { retry_ns, exceeded: true, ..self.slots_state(id, limit, 0) }, taken)

@@ -178,7 +178,7 @@ impl Change<'_> {
 
     /// Gives the lock to those in the queue who can have it now, in order.
     fn grant(&mut self, name: &LockName, lock: &mut Lock, has_lost_holder: bool) {
-        while lock.free_at <= self.now
+        while self.tables.free_at(lock) <= self.now
             && lock.has_room(u32::MAX)
             && let Some(at) = lock.queue.iter().position(|waiter| self.tables.is_eligible(waiter, self.now))
             && lock.has_room(lock.queue[at].permits)
@@ -235,7 +235,7 @@ impl Change<'_> {
             // Its owner was renewed.
             _ => self.tables.end_of(&name.domain, holder),
         });
-        let free = (lock.free_at > self.now).then_some(lock.free_at);
+        let free = Some(self.tables.free_at(lock)).filter(|free_at| *free_at > self.now);
         let (mut first, mut bytes, mut permits) = (ends.chain(free).min(), lock.held_bytes(name), 0);
         for waiter in &lock.queue {
             let is_asking = waiter.is_asking(self.now);
@@ -291,7 +291,9 @@ impl Change<'_> {
         }
         let mut ahead = lock.queue.iter().take(place.unwrap_or(lock.queue.len()));
         let (owner, id, permits, delay_ns) = (Arc::clone(owner), Arc::clone(id), *permits, *delay_ns);
-        if lock.free_at <= self.now && lock.has_room(permits) && !ahead.any(|it| self.tables.is_eligible(it, self.now))
+        if self.tables.free_at(lock) <= self.now
+            && lock.has_room(permits)
+            && !ahead.any(|it| self.tables.is_eligible(it, self.now))
         {
             self.join(name, &owner);
             let token = self.next_token();

@@ -153,7 +153,7 @@ pub struct LockStatus {
     pub holders: u32,
     /// Clients that wait now.
     pub waiting: u32,
-    /// How long nobody gets it, because a holder has vanished.
+    /// How long nobody gets it, because a holder has vanished or the cluster was restored.
     pub delay_ns: u64,
 }
 

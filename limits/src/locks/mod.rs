@@ -10,6 +10,8 @@ mod change;
 mod command;
 mod lock;
 mod owner;
+mod pause;
+mod restore;
 mod stored;
 
 use std::collections::BTreeMap;
@@ -24,6 +26,7 @@ pub use self::command::{
 };
 use self::lock::{Holder, Lock, Waiter};
 use self::owner::Owner;
+pub(crate) use self::pause::Pause;
 pub(crate) use self::stored::StoredLocks;
 use crate::base::domain_memory::DomainMemory;
 use crate::base::feature_level::EXACT_COMBINATIONS;
@@ -71,6 +74,7 @@ struct Tables {
     /// About the memory that the locks of each domain take.
     bytes: DomainMemory<Arc<str>>,
     last_token: u64,
+    pause: Pause,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -176,6 +180,11 @@ impl Tables {
         renewed.map_or(holder.until, |owner| owner.until.max(holder.until))
     }
 
+    /// Nobody gets the lock before.
+    fn free_at(&self, lock: &Lock) -> ClusterTime {
+        lock.free_at.max(self.pause.until)
+    }
+
     fn is_legacy(&self) -> bool {
         self.feature_level < EXACT_COMBINATIONS
     }
@@ -240,7 +249,7 @@ impl Tables {
             holders: u32::try_from(held.len()).unwrap_or(u32::MAX),
             waiting: u32::try_from(lock.queue.iter().filter(|waiter| waiter.is_asking(now)).count())
                 .unwrap_or(u32::MAX),
-            delay_ns: delays.fold(lock.free_at.0, u64::max).saturating_sub(now.0),
+            delay_ns: delays.fold(self.free_at(lock).0, u64::max).saturating_sub(now.0),
         }
     }
 

@@ -9,15 +9,15 @@ use siphasher::sip128::SipHasher13;
 use super::command::LockName;
 use super::lock::Lock;
 use super::owner::Losses;
-use super::{Locks, Subject, Tables};
+use super::{Locks, Pause, Subject, Tables};
 use crate::base::codec;
 use crate::base::time::ClusterTime;
 
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct StoredLocks {
-    last_token: u64,
-    heard: BTreeMap<u64, ClusterTime>,
-    locks: Vec<(LockName, Arc<Lock>)>,
+    pub(super) last_token: u64,
+    pub(super) heard: BTreeMap<u64, ClusterTime>,
+    pub(super) locks: Vec<(LockName, Arc<Lock>)>,
     /// The owners that have more than their locks.
     owners: Vec<StoredOwner>,
 }
@@ -59,9 +59,9 @@ impl Locks {
     }
 
     /// The error says what is inconsistent.
-    pub fn from_stored(stored: StoredLocks, feature_level: u32) -> Result<Self, &'static str> {
+    pub fn from_stored(stored: StoredLocks, feature_level: u32, pause: Pause) -> Result<Self, &'static str> {
         let StoredLocks { last_token, heard, locks, owners } = stored;
-        let mut tables = Tables { feature_level, heard, last_token, ..Tables::default() };
+        let mut tables = Tables { feature_level, heard, last_token, pause, ..Tables::default() };
         for (name, mut lock) in locks {
             if tables.locks.get_max().is_some_and(|(last, _)| *last >= name) {
                 return Err("locks out of order");

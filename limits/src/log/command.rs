@@ -150,6 +150,9 @@ pub enum Command {
     /// Needs [`RESERVATIONS`](crate::base::feature_level::RESERVATIONS), like the next.
     Lock(LockCommand),
     Reservation(ReservationCommand),
+    /// Changes [`Settings::counters_max`]. A lower number evicts nothing. Needs
+    /// [`ELASTIC_SHARES`](crate::base::feature_level::ELASTIC_SHARES).
+    SetCountersMax(u64),
 }
 
 /// The id of a reservation: random, made by the node that received the request.

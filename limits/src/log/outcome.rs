@@ -48,7 +48,12 @@ pub enum Outcome {
     /// Nothing was decided, because nodes must return leases first. They do so now, so ask again. Contains the denial if
     /// they return nothing.
     Recalled(Decision),
+    CountersMax(CountersMax),
 }
+
+/// The maximum number of counters after a command that sets it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CountersMax(pub u64);
 
 /// Conversions for callers that know which outcome their command has. The error is the outcome, if it is another one.
 macro_rules! try_from_outcome {
@@ -68,7 +73,8 @@ try_from_outcome!(
     ClientName(ClientNameOutcome),
     Staged(StagedOutcome),
     Lock(LockOutcome),
-    Reservation(ReservationOutcome)
+    Reservation(ReservationOutcome),
+    CountersMax(CountersMax)
 );
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

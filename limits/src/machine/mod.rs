@@ -2,12 +2,15 @@
 
 #[cfg(any(test, feature = "testing"))]
 mod audit;
+pub mod restore;
 pub mod snapshot;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::base::feature_level::{EXACT_COMBINATIONS, NUMBERED_SESSIONS, RESERVATIONS, STAGED_POLICIES};
+use crate::base::feature_level::{
+    ELASTIC_SHARES, EXACT_COMBINATIONS, NUMBERED_SESSIONS, RESERVATIONS, STAGED_POLICIES,
+};
 use crate::base::settings::Settings;
 use crate::base::time::ClusterTime;
 use crate::client_names::ClientNames;
@@ -17,7 +20,7 @@ use crate::log::command::{
     Batch, Command, CounterId, Part, PolicyChange, RequestKey, ReservationCommand, ReservationId, Run, Sequence,
     SessionId,
 };
-use crate::log::outcome::{Outcome, PartOutcome, PolicyConflict, PolicyOutcome, ReservationOutcome};
+use crate::log::outcome::{CountersMax, Outcome, PartOutcome, PolicyConflict, PolicyOutcome, ReservationOutcome};
 use crate::members::Members;
 use crate::policy::staging::{StagedOutcome, StagingCommand};
 use crate::policy::{Owner, PolicyId};
@@ -71,7 +74,8 @@ impl StateMachine {
         Self::from_state(ReplicatedState { settings, ..ReplicatedState::default() })
     }
 
-    pub(crate) fn from_state(state: ReplicatedState) -> Self {
+    pub(crate) fn from_state(mut state: ReplicatedState) -> Self {
+        state.index_domains();
         let rules = Arc::new(Rules::new(&state.settings, Arc::clone(&state.table)));
         let (lock_events, called_waiters, recalled_leases) = (Vec::new(), Vec::new(), Vec::new());
         Self { state, rules, writes: Writes::default(), lock_events, called_waiters, recalled_leases }
@@ -144,9 +148,11 @@ impl StateMachine {
                 Outcome::Reservation(self.find(*reservation, now.max(self.state.now)))
             }
             // These cannot be evaluated by themselves.
-            Command::Reset { .. } | Command::Staging(_) | Command::Lock(_) | Command::Reservation(_) => {
-                Outcome::Rematch
-            }
+            Command::Reset { .. }
+            | Command::Staging(_)
+            | Command::Lock(_)
+            | Command::Reservation(_)
+            | Command::SetCountersMax(_) => Outcome::Rematch,
         }
     }
 
@@ -303,6 +309,16 @@ impl StateMachine {
         usize::try_from(self.state.counters.weight()).unwrap_or(usize::MAX)
     }
 
+    /// How much of its share of the counters the fullest policy uses, in millionths. Its new clients are refused from a million on.
+    pub fn fullest_share_ppm(&self) -> u64 {
+        let context = self.state.decision_context(self.state.now);
+        let used = |(policy, _)| {
+            let own = self.state.counters.weights.of(policy).own;
+            own.saturating_mul(1_000_000) / (own + context.room(policy)).max(1)
+        };
+        self.state.table.rows().map(used).max().unwrap_or(0)
+    }
+
     /// A hash of the whole state, the same on all nodes that applied the same batches. It detects corruption and bugs,
     /// not forgery. A call costs about 20 ns for each policy, staged piece, kept result and counter.
     pub fn state_hash(&self) -> u128 {
@@ -389,8 +405,22 @@ impl StateMachine {
             Command::Reservation(_) if !self.state.reaches(RESERVATIONS) => {
                 Outcome::Reservation(ReservationOutcome::NotYet)
             }
-            Command::Reservation(command) => self.apply_to_reservations(node, command),
-            Command::Lock(command) => Outcome::Lock(self.apply_to_locks(node, command)),
+            Command::Reservation(command) => {
+                let outcome = self.apply_to_reservations(node, command);
+                self.note_slot_grant(command, &outcome);
+                outcome
+            }
+            Command::Lock(command) => {
+                let outcome = self.apply_to_locks(node, command);
+                self.note_lock_grant(command, &outcome);
+                Outcome::Lock(outcome)
+            }
+            Command::SetCountersMax(max) => {
+                if self.state.reaches(ELASTIC_SHARES) && Settings::COUNTERS_MAX_RANGE.contains(max) {
+                    self.state.settings.counters_max = *max;
+                }
+                Outcome::CountersMax(CountersMax(self.state.settings.counters_max))
+            }
         }
     }
 
@@ -440,13 +470,22 @@ impl StateMachine {
     fn call_waiters(&mut self) -> Vec<ReservationId> {
         let ReplicatedState { now, reservations, locks, slot_queues, .. } = &mut self.state;
         let (now, index) = (*now, &reservations.charges);
-        let usage = |counter| (index.slots_in_use(counter, now), index.slot_ends(counter, now).next());
+        let paused_until = locks.pause().until;
+        let usage = |counter| {
+            if now < paused_until {
+                // More than any limit.
+                return (u64::MAX / 2, Some(paused_until));
+            }
+            (index.slots_in_use(counter, now), index.slot_ends(counter, now).next())
+        };
         slot_queues.call(now, usage, |node| locks.is_heard(node, now))
     }
 
     fn change_policies(&mut self, change: &PolicyChange, touched: &mut BTreeSet<String>) -> PolicyOutcome {
         let bytes_max = self.state.table_bytes_max();
-        Arc::make_mut(&mut self.state.table).change(change, bytes_max, touched)
+        let outcome = Arc::make_mut(&mut self.state.table).change(change, bytes_max, touched);
+        self.state.index_domains();
+        outcome
     }
 
     fn stage(&mut self, command: &StagingCommand, touched: &mut BTreeSet<String>) -> Outcome {
@@ -497,7 +536,8 @@ fn counters_of(command: &Command) -> impl Iterator<Item = CounterId> {
         | Command::ClientName(_)
         | Command::Staging(_)
         | Command::Lock(_)
-        | Command::Reservation(_) => &[],
+        | Command::Reservation(_)
+        | Command::SetCountersMax(_) => &[],
     };
     charges.iter().flat_map(|charge| charge.counters.iter().copied())
 }

@@ -21,14 +21,14 @@ use crate::base::feature_level::{EXACT_COMBINATIONS, SLIDING_BINS};
 use crate::base::settings::Settings;
 use crate::base::time::ClusterTime;
 use crate::client_names::{ClientNames, StoredClientNames};
-use crate::locks::{Locks, StoredLocks};
+use crate::locks::{Locks, Pause, StoredLocks};
 use crate::log::command::CounterId;
 use crate::log::sessions::{Sessions, StoredSessions};
 use crate::machine::StateMachine;
 use crate::members::Members;
 use crate::policy::staging::Staging;
 use crate::policy::{Algorithm, PolicyId};
-use crate::state::{HashOfRest, ReplicatedState};
+use crate::state::{HashOfRest, Origin, ReplicatedState};
 use crate::tables::algorithm::{CounterLayout, CounterValue, CounterWords, sliding_bins};
 use crate::tables::counters::{self, Counter, CounterKind, CounterShard, Counters};
 use crate::tables::policy_table::{PolicyTable, StoredTable};
@@ -87,6 +87,8 @@ struct HeaderAdditions {
 struct ExactAdditions {
     traceable_since: Vec<u64>,
     reservations: ReservationAdditions,
+    pause: Pause,
+    origin: Option<Origin>,
 }
 
 impl Header {
@@ -119,10 +121,11 @@ impl Header {
             members: Members::from_stored(self.members)?,
             client_names: ClientNames::from_stored(self.client_names)?,
             staging: Arc::new(Staging::from_stored(Arc::unwrap_or_clone(added.staging))?),
-            locks: Locks::from_stored(added.locks, self.feature_level)?,
+            locks: Locks::from_stored(added.locks, self.feature_level, added.exact.pause)?,
             reservations: ReservationTable::from_stored(added.reservations, added.exact.reservations)?,
             slot_queues: SlotQueues::from_stored(added.slot_queues)?,
             counters,
+            origin: added.exact.origin,
         })
     }
 }
@@ -156,6 +159,11 @@ impl StateMachine {
 }
 
 impl Frozen {
+    /// A state machine that continues from this state. It shares the counters until it changes them.
+    pub fn thaw(self) -> StateMachine {
+        StateMachine::from_state(self.0)
+    }
+
     pub fn encode(&self) -> Vec<u8> {
         self.clone().into_pieces(usize::MAX).flatten().collect()
     }
@@ -180,7 +188,8 @@ impl Frozen {
         }
         if version > VERSIONS[1] {
             let (traceable_since, reservations) = (state.table.traceable_since(), state.reservations.additions());
-            header = codec::append(header, &ExactAdditions { traceable_since, reservations });
+            let (pause, origin) = (state.locks.pause(), state.origin);
+            header = codec::append(header, &ExactAdditions { traceable_since, reservations, pause, origin });
         }
         let mut piece = vec![version];
         piece.extend((header.len() as u64).to_le_bytes());

@@ -237,6 +237,7 @@ fn partial_request_that_no_counter_is_left_for_is_denied_after_a_few_attempts() 
     let mut world = World::with(settings, vec![Policy { limits, ..policy("p") }]);
     world.raise(LATEST);
     world.decide(&client("a", 1));
+    world.decide(&client("c", 1));
     let partial = Attempt { partial: true, ..world.attempt_of("b", 200_000) };
     step_count::take();
     assert!(!world.attempt(partial).decision.admitted);

@@ -247,7 +247,7 @@ fn names_of_lost_locks_are_counted_and_dropped_while_their_owner_holds_another()
 #[test]
 fn settlement_does_not_grow_a_counter_beyond_the_bound() {
     let mut world =
-        World::with(Settings { counters_max: 8, ..settings() }, vec![of(Algorithm::SlidingWindow, 100, DAY)]);
+        World::with(Settings { counters_max: 4, ..settings() }, vec![of(Algorithm::SlidingWindow, 100, DAY)]);
     world.raise(LATEST);
     assert!((0..20).all(|id| world.reserve(id, ["a", "b"][id as usize % 2], 1)));
     (0..20).for_each(|id| _ = world.pass(SECOND).settle(id, 2));

@@ -5,6 +5,7 @@ mod combinations;
 mod decision_cost;
 mod forerunner_a;
 pub mod history;
+mod shares;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -69,6 +70,7 @@ pub struct World {
     pub machine: StateMachine,
     pub now: u64,
     pub sequence: Sequence,
+    pub session: SessionId,
 }
 
 impl World {
@@ -81,7 +83,7 @@ impl World {
         machine.set_members(members(&[1, 2]));
         let open = Part::OpenSession { node: 1, run: Run { boot: 1, name: 1 }, session: SESSION };
         machine.apply(&Batch { stamp: ClusterTime(SECOND), parts: vec![open] });
-        let mut world = Self { machine, now: SECOND, sequence: 0 };
+        let mut world = Self { machine, now: SECOND, sequence: 0, session: SESSION };
         world.change(PolicyChange::Put(Owner::Api, policies));
         world
     }
@@ -102,7 +104,7 @@ impl World {
 
     pub fn part(&mut self, commands: Vec<Command>) -> Part {
         self.sequence += 1;
-        Part::Commands { session: SESSION, sequence: self.sequence, commands: Arc::new(commands) }
+        Part::Commands { session: self.session, sequence: self.sequence, commands: Arc::new(commands) }
     }
 
     pub fn batch(&self, parts: Vec<Part>) -> Batch {

@@ -3,17 +3,18 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use quorate_limits::feature_level::{ELASTIC_SHARES, RESTORES};
 use quorate_limits::{
     Attempt, Batch, ClusterTime, Command, Descriptor, Lease, LockCommand, LockName, LockOutcome, Matched, Outcome,
     Owner, Part, PartOutcome, PolicyChange, Request, RequestKey, ReservationCommand, ReservationId, ReservationOutcome,
-    Reserve, Run, SessionId, Settings, StateMachine,
+    Reserve, Restore, Run, SessionId, Settings, StateMachine,
 };
 
 use crate::generator::{CLIENTS, Generator, PLANS};
 use crate::model::{Checked, Model, Violation};
 
 const DOMAIN: &str = "default";
-const SESSION: SessionId = SessionId(1);
+const RUN: Run = Run { boot: 1, name: 1 };
 
 /// What clients remember of their earlier requests, to refer to them.
 #[derive(Default)]
@@ -38,6 +39,7 @@ pub struct History {
     generator: Generator,
     memory: Memory,
     now: u64,
+    session: SessionId,
     sequence: u64,
     /// Requests without hits for every client and plan, which are read after each step.
     reads: Vec<Command>,
@@ -48,7 +50,7 @@ impl History {
         let settings = Settings { secret: *b"a test's secret!", counters_max: 100_000 };
         let parts = vec![
             Part::Bootstrap { settings, policies: Vec::new() },
-            Part::OpenSession { node: 1, run: Run { boot: 1, name: 1 }, session: SESSION },
+            Part::OpenSession { node: 1, run: RUN, session: SessionId(1) },
             Part::RaiseFeatureLevel(feature_level),
         ];
         let (mut machine, first) = (StateMachine::default(), Batch { stamp: ClusterTime(0), parts });
@@ -63,6 +65,7 @@ impl History {
             generator,
             memory,
             now: 0,
+            session: SessionId(1),
             sequence: 0,
             reads: Vec::new(),
         }
@@ -70,9 +73,25 @@ impl History {
 
     /// Applies one random log entry. The class of a violation ends with the kind of this step.
     pub fn step(&mut self) -> Checked {
+        // A restore is in no log, so a history that is only recorded has none.
+        if self.is_checked && self.machine.feature_level() >= RESTORES && self.generator.below(200) == 0 {
+            return self.restore();
+        }
         let (name, command) = self.command();
         let checked = self.apply(command).and_then(|()| self.read());
         checked.map_err(|Violation { class, detail }| Violation { class: format!("{class}, at {name}"), detail })
+    }
+
+    /// Continues as a new cluster. Most pauses are shortened, or the rest of the history would have no locks.
+    fn restore(&mut self) -> Checked {
+        let safe_pause = self.machine.safe_pause_ns();
+        let pause_ns = self.generator.happens(80).then(|| self.generator.span());
+        let restore = Restore { backup: 1, age_ns: 0, wall_clock_us: self.now / 1000, pause_ns, voters: 1 };
+        self.machine = self.machine.freeze().thaw().restore(&restore).unwrap();
+        let parts = vec![Part::OpenNumberedSession { node: 1, run: RUN, number: 1 }];
+        self.machine.apply(&Batch { stamp: ClusterTime(self.now), parts });
+        (self.session, self.sequence) = (SessionId::of(1, RUN, 1), 0);
+        self.model.restore(pause_ns.unwrap_or(safe_pause), safe_pause).and_then(|()| self.read())
     }
 
     fn command(&mut self) -> (&'static str, Option<Command>) {
@@ -116,6 +135,9 @@ impl History {
                 assert_eq!(self.machine.stale_index(&rebuilt), None, "an index differs from its rebuild");
                 self.machine = rebuilt;
                 return ("a restart", None);
+            }
+            85 if self.machine.feature_level() >= ELASTIC_SHARES => {
+                ("a new maximum", Command::SetCountersMax(100_000 + self.generator.below(100_000)))
             }
             _ => return ("a tick", None),
         };
@@ -228,8 +250,11 @@ impl History {
 
     fn apply(&mut self, command: Option<Command>) -> Checked {
         self.sequence += u64::from(command.is_some());
-        let part =
-            |command| Part::Commands { session: SESSION, sequence: self.sequence, commands: Arc::new(vec![command]) };
+        let part = |command| Part::Commands {
+            session: self.session,
+            sequence: self.sequence,
+            commands: Arc::new(vec![command]),
+        };
         let batch = Batch { stamp: ClusterTime(self.now), parts: command.clone().map(part).into_iter().collect() };
         let outcomes = self.machine.apply(&batch);
         self.log.push(batch);

@@ -7,14 +7,16 @@
 
 mod counter_shard;
 mod sorted_table;
+mod weights;
 
-use std::collections::BTreeMap;
 use std::hash::Hasher;
 use std::sync::Arc;
 
 use siphasher::sip128::{Hasher128, SipHasher13};
 
 pub(crate) use self::counter_shard::{Counter, CounterKind, CounterShard};
+pub(crate) use self::weights::PolicyWeight;
+use self::weights::Weights;
 use crate::base::time::ClusterTime;
 use crate::log::command::CounterId;
 use crate::policy::{Algorithm, PolicyId};
@@ -30,9 +32,7 @@ const SHARD_STEPS: u64 = 16;
 pub(crate) struct Counters {
     shards: Vec<Arc<CounterShard>>,
     len: u64,
-    /// The weight of all counters; `weights` has it by policy.
-    weight: u64,
-    weights: BTreeMap<PolicyId, u64>,
+    pub weights: Weights,
     /// Where the next sweep starts.
     pub cursor: CounterId,
 }
@@ -40,7 +40,7 @@ pub(crate) struct Counters {
 impl Default for Counters {
     fn default() -> Self {
         let shards = (0..SHARDS).map(|_| Arc::default()).collect();
-        Self { shards, len: 0, weight: 0, weights: BTreeMap::new(), cursor: CounterId([0; 16]) }
+        Self { shards, len: 0, weights: Weights::default(), cursor: CounterId([0; 16]) }
     }
 }
 
@@ -51,17 +51,13 @@ impl Counters {
     }
 
     pub fn weight(&self) -> u64 {
-        self.weight
-    }
-
-    pub fn weight_of(&self, policy: PolicyId) -> u64 {
-        self.weights.get(&policy).copied().unwrap_or(0)
+        self.weights.total()
     }
 
     /// Whether both have the same sums.
     #[cfg(any(test, feature = "testing"))]
     pub fn weighs_like(&self, other: &Self) -> bool {
-        (self.len, self.weight, &self.weights) == (other.len, other.weight, &other.weights)
+        (self.len, &self.weights) == (other.len, &other.weights)
     }
 
     /// The sum of all counters' hashes.
@@ -92,8 +88,7 @@ impl Counters {
             self.forget(before.policy(), value.weight());
         }
         self.len += 1;
-        self.weight += weight;
-        *self.weights.entry(policy).or_default() += weight;
+        self.weights.add(policy, weight);
     }
 
     /// Fills an empty shard with all its counters, in order.
@@ -102,8 +97,7 @@ impl Counters {
         let shard = shard_of(first.id);
         self.len += counters.len() as u64;
         for (counter, value) in &counters {
-            self.weight += value.weight();
-            *self.weights.entry(counter.policy()).or_default() += value.weight();
+            self.weights.add(counter.policy(), value.weight());
         }
         self.shards[shard] = Arc::new(counters.into_iter().collect());
     }
@@ -118,13 +112,7 @@ impl Counters {
 
     fn forget(&mut self, policy: PolicyId, weight: u64) {
         self.len -= 1;
-        self.weight -= weight;
-        if let Some(all) = self.weights.get_mut(&policy) {
-            *all -= weight;
-            if *all == 0 {
-                self.weights.remove(&policy);
-            }
-        }
+        self.weights.subtract(policy, weight);
     }
 
     /// The number of steps after which a sweep has visited every counter.

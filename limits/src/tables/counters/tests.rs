@@ -70,7 +70,7 @@ fn check(counters: &Counters, plain: &Plain) {
     assert_eq!(rebuilt.sum(), counters.sum());
     for policy in (0..4).map(PolicyId) {
         let weights = plain.values().filter(|(of, _)| *of == policy).map(|(_, value)| value.weight());
-        assert_eq!(counters.weight_of(policy), weights.sum::<u64>());
+        assert_eq!(counters.weights.of(policy).own, weights.sum::<u64>());
     }
     for (id, (policy, value)) in plain {
         assert_eq!(counters.get(*id, *policy).as_ref(), Some(value));

@@ -8,6 +8,7 @@ mod idempotency;
 pub mod legacy;
 mod owners;
 mod record;
+mod restore;
 mod sizes;
 mod stored;
 

@@ -105,6 +105,7 @@ impl Model {
                 it.request.lock == request.lock && it.end <= now && now < it.promised + it.request.delay_ns
             };
             ensure(!self.holders.iter().any(is_delayed), "a lock is granted during its delay", || format!("{token}"))?;
+            ensure(!self.is_paused(), "a lock is granted during the pause", || format!("{token}"))?;
             let ask = request.wait.map(|wait| wait.ask);
             self.holders.push(Holder { request: request.clone(), token, promised: end, end, ask });
             self.last_token = token;
@@ -121,9 +122,22 @@ impl Model {
         let permits = holders().map(|holder| holder.request.permits).fold(request.permits, u32::min);
         let is_delayed = holders().any(|holder| holder.promised <= self.now && holder.request.delay_ns > 0);
         let is_awaited = self.lock_waits.iter().any(|wait| wait.request.lock == request.lock && self.now < wait.until);
-        ensure(holders().count() >= permits as usize || is_delayed || is_awaited, "a free lock is refused", || {
-            format!("{request:?}")
-        })
+        ensure(
+            holders().count() >= permits as usize || is_delayed || is_awaited || self.is_paused(),
+            "a free lock is refused",
+            || format!("{request:?}"),
+        )
+    }
+
+    /// Until when clients rely on nobody else getting their locks.
+    pub(super) fn last_lock_promise(&self) -> u64 {
+        self.holders.iter().map(|holder| holder.promised + holder.request.delay_ns).max().unwrap_or(0)
+    }
+
+    /// The requests of the old cluster are gone.
+    pub(super) fn restore_locks(&mut self) {
+        self.lock_waits.clear();
+        self.holders.iter_mut().for_each(|holder| holder.ask = None);
     }
 
     /// Follows the grants to those who wait.

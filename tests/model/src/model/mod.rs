@@ -57,6 +57,8 @@ pub struct Model {
     holders: Vec<Holder>,
     lock_waits: Vec<locks::Wait>,
     last_token: u64,
+    /// No lock or slot is granted before, because the cluster was restored.
+    paused_until: u64,
     /// Whether the present command asks only for what is left.
     is_partial: bool,
 }
@@ -109,10 +111,32 @@ impl Model {
             (Command::Reset { charges, .. }, Outcome::Reset) => self.reset(charges),
             (Command::Reservation(command), _) => self.apply_to_reservations(command, outcome),
             (Command::Lock(command), Outcome::Lock(outcome)) => self.apply_to_locks(command, outcome),
-            // The caller follows these with `set_policies`. Client names have no effect on quotas.
-            (Command::ChangePolicies(_) | Command::Staging(_) | Command::ClientName(_), _) => Ok(()),
+            // The caller follows these with `set_policies`. Client names have no effect on quotas, nor has a maximum of
+            // counters that is not reached.
+            (
+                Command::ChangePolicies(_) | Command::Staging(_) | Command::ClientName(_) | Command::SetCountersMax(_),
+                _,
+            ) => Ok(()),
             (Command::Decide { .. } | Command::Reset { .. } | Command::Lock(_), _) => unexpected(command, outcome),
         }
+    }
+
+    /// Follows the start of a new cluster from the present state. `safe_pause` is what the product would choose for `pause`.
+    pub fn restore(&mut self, pause: u64, safe_pause: u64) -> Checked {
+        let needed = self
+            .last_lock_promise()
+            .max(self.last_slot_promise())
+            .max(self.paused_until)
+            .max(self.now + 60 * crate::SECOND);
+        (self.paused_until, self.heard_until) = (self.now + pause, 0);
+        self.waiters.clear();
+        self.restore_locks();
+        self.restore_reservations();
+        ensure(self.now + safe_pause >= needed, "the pause after a restore is too short", || format!("{safe_pause}"))
+    }
+
+    fn is_paused(&self) -> bool {
+        self.now < self.paused_until
     }
 
     /// Checks what a log entry has granted to those who wait.

@@ -47,6 +47,8 @@ struct Part {
     hits: u64,
     added: u64,
     on_expiry: OnExpiry,
+    /// False after a restore.
+    is_refundable: bool,
     /// The conditions of the policy's overrides. If they change, it is unknown which override applies.
     overrides: Vec<Vec<KeyMatch>>,
     /// How often the policy's terms had changed.
@@ -227,6 +229,7 @@ impl Model {
                     hits,
                     added: added / times,
                     on_expiry: policy.options.on_expiry,
+                    is_refundable: true,
                     overrides,
                     was_shared: !self.counters[&key].is_exact(),
                     changes: self.changes.get(&key.0).copied().unwrap_or(0),
@@ -268,7 +271,8 @@ impl Model {
 
     fn settle(&mut self, id: ReservationId, used: u64, settled: Settled) -> Checked {
         let parts = || self.reservations[&id].parts.iter();
-        let unused = parts().map(|part| part.hits.saturating_sub(used)).max().unwrap_or(0);
+        let unused =
+            parts().filter(|part| part.is_refundable).map(|part| part.hits.saturating_sub(used)).max().unwrap_or(0);
         let beyond = parts().map(|part| used.saturating_sub(part.hits)).max().unwrap_or(0);
         let is_possible = settled.charged == used && settled.refunded <= unused && settled.overdrawn <= beyond;
         ensure(is_possible, "a settlement reports wrong hits", || format!("{settled:?} for {used}"))?;
@@ -291,7 +295,7 @@ impl Model {
             let at = line.charge.overridden.map_or(0, |at| usize::from(at) + 1);
             let Some(views) = all.get(if is_known { at..at + 1 } else { 0..all.len().max(1) }) else { continue };
             let counter = self.counters.entry(line.key).or_insert_with(|| Counter::new(&line.name));
-            if used < hits {
+            if used < hits && part.is_refundable {
                 let (at, terms) = (reservation.charged_at, line.view.terms);
                 let charge = OpenCharge { id, at, terms, hits: (added * times, hits * times) };
                 counter.give_back(self.now, views[0], &charge, used * times);
@@ -355,6 +359,20 @@ impl Model {
             first.reservation.map_or(now < first.at + MINUTE, |id| self.reservations.contains_key(&id))
         };
         self.answers.retain(|_, first| is_kept(first));
+    }
+
+    /// Until when clients rely on their slots.
+    pub(super) fn last_slot_promise(&self) -> u64 {
+        let holders = self.reservations.values().filter(|it| it.state == State::InForce && !it.slots.is_empty());
+        holders.map(|reservation| reservation.end).max().unwrap_or(0)
+    }
+
+    /// Leases count as used, and reservations end without a refund.
+    pub(super) fn restore_reservations(&mut self) {
+        self.reservations.retain(|_, reservation| !reservation.is_lease);
+        for part in self.reservations.values_mut().flat_map(|reservation| &mut reservation.parts) {
+            (part.is_refundable, part.on_expiry) = (false, OnExpiry::Keep);
+        }
     }
 
     /// The slots in use: at least, and at most. They may become free a thirtieth of their time later.

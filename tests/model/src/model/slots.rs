@@ -55,7 +55,9 @@ impl Model {
         let detail = || format!("{state:?} for {wanted} of {limit}, with {least} in use and {ahead} awaited");
         let fits = |used: u64| wanted == 0 || used + wanted <= limit;
         ensure(state.exceeded || fits(least + ahead), "Concurrency admits too much", detail)?;
-        ensure(!state.exceeded || !fits(most), "Concurrency admits too little", detail)?;
+        let is_paused = request.is_some() && self.is_paused();
+        ensure(state.exceeded || !is_paused, "a slot is granted during the pause", detail)?;
+        ensure(!state.exceeded || !fits(most) || is_paused, "Concurrency admits too little", detail)?;
         ensure(
             !state.exceeded || (state.retry_ns == u64::MAX) != fits(0),
             "Concurrency reports a wrong retry",
@@ -118,7 +120,7 @@ impl Model {
         for at in 0..self.waiters.len() {
             let Waiter { request, counter, until, uncalled_since, .. } = self.waiters[at];
             let wanted = self.slots_in_use(counter).1 + self.waiting(counter).map(|waiter| waiter.slots).sum::<u64>();
-            let all_fit = self.waiting(counter).all(|waiter| wanted <= waiter.limit);
+            let all_fit = !self.is_paused() && self.waiting(counter).all(|waiter| wanted <= waiter.limit);
             let is_uncalled = all_fit && now < until.min(self.heard_until) && !called.contains(&request.id);
             let since = is_uncalled.then(|| uncalled_since.unwrap_or(now));
             self.waiters[at].uncalled_since = since;

@@ -51,9 +51,11 @@ impl ModelCheck {
                 | ReservationCommand::Find(reservation),
             ) => (self.reservations.contains(reservation), None),
             Command::Lock(LockCommand::RenewOwner { domain, .. }) => (**domain == *DOMAIN, None),
-            Command::Lock(_) | Command::ChangePolicies(_) | Command::Staging(_) | Command::ClientName(_) => {
-                (false, None)
-            }
+            Command::Lock(_)
+            | Command::ChangePolicies(_)
+            | Command::Staging(_)
+            | Command::ClientName(_)
+            | Command::SetCountersMax(_) => (false, None),
         };
         (is_own && *outcome != Outcome::Rematch).then(|| {
             self.reservations.extend(made);

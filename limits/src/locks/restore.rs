@@ -1,0 +1,54 @@
+//! What becomes of locks when a new cluster starts from a backup.
+
+use std::sync::Arc;
+
+use super::lock::Lock;
+use super::{Locks, Pause, Tables};
+use crate::base::time::ClusterTime;
+
+impl Locks {
+    pub fn pause(&self) -> Pause {
+        self.0.pause
+    }
+
+    /// Records that a client may use a lock or slot for `ttl_ns`, and that nobody may for `delay_ns` after that.
+    pub fn note_grant(&mut self, ttl_ns: u64, delay_ns: u64) {
+        if ttl_ns > self.0.pause.longest_ttl_ns || delay_ns > self.0.pause.longest_delay_ns {
+            let pause = &mut Arc::make_mut(&mut self.0).pause;
+            pause.longest_ttl_ns = pause.longest_ttl_ns.max(ttl_ns);
+            pause.longest_delay_ns = pause.longest_delay_ns.max(delay_ns);
+        }
+    }
+
+    /// Drops the queues, and the holders whose time ends by `ended`: the old cluster may have passed their locks on, so they
+    /// must not be renewed. Grants nothing before `paused_until`, and no token up to `last_token`.
+    pub fn restore(
+        &mut self,
+        ended: ClusterTime,
+        paused_until: ClusterTime,
+        last_token: u64,
+    ) -> Result<(), &'static str> {
+        let tables: &Tables = &self.0;
+        let mut stored = self.to_stored();
+        for (name, lock) in &mut stored.locks {
+            let Lock { holders, queue, free_at, .. } = Arc::make_mut(lock);
+            queue.clear();
+            holders.retain_mut(|holder| {
+                let end = tables.end_of(&name.domain, holder);
+                if end <= ended {
+                    *free_at = end.after(holder.delay_ns).max(*free_at);
+                }
+                holder.ask = None;
+                end > ended
+            });
+        }
+        stored.heard.clear();
+        stored.last_token = stored.last_token.max(last_token);
+        *self = Self::from_stored(stored, tables.feature_level, Pause { until: paused_until, ..tables.pause })?;
+        Ok(())
+    }
+
+    pub fn last_token(&self) -> u64 {
+        self.0.last_token
+    }
+}

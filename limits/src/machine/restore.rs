@@ -1,0 +1,108 @@
+//! Turns the state of a backup into the first state of a new cluster. No log contains this step: all members get its result as
+//! a snapshot.
+
+use super::StateMachine;
+use super::snapshot::SnapshotError;
+use crate::base::feature_level::{LATEST, RESTORES};
+use crate::locks::{LockCommand, LockOutcome};
+use crate::log::command::ReservationCommand;
+use crate::log::outcome::{Attempted, Outcome, ReservationOutcome};
+use crate::state::{Origin, ReplicatedState};
+
+/// The shortest pause of locks and slots, unless a person chooses another.
+pub const PAUSE_MIN_NS: u64 = 60_000_000_000;
+
+#[derive(Clone, Copy, Debug)]
+pub struct Restore {
+    /// Identifies the backup.
+    pub backup: u128,
+    /// For how long the old cluster may have continued after this state.
+    pub age_ns: u64,
+    /// The wall clock in microseconds since 1970. No cluster grants a token every microsecond, so it is above all tokens of
+    /// the old cluster, and of earlier restores.
+    pub wall_clock_us: u64,
+    /// Replaces [`StateMachine::safe_pause_ns`].
+    pub pause_ns: Option<u64>,
+    /// The number of voters that the new cluster waits for.
+    pub voters: u64,
+}
+
+impl StateMachine {
+    /// The state of a new cluster without members, at the latest feature level. Counters, policies and cluster time stay.
+    ///
+    /// # Errors
+    /// The state contradicts itself, or is that before a bootstrap.
+    pub fn restore(self, restore: &Restore) -> Result<Self, SnapshotError> {
+        let pause_ns = restore.pause_ns.unwrap_or_else(|| self.safe_pause_ns());
+        let mut old = self.state;
+        if !old.settings.is_bootstrapped() {
+            return Err(SnapshotError::Content("the state before a bootstrap"));
+        }
+        old.raise(LATEST);
+        let ended = old.now.after(restore.age_ns);
+        // The first term is the higher one if an earlier restore had a clock that was ahead.
+        let last_token = old.locks.last_token().saturating_add(restore.age_ns / 1000).max(restore.wall_clock_us);
+        old.locks.restore(ended, old.now.after(pause_ns), last_token).map_err(SnapshotError::Content)?;
+        old.reservations.restore(ended);
+        let origin = Some(Origin { backup: restore.backup, awaited_voters: restore.voters });
+        let ReplicatedState { sessions, members, staging, slot_queues, .. } = ReplicatedState::default();
+        Ok(Self::from_state(ReplicatedState { sessions, members, staging, slot_queues, origin, ..old }))
+    }
+
+    /// How long a cluster that is restored from this state must grant no lock or slot, so that all have ended which the old
+    /// cluster granted later. This assumes that those were not longer than all before. `PAUSE_MIN_NS` below [`RESTORES`].
+    pub fn safe_pause_ns(&self) -> u64 {
+        let pause = self.state.locks.pause();
+        let longest_ns = pause.longest_ttl_ns.saturating_add(pause.longest_delay_ns);
+        longest_ns.max(pause.left_ns(self.state.now)).max(PAUSE_MIN_NS)
+    }
+
+    /// The [backup](Restore::backup) from which this cluster was started.
+    pub fn restored_from(&self) -> Option<u128> {
+        self.state.origin.map(|origin| origin.backup)
+    }
+
+    /// The number of voters that a restored cluster has not had yet.
+    pub fn awaited_voters(&self) -> Option<u64> {
+        self.state.origin.map(|origin| origin.awaited_voters).filter(|voters| *voters > 0)
+    }
+
+    /// Applies the number of voters of a membership entry.
+    pub fn set_voters(&mut self, voters: u64) {
+        if let Some(origin) = self.state.origin.as_mut().filter(|origin| origin.awaited_voters <= voters) {
+            origin.awaited_voters = 0;
+        }
+    }
+
+    pub(super) fn note_lock_grant(&mut self, command: &LockCommand, outcome: &LockOutcome) {
+        let (ttl_ns, delay_ns) = match (command, outcome) {
+            (LockCommand::Acquire(acquire), LockOutcome::Acquired(_) | LockOutcome::Queued) => {
+                (acquire.ttl_ns, acquire.delay_ns)
+            }
+            (LockCommand::Renew { ttl_ns, .. }, LockOutcome::Renewed { .. }) => (*ttl_ns, 0),
+            (LockCommand::RenewOwner { ttl_ns, .. }, LockOutcome::Owner(owner)) if owner.held > 0 => (*ttl_ns, 0),
+            _ => return,
+        };
+        if self.state.reaches(RESTORES) {
+            self.state.locks.note_grant(ttl_ns, delay_ns);
+        }
+    }
+
+    pub(super) fn note_slot_grant(&mut self, command: &ReservationCommand, outcome: &Outcome) {
+        let Outcome::Reservation(outcome) = outcome else { return };
+        let (id, ttl_ns) = match (command, outcome) {
+            (_, ReservationOutcome::Attempted(Attempted { reservation: Some(granted), .. })) => *granted,
+            (ReservationCommand::Renew { reservation, .. }, ReservationOutcome::Live { left_ns }) => {
+                (*reservation, *left_ns)
+            }
+            _ => return,
+        };
+        // Reservations have a summary from the feature level RESTORES on.
+        if self.state.reservations.get(id).and_then(|reservation| reservation.summary?.slots_ns).is_some() {
+            self.state.locks.note_grant(ttl_ns, 0);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;
