@@ -24,6 +24,7 @@ const DEADLINE_MAX: Duration = Duration::from_hours(24);
 
 /// A request to the HTTP API, for any node; see [`Client::send`](crate::Client::send).
 #[derive(Clone, Debug)]
+#[allow(clippy::struct_excessive_bools, reason = "independent options")]
 pub struct Call {
     method: Method,
     path: String,
@@ -36,6 +37,8 @@ pub struct Call {
     /// Whether it is sent even if the node has many requests of this client.
     is_urgent: bool,
     accepts_server_errors: bool,
+    /// Whether the caller reads the body of a successful response itself.
+    is_streamed: bool,
 }
 
 impl Call {
@@ -50,6 +53,7 @@ impl Call {
             deadline: None,
             is_urgent: false,
             accepts_server_errors: false,
+            is_streamed: false,
         }
     }
 
@@ -92,6 +96,11 @@ impl Call {
     /// For a renewal, which must not wait behind thousands of checks.
     pub(crate) fn urgent(mut self) -> Self {
         self.is_urgent = true;
+        self
+    }
+
+    pub(crate) fn streamed(mut self) -> Self {
+        self.is_streamed = true;
         self
     }
 
@@ -220,7 +229,7 @@ impl Caller {
             timeout_at(end, pool.turn(node.address)).await.map_err(is_busy)?
         };
         let request = connections.request(node, &identity, &call.method, &call.path, &call.body)?;
-        let result = match timeout_at(end, connections.exchange(&pool, node, request)).await {
+        let result = match timeout_at(end, connections.exchange(&pool, node, request, call.is_streamed)).await {
             Ok(Ok(answer)) if is_failure(answer.status) && !call.accepts_server_errors => {
                 Err(Failure::Undecided(format!("{}: {}", name(), error_text(&answer)), Box::new(answer)))
             }

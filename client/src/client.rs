@@ -11,7 +11,7 @@ use crate::connection::{Answer, Connections};
 use crate::credentials::{Identity, Source, authorization};
 use crate::nodes::Nodes;
 use crate::origin::Origin;
-use crate::{Check, Credentials, Decision, Error, LockRequest, ReservationRequest, tls};
+use crate::{Check, Credentials, Decision, Download, Error, LockRequest, ReservationRequest, tls};
 
 /// A second longer than nodes wait for a decision, which is longer than the election of a leader takes.
 const DEADLINE: Duration = Duration::from_secs(4);
@@ -103,17 +103,30 @@ impl Client {
     /// # Errors
     /// [`Error::Unavailable`] if no node responds, and [`Error::Invalid`] if the path does not begin with `/`.
     pub async fn send(&self, call: &Call) -> Result<Response<Bytes>, Error> {
+        let answer = self.answer(call).await?;
+        let mut response = Response::new(answer.body);
+        (*response.status_mut(), *response.headers_mut()) = (answer.status, answer.headers);
+        Ok(response)
+    }
+
+    /// Like [`send`](Self::send), for a body that may not fit into memory. The deadline ends with the head of the response.
+    ///
+    /// # Errors
+    /// As for `send`, and [`Error::Refused`] if the status is not a success.
+    pub async fn download(&self, call: &Call) -> Result<Download, Error> {
+        let mut answer = self.answer(&call.clone().streamed()).await?;
+        answer.stream.take().map(Download).ok_or_else(|| answer.refused())
+    }
+
+    async fn answer(&self, call: &Call) -> Result<Answer, Error> {
         // Anything else would become a part of the address.
         if !call.has_path() {
             return Err(Error::Invalid("the path of a call must begin with /".to_owned()));
         }
-        let answer = match self.0.caller.call(call).await {
-            Ok(answer) => answer,
-            Err(mut unanswered) => *unanswered.server_error.take().ok_or(unanswered)?,
-        };
-        let mut response = Response::new(answer.body);
-        (*response.status_mut(), *response.headers_mut()) = (answer.status, answer.headers);
-        Ok(response)
+        match self.0.caller.call(call).await {
+            Ok(answer) => Ok(answer),
+            Err(mut unanswered) => Ok(*unanswered.server_error.take().ok_or(unanswered)?),
+        }
     }
 
     pub(crate) async fn call(&self, call: &Call) -> Result<Answer, Error> {

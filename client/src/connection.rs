@@ -8,6 +8,7 @@ use bytes::Bytes;
 use http::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use http::{HeaderMap, HeaderValue, Method, Request, StatusCode};
 use http_body_util::{BodyExt as _, Full, Limited};
+use hyper::body::Incoming;
 use parking_lot::Mutex;
 use rustls::ClientConfig;
 use tokio::runtime::Handle;
@@ -28,6 +29,8 @@ pub(crate) struct Answer {
     pub status: StatusCode,
     pub headers: HeaderMap,
     pub body: Bytes,
+    /// The body instead, if it is streamed.
+    pub stream: Option<Incoming>,
     /// When the request was sent.
     pub sent: Deadline,
     /// Whether an earlier request without an answer may have had the same effect.
@@ -115,8 +118,14 @@ impl Connections {
         request.map_err(|error| Failure::NotSent(format!("{path:?} is not a valid path: {error}")))
     }
 
-    /// Sends a request, and reads the whole response.
-    pub async fn exchange(&self, pool: &Pool, node: Node, request: Request<Full<Bytes>>) -> Result<Answer, Failure> {
+    /// Sends a request, and reads the whole response, unless it is a success that `is_streamed`.
+    pub async fn exchange(
+        &self,
+        pool: &Pool,
+        node: Node,
+        request: Request<Full<Bytes>>,
+        is_streamed: bool,
+    ) -> Result<Answer, Failure> {
         let sent = Deadline::now();
         let response = pool.send(request).await.map_err(|error| {
             // hyper returns a canceled request if it has not begun to write it.
@@ -131,10 +140,21 @@ impl Connections {
             }
         })?;
         let (parts, body) = response.into_parts();
+        let answer = Answer {
+            status: parts.status,
+            headers: parts.headers,
+            body: Bytes::new(),
+            stream: None,
+            sent,
+            is_repeated: false,
+        };
+        if is_streamed && answer.status.is_success() {
+            return Ok(Answer { stream: Some(body), ..answer });
+        }
         let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await.map_err(|error| {
             Failure::Unknown(format!("the response of {} is incomplete: {}", self.name(node), with_causes(&*error)))
         })?;
-        Ok(Answer { status: parts.status, headers: parts.headers, body: body.to_bytes(), sent, is_repeated: false })
+        Ok(Answer { body: body.to_bytes(), ..answer })
     }
 
     /// Which setting may be the reason why a node closes a connection without a response.
@@ -148,7 +168,7 @@ impl Connections {
 }
 
 /// An error with what caused it: hyper's own text leaves that out.
-fn with_causes(error: &dyn std::error::Error) -> String {
+pub(crate) fn with_causes(error: &dyn std::error::Error) -> String {
     let (mut text, mut cause) = (error.to_string(), error.source());
     while let Some(error) = cause {
         text = format!("{text}: {error}");
