@@ -9,6 +9,7 @@
 #![allow(missing_docs, reason = "nobody outside this repository imports it; docs state what a name does not")]
 
 pub mod admission;
+pub mod backup_file;
 #[cfg(feature = "testing")]
 pub mod bugs;
 pub mod built_in_policies;

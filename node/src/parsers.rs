@@ -12,6 +12,7 @@ use quorate_limits::{
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::backup_file;
 use crate::doors::{check_bounds, http, rls};
 use crate::gossip::parse_packet;
 use crate::peers::bootstrap::{PromiseAnswer, PromiseRequest};
@@ -26,7 +27,7 @@ use crate::transport::parse_stream;
 /// Parses bytes, and panics if the result violates an invariant.
 pub type Parser = fn(&[u8]);
 
-pub const ALL: [(&str, Parser); 14] = [
+pub const ALL: [(&str, Parser); 15] = [
     ("check", check),
     ("bucket", bucket),
     ("query", query),
@@ -41,7 +42,17 @@ pub const ALL: [(&str, Parser); 14] = [
     ("frame", frame),
     ("batch", batch),
     ("snapshot", snapshot),
+    ("backup", backup),
 ];
+
+fn backup(bytes: &[u8]) {
+    let mut reader = backup_file::Reader::with_state();
+    if reader.push(bytes).is_ok()
+        && let Ok((summary, state)) = reader.finish()
+    {
+        drop(state.restore(&summary.header.restore_now(1, None)));
+    }
+}
 
 fn check(bytes: &[u8]) {
     let checks = match CheckRequest::parse(bytes) {

@@ -5,7 +5,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use openraft_rt::Instant as _;
-use quorate_limits::{Command, DecommissionOutcome, EncodedCommands, Outcome, PolicyName, Rules, StateMachine};
+use quorate_limits::feature_level::ELASTIC_SHARES;
+use quorate_limits::{
+    Command, CountersMax, DecommissionOutcome, EncodedCommands, Outcome, PolicyName, Rules, StateMachine,
+};
 
 use super::known_denials::{Freshness, RecentDenials};
 use super::leases::Leases;
@@ -145,6 +148,24 @@ impl<P: Platform> Limiter<P> {
     pub async fn decommission(&self, member: u64, deadline: Duration) -> Result<DecommissionOutcome, Unavailable> {
         self.check_joined(&self.consensus.state().rules())?;
         Ok(self.courier.decommission(member, P::now() + deadline).await?)
+    }
+
+    /// Changes the maximum number of counters of the whole cluster, and waits until this node has applied that.
+    ///
+    /// # Errors
+    /// When it is not known within `deadline` whether it was changed, or a member runs an older release.
+    pub async fn set_counters_max(&self, max: u64, deadline: Duration) -> Result<u64, UnavailableReason> {
+        self.check_joined(&self.consensus.state().rules())?;
+        if !self.reaches(ELASTIC_SHARES).await {
+            return Err(UnavailableReason::OlderMembers);
+        }
+        let until = P::now() + deadline;
+        let CountersMax(max) =
+            self.one(&self.commits, "to set countersMax", Command::SetCountersMax(max), until).await?;
+        let (_, index) =
+            self.courier.read(&EncodedCommands::default(), until).await.map_err(|_| UnavailableReason::Deadline)?;
+        P::timeout(until.saturating_duration_since(P::now()), self.consensus.applied(index)).await;
+        Ok(max)
     }
 
     /// Waits until this node has applied `revision`, so that a client that knows this revision finds it here.

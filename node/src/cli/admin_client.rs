@@ -11,7 +11,7 @@ use std::time::Duration;
 use axum::body::Bytes;
 use axum::http::{Method, StatusCode};
 use quorate_api::http::ErrorBody;
-use quorate_client::{Call, Client, ClientBuilder, Error};
+use quorate_client::{Call, Client, ClientBuilder, Download, Error};
 use serde::de::DeserializeOwned;
 
 use super::Failure;
@@ -37,13 +37,16 @@ const VARIABLE: &str = "QUORATE_SERVER";
 #[derive(clap::Args, Clone, Debug, Default)]
 pub struct ServerArgs {
     /// A node: HOST[:PORT], https://HOST[:PORT] or unix:PATH. Of several, separated by commas, the next one is used when
-    /// one does not respond or cannot decide. Without PORT, `apply` and `call` use the admin port 20101, and other
-    /// commands the data port 20001 [default: the socket in DATA_DIR, or else 127.0.0.1]
+    /// one does not respond or cannot decide. Without PORT, `apply`, `call`, `backup` and `restore` use the admin port
+    /// 20101, and other commands the data port 20001 [default: the socket in DATA_DIR, or else 127.0.0.1]
     #[arg(long, value_name = "SERVER", env = VARIABLE)]
     pub server: Option<String>,
     /// The certificate of the authority that issued the node's certificate, for https
     #[arg(long, value_name = "FILE")]
     pub ca: Option<PathBuf>,
+    /// The name that the node's certificate must have, for https [default: HOST]
+    #[arg(long, value_name = "NAME", requires = "ca")]
+    pub server_name: Option<String>,
     /// A certificate for this command, for https
     #[arg(long, value_name = "FILE", requires = "key")]
     pub cert: Option<PathBuf>,
@@ -96,7 +99,8 @@ impl ServerArgs {
         let [ca, cert, key] = [&self.ca, &self.cert, &self.key].map(|path| path.as_deref().filter(|_| has_tls));
         let invalid = |error| Failure::Invalid(vec![error]);
         let files = CredentialFiles::read([self.token_file.as_deref(), ca, cert, key]).map_err(invalid)?;
-        let server = Server::of(&addresses, Client::builder().credentials(move || files.current()));
+        let builder = Client::builder().credentials(move || files.current());
+        let server = Server::of(&addresses, self.server_name.iter().fold(builder, ClientBuilder::server_name));
         match &server.client {
             Ok(_) => Ok(server),
             Err(error) => Err(invalid(format!("--server: {error}"))),
@@ -229,6 +233,12 @@ impl Server {
     ) -> Result<(StatusCode, Bytes), String> {
         let is_repeatable = method.is_safe() || method == Method::PUT;
         self.send(request(method, path, body).repeatable(is_repeatable).deadline(timeout)).await
+    }
+
+    /// Begins to read a long response, from the first server that has one within `timeout`.
+    pub(super) async fn download(&self, path: &str, timeout: Duration) -> Result<Download, Error> {
+        let call = Call::new(Method::GET, path).repeatable(true).deadline(timeout);
+        self.client.as_ref().map_err(Error::clone)?.download(&call).await
     }
 
     async fn send(&self, call: Call) -> Result<(StatusCode, Bytes), String> {

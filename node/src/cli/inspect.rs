@@ -1,6 +1,4 @@
-//! `ratelimiter inspect DIR`: what is in the data folder of a stopped node. Changes nothing there.
-
-mod state_hash;
+//! `ratelimiter inspect PATH`: what is in the data folder of a stopped node, or in a backup. Changes nothing there.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -8,11 +6,10 @@ use std::path::{Path, PathBuf};
 
 use quorate_limits::{Batch, ClusterTime, Part};
 
-use super::{Failure, count};
+use super::{Failure, backup, count, stopped_node};
 use crate::consensus::{StoredEntry, check_snapshot, decode_entry, decode_snapshot};
 use crate::storage::{
-    LogCopy, LogId, LogState, LogStore as _, OpenError, Record, SnapshotStore as _, lock_for_reading, read_identity,
-    read_snapshots,
+    LogCopy, LogId, LogState, LogStore as _, Record, SnapshotStore as _, read_identity, read_snapshots,
 };
 
 /// Payload bytes of log entries that are in memory at a time. One entry may have more.
@@ -20,8 +17,12 @@ const PIECE_BYTES: usize = 1 << 20;
 
 #[derive(clap::Args, Clone, Debug)]
 pub struct InspectArgs {
-    /// The data folder of one node, such as ./data/node-1
+    /// The data directory of one node, such as ./data/node-1; or a backup: a file, - or s3://BUCKET/KEY
+    #[arg(value_name = "PATH")]
     pub dir: PathBuf,
+    /// Describes a backup as JSON
+    #[arg(long, conflicts_with_all = ["entries", "hash_at"])]
+    pub json: bool,
     /// How many of the last log entries to list; 0 for none
     #[arg(long, value_name = "NUMBER", default_value_t = 20)]
     pub entries: u64,
@@ -32,12 +33,24 @@ pub struct InspectArgs {
 
 pub(super) async fn run(args: &InspectArgs) -> Result<(), Failure> {
     let dir = &args.dir;
-    let _lock = lock_for_reading(dir).map_err(|error| match error {
-        OpenError::InUse(_) => Failure::Failed(format!("a node runs with {}; stop it first", dir.display())),
-        error => Failure::of(error),
-    })?;
+    if !dir.is_dir() || backup::has_backups(dir) {
+        if args.hash_at.is_some() {
+            return Err(Failure::Invalid(vec![format!(
+                "--hash-at: {} is not the data directory of a node",
+                dir.display()
+            )]));
+        }
+        return backup::inspect(dir, args.json).await;
+    }
+    if args.json {
+        return Err(Failure::Invalid(vec![format!(
+            "--json describes only backups, and there is none in {}",
+            dir.display()
+        )]));
+    }
+    let _lock = stopped_node::lock(dir)?;
     if let Some(index) = args.hash_at {
-        println!("{:032x}", state_hash::at(dir, index).await.map_err(Failure::Failed)?);
+        println!("{:032x}", stopped_node::replayed(dir, Some(index)).await.map_err(Failure::Failed)?.1.state_hash());
         return Ok(());
     }
     let (text, errors) = report(dir, args.entries).await;
@@ -153,7 +166,7 @@ fn entry(record: &Record) -> Result<String, String> {
     let content = decode_entry(&record.payload).map_err(|error| format!("entry {}: {error}", record.id))?;
     let (kind, stamp, parts) = match &content {
         StoredEntry::Blank => ("blank", "-".to_owned(), "-".to_owned()),
-        StoredEntry::Membership(_) => ("membership", "-".to_owned(), "-".to_owned()),
+        StoredEntry::Membership { .. } => ("membership", "-".to_owned(), "-".to_owned()),
         StoredEntry::Batch(batch) => ("batch", seconds(batch.stamp), parts(batch)),
     };
     let [index, term, bytes] = [record.id.index, record.id.term, record.payload.len() as u64].map(|n| n.to_string());
@@ -264,7 +277,7 @@ last       entry 2 of term 2
         let settings = Settings { secret: [1; 16], counters_max: 1000 };
         let parts = vec![Part::Bootstrap { settings, policies: vec![bucket_policy()] }];
         state.apply(&Batch { parts, ..Batch::default() });
-        store_snapshot(&*disk.snapshots, LogId { term: 2, index: 5 }, &state).await;
+        store_snapshot(&*disk.snapshots, LogId { term: 2, index: 5 }, state.freeze()).await.unwrap();
         disk.log.write(Change::Purge(LogId { term: 2, index: 9 })).unwrap();
         drop((disk, lock));
         let (text, errors) = report(folder.path(), 20).await;
@@ -299,7 +312,9 @@ last       entry 2 of term 2
     async fn folder_without_data_or_in_use_is_refused_with_the_remedy() {
         let folder = tempfile::tempdir().unwrap();
         let inspect =
-            async || match run(&InspectArgs { dir: folder.path().to_owned(), entries: 0, hash_at: None }).await {
+            async || match run(&InspectArgs { dir: folder.path().to_owned(), json: false, entries: 0, hash_at: None })
+                .await
+            {
                 Err(Failure::Failed(error)) => error,
                 other => panic!("{other:?}"),
             };

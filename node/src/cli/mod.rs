@@ -19,6 +19,7 @@ mod output;
 
 mod admin_client;
 mod apply;
+mod backup;
 mod call;
 mod certs;
 mod columns;
@@ -31,6 +32,7 @@ mod policy_diff;
 mod ports;
 mod serve;
 mod status;
+mod stopped_node;
 mod token;
 mod top;
 mod validate;
@@ -86,7 +88,13 @@ pub enum Command {
     Certs(certs::CertsArgs),
     /// Create a token for a client
     Token(token::TokenArgs),
-    /// Show what is in the data folder of a stopped node
+    /// Save the state of a cluster to a file or to S3
+    #[command(after_help = backup::HELP)]
+    Backup(backup::BackupArgs),
+    /// Start a new cluster from a backup
+    #[command(after_help = backup::HELP)]
+    Restore(backup::RestoreArgs),
+    /// Verify and describe a backup, or the data directory of a stopped node
     Inspect(inspect::InspectArgs),
 }
 
@@ -119,6 +127,8 @@ pub fn run(cli: Cli) -> ExitCode {
         Some(Command::Exec { supervisor, command }) => Err(lock::job::exec(supervisor, &command)),
         Some(Command::Certs(args)) => certs::run(&args),
         Some(Command::Token(args)) => token::run(&args),
+        Some(Command::Backup(args)) => runtime.block_on(backup::create(&args)),
+        Some(Command::Restore(args)) => runtime.block_on(backup::restore(&args)),
         Some(Command::Inspect(args)) => runtime.block_on(inspect::run(&args)),
     };
     // A pending name resolution or read of standard input would delay the exit.

@@ -168,11 +168,10 @@ impl Settings {
                 1..=1_000_000,
                 Bounds::CONNECTIONS_MAX_DEFAULT,
             ),
-            // At least one for each of four policies. The maximum takes about 80 GB.
             counters_max: reader.number(
                 "COUNTERS_MAX",
                 args.counters_max.as_deref(),
-                4..=1_000_000_000,
+                ClusterSettings::COUNTERS_MAX_RANGE,
                 ClusterSettings::COUNTERS_MAX_DEFAULT,
             ),
             log: LogSettings {

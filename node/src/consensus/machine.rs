@@ -14,6 +14,7 @@ use quorate_limits::{Batch, Command, Frozen, Part, StateMachine};
 use super::clock::ClusterClock;
 use super::image::{self, Head};
 use super::state::State;
+use super::stored::StoredEntry;
 use super::types::{Applied, Proposal, RaftLogId, Snapshot, SnapshotMeta, StoredMembership, Types};
 use crate::platform::{Platform, long_work};
 use crate::step_times::StepTimes;
@@ -79,6 +80,7 @@ impl<P: Platform> Machine<P> {
         self.membership = meta.last_membership;
         let mut shared = self.state.lock();
         let replaced = std::mem::replace(&mut *shared, machine);
+        *self.state.changed_by.lock() = head.last;
         self.state.publish_replaced(shared);
         long_work(|| drop(replaced));
         #[cfg(feature = "testing")]
@@ -91,21 +93,22 @@ impl<P: Platform> Machine<P> {
         crate::probe::show(step, &self.state.lock());
     }
 
-    fn apply_proposal(&self, proposal: &Proposal) -> io::Result<Applied> {
+    fn apply_proposal(&self, at: LogId, proposal: &Proposal) -> io::Result<Applied> {
         let decode = || Batch::decode(&proposal.0).map_err(|error| invalid(format!("log entry: {error}")));
         if proposal.0.len() > SHORT_ENTRY_BYTES {
-            return long_work(|| self.apply_batch(&decode()?));
+            return long_work(|| self.apply_batch(at, &decode()?));
         }
         let batch = decode()?;
         let is_long = batch.parts.iter().any(rebuilds_indexes)
             || self.state.read(|machine| machine.ended_counters(&batch)) > SHORT_ENTRY_COUNTERS;
-        if is_long { long_work(|| self.apply_batch(&batch)) } else { self.apply_batch(&batch) }
+        if is_long { long_work(|| self.apply_batch(at, &batch)) } else { self.apply_batch(at, &batch) }
     }
 
-    fn apply_batch(&self, batch: &Batch) -> io::Result<Applied> {
+    fn apply_batch(&self, at: LogId, batch: &Batch) -> io::Result<Applied> {
         let began = P::now();
         let mut machine = self.state.lock();
         let outcomes = machine.apply(batch);
+        *self.state.changed_by.lock() = Some(at);
         self.state.apply_times.note(P::now().saturating_duration_since(began));
         self.clock.applied(machine.now());
         if machine.feature_level() > FEATURE_LEVEL {
@@ -161,12 +164,12 @@ impl<P: Platform> RaftStateMachine<Types<P>> for Machine<P> {
                     Applied::default()
                 }
                 EntryPayload::Blank => Applied::default(),
-                EntryPayload::Normal(proposal) => self.apply_proposal(proposal)?,
+                EntryPayload::Normal(proposal) => self.apply_proposal(entry.log_id.into(), proposal)?,
                 EntryPayload::Membership(membership) => {
                     self.membership = StoredMembership::new(Some(entry.log_id), membership.clone());
-                    let members = membership.nodes().map(|(id, member)| (*id, member.name.clone())).collect();
                     let mut machine = self.state.lock();
-                    machine.set_members(members);
+                    StoredEntry::of_membership(membership).apply(&mut machine);
+                    *self.state.changed_by.lock() = Some(entry.log_id.into());
                     self.state.publish(machine);
                     self.state.publish_removed();
                     Applied::default()

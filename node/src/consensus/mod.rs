@@ -7,6 +7,7 @@ mod acknowledged;
 mod clock;
 mod commit_notices;
 mod convert;
+mod first_snapshot;
 mod image;
 mod leader_contact;
 mod leader_queue;
@@ -30,6 +31,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 pub use clock::ClusterClock;
+pub use first_snapshot::RESTORED_AT;
 pub use leader_queue::{LeaderQueue, Refused};
 pub use machine::FEATURE_LEVEL;
 pub use membership_change::MembershipChange;
@@ -41,9 +43,7 @@ use openraft_rt::{AsyncRuntime as _, Instant as _, Select2};
 pub use pauses::Paused;
 use quorate_limits::{Batch, Command, EncodedBatch, Outcome, PartOutcome};
 pub use state::{Changes, State, StateObserver};
-#[cfg(test)]
-pub(crate) use stored::testing::store_snapshot;
-pub use stored::{StoredEntry, decode_entry, decode_snapshot};
+pub use stored::{StoredEntry, decode_entry, decode_snapshot, replay, store_snapshot};
 pub use types::Member;
 pub use view::{Follower, Membership, Role, View};
 

@@ -8,11 +8,12 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use parking_lot::{Mutex, MutexGuard};
 use quorate_limits::leases::LEASE_NS_MAX;
-use quorate_limits::{ClusterTime, CounterId, LockEvent, ReservationId, Rules, Run, StateMachine};
+use quorate_limits::{ClusterTime, CounterId, Frozen, LockEvent, ReservationId, Rules, Run, StateMachine};
 use tokio::sync::Notify;
 
 use crate::platform::{long_work, wait_until};
 use crate::step_times::StepTimes;
+use crate::storage::LogId;
 
 /// If the state is locked for longer, a large entry is being applied.
 const SHORT_WAIT: Duration = Duration::from_millis(10);
@@ -40,6 +41,8 @@ pub trait StateObserver: Send + Sync {
 /// The applied state, against which requests are matched and evaluated.
 pub struct State {
     pub(super) machine: Mutex<StateMachine>,
+    /// The last entry that has changed the machine. Written while that is locked.
+    pub(super) changed_by: Mutex<Option<LogId>>,
     rules: ArcSwap<Rules>,
     runs: ArcSwap<BTreeMap<u64, Run>>,
     /// Former members. Separate from the machine, because every frame is checked while a batch may be applied.
@@ -72,6 +75,7 @@ impl State {
         let older_leases_end = AtomicU64::new(machine.now().0 + LEASE_NS_MAX);
         Self {
             machine: Mutex::new(machine),
+            changed_by: Mutex::default(),
             rules,
             runs,
             removed,
@@ -119,6 +123,11 @@ impl State {
     /// Reads the state. Keep it short: no entry is applied in the meantime.
     pub fn read<T>(&self, look: impl FnOnce(&StateMachine) -> T) -> T {
         look(&self.lock())
+    }
+
+    /// A copy of the state, and the last log entry that has changed it.
+    pub fn freeze(&self) -> (Option<LogId>, Frozen) {
+        self.read(|machine| (*self.changed_by.lock(), machine.freeze()))
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, StateMachine> {

@@ -74,6 +74,12 @@ impl Membership {
         self.configs.len() > 1
     }
 
+    /// Whether this member is a learner, and the one whose lost disk it replaces is still a voter.
+    pub fn awaits_vote_of_namesake(&self, id: u64) -> bool {
+        let voters = self.voters();
+        !voters.contains(&id) && voters.iter().any(|voter| self.name_of(*voter) == self.name_of(id))
+    }
+
     /// The name of a member; empty if there is none with this id.
     pub fn name_of(&self, id: u64) -> &str {
         self.members.get(&id).map_or("", |member| &member.name)

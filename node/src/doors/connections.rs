@@ -395,7 +395,9 @@ impl Watch {
                 () = &mut self.check => {
                     let before = std::mem::replace(&mut self.progress, self.seen.unread.progress());
                     let is_stalled = self.progress.is_some() && self.progress == before;
-                    if self.last_request.is_too_old(&self.seen, self.bounds.idle) || is_stalled {
+                    // A large backup may take longer than a connection may be idle.
+                    let is_idle = self.last_request.is_too_old(&self.seen, self.bounds.idle) && self.progress.is_none();
+                    if is_idle || is_stalled {
                         return End::Immediate;
                     }
                     self.check.as_mut().reset(Instant::now() + self.bounds.unread.min(self.bounds.idle) / 2);

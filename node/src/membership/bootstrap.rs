@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -33,6 +34,8 @@ pub struct Bootstrap<P: Platform> {
     link: Arc<Link<P>>,
     /// Why the node is not in a cluster yet, if it has tried to get into one.
     delay: Mutex<Option<JoinDelay>>,
+    /// Whether a backup is being restored. The node enters no other cluster meanwhile.
+    is_restoring: AtomicBool,
 }
 
 /// Why a node is not in a cluster yet, as a human-readable message.
@@ -99,7 +102,13 @@ fn lowest(members: &BTreeMap<u64, String>) -> Option<u64> {
 
 impl<P: Platform> Bootstrap<P> {
     pub fn new(identity: Identity, store: Arc<dyn IdentityStore>, link: Arc<Link<P>>) -> Self {
-        Self { identity: Mutex::new(identity), store, link, delay: Mutex::default() }
+        Self {
+            identity: Mutex::new(identity),
+            store,
+            link,
+            delay: Mutex::default(),
+            is_restoring: AtomicBool::new(false),
+        }
     }
 
     pub fn delay(&self) -> Option<JoinDelay> {
@@ -124,11 +133,46 @@ impl<P: Platform> Bootstrap<P> {
 
     fn change(&self, change: impl FnOnce(&mut Identity)) -> io::Result<()> {
         let mut identity = self.identity.lock();
+        if self.is_restoring.load(Ordering::SeqCst) {
+            return Err(io::Error::other("a backup is being restored on this node"));
+        }
         let mut next = identity.clone();
         change(&mut next);
         self.store.save(&next)?;
         *identity = next;
         Ok(())
+    }
+
+    /// Keeps this node out of all clusters until [`end_restore`](Self::end_restore).
+    ///
+    /// # Errors
+    /// Why no backup can be restored here, as a message.
+    pub fn begin_restore(&self) -> Result<(), String> {
+        let identity = self.identity.lock();
+        identity.check_unused()?;
+        if self.is_restoring.swap(true, Ordering::SeqCst) {
+            return Err("another backup is being restored on this node; wait until that has ended".to_owned());
+        }
+        Ok(())
+    }
+
+    pub fn cancel_restore(&self) {
+        self.is_restoring.store(false, Ordering::SeqCst);
+    }
+
+    /// Gives the restored cluster its id. It is always a new one, so that nodes of the old cluster are refused.
+    ///
+    /// # Errors
+    /// When the identity could not be saved.
+    pub fn end_restore(&self) -> io::Result<ClusterId> {
+        let (cluster, mut identity) = (ClusterId(P::random().max(1)), self.identity.lock());
+        let next = Identity { cluster: Some(cluster), ..identity.clone() };
+        self.store.save(&next)?;
+        *identity = next;
+        self.is_restoring.store(false, Ordering::SeqCst);
+        drop(identity);
+        self.enter(cluster);
+        Ok(cluster)
     }
 
     /// Records on disk why this data must no longer be used.

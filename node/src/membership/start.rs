@@ -25,17 +25,7 @@ pub async fn start<P: Platform>(
             refuse_a_second_process::<P>(&identity, raft_address, transport).await?;
             Identity { boot: identity.boot + 1, name, address, ..identity }
         }
-        // Frames use id 0 for an unknown node.
-        None => Identity {
-            node: P::random().max(1),
-            name,
-            boot: 1,
-            cluster: None,
-            address,
-            refused: None,
-            promise: None,
-            removed: false,
-        },
+        None => Identity::first(P::random(), name, address),
     };
     disk.log.bind(identity.node, identity.boot)?;
     disk.snapshots.bind(identity.node);

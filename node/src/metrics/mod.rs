@@ -228,6 +228,7 @@ fn gauges(figures: &Figures) -> prometheus::Result<Vec<MetricFamily>> {
     let mut families = Vec::new();
     for (name, value, help) in [
         ("counters", figures.counters as u64, "Counters in this node's memory."),
+        ("counters_max", figures.counters_max, "Maximum number of counters in the cluster."),
         ("holds", figures.holds as u64, "Reservations, and answers that are kept for repeated requests."),
         ("locks", figures.locks as u64, "Locks that are held or awaited."),
         ("leases_held", figures.leases as u64, "Leases from which this node admits requests by itself."),
@@ -263,6 +264,10 @@ fn gauges(figures: &Figures) -> prometheus::Result<Vec<MetricFamily>> {
         gauge.set(number(value));
         families.extend(gauge.collect());
     }
+    let help = "How much of its share of the counters the fullest policy uses. At 1 its new clients are refused.";
+    let share = prometheus::Gauge::new("quorate_counters_share_used_ratio", help)?;
+    share.set(f64::from(u32::try_from(figures.fullest_share_ppm).unwrap_or(u32::MAX)) / 1e6);
+    families.extend(share.collect());
     let members = Opts::new("quorate_raft_members", "Members of the cluster by Raft role.");
     let members = IntGaugeVec::new(members, &["role"])?;
     let voters = status.members.iter().filter(|member| member.voter).count();

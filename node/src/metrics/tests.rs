@@ -36,6 +36,8 @@ fn status() -> ClusterStatus {
 
 fn figures() -> Figures {
     Figures {
+        counters_max: 1000,
+        fullest_share_ppm: 250_000,
         ready: true,
         counters: 12,
         leases: 0,

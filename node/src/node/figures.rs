@@ -24,6 +24,9 @@ pub const STEPS: [(&str, &str); 4] = [
 pub struct Figures {
     pub ready: bool,
     pub counters: usize,
+    pub counters_max: u64,
+    /// In millionths.
+    pub fullest_share_ppm: u64,
     pub locks: usize,
     pub holds: usize,
     /// By policy and the name of the limit.
@@ -58,6 +61,8 @@ impl<P: Platform> Node<P> {
             leased_requests,
             ready: self.ready().is_ok(),
             counters: self.consensus.state().read(StateMachine::counters),
+            counters_max: self.counters_max(),
+            fullest_share_ppm: self.consensus.state().read(StateMachine::fullest_share_ppm),
             locks: self.consensus.state().read(StateMachine::locks),
             holds: self.consensus.state().read(StateMachine::reservations),
             slots_in_use: self.consensus.state().read(|state| state.slots_by_limit(now)),

@@ -80,7 +80,7 @@ impl<P: Platform> Node<P> {
         self.fail(reason);
     }
 
-    fn fail(&self, reason: String) {
+    pub(super) fn fail(&self, reason: String) {
         let _ = self.ending.set(End::Failed(reason));
     }
 

@@ -1,6 +1,7 @@
 //! A complete node without its APIs: it assembles identity, consensus, gossip and admission. The simulator runs many of
 //! these.
 
+mod backup;
 mod disk_space_watch;
 mod figures;
 mod join;
@@ -17,10 +18,11 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
+pub use backup::{Backup, RestoreError};
 pub use figures::{Figures, STEPS};
 use futures::future::{AbortHandle, abortable};
 use openraft_rt::{AsyncRuntime, Select2};
-use quorate_limits::{Policy, Rules, Run};
+use quorate_limits::{Policy, Rules, Run, StateMachine};
 use quorate_membership::ReplacementRules;
 pub use status::{ClusterStatus, MemberStatus};
 use tokio::sync::{SetOnce, watch};
@@ -141,6 +143,7 @@ impl<P: Platform> Node<P> {
             ending: SetOnce::new(),
             tasks: Mutex::default(),
         });
+        node.resume_restore().await?;
         node.spawn(Arc::clone(&node.queue).run());
         node.spawn(node.limiter.keep_waiting());
         node.spawn(node.limiter.keep_leases());
@@ -185,17 +188,32 @@ impl<P: Platform> Node<P> {
         self.consensus.state().rules()
     }
 
+    /// The maximum number of counters that this node has applied; 0 before the bootstrap.
+    pub fn counters_max(&self) -> u64 {
+        self.consensus.state().read(|state| state.settings().counters_max)
+    }
+
     /// The identity of this node, as stored on its disk.
     pub fn identity(&self) -> Identity {
         self.bootstrap.identity()
     }
 
-    /// Succeeds if this node [is a working member](Self::check_member), and the policies of its files are in force.
+    /// Succeeds if this node [is a working member](Self::check_member), the policies of its files are in force, and neither
+    /// it nor its cluster waits for a vote that others would count on.
     ///
     /// # Errors
     /// Why it is not ready.
     pub fn ready(&self) -> Result<(), String> {
         self.check_member()?;
+        if let Some(voters) = self.consensus.state().read(StateMachine::awaited_voters) {
+            return Err(format!(
+                "the restored cluster waits for {voters} voters; start the other nodes with an empty DATA_DIR and BOOTSTRAP_EXPECT=0"
+            ));
+        }
+        // A disruption budget counts ready pods, and would let a drain take another voter.
+        if self.consensus.view().membership.awaits_vote_of_namesake(self.consensus.link().me()) {
+            return Err("this node replaces a lost disk, and does not vote yet; see REPLACE_LOST_DISK_AFTER".to_owned());
+        }
         if self.limiter.awaits_policies() { Err(UnavailableReason::AwaitsPolicies.to_string()) } else { Ok(()) }
     }
 

@@ -45,3 +45,25 @@ pub struct Identity {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub removed: bool,
 }
+
+impl Identity {
+    /// That of an empty disk at its first start. Frames use the id 0 for an unknown node, so it becomes 1.
+    pub fn first(node: u64, name: String, address: Option<String>) -> Self {
+        Self { node: node.max(1), name, boot: 1, cluster: None, address, refused: None, promise: None, removed: false }
+    }
+
+    /// Succeeds if this node has never belonged to a cluster, nor promised to.
+    ///
+    /// # Errors
+    /// Its cluster and the remedy, as a message.
+    pub fn check_unused(&self) -> Result<(), String> {
+        let Some(cluster) = self.cluster.or(self.promise.as_ref().map(|promise| promise.cluster)) else {
+            return Ok(());
+        };
+        Err(format!(
+            "node {} already belongs to cluster {cluster}, and nothing was changed. A restore starts a new cluster: use a node \
+             with an empty DATA_DIR and BOOTSTRAP_EXPECT=0",
+            self.name
+        ))
+    }
+}

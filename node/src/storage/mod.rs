@@ -41,6 +41,7 @@ pub use file_snapshot::FileSnapshotStore;
 pub use folder::{DirectoryLock, lock_for_reading};
 pub use identity::{ClusterId, Identity, Promise};
 pub use read_only::{LogCopy, read_identity, read_snapshots};
+pub(crate) use replace_file::sync_folder_of;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct LogId {

@@ -60,11 +60,12 @@ fn state(doors: &Doors, names: &[(String, String)]) -> String {
         let members: Vec<_> = status.members.iter().map(|member| member.name.as_str()).collect();
         let leader = status.members.iter().find(|member| Some(member.id) == status.leader);
         format!(
-            "{} policies at revision {}; members {}; leader {}",
+            "{} policies at revision {}; members {}; leader {}; countersMax {}",
             rules.policies().count(),
             rules.revision(),
             members.join(", "),
-            leader.map_or("none", |leader| &leader.name)
+            leader.map_or("none", |leader| &leader.name),
+            doors.node.counters_max()
         )
     };
     text.chars().take(STATE_CHARACTERS_MAX).collect()

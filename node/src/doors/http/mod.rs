@@ -27,6 +27,7 @@ mod admin;
 mod answer;
 mod audit;
 mod authorize;
+mod backup;
 mod bucket;
 mod check;
 mod check_json;
@@ -41,7 +42,9 @@ mod not_found;
 mod policies;
 mod query;
 mod rate;
+mod restore;
 mod scrapes;
+mod settings;
 mod shortcut;
 mod stats;
 #[cfg(test)]
@@ -62,6 +65,7 @@ pub use cluster::LoadedKeys;
 pub use not_found::with_methods;
 #[cfg(feature = "testing")]
 pub(crate) use rate::parse_query;
+pub(crate) use restore::RestoreAnswer;
 pub use shortcut::{Shortcut, answer_check};
 
 /// The default deadline of a decision.
@@ -101,6 +105,9 @@ pub struct Doors {
     policy_list: RenderedList,
     /// Locked while policies are parsed.
     parsing: tokio::sync::Mutex<()>,
+    /// Locked while a backup is sent.
+    backing_up: Arc<tokio::sync::Mutex<()>>,
+    upload: restore::Upload,
     scrapes: Scrapes,
     /// The last answer about the use of all policies.
     recent_usage: tokio::sync::Mutex<Option<(Instant, ClusterUsage)>>,
@@ -135,6 +142,8 @@ impl Doors {
             metrics,
             policy_list: RenderedList::default(),
             parsing: tokio::sync::Mutex::default(),
+            backing_up: Arc::default(),
+            upload: restore::Upload::default(),
             scrapes: Scrapes::default(),
             recent_usage: tokio::sync::Mutex::default(),
             settings,
@@ -195,7 +204,11 @@ impl Doors {
         let members = Router::new()
             .route("/v1/cluster/members/{id}/decommission", put(admin::decommission))
             .route("/v1/cluster/transfer-leader", post(admin::transfer_leader))
-            .route("/v1/cluster/bootstrap", post(admin::bootstrap));
+            .route("/v1/cluster/bootstrap", post(admin::bootstrap))
+            // A backup changes nothing, but it has secrets.
+            .route("/v1/backup", get(backup::backup))
+            .route("/v1/restore", post(restore::restore))
+            .route("/v1/settings", put(settings::put));
         let audited = |routes: Router<_>| routes.route_layer(from_fn_with_state(Arc::clone(self), audit::audit));
         Router::new()
             .route("/ready", get(health::ready))
@@ -203,7 +216,10 @@ impl Doors {
                 access,
                 Role::Read,
                 Callers::Clients,
-                state_routes().merge(usage::routes()).route("/v1/buckets", get(bucket::list)),
+                state_routes()
+                    .merge(usage::routes())
+                    .route("/v1/buckets", get(bucket::list))
+                    .route("/v1/settings", get(settings::get)),
             ))
             .merge(guard(access, Role::Policy, Callers::Clients, audited(policies)))
             .merge(guard(access, Role::Member, Callers::Clients, audited(members)))

@@ -1,0 +1,201 @@
+//! `ratelimiter backup`.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use axum::http::StatusCode;
+use chrono::{DateTime, Utc};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use quorate_client::Error;
+use quorate_limits::Frozen;
+use serde_json::json;
+
+use super::describe::header_lines;
+use super::location::{Location, Pieces, Target, Writer, name_of, obsolete, unless_silent};
+use super::progress::Progress;
+use super::unless_stopped;
+use crate::backup_file::{self, BackupError, Header, Reader, Summary};
+use crate::cli::admin_client::{ADMIN_PORT, ServerArgs, parse, reason};
+use crate::cli::output::{escaped, print_body};
+use crate::cli::{Failure, stopped_node};
+use crate::storage::read_identity;
+
+/// How long a node may take to begin. It waits for its leader, or applies the end of its log.
+const BEGIN_TIMEOUT: Duration = Duration::from_secs(30);
+
+#[derive(clap::Args, Clone, Debug)]
+pub struct BackupArgs {
+    /// A file, - for the standard output, or s3://BUCKET/KEY. With a / at the end it is a directory or prefix, in which the
+    /// backup is named by its time
+    #[arg(required_unless_present = "dry_run", conflicts_with = "dry_run")]
+    pub file: Option<PathBuf>,
+    /// Takes what the node has, even without a leader. It may lack the latest decisions
+    #[arg(long)]
+    pub stale: bool,
+    /// Reads the data directory of a stopped node, instead of asking a running one
+    #[arg(long, value_name = "DIR")]
+    pub from: Option<PathBuf>,
+    /// After a success, deletes all but this many backups of this cluster in the directory or prefix
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..), conflicts_with = "dry_run")]
+    pub keep: Option<u16>,
+    /// Only shows how far the backup would reach. Of several nodes, the one with the highest term, and then the highest
+    /// entry, is the most recent
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Describes the backup as JSON
+    #[arg(long)]
+    pub json: bool,
+    #[command(flatten)]
+    pub server: ServerArgs,
+}
+
+pub async fn create(args: &BackupArgs) -> Result<(), Failure> {
+    let Some(path) = &args.file else { return dry_run(args).await };
+    let (location, is_series) = match Target::parse(path)? {
+        Target::Series(series) => (series, true),
+        Target::File(file) if args.keep.is_none() => (file, false),
+        Target::File(file) => {
+            return Err(Failure::Invalid(vec![format!(
+                "--keep needs a directory or prefix, but {file} does not end with /"
+            )]));
+        }
+    };
+    let progress = Progress::of(format!("backing up to {location}"));
+    let pieces = match &args.from {
+        Some(dir) => read_directory(dir)
+            .await
+            .map(|(header, state)| stream::iter(backup_file::encode(&header, state)).map(Ok).boxed())?,
+        None => download(args, "").await?,
+    };
+    let (header, pieces) = peek_header(pieces).await.map_err(Failure::Failed)?;
+    let name = name_of(&header);
+    let file = if is_series { location.new_child(&name).map_err(Failure::Failed)? } else { location.clone() };
+    let mut writer = file.create().map_err(Failure::Failed)?;
+    let summary = match unless_stopped(copy(pieces, &mut writer, &progress)).await {
+        Ok(summary) => summary,
+        Err(error) => {
+            writer.abort().await;
+            return Err(Failure::Failed(error));
+        }
+    };
+    report(&file, &summary, args.json);
+    let (series, Some(keep)) = (location, args.keep) else { return Ok(()) };
+    let not_pruned = |error| Failure::Failed(format!("the backup is complete, but older ones remain: {error}"));
+    for name in obsolete(series.names().await.map_err(not_pruned)?, &name, keep.into()) {
+        series.child(&name).delete().await.map_err(not_pruned)?;
+        eprintln!("deleted {}", series.child(&name));
+    }
+    Ok(())
+}
+
+async fn dry_run(args: &BackupArgs) -> Result<(), Failure> {
+    let _progress = Progress::of("reading the state".to_owned());
+    let header = if let Some(dir) = &args.from {
+        read_directory(dir).await?.0
+    } else {
+        let body: Vec<_> = download(args, "&dryRun=true").await?.try_collect().await.map_err(Failure::Failed)?;
+        parse(&args.server.server(ADMIN_PORT)?, &body.concat()).map_err(Failure::Failed)?
+    };
+    if args.json {
+        print_body(json!(header).to_string().as_bytes());
+    } else {
+        print!("{}", header_lines(&header));
+    }
+    Ok(())
+}
+
+/// Returns the header, and all pieces from the first on.
+async fn peek_header(mut pieces: Pieces) -> Result<(Header, Pieces), String> {
+    let (mut reader, mut first) = (Reader::without_state(), Vec::new());
+    loop {
+        if let Some(header) = reader.header() {
+            return Ok((header.clone(), stream::iter(first).map(Ok).chain(pieces).boxed()));
+        }
+        let piece = pieces.try_next().await?.ok_or_else(|| invalid(BackupError::Truncated(reader.bytes())))?;
+        reader.push(&piece).map_err(invalid)?;
+        first.push(piece);
+    }
+}
+
+#[allow(clippy::needless_pass_by_value, reason = "as `map_err` calls it")]
+fn invalid(error: BackupError) -> String {
+    format!("nothing was saved: what the node sent {error}")
+}
+
+/// Finishes the file only if all of it has arrived intact.
+async fn copy(mut pieces: Pieces, writer: &mut Writer, progress: &Progress) -> Result<Summary, String> {
+    let mut reader = Reader::without_state();
+    while let Some(piece) = pieces.try_next().await? {
+        reader.push(&piece).map_err(invalid)?;
+        writer.write(&piece).await?;
+        progress.set(reader.bytes());
+    }
+    let summary = reader.summary().map_err(invalid)?;
+    writer.finish().await.map(|()| summary)
+}
+
+async fn download(args: &BackupArgs, options: &str) -> Result<Pieces, Failure> {
+    let server = args.server.server(ADMIN_PORT)?;
+    let download = server.download(&format!("/v1/backup?stale={}{options}", args.stale), BEGIN_TIMEOUT).await;
+    let download = download.map_err(|error| {
+        Failure::Failed(match error {
+            Error::Refused { status, .. } if status == StatusCode::NOT_FOUND => format!(
+                "{server} offers no backups: it is not an admin port, or runs a release before 0.3. Use the admin port, or \
+                 stop the node and use --from"
+            ),
+            Error::Refused { reason, .. } => format!("there is no backup from {server}: {}", escaped(&reason)),
+            other => reason(&other),
+        })
+    })?;
+    let pieces = stream::try_unfold(download, async |mut download| {
+        let piece = download.piece().await.map_err(|error| reason(&error))?;
+        Ok(piece.map(|piece| (piece, download)))
+    });
+    let server = server.to_string();
+    let interrupted = move |error| format!("nothing was saved, because {server} stopped sending: {error}; try again");
+    Ok(unless_silent(pieces.boxed()).map_err(interrupted).boxed())
+}
+
+async fn read_directory(dir: &Path) -> Result<(Header, Frozen), Failure> {
+    let _lock = stopped_node::lock(dir)?;
+    let identity = read_identity(dir).map_err(Failure::of)?;
+    let unused =
+        || Failure::Failed(format!("{} has no state of a cluster; give the data directory of a member", dir.display()));
+    let (cluster, node) = identity.and_then(|identity| Some((identity.cluster?, identity.name))).ok_or_else(unused)?;
+    let (last, state) = stopped_node::replayed(dir, None).await.map_err(Failure::Failed)?;
+    let (last, created_at) = (last.filter(|_| state.settings().is_bootstrapped()).ok_or_else(unused)?, Utc::now());
+    let header = Header {
+        cluster: cluster.to_string(),
+        node,
+        term: last.term,
+        index: last.index,
+        created_at,
+        as_of: last_write(&dir.join("log")).unwrap_or(created_at),
+        stale: true,
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+    };
+    Ok((header, state.freeze()))
+}
+
+fn last_write(dir: &Path) -> Option<DateTime<Utc>> {
+    let times = std::fs::read_dir(dir).ok()?.filter_map(|entry| entry.ok()?.metadata().ok()?.modified().ok());
+    times.max().map(DateTime::from)
+}
+
+/// The standard output may have the backup itself.
+fn report(file: &Location, summary: &Summary, is_json: bool) {
+    let Summary { header, bytes, .. } = summary;
+    let mut fields = json!(summary);
+    fields["file"] = json!(file.to_string());
+    let (node, cluster) = (escaped(&header.node), escaped(&header.cluster));
+    let line = format!(
+        "saved {file}: {bytes} bytes, from {node} of cluster {cluster}, up to entry {} of term {}",
+        header.index, header.term
+    );
+    match (file, is_json) {
+        (Location::Pipe, true) => eprintln!("{fields}"),
+        (Location::Pipe, false) => eprintln!("{line}"),
+        (_, true) => print_body(fields.to_string().as_bytes()),
+        (_, false) => println!("{line}"),
+    }
+}

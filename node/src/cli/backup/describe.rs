@@ -1,0 +1,78 @@
+//! `ratelimiter inspect FILE`: verifies a backup, and says what it holds.
+
+use std::path::Path;
+
+use chrono::{DateTime, SecondsFormat, Utc};
+use futures::TryStreamExt as _;
+use quorate_limits::StateMachine;
+use serde_json::json;
+
+use super::location::{Location, Target};
+use super::progress::Progress;
+use crate::backup_file::{Header, Reader, Summary};
+use crate::cli::output::{escaped, print_body};
+use crate::cli::{Failure, count};
+
+pub async fn inspect(path: &Path, is_json: bool) -> Result<(), Failure> {
+    let file = Target::parse(path)?.newest().await?;
+    let (summary, state) = load(&file).await.map_err(Failure::Failed)?;
+    let (policies, counters, locks) = (state.rules().policies().count(), state.counters(), state.locks());
+    let pause = state.safe_pause_ns().div_ceil(1_000_000_000);
+    if is_json {
+        let mut fields = json!(summary);
+        for (name, number) in [("policies", policies), ("counters", counters), ("locks", locks)] {
+            fields[name] = json!(number);
+        }
+        (fields["file"], fields["lockPauseSeconds"]) = (json!(file.to_string()), json!(pause));
+        print_body(fields.to_string().as_bytes());
+        return Ok(());
+    }
+    println!("file       {file}, {} bytes, intact", summary.bytes);
+    println!("checksum   {}", summary.checksum);
+    print!("{}", header_lines(&summary.header));
+    println!(
+        "holds      {}, {}, {}",
+        count(policies, "policy", "policies"),
+        count(counters, "counter", "counters"),
+        count(locks, "lock", "locks")
+    );
+    println!("pause      a restore grants no lock or slot for {pause}s");
+    Ok(())
+}
+
+/// Reads and verifies a whole backup.
+pub(super) async fn load(file: &Location) -> Result<(Summary, StateMachine), String> {
+    let progress = Progress::of(format!("reading {file}"));
+    let (mut pieces, mut reader) = (file.read().await?, Reader::with_state());
+    while let Some(piece) = pieces.try_next().await? {
+        reader.push(&piece).map_err(|error| format!("{file} {error}"))?;
+        progress.set(reader.bytes());
+    }
+    reader.finish().map_err(|error| format!("{file} {error}"))
+}
+
+pub(super) fn header_lines(header: &Header) -> String {
+    let Header { term, index, created_at, .. } = header;
+    let [cluster, node, version] = [&header.cluster, &header.node, &header.version].map(|text| escaped(text));
+    format!(
+        "created    {} by release {version}\ncluster    {cluster}, node {node}\nlog        up to entry {index} of term {term}\n\
+         lacks      {}\n",
+        time(*created_at),
+        what_it_lacks(header)
+    )
+}
+
+/// What a cluster that is restored from this backup does not know.
+pub(super) fn what_it_lacks(header: &Header) -> String {
+    if header.stale {
+        return format!(
+            "whatever the cluster decided after entry {}; no leader has confirmed that this node was up to date",
+            header.index
+        );
+    }
+    format!("whatever the cluster decided after {}", time(header.as_of))
+}
+
+fn time(at: DateTime<Utc>) -> String {
+    at.to_rfc3339_opts(SecondsFormat::Secs, true)
+}

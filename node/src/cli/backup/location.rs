@@ -1,0 +1,285 @@
+//! Where backups are kept: in a file, in S3, or in a pipe. A directory or prefix holds a series of them, named by their time
+//! and their cluster.
+
+use std::fmt;
+use std::fs::{self, File};
+use std::io::{self, IsTerminal as _};
+use std::os::fd::AsFd;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use bytes::Bytes;
+use chrono::NaiveDateTime;
+use futures::StreamExt as _;
+use futures::stream::{self, BoxStream};
+use tokio::io::{AsyncRead, AsyncReadExt as _};
+
+use super::local_file::{NewFile, PARTIAL};
+use super::s3::{NewObject, Object};
+use crate::backup_file::Header;
+use crate::cli::Failure;
+
+/// Names sort by their time.
+const NAME_FORMAT: &str = "quorate-%Y%m%dT%H%M%S%.3fZ-";
+const EXTENSION: &str = ".backup";
+const PIECE_BYTES: usize = 1 << 20;
+/// How long a server may send nothing.
+pub(super) const SILENCE_MAX: Duration = Duration::from_mins(1);
+
+/// The bytes of a backup. The errors are complete messages.
+pub(super) type Pieces = BoxStream<'static, Result<Bytes, String>>;
+
+#[derive(Clone)]
+pub(super) enum Location {
+    /// The standard input or output.
+    Pipe,
+    Local(PathBuf),
+    S3(Object),
+}
+
+/// What the argument of a command names.
+pub(super) enum Target {
+    File(Location),
+    Series(Location),
+}
+
+impl Target {
+    pub fn parse(path: &Path) -> Result<Self, Failure> {
+        let text = path.to_string_lossy();
+        let invalid = |error: String| Failure::Invalid(vec![format!("{text}: {error}")]);
+        let (location, is_series) = match text.split_once("://") {
+            Some(("s3", rest)) => (Location::S3(Object::parse(rest).map_err(invalid)?), !rest.contains('/')),
+            Some(_) => return Err(invalid("is not a supported URL; use s3://BUCKET/KEY, or a path".to_owned())),
+            None if text == "-" => (Location::Pipe, false),
+            None => (Location::Local(path.to_owned()), path.is_dir()),
+        };
+        Ok(if is_series || text.ends_with('/') { Self::Series(location) } else { Self::File(location) })
+    }
+
+    /// The file, or the newest one of the series.
+    pub async fn newest(self) -> Result<Location, Failure> {
+        let series = match self {
+            Self::File(file) => return Ok(file),
+            Self::Series(series) => series,
+        };
+        let newest = series.names().await.map_err(Failure::Failed)?.into_iter().filter(|name| is_backup(name)).max();
+        let missing = || {
+            Failure::Failed(format!(
+                "{series} has no file with a name like quorate-TIME-CLUSTER{EXTENSION}; give the name of the backup"
+            ))
+        };
+        newest.map(|name| series.child(&name)).ok_or_else(missing)
+    }
+}
+
+/// The name of a backup in a series. It has the time of the node, like the backup itself.
+pub(super) fn name_of(header: &Header) -> String {
+    let cluster = header.cluster.replace(|c: char| !c.is_ascii_hexdigit(), "");
+    format!("{}{cluster}{EXTENSION}", header.created_at.format(NAME_FORMAT))
+}
+
+/// The id of the cluster, if this is the name of a backup in a series.
+fn cluster_of(name: &str) -> Option<&str> {
+    let cluster = NaiveDateTime::parse_and_remainder(name, NAME_FORMAT).ok()?.1.strip_suffix(EXTENSION)?;
+    cluster.bytes().all(|byte| byte.is_ascii_hexdigit()).then_some(cluster)
+}
+
+fn is_backup(name: &str) -> bool {
+    cluster_of(name).is_some()
+}
+
+/// Whether a directory has a series of backups, and is not that of a node.
+pub fn has_backups(dir: &Path) -> bool {
+    !dir.join("node.json").exists() && local_names(dir).is_ok_and(|names| names.iter().any(|name| is_backup(name)))
+}
+
+fn local_names(dir: &Path) -> io::Result<Vec<String>> {
+    fs::read_dir(dir)?.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
+}
+
+/// The files of a series that are obsolete if `newest` and the `keep - 1` latest others stay. That includes what a killed
+/// process has left before those. Backups of other clusters always stay: a cluster that was started empty by mistake must not
+/// delete those of its predecessor.
+pub(super) fn obsolete(mut names: Vec<String>, newest: &str, keep: usize) -> Vec<String> {
+    let is_backup = |name: &str| cluster_of(name) == cluster_of(newest);
+    names.sort();
+    let others = names.iter().rev().filter(|name| is_backup(name) && *name != newest).take(keep - 1);
+    let kept: Vec<&str> = others.map(String::as_str).chain([newest]).collect();
+    let is_leftover = |name: &str| {
+        let backup = name.strip_suffix(PARTIAL).and_then(|rest| rest.rsplit_once('.')).map(|(backup, _)| backup);
+        backup.is_some_and(|backup| is_backup(backup) && kept.iter().all(|kept| backup < *kept))
+    };
+    names
+        .iter()
+        .filter(|name| (is_backup(name) && !kept.contains(&name.as_str())) || is_leftover(name))
+        .cloned()
+        .collect()
+}
+
+impl Location {
+    pub fn child(&self, name: &str) -> Self {
+        match self {
+            Self::Pipe => Self::Pipe,
+            Self::Local(dir) => Self::Local(dir.join(name)),
+            Self::S3(prefix) => Self::S3(prefix.child(name)),
+        }
+    }
+
+    /// What went wrong with this location, and what to check.
+    fn failed(&self, verb: &str, error: impl fmt::Display) -> String {
+        let remedy = match self {
+            Self::Pipe => "",
+            Self::Local(_) => "; check the path, its permissions and the free disk space",
+            Self::S3(_) => "; check the name, AWS_ENDPOINT_URL, AWS_REGION, the credentials and the CA (SSL_CERT_FILE)",
+        };
+        format!("cannot {verb} {self}: {}{remedy}", crate::cli::output::escaped(error.to_string().trim_end()))
+    }
+
+    pub async fn names(&self) -> Result<Vec<String>, String> {
+        match self {
+            Self::Pipe => Ok(Vec::new()),
+            Self::Local(dir) => local_names(dir).map_err(|error| self.failed("list", error)),
+            Self::S3(prefix) => prefix.names().await.map_err(|error| self.failed("list", error)),
+        }
+    }
+
+    pub async fn delete(&self) -> Result<(), String> {
+        match self {
+            Self::Pipe => Ok(()),
+            Self::Local(path) => fs::remove_file(path).map_err(|error| self.failed("delete", error)),
+            Self::S3(object) => object.delete().await.map_err(|error| self.failed("delete", error)),
+        }
+    }
+
+    pub async fn read(&self) -> Result<Pieces, String> {
+        let pieces = match self {
+            Self::Pipe if io::stdin().is_terminal() => {
+                return Err(self.failed("read", "it is a terminal; redirect a file to it"));
+            }
+            Self::Pipe => pieces_of(tokio::fs::File::from_std(
+                duplicate(&io::stdin()).map_err(|error| self.failed("read", error))?,
+            )),
+            Self::Local(path) => {
+                pieces_of(tokio::fs::File::open(path).await.map_err(|error| self.failed("read", error))?)
+            }
+            Self::S3(object) => unless_silent(object.read().await.map_err(|error| self.failed("read", error))?),
+        };
+        let location = self.clone();
+        Ok(pieces.map(move |piece| piece.map_err(|error| location.failed("read", error))).boxed())
+    }
+
+    /// A file in this series. Creates a directory that does not exist yet.
+    pub fn new_child(&self, name: &str) -> Result<Self, String> {
+        if let Self::Local(dir) = self {
+            fs::create_dir_all(dir).map_err(|error| self.failed("create", error))?;
+        }
+        Ok(self.child(name))
+    }
+
+    pub fn create(&self) -> Result<Writer, String> {
+        let sink = match self {
+            Self::Pipe if io::stdout().is_terminal() => {
+                Err(io::Error::other("it is a terminal; redirect it to a file"))
+            }
+            Self::Pipe => duplicate(&io::stdout()).map(NewFile::direct).map(Sink::File),
+            Self::Local(path) => NewFile::create(path).map(Sink::File),
+            Self::S3(object) => Ok(Sink::S3(Box::new(NewObject::new(object.clone())))),
+        };
+        Ok(Writer { location: self.clone(), sink: sink.map_err(|error| self.failed("write", error))? })
+    }
+}
+
+fn duplicate(stream: &impl AsFd) -> io::Result<File> {
+    stream.as_fd().try_clone_to_owned().map(File::from)
+}
+
+fn pieces_of(file: impl AsyncRead + Send + Unpin + 'static) -> Pieces {
+    let pieces = stream::try_unfold(file, async |mut file| {
+        let mut piece = Vec::with_capacity(PIECE_BYTES);
+        let read = file.read_buf(&mut piece).await.map_err(|error| error.to_string())?;
+        Ok((read > 0).then(|| (piece.into(), file)))
+    });
+    pieces.boxed()
+}
+
+/// Fails if a server stops sending without closing the connection.
+pub(super) fn unless_silent(pieces: Pieces) -> Pieces {
+    let pieces = stream::try_unfold(pieces, async |mut pieces| {
+        let next = tokio::time::timeout(SILENCE_MAX, pieces.next()).await;
+        let piece = next.map_err(|_| format!("nothing has arrived for {SILENCE_MAX:?}"))?.transpose()?;
+        Ok(piece.map(|piece| (piece, pieces)))
+    });
+    pieces.boxed()
+}
+
+impl fmt::Display for Location {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Pipe => f.write_str("the pipe"),
+            Self::Local(path) => path.display().fmt(f),
+            Self::S3(object) => object.fmt(f),
+        }
+    }
+}
+
+/// A backup that exists only after [`finish`](Self::finish).
+pub(super) struct Writer {
+    location: Location,
+    sink: Sink,
+}
+
+enum Sink {
+    File(NewFile),
+    S3(Box<NewObject>),
+}
+
+impl Writer {
+    pub async fn write(&mut self, bytes: &[u8]) -> Result<(), String> {
+        match &mut self.sink {
+            Sink::File(file) => file.write(bytes).map_err(|error| self.location.failed("write", error)),
+            Sink::S3(object) => object.write(bytes).await.map_err(|error| self.location.failed("write", error)),
+        }
+    }
+
+    pub async fn finish(&mut self) -> Result<(), String> {
+        match &mut self.sink {
+            Sink::File(file) => file.finish().map_err(|error| self.location.failed("write", error)),
+            Sink::S3(object) => object.finish().await.map_err(|error| self.location.failed("write", error)),
+        }
+    }
+
+    pub async fn abort(self) {
+        if let Sink::S3(object) = self.sink {
+            object.abort().await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn day(day: u8) -> String {
+        format!("quorate-202601{day:02}T000000.000Z-c1.backup")
+    }
+
+    #[test]
+    fn only_older_backups_and_leftovers_of_this_cluster_are_obsolete() {
+        let partial = |number| format!("{}.0a1b2c3d.partial", day(number));
+        let names = vec![
+            day(4),
+            day(1),
+            partial(2),
+            day(3),
+            partial(5),
+            "quorate-mine.backup".to_owned(),
+            day(2).replace("c1", "c2"),
+        ];
+        assert_eq!(obsolete(names, &day(4), 2), [day(1), partial(2)]);
+    }
+
+    #[test]
+    fn new_backup_stays_although_the_clock_went_back() {
+        assert_eq!(obsolete(vec![day(1), day(8), day(9)], &day(1), 2), [day(8)]);
+    }
+}

@@ -1,0 +1,37 @@
+//! Reads the state of a stopped node from its data directory.
+
+use std::path::Path;
+
+use quorate_limits::StateMachine;
+
+use super::Failure;
+use crate::consensus::{decode_snapshot, replay};
+use crate::storage::{
+    DirectoryLock, LogCopy, LogId, LogStore as _, OpenError, SnapshotStore as _, lock_for_reading, read_snapshots,
+};
+
+/// Keeps a node from starting in this directory.
+pub(super) fn lock(dir: &Path) -> Result<Option<DirectoryLock>, Failure> {
+    lock_for_reading(dir).map_err(|error| match error {
+        OpenError::InUse(_) => Failure::Failed(format!("a node runs with {}; stop it first", dir.display())),
+        error => Failure::of(error),
+    })
+}
+
+/// The state after the log entry with this index, or after the last one; and that entry.
+pub(super) async fn replayed(dir: &Path, index: Option<u64>) -> Result<(Option<LogId>, StateMachine), String> {
+    let (covered, mut state) = match read_snapshots(dir).last().await.map_err(|error| error.to_string())? {
+        Some(image) => decode_snapshot(&image).await.map_err(|error| error.to_string())?,
+        None => (None, StateMachine::default()),
+    };
+    let copy = LogCopy::open(dir)?.ok_or_else(|| format!("there is no log in {}", dir.display()))?;
+    let Some(last) = copy.log.state().last.max(covered) else {
+        return Err(format!("the log in {} is empty: its node has never joined a cluster", dir.display()));
+    };
+    let first = covered.map_or(0, |id| id.index);
+    if index.is_some_and(|index| !(first..=last.index).contains(&index)) {
+        return Err(format!("--hash-at: {} can replay only entries {first} to {}", dir.display(), last.index));
+    }
+    let applied = replay(&copy.log, &mut state, covered, index.unwrap_or(last.index));
+    Ok((applied.map_err(|error| format!("{}: {error}", dir.display()))?, state))
+}

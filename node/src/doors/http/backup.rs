@@ -1,0 +1,60 @@
+//! `GET /v1/backup`: streams the state of this node.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::extract::{RawQuery, State};
+use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
+use axum::http::{Response, StatusCode};
+use axum::response::IntoResponse as _;
+use chrono::Utc;
+use futures::stream;
+
+use super::answer::{BadRequest, HandlerResult, bad_request};
+use super::{SharedDoors, answer, query};
+use crate::backup_file::{self, Header};
+use crate::node::Backup;
+use crate::platform::long_work;
+
+pub(super) async fn backup(State(doors): SharedDoors, RawQuery(query): RawQuery) -> HandlerResult {
+    let (stale, is_dry_run) = (flag(query.as_deref(), "stale")?, flag(query.as_deref(), "dryRun")?);
+    let unavailable = |reason: &str| Ok(answer::error(StatusCode::SERVICE_UNAVAILABLE, reason));
+    // Each copy of the state may come to take as much memory as the state itself.
+    let Ok(turn) = Arc::clone(&doors.backing_up).try_lock_owned() else {
+        return unavailable("this node is sending another backup; try again when that has ended, or ask another node");
+    };
+    let Backup { cluster, last, age, state } =
+        match if stale { doors.node.stale_backup() } else { doors.node.backup().await } {
+            Ok(backup) => backup,
+            Err(reason) => return unavailable(&reason),
+        };
+    let created_at = Utc::now();
+    let header = Header {
+        cluster: cluster.to_string(),
+        node: doors.node.identity().name,
+        term: last.term,
+        index: last.index,
+        created_at,
+        as_of: created_at - age,
+        stale,
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+    };
+    if is_dry_run {
+        return Ok(answer::json(StatusCode::OK, &header));
+    }
+    let pieces = stream::unfold((backup_file::encode(&header, state), turn), async |(mut pieces, turn)| {
+        let piece = long_work(|| pieces.next())?;
+        Some((Ok::<_, Infallible>(piece), (pieces, turn)))
+    });
+    let headers = [(CONTENT_TYPE, "application/octet-stream"), (CACHE_CONTROL, "no-store")];
+    Ok::<Response<Body>, _>((headers, Body::from_stream(pieces)).into_response())
+}
+
+fn flag(query: Option<&str>, name: &str) -> Result<bool, BadRequest> {
+    match query::parameter(query, name).as_ref().map(|value| value.as_deref()) {
+        Ok(None | Some("false")) => Ok(false),
+        Ok(Some("" | "true")) => Ok(true),
+        _ => Err(bad_request(format!("{name}: is not valid; give true or false"))),
+    }
+}

@@ -1,0 +1,115 @@
+//! `POST /v1/restore`: starts a new cluster on an empty node. A backup is larger than a body may be, so it arrives in pieces.
+
+use std::str::FromStr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::extract::{RawQuery, State};
+use axum::http::{Response, StatusCode};
+use quorate_api::SET_BYTES_MAX;
+use quorate_membership::voters_of;
+use serde::{Deserialize, Serialize};
+use tokio::sync::Mutex;
+
+use super::answer::{BadRequest, HandlerResult, Whole, bad_request};
+use super::{Doors, SharedDoors, answer, query};
+use crate::backup_file::{BackupError, Header, Reader};
+use crate::membership::bootstrap::NODES_MAX;
+use crate::node::RestoreError;
+use crate::platform::long_work;
+use crate::storage::ClusterId;
+
+/// After this long without a piece, the memory of an unfinished upload is freed.
+const SILENCE_MAX: Duration = Duration::from_mins(2);
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RestoreAnswer {
+    /// The id of the new cluster; absent while pieces are missing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster_id: Option<String>,
+    /// For how long no lock or slot is granted; absent unless this request has completed the restore.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lock_pause_seconds: Option<u64>,
+}
+
+/// The one backup that is arriving.
+#[derive(Default)]
+pub(super) struct Upload(Mutex<Pieces>);
+
+#[derive(Default)]
+struct Pieces {
+    reader: Option<Reader>,
+    /// The number of pieces of all uploads so far.
+    count: u64,
+}
+
+pub(super) async fn restore(
+    State(doors): SharedDoors,
+    RawQuery(query): RawQuery,
+    Whole(piece): Whole<SET_BYTES_MAX>,
+) -> HandlerResult {
+    let query = query.as_deref();
+    let members = parameter(query, "members")?.filter(|members| (1..=NODES_MAX).contains(members));
+    let members = members.ok_or_else(|| {
+        bad_request(format!("members: give the number of nodes of the new cluster, 1 to {NODES_MAX}"))
+    })?;
+    let pause =
+        parameter::<quorate_api::Duration>(query, "lockPause")?.map(|pause| Duration::from_nanos(pause.as_nanos()));
+    let (offset, has_more): (u64, bool) =
+        (parameter(query, "offset")?.unwrap_or(0), parameter(query, "more")?.unwrap_or(false));
+
+    let mut upload = doors.upload.0.lock().await;
+    let continued = upload.reader.take().filter(|reader| reader.bytes() == offset);
+    let Some(mut reader) = continued.or_else(|| (offset == 0).then(Reader::with_state)) else {
+        let text = format!("this node has not received the {offset} bytes before this piece; repeat the restore");
+        return Ok(answer::error(StatusCode::CONFLICT, text));
+    };
+    long_work(|| reader.push(&piece)).map_err(invalid)?;
+    if let Some(cluster) = reader.header().map(Header::id).and_then(|backup| doors.node.restored_from(backup)) {
+        return Ok(restored(cluster, None));
+    }
+    if let Err(reason) = doors.node.identity().check_unused() {
+        return Ok(answer::error(StatusCode::CONFLICT, reason));
+    }
+    if has_more {
+        *upload = Pieces { reader: Some(reader), count: upload.count + 1 };
+        tokio::spawn(drop_if_abandoned(Arc::clone(&doors), upload.count));
+        return Ok(answer::json(StatusCode::ACCEPTED, &RestoreAnswer::default()));
+    }
+    let (summary, state) = long_work(|| reader.finish()).map_err(invalid)?;
+    let restore = summary.header.restore_now(voters_of(members), pause);
+    let pause_ns = restore.pause_ns.unwrap_or_else(|| state.safe_pause_ns());
+    let state = long_work(|| state.restore(&restore)).map_err(bad_request)?;
+    Ok(match doors.node.restore(state).await {
+        Ok(cluster) => restored(cluster, Some(pause_ns.div_ceil(1_000_000_000))),
+        Err(error @ RestoreError::Refused(_)) => answer::error(StatusCode::CONFLICT, error.to_string()),
+        Err(error @ RestoreError::NotWritten { is_full: true, .. }) => {
+            answer::error(StatusCode::INSUFFICIENT_STORAGE, error.to_string())
+        }
+        Err(error) => answer::error(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()),
+    })
+}
+
+async fn drop_if_abandoned(doors: Arc<Doors>, count: u64) {
+    tokio::time::sleep(SILENCE_MAX).await;
+    let mut upload = doors.upload.0.lock().await;
+    if upload.count == count {
+        upload.reader = None;
+    }
+}
+
+fn restored(cluster: ClusterId, lock_pause_seconds: Option<u64>) -> Response<Body> {
+    answer::json(StatusCode::OK, &RestoreAnswer { cluster_id: Some(cluster.to_string()), lock_pause_seconds })
+}
+
+#[allow(clippy::needless_pass_by_value, reason = "as `map_err` calls it")]
+fn invalid(error: BackupError) -> BadRequest {
+    bad_request(format!("the file {error}"))
+}
+
+fn parameter<T: FromStr<Err: std::fmt::Display>>(query: Option<&str>, name: &str) -> Result<Option<T>, BadRequest> {
+    let text = query::parameter(query, name).map_err(|_| bad_request(format!("{name}: is not valid UTF-8")))?;
+    text.map(|text| text.parse().map_err(|error| bad_request(format!("{name}: {error}")))).transpose()
+}

@@ -1,0 +1,43 @@
+//! `/v1/settings`: the settings that are part of the replicated state.
+
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{Response, StatusCode};
+use quorate_api::http::parse_body;
+use quorate_limits::Settings;
+use serde::{Deserialize, Serialize};
+
+use super::answer::{HandlerResult, Whole, bad_request};
+use super::{BODY_BYTES_MAX, CHANGE_DEADLINE, SharedDoors, admin, answer};
+use crate::admission::UnavailableReason;
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct SettingsBody {
+    counters_max: u64,
+}
+
+/// `GET /v1/settings`: as this node has applied them.
+pub(super) async fn get(State(doors): SharedDoors) -> Response<Body> {
+    match doors.node.counters_max() {
+        0 => answer::unavailable(UnavailableReason::NotJoined),
+        counters_max => answer::json(StatusCode::OK, &SettingsBody { counters_max }),
+    }
+}
+
+/// `PUT /v1/settings`.
+pub(super) async fn put(State(doors): SharedDoors, Whole(body): Whole<BODY_BYTES_MAX>) -> HandlerResult {
+    let SettingsBody { counters_max } = parse_body(&body).map_err(bad_request)?;
+    if !Settings::COUNTERS_MAX_RANGE.contains(&counters_max) {
+        let (min, max) = Settings::COUNTERS_MAX_RANGE.into_inner();
+        return Err(bad_request(format!("countersMax: {counters_max} is out of bounds; give {min} to {max}")));
+    }
+    Ok(match doors.node.limiter().set_counters_max(counters_max, CHANGE_DEADLINE).await {
+        Ok(counters_max) => answer::json(StatusCode::OK, &SettingsBody { counters_max }),
+        Err(UnavailableReason::OlderMembers) => answer::error(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "countersMax was not changed, because a member runs a release before 0.3 or has just joined; upgrade all members first",
+        ),
+        Err(reason) => admin::unknown(reason),
+    })
+}

@@ -1,0 +1,123 @@
+//! Takes a copy of this node's state, and starts a new cluster from such a copy.
+
+use std::io;
+use std::time::Duration;
+
+use quorate_limits::{EncodedCommands, Frozen, StateMachine};
+use tracing::info;
+
+use super::Node;
+use crate::consensus::{Member, replay};
+use crate::platform::{Platform, long_work};
+use crate::storage::{ClusterId, LogId, is_full};
+
+/// How long the leader may take to confirm the state. Longer than an election.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(4);
+const NO_STATE: &str = "this node has no state yet, because it has not joined a cluster; ask a member";
+
+pub struct Backup {
+    pub cluster: ClusterId,
+    /// The last log entry that the state reflects.
+    pub last: LogId,
+    /// How long ago the last entry arrived, or this node started.
+    pub age: Duration,
+    pub state: Frozen,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum RestoreError {
+    /// The node is not empty.
+    #[error("{0}")]
+    Refused(String),
+    #[error(
+        "the state cannot be written to the disk of this node, and nothing was changed: {reason}; free disk space or repair the disk"
+    )]
+    NotWritten { reason: String, is_full: bool },
+    #[error("the restore failed, and this node stops: {0}; start it again, and repeat the restore")]
+    Failed(String),
+}
+
+impl<P: Platform> Node<P> {
+    /// A state with everything that the cluster has acknowledged before the call.
+    ///
+    /// # Errors
+    /// There is no leader, or this node cannot catch up with it.
+    pub async fn backup(&self) -> Result<Backup, String> {
+        let cluster = self.consensus.link().cluster().ok_or(NO_STATE)?;
+        let confirmed = async {
+            let read = self.limiter.courier.read(&EncodedCommands::default(), P::now() + CONFIRM_TIMEOUT).await;
+            self.consensus.applied(read.ok()?.1).await;
+            Some(())
+        };
+        P::timeout(CONFIRM_TIMEOUT, confirmed).await.flatten().ok_or(
+            "no leader has confirmed that this node is up to date. Try again, or accept what this node has with --stale",
+        )?;
+        if !self.rules().is_bootstrapped() {
+            return Err(NO_STATE.to_owned());
+        }
+        let (last, state) = self.consensus.state().freeze();
+        Ok(Backup { cluster, last: last.unwrap_or_default(), age: Duration::ZERO, state })
+    }
+
+    /// Everything that this node has, whether there is a leader or not. That includes the end of its log, because a leader may
+    /// have acknowledged it before this node learned that it was committed.
+    ///
+    /// # Errors
+    /// The node has no state, or its log cannot be read.
+    pub fn stale_backup(&self) -> Result<Backup, String> {
+        let cluster = self.consensus.link().cluster().ok_or(NO_STATE)?;
+        let (applied, state) = self.consensus.state().freeze();
+        let (log, end) = (&*self.disk.log, self.disk.log.state().last.max(applied).ok_or(NO_STATE)?);
+        let (last, state) = long_work(|| {
+            let mut state = state.thaw();
+            replay(log, &mut state, applied, end.index).map(|last| (last, state))
+        })
+        .map_err(|error| format!("cannot read the end of this node's log: {error}; try again"))?;
+        if last != Some(end) {
+            return Err("a new leader has replaced the end of this node's log; try again".to_owned());
+        }
+        if !state.settings().is_bootstrapped() {
+            return Err(NO_STATE.to_owned());
+        }
+        Ok(Backup { cluster, last: end, age: self.consensus.clock().now().since(state.now()), state: state.freeze() })
+    }
+
+    /// The id of this cluster, if it was started from this [backup](quorate_limits::Restore::backup).
+    pub fn restored_from(&self, backup: u128) -> Option<ClusterId> {
+        self.identity().cluster.filter(|_| self.consensus.state().read(StateMachine::restored_from) == Some(backup))
+    }
+
+    /// Makes this empty node the first member of a new cluster, whose state [was restored](StateMachine::restore). The future
+    /// must be awaited to its end.
+    ///
+    /// # Errors
+    /// See [`RestoreError`].
+    pub async fn restore(&self, state: StateMachine) -> Result<ClusterId, RestoreError> {
+        self.bootstrap.begin_restore().map_err(RestoreError::Refused)?;
+        let me = Member { name: self.options.name.clone(), address: self.options.raft_address.clone() };
+        let snapshot =
+            self.consensus.write_first_snapshot(&*self.disk.snapshots, state, me).await.map_err(|error| {
+                self.bootstrap.cancel_restore();
+                RestoreError::NotWritten { reason: error.to_string(), is_full: is_full(&error) }
+            })?;
+        let installed = self.consensus.install_first_snapshot(snapshot).await;
+        let cluster = installed.and_then(|()| self.bootstrap.end_restore()).map_err(|error| {
+            self.fail(format!("cannot restore a backup: {error}"));
+            RestoreError::Failed(error.to_string())
+        })?;
+        info!(%cluster, "restored a backup; this node is the first member of a new cluster");
+        Ok(cluster)
+    }
+
+    /// Completes a restore at the start: one that was written into the directory of this node, or that a crash has interrupted.
+    pub(super) async fn resume_restore(&self) -> io::Result<()> {
+        let state = self.consensus.state();
+        if self.identity().cluster.is_some() || state.read(StateMachine::restored_from).is_none() {
+            return Ok(());
+        }
+        if state.read(|state| state.members().present().is_empty()) {
+            return self.restore(state.freeze().1.thaw()).await.map(drop).map_err(io::Error::other);
+        }
+        self.bootstrap.end_restore().map(drop)
+    }
+}
