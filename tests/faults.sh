@@ -5,6 +5,6 @@
 source "$(dirname "$0")/common.sh"
 
 need_root
-tests/tools.sh faults
+tests/tools.sh faults seaweedfs
 tests=$(test_program faults)
 isolated "$tests" --test-threads 32 "$@"

@@ -20,6 +20,7 @@
     reason = "only the tests of this repository use this crate"
 )]
 
+pub mod backups;
 pub mod certificates;
 pub mod client;
 pub mod cluster;
@@ -33,5 +34,6 @@ pub mod lock_client;
 pub mod many_policies;
 pub mod netns;
 pub mod readme;
+pub mod s3;
 pub mod steady_load;
 pub mod tls_relay;

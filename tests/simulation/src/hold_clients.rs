@@ -17,7 +17,7 @@ use super::{Sim, chance, workload};
 /// The locks, and how many may hold each.
 const LOCKS: [(&str, u32); 3] = [("x", 1), ("y", 1), ("shared", 2)];
 
-fn nanos(span: Duration) -> u64 {
+pub fn nanos(span: Duration) -> u64 {
     u64::try_from(span.as_nanos()).unwrap()
 }
 

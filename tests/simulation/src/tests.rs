@@ -71,6 +71,13 @@ fn late_copies_of_session_messages_are_not_counted_twice() {
     assert_caught(Bug::ReopenedSession);
 }
 
+#[test]
+fn cluster_restored_from_a_survivor_has_all_that_was_acknowledged() {
+    for report in (0..seeds().div_ceil(2)).map(scenarios::restores::lost_quorum) {
+        assert!(report.violation.is_none(), "{report}");
+    }
+}
+
 /// The scenario of a bug must violate the expected guarantee on every seed, and must pass without the bug.
 #[track_caller]
 fn assert_caught(bug: Bug) {

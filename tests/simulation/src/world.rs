@@ -114,6 +114,8 @@ pub struct World {
     network: Arc<Network>,
     hosts: Mutex<Vec<HostState>>,
     history: Arc<Mutex<History>>,
+    /// False once the cluster is to be restored.
+    may_bootstrap: Mutex<bool>,
 }
 
 impl World {
@@ -131,7 +133,7 @@ impl World {
             is_upgraded: false,
         };
         let hosts = Mutex::new((0..config.hosts()).map(host).collect());
-        Arc::new(Self { config, network: Arc::default(), hosts, history })
+        Arc::new(Self { config, network: Arc::default(), hosts, history, may_bootstrap: Mutex::new(true) })
     }
 
     pub fn config(&self) -> &WorldConfig {
@@ -188,7 +190,7 @@ impl World {
             gossip_address: self.network.gossip_address(host),
             gossip_keys: None,
             raft_address: self.network.raft_address(host),
-            bootstrap_expect: self.config.bootstrap_hosts,
+            bootstrap_expect: if *self.may_bootstrap.lock() { self.config.bootstrap_hosts } else { 0 },
             first_policies: self.config.policies.clone(),
             counters_max: Settings::COUNTERS_MAX_DEFAULT,
             disk_reserve: DISK_RESERVE,
@@ -196,6 +198,11 @@ impl World {
             replacing: self.config.replacing,
             drain: DRAIN,
         }
+    }
+
+    /// Empty nodes that start from now on wait for a restore or an invitation.
+    pub fn stop_bootstrapping(&self) {
+        *self.may_bootstrap.lock() = false;
     }
 
     /// Waits until the cluster is bootstrapped.

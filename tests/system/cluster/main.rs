@@ -5,10 +5,12 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 
 mod authorize;
+mod backups;
 mod bad_input;
 mod bad_settings;
 mod bootstrap;
 mod bucket_api;
+mod capacity;
 mod commands;
 mod concurrency;
 mod connection_limit;

@@ -39,11 +39,12 @@ fn agrees(recorded: &Value, actual: &Value) -> bool {
 }
 
 /// Sends the recorded requests of one phase, and compares the answers. `when` is for the message of a failure.
-async fn replay(node: &Node, release: &Path, phase: &str, when: &str) {
+pub async fn replay(node: &Node, release: &Path, phase: &str, when: &str, has_path: fn(&str) -> bool) {
     let file = release.join("answers.jsonl");
     let lines = fs::read_to_string(&file).unwrap();
     let steps = lines.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()).zip(1..);
-    let steps: Vec<_> = steps.filter(|(step, _)| step["phase"] == phase).collect();
+    let steps: Vec<_> =
+        steps.filter(|(step, _)| step["phase"] == phase && has_path(step["path"].as_str().unwrap())).collect();
     assert!(!steps.is_empty(), "{} has no phase {phase}", file.display());
     for (step, line) in steps {
         let mut client = if step["port"] == "admin" { node.admin_client() } else { node.client() };
@@ -97,8 +98,8 @@ async fn open_write_and_restart(release: &Path) {
     let node = cluster.node(0);
     copy_folder(&release.join("data"), node.data_dir());
     start(node).await;
-    replay(node, release, "opened", "after the first start").await;
-    replay(node, release, "write", "after the first start").await;
+    replay(node, release, "opened", "after the first start", |_| true).await;
+    replay(node, release, "write", "after the first start", |_| true).await;
 
     // Locks need feature level 2, so from here on the state of 0.1.0 is converted.
     let lock = json!({"domain": "today", "owner": "a", "ttl": "24h"});
@@ -107,16 +108,16 @@ async fn open_write_and_restart(release: &Path) {
         if response.status == 200 { Ok(()) } else { Err(response.text()) }
     })
     .await;
-    replay(node, release, "written", "after the writes").await;
+    replay(node, release, "written", "after the writes", |_| true).await;
     let applied = log_index(node, "applied_index").await.unwrap();
 
     node.kill();
     start(node).await;
-    replay(node, release, "written", "after a restart from the release's snapshot").await;
+    replay(node, release, "written", "after a restart from the release's snapshot", |_| true).await;
 
     write_snapshot(node, applied).await;
     start(node).await;
-    replay(node, release, "written", "after a restart from this version's snapshot").await;
+    replay(node, release, "written", "after a restart from this version's snapshot", |_| true).await;
 }
 
 #[tokio::test]

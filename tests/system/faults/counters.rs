@@ -117,11 +117,11 @@ async fn assert_flood_is_bounded(cluster: &Cluster, share: usize) {
 #[tokio::test(flavor = "multi_thread")]
 async fn million_clients_exceed_the_counters_existing_clients_stay_exact() {
     let cluster = start(ClusterBuilder::new(3).set("COUNTERS_MAX", "4000")).await;
-    assert_flood_is_bounded(&cluster, 1000).await;
+    assert_flood_is_bounded(&cluster, 2000).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn million_clients_with_default_settings_memory_stays_bounded() {
-    let cluster = start(ClusterBuilder::new(3)).await;
+async fn million_clients_get_counters_memory_stays_bounded() {
+    let cluster = start(ClusterBuilder::new(3).set("COUNTERS_MAX", "2000000")).await;
     assert_flood_is_bounded(&cluster, 1_000_000).await;
 }

@@ -3,9 +3,11 @@
 //! These tests need root, Debian packages and their own namespaces. `make test-faults` provides all of that.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 
+mod backups;
 mod clocks;
 mod connections;
 mod counters;
+mod file_system;
 mod partitions;
 mod slow_links;
 mod storage;

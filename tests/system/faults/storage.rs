@@ -1,11 +1,8 @@
 //! Disks that are temporarily full, fill up during a write, or fail.
 //!
-//! Each test mounts its own small file systems, in memory or on a loop device (e2fsprogs, python3), and unmounts them.
+//! Each test mounts its own small file systems, and unmounts them.
 
-use std::fs::{self, File};
-use std::io::{ErrorKind, Write as _};
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::fs;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
@@ -15,67 +12,7 @@ use quorate_harness::cluster::{Cluster, ClusterBuilder, Node, TIMEOUT, eventuall
 use quorate_harness::files::copy_folder;
 use quorate_node::storage::{Change, FileLog, LogId, LogStore as _, Record, Vote};
 
-/// A file system that is mounted for one test.
-struct TestFileSystem(PathBuf);
-
-impl TestFileSystem {
-    /// A file system of this size in memory.
-    fn in_memory(at: &Path, mebibytes: u32) -> Self {
-        fs::create_dir_all(at).unwrap();
-        run(Command::new("mount").args(["-t", "tmpfs", "-o", &format!("size={mebibytes}m"), "tmpfs"]).arg(at));
-        Self(at.to_owned())
-    }
-
-    /// An ext4 file system on a loop device over `image`.
-    fn ext4(at: &Path, image: &Path, mebibytes: u64) -> Self {
-        fs::create_dir_all(at).unwrap();
-        File::create(image).unwrap().set_len(mebibytes << 20).unwrap();
-        run(Command::new("mkfs.ext4").arg("-q").arg(image));
-        run(Command::new("mount").args(["-o", "loop"]).arg(image).arg(at));
-        Self(at.to_owned())
-    }
-
-    fn filler(&self) -> PathBuf {
-        self.0.join("filler")
-    }
-
-    /// Uses up all free space, to the last byte.
-    fn fill(&self) {
-        let mut file = File::options().create(true).append(true).open(self.filler()).unwrap();
-        for size in [1 << 20, 4096, 64, 1] {
-            let piece = vec![0x5a; size];
-            loop {
-                match file.write(&piece) {
-                    Ok(written) => assert!(written > 0),
-                    Err(error) if error.kind() == ErrorKind::StorageFull => break,
-                    Err(error) => panic!("{error}"),
-                }
-            }
-        }
-    }
-
-    fn free_space(&self) {
-        fs::remove_file(self.filler()).unwrap();
-    }
-
-    /// Makes every further access fail, as if the device were gone (`FS_IOC_SHUTDOWN`).
-    fn fail(&self) {
-        let shut_down = "import fcntl, os, struct, sys; \
-                         fcntl.ioctl(os.open(sys.argv[1], os.O_RDONLY), 0x8004587d, struct.pack('I', 2))";
-        run(Command::new("python3").args(["-c", shut_down]).arg(&self.0));
-    }
-}
-
-impl Drop for TestFileSystem {
-    fn drop(&mut self) {
-        let _ = Command::new("umount").arg("-l").arg(&self.0).status();
-    }
-}
-
-fn run(command: &mut Command) {
-    let status = command.status().unwrap_or_else(|error| panic!("{command:?}: {error}"));
-    assert!(status.success(), "{command:?} (is this root?): {status}");
-}
+use crate::file_system::TestFileSystem;
 
 fn record(index: u64) -> Record {
     Record { id: LogId { term: 1, index }, payload: Bytes::from(vec![b'p'; 1000]) }

@@ -88,7 +88,7 @@ pub struct Cluster {
 
 impl Cluster {
     /// Starts all hosts, and waits until they are ready and [`LEADER`] leads, or a guarantee is violated.
-    async fn bootstrap(&self) {
+    pub async fn bootstrap(&self) {
         self.start(&HOSTS).await;
         let is_ready = || self.run.is_upgraded() && HOSTS.iter().all(|host| self.node(*host).is_ready());
         until("all nodes are ready", COMMIT_TIME, || is_ready() || !self.run.is_passing()).await;

@@ -11,6 +11,7 @@ pub mod leases;
 pub mod locks;
 pub mod openraft_issues;
 pub mod requests;
+pub mod restores;
 pub mod slots;
 pub mod under_load;
 
