@@ -29,6 +29,8 @@ pub struct ClusterState {
     pub membership: Option<Membership>,
     /// The voters, id to number of their pod, according to the leader, or to any node if there is no leader.
     pub voters: BTreeMap<u64, usize>,
+    /// The learners, in the same form and from the same source.
+    pub learners: BTreeMap<u64, usize>,
     /// An object that does not belong to this cluster but has a name that it needs.
     pub name_conflict: Option<NameConflict>,
     /// The API server's error for the changes that the spec requires, as long as it persists.
@@ -136,13 +138,11 @@ impl ClusterState {
         let claims = observation.claims.iter().filter_map(|claim| {
             Some((names.ordinal_of_claim(claim.metadata.name.as_deref()?)?, ClaimState::new(claim, uid)))
         });
-        let voter = |id, name: &str| Some((id, names.ordinal_of_pod(name)?));
-        let voters = if let Some(membership) = &membership {
-            membership.voters().filter_map(|member| voter(member.id, &member.name)).collect()
-        } else {
-            let reported = observation.answers.iter().flat_map(|(_, answer)| &answer.members);
-            let reported = reported.filter(|member| member.role == Role::Voter);
-            reported.filter_map(|member| voter(member.id.0, &member.name)).collect()
+        let members = |role: Role| {
+            let answers = observation.answers.iter().map(|(_, answer)| answer);
+            let answers: Vec<_> = observation.leader().map_or_else(|| answers.collect(), |leader| vec![leader]);
+            let members = answers.into_iter().flat_map(|answer| &answer.members).filter(|member| member.role == role);
+            members.filter_map(|member| Some((member.id.0, names.ordinal_of_pod(&member.name)?))).collect()
         };
         Self {
             replicas: observation.stateful_set.as_ref().map(|set| {
@@ -152,7 +152,8 @@ impl ClusterState {
             pods: pods.collect(),
             claims: claims.collect(),
             bootstrap: observation.bootstrap_record.as_ref().map(BootstrapRecord::from_config_map),
-            voters,
+            voters: members(Role::Voter),
+            learners: members(Role::Learner),
             name_conflict: observation.name_conflict.clone(),
             api_error: None,
             encryption: Encryption::default(),
@@ -179,7 +180,19 @@ impl ClusterState {
         // If no node responds, the voters are unknown, so none of them may be evicted.
         let voters = if self.bootstrap.is_some() { voters.max(1) } else { voters };
         let voting_pods = self.voters.values().max().map_or(0, |ordinal| ordinal + 1);
-        Size { pods, voters, voting_pods }
+        Size { pods, voters, voting_pods, lost_voters: self.lost_voters() }
+    }
+
+    /// The number of voters whose pod has another disk: its node reports another id. If the node does not respond,
+    /// a learner with its name or a claim without the cluster's id is taken as evidence.
+    fn lost_voters(&self) -> usize {
+        let is_lost = |(id, ordinal): &(&u64, &usize)| {
+            let node = self.pods.get(ordinal).and_then(|pod| pod.node.as_ref());
+            let has_successor = || self.learners.iter().any(|(learner, pod)| pod == *ordinal && learner != *id);
+            let has_new_claim = || self.claims.get(ordinal).is_some_and(|claim| claim.cluster.is_none());
+            node.map_or_else(|| has_successor() || has_new_claim(), |node| node.id != **id)
+        };
+        self.voters.iter().filter(is_lost).count()
     }
 
     /// The numbers of the pods whose voters respond. A node with a replaced disk has the name of a voter but cannot

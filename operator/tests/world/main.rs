@@ -11,7 +11,7 @@ mod model;
 
 use std::collections::{HashMap, HashSet, VecDeque};
 
-use model::{Change, Model};
+use model::{Change, Model, Replacement};
 
 /// More rounds than any recovery takes.
 const ROUNDS_MAX: usize = 200;
@@ -76,6 +76,31 @@ fn drains_while_scaling_down_keep_the_majority() {
 fn drains_while_scaling_up_keep_the_majority() {
     for (from, to) in [(1, 3), (2, 3), (3, 4), (3, 5), (5, 7), (7, 9)] {
         drained(from, to);
+    }
+}
+
+#[test]
+fn drains_after_failures_keep_the_majority() {
+    for replacement in [Replacement::ReadyLearner, Replacement::UnreadyLearner] {
+        for (pods, faults) in [(3, 2), (4, 1), (5, 1)] {
+            let start = Model::steady(pods).with_drains(2).with_replacement(replacement);
+            walk(&format!("drains of {pods} pods with failures, {replacement:?}"), start, &[], faults);
+        }
+    }
+}
+
+#[test]
+fn drain_after_a_failure_during_a_change_keeps_the_majority() {
+    for replacement in [Replacement::ReadyLearner, Replacement::UnreadyLearner] {
+        for (pods, change) in [(3, Change::GoodTemplate), (3, Change::Replicas(4)), (4, Change::Replicas(3))] {
+            let start = Model::steady(pods).with_drains(1).with_replacement(replacement);
+            walk(
+                &format!("a drain of {pods} pods with a failure and {change:?}, {replacement:?}"),
+                start,
+                &[change],
+                1,
+            );
+        }
     }
 }
 

@@ -5,17 +5,18 @@ use std::time::{Duration, Instant};
 
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
+use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::Api;
 use kube::api::DeleteParams;
 use quorate_harness::client::{Client, Outcome};
 use quorate_harness::cluster::{documented_duration, figure};
-use quorate_kubernetes_tests::commands::{kubectl, run_shell, run_tool, start_operator, stop_operator};
+use quorate_kubernetes_tests::commands::{kubectl, run_shell, run_tool, start_operator, stop_operator, try_kubectl};
 use quorate_kubernetes_tests::eventually;
 use quorate_kubernetes_tests::lab::{HELM_UPGRADE, Lab};
 use quorate_kubernetes_tests::namespace::TestNamespace;
 use quorate_kubernetes_tests::objects::{NAMESPACE, OPERATOR, cluster, has_condition};
 use quorate_kubernetes_tests::watcher::Watcher;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 const TIMEOUT: Duration = Duration::from_mins(4);
 const QUOTA: u64 = 100;
@@ -162,6 +163,40 @@ pub async fn deleted_claim_and_pod_are_replaced_by_a_new_member(lab: &Lab) {
         ));
         assert_eq!(voters(&namespace).await, 3);
     }
+    assert_exact(&namespace, 40, unknown).await;
+}
+
+/// A drain evicts the pods of a node. The scenario sends that request itself, so that it affects no other scenario.
+pub async fn drain_after_a_lost_disk_is_refused_and_the_quorum_survives(lab: &Lab) {
+    let mut edge = cluster("edge", 3);
+    // The lost voter stays a member for the whole scenario.
+    edge["spec"]["recovery"]["replaceLostDiskAfter"] = "30m".into();
+    let namespace = lab.create_cluster_from("drain", &edge, "counted", QUOTA, TIMEOUT).await;
+    let mut unknown = use_quota(&namespace, 20).await;
+    let wait_for_budget = async |expected: (i32, i32)| {
+        eventually(TIMEOUT, "the budget requires these pods and allows these evictions", async || {
+            let budget = namespace.api::<PodDisruptionBudget>().get("edge").await.map_err(|error| error.to_string())?;
+            let found = serde_json::to_value(budget).unwrap()["status"].take();
+            let is_expected = found["desiredHealthy"] == expected.0 && found["disruptionsAllowed"] == expected.1;
+            if is_expected { Ok(()) } else { Err(found.to_string()) }
+        })
+        .await;
+    };
+    let evict = |pod: &str| {
+        let path = format!("/api/v1/namespaces/{}/pods/{pod}/eviction", namespace.name());
+        let eviction = json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}});
+        try_kubectl(&format!("create --raw {path} --filename -"), &eviction.to_string())
+    };
+    wait_for_budget((2, 1)).await;
+
+    namespace.api::<PersistentVolumeClaim>().delete("data-edge-0", &DeleteParams::default()).await.unwrap();
+    namespace.api::<Pod>().delete("edge-0", &DeleteParams::default()).await.unwrap();
+    wait_for_budget((3, 0)).await;
+    for pod in ["edge-1", "edge-2"] {
+        let refused = evict(pod).expect_err("the majority needs this pod");
+        assert!(refused.contains("disruption budget"), "{refused}");
+    }
+    unknown += use_quota(&namespace, 20).await;
     assert_exact(&namespace, 40, unknown).await;
 }
 

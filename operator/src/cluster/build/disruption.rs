@@ -32,7 +32,8 @@ pub fn min_available(desired: &DesiredCluster, size: Size) -> Option<usize> {
     let target = voters_of(size.pods.min(desired.replicas));
     // Before the bootstrap there are no voters, and it needs all pods.
     let voters = if size.voters == 0 { target } else { size.voters.min(target) };
-    let spare = voters.saturating_sub(1) / 2;
+    // Before 0.3 a node is ready as a learner, so Kubernetes would count its pod in place of the lost voter.
+    let spare = (voters.saturating_sub(1) / 2).saturating_sub(size.lost_voters);
     // With a single voter the cluster is unavailable whenever that pod is replaced. The user accepted this by choosing
     // so few replicas, and neither a drain nor a rollout should wait forever.
     let spare = if target == 1 && size.voters <= 1 { 1 } else { spare };

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use quorate_operator::cluster::validate::voters_of;
 
-use super::{Disk, Member, Model};
+use super::{Disk, Member, Model, Replacement};
 
 impl Model {
     /// The nodes' autopilot: makes one change of the membership if the leader has a majority before and after it.
@@ -25,8 +25,12 @@ impl Model {
 
     /// Removes a member that is leaving. Its node archives its data, and is unknown to the cluster when it restarts.
     fn departs(&self) -> Option<Self> {
-        let gone = *self.members.iter().find(|member| member.leaving)?;
+        let is_swapped = |ordinal: usize| self.is_replacing(ordinal) && self.pods[ordinal].is_some_and(|pod| pod.up);
+        let gone = *self.members.iter().find(|member| member.leaving && !is_swapped(member.ordinal))?;
         let mut next = self.clone();
+        if let Some(disk) = &mut next.disks[gone.ordinal] {
+            disk.replaces = false;
+        }
         next.members.retain(|member| *member != gone);
         // Voters keep their vote, so there may be two.
         let voters = next.members.iter().filter(|member| member.voter).count();
@@ -43,7 +47,7 @@ impl Model {
             next.generations[gone.ordinal] += 1;
             let generation = next.generations[gone.ordinal];
             let marked = self.disks[gone.ordinal].is_some_and(|disk| disk.marked);
-            next.disks[gone.ordinal] = Some(Disk { generation, joined: false, retired: true, marked });
+            next.disks[gone.ordinal] = Some(Disk { generation, retired: true, marked, ..Disk::default() });
         }
         Some(next)
     }
@@ -57,15 +61,22 @@ impl Model {
         })
     }
 
-    /// A lost disk: replaces the old member by the new one in a single change.
+    /// A lost disk: replaces the old member by the new one in a single change, after the new one was a learner.
     fn swaps(&self) -> Option<Self> {
         let (ordinal, disk) = self.stranger(true)?;
         let mut next = self.clone();
+        if self.replacement != Replacement::Immediate && !disk.replaces {
+            next.disks[ordinal] = Some(Disk { replaces: true, ..disk });
+            // With nodes before 0.3 safety needs a running operator: it must notice the empty disk during the time for
+            // which the leader waits for the old member.
+            let is_noticed = self.drains_left == 0 || self.budget == self.present_budget();
+            return (self.replacement == Replacement::UnreadyLearner || is_noticed).then_some(next);
+        }
         for member in next.members.iter_mut().filter(|member| member.ordinal == ordinal) {
             member.generation = disk.generation;
             member.leaving = false;
         }
-        next.disks[ordinal] = Some(Disk { joined: true, ..disk });
+        next.disks[ordinal] = Some(Disk { joined: true, replaces: false, ..disk });
         Some(next)
     }
 

@@ -40,7 +40,8 @@ pub struct Pod {
 }
 
 /// A claim and its disk.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+#[allow(clippy::struct_excessive_bools, reason = "they are independent facts")]
 pub struct Disk {
     generation: u8,
     /// Whether its node has joined the cluster.
@@ -49,6 +50,19 @@ pub struct Disk {
     retired: bool,
     /// Whether the claim is annotated with the cluster's id.
     marked: bool,
+    /// Whether its node is a learner next to the member whose disk it replaces.
+    replaces: bool,
+}
+
+/// How the node on a new disk replaces the member of the lost one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Replacement {
+    /// In one change. Without drains the time as a learner does not matter, and would only add states.
+    Immediate,
+    /// Nodes before 0.3: as a learner first, which is ready.
+    ReadyLearner,
+    /// As a learner first, which is not ready.
+    UnreadyLearner,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -87,6 +101,7 @@ pub struct Model {
     pub faults_left: u8,
     /// How many more drains of Kubernetes nodes happen. They respect the disruption budget.
     drains_left: u8,
+    replacement: Replacement,
     /// The number of pods for which there is a Kubernetes node.
     capacity: usize,
     changes_made: usize,
@@ -116,6 +131,7 @@ impl Model {
         Self {
             faults_left: 0,
             drains_left: 0,
+            replacement: Replacement::Immediate,
             capacity: PODS_MAX,
             changes_made: 0,
             replicas,
@@ -154,9 +170,26 @@ impl Model {
         Self { budget: self.present_budget(), drains_left, ..self }
     }
 
+    pub fn with_replacement(self, replacement: Replacement) -> Self {
+        Self { replacement, ..self }
+    }
+
+    /// The learners that are about to replace the members of their pods.
+    fn successors(&self) -> impl Iterator<Item = Member> {
+        self.members.iter().filter_map(|member| {
+            let disk = self.disks[member.ordinal].filter(|disk| disk.replaces)?;
+            Some(Member { generation: disk.generation, voter: false, leaving: false, ..*member })
+        })
+    }
+
+    fn is_replacing(&self, ordinal: usize) -> bool {
+        self.successors().any(|successor| successor.ordinal == ordinal)
+    }
+
     fn healthy(&self, member: &Member) -> bool {
         self.pods[member.ordinal].is_some_and(|pod| pod.up)
-            && self.disks[member.ordinal].is_some_and(|disk| disk.joined && disk.generation == member.generation)
+            && self.disks[member.ordinal]
+                .is_some_and(|disk| (disk.joined || disk.replaces) && disk.generation == member.generation)
     }
 
     /// The number of healthy voters, and of all voters.
@@ -222,14 +255,15 @@ impl Model {
             let disk = self.disks[ordinal].filter(|_| pod.up)?;
             Some(NodeState {
                 id: id(ordinal, disk.generation),
-                cluster: (disk.joined || disk.retired).then(|| CLUSTER.to_owned()),
+                cluster: (disk.joined || disk.retired || disk.replaces).then(|| CLUSTER.to_owned()),
                 retired: disk.retired,
             })
         };
         let pods = self.pods.iter().enumerate().filter_map(|(ordinal, pod)| {
             let pod = pod.as_ref()?;
             let node = node(ordinal, pod);
-            let ready = node.as_ref().is_some_and(|node| node.cluster.is_some() && !node.retired);
+            let ready = node.as_ref().is_some_and(|node| node.cluster.is_some() && !node.retired)
+                && !(self.replacement == Replacement::UnreadyLearner && self.is_replacing(ordinal));
             let uid = "u".to_owned();
             Some((ordinal, PodState { uid, template: pod.template.to_string(), ready, terminating: false, node }))
         });
@@ -247,6 +281,9 @@ impl Model {
             ))
         });
         let someone_knows = self.members.iter().any(|member| self.healthy(member));
+        let members = || self.members.iter().copied().chain(self.successors());
+        let known =
+            |voter| members().filter(|m| m.voter == voter && someone_knows).map(|m| (m.id(), m.ordinal)).collect();
         ClusterState {
             replicas: self.set.map(|(replicas, _)| replicas),
             pods: pods.collect(),
@@ -259,9 +296,10 @@ impl Model {
             membership: self.leader().map(|leader| Membership {
                 leader: leader.id(),
                 term: 1,
-                members: self.members.iter().map(|member| self.member_state(&names, member)).collect(),
+                members: members().map(|member| self.member_state(&names, &member)).collect(),
             }),
-            voters: self.members.iter().filter(|m| m.voter && someone_knows).map(|m| (m.id(), m.ordinal)).collect(),
+            voters: known(true),
+            learners: known(false),
             was_bootstrapped: self.is_reported,
             operation: self.operation,
             ..ClusterState::default()

@@ -93,8 +93,7 @@ impl Model {
         let mut model = self.crashes(ordinal);
         if model.disks[ordinal].is_some() {
             model.generations[ordinal] += 1;
-            model.disks[ordinal] =
-                Some(Disk { generation: model.generations[ordinal], joined: false, retired: false, marked: false });
+            model.disks[ordinal] = Some(Disk { generation: model.generations[ordinal], ..Disk::default() });
         }
         model
     }
@@ -110,12 +109,7 @@ impl Model {
                 model.pods[ordinal] = Some(Pod { template, up: false });
                 if model.disks[ordinal].is_none() {
                     model.generations[ordinal] += 1;
-                    model.disks[ordinal] = Some(Disk {
-                        generation: model.generations[ordinal],
-                        joined: false,
-                        retired: false,
-                        marked: false,
-                    });
+                    model.disks[ordinal] = Some(Disk { generation: model.generations[ordinal], ..Disk::default() });
                 }
             }
         }

@@ -1,0 +1,69 @@
+//! Pods that return with an empty disk.
+
+use super::*;
+
+fn min_available(scene: &Scene) -> Value {
+    let budget = scene.kubernetes.get("/apis/policy/v1/namespaces/shop/poddisruptionbudgets/edge");
+    budget.unwrap()["spec"]["minAvailable"].take()
+}
+
+fn new_disk(id: &str) -> Value {
+    let mut answer = empty(0);
+    answer["node"] = id.into();
+    answer
+}
+
+#[tokio::test]
+async fn budget_allows_no_eviction_until_the_lost_voter_is_replaced() {
+    let scene = Scene::running().await;
+    assert_eq!(min_available(&scene), 2);
+    scene.kubernetes.set_node(2, Some(new_disk("9")));
+    scene.reconcile().await.unwrap();
+    assert_eq!(min_available(&scene), 3, "before the new node joins");
+
+    let mut leader = member(0);
+    let mut successor = leader["members"][2].clone();
+    (successor["id"], successor["role"]) = (json!("9"), json!("Learner"));
+    leader["members"][2]["reachable"] = false.into();
+    leader["members"].as_array_mut().unwrap().push(successor);
+    scene.kubernetes.set_node(0, Some(leader.clone()));
+    scene.kubernetes.set_node(2, None);
+    scene.reconcile().await.unwrap();
+    assert_eq!(min_available(&scene), 3, "while it is a learner, even if it does not answer the operator");
+
+    leader["members"].as_array_mut().unwrap().remove(2);
+    leader["members"][2]["role"] = "Voter".into();
+    scene.kubernetes.set_node(0, Some(leader));
+    scene.reconcile().await.unwrap();
+    assert_eq!(min_available(&scene), 2);
+}
+
+#[tokio::test]
+async fn new_claim_counts_as_a_lost_voter_before_its_pod_runs() {
+    let scene = Scene::running().await;
+    scene.kubernetes.set_node(2, None);
+    scene.reconcile().await.unwrap();
+    assert_eq!(min_available(&scene), 2, "Kubernetes counts a pod that is only down");
+    scene.pod_starts(2, &template_name(&desired()));
+    scene.reconcile().await.unwrap();
+    assert_eq!(min_available(&scene), 3);
+}
+
+#[tokio::test]
+async fn lost_quorum_and_lost_data_name_the_recovery_and_the_backup() {
+    let scene = Scene::running().await;
+    let mut survivor = member(0);
+    survivor["leader"] = Value::Null;
+    scene.kubernetes.set_node(1, Some(new_disk("8")));
+    scene.kubernetes.set_node(2, Some(new_disk("9")));
+    for (first, reason) in [(survivor, "QuorumLost"), (new_disk("7"), "FounderLost")] {
+        scene.kubernetes.set_node(0, Some(first));
+        scene.reconcile().await.unwrap();
+        assert_eq!(scene.condition("Degraded"), format!("Degraded=True {reason}"));
+        let message = scene.message("Degraded");
+        assert!(
+            message.contains("`kubectl quorate recover edge`") && message.contains("restore a backup"),
+            "{message}"
+        );
+    }
+}
