@@ -36,14 +36,15 @@ impl DesiredCluster {
     /// or when the user asks for it, never because another version of the operator takes over.
     pub fn with_running_template(mut self, running: Option<&StatefulSet>) -> Self {
         let Some(template) = running.map(|set| &set.spec.template) else { return self };
-        // Encryption needs the second generation.
-        if self.spec.pod_template.generation.is_some() || self.spec.tls.is_some() || self.spec.clients.is_some() {
+        if self.spec.pod_template.generation.is_some() {
             return self;
         }
         match template.metadata.as_ref().map_or(Ok(Generation::One), Generation::annotated) {
             Err(newer) => self.unknown.push(format!(
                 "generation {newer} of the pods' template (spec.podTemplate.generation would choose another)"
             )),
+            // Encryption needs the second generation.
+            Ok(_) if self.spec.tls.is_some() || self.spec.clients.is_some() => {}
             Ok(generation) if version_of(template).is_none_or(|version| version == self.spec.version) => {
                 self.template_generation = self.template_generation.min(generation);
             }
@@ -218,6 +219,22 @@ mod tests {
         assert_eq!(after(None, "r:0.1.9", spec()), 2, "the version changes");
         let asked = json!({"version": "0.2.0", "podTemplate": {"generation": 2}});
         assert_eq!(after(None, "r:0.2.0", asked), 2, "the user chooses it");
+    }
+
+    #[test]
+    fn newer_template_is_kept_unless_the_user_chooses_a_generation() {
+        let template = json!({"metadata": {"annotations": {"quorate.dev/template-generation": "3"}}});
+        let set = json!({"spec": {"selector": {}, "serviceName": "edge-peers", "template": template}});
+        let set: StatefulSet = serde_json::from_value(set).unwrap();
+        for (spec, unknown) in [
+            (json!({"version": "0.2.0"}), 1),
+            (json!({"version": "0.2.0", "tls": {}}), 1),
+            (json!({"version": "0.2.0", "clients": {"tokensSecretName": "tokens"}}), 1),
+            (json!({"version": "0.2.0", "tls": {}, "podTemplate": {"generation": 2}}), 0),
+        ] {
+            let desired = read(&json!({"name": "edge", "namespace": "shop", "uid": "u"}), &spec).unwrap();
+            assert_eq!(desired.with_running_template(Some(&set)).unknown.len(), unknown, "{spec}");
+        }
     }
 
     #[test]
