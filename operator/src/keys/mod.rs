@@ -3,14 +3,15 @@
 //!
 //! Every change takes three phases, and each begins only when all running nodes have loaded the files of the one before:
 //! trust the next set, use the next set, stop trusting the previous set. To use no encryption is a set like any other.
+//! Only a certificate that is about to expire ends the wait for a node.
 
 mod set;
 mod verifier;
 
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use quorate_api::http::KeysAnswer;
-use quorate_certificates::{Identity, IssueError, Pair, fingerprint};
+use quorate_certificates::{Identity, IssueError, Issued, Pair, fingerprint};
 use serde::{Deserialize, Serialize};
 
 use set::KeySet;
@@ -21,6 +22,8 @@ pub use verifier::NodeVerifier;
 pub const FILES: [&str; 5] = ["tls.crt", "tls.key", "ca.crt", "mode", GOSSIP_KEYS];
 pub const GOSSIP_KEYS: &str = "gossip-keys";
 const END_OF_CERTIFICATE: &str = "-----END CERTIFICATE-----";
+/// How long a phase lasts if it cannot wait for every node. Kubernetes passes new files to a pod within two minutes.
+const OVERDUE_PHASE: Duration = Duration::from_mins(5);
 
 /// What the operator stores about a cluster's keys.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
@@ -32,6 +35,9 @@ pub struct Keys {
     current: KeySet,
     /// The set that nodes trust, too.
     other: Option<Other>,
+    /// When the current phase began; `None` without one, and in keys that operator 0.2 has stored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    phase_began: Option<SystemTime>,
 }
 
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
@@ -56,7 +62,7 @@ impl Other {
 impl Keys {
     /// The first keys of a cluster.
     pub fn new(cluster_uid: &str, wanted: &Wanted) -> Result<Self, IssueError> {
-        Ok(Self { cluster_uid: cluster_uid.to_owned(), current: KeySet::new(wanted)?, other: None })
+        Ok(Self { cluster_uid: cluster_uid.to_owned(), current: KeySet::new(wanted)?, other: None, phase_began: None })
     }
 
     /// Continues with the files of nodes whose keys were lost, and with a new authority for the operator's certificate.
@@ -70,21 +76,37 @@ impl Keys {
         let Some(mode) = file("mode") else { return Ok(None) };
         let Some(current) = KeySet::recover(node, &file, mode != "accept")? else { return Ok(None) };
         let other = (mode == "send").then(|| Other::Previous(current.as_plain()));
-        Ok(Some(Self { cluster_uid: cluster_uid.to_owned(), current, other }))
+        Ok(Some(Self { cluster_uid: cluster_uid.to_owned(), current, other, phase_began: None }))
+    }
+
+    /// Renews the certificates that need no phases, of the set in use and of the one that waits.
+    pub fn renewed(
+        &self,
+        node: &Identity,
+        issued: Option<&NodeCertificate>,
+        now: SystemTime,
+    ) -> Result<Self, IssueError> {
+        let mut keys = self.clone();
+        keys.current.renew(node, issued, now)?;
+        if let Some(Other::Next(next)) = &mut keys.other {
+            next.renew(node, issued, now)?;
+        }
+        Ok(keys)
     }
 
     /// Renews certificates that expire, and moves to the next phase. `is_loaded` means that every running node has
-    /// loaded these keys; without `may_begin` no new replacement is started.
+    /// loaded these keys; without `may_begin` a new replacement is started only if the certificate expires soon.
     pub fn next(&self, wanted: &Wanted, is_loaded: bool, may_begin: bool, now: SystemTime) -> Result<Self, IssueError> {
-        let mut keys = self.clone();
-        keys.current.renew(wanted, now)?;
+        let mut keys = self.renewed(&wanted.node, wanted.issued.as_ref(), now)?;
+        // The certificate cannot be renewed, so only another set keeps the nodes connected.
+        let is_overdue = keys.current.is_overdue(now);
+        let had_time = self.phase_began.is_none_or(|began| began + OVERDUE_PHASE <= now);
         // Nodes with an expired certificate reach nobody, so there is nothing to wait for.
-        let may_continue = is_loaded || self.current.is_expired(now);
-        // A paused cluster needs valid certificates, too.
-        let may_replace = may_begin || keys.current.is_expired(now);
+        let may_continue = is_loaded || (is_overdue && had_time) || keys.current.is_expired(now);
+        let may_replace = may_begin || is_overdue;
         keys.other = match keys.other.take() {
-            // The user has changed the spec again.
-            Some(Other::Next(next)) if may_begin && next.is_outdated(wanted, now) => None,
+            // The user has changed the spec again, or the issuer its authority.
+            Some(Other::Next(next)) if (may_replace || next.is_overdue(now)) && next.is_outdated(wanted, now) => None,
             Some(Other::Next(next)) if may_continue => {
                 Some(Other::Previous(std::mem::replace(&mut keys.current, next)))
             }
@@ -93,6 +115,10 @@ impl Keys {
             None if may_replace && keys.current.is_outdated(wanted, now) => Some(Other::Next(KeySet::new(wanted)?)),
             other => other,
         };
+        let phase = |keys: &Self| keys.other.as_ref().map(std::mem::discriminant);
+        if phase(&keys) != phase(self) {
+            keys.phase_began = keys.is_rotating().then_some(now);
+        }
         Ok(keys)
     }
 
@@ -162,6 +188,11 @@ impl Keys {
 
     pub fn is_rotating(&self) -> bool {
         self.other.is_some()
+    }
+
+    /// When the certificate that nodes use expires.
+    pub fn expires(&self) -> Option<SystemTime> {
+        Issued::read_pem(&self.current.node.certificate).ok().map(|issued| issued.not_after)
     }
 }
 

@@ -90,13 +90,18 @@ impl KeySet {
 
     /// Replaces the nodes' certificate when two thirds of its time are over, or when the other issuer has. The
     /// authorities stay the same, so nodes need not agree on this.
-    pub fn renew(&mut self, wanted: &Wanted, now: SystemTime) -> Result<(), IssueError> {
-        match &wanted.issued {
+    pub fn renew(
+        &mut self,
+        node: &Identity,
+        issued: Option<&NodeCertificate>,
+        now: SystemTime,
+    ) -> Result<(), IssueError> {
+        match issued {
             Some(issued) if self.other_authorities.as_ref() == Some(&issued.authorities) => {
                 self.node = issued.pair.clone();
             }
-            None if self.other_authorities.is_none() && is_due(&self.node, now) => {
-                self.node = Authority::read(&self.authority)?.issue(&wanted.node, &[], LEAF_VALID)?;
+            _ if self.other_authorities.is_none() && is_due(&self.node, now) => {
+                self.node = Authority::read(&self.authority)?.issue(node, &[], LEAF_VALID)?;
             }
             _ => {}
         }
@@ -115,8 +120,13 @@ impl KeySet {
         self.gossip_keys.lines()
     }
 
+    /// Whether the set expires soon, although its renewal was due earlier: five sixths of its time are over.
+    pub fn is_overdue(&self, now: SystemTime) -> bool {
+        has_used(&self.node, (5, 6), now) || has_used(&self.authority, (5, 6), now)
+    }
+
     pub fn is_expired(&self, now: SystemTime) -> bool {
-        Issued::read_pem(&self.node.certificate).map_or(true, |issued| issued.not_after <= now)
+        has_used(&self.node, (1, 1), now)
     }
 }
 
@@ -126,8 +136,13 @@ fn new_authority(node: &Identity) -> Result<Authority, IssueError> {
 
 /// Whether two thirds of the certificate's time are over.
 fn is_due(pair: &Pair, now: SystemTime) -> bool {
+    has_used(pair, (2, 3), now)
+}
+
+/// Whether this fraction of the certificate's time is over.
+fn has_used(pair: &Pair, (numerator, denominator): (u32, u32), now: SystemTime) -> bool {
     Issued::read_pem(&pair.certificate).map_or(true, |issued| {
         let life = issued.not_after.duration_since(issued.not_before).unwrap_or_default();
-        issued.not_before + life * 2 / 3 <= now
+        issued.not_before + life * numerator / denominator <= now
     })
 }

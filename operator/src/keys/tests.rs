@@ -1,10 +1,7 @@
-use std::time::Duration;
-
 use quorate_certificates::{Authority, Identity, Issued, LEAF_VALID, Part};
 
 use super::*;
-
-const DAY: Duration = Duration::from_hours(24);
+use crate::testing::aging::{DAY, aged};
 
 fn node(cluster: &str) -> Identity {
     Identity { namespace: "shop".to_owned(), cluster: cluster.to_owned(), part: Part::Node }
@@ -109,12 +106,65 @@ fn paused_cluster_begins_nothing_but_continues_and_renews() {
     assert!(!done.is_rotating());
 }
 
+/// The next keys of a paused cluster with a node that does not respond.
+fn stuck(keys: &Keys, wanted: &Wanted) -> Keys {
+    keys.next(wanted, false, false, SystemTime::now()).unwrap()
+}
+
+fn days_left(keys: &Keys) -> u64 {
+    keys.expires().unwrap().duration_since(SystemTime::now()).unwrap_or_default().as_secs() / DAY.as_secs()
+}
+
+/// Keys whose certificate cannot be renewed, because its authority is lost.
+fn recovered() -> Keys {
+    let files = Keys::new("u", &wanted(true)).unwrap().files();
+    let file = |name: &str| FILES.iter().position(|file| *file == name).map(|index| files[index].clone());
+    Keys::recover("u", &node("edge"), file).unwrap().unwrap()
+}
+
+fn other_issuer() -> Wanted {
+    let authority = Authority::new("company").unwrap();
+    let pair = authority.issue(&node("edge"), &[], LEAF_VALID).unwrap();
+    Wanted { issued: Some(NodeCertificate { pair, authorities: authority.certificate().to_owned() }), ..wanted(true) }
+}
+
 #[test]
 fn expired_nodes_are_not_waited_for() {
+    let trusted = stuck(&aged(&recovered(), 91 * DAY), &wanted(true));
+    assert!(days_left(&stuck(&trusted, &wanted(true))) > 80);
+}
+
+#[test]
+fn rotation_that_waits_for_months_skips_no_phase_and_installs_a_valid_set() {
     let trusted = next(&Keys::new("u", &wanted(true)).unwrap(), &rotate("1"));
-    let late = SystemTime::now() + LEAF_VALID + DAY;
-    let used = trusted.next(&rotate("1"), false, true, late).unwrap();
-    assert_ne!(used.files()[1], trusted.files()[1]);
+    let waiting = stuck(&aged(&trusted, 100 * DAY), &rotate("1"));
+    assert_eq!(waiting.files()[2..], trusted.files()[2..], "the certificate is renewed, so the phase can wait");
+    let used = next(&waiting, &rotate("1"));
+    assert!(days_left(&waiting) > 80 && days_left(&used) > 80);
+    assert_eq!(authorities(&stuck(&used, &rotate("1"))), 2, "nodes may still use the previous set");
+}
+
+#[test]
+fn certificate_that_cannot_be_renewed_is_replaced_two_weeks_before_its_end() {
+    let changed_authority = (Keys::new("u", &other_issuer()).unwrap(), other_issuer());
+    for (keys, wanted) in [(recovered(), wanted(true)), changed_authority] {
+        let early = aged(&keys, 70 * DAY);
+        assert!(stuck(&early, &wanted) == early, "there is still time to wait");
+        let trusted = stuck(&aged(&keys, 76 * DAY), &wanted);
+        assert!(trusted.is_rotating() && days_left(&trusted) == 13);
+        assert!(stuck(&trusted, &wanted) == trusted, "the running nodes get time to trust the next set");
+        let used = stuck(&aged(&trusted, OVERDUE_PHASE), &wanted);
+        assert!(days_left(&used) > 80);
+        let later = aged(&used, DAY);
+        assert_eq!(stuck(&later, &wanted).authorities(), used.authorities(), "the last phase can wait again");
+    }
+}
+
+#[test]
+fn own_certificate_is_renewed_while_the_change_to_another_issuer_waits() {
+    let other = other_issuer();
+    let trusted = next(&Keys::new("u", &wanted(true)).unwrap(), &other);
+    assert!(days_left(&stuck(&aged(&trusted, 61 * DAY), &other)) > 80);
 }
 
 #[test]

@@ -2,6 +2,7 @@
 //! records writes, and can return prepared responses. The nodes share one set of policies. Only the parts of Kubernetes
 //! and of the limiter that the tests need are implemented.
 
+pub mod aging;
 mod api_server;
 mod nodes;
 pub mod policies;
