@@ -30,6 +30,8 @@ pub const POLICY_FIELD_MANAGER: &str = "quorate-operator-policies";
 pub const OPERATOR_KEYS_LABEL: &str = "quorate.dev/keys-of";
 /// The annotation of the Secret that nodes mount, with the namespace of the operator that keeps the keys.
 pub const KEPT_BY_ANNOTATION: &str = "quorate.dev/keys-kept-in";
+/// The annotation of both Secrets of a cluster with the number of their keys, which grows with each change.
+pub const KEYS_SERIAL_ANNOTATION: &str = "quorate.dev/keys-serial";
 /// With the value `true`, a `QuotaPolicy` gets Events when its clients reach 80 % of a limit, or are denied.
 pub const USE_EVENTS: &str = "quorate.dev/use-events";
 /// The name of the volume, which is also the prefix of each claim's name.

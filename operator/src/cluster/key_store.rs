@@ -2,19 +2,21 @@
 //! Secret, in the cluster's namespace.
 
 use std::collections::BTreeMap;
+use std::time::SystemTime;
 
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::Api;
 use kube::api::{DeleteParams, PostParams, Preconditions};
+use quorate_certificates::Issued;
 
 use super::build::owned;
 use super::validate::DesiredCluster;
 use crate::context::{ClusterObject, Context};
 use crate::error::{Error, done_or_gone};
 use crate::keys::{FILES, Keys};
-use crate::names::{ClusterKey, KEPT_BY_ANNOTATION, OPERATOR_KEYS_LABEL};
+use crate::names::{ClusterKey, KEPT_BY_ANNOTATION, KEYS_SERIAL_ANNOTATION, OPERATOR_KEYS_LABEL};
 
 /// The key of the stored JSON.
 const KEYS: &str = "keys";
@@ -23,22 +25,24 @@ const KEYS: &str = "keys";
 #[derive(Clone, Debug, Default)]
 pub struct StoredKeys {
     pub keys: Option<Keys>,
-    /// Whether the keys were lost, and are not stored yet.
-    pub(super) is_recovered: bool,
+    /// Whether the Secret must be written even if the keys stay: they were recovered, or lack the highest serial number.
+    pub(super) is_stale: bool,
+    /// The highest serial number in both Secrets; 0 if they have none.
+    pub(super) serial: u64,
     pub(super) version: Option<String>,
 }
 
-/// Reads the keys. If they were lost, continues with the files of the running nodes. `mounted` is the metadata of the
-/// Secret that these mount.
+/// Reads the keys. If they were lost, or are older than those of the nodes because somebody has restored a backup,
+/// continues with the files of the running nodes. `mounted` is the Secret that these mount.
 ///
 /// # Errors
 /// Another operator keeps the keys. Two would replace each other's, and the nodes could not agree.
 pub(super) async fn load(
     context: &Context,
     desired: &DesiredCluster,
-    mounted: Option<&ObjectMeta>,
+    mounted: Option<&Secret>,
 ) -> Result<StoredKeys, Error> {
-    let keeper = mounted.and_then(|mounted| mounted.annotations.as_ref()?.get(KEPT_BY_ANNOTATION));
+    let keeper = mounted.and_then(|mounted| mounted.metadata.annotations.as_ref()?.get(KEPT_BY_ANNOTATION));
     if let Some(other) = keeper.filter(|keeper| **keeper != context.own_namespace && !desired.deleting) {
         return Err(Error::Keys(format!(
             "the operator in namespace {other} keeps the keys of this cluster, so the one in {} changes nothing; let only \
@@ -53,36 +57,46 @@ pub(super) async fn load(
     let what = || format!("reading Secret {}/{name}", context.own_namespace);
     let found = secrets.get_opt(&name).await.map_err(Error::api(what()))?;
     let version = found.as_ref().and_then(|secret| secret.metadata.resource_version.clone());
+    let (stored_serial, mounted_serial) = (found.as_ref().map_or(0, serial_of), mounted.map_or(0, serial_of));
     let stored = found.and_then(|secret| serde_json::from_slice(&secret.data?.remove(KEYS)?.0).ok());
     // Keys of a deleted cluster of this name are replaced.
     let stored = stored.filter(|keys: &Keys| keys.cluster_uid == desired.uid);
-    let is_recovered = stored.is_none() && mounted.is_some();
-    let keys = if is_recovered { recover(context, desired).await? } else { stored };
-    Ok(StoredKeys { keys, is_recovered, version })
+    let is_superseded = |keys: &Keys, mounted: &Secret| {
+        let mut files = FILES.into_iter().zip(keys.files());
+        stored_serial < mounted_serial && files.any(|(name, content)| file_of(mounted, name) != Some(content))
+    };
+    let recovered = match mounted {
+        Some(mounted) if stored.as_ref().is_none_or(|keys| is_superseded(keys, mounted)) => recover(desired, mounted)?,
+        _ => None,
+    };
+    let is_stale = recovered.is_some() || stored_serial < mounted_serial.max(1);
+    Ok(StoredKeys { keys: recovered.or(stored), is_stale, serial: stored_serial.max(mounted_serial), version })
 }
 
-async fn recover(context: &Context, desired: &DesiredCluster) -> Result<Option<Keys>, Error> {
+fn recover(desired: &DesiredCluster, mounted: &Secret) -> Result<Option<Keys>, Error> {
     let (namespace, name) = (&desired.namespace, desired.names.node_keys());
-    let found = context.api::<Secret>(Some(namespace)).get_opt(&name).await;
-    let files = found.map_err(Error::api(format!("reading Secret {namespace}/{name}")))?.and_then(|it| it.data);
-    let file = |name: &str| String::from_utf8(files.as_ref()?.get(name)?.0.clone()).ok();
-    let keys = Keys::recover(&desired.uid, &desired.key().node(), file);
+    let keys = Keys::recover(&desired.uid, &desired.key().node(), |name| file_of(mounted, name));
     let keys = keys.map_err(|error| Error::Keys(format!("Secret {namespace}/{name}: {error}")))?;
     tracing::warn!(
         cluster = %desired.key(),
         from_nodes = keys.is_some(),
-        "the operator's keys of this cluster were lost, and are being replaced"
+        "the operator's keys of this cluster are lost or older than those of its nodes, and are being replaced"
     );
     Ok(keys)
 }
 
-/// Stores changed keys. If another operator has stored some since, this fails.
+/// Stores the keys if they have changed, and returns their serial number. If another operator has stored some since,
+/// this fails.
 pub(super) async fn store(
     context: &Context,
     desired: &DesiredCluster,
     before: &StoredKeys,
     keys: &Keys,
-) -> Result<(), Error> {
+) -> Result<u64, Error> {
+    if !before.is_stale && before.keys.as_ref() == Some(keys) {
+        return Ok(before.serial);
+    }
+    let serial = before.serial.saturating_add(1);
     let (secrets, name) = (own_secrets(context), name_of(&desired.key()));
     let what = format!("writing Secret {}/{name}", context.own_namespace);
     let json = serde_json::to_vec(keys).map_err(|error| Error::api(&*what)(kube::Error::SerdeError(error)))?;
@@ -91,6 +105,7 @@ pub(super) async fn store(
             name: Some(name.clone()),
             resource_version: before.version.clone(),
             labels: Some(BTreeMap::from([(OPERATOR_KEYS_LABEL.to_owned(), desired.names.cluster())])),
+            annotations: Some(BTreeMap::from([(KEYS_SERIAL_ANNOTATION.to_owned(), serial.to_string())])),
             ..ObjectMeta::default()
         },
         data: Some(BTreeMap::from([(KEYS.to_owned(), ByteString(json))])),
@@ -100,7 +115,7 @@ pub(super) async fn store(
         Some(_) => secrets.replace(&name, &PostParams::default(), &secret).await,
         None => secrets.create(&PostParams::default(), &secret).await,
     };
-    stored.map(drop).map_err(Error::api(what))
+    stored.map(|_| serial).map_err(Error::api(what))
 }
 
 /// Deletes the keys of a cluster that no longer exists.
@@ -119,14 +134,31 @@ pub(super) async fn forget(context: &Context, key: &ClusterKey) -> Result<(), Er
 }
 
 /// The Secret that the nodes mount.
-pub(super) fn node_secret(desired: &DesiredCluster, keys: &Keys, own_namespace: &str) -> Secret {
+pub(super) fn node_secret(desired: &DesiredCluster, keys: &Keys, serial: u64, own_namespace: &str) -> Secret {
     let files = FILES.into_iter().zip(keys.files());
-    let annotations = BTreeMap::from([(KEPT_BY_ANNOTATION.to_owned(), own_namespace.to_owned())]);
+    let annotations = BTreeMap::from([
+        (KEPT_BY_ANNOTATION.to_owned(), own_namespace.to_owned()),
+        (KEYS_SERIAL_ANNOTATION.to_owned(), serial.to_string()),
+    ]);
     Secret {
         metadata: ObjectMeta { annotations: Some(annotations), ..owned(desired, desired.names.node_keys()) },
         data: Some(files.map(|(name, content)| (name.to_owned(), ByteString(content.into_bytes()))).collect()),
         ..Secret::default()
     }
+}
+
+/// When the certificate in the Secret that the nodes mount expires.
+pub(super) fn expiry_of(mounted: &Secret) -> Option<SystemTime> {
+    Some(Issued::read_pem(&file_of(mounted, "tls.crt")?).ok()?.not_after)
+}
+
+fn file_of(secret: &Secret, name: &str) -> Option<String> {
+    String::from_utf8(secret.data.as_ref()?.get(name)?.0.clone()).ok()
+}
+
+fn serial_of(secret: &Secret) -> u64 {
+    let annotation = secret.metadata.annotations.as_ref().and_then(|all| all.get(KEYS_SERIAL_ANNOTATION));
+    annotation.and_then(|serial| serial.parse().ok()).unwrap_or(0)
 }
 
 fn own_secrets(context: &Context) -> Api<Secret> {

@@ -2,10 +2,10 @@
 
 use super::*;
 
-const STORED: &str = "/api/v1/namespaces/quorate-system/secrets/shop.edge.keys";
-const MOUNTED: &str = "/api/v1/namespaces/shop/secrets/edge-node-keys";
+pub(super) const STORED: &str = "/api/v1/namespaces/quorate-system/secrets/shop.edge.keys";
+pub(super) const MOUNTED: &str = "/api/v1/namespaces/shop/secrets/edge-node-keys";
 
-async fn secured() -> Scene {
+pub(super) async fn secured() -> Scene {
     let scene = Scene::new_cluster().await;
     scene.kubernetes.change(CLUSTER, &json!({"spec": {"version": "0.2.0"}}));
     scene.reconcile().await.unwrap();
@@ -72,4 +72,59 @@ async fn keys_that_another_operator_keeps_are_left_alone() {
     assert!(error.to_string().contains("the operator in namespace other-system keeps the keys"), "{error}");
     assert_eq!((scene.kubernetes.get(MOUNTED), scene.kubernetes.get(STORED)), (mounted, None));
     assert_eq!(scene.condition("Degraded"), "Degraded=True Refused");
+}
+
+/// Rotates all keys. There are no pods to wait for, so each reconciliation completes a phase.
+async fn rotate(scene: &Scene) {
+    scene.kubernetes.change(CLUSTER, &json!({"spec": {"tls": {"rotate": "1"}}}));
+    for _ in 0..4 {
+        scene.reconcile().await.unwrap();
+    }
+    assert_eq!(scene.condition("Encrypted"), "Encrypted=True KeysInUse");
+}
+
+pub(super) fn file(scene: &Scene, path: &str, name: &str) -> String {
+    let bytes: k8s_openapi::ByteString =
+        serde_json::from_value(scene.kubernetes.get(path).unwrap()["data"][name].take()).unwrap();
+    String::from_utf8(bytes.0).unwrap()
+}
+
+#[tokio::test]
+async fn restored_older_keys_do_not_replace_those_of_the_nodes() {
+    let scene = secured().await;
+    let (backup, retired) = (scene.kubernetes.get(STORED).unwrap(), file(&scene, MOUNTED, "ca.crt"));
+    rotate(&scene).await;
+    let certificate = file(&scene, MOUNTED, "tls.crt");
+    scene.kubernetes.put(STORED, backup);
+    scene.reconcile().await.unwrap();
+    assert_eq!(file(&scene, MOUNTED, "tls.crt"), certificate, "nothing is replaced without phases");
+    for _ in 0..4 {
+        assert!(!file(&scene, MOUNTED, "ca.crt").contains(retired.trim()));
+        scene.reconcile().await.unwrap();
+    }
+    assert_eq!(scene.condition("Encrypted"), "Encrypted=True KeysInUse");
+}
+
+#[tokio::test]
+async fn restored_older_files_of_the_nodes_are_reverted() {
+    let scene = secured().await;
+    let backup = scene.kubernetes.get(MOUNTED).unwrap();
+    rotate(&scene).await;
+    let current = scene.kubernetes.get(MOUNTED).unwrap();
+    scene.kubernetes.put(MOUNTED, backup);
+    scene.reconcile().await.unwrap();
+    assert_eq!(scene.kubernetes.get(MOUNTED).unwrap()["data"], current["data"]);
+}
+
+#[tokio::test]
+async fn keys_of_operator_0_2_get_a_serial_number_and_stay() {
+    let scene = secured().await;
+    let files = scene.kubernetes.get(MOUNTED).unwrap()["data"].take();
+    for path in [STORED, MOUNTED] {
+        scene.kubernetes.change(path, &json!({"metadata": {"annotations": null}}));
+    }
+    scene.reconcile().await.unwrap();
+    let mounted = scene.kubernetes.get(MOUNTED).unwrap();
+    assert_eq!(mounted["data"], files);
+    assert_eq!(mounted["metadata"]["annotations"]["quorate.dev/keys-serial"], "1");
 }
