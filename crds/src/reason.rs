@@ -152,9 +152,11 @@ reasons! {
         "No node knows a leader, so requests are answered as unavailable.",
         "Wait: an election takes about a second. If there is still no leader, see QuorumLost.";
     QuorumLost [Ready = False, QuorumHealthy = False, Degraded = True, Upgradeable = False]:
-        "Too few voters are reachable for a majority, so no request can be decided. No data is lost.",
-        "Restore the voters' pods and nodes with their volumes. Until then the operator makes no change that could \
-         harm them.";
+        "Too few voters are reachable for a majority, so no request can be decided. The operator makes no change that \
+         could harm their data.",
+        "Restore the voters' pods and nodes with their volumes. If the volumes are lost, run \
+         `kubectl quorate recover NAME` to continue with the data of a surviving pod, or restore a backup \
+         (docs/guides/backup.md).";
     Unreachable [Ready = Unknown, QuorumHealthy = Unknown, Degraded = Unknown, Upgradeable = Unknown]:
         "No pod answers the operator. The pods may still serve requests.",
         "Check the network between the operator and the pods, including NetworkPolicies.";
@@ -175,12 +177,14 @@ reasons! {
          cluster.";
     FounderLost [Ready = False, QuorumHealthy = False, Progressing = True, Degraded = True, Upgradeable = False]:
         "The disks on which the cluster was created are gone, and no node has its data.",
-        "The data cannot be restored. Delete the cluster, its claims and, if it still exists, the ConfigMap \
-         `NAME-founding`. Then create the cluster again.";
+        "If a pod still has data, run `kubectl quorate recover NAME`. Otherwise restore a backup \
+         (docs/guides/backup.md). A cluster that has never served has no data: delete it and its claims, and create it \
+         again.";
     NotOurs [Ready = False, Progressing = False, Degraded = True, Upgradeable = False]:
-        "An object that belongs to someone else has a name that this cluster needs, so the operator changes nothing.",
-        "Delete the object that the message names, or use another name for the cluster. To keep the objects of an \
-         orphaned cluster, see docs/guides/kubernetes.md.";
+        "An object that belongs to someone else has a name that this cluster needs, so the operator changes nothing. It \
+         renews certificates only if the cluster owns their Secret.",
+        "If the object is of this cluster but has lost its owner, as after a restore by Velero, run \
+         `kubectl quorate adopt NAME`. Otherwise delete it, or use another name for the cluster.";
     Refused [Progressing = True, Degraded = True, Upgradeable = False]:
         "The API server rejects the operator's changes, or has failed to apply them for 30 s. The operator keeps \
          retrying.",
@@ -193,13 +197,14 @@ reasons! {
     NotManaged [Ready = Unknown, Progressing = Unknown, Degraded = Unknown, QuorumHealthy = Unknown, Upgradeable = Unknown,
         Encrypted = Unknown, Accepted = Unknown, Enforced = Unknown]:
         "The operator does not watch this namespace, or the namespace of the policy's cluster. Running pods continue, \
-         but nothing checks or changes them.",
+         but nothing checks or changes them, and their certificate ends at `status.certificateExpiresAt`.",
         "Add the namespace to the operator's WATCH_NAMESPACES (watchNamespaces in the chart), or delete the object.";
     NoCertificate [Encrypted = Unknown]:
-        "The issuer in `spec.tls` has not provided a usable certificate. Nodes keep the one that they have.",
+        "The issuer in `spec.tls` has not provided a usable certificate, or cannot be asked for one. Nodes keep the one \
+         that they have until `status.certificateExpiresAt`.",
         "Correct what the message names, or use the issuer `Operator`.";
     InvalidSpec [Progressing = False, Degraded = True, Upgradeable = False]:
-        "The spec breaks a rule that the API server did not check.",
+        "The spec breaks a rule that the API server did not check. The operator only renews certificates.",
         "Correct the field that the message names.";
 
     // QuotaPolicy

@@ -63,7 +63,7 @@ pub fn evaluate(desired: &DesiredCluster, state: &ClusterState, plan: &Plan, pro
 pub fn invalid_spec(errors: &[FieldError]) -> Vec<Finding> {
     let message = errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ");
     let finding = |condition, status| {
-        let message = format!("{message}; the operator changes nothing until the spec is valid");
+        let message = format!("{message}; until the spec is valid, the operator only renews certificates");
         Finding { condition, status, reason: Reason::InvalidSpec, message }
     };
     vec![finding(Progressing, False), finding(Degraded, True), finding(Upgradeable, False)]
@@ -83,7 +83,7 @@ pub fn api_error(cluster: &str, error: &str) -> Vec<Finding> {
 fn message(cluster: &str, reason: Reason, what: &str, with_remedy: bool) -> String {
     let text = if what.is_empty() { reason.meaning() } else { what }.trim_end_matches('.');
     let text: String = text.chars().take(WHAT_CHARS_MAX).collect();
-    let remedy = reason.remedy();
+    let remedy = reason.remedy().replace(" NAME", &format!(" {cluster}"));
     if with_remedy && remedy != NOTHING { format!("{cluster}: {text}. {remedy}") } else { format!("{cluster}: {text}") }
 }
 
@@ -275,7 +275,7 @@ impl Evaluation<'_> {
     }
 
     fn encrypted(&self) -> Finding {
-        let Encryption { is_encrypted, is_rotating, missing, problem } = &self.state.encryption;
+        let Encryption { is_encrypted, is_rotating, missing, problem, .. } = &self.state.encryption;
         if let Some(problem) = problem {
             return self.finding(Encrypted, Unknown, Reason::NoCertificate, problem);
         }

@@ -9,9 +9,9 @@ use super::validate::DesiredCluster;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ownership {
     Ours,
-    /// It has no controller but all the labels that the operator sets, as after `kubectl delete --cascade=orphan`. The
-    /// operator does not adopt it: if owner references are checked, setting one requires the permission to delete the
-    /// object, which the operator does not have.
+    /// It has no controller but all the labels that the operator sets, as after `kubectl delete --cascade=orphan` or a
+    /// restore by Velero. The operator does not adopt it: if owner references are checked, setting one requires the
+    /// permission to delete the object, which the operator does not have. `kubectl quorate adopt` does.
     Orphan,
     /// A deleted cluster of the same name controlled it, so Kubernetes is about to delete it.
     Predecessor,

@@ -9,7 +9,7 @@ use quorate_harness::files::repository_text;
 use quorate_kubernetes_tests::commands::run_shell;
 use quorate_kubernetes_tests::lab::Lab;
 use quorate_kubernetes_tests::namespace::TestNamespace;
-use quorate_kubernetes_tests::objects::cluster;
+use quorate_kubernetes_tests::objects::{cluster, policy};
 
 const TIMEOUT: Duration = Duration::from_mins(2);
 
@@ -41,7 +41,8 @@ pub async fn orphaned_cluster_keeps_serving_and_is_adopted_as_documented(lab: &L
 
     namespace.kubectl("delete ratelimitcluster edge --cascade=orphan");
     namespace.apply(&cluster("edge", 1)).await;
-    wait_until_not_ours(&namespace, "orphan/edge").await;
+    wait_until_not_ours(&namespace, "`kubectl quorate adopt edge`").await;
+    assert!(namespace.status("edge").await["certificateExpiresAt"].is_string(), "nothing renews it meanwhile");
     assert_eq!(Client::new(address).increment("counted").await, Outcome::Admitted, "the limiter keeps serving");
 
     let command = adoption_command().replace("kubectl ", &format!("kubectl --namespace {} ", namespace.name()));
@@ -49,6 +50,9 @@ pub async fn orphaned_cluster_keeps_serving_and_is_adopted_as_documented(lab: &L
     namespace.wait_until_reconciled(TIMEOUT, "edge").await;
     assert_eq!(namespace.pod_uids("edge").await, before, "no pod is restarted");
     assert_eq!(Client::new(address).increment("counted").await, Outcome::Denied, "the counter is kept");
+    // The operator has lost its keys with the old resource, and can send policies only once the node trusts it again.
+    namespace.apply(&policy("later", "edge", "later", 1, "24h")).await;
+    namespace.wait_until_enforced(TIMEOUT, "later").await;
 }
 
 /// The command in docs/guides/kubernetes.md by which a new cluster adopts the orphaned objects.

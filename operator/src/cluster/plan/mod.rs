@@ -101,8 +101,9 @@ impl Planner<'_> {
                 return Some(plan.waiting(Reason::Founding, what));
             }
             Ownership::Orphan => format!(
-                "{object} to be assigned to this cluster or deleted; it remains from a cluster that was deleted with \
-                 --cascade=orphan"
+                "{object} to be assigned to this cluster with `kubectl quorate adopt {}`; it has no owner, as after a \
+                 restore by Velero or a deletion with --cascade=orphan",
+                self.desired.names.cluster()
             ),
             Ownership::Foreign => format!("{object} to be deleted; it does not belong to this cluster"),
         };

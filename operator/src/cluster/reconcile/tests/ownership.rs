@@ -118,3 +118,50 @@ async fn orphaned_objects_are_kept_until_the_user_assigns_them() {
     assert_eq!(scene.condition("Ready"), "Ready=True Serving");
     assert!((0..3).all(|ordinal| scene.kubernetes.get(&pod(ordinal)).is_some()), "no pod is restarted");
 }
+
+/// Velero restores objects with new uids, and without owners and status. It may restore the operator's keys, too.
+#[tokio::test]
+async fn cluster_restored_by_velero_is_adopted_and_its_nodes_keep_their_keys() {
+    use super::keys::{MOUNTED, STORED, file};
+    for has_stored_keys in [true, false] {
+        let scene = Scene::running().await;
+        scene
+            .kubernetes
+            .change(CLUSTER, &json!({"spec": {"version": "0.2.0", "tls": {}, "rollout": {"strategy": "Manual"}}}));
+        scene.reconcile().await.unwrap();
+        let (certificate, template) =
+            (file(&scene, MOUNTED, "tls.crt"), scene.kubernetes.get(SET).unwrap()["spec"].take());
+        let paths = || APPLIED.iter().map(|(path, _)| *path).chain([BOOTSTRAP_RECORD, MOUNTED]);
+        let labels = Value::from_iter(desired().names.labels());
+        for path in paths() {
+            scene
+                .kubernetes
+                .change(path, &json!({"metadata": {"uid": null, "ownerReferences": null, "labels": labels}}));
+        }
+        scene.kubernetes.change(CLUSTER, &json!({"metadata": {"uid": "restored"}, "status": null}));
+        if !has_stored_keys {
+            scene.kubernetes.remove(STORED);
+        }
+        scene.kubernetes.writes();
+        scene.reconcile().await.unwrap();
+        assert_eq!(scene.kubernetes.writes(), [STATUS]);
+        let message = scene.message("Degraded");
+        assert!(message.contains("Velero") && message.contains("`kubectl quorate adopt edge`"), "{message}");
+
+        let owner = json!([{
+            "apiVersion": API_VERSION, "kind": CLUSTER_KIND, "name": "edge", "uid": "restored", "controller": true,
+        }]);
+        // The operator also runs between the patches.
+        for path in paths() {
+            scene.kubernetes.change(path, &json!({"metadata": {"ownerReferences": owner}}));
+            scene.reconcile().await.unwrap();
+        }
+        assert_eq!(scene.condition("Degraded"), "Degraded=False AsWanted");
+        assert_eq!(scene.status()["clusterId"], "c1");
+        assert_eq!(file(&scene, MOUNTED, "tls.crt"), certificate);
+        assert_eq!(scene.kubernetes.get(SET).unwrap()["spec"], template, "no pod is restarted");
+        let keys: Keys = serde_json::from_str(&file(&scene, STORED, "keys")).unwrap();
+        assert_eq!(keys.cluster_uid, "restored");
+        assert_eq!(keys.authorities(), file(&scene, MOUNTED, "ca.crt"), "nodes and operator trust each other");
+    }
+}
