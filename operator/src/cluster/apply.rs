@@ -12,12 +12,14 @@ use quorate_api::http::HexId;
 use serde::Serialize;
 use serde_json::json;
 
+use super::applied::Intent;
 use super::bootstrap_record::BootstrapRecord;
 use super::build::{self, Size};
 use super::key_store::{self, node_secret};
 use super::observe::Observation;
 use super::ownership::Ownership;
 use super::plan::Step;
+use super::records::Records;
 use super::validate::DesiredCluster;
 use crate::context::Context;
 use crate::error::{Error, done_or_gone};
@@ -41,6 +43,7 @@ pub enum Outcome {
 #[derive(Clone, Copy)]
 pub struct Applier<'a> {
     pub context: &'a Context,
+    pub(super) records: &'a Records,
     pub desired: &'a DesiredCluster,
     pub observation: &'a Observation,
 }
@@ -49,11 +52,8 @@ impl Applier<'_> {
     /// Stores the keys, and passes them to the nodes. In this order, because lost keys could not be replaced without
     /// the nodes' files.
     pub async fn apply_keys(self, keys: &Keys) -> Result<(), Error> {
-        let before = &self.observation.keys;
-        if before.is_recovered || before.keys.as_ref() != Some(keys) {
-            key_store::store(self.context, self.desired, before, keys).await?;
-        }
-        self.apply(&node_secret(self.desired, keys, &self.context.own_namespace)).await
+        let serial = key_store::store(self.context, self.desired, &self.observation.keys, keys).await?;
+        self.apply(&node_secret(self.desired, keys, serial, &self.context.own_namespace)).await
     }
 
     /// Applies the objects, in the order that [`Size::is_set_first`] determines.
@@ -115,11 +115,19 @@ impl Applier<'_> {
     /// that it still belongs to this cluster: somebody may just have deleted the cluster with `--cascade=orphan`, and with
     /// an owner that no longer exists, Kubernetes would delete the object. If the object did not exist when it was
     /// observed but was created since, the API server rejects the request, because it is applied without force.
+    ///
+    /// Sends nothing if neither `object` nor the observed object has changed since the last apply. For that, `observe`
+    /// must list the object in [`Observation::objects`].
     async fn apply<K: Namespaced + Serialize>(self, object: &K) -> Result<(), Error> {
         let kind = K::kind(&());
         let name = object.meta().name.clone().unwrap_or_default();
         let (api, mut object) = (self.api::<K>(), object.clone());
         let observed = self.observation.metadata_of(&kind, &name);
+        let (key, intent) = (self.desired.key(), Intent::of(&kind, &name, &object));
+        if self.records.with(&key, |record| record.applied.is_current(&intent, observed)) {
+            return Ok(());
+        }
+        let remember = |applied: K| self.records.with(&key, |record| record.applied.insert(intent, applied.meta()));
         object.meta_mut().uid = observed.and_then(|metadata| metadata.uid.clone());
         object.meta_mut().resource_version = observed.and_then(|metadata| metadata.resource_version.clone());
         let params = PatchParams { force: observed.is_some(), ..PatchParams::apply(CLUSTER_FIELD_MANAGER) };
@@ -127,7 +135,7 @@ impl Applier<'_> {
         for _ in 0..NEWER_VERSIONS_MAX {
             match api.patch(&name, &params, &Patch::Apply(&object)).await {
                 Err(kube::Error::Api(status)) if status.is_conflict() && observed.is_some() => {}
-                applied => return applied.map(drop).map_err(context()),
+                applied => return applied.map(remember).map_err(context()),
             }
             // Something has changed, most often its status.
             let found = api.get_metadata(&name).await.map_err(context())?.metadata;
@@ -136,7 +144,7 @@ impl Applier<'_> {
             }
             object.meta_mut().resource_version = found.resource_version;
         }
-        api.patch(&name, &params, &Patch::Apply(&object)).await.map(drop).map_err(context())
+        api.patch(&name, &params, &Patch::Apply(&object)).await.map(remember).map_err(context())
     }
 
     /// Deletes only the object with this uid, not a new one of the same name.

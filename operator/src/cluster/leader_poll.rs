@@ -1,7 +1,7 @@
 //! Detects changes that no Kubernetes object shows, such as a new leader or a lost member: the operator polls the
 //! leader of each cluster, and reconciles the cluster when the response has changed or is missing.
 
-use quorate_api::http::ClusterAnswer;
+use quorate_api::http::{ClusterAnswer, KeysAnswer};
 
 use super::observe::leader_of;
 use super::state::Membership;
@@ -12,12 +12,17 @@ use crate::limiter::{Limiters, Target};
 pub struct PolledLeader {
     pub target: Target,
     pub known: Membership,
+    /// The files that it had loaded. Secrets are not watched, so only this shows soon that somebody has changed them.
+    pub keys: KeysAnswer,
 }
 
 impl PolledLeader {
     /// Polls the leader. Returns whether its response has changed or is missing.
     pub async fn has_changed(&self, limiters: &Limiters) -> bool {
-        limiters.cluster(&self.target).await.map_or(true, |answer| differs(&self.known, &answer))
+        limiters
+            .cluster(&self.target)
+            .await
+            .map_or(true, |answer| answer.keys != self.keys || differs(&self.known, &answer))
     }
 }
 

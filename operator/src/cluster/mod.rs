@@ -3,7 +3,8 @@
 //! `apply` use a client; the other stages are pure: they use no client, no clock and no randomness.
 //!
 //! `records` is all that the operator remembers about a cluster in between: `requeue` determines when to reconcile it
-//! again, `api_errors` which errors to report, and `leader_poll` detects changes that no Kubernetes object shows.
+//! again, `api_errors` which errors to report, `applied` which objects need no write, and `leader_poll` detects changes
+//! that no Kubernetes object shows. `renewal` keeps the certificates valid when the stages fail.
 //!
 //! The nodes' autopilot changes the membership. The operator only requests changes, and does what requires Kubernetes:
 //! it manages pods, claims and rollouts.
@@ -20,6 +21,7 @@ pub mod state;
 pub mod validate;
 
 mod api_errors;
+mod applied;
 mod apply;
 mod issuer;
 mod leader_poll;
@@ -27,16 +29,20 @@ mod ownership;
 mod prepare;
 mod reconcile;
 mod records;
+mod renewal;
 mod requeue;
+mod slots;
 mod status;
 
+use std::collections::HashSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::channel::mpsc;
 use futures::future::join_all;
-use futures::{Stream, StreamExt as _, stream};
+use futures::stream::FuturesUnordered;
+use futures::{Stream, StreamExt as _};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Service};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
@@ -59,9 +65,7 @@ use records::Records;
 
 /// The value of the label `controller` in the metrics.
 const CONTROLLER: &str = "cluster";
-const CONCURRENCY: u16 = 16;
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
-const POLLS_MAX: usize = 32;
 
 /// Runs until `stop` becomes true, and then completes the current reconciliations.
 pub async fn run(context: Context, stop: watch::Receiver<bool>) {
@@ -73,9 +77,11 @@ pub async fn run(context: Context, stop: watch::Receiver<bool>) {
 async fn run_one(context: &Context, clusters: Api<ClusterObject>, mut stop: watch::Receiver<bool>) {
     let reconciler = Arc::new(Reconciler::new(context.clone()));
     let (trigger, triggered) = mpsc::unbounded();
+    let stopping = Arc::clone(&reconciler);
     let controller = controller(context, clusters, triggered).graceful_shutdown_on(async move {
         // An error means that the sender is gone, which also means to stop.
         let _ = stop.wait_for(|stop| *stop).await;
+        stopping.slots.close();
     });
     let results = controller.run(reconcile::reconcile, reconcile::after_error, Arc::clone(&reconciler));
     let reconciliations = results.for_each(|result| {
@@ -130,7 +136,6 @@ fn controller(
         .applied_objects()
         .predicate_filter(relevant_parts, PredicateConfig::default());
     Controller::for_stream(changes, known)
-        .with_config(controller::Config::default().concurrency(CONCURRENCY))
         .owns(context.api::<PartialObjectMeta<StatefulSet>>(namespace), ours())
         .owns(context.api::<PartialObjectMeta<Service>>(namespace), ours())
         .owns(context.api::<PartialObjectMeta<NetworkPolicy>>(namespace), ours())
@@ -160,19 +165,26 @@ fn object_ref(key: &ClusterKey) -> ObjectRef<ClusterObject> {
     ObjectRef::new(&key.name).within(&key.namespace)
 }
 
-/// Polls the leaders. A cluster whose leader has `changed` is polled again only once it was reconciled.
+/// Polls the leaders, each independently of the others. A cluster whose leader has `changed` is polled again only once
+/// it was reconciled.
 async fn poll_leaders(records: &Records, limiters: &Limiters, changed: impl Fn(ClusterKey)) {
     let mut ticks = interval(POLL_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    // At most one poll of each cluster is in progress.
+    let (mut polls, mut polled) = (FuturesUnordered::new(), HashSet::new());
     loop {
-        ticks.tick().await;
-        let polls = stream::iter(records.leaders())
-            .map(|(key, leader)| async move { leader.has_changed(limiters).await.then_some(key) });
-        let mut results = polls.buffer_unordered(POLLS_MAX);
-        while let Some(result) = results.next().await {
-            if let Some(key) = result {
-                records.with(&key, |record| record.leader = None);
-                changed(key);
+        tokio::select! {
+            _ = ticks.tick() => {
+                for (key, leader) in records.leaders().into_iter().filter(|(key, _)| polled.insert(key.clone())) {
+                    polls.push(async move { (leader.has_changed(limiters).await, key) });
+                }
+            }
+            Some((has_changed, key)) = polls.next() => {
+                polled.remove(&key);
+                if has_changed {
+                    records.with(&key, |record| record.leader = None);
+                    changed(key);
+                }
             }
         }
     }

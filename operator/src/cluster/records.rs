@@ -2,10 +2,12 @@
 //! operator starts without it.
 
 use std::collections::HashMap;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 
 use super::api_errors::ApiErrors;
+use super::applied::Applied;
 use super::leader_poll::PolledLeader;
 use super::plan::Step;
 use super::requeue::Requeue;
@@ -21,6 +23,9 @@ pub struct Record {
     pub rejected_step: Option<(Step, String)>,
     /// The leader to poll until the next reconciliation.
     pub leader: Option<PolledLeader>,
+    pub applied: Applied,
+    /// How long the last reconciliation took.
+    pub took: Duration,
 }
 
 #[derive(Default)]

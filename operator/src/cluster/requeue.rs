@@ -1,10 +1,12 @@
 //! When to reconcile a cluster again. Changes of watched objects and of the polled leader trigger it earlier.
 
-use std::time::{Duration, Instant};
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::time::{Duration, Instant, SystemTime};
 
 use k8s_openapi::api::core::v1::Pod;
 
 use super::plan::Step;
+use crate::names::ClusterKey;
 
 /// After a successful step.
 pub const AFTER_STEP: Duration = Duration::from_millis(200);
@@ -12,11 +14,22 @@ pub const AFTER_STEP: Duration = Duration::from_millis(200);
 pub const WAITING: Duration = Duration::from_secs(1);
 /// The same, after a long time without changes.
 const WAITING_MAX: Duration = Duration::from_secs(10);
-/// While the cluster matches its spec.
-pub const STEADY: Duration = Duration::from_mins(1);
+/// The average while the cluster matches its spec. Only Secrets and the bootstrap record depend on it: they are not
+/// watched, because that needs the permission to read all of them.
+const STEADY: Duration = Duration::from_mins(10);
 /// After the first error. The delay doubles with each further error, up to [`FAILED_MAX`].
 const FAILED: Duration = Duration::from_secs(1);
 const FAILED_MAX: Duration = Duration::from_mins(1);
+
+/// The delay while nothing is to be done: 50 to 150 % of [`STEADY`], depending on the name, so that clusters are not
+/// reconciled together. It is shorter if the nodes' certificate `expires` soon, because other issuers may renew hourly.
+pub fn at_rest(key: &ClusterKey, expires: Option<SystemTime>) -> Duration {
+    let mut hasher = DefaultHasher::new();
+    key.hash(&mut hasher);
+    let delay = STEADY / 2 + Duration::from_secs(hasher.finish() % STEADY.as_secs());
+    let left = expires.map(|expires| expires.duration_since(SystemTime::now()).unwrap_or_default());
+    left.map_or(delay, |left| (left / 10).clamp(WAITING_MAX, delay))
+}
 
 #[derive(Debug, Default)]
 pub struct Requeue {
@@ -81,6 +94,15 @@ mod tests {
         requeue.changed(start + Duration::from_secs(4000));
         assert_eq!(requeue.waiting(start + Duration::from_secs(4001)), WAITING);
         assert_eq!(Requeue::default().waiting(start), WAITING);
+    }
+
+    #[test]
+    fn cluster_at_rest_is_reconciled_well_before_its_certificate_expires() {
+        let key = ClusterKey { namespace: "shop".to_owned(), name: "edge".to_owned() };
+        let delay = |minutes| at_rest(&key, Some(SystemTime::now() + Duration::from_mins(minutes)));
+        assert_eq!(delay(24 * 60), at_rest(&key, None));
+        assert!((Duration::from_mins(1)..=Duration::from_mins(2)).contains(&delay(20)));
+        assert_eq!(delay(0), WAITING_MAX);
     }
 
     #[test]

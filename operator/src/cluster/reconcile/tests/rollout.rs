@@ -20,7 +20,8 @@ async fn objects_with_another_uid_than_observed_are_not_changed() {
     let scene = Scene::running().await;
     let context = &scene.reconciler.context;
     let observation = observe(context, &desired()).await.unwrap();
-    let applier = Applier { context, desired: &desired(), observation: &observation };
+    let applier =
+        Applier { records: &scene.reconciler.records, context, desired: &desired(), observation: &observation };
     let before = [pod(1), claim(1)].map(|path| scene.kubernetes.get(&path));
     let uid = || "uid of a deleted object".to_owned();
     for step in [
