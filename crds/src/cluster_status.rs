@@ -56,6 +56,11 @@ pub struct RateLimitClusterStatus {
     /// The versions of the members.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<VersionStatus>,
+    /// When the certificate that the nodes show each other expires. It is renewed after two thirds of its time, unless no
+    /// operator manages the cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "time")]
+    pub certificate_expires_at: Option<Time>,
     /// The policies of this cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub policies: Option<PoliciesStatus>,

@@ -18,6 +18,8 @@ pub struct Encryption {
     /// Whether nodes refuse unencrypted connections.
     pub is_encrypted: bool,
     pub is_rotating: bool,
+    /// Whether the nodes' Secret does not contain the next certificate yet.
+    pub is_renewing: bool,
     /// The pods that have not loaded the current files.
     pub missing: Vec<String>,
     /// Why the issuer's certificate cannot be used.
@@ -50,21 +52,41 @@ pub fn plan_keys(
     let before = observation.keys.keys.as_ref();
     let missing = before.map_or_else(Vec::new, |keys| pods_without(keys, observation));
     let has_keys = before.is_some() || desired.template_generation != Generation::One;
-    let next = if has_keys && !desired.deleting && observation.name_conflict.is_none() {
+    // Objects of others do not stop the renewal, unless the nodes' Secret may be one of them.
+    let has_own_secret = observation.metadata_of("Secret", &desired.names.node_keys()).is_some();
+    let may_write = observation.name_conflict.is_none() || (has_own_secret && before.is_some());
+    let next = if has_keys && !desired.deleting && may_write {
         next_keys(desired, observation, missing.is_empty(), issued, now).map(Some)
     } else {
         Ok(None)
     };
-    // Without a certificate of the issuer the keys stay as they are.
-    let (next, problem) = next.map_or_else(|problem| (before.cloned(), Some(problem)), |next| (next, None));
+    let (next, problem) =
+        next.map_or_else(|problem| (without_issuer(desired, before, now), Some(problem)), |next| (next, None));
     let keys = next.as_ref().or(before);
     let encryption = Encryption {
         is_encrypted: keys.is_some_and(Keys::is_encrypted),
         is_rotating: keys.is_some_and(Keys::is_rotating),
+        is_renewing: next.as_ref().is_some_and(|next| next.expires() != observation.certificate_expires),
         missing: if keys == before { missing } else { Vec::new() },
         problem,
     };
     (next, encryption)
+}
+
+/// Returns the next keys if nothing is known about the nodes; `None` if the cluster has none.
+pub(super) fn renew_keys(
+    desired: &DesiredCluster,
+    observation: &Observation,
+    issued: Result<Option<NodeCertificate>, String>,
+    now: SystemTime,
+) -> Option<Keys> {
+    let before = observation.keys.keys.as_ref()?;
+    next_keys(desired, observation, false, issued, now).ok().or_else(|| without_issuer(desired, Some(before), now))
+}
+
+/// While the other issuer provides no certificate, only one that the operator has issued can be renewed.
+fn without_issuer(desired: &DesiredCluster, before: Option<&Keys>, now: SystemTime) -> Option<Keys> {
+    before.map(|keys| keys.renewed(&desired.key().node(), None, now).unwrap_or_else(|_| keys.clone()))
 }
 
 /// The error says why there are none.
@@ -76,7 +98,7 @@ fn next_keys(
     now: SystemTime,
 ) -> Result<Keys, String> {
     let wanted = wanted(desired, observation, issued?);
-    let may_begin = !desired.spec.paused && desired.unknown.is_empty();
+    let may_begin = !desired.spec.paused && desired.unknown.is_empty() && observation.name_conflict.is_none();
     let keys = match &observation.keys.keys {
         Some(keys) => keys.next(&wanted, is_loaded, may_begin, now),
         None => Keys::new(&desired.uid, &first(wanted, &observation.pods)),

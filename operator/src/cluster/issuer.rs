@@ -1,6 +1,7 @@
 //! The nodes' certificate from another issuer than the operator.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
@@ -10,42 +11,40 @@ use kube::core::GroupVersionKind;
 use quorate_certificates::{NODE_HOST, Pair};
 use quorate_crds::cluster_security::{Issuer, IssuerRef};
 use serde_json::json;
+use tokio::time::timeout;
 
+use super::applied::Intent;
 use super::build::owned;
+use super::records::Records;
 use super::validate::DesiredCluster;
 use crate::context::Context;
 use crate::error::Error;
 use crate::keys::NodeCertificate;
 use crate::names::CLUSTER_FIELD_MANAGER;
 
-/// Returns the certificate; `None` if the operator issues it. The inner error says why there is none. With `may_request` it
-/// asks cert-manager for one, as the spec says.
+/// How long a request for a certificate may take. A webhook that does not respond would use up a whole reconciliation.
+const REQUEST_MAX: Duration = Duration::from_secs(5);
+
+/// Returns the certificate; `None` if the operator issues it. The error says why there is none.
 pub(super) async fn node_certificate(
     context: &Context,
     desired: &DesiredCluster,
-    may_request: bool,
-) -> Result<Result<Option<NodeCertificate>, String>, Error> {
-    let Some(tls) = desired.spec.tls.as_ref().filter(|_| !desired.deleting) else { return Ok(Ok(None)) };
+) -> Result<Option<NodeCertificate>, String> {
+    let Some(tls) = desired.spec.tls.as_ref().filter(|_| !desired.deleting) else { return Ok(None) };
     let secret = match (tls.issuer, &tls.secret_name, &tls.issuer_ref) {
-        (Issuer::Operator, ..) => return Ok(Ok(None)),
+        (Issuer::Operator, ..) => return Ok(None),
         (Issuer::Secret, Some(name), _) => name.clone(),
-        (Issuer::CertManager, _, Some(issuer)) => {
-            if may_request && let Err(problem) = request_certificate(context, desired, issuer).await? {
-                return Ok(Err(problem));
-            }
-            desired.names.node_certificate()
-        }
-        (Issuer::Secret | Issuer::CertManager, ..) => return Ok(Err("spec.tls names no certificate".to_owned())),
+        (Issuer::CertManager, _, Some(_)) => desired.names.node_certificate(),
+        (Issuer::Secret | Issuer::CertManager, ..) => return Err("spec.tls names no certificate".to_owned()),
     };
     let namespace = &desired.namespace;
     let found = context.api::<Secret>(Some(namespace)).get_opt(&secret).await;
-    let found = found.map_err(Error::api(format!("reading Secret {namespace}/{secret}")))?;
-    Ok(match found {
-        None => Err(format!("Secret {namespace}/{secret} does not exist")),
-        Some(found) => certificate_of(&found.data.unwrap_or_default())
-            .and_then(|certificate| certificate.check(&desired.key().node()).map(|()| Some(certificate)))
-            .map_err(|error| format!("Secret {namespace}/{secret}: {error}")),
-    })
+    let found =
+        found.map_err(|error| Error::api(format!("reading Secret {namespace}/{secret}"))(error).short_message())?;
+    let found = found.ok_or_else(|| format!("Secret {namespace}/{secret} does not exist"))?;
+    certificate_of(&found.data.unwrap_or_default())
+        .and_then(|certificate| certificate.check(&desired.key().node()).map(|()| Some(certificate)))
+        .map_err(|error| format!("Secret {namespace}/{secret}: {error}"))
 }
 
 fn certificate_of(data: &BTreeMap<String, ByteString>) -> Result<NodeCertificate, String> {
@@ -59,12 +58,31 @@ fn certificate_of(data: &BTreeMap<String, ByteString>) -> Result<NodeCertificate
     })
 }
 
-/// Asks cert-manager for a certificate, which it renews by itself.
-async fn request_certificate(
+/// If the spec says so, asks cert-manager for a certificate, which it renews by itself. The error is only reported:
+/// nothing else depends on the request, not even the use of a certificate that was issued before.
+pub(super) async fn request_certificate(
     context: &Context,
+    records: &Records,
+    desired: &DesiredCluster,
+) -> Result<(), String> {
+    let tls = desired.spec.tls.as_ref().filter(|tls| tls.issuer == Issuer::CertManager && !desired.deleting);
+    let Some(issuer) = tls.and_then(|tls| tls.issuer_ref.as_ref()) else { return Ok(()) };
+    let why = match timeout(REQUEST_MAX, apply_certificate(context, records, desired, issuer)).await {
+        Ok(Ok(())) => return Ok(()),
+        Ok(Err(kube::Error::Api(status))) if status.code == 404 => "cert-manager is not installed".to_owned(),
+        Ok(Err(kube::Error::Api(status))) => status.message,
+        Ok(Err(error)) => error.to_string(),
+        Err(_) => format!("no response within {} s; check the webhook of cert-manager", REQUEST_MAX.as_secs()),
+    };
+    Err(format!("Certificate {}/{}: {why}", desired.namespace, desired.names.node_certificate()))
+}
+
+async fn apply_certificate(
+    context: &Context,
+    records: &Records,
     desired: &DesiredCluster,
     issuer: &IssuerRef,
-) -> Result<Result<(), String>, Error> {
+) -> kube::Result<()> {
     let (namespace, name) = (&desired.namespace, desired.names.node_certificate());
     let kind = ApiResource::from_gvk(&GroupVersionKind::gvk("cert-manager.io", "v1", "Certificate"));
     let certificates: Api<DynamicObject> = Api::namespaced_with(context.client.clone(), namespace, &kind);
@@ -79,13 +97,14 @@ async fn request_certificate(
             "privateKey": {"algorithm": "ECDSA", "size": 256, "rotationPolicy": "Always"},
         },
     });
-    let params = PatchParams::apply(CLUSTER_FIELD_MANAGER);
-    match certificates.patch(&name, &params, &Patch::Apply(certificate)).await {
-        Ok(_) => Ok(Ok(())),
-        Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409 | 422) => {
-            let why = if status.code == 404 { "cert-manager is not installed" } else { &status.message };
-            Ok(Err(format!("Certificate {namespace}/{name}: {why}")))
-        }
-        Err(error) => Err(Error::api(format!("applying Certificate {namespace}/{name}"))(error)),
+    let intent = Intent::of(&kind.kind, &name, &certificate);
+    // If reading fails, the apply reports why, or succeeds with the permissions of an older chart.
+    let observed = certificates.get_metadata(&name).await.ok().map(|found| found.metadata);
+    if records.with(&desired.key(), |record| record.applied.is_current(&intent, observed.as_ref())) {
+        return Ok(());
     }
+    let params = PatchParams::apply(CLUSTER_FIELD_MANAGER);
+    let applied = certificates.patch(&name, &params, &Patch::Apply(certificate)).await?;
+    records.with(&desired.key(), |record| record.applied.insert(intent, &applied.metadata));
+    Ok(())
 }

@@ -1,6 +1,8 @@
 //! Reads the current state of one cluster: its objects from the API server (never from a cache), and the responses of
 //! its nodes.
 
+use std::time::SystemTime;
+
 use futures::future::join_all;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret, Service};
@@ -36,6 +38,8 @@ pub struct Observation {
     pub answers: Vec<(String, ClusterAnswer)>,
     /// The keys with which the nodes were called, and those that they should have.
     pub keys: StoredKeys,
+    /// When the certificate in the nodes' Secret expires, even if that Secret is an orphan.
+    pub certificate_expires: Option<SystemTime>,
 }
 
 impl Observation {
@@ -70,7 +74,7 @@ pub(super) async fn observe(context: &Context, desired: &DesiredCluster) -> Resu
     let maps = context.api::<ConfigMap>(Some(namespace));
     let claims = context.api::<PersistentVolumeClaim>(Some(namespace));
     let pods = context.api::<Pod>(Some(namespace));
-    let (set, peers, map, secret) = (names.cluster(), names.peers(), names.bootstrap_record(), names.node_keys());
+    let (set, peers, map) = (names.cluster(), names.peers(), names.bootstrap_record());
     let (stateful_set, record, claims, pods, others) = tokio::try_join!(
         async { sets.get_opt(&set).await.map_err(Error::api(format!("reading StatefulSet {namespace}/{set}"))) },
         async { maps.get_opt(&map).await.map_err(Error::api(format!("reading ConfigMap {namespace}/{map}"))) },
@@ -82,7 +86,7 @@ pub(super) async fn observe(context: &Context, desired: &DesiredCluster) -> Resu
                 metadata::<Service>(context, namespace, &peers),
                 metadata::<NetworkPolicy>(context, namespace, &set),
                 metadata::<PodDisruptionBudget>(context, namespace, &set),
-                metadata::<Secret>(context, namespace, &secret),
+                read_node_secret(context, desired),
             )
         }),
     )?;
@@ -97,7 +101,7 @@ pub(super) async fn observe(context: &Context, desired: &DesiredCluster) -> Resu
         ("Service", headless),
         ("NetworkPolicy", network_policy),
         ("PodDisruptionBudget", budget),
-        ("Secret", node_secret),
+        ("Secret", node_secret.as_ref().map(|secret| secret.metadata.clone())),
     ];
     let mut found: Vec<_> = found.into_iter().filter_map(|(kind, metadata)| Some((kind, metadata?))).collect();
     let needed = found.iter().filter(|(kind, _)| needs_budget || *kind != "PodDisruptionBudget");
@@ -107,15 +111,12 @@ pub(super) async fn observe(context: &Context, desired: &DesiredCluster) -> Resu
     }
     let is_ours = |metadata: &ObjectMeta| Ownership::of(desired, metadata) == Ownership::Ours;
     found.retain(|(_, metadata)| is_ours(metadata));
-    let mounted = found.iter().find(|(kind, _)| *kind == "Secret").map(|(_, metadata)| metadata);
+    let mounted = node_secret.as_ref().filter(|secret| is_ours(&secret.metadata));
     let keys = if mounted.is_some() || desired.template_generation != Generation::One {
-        key_store::load(context, desired, mounted).await?
+        load_keys(context, desired, mounted).await?
     } else {
         StoredKeys::default()
     };
-    if let Some(Err(error)) = keys.keys.as_ref().map(|keys| context.limiters.set_keys(&desired.key(), keys)) {
-        tracing::error!(cluster = %desired.key(), "cannot issue the operator's certificate: {error}");
-    }
     let answers = call_nodes(&context.limiters, &pods.items).await;
     Ok(Observation {
         objects: found,
@@ -126,7 +127,42 @@ pub(super) async fn observe(context: &Context, desired: &DesiredCluster) -> Resu
         name_conflict,
         answers,
         keys,
+        certificate_expires: certificate_expires(desired, node_secret.as_ref()),
     })
+}
+
+/// Observes only the keys of a cluster. `None` if the nodes' Secret is not its own.
+pub(super) async fn observe_keys(context: &Context, desired: &DesiredCluster) -> Result<Option<Observation>, Error> {
+    let mounted = read_node_secret(context, desired).await?;
+    if mounted.as_ref().is_some_and(|secret| Ownership::of(desired, &secret.metadata) != Ownership::Ours) {
+        return Ok(None);
+    }
+    Ok(Some(Observation {
+        keys: load_keys(context, desired, mounted.as_ref()).await?,
+        objects: mounted.into_iter().map(|secret| ("Secret", secret.metadata)).collect(),
+        ..Observation::default()
+    }))
+}
+
+async fn read_node_secret(context: &Context, desired: &DesiredCluster) -> Result<Option<Secret>, Error> {
+    let (namespace, name) = (&desired.namespace, desired.names.node_keys());
+    let found = context.api::<Secret>(Some(namespace)).get_opt(&name).await;
+    found.map_err(Error::api(format!("reading Secret {namespace}/{name}")))
+}
+
+/// Reads the keys. From now on both controllers call the nodes with them.
+async fn load_keys(context: &Context, desired: &DesiredCluster, mounted: Option<&Secret>) -> Result<StoredKeys, Error> {
+    let keys = key_store::load(context, desired, mounted).await?;
+    if let Some(Err(error)) = keys.keys.as_ref().map(|keys| context.limiters.set_keys(&desired.key(), keys)) {
+        tracing::error!(cluster = %desired.key(), "cannot issue the operator's certificate: {error}");
+    }
+    Ok(keys)
+}
+
+fn certificate_expires(desired: &DesiredCluster, secret: Option<&Secret>) -> Option<SystemTime> {
+    secret
+        .filter(|secret| Ownership::of(desired, &secret.metadata) != Ownership::Foreign)
+        .and_then(key_store::expiry_of)
 }
 
 /// Reads only the metadata, which is sufficient to determine the owner.

@@ -68,7 +68,7 @@ pub async fn preview(context: &Context, cluster: &ClusterObject) -> Result<Strin
     let text = |errors: &[FieldError]| errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ");
     let desired = desired_cluster(cluster).map_err(|errors| text(&errors))?;
     let observation = observe(context, &desired).await.map_err(|error| error.to_string())?;
-    let issued = node_certificate(context, &desired, false).await.map_err(|error| error.to_string())?;
+    let issued = node_certificate(context, &desired).await;
     let before = cluster.status.clone().unwrap_or_default();
     let Prepared { desired, state, plan, .. } =
         prepare(&desired, &observation, issued, &before, context.is_in_pod).map_err(|error| text(&[error]))?;

@@ -8,27 +8,29 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use kube::runtime::controller::Action;
 use kube::{Api, Resource as _};
-use quorate_crds::RateLimitCluster;
 use quorate_crds::cluster::CLUSTER_KIND;
 use quorate_crds::cluster_status::RateLimitClusterStatus;
 use quorate_crds::conditions::Finding;
+use quorate_crds::{FieldError, RateLimitCluster};
 use tokio::time::timeout;
 
 use super::apply::{Applier, Outcome};
-use super::issuer::node_certificate;
+use super::issuer::{node_certificate, request_certificate};
 use super::leader_poll::PolledLeader;
 use super::observe::{Observation, observe};
 use super::plan::{Plan, Step};
 use super::prepare::{Prepared, desired_cluster, prepare};
 use super::records::Records;
-use super::requeue::{AFTER_STEP, STEADY, WAITING};
+use super::renewal::renew;
+use super::requeue::{AFTER_STEP, WAITING, at_rest};
+use super::slots::Slots;
 use super::state::ClusterState;
 use super::status::{self, StatusUpdate};
 use super::validate::DesiredCluster;
 use super::{CONTROLLER, conditions, key_store};
 use crate::context::{ClusterObject, Context};
 use crate::error::Error;
-use crate::keys::{Keys, NodeCertificate};
+use crate::keys::Keys;
 use crate::names::{CLUSTER_FIELD_MANAGER, ClusterKey};
 use crate::write_status::write_status;
 
@@ -38,13 +40,17 @@ const RECONCILE_MAX: Duration = Duration::from_secs(30);
 pub(super) struct Reconciler {
     pub context: Context,
     pub records: Records,
+    pub slots: Slots,
 }
 
 pub(super) async fn reconcile(cluster: Arc<ClusterObject>, reconciler: Arc<Reconciler>) -> Result<Action, Error> {
     let key = ClusterKey::of(&*cluster);
+    let took = reconciler.records.with(&key, |record| record.took);
+    let Some(_slot) = reconciler.slots.acquire(took).await else { return Ok(Action::await_change()) };
     let started = Instant::now();
     let result = timeout(RECONCILE_MAX, Box::pin(reconciler.reconcile(&key))).await;
     reconciler.context.metrics.reconciled(CONTROLLER, started.elapsed());
+    reconciler.records.with(&key, |record| record.took = started.elapsed());
     let result = result.unwrap_or_else(|_| {
         let what = format!("reconciling RateLimitCluster {key}");
         Err(Error::TooSlow { what, seconds: RECONCILE_MAX.as_secs() })
@@ -88,7 +94,7 @@ pub(super) fn after_error(cluster: Arc<ClusterObject>, error: &Error, reconciler
 
 impl Reconciler {
     pub fn new(context: Context) -> Self {
-        Self { context, records: Records::default() }
+        Self { context, records: Records::default(), slots: Slots::default() }
     }
 
     /// Removes everything that the operator remembers about a deleted cluster.
@@ -110,24 +116,42 @@ impl Reconciler {
         // The object from the watch may be older than the last write, so read it again.
         let found = api.get_opt(&key.name).await.map_err(Error::api(format!("reading RateLimitCluster {key}")))?;
         let Some(cluster) = found else { return Ok(None) };
-        match desired_cluster(&cluster) {
-            Ok(desired) => Box::pin(self.step(key, &cluster, &desired)).await.map(Some),
-            Err(errors) => {
-                self.records.with(key, |record| record.leader = None);
-                self.report_error(key, &cluster, conditions::invalid_spec(&errors)).await?;
-                Ok(Some(Action::await_change()))
-            }
+        let desired = match desired_cluster(&cluster) {
+            Ok(desired) => desired,
+            Err(errors) => return Box::pin(self.invalid_spec(key, &cluster, &errors)).await.map(Some),
+        };
+        let result = Box::pin(self.step(key, &cluster, &desired)).await;
+        // The step may have failed before it applied the keys, and may do so for months.
+        if result.is_err()
+            && let Err(error) = Box::pin(renew(&self.context, &self.records, &cluster)).await
+        {
+            tracing::debug!(cluster = %key, "cannot renew its certificate either: {error}");
         }
+        result.map(Some)
     }
 
-    async fn step(
+    /// Reports an invalid spec. Only the certificates are still renewed.
+    async fn invalid_spec(
         &self,
         key: &ClusterKey,
-        cluster: &RateLimitCluster,
-        desired: &DesiredCluster,
+        cluster: &ClusterObject,
+        errors: &[FieldError],
     ) -> Result<Action, Error> {
+        self.records.with(key, |record| record.leader = None);
+        let renewed = renew(&self.context, &self.records, cluster).await;
+        let before = cluster.status.clone().unwrap_or_default();
+        let findings = conditions::invalid_spec(errors);
+        let mut next = status::after_error(&before, cluster.metadata.generation, findings, &now());
+        if let Ok(Some(expires)) = renewed {
+            next.status.certificate_expires_at = status::time(expires);
+        }
+        self.report(key, cluster, &before, next).await?;
+        Ok(Action::requeue(at_rest(key, renewed?)))
+    }
+
+    async fn step(&self, key: &ClusterKey, cluster: &ClusterObject, desired: &DesiredCluster) -> Result<Action, Error> {
         let generation = cluster.metadata.generation;
-        let (observation, issued) = match self.observe(desired).await {
+        let observation = match observe(&self.context, desired).await {
             Ok(observed) => observed,
             Err(error) => {
                 if let Some(message) = self.failed(key, &error, generation) {
@@ -136,16 +160,16 @@ impl Reconciler {
                 return Err(error);
             }
         };
+        let requested = request_certificate(&self.context, &self.records, desired).await;
+        let issued = node_certificate(&self.context, desired).await;
         let before = cluster.status.clone().unwrap_or_default();
         let prepared = prepare(desired, &observation, issued, &before, self.context.is_in_pod);
         let Prepared { desired, keys, mut state, mut plan } = match prepared {
             Ok(prepared) => prepared,
-            Err(error) => {
-                self.report_error(key, cluster, conditions::invalid_spec(&[error])).await?;
-                return Ok(Action::requeue(STEADY));
-            }
+            Err(error) => return Box::pin(self.invalid_spec(key, cluster, &[error])).await,
         };
         let desired = &desired;
+        state.encryption.problem = requested.err().or(state.encryption.problem);
         state.api_error = self.records.with(key, |record| record.errors.reported(generation));
         self.remember(key, &observation, &state, &mut plan);
         let status = |before: &RateLimitClusterStatus, state: &ClusterState, plan: &Plan| {
@@ -153,9 +177,9 @@ impl Reconciler {
         };
         // Written before anything is changed, so that the operation is recorded.
         let before = self.report(key, cluster, &before, status(&before, &state, &plan)).await?;
-        let applier = Applier { context: &self.context, desired, observation: &observation };
+        let applier = Applier { context: &self.context, records: &self.records, desired, observation: &observation };
         match act(key, applier, keys.as_ref(), &state, &plan).await {
-            Ok(None) => Ok(Action::requeue(self.delay(key, &plan, &state))),
+            Ok(None) => Ok(Action::requeue(self.delay(key, &plan, &state, &observation))),
             Ok(Some((Outcome::Done, step))) => {
                 let delay = self.records.with(key, |record| record.requeue.after_step(&step, Instant::now()));
                 Ok(Action::requeue(delay))
@@ -188,27 +212,25 @@ impl Reconciler {
                 plan.waits_for = what;
             }
             record.leader = state.membership.as_ref().and_then(|membership| {
-                Some(PolledLeader { target: observation.target_of(membership.leader)?, known: membership.clone() })
+                let (target, keys) = (observation.target_of(membership.leader)?, observation.leader()?.keys.clone());
+                Some(PolledLeader { target, known: membership.clone(), keys })
             });
         });
     }
 
-    /// Reads the cluster, and the nodes' certificate if the operator does not issue it.
-    async fn observe(
-        &self,
-        desired: &DesiredCluster,
-    ) -> Result<(Observation, Result<Option<NodeCertificate>, String>), Error> {
-        Ok((observe(&self.context, desired).await?, node_certificate(&self.context, desired, true).await?))
-    }
-
     /// The delay without a step. It is short without a leader, because there is nothing to poll.
-    fn delay(&self, key: &ClusterKey, plan: &Plan, state: &ClusterState) -> Duration {
+    fn delay(&self, key: &ClusterKey, plan: &Plan, state: &ClusterState, observation: &Observation) -> Duration {
         let is_waiting = plan.operation.is_some()
             || !plan.waits_for.is_empty()
             || state.membership.is_none()
             || state.encryption.is_rotating
+            || state.encryption.is_renewing
             || state.encryption.problem.is_some();
-        if is_waiting { self.records.with(key, |record| record.requeue.waiting(Instant::now())) } else { STEADY }
+        if is_waiting {
+            self.records.with(key, |record| record.requeue.waiting(Instant::now()))
+        } else {
+            at_rest(key, observation.certificate_expires)
+        }
     }
 
     /// Records an error, and returns the message to report, if any. A namespace that is being deleted is not an error.

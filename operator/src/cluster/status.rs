@@ -1,9 +1,10 @@
 //! Computes the status of a `RateLimitCluster` from its state and its plan. Pure. Unchanged parts stay identical to the
 //! byte, so that only changes are written.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::jiff::Timestamp;
 use quorate_api::http::ClusterAnswer;
 use quorate_crds::cluster_status::{
     MEMBERS_MAX, MemberStatus, Operation, RateLimitClusterStatus, VersionStatus, Voters,
@@ -77,6 +78,7 @@ pub fn status(
         term: leader.map(|leader| i64::try_from(leader.term).unwrap_or(i64::MAX)),
         version: Some(VersionStatus { running: lowest_version(&members), target: desired.spec.version.clone() }),
         members,
+        certificate_expires_at: observation.certificate_expires.and_then(time),
         // The controller of policies writes this field.
         policies: None,
         operation,
@@ -171,6 +173,10 @@ fn rounded_lag(lag: u64, before: Option<i64>) -> i64 {
 fn lowest_version(members: &[MemberStatus]) -> Option<String> {
     let versions = members.iter().filter_map(|member| member.version.as_deref());
     versions.min_by_key(|version| (numbers(version), (*version).to_owned())).map(ToOwned::to_owned)
+}
+
+pub fn time(time: SystemTime) -> Option<Time> {
+    Timestamp::try_from(time).ok().map(Time)
 }
 
 fn shortened(text: &str) -> String {

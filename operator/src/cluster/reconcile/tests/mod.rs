@@ -13,8 +13,11 @@ use crate::names;
 use crate::testing::{FakeKubernetes, NAMESPACE, failure, within};
 
 mod api_errors;
+mod at_scale;
 mod bootstrap;
+mod certificates;
 mod keys;
+mod lost_disks;
 mod newer_crds;
 mod operator_0_1;
 mod ownership;
@@ -43,6 +46,10 @@ fn spec(more: &Value) -> Value {
 
 fn desired() -> DesiredCluster {
     validate(&serde_json::from_value(spec(&json!({}))).unwrap()).unwrap()
+}
+
+fn steady() -> Action {
+    Action::requeue(super::at_rest(&desired().key(), None))
 }
 
 fn pod(ordinal: u8) -> String {
@@ -196,7 +203,7 @@ fn namespace_terminating() -> Value {
 async fn unchanged_cluster_reconciled_again_keeps_its_status() {
     let scene = Scene::running().await;
     assert_eq!(scene.condition("Ready"), "Ready=True Serving");
-    assert_eq!(scene.reconcile().await.unwrap(), Action::requeue(STEADY));
+    assert_eq!(scene.reconcile().await.unwrap(), steady());
     assert!(!scene.kubernetes.writes().contains(&STATUS.to_owned()));
 }
 
@@ -226,7 +233,7 @@ async fn paused_cluster_has_only_its_status_written() {
 async fn paused_cluster_without_a_leader_is_reconciled_soon() {
     let scene = Scene::running().await;
     scene.kubernetes.change(CLUSTER, &json!({"spec": {"paused": true}}));
-    assert_eq!(scene.reconcile().await.unwrap(), Action::requeue(STEADY));
+    assert_eq!(scene.reconcile().await.unwrap(), steady());
     for ordinal in 0..3 {
         let mut answer = member(ordinal);
         answer["leader"] = Value::Null;
@@ -319,7 +326,7 @@ async fn response_of_another_pod_at_the_same_address_is_ignored() {
 #[tokio::test]
 async fn new_leader_is_detected_by_polling() {
     let scene = Scene::running().await;
-    let Reconciler { context, records } = &*scene.reconciler;
+    let Reconciler { context, records, .. } = &*scene.reconciler;
     let mut answer = member(0);
     (answer["leader"], answer["term"]) = (json!("2"), json!(2));
     scene.kubernetes.set_node(0, Some(answer));
