@@ -91,12 +91,18 @@ fn check(file: &str, rendered: &str) {
 
 #[test]
 fn shortest_cluster_matches_its_golden_file() {
-    check("shortest.yaml", &rendered(&build(&shortest(), Size { pods: 3, voters: 3, voting_pods: 3 }, OPERATOR)));
+    check(
+        "shortest.yaml",
+        &rendered(&build(&shortest(), Size { pods: 3, voters: 3, voting_pods: 3, lost_voters: 0 }, OPERATOR)),
+    );
 }
 
 #[test]
 fn full_cluster_matches_its_golden_file() {
-    check("full.yaml", &rendered(&build(&full(1), Size { pods: 5, voters: 5, voting_pods: 5 }, OPERATOR)));
+    check(
+        "full.yaml",
+        &rendered(&build(&full(1), Size { pods: 5, voters: 5, voting_pods: 5, lost_voters: 0 }, OPERATOR)),
+    );
 }
 
 #[test]
@@ -104,7 +110,7 @@ fn shortest_cluster_of_generation_2_matches_its_golden_file() {
     let desired = desired(&json!({"version": "0.2.0"}));
     check(
         "generation_2/shortest.yaml",
-        &rendered(&build(&desired, Size { pods: 3, voters: 3, voting_pods: 3 }, OPERATOR)),
+        &rendered(&build(&desired, Size { pods: 3, voters: 3, voting_pods: 3, lost_voters: 0 }, OPERATOR)),
     );
 }
 
@@ -112,7 +118,7 @@ fn shortest_cluster_of_generation_2_matches_its_golden_file() {
 fn full_cluster_of_generation_2_matches_its_golden_file() {
     check(
         "generation_2/full.yaml",
-        &rendered(&build(&secured(), Size { pods: 5, voters: 5, voting_pods: 5 }, OPERATOR)),
+        &rendered(&build(&secured(), Size { pods: 5, voters: 5, voting_pods: 5, lost_voters: 0 }, OPERATOR)),
     );
 }
 
@@ -130,7 +136,8 @@ fn template_generation_follows_the_version_or_the_spec() {
 #[test]
 fn drain_delay_adds_only_its_variable_and_sets_the_grace_period() {
     let pod = |spec: &Value| {
-        let objects = rendered(&build(&desired(spec), Size { pods: 3, voters: 3, voting_pods: 3 }, OPERATOR));
+        let objects =
+            rendered(&build(&desired(spec), Size { pods: 3, voters: 3, voting_pods: 3, lost_voters: 0 }, OPERATOR));
         let mut objects = serde_yaml::Deserializer::from_str(&objects).map(|it| Value::deserialize(it).unwrap());
         objects.find(|object| object["kind"] == "StatefulSet").unwrap()["spec"]["template"]["spec"].take()
     };
@@ -148,7 +155,7 @@ fn drain_delay_adds_only_its_variable_and_sets_the_grace_period() {
 #[test]
 fn pod_template_contains_only_what_a_running_pod_needs() {
     let pods = |desired: &DesiredCluster| {
-        build(desired, Size { pods: 3, voters: 3, voting_pods: 3 }, OPERATOR).stateful_set.spec.template
+        build(desired, Size { pods: 3, voters: 3, voting_pods: 3, lost_voters: 0 }, OPERATOR).stateful_set.spec.template
     };
     for spec in [
         json!({"version": "0.1.0", "replicas": 5}),
@@ -169,7 +176,10 @@ fn pod_template_contains_only_what_a_running_pod_needs() {
 
 #[test]
 fn pod_is_annotated_with_the_name_of_its_template() {
-    let template = build(&full(2), Size { pods: 3, voters: 3, voting_pods: 3 }, OPERATOR).stateful_set.spec.template;
+    let template = build(&full(2), Size { pods: 3, voters: 3, voting_pods: 3, lost_voters: 0 }, OPERATOR)
+        .stateful_set
+        .spec
+        .template;
     let annotations = template.metadata.unwrap().annotations.unwrap();
     assert_eq!(annotations[TEMPLATE_ANNOTATION], template_name(&full(2)));
 }
@@ -178,7 +188,8 @@ fn pod_is_annotated_with_the_name_of_its_template() {
 fn budget_keeps_a_majority_of_the_voters_at_each_size() {
     let budget = |desired: usize, pods: usize, voters: usize| {
         let desired = crate::desired(&json!({"version": "0.1.0", "replicas": desired}));
-        let budget = build(&desired, Size { pods, voters, voting_pods: voters }, OPERATOR).disruption_budget;
+        let budget =
+            build(&desired, Size { pods, voters, voting_pods: voters, lost_voters: 0 }, OPERATOR).disruption_budget;
         budget.map(|budget| serde_json::to_value(budget.spec.unwrap().min_available).unwrap().as_u64().unwrap())
     };
     for (desired, pods, voters, min_available) in [
@@ -213,12 +224,15 @@ fn budget_keeps_a_majority_of_the_voters_at_each_size() {
 #[test]
 fn removed_pod_counts_for_the_budget_until_its_member_is_removed() {
     let nine = desired(&json!({"version": "0.1.0", "replicas": 7}));
-    let (leaving, left) = (Size { pods: 8, voters: 5, voting_pods: 9 }, Size { pods: 8, voters: 5, voting_pods: 8 });
+    let (leaving, left) = (
+        Size { pods: 8, voters: 5, voting_pods: 9, lost_voters: 0 },
+        Size { pods: 8, voters: 5, voting_pods: 8, lost_voters: 0 },
+    );
     assert_eq!((min_available(&nine, leaving), min_available(&nine, left)), (Some(7), Some(6)));
     assert_eq!(
         min_available(
             &desired(&json!({"version": "0.1.0", "replicas": 1})),
-            Size { pods: 1, voters: 2, voting_pods: 2 }
+            Size { pods: 1, voters: 2, voting_pods: 2, lost_voters: 0 }
         ),
         Some(2)
     );

@@ -45,7 +45,7 @@
   verbs: [get, create, patch]
 - apiGroups: [cert-manager.io]
   resources: [certificates]
-  verbs: [create, patch]
+  verbs: [get, create, patch]
 # The labels by which `spec.tenants` selects namespaces.
 - apiGroups: [""]
   resources: [namespaces]

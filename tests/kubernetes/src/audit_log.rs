@@ -145,6 +145,17 @@ impl AuditLog {
         writes.values().copied().max().unwrap_or(0)
     }
 
+    /// The operator's requests for objects of a namespace so far, in order: `get statefulsets`.
+    pub fn requests(&self, namespace: &str) -> Vec<String> {
+        let text = std::fs::read_to_string(&self.path).unwrap_or_else(|e| panic!("{}: {e}", self.path.display()));
+        let requests = text.lines().filter(|line| line.contains(namespace));
+        let requests = requests.filter_map(|line| serde_json::from_str::<Request>(line).ok()).filter_map(|request| {
+            let object = request.object_ref.filter(|object| object.namespace == namespace)?;
+            Some(format!("{} {}", request.verb, object.resource))
+        });
+        requests.collect()
+    }
+
     /// The permissions that the operator has and has not used so far.
     pub async fn unused(&self, client: &Client) -> Vec<String> {
         let role = Api::<ClusterRole>::all(client.clone()).get(OPERATOR).await.expect("the operator's ClusterRole");

@@ -201,6 +201,11 @@ impl Lab {
         self.audit_log.lock().most_status_writes(resource, namespace)
     }
 
+    /// The operator's requests for objects of a namespace so far, in order: `get statefulsets`.
+    pub fn requests(&self, namespace: &str) -> Vec<String> {
+        self.audit_log.lock().requests(namespace)
+    }
+
     /// Runs a command that revokes permissions of the running operator, as uninstalling does. Ignores the requests that
     /// are forbidden before the operator has exited.
     pub async fn run_revoking_permissions(&self, command: &str) {

@@ -17,6 +17,7 @@ use quorate_kubernetes_tests::lab::Lab;
 use tokio::runtime::Runtime;
 
 mod admission;
+mod at_rest;
 mod delete;
 mod foreign_objects;
 mod install;
@@ -55,6 +56,7 @@ const SIDE_BY_SIDE: &[Scenario] = &scenarios![
     security::certificate_of_cert_manager_replaces_the_operators,
     scale::pod_template_generation_can_be_pinned_and_moves_pod_by_pod,
     losses::deleted_claim_and_pod_are_replaced_by_a_new_member,
+    losses::drain_after_a_lost_disk_is_refused_and_the_quorum_survives,
     scale::cluster_scaled_to_five_and_back_under_load_no_request_fails,
     scale::version_without_an_image_stops_at_one_pod_and_can_be_reverted,
     scale::even_number_of_pods_has_an_odd_number_of_voters,
@@ -64,6 +66,7 @@ const SIDE_BY_SIDE: &[Scenario] = &scenarios![
     install::all_manifests_pass_the_server_side_dry_run,
     install::namespace_editors_may_write_policies_but_no_clusters,
     install::same_program_results_in_the_same_image needs "the tool that builds images",
+    at_rest::cluster_at_rest_is_not_written_and_changes_are_reverted needs "the audit log of the API server",
     scale::manually_scaled_statefulset_is_restored,
     policies::policy_created_changed_and_deleted_is_in_force_within_a_second,
     policies::policies_of_other_namespaces_need_permission_of_the_cluster,

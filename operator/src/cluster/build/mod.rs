@@ -33,6 +33,8 @@ pub struct Size {
     /// One more than the highest number of a pod whose member votes; 0 before the bootstrap. The disruption budget
     /// counts a removed pod until its member is removed too, because until then the cluster tolerates one failure less.
     pub voting_pods: usize,
+    /// The number of voters whose disks are lost. Their pods may be ready, but cannot vote.
+    pub lost_voters: usize,
 }
 
 impl Size {
