@@ -1,9 +1,14 @@
 //! Events, which `kubectl describe` shows below an object. Their reasons are those of the conditions.
 
+use std::collections::HashMap;
+use std::hash::{BuildHasher as _, RandomState};
+use std::sync::Arc;
+
 use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::Client;
 use kube::runtime::events::{Event, EventType, Recorder, Reporter};
+use parking_lot::Mutex;
 use quorate_crds::conditions::Finding;
 use quorate_crds::{ConditionType, Reason};
 
@@ -15,17 +20,24 @@ use Reason::{Deleting, Founding, NotManaged, NotSent, WaitingForPods};
 const CONTROLLER: &str = "quorate-operator";
 /// The API server rejects longer notes.
 const NOTE_BYTES_MAX: usize = 1000;
+/// Maximum number of Events that are remembered, so that a repetition is counted and not published again.
+const REMEMBERED_MAX: usize = 2048;
 
 /// Publishes Events. If that fails, the error is only logged, because nothing depends on Events.
 #[derive(Clone)]
 pub struct Events {
-    recorder: Recorder,
+    client: Client,
+    reporter: Reporter,
+    /// One for each Event, by a hash of its object and its texts. A recorder ignores the note when it recognizes a
+    /// repetition, and has no bound.
+    recorders: Arc<Mutex<HashMap<u64, Recorder>>>,
+    hasher: RandomState,
 }
 
 impl Events {
     pub fn new(client: Client, instance: String) -> Self {
         let reporter = Reporter { controller: CONTROLLER.to_owned(), instance: Some(instance) };
-        Self { recorder: Recorder::new(client, reporter) }
+        Self { client, reporter, recorders: Arc::default(), hasher: RandomState::new() }
     }
 
     /// Publishes an Event for each relevant change since the conditions `before`.
@@ -60,14 +72,23 @@ impl Events {
     }
 
     async fn send(&self, about: &ObjectReference, type_: EventType, reason: &str, note: String, action: &str) {
+        let recorder = self.recorder(self.hasher.hash_one((&about.uid, reason, &note, action)));
         let (reason, action) = (reason.to_owned(), action.to_owned());
         let event = Event { type_, reason, note: Some(note), action, secondary: None };
-        match self.recorder.publish(&event, about).await {
+        match recorder.publish(&event, about).await {
             Err(error) if !is_end_of_namespace(&error) => {
                 tracing::warn!(reason = event.reason, "cannot publish an Event: {error}");
             }
             _ => {}
         }
+    }
+
+    fn recorder(&self, hash: u64) -> Recorder {
+        let mut recorders = self.recorders.lock();
+        if recorders.len() >= REMEMBERED_MAX && !recorders.contains_key(&hash) {
+            recorders.clear();
+        }
+        recorders.entry(hash).or_insert_with(|| Recorder::new(self.client.clone(), self.reporter.clone())).clone()
     }
 }
 
@@ -156,6 +177,19 @@ mod tests {
         assert_eq!(events(Ready, &gone)[1..], [(WaitingForPods, true), (Reason::Serving, false)]);
         let rejected = [(False, Reason::OwnedElsewhere), (True, Reason::Valid)];
         assert_eq!(events(Accepted, &rejected), [(Reason::OwnedElsewhere, true), (Reason::Valid, false)]);
+    }
+
+    #[tokio::test]
+    async fn repeated_event_is_counted_unless_its_text_differs() {
+        let kubernetes = crate::testing::FakeKubernetes::default();
+        let events = Events::new(kubernetes.client(), "test".to_owned());
+        let about = ObjectReference { namespace: Some("shop".to_owned()), ..ObjectReference::default() };
+        for note in ["first", "second", "second"] {
+            events.send(&about, EventType::Warning, "Invalid", note.to_owned(), "Accepted").await;
+        }
+        let published = kubernetes.list("/apis/events.k8s.io/v1/namespaces/shop/events");
+        let found: Vec<_> = published.iter().map(|it| (it["note"].as_str(), it["series"]["count"].as_u64())).collect();
+        assert_eq!(found, [(Some("first"), None), (Some("second"), Some(2))]);
     }
 
     #[test]
