@@ -1,7 +1,8 @@
 //! The status of a `QuotaPolicy`, written by the operator.
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::KubeSchema;
+use schemars::{Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
 use crate::conditions;
@@ -17,7 +18,8 @@ pub struct QuotaPolicyStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub revision: Option<i64>,
-    /// Live members that enforce the policy, and all live members: `3/3`.
+    /// Live members that enforce the policy, and all live members: `3/3`. It does not change while a member is down;
+    /// the cluster's status shows that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
     pub enforced_on: Option<String>,
@@ -35,8 +37,17 @@ pub struct QuotaPolicyStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub denied_requests: Option<i64>,
+    /// Since when the policy is disabled in its cluster, which no longer admits it. A day later the cluster deletes it
+    /// and its counters.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "optional_time")]
+    pub disabled_since: Option<Time>,
     /// `Accepted` and `Enforced`; `Reconciling` or `Stalled` while it is not enforced.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "conditions::schema")]
     pub conditions: Vec<Condition>,
+}
+
+fn optional_time(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({ "type": "string", "format": "date-time", "nullable": true })
 }

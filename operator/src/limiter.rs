@@ -17,16 +17,16 @@ use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::client::legacy::{Builder, Client};
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use k8s_openapi::api::core::v1::Pod;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use quorate_api::http::{
     BootstrapAnswer, BootstrapBody, ClusterAnswer, DecommissionAnswer, ErrorBody, Fault, HexId, InitialMember,
     PolicyChanged, PolicySet,
 };
+use quorate_api::spec::PolicyMetadata;
 use quorate_api::usage::DeniedAnswer;
-use quorate_limits::Owner;
+use quorate_limits::{Owner, PolicyName};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::value::RawValue;
 
 use crate::keys::Keys;
 use crate::names::ClusterKey;
@@ -38,6 +38,8 @@ use secure::SecureClients;
 const CONNECT_DEADLINE: Duration = Duration::from_secs(1);
 /// The deadline of a read. The node queries the other members meanwhile, for at most 300 ms.
 const READ_DEADLINE: Duration = Duration::from_secs(2);
+/// The deadline for reading all policies, which may have [`ANSWER_BYTES_MAX`].
+const POLICIES_DEADLINE: Duration = Duration::from_mins(1);
 /// The deadline of a change; the node itself gives up after 10 s.
 const CHANGE_DEADLINE: Duration = Duration::from_secs(12);
 /// The timeout of a change grows by one second for this many bytes of its body, like the node's own deadline.
@@ -125,20 +127,20 @@ impl Limiters {
 
     /// The members as this node sees them, with the progress that each reports.
     pub async fn cluster(&self, target: &Target) -> Result<ClusterAnswer, CallError> {
-        self.read(target, "/v1/cluster").await
+        self.read(target, "/v1/cluster", READ_DEADLINE).await
     }
 
     /// The policies that this node has applied, of all owners.
     pub async fn policies(&self, target: &Target) -> Result<PolicyRows, CallError> {
-        self.read(target, "/v1/policies").await
+        self.read(target, "/v1/policies", POLICIES_DEADLINE).await
     }
 
     /// How often each policy denied on this node since its start, by `namespace/name`.
     pub async fn denied(&self, target: &Target) -> Result<DeniedAnswer, CallError> {
-        self.read(target, "/v1/denied").await
+        self.read(target, "/v1/denied", READ_DEADLINE).await
     }
 
-    /// Replaces all policies of the owner. They are in effect when the call returns.
+    /// Changes policies of the owner. They are in effect when the call returns.
     pub async fn apply_policies<P: Serialize>(
         &self,
         target: &Target,
@@ -162,9 +164,9 @@ impl Limiters {
         self.change(target, Method::PUT, &format!("/v1/cluster/members/{member}/decommission"), None::<&()>).await
     }
 
-    async fn read<A: DeserializeOwned>(&self, target: &Target, path: &str) -> Result<A, CallError> {
+    async fn read<A: DeserializeOwned>(&self, target: &Target, path: &str, deadline: Duration) -> Result<A, CallError> {
         let port = if target.secured_by.is_some() { self.ports.admin } else { self.ports.http };
-        self.call(target, port, Method::GET, path, Ok(Vec::new()), READ_DEADLINE).await
+        self.call(target, port, Method::GET, path, Ok(Vec::new()), deadline).await
     }
 
     async fn change<A: DeserializeOwned>(
@@ -254,21 +256,28 @@ fn pool() -> Builder {
 }
 
 /// `GET /v1/policies`, without the fields that differ between versions of the limiter.
-#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[derive(Clone, Debug, Deserialize)]
 pub struct PolicyRows {
     /// The revision of the whole table.
     pub revision: u64,
     pub policies: Vec<PolicyRow>,
 }
 
-#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[derive(Clone, Debug, Deserialize)]
 pub struct PolicyRow {
-    /// The policy's name and namespace.
-    pub metadata: ObjectMeta,
-    pub spec: Value,
+    pub metadata: PolicyMetadata,
+    /// As text, which takes a tenth of the memory of a tree.
+    pub spec: Box<RawValue>,
     /// The revision at which it took effect.
     pub revision: u64,
     pub owner: Owner,
+}
+
+impl PolicyRow {
+    pub fn name(&self) -> PolicyName {
+        let PolicyMetadata { namespace, name } = self.metadata.clone();
+        PolicyName { namespace: namespace.unwrap_or_default(), name: name.unwrap_or_default() }
+    }
 }
 
 /// Why a node did not return a valid response in time. A change may have been made nevertheless, unless the failure is

@@ -62,6 +62,24 @@ async fn node_that_does_not_respond_times_out() {
 }
 
 #[tokio::test]
+async fn reading_all_policies_may_take_longer_than_other_reads() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    tokio::spawn(async move {
+        let (mut stream, _) = listener.accept().await.unwrap();
+        assert!(stream.read(&mut [0; 4096]).await.unwrap() > 0);
+        tokio::time::pause();
+        tokio::time::sleep(5 * READ_DEADLINE).await;
+        tokio::time::resume();
+        let answer = b"HTTP/1.1 200 OK\r\ncontent-length: 28\r\n\r\n{\"revision\":1,\"policies\":[]}";
+        stream.write_all(answer).await.unwrap();
+    });
+    let limiters = Limiters::new(Ports { http: address.port(), admin: address.port() });
+    let target = Target { pod: "edge-0".to_owned(), ip: address.ip(), secured_by: None };
+    assert_eq!(limiters.policies(&target).await.unwrap().revision, 1);
+}
+
+#[tokio::test]
 async fn idle_connection_is_closed() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();

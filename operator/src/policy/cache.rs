@@ -1,67 +1,30 @@
-//! A cache of the policies, clusters and pods in the API server.
+//! A cache of the policies, clusters, pods and namespaces in the API server.
 
 use std::collections::HashSet;
 use std::sync::Arc;
 
 use futures::FutureExt as _;
-use futures::stream::{BoxStream, SelectAll, StreamExt as _, select_all};
 use k8s_openapi::api::core::v1::Pod;
-use kube::Api;
-use kube::runtime::reflector::{Lookup, ObjectRef, Store, store};
-use kube::runtime::{WatchStreamExt as _, watcher};
+use kube::runtime::reflector::{Lookup, ObjectRef, Store};
+use parking_lot::{Mutex, MutexGuard};
 use quorate_crds::RateLimitCluster;
-use serde::de::DeserializeOwned;
 
-use super::desired::UnknownPolicies;
-use super::select::{admitted_namespaces, policy_name};
-use crate::context::{ClusterObject, Context, PolicyObject};
+use super::index::PolicyIndex;
+use super::namespace_labels::NamespaceLabels;
+use crate::context::ClusterObject;
 use crate::limiter::Target;
-use crate::names::{ANY_CLUSTER, ClusterKey, Names};
+use crate::names::{ClusterKey, Names};
 
-#[expect(clippy::large_enum_variant, reason = "there is one at a time")]
-pub enum Change {
-    Policy(watcher::Event<PolicyObject>),
-    Cluster(watcher::Event<ClusterObject>),
-    Pod(watcher::Event<Pod>),
-}
-
-/// The stream of changes. Errors are those of watches, which restart by themselves.
-pub type Changes = SelectAll<BoxStream<'static, Result<Change, FailedWatch>>>;
-
-/// A failed watch, which restarts by itself.
-#[derive(Debug)]
-pub struct FailedWatch {
-    /// The namespace that it watches; `None` for all.
-    pub namespace: Option<String>,
-    pub error: watcher::Error,
-}
-
-impl FailedWatch {
-    /// The namespace, if the operator lacks permissions there. Permissions are deleted together with their namespace.
-    pub fn forbidden_namespace(&self) -> Option<&str> {
-        use watcher::Error::{InitialListFailed, WatchFailed, WatchStartFailed};
-        match &self.error {
-            InitialListFailed(kube::Error::Api(status))
-            | WatchStartFailed(kube::Error::Api(status))
-            | WatchFailed(kube::Error::Api(status))
-                if status.is_forbidden() =>
-            {
-                self.namespace.as_deref()
-            }
-            _ => None,
-        }
-    }
-}
-
-/// All policies, clusters and pods in the managed namespaces. The cache is updated only while its [`Changes`] are read.
+/// The objects in the managed namespaces, as the [watches](super::watches) have returned them.
 pub struct ObjectCache {
-    pub(crate) policies: Vec<Scope<PolicyObject>>,
-    pub(crate) clusters: Vec<Scope<ClusterObject>>,
-    pub(crate) pods: Vec<Scope<Pod>>,
+    policies: Mutex<PolicyIndex>,
+    pub labels: NamespaceLabels,
+    clusters: Vec<Scope<ClusterObject>>,
+    pods: Vec<Scope<Pod>>,
 }
 
 /// The objects of one kind in one namespace, or in all.
-pub(crate) struct Scope<K: Lookup<DynamicType = ()> + Clone + 'static> {
+pub struct Scope<K: Lookup<DynamicType = ()> + Clone + 'static> {
     pub namespace: Option<String>,
     pub objects: Store<K>,
 }
@@ -77,38 +40,17 @@ impl<K: Lookup<DynamicType = ()> + Clone + 'static> Scope<K> {
 }
 
 impl ObjectCache {
-    /// Creates the cache. The watches start when the changes are read.
-    pub fn watch(context: &Context) -> (Self, Changes) {
-        let config = watcher::Config::default();
-        let (policies, policy_changes) = watched(context.apis::<PolicyObject>(), &config, Change::Policy);
-        let (clusters, cluster_changes) = watched(context.apis::<ClusterObject>(), &config, Change::Cluster);
-        let (pods, pod_changes) = watched(context.apis::<Pod>(), &config.labels(ANY_CLUSTER), Change::Pod);
-        let changes = select_all(policy_changes.into_iter().chain(cluster_changes).chain(pod_changes));
-        (Self { policies, clusters, pods }, changes)
+    pub fn new(clusters: Vec<Scope<ClusterObject>>, pods: Vec<Scope<Pod>>) -> Self {
+        Self { policies: Mutex::default(), labels: NamespaceLabels::default(), clusters, pods }
     }
 
-    /// Whether everything was listed once, except in `forbidden` namespaces. Until then a missing policy may just be
-    /// unknown.
+    /// Whether everything was listed once, except in `forbidden` namespaces.
     pub fn is_listed(&self, forbidden: &HashSet<String>) -> bool {
-        self.policies.iter().all(|scope| scope.is_listed_unless(forbidden))
+        // All kinds are watched in the same namespaces.
+        let mut namespaces = self.clusters.iter().map(|scope| scope.namespace.as_deref());
+        namespaces.all(|it| self.policies().is_listed(it) || it.is_some_and(|it| forbidden.contains(it)))
             && self.clusters.iter().all(|scope| scope.is_listed_unless(forbidden))
             && self.pods.iter().all(|scope| scope.is_listed_unless(forbidden))
-    }
-
-    /// The policies for which it is unknown whether this cluster should have them: those whose `clusterRef` cannot be
-    /// parsed, and all policies of namespaces that were never listed or are not watched.
-    pub fn unknown_policies(&self, cluster: &RateLimitCluster) -> UnknownPolicies {
-        let is_all = self.policies.iter().any(|scope| scope.namespace.is_none());
-        let listed = self.policies.iter().filter(|scope| scope.is_listed());
-        UnknownPolicies {
-            policies: self
-                .policies()
-                .filter(|policy| !policy.has_read("spec.clusterRef"))
-                .map(|p| policy_name(&p))
-                .collect(),
-            listed: (!is_all).then(|| listed.filter_map(|scope| scope.namespace.clone()).collect()),
-            admitted: admitted_namespaces(cluster),
-        }
     }
 
     /// Whether the clusters of this namespace were listed; `None` if they are not watched.
@@ -117,8 +59,14 @@ impl ObjectCache {
         scope.map(Scope::is_listed)
     }
 
-    pub fn policies(&self) -> impl Iterator<Item = Arc<PolicyObject>> {
-        self.policies.iter().flat_map(|scope| scope.objects.state())
+    /// Locks the policies, for all tasks.
+    pub fn policies(&self) -> MutexGuard<'_, PolicyIndex> {
+        self.policies.lock()
+    }
+
+    /// The cluster, unless it is being deleted.
+    pub fn active_cluster(&self, key: &ClusterKey) -> Option<Arc<ClusterObject>> {
+        self.cluster(key).filter(|cluster| cluster.metadata.deletion_timestamp.is_none())
     }
 
     pub fn clusters(&self) -> impl Iterator<Item = Arc<ClusterObject>> {
@@ -151,27 +99,4 @@ pub fn pod_cluster(pod: &Pod) -> Option<ClusterKey> {
     // A pod with the labels of a cluster but another name does not belong to it.
     Names::new(key.name.as_str()).ordinal_of_pod(pod.metadata.name.as_deref()?)?;
     Some(key)
-}
-
-/// One scope for each API, and the changes in it.
-type Scopes<K> = (Vec<Scope<K>>, Vec<BoxStream<'static, Result<Change, FailedWatch>>>);
-
-fn watched<K>(apis: Vec<Api<K>>, config: &watcher::Config, change: fn(watcher::Event<K>) -> Change) -> Scopes<K>
-where
-    K: kube::Resource<DynamicType = ()> + Lookup<DynamicType = ()> + Clone + std::fmt::Debug + DeserializeOwned,
-    K: Send + Sync + 'static,
-{
-    let one = |api: Api<K>| {
-        let namespace = api.namespace().map(ToOwned::to_owned);
-        let (objects, writer) = store();
-        let scope = Scope { namespace: namespace.clone(), objects };
-        let changes = watcher(api, config.clone())
-            .default_backoff()
-            .modify(|object: &mut K| object.meta_mut().managed_fields = None)
-            .reflect(writer)
-            .map(move |event| event.map(change).map_err(|error| FailedWatch { namespace: namespace.clone(), error }))
-            .boxed();
-        (scope, changes)
-    };
-    apis.into_iter().map(one).unzip()
 }

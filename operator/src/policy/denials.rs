@@ -4,16 +4,17 @@
 //! restarted operator continues from the rounded number in the policy's status. The sum is a lower bound, because
 //! denials between the last poll and the end of a node are lost.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
 use futures::future::join_all;
 use quorate_api::http::policy_ref;
 use quorate_api::usage::DeniedAnswer;
-use quorate_crds::QuotaPolicy;
+use quorate_limits::PolicyName;
 use tokio::time::Instant;
 
-use super::select::policy_name;
+use super::inbox::Changed;
+use super::summary::PolicySummary;
 use crate::limiter::{Limiters, Target};
 
 pub(super) const REFRESH: Duration = Duration::from_secs(30);
@@ -49,11 +50,13 @@ struct Total {
 }
 
 impl DenialCounts {
-    /// Polls all pods if the interval has passed. A pod that does not respond keeps its last counts.
-    pub async fn refresh(&mut self, limiters: &Limiters, pods: &[Target]) {
+    /// Polls all pods if the interval has passed. A pod that does not respond keeps its last counts. Returns the
+    /// policies whose numbers may have changed.
+    pub async fn refresh(&mut self, limiters: &Limiters, pods: &[Target]) -> Changed {
         if pods.is_empty() || self.polled.is_some_and(|polled| polled.elapsed() < REFRESH) {
-            return;
+            return Changed::default();
         }
+        let (mut names, was_complete) = (self.counted(), self.is_complete());
         self.polled = Some(Instant::now());
         self.current_pods = pods.iter().map(|target| target.pod.clone()).collect();
         let answers = join_all(pods.iter().map(|target| limiters.denied(target))).await;
@@ -63,6 +66,18 @@ impl DenialCounts {
                 Err(error) => tracing::debug!("cannot read the number of denied requests: {error}"),
             }
         }
+        names.append(&mut self.counted());
+        Changed { names, is_all: self.is_complete() != was_complete }
+    }
+
+    /// The policies for which a pod has reported denials.
+    fn counted(&self) -> BTreeSet<PolicyName> {
+        self.counts.values().flat_map(|answer| answer.policies.keys()).filter_map(|name| parse_name(name)).collect()
+    }
+
+    /// Whether all other policies are known to have none.
+    fn is_complete(&self) -> bool {
+        self.current_pods.iter().filter_map(|pod| self.counts.get(pod)).any(|answer| answer.is_complete)
     }
 
     fn record(&mut self, pod: &str, answer: DeniedAnswer) {
@@ -87,17 +102,17 @@ impl DenialCounts {
         }
     }
 
-    /// How far the policy's clients have gone since this was last called for it.
-    pub fn news_of(&mut self, policy: &QuotaPolicy) -> Option<Use> {
-        self.news.remove(&policy_ref(&policy_name(policy)))
+    /// How far the clients of policies have gone since this was last called.
+    pub fn take_news(&mut self) -> Vec<(PolicyName, Use)> {
+        self.news.drain().filter_map(|(name, news)| Some((parse_name(&name)?, news))).collect()
     }
 
     /// A lower bound of the requests that this policy denied; `reported` is the number in its status. `None` until a
     /// pod has responded, or if no pod counts the policy separately.
-    pub fn total(&mut self, policy: &QuotaPolicy, reported: u64) -> Option<u64> {
-        let name = policy_ref(&policy_name(policy));
+    pub fn total(&mut self, policy: &PolicySummary, reported: u64) -> Option<u64> {
+        let name = policy_ref(&policy.name);
         let sum = sum(self.counts.values(), &name)?;
-        let uid = &policy.metadata.uid;
+        let uid = &policy.uid;
         let total = self.totals.entry(name).or_insert_with(|| Total { uid: uid.clone(), denied: sum });
         if total.uid != *uid {
             *total = Total { uid: uid.clone(), denied: sum };
@@ -108,15 +123,18 @@ impl DenialCounts {
 
     /// The requests that this policy denied on the current pods since each of them started. `None` as for
     /// [`total`](Self::total).
-    pub fn since_start(&self, policy: &QuotaPolicy) -> Option<u64> {
-        sum(self.current_pods.iter().filter_map(|pod| self.counts.get(pod)), &policy_ref(&policy_name(policy)))
+    pub fn since_start(&self, policy: &PolicySummary) -> Option<u64> {
+        sum(self.current_pods.iter().filter_map(|pod| self.counts.get(pod)), &policy_ref(&policy.name))
     }
 
-    pub fn retain<'a>(&mut self, policies: impl Iterator<Item = &'a QuotaPolicy>) {
-        let names: std::collections::HashSet<_> = policies.map(|policy| policy_ref(&policy_name(policy))).collect();
-        self.totals.retain(|name, _| names.contains(name));
-        self.news.retain(|name, _| names.contains(name));
+    pub fn forget(&mut self, name: &PolicyName) {
+        self.totals.remove(&policy_ref(name));
     }
+}
+
+fn parse_name(text: &str) -> Option<PolicyName> {
+    let (namespace, name) = text.split_once('/')?;
+    Some(PolicyName { namespace: namespace.to_owned(), name: name.to_owned() })
 }
 
 /// Adds up the denials of a policy; `None` if none of the answers counts it separately.

@@ -1,38 +1,65 @@
 //! The controller of `QuotaPolicies`: sends them to the nodes of each cluster, and updates their status.
 //!
-//! The [`ObjectCache`] watches the API server, and [`AffectedClusters`] determines which clusters a change affects.
-//! Each cluster that exists or that a policy names has a task, a [`PolicyReconciler`], which also is all that the
-//! operator remembers about the cluster's policies. Its stages are [`select`](mod@select) and [`desired`] (both pure),
-//! [`push`], which sends the complete set, so that no finalizer is needed, [`status`] (pure) and [`status_writer`].
+//! The [`watches`] fill the [`cache`], whose [`index`] has a [`summary`] of each policy. Each cluster has a task, a
+//! [`PolicyReconciler`], and gets the names of its changed policies through an [`inbox`](mod@inbox). For these it makes a
+//! [`plan`] from [`admission`], [`shares`] and the [`stored`] and [`retained`] policies (all pure). [`push`] sends the
+//! changes, and [`status_writer`] writes the [`status`].
 
+pub mod admission;
 pub mod affected;
 pub mod cache;
+pub mod cluster_view;
 pub mod denials;
-pub mod desired;
+pub mod describe;
+pub mod documents;
+pub mod fair_queue;
+pub mod inbox;
+pub mod index;
+pub mod missing_clusters;
 pub mod namespace_labels;
+pub mod plan;
 pub mod push;
 pub mod reconcile;
-pub mod select;
+pub mod report;
+pub mod retained;
+pub mod shares;
 pub mod status;
 pub mod status_writer;
+pub mod stored;
+pub mod summary;
+pub mod tally;
 #[cfg(test)]
 mod tests;
+pub mod use_events;
+pub mod watches;
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::StreamExt as _;
+use k8s_openapi::api::core::v1::{Namespace, Pod};
+use kube::runtime::watcher::Event;
+use quorate_api::spec::KIND;
 use tokio::sync::watch;
 use tokio::task::{JoinError, JoinSet};
+use tokio::time::{Instant, interval_at};
 
-use crate::context::Context;
+use crate::context::{ClusterObject, Context};
+use crate::limiter::Target;
 use crate::names::ClusterKey;
-use affected::{Affected, AffectedClusters};
-use cache::{Change, Changes, FailedWatch, ObjectCache};
+use affected::AffectedClusters;
+use cache::ObjectCache;
+use inbox::{Notifier, inbox};
+use index::{NAMESPACE_BYTES_MAX, Touched};
 use reconcile::PolicyReconciler;
+use summary::WatchedPolicy;
+use watches::{Change, Changes, FailedWatch, watch_objects, watch_policies};
 
 /// The value of the label `controller` in the metrics.
 const CONTROLLER: &str = "policy";
+/// The interval at which policies are listed again while those of a namespace do not all fit into the cache.
+const RELIST_INTERVAL: Duration = Duration::from_mins(10);
 
 /// Runs until `stop` becomes true. The reconcilers then complete their current work.
 pub async fn run(context: Context, mut stop: watch::Receiver<bool>) -> Result<(), String> {
@@ -43,8 +70,8 @@ pub async fn run(context: Context, mut stop: watch::Receiver<bool>) -> Result<()
         _ = stop.wait_for(|stop| *stop) => {}
         ended = heartbeat.while_waiting(controller.follow(changes)) => ended?,
     }
-    let PolicyController { mut tasks, wakers, .. } = controller;
-    drop(wakers);
+    let PolicyController { mut tasks, reconcilers, missing, .. } = controller;
+    drop((reconcilers, missing));
     while let Some(ended) = tasks.join_next().await {
         check(ended)?;
     }
@@ -55,55 +82,141 @@ fn check(ended: Result<(), JoinError>) -> Result<(), String> {
     ended.map_err(|error| format!("the controller of QuotaPolicies crashed, which is a bug in this operator: {error}"))
 }
 
-/// Runs a reconciler for each cluster that exists or that a policy names, and wakes it after relevant changes.
+/// Runs a reconciler for each cluster, and notifies it of relevant changes.
 struct PolicyController {
     context: Context,
     cache: Arc<ObjectCache>,
     affected: AffectedClusters,
-    /// Wakes the reconciler of each cluster. One whose sender is dropped stops after its current reconciliation.
-    wakers: HashMap<ClusterKey, watch::Sender<()>>,
+    reconcilers: HashMap<ClusterKey, Notifier>,
+    /// Notifies [`missing_clusters`]. No task starts before everything was listed once, so until then it is `None`.
+    missing: Option<Notifier>,
     tasks: JoinSet<()>,
-    /// Whether the cache was complete once.
-    is_listed: bool,
     /// Namespaces that the operator lacked permissions to watch.
     forbidden: HashSet<String>,
 }
 
 impl PolicyController {
     fn new(context: Context) -> (Self, Changes) {
-        let (cache, changes) = ObjectCache::watch(&context);
+        let (cache, changes) = watch_objects(&context);
         let controller = Self {
             context,
-            cache: Arc::new(cache),
+            cache,
             affected: AffectedClusters::default(),
-            wakers: HashMap::new(),
+            reconcilers: HashMap::new(),
+            missing: None,
             tasks: JoinSet::new(),
-            is_listed: false,
             forbidden: HashSet::new(),
         };
         (controller, changes)
     }
 
-    async fn follow(&mut self, mut changes: Changes) -> Result<(), String> {
+    async fn follow(&mut self, mut objects: Changes) -> Result<(), String> {
+        let mut policies = watch_policies(&self.context);
+        let mut relist = interval_at(Instant::now() + RELIST_INTERVAL, RELIST_INTERVAL);
         loop {
-            tokio::select! {
-                change = changes.next() => match change {
-                    Some(Ok(change)) => self.handle(&change),
-                    Some(Err(failed)) => self.watch_failed(&failed),
-                    None => return Ok(()),
-                },
-                Some(ended) = self.tasks.join_next() => check(ended)?,
+            let change = tokio::select! {
+                change = objects.next() => change,
+                change = policies.next() => change,
+                _ = relist.tick() => {
+                    if self.report_incomplete_namespaces() {
+                        policies = watch_policies(&self.context);
+                    }
+                    continue;
+                }
+                Some(ended) = self.tasks.join_next() => {
+                    check(ended)?;
+                    continue;
+                }
+            };
+            match change {
+                Some(Ok(Change::Policy(scope, event))) => self.policy_changed(scope.as_deref(), event),
+                Some(Ok(Change::Cluster(event))) => self.cluster_changed(&event),
+                Some(Ok(Change::Pod(event))) => self.pod_changed(&event),
+                Some(Ok(Change::Namespace(event))) => self.namespace_changed(event),
+                Some(Err(failed)) => self.watch_failed(&failed),
+                None => return Ok(()),
             }
         }
     }
 
-    fn handle(&mut self, change: &Change) {
-        match self.affected.record(change) {
-            // Until everything was listed once, a missing policy may just be unknown.
-            Affected::Clusters(keys) if self.is_listed => self.wake(keys),
-            Affected::Clusters(_) => {}
-            Affected::All => self.wake_all(),
+    fn policy_changed(&mut self, scope: Option<&str>, event: Event<WatchedPolicy>) {
+        let is_listed = matches!(event, Event::InitDone);
+        let touched = self.cache.policies().apply(scope, event);
+        self.context.metrics.set_condition_counts(KIND, self.cache.policies().conditions());
+        for Touched { name, cluster, is_echo } in touched {
+            let notify = |task: &Notifier| {
+                task.add([name.clone()]);
+                // Two tasks may have written at the same time, so the result is checked, but that is not urgent.
+                if !is_echo {
+                    task.wake();
+                }
+            };
+            match cluster {
+                Some(key) => self.reconcilers.get(&key).or(self.missing.as_ref()).into_iter().for_each(notify),
+                // Any cluster may have an earlier version.
+                None => self.reconcilers.values().chain(&self.missing).for_each(notify),
+            }
         }
+        if is_listed {
+            self.report_incomplete_namespaces();
+            self.wake_all();
+        }
+    }
+
+    fn cluster_changed(&mut self, event: &Event<ClusterObject>) {
+        match event {
+            Event::Apply(cluster) if self.affected.cluster(cluster) => self.wake(&ClusterKey::of(cluster)),
+            Event::Delete(cluster) => {
+                let key = ClusterKey::of(cluster);
+                self.affected.forget_cluster(&key);
+                self.wake(&key);
+            }
+            Event::InitDone => {
+                self.affected = AffectedClusters::default();
+                for cluster in self.cache.clusters() {
+                    self.affected.cluster(&cluster);
+                }
+                self.wake_all();
+            }
+            Event::Apply(_) | Event::Init | Event::InitApply(_) => {}
+        }
+    }
+
+    fn pod_changed(&mut self, event: &Event<Pod>) {
+        let cluster = match event {
+            Event::Apply(pod) => self.affected.pod(pod, Target::of(pod).map(|target| target.ip)),
+            Event::Delete(pod) => self.affected.pod(pod, None),
+            Event::InitDone => return self.wake_all(),
+            Event::Init | Event::InitApply(_) => None,
+        };
+        if let Some(reconciler) = cluster.and_then(|key| self.reconcilers.get(&key)) {
+            reconciler.wake();
+        }
+    }
+
+    fn namespace_changed(&mut self, event: Event<Namespace>) {
+        let Some(namespace) = self.cache.labels.apply(event) else { return };
+        for (key, reconciler) in &self.reconcilers {
+            let names = self.cache.policies().names_in(key, &namespace);
+            if !names.is_empty() {
+                reconciler.add(names);
+                reconciler.wake();
+            }
+        }
+    }
+
+    /// Logs the namespaces whose policies do not all fit into the cache. Returns whether there are any.
+    fn report_incomplete_namespaces(&self) -> bool {
+        let namespaces = self.cache.policies().incomplete_namespaces();
+        for namespace in &namespaces {
+            self.context.metrics.failed(CONTROLLER, "TooMany");
+            tracing::warn!(
+                "the QuotaPolicies of namespace {namespace} need more than {} MiB of memory, so some are ignored and \
+                 none is removed from a cluster; delete some, and limit their number with a ResourceQuota",
+                NAMESPACE_BYTES_MAX >> 20
+            );
+        }
+        !namespaces.is_empty()
     }
 
     /// Logs a failed watch. For a namespace that was deleted or whose permissions were revoked it logs only once.
@@ -119,34 +232,42 @@ impl PolicyController {
             ),
             None => tracing::warn!("a watch failed and is restarted: {}", failed.error),
         }
-        if !self.is_listed {
+        if self.missing.is_none() {
             self.wake_all();
         }
     }
 
     fn wake_all(&mut self) {
-        self.is_listed = self.is_listed || self.cache.is_listed(&self.forbidden);
-        if self.is_listed {
-            let all = self.affected.list(&self.cache);
-            self.wake(all);
+        match &self.missing {
+            Some(missing) => missing.wake_for_all(),
+            None if self.cache.is_listed(&self.forbidden) => {
+                let (notifier, inbox) = inbox();
+                self.tasks.spawn(missing_clusters::run(self.context.clone(), Arc::clone(&self.cache), inbox));
+                self.missing = Some(notifier);
+            }
+            None => return,
+        }
+        let mut keys: HashSet<_> = self.cache.clusters().map(|cluster| ClusterKey::of(&*cluster)).collect();
+        keys.extend(self.reconcilers.keys().cloned());
+        for key in keys {
+            self.wake(&key);
         }
     }
 
-    /// Wakes the reconcilers of these clusters. Starts those that are missing, and stops those that are not needed.
-    fn wake(&mut self, keys: BTreeSet<ClusterKey>) {
-        for key in keys {
-            if !self.affected.contains(&key) {
-                self.wakers.remove(&key);
-                continue;
-            }
-            if let Some(waker) = self.wakers.get(&key) {
-                waker.send_replace(());
-                continue;
-            }
-            let (waker, woken) = watch::channel(());
+    /// Has all policies of this cluster reconciled. Starts its reconciler if it exists, and stops it if not.
+    fn wake(&mut self, key: &ClusterKey) {
+        let Some(missing) = &self.missing else { return };
+        if self.cache.active_cluster(key).is_none() {
+            self.reconcilers.remove(key);
+            missing.add(self.cache.policies().names(key).cloned());
+            missing.wake();
+        } else if let Some(reconciler) = self.reconcilers.get(key) {
+            reconciler.wake_for_all();
+        } else {
+            let (notifier, inbox) = inbox();
             let reconciler = PolicyReconciler::new(key.clone(), self.context.clone(), Arc::clone(&self.cache));
-            self.tasks.spawn(reconciler.run(woken));
-            self.wakers.insert(key, waker);
+            self.tasks.spawn(reconciler.run(inbox));
+            self.reconcilers.insert(key.clone(), notifier);
         }
     }
 }

@@ -1,58 +1,41 @@
 //! The labels of namespaces, by which a cluster selects its tenants.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::time::Duration;
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
 
-use futures::{StreamExt as _, stream};
 use k8s_openapi::api::core::v1::Namespace;
-use kube::Api;
-use tokio::time::Instant;
+use kube::ResourceExt as _;
+use kube::runtime::watcher::Event;
+use parking_lot::Mutex;
 
-use crate::context::Context;
-use crate::error::Error;
+use super::admission::Labels;
 
-/// How long labels are used before they are read again.
-const FRESH: Duration = Duration::from_mins(1);
-const READS_MAX: usize = 16;
-
-type Labels = BTreeMap<String, String>;
-
-#[derive(Clone, Debug, Default)]
-pub struct NamespaceLabels(HashMap<String, (Instant, Labels)>);
+#[derive(Debug, Default)]
+pub struct NamespaceLabels {
+    labels: Mutex<HashMap<String, Arc<Labels>>>,
+    /// The namespaces that the list in progress has not returned yet.
+    stale: Mutex<BTreeSet<String>>,
+}
 
 impl NamespaceLabels {
-    /// `None` if they were never read.
-    pub fn of(&self, namespace: &str) -> Option<&Labels> {
-        self.0.get(namespace).map(|(_, labels)| labels)
+    /// `None` if they were never read, or the namespace does not exist.
+    pub fn of(&self, namespace: &str) -> Option<Arc<Labels>> {
+        self.labels.lock().get(namespace).cloned()
     }
 
-    /// Reads the labels of these namespaces and forgets all others. If a read fails, the known labels stay.
-    ///
-    /// # Errors
-    /// The labels of a namespace are unknown.
-    pub async fn refresh(&mut self, context: &Context, namespaces: BTreeSet<String>) -> Result<(), Error> {
-        self.0.retain(|namespace, _| namespaces.contains(namespace));
-        let is_old = |namespace: &String| self.0.get(namespace).is_none_or(|(read, _)| read.elapsed() >= FRESH);
-        let api: &Api<Namespace> = &Api::all(context.client.clone());
-        let reads = stream::iter(namespaces.into_iter().filter(is_old).collect::<Vec<_>>())
-            .map(|namespace| async move { (api.get_metadata_opt(&namespace).await, namespace) })
-            .buffer_unordered(READS_MAX);
-        for (found, namespace) in reads.collect::<Vec<_>>().await {
-            match found {
-                Ok(found) => {
-                    let labels = found.and_then(|found| found.metadata.labels).unwrap_or_default();
-                    self.0.insert(namespace, (Instant::now(), labels));
-                }
-                Err(_) if self.0.contains_key(&namespace) => {}
-                Err(error) => return Err(Error::api(format!("reading the labels of namespace {namespace}"))(error)),
+    /// Applies an event. Returns the namespace if it is new or its labels have changed.
+    pub fn apply(&self, event: Event<Namespace>) -> Option<String> {
+        let (mut labels, mut stale) = (self.labels.lock(), self.stale.lock());
+        match event {
+            Event::Apply(namespace) | Event::InitApply(namespace) => {
+                let (name, now) = (namespace.name_any(), Arc::new(namespace.metadata.labels.unwrap_or_default()));
+                stale.remove(&name);
+                return (labels.insert(name.clone(), Arc::clone(&now)) != Some(now)).then_some(name);
             }
+            Event::Delete(namespace) => drop(labels.remove(&namespace.name_any())),
+            Event::Init => *stale = labels.keys().cloned().collect(),
+            Event::InitDone => labels.retain(|name, _| !stale.remove(name)),
         }
-        Ok(())
-    }
-
-    #[cfg(test)]
-    pub fn with(all: &[(&str, &[(&str, &str)])]) -> Self {
-        let labels = |labels: &[(&str, &str)]| labels.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
-        Self(all.iter().map(|(name, some)| ((*name).to_owned(), (Instant::now(), labels(some)))).collect())
+        None
     }
 }

@@ -1,24 +1,29 @@
-//! Makes the policies of a cluster match the desired set: checks their revision, reads them if it has changed, sends
-//! the set, and waits until every live member enforces it.
+//! Calls the nodes of a cluster: checks the revision of its policies, reads them if it has changed, sends changes, and
+//! waits until every live member enforces them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use hyper::StatusCode;
-use quorate_api::http::{ClusterAnswer, Fault, PolicySet, Role};
+use quorate_api::http::{Fault, PolicyChanged, PolicySet};
+use quorate_crds::Reason;
 use quorate_limits::{Owner, PolicyName};
+use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, sleep};
 
-use super::desired::{Content, CurrentPolicies, DesiredPolicies, UnknownPolicies, UnsupportedPolicies};
-use super::select::Candidate;
-use super::status::LiveMembers;
+use super::admission::Rejection;
+use super::cluster_view::ClusterView;
+use super::documents::{complete_set, new_documents};
+use super::plan::{Change, Changes, Refusals};
+use super::stored::StoredPolicies;
 use crate::context::Context;
-use crate::limiter::{CallError, Failure, Limiters, Target};
-use crate::version::numbers;
+use crate::heartbeat::Heartbeat;
+use crate::limiter::{CallError, Failure, Target};
 
-/// Maximum number of attempts in one reconciliation. Each is without the policies that were rejected before.
-const ATTEMPTS_MAX: usize = 4;
+/// Nodes write changed policies as one log entry. They divide only a complete set into pieces.
+const PARTIAL_BYTES_MAX: u64 = 1 << 20;
+const CHANGED_MEANWHILE: &str = "another client has changed policies at the same time";
 /// How long to wait until every live member enforces a new set before the progress is reported.
 const SPREAD_WITHIN: Duration = Duration::from_millis(1500);
 /// The interval of checks in the meantime.
@@ -27,53 +32,31 @@ const SPREAD_INTERVAL: Duration = Duration::from_millis(20);
 /// which is longer than a node needs when it waits for other nodes.
 pub(super) const OTHERS_AFTER: Duration = Duration::from_millis(500);
 
-/// Which policies a cluster should have, and how to reach it.
+/// How to reach a cluster.
 pub struct PushRequest<'a> {
     pub context: &'a Context,
+    pub heartbeat: &'a Heartbeat,
     pub pods: &'a [Target],
     /// The cluster's id; `None` before the bootstrap. Responses from other clusters are ignored: Kubernetes reuses the
     /// addresses of pods, and sending the set to another cluster would delete its policies.
     pub cluster_id: Option<&'a str>,
-    pub candidates: &'a [Candidate],
-    pub unknown: &'a UnknownPolicies,
-    /// Whether the cluster is paused, so that nothing may be changed.
-    pub is_paused: bool,
 }
 
-#[derive(Clone, Debug)]
-pub struct PushResult {
-    /// The last known members of the cluster; `None` if no node responded.
-    pub members: Option<LiveMembers>,
-    pub desired: DesiredPolicies,
-    /// Why the cluster does not match them, if it does not.
-    pub problem: Option<String>,
-}
-
-/// Reconciles the policies in one cluster, and remembers them.
+/// Changes the policies in one cluster, and remembers them.
 #[derive(Debug, Default)]
 pub struct PolicyPusher {
-    pub current: Option<CurrentPolicies>,
-    unsupported: UnsupportedPolicies,
+    /// `None` if they have to be read.
+    pub stored: Option<StoredPolicies>,
+    /// A refused policy is sent again when it or the limiters' version changes.
+    pub refusals: Refusals,
     /// The versions of the live members when they were last called.
     versions: BTreeSet<String>,
     pub(super) responder: Option<Target>,
 }
 
-/// What a node reports about its cluster.
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct ClusterView {
-    cluster_id: String,
-    /// The revision of its policies: the highest that a live member has applied.
-    revision: u64,
-    members: LiveMembers,
-    versions: BTreeSet<String>,
-    /// A pod that has applied this revision, or otherwise the one that responded.
-    newest: Target,
-}
-
-enum SendResult {
+pub enum SendResult {
     Accepted,
-    /// It should be sent again in this reconciliation, without the policies that were rejected.
+    /// The changes should be planned again in this reconciliation.
     Retry(String),
     Failed(String),
 }
@@ -81,143 +64,144 @@ enum SendResult {
 impl PolicyPusher {
     /// The revision of the policies in the cluster; 0 if it is unknown.
     pub fn revision(&self) -> u64 {
-        self.current.as_ref().map_or(0, |current| current.revision)
+        self.stored.as_ref().map_or(0, |stored| stored.revision)
     }
 
-    /// Makes the cluster's policies match the desired set. If nothing has changed, it only reads the cluster's members.
-    pub async fn push(&mut self, request: &PushRequest<'_>) -> PushResult {
-        let mut members = None;
-        let mut problem = None;
-        for _ in 0..ATTEMPTS_MAX {
-            problem = None;
-            let started = Instant::now();
-            let view = match self.read(request).await {
-                Ok(view) => view,
-                Err(error) => {
-                    problem = Some(error);
-                    break;
-                }
-            };
-            members = Some(view.members.clone());
-            let desired = self.desired(request);
-            if self.current.as_ref().is_some_and(|current| current.matches(&desired.set)) {
-                return PushResult { members, desired, problem };
-            }
-            if request.is_paused {
-                problem = Some("the cluster's spec.paused is true, so its policies are not changed".to_owned());
-                return PushResult { members, desired, problem };
-            }
-            match self.send(&request.context.limiters, &view, &desired.set).await {
-                SendResult::Accepted => {
-                    request.context.metrics.policies_pushed("taken");
-                    if let Some(latest) = self.wait_until_enforced(request).await {
-                        if latest.all_enforce(self.revision()) {
-                            request.context.metrics.policy_spread.observe(started.elapsed().as_secs_f64());
-                        }
-                        members = Some(latest);
-                    }
-                    break;
-                }
-                // Someone else changed policies in the meantime, or some were rejected.
-                SendResult::Retry(why) => {
-                    request.context.metrics.policies_pushed("again");
-                    problem = Some(why);
-                }
-                SendResult::Failed(why) => {
-                    request.context.metrics.policies_pushed("failed");
-                    problem = Some(why);
-                    break;
-                }
-            }
-        }
-        PushResult { members, desired: self.desired(request), problem }
-    }
-
-    fn desired(&self, request: &PushRequest<'_>) -> DesiredPolicies {
-        let nothing = CurrentPolicies::default();
-        let current = self.current.as_ref().unwrap_or(&nothing);
-        DesiredPolicies::new(request.candidates, request.unknown, current, &self.unsupported)
-    }
-
-    /// Reads the cluster's state, and its policies if their revision has changed.
-    async fn read(&mut self, request: &PushRequest<'_>) -> Result<ClusterView, String> {
+    /// Reads the cluster's state, and its policies if their revision has changed. Also returns whether earlier decisions
+    /// about its policies are outdated.
+    pub async fn read(&mut self, request: &PushRequest<'_>) -> Result<(ClusterView, bool), String> {
         let view = self.call_nodes(request).await?;
+        let is_current =
+            |known: &StoredPolicies| (&known.cluster_id, known.revision) == (&view.cluster_id, view.revision);
+        self.stored = self.stored.take().filter(is_current);
+        let mut is_outdated = self.stored.is_none();
+        if is_outdated {
+            request.heartbeat.beat();
+            let rows = request.context.limiters.policies(&view.newest).await.map_err(|error| error.to_string())?;
+            let mut stored = StoredPolicies::new(&view.cluster_id, rows.revision);
+            for row in rows.policies {
+                stored.add(&row);
+                consume_budget().await;
+            }
+            self.stored = Some(stored);
+        }
         if self.versions != view.versions {
             // A new version may support policies that the old one rejected.
             self.versions.clone_from(&view.versions);
-            self.unsupported.clear();
+            is_outdated |= !std::mem::take(&mut self.refusals).is_empty();
         }
-        let is_current =
-            |known: &CurrentPolicies| (&known.cluster_id, known.revision) == (&view.cluster_id, view.revision);
-        self.current = self.current.take().filter(is_current);
-        if self.current.is_none() {
-            let rows = request.context.limiters.policies(&view.newest).await.map_err(|error| error.to_string())?;
-            self.current = Some(CurrentPolicies::from_node(&view.cluster_id, rows));
-        }
-        Ok(view)
+        Ok((view, is_outdated))
     }
 
-    async fn send(
-        &mut self,
-        limiters: &Limiters,
-        view: &ClusterView,
-        set: &BTreeMap<PolicyName, Content>,
-    ) -> SendResult {
-        let names: Vec<_> = set.keys().collect();
-        let body = PolicySet {
-            prune: None,
-            owner: Some(Owner::Operator),
-            cluster_id: Some(view.cluster_id.clone()),
-            policies: set.iter().map(|(name, content)| content.resource(name)).collect(),
-        };
-        let error = match limiters.apply_policies(&view.newest, &body).await {
-            Ok(changed) => {
-                tracing::debug!(cluster = %view.cluster_id, revision = changed.revision, policies = set.len(), "sent");
-                self.current = self.current.take().and_then(|current| current.after_push(set, changed.revision));
-                return match self.current {
-                    Some(_) => SendResult::Accepted,
-                    None => SendResult::Retry("another client may have changed policies at the same time".to_owned()),
-                };
-            }
-            Err(error) => error,
-        };
-        let mut is_next_set_smaller = false;
-        for (name, message) in rejected_policies(&error, &names) {
-            let own = self.current.as_ref().and_then(|current| current.own(&name));
-            // A policy that is only kept stays in the set, because it would be lost otherwise.
-            if let Some(content @ Content::Known(policy)) = set.get(&name)
-                && own.is_none_or(|current| current.content != *content)
-            {
-                self.unsupported.insert(name, (policy.clone(), message));
-                is_next_set_smaller = true;
-            }
+    /// Sends the changes. During an upgrade, a cluster is unavailable for a request with any policy that its older members
+    /// cannot read. So if the request fails, the other changes are sent alone.
+    pub async fn send(&mut self, request: &PushRequest<'_>, view: &ClusterView, changes: Changes) -> SendResult {
+        let mut others = changes.clone();
+        others.retain(|_, change| !matches!(change, Change::Put(_, fingerprint) if fingerprint.needs_feature_level));
+        let is_mixed = !others.is_empty() && others.len() < changes.len();
+        let result = self.send_once(request, view, changes).await;
+        if is_mixed && matches!(result, SendResult::Failed(_)) {
+            self.send_once(request, view, others).await;
         }
-        if is_next_set_smaller {
-            return SendResult::Retry(error.to_string());
+        result
+    }
+
+    /// Sends only the changed policies if possible. Deleting or disabling one takes the complete set, and so does
+    /// everything with older nodes.
+    async fn send_once(&mut self, request: &PushRequest<'_>, view: &ClusterView, mut changes: Changes) -> SendResult {
+        let limiters = &request.context.limiters;
+        let (mut documents, problem) = new_documents(request.context, request.heartbeat, &changes).await;
+        // A policy that could not be read waits, and does not hold up the others.
+        changes.retain(|name, change| !matches!(change, Change::Put(..)) || documents.contains_key(name));
+        if changes.is_empty() {
+            return SendResult::Failed(problem.unwrap_or_default());
         }
-        // The current policies are unknown now.
-        self.current = None;
-        match &error.failure {
-            Failure::Refused { status: StatusCode::CONFLICT, .. } => SendResult::Retry(error.to_string()),
-            _ => SendResult::Failed(error.to_string()),
+        let bytes = changes.values().map(|change| match change {
+            Change::Put(_, fingerprint) => Some(fingerprint.size.encoded_bytes()),
+            Change::Disable | Change::Delete => None,
+        });
+        let is_small = bytes.sum::<Option<u64>>().is_some_and(|bytes| bytes <= PARTIAL_BYTES_MAX);
+        let is_partial = view.takes_single_policies && is_small;
+        if !is_partial {
+            documents = match limiters.policies(&view.newest).await {
+                Ok(rows) if rows.revision != self.revision() => return SendResult::Retry(CHANGED_MEANWHILE.to_owned()),
+                Ok(rows) => match complete_set(rows.policies, &changes, documents) {
+                    Ok(set) => set,
+                    Err(error) => return SendResult::Failed(format!("cannot parse the cluster's policies: {error}")),
+                },
+                Err(error) => return SendResult::Failed(error.to_string()),
+            };
+        }
+        let (names, policies): (Vec<_>, Vec<_>) = documents.into_iter().unzip();
+        let cluster_id = Some(view.cluster_id.clone());
+        let body = PolicySet { prune: is_partial.then_some(false), owner: Some(Owner::Operator), cluster_id, policies };
+        request.heartbeat.beat();
+        let result = limiters.apply_policies(&view.newest, &body).await;
+        request.heartbeat.beat();
+        match result {
+            Ok(PolicyChanged { revision }) => {
+                tracing::debug!(cluster = %view.cluster_id, revision, policies = names.len(), "sent");
+                self.stored = self.stored.take().and_then(|stored| stored.after(&changes, revision));
+                SendResult::Accepted
+            }
+            // If a change was made nevertheless, the next read finds another revision.
+            Err(error) => {
+                let is_conflict = matches!(error.failure, Failure::Refused { status: StatusCode::CONFLICT, .. });
+                if self.record_refusals(&error, &names, &changes) || is_conflict {
+                    SendResult::Retry(error.to_string())
+                } else {
+                    SendResult::Failed(error.to_string())
+                }
+            }
         }
     }
 
-    /// Waits for a limited time until every live member enforces the policies. Returns the last known members.
-    async fn wait_until_enforced(&mut self, request: &PushRequest<'_>) -> Option<LiveMembers> {
+    /// Records the new versions that have caused this error, so that the others can be sent without them. Returns
+    /// whether there are any. `names` are the policies in the request.
+    fn record_refusals(&mut self, error: &CallError, names: &[PolicyName], changes: &Changes) -> bool {
+        let new_version = |name: &PolicyName| match changes.get(name)? {
+            Change::Put(_, fingerprint) => Some(*fingerprint),
+            Change::Disable | Change::Delete => None,
+        };
+        let mut refusals = Refusals::new();
+        for (name, why) in rejected_policies(error, names) {
+            let message = format!(
+                "the cluster's limiters reject the policy: {why}; raise the cluster's spec.version, or remove that part"
+            );
+            let rejection = Rejection::new(Reason::Unsupported, message);
+            refusals.extend(new_version(&name).map(|fingerprint| (name, (fingerprint.digest, rejection))));
+        }
+        // Limiters of another version may count bytes differently than this operator.
+        if let Failure::Refused { status: StatusCode::PAYLOAD_TOO_LARGE, message, .. } = &error.failure
+            && let Some(stored) = &self.stored
+        {
+            let new = names.iter().filter_map(|name| Some((name, new_version(name)?)));
+            let growing = new.filter(|(name, fingerprint)| fingerprint.size.exceeds(stored.size(name)));
+            if let Some((name, largest)) = growing.max_by_key(|(_, fingerprint)| fingerprint.size.encoded_bytes()) {
+                let rejection = Rejection::new(Reason::TooMany, format!("the policy does not fit: {message}"));
+                refusals.insert(name.clone(), (largest.digest, rejection));
+            }
+        }
+        let is_any = !refusals.is_empty();
+        self.refusals.extend(refusals);
+        is_any
+    }
+
+    /// Waits for a limited time until every live member enforces the policies. Returns the last view.
+    pub async fn wait_until_enforced(&mut self, request: &PushRequest<'_>) -> Option<ClusterView> {
         let revision = self.revision();
         let end = Instant::now() + SPREAD_WITHIN;
-        let mut members = None;
+        let mut latest = None;
         loop {
             if let Ok(view) = self.call_nodes(request).await {
                 let is_enforced = view.members.all_enforce(revision);
-                members = Some(view.members);
+                latest = Some(view);
                 if is_enforced {
-                    return members;
+                    return latest;
                 }
             }
             if Instant::now() >= end {
-                return members;
+                return latest;
             }
             sleep(SPREAD_INTERVAL).await;
         }
@@ -236,7 +220,8 @@ impl PolicyPusher {
             (target, context.limiters.cluster(target).await)
         };
         let mut answers: FuturesUnordered<_> = pods.iter().map(call).collect();
-        let mut problem = "no pod has an address yet".to_owned();
+        // The problem of the first pod is reported, so that the message does not change with the order of responses.
+        let mut problems = BTreeMap::new();
         while let Some((target, answer)) = answers.next().await {
             let answer = answer.map_err(|error| error.to_string());
             match answer.and_then(|answer| ClusterView::new(cluster_id, target, pods, &answer)) {
@@ -244,56 +229,15 @@ impl PolicyPusher {
                     self.responder = Some(target.clone());
                     return Ok(view);
                 }
-                Err(why) => problem = why,
+                Err(why) => drop(problems.insert(&target.pod, why)),
             }
         }
-        Err(problem)
+        Err(problems.into_values().next().unwrap_or_else(|| "no pod has an address yet".to_owned()))
     }
-}
-
-impl ClusterView {
-    /// Checks the response of the node `target`. The error says why the response cannot be used.
-    fn new(cluster_id: &str, target: &Target, pods: &[Target], answer: &ClusterAnswer) -> Result<Self, String> {
-        let problem = if answer.cluster_id.is_empty() {
-            Some("has not joined a cluster yet")
-        } else if answer.cluster_id != cluster_id || !target.is_sender_of(answer) {
-            Some("belongs to another cluster or pod")
-        } else if answer.leader.is_none() {
-            Some("knows no leader")
-        } else if !reaches_majority(answer) {
-            Some("does not reach a majority of the voters")
-        } else {
-            None
-        };
-        if let Some(problem) = problem {
-            return Err(format!("{} {problem}", target.pod));
-        }
-        let live: Vec<_> = answer.members.iter().filter(|member| member.reachable).collect();
-        let revision = live.iter().filter_map(|member| member.applied_revision).max().unwrap_or(answer.revision);
-        // The newest version supports the most fields of a policy. Of several, prefer the one that responded.
-        let newest = live
-            .iter()
-            .filter(|member| member.applied_revision.unwrap_or(answer.revision) == revision)
-            .filter_map(|member| Some((member.version.as_deref(), pods.iter().find(|pod| pod.pod == member.name)?)))
-            .max_by_key(|(version, pod)| (version.map(numbers), *pod == target))
-            .map_or(target, |(_, pod)| pod);
-        Ok(Self {
-            cluster_id: answer.cluster_id.clone(),
-            revision,
-            members: LiveMembers(live.iter().map(|member| member.applied_revision.unwrap_or(0)).collect()),
-            versions: live.iter().filter_map(|member| member.version.clone()).collect(),
-            newest: newest.clone(),
-        })
-    }
-}
-
-fn reaches_majority(answer: &ClusterAnswer) -> bool {
-    let voters = answer.members.iter().filter(|member| member.role == Role::Voter);
-    2 * voters.clone().filter(|member| member.reachable).count() > voters.count()
 }
 
 /// The policies that a node rejected, with its error for each.
-fn rejected_policies(error: &CallError, names: &[&PolicyName]) -> BTreeMap<PolicyName, String> {
+fn rejected_policies(error: &CallError, names: &[PolicyName]) -> BTreeMap<PolicyName, String> {
     let Failure::Refused { status: StatusCode::BAD_REQUEST, faults, .. } = &error.failure else {
         return BTreeMap::new();
     };
@@ -302,7 +246,7 @@ fn rejected_policies(error: &CallError, names: &[&PolicyName]) -> BTreeMap<Polic
         let Some((index, path)) = field_of_policy(fault) else { continue };
         let Some(name) = names.get(index) else { continue };
         let message = if path.is_empty() { fault.message.clone() } else { format!("{path}: {}", fault.message) };
-        let all = rejected.entry((*name).clone()).or_default();
+        let all = rejected.entry(name.clone()).or_default();
         if !all.is_empty() {
             all.push_str("; ");
         }

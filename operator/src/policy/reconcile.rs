@@ -1,45 +1,46 @@
 //! Reconciles the policies of one cluster after every change, and every few seconds to detect changes by others.
+//!
+//! A reconciliation handles only the policies that have changed or are pending. It passes over all of them only after
+//! the cluster's spec, its size or its stored policies were changed by somebody else.
 
-use std::sync::Arc;
+use std::collections::{BTreeSet, HashMap};
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
-use kube::{Resource as _, ResourceExt as _};
-use quorate_api::spec::{Enforcement, KIND};
+use quorate_api::spec::Enforcement;
 use quorate_crds::cluster_status::PoliciesStatus;
-use quorate_crds::{QuotaPolicy, QuotaPolicyStatus, RateLimitCluster, Reason};
-use tokio::sync::watch;
-use tokio::time::{Instant, sleep, timeout};
+use quorate_crds::{RateLimitCluster, Reason};
+use quorate_limits::PolicyName;
+use tokio::task::coop::consume_budget;
+use tokio::time::Instant;
 
 use super::CONTROLLER;
+use super::admission::Admission;
 use super::cache::{ObjectCache, cluster_id};
-use super::denials::{DenialCounts, Use};
-use super::desired::{Content, CurrentPolicies, CurrentPolicy, DesiredPolicies, UnknownPolicies, UnsupportedPolicies};
-use super::namespace_labels::NamespaceLabels;
-use super::push::{PolicyPusher, PushRequest, PushResult};
-use super::select::{Candidate, policy_name, select};
+use super::denials::DenialCounts;
+use super::fair_queue::FairQueue;
+use super::inbox::{Changed, Inbox};
+use super::index::Lookup;
+use super::plan::{Change, Changes, Decision, Planner, has_expired};
+use super::push::{PolicyPusher, PushRequest, SendResult};
+use super::report::{PushResult, policy_state};
+use super::retained::RetainedPolicies;
 use super::status::{DeniedRequests, LiveMembers, PolicyState, changed_status, policy_status};
-use super::status_writer::{StatusWriter, Write, version_of, write_cluster};
+use super::status_writer::{ClusterStatusWriter, StatusWriter, Write};
+use super::stored::StoredPolicies;
+use super::tally::Tally;
+use super::use_events::UseEvents;
 use crate::context::Context;
-use crate::error::Error;
 use crate::heartbeat::Heartbeat;
-use crate::names::{ClusterKey, USE_EVENTS};
+use crate::limiter::Target;
+use crate::names::ClusterKey;
 
-/// The interval of reconciliations without changes. Changes by others are reverted within this time.
-const STEADY: Duration = Duration::from_secs(5);
-/// The first interval while the cluster does not match the desired state. It grows up to [`STEADY`].
-const RETRY: Duration = Duration::from_millis(250);
-/// Changes are sent together once none has arrived for this long.
-const QUIET: Duration = Duration::from_millis(30);
-/// The maximum time for which changes are collected.
-const COLLECT_MAX: Duration = Duration::from_millis(200);
-/// Members that join or leave are reported after this time.
+/// Maximum number of attempts in one reconciliation. Each is without the policies that were rejected before.
+const ATTEMPTS_MAX: usize = 4;
+/// A new number of members is reported in the policies after this time.
 const SETTLED: Duration = Duration::from_secs(30);
-/// The minimum interval of updates to the cluster's status while policies change.
-const CLUSTER_STATUS_INTERVAL: Duration = Duration::from_secs(2);
-/// Number of status updates after which the reconciler checks for more urgent work.
-const WRITES_IN_A_ROW: usize = 128;
 
 /// Reconciles the policies of one cluster, and is all that the operator remembers about them.
 pub struct PolicyReconciler {
@@ -47,14 +48,26 @@ pub struct PolicyReconciler {
     context: Context,
     cache: Arc<ObjectCache>,
     pusher: PolicyPusher,
+    retained: RetainedPolicies,
+    /// The policies that have changed, or that the cluster does not have as it should.
+    pending: BTreeSet<PolicyName>,
+    /// The policies whose status may be outdated.
+    unreported: FairQueue,
+    /// The policies that not every live member enforces yet.
+    spreading: BTreeSet<PolicyName>,
+    /// The policies that wait for capacity.
+    too_many: BTreeSet<PolicyName>,
+    /// Since when policies are disabled because they are no longer admitted.
+    disabled: HashMap<PolicyName, Timestamp>,
+    tally: Tally,
     denials: DenialCounts,
-    writer: StatusWriter,
-    namespaces: NamespaceLabels,
-    /// The number of live members and of those that enforce all policies, and when this last changed.
-    members: (Option<(usize, usize)>, Instant),
-    /// The last written status of the cluster's policies, the object's version after that, and when it was written.
-    cluster_status: Option<(PoliciesStatus, u64, Instant)>,
-    /// Beats with each reconciliation, and with each status update in it.
+    use_events: UseEvents,
+    cluster_status: ClusterStatusWriter,
+    /// The number of members while all are live and enforce all policies, and since when.
+    members: Option<(usize, Instant)>,
+    /// Whether that has lasted for [`SETTLED`].
+    is_settled: bool,
+    /// Beats with each reconciliation, and with each request in it.
     heartbeat: Arc<Heartbeat>,
 }
 
@@ -66,272 +79,274 @@ impl PolicyReconciler {
             context,
             cache,
             pusher: PolicyPusher::default(),
+            retained: RetainedPolicies::default(),
+            pending: BTreeSet::new(),
+            unreported: FairQueue::default(),
+            spreading: BTreeSet::new(),
+            too_many: BTreeSet::new(),
+            disabled: HashMap::new(),
+            tally: Tally::default(),
             denials: DenialCounts::default(),
-            writer: StatusWriter::default(),
-            namespaces: NamespaceLabels::default(),
-            members: (None, Instant::now()),
-            cluster_status: None,
+            use_events: UseEvents::default(),
+            cluster_status: ClusterStatusWriter::default(),
+            members: None,
+            is_settled: false,
         }
     }
 
-    /// Runs until the sender of `woken` is dropped.
-    pub async fn run(mut self, mut woken: watch::Receiver<()>) {
-        let mut pause = RETRY;
+    /// Runs until the notifier of `inbox` is dropped.
+    pub async fn run(mut self, mut inbox: Inbox) {
         loop {
-            woken.mark_unchanged();
-            self.heartbeat.beat();
             let started = Instant::now();
-            let is_done = self.reconcile(&woken).await;
+            let is_done = self.reconcile(&mut inbox).await;
             self.context.metrics.reconciled(CONTROLLER, started.elapsed());
-            pause = if is_done { RETRY } else { (2 * pause).min(STEADY) };
-            let wait = timeout(if is_done { STEADY } else { pause }, woken.changed());
-            match self.heartbeat.while_waiting(wait).await {
-                Ok(Ok(())) => collect_changes(&mut woken).await,
-                Ok(Err(_)) => break,
-                Err(_) => {}
+            if !self.heartbeat.while_waiting(inbox.wait(is_done)).await {
+                return;
             }
         }
-        self.context.metrics.forget(KIND, self.key.to_string());
     }
 
     /// Reconciles once. Returns whether the cluster matches the desired state.
-    async fn reconcile(&mut self, woken: &watch::Receiver<()>) -> bool {
-        let cluster = self.cache.cluster(&self.key);
-        let cluster = cluster.as_deref();
-        let needed = ["spec.allowedNamespaces", "spec.tenants", "spec.paused"];
-        if cluster.is_some_and(|cluster| !needed.iter().all(|field| cluster.has_read(field))) {
+    async fn reconcile(&mut self, inbox: &mut Inbox) -> bool {
+        let changed = inbox.take();
+        // Even if its resource was deleted again, it has been seen.
+        changed.names.iter().for_each(|name| self.retained.release(name));
+        self.add_pending(changed);
+        let Some(cluster) = self.cache.active_cluster(&self.key) else { return true };
+        if !["spec.allowedNamespaces", "spec.tenants", "spec.paused"].iter().all(|field| cluster.has_read(field)) {
             tracing::warn!(cluster = %self.key, "cannot parse the RateLimitCluster, so its policies are not changed");
             self.context.metrics.failed(CONTROLLER, "Unreadable");
             return false;
         }
-        let is_listed = self.cache.has_listed_clusters(&self.key.namespace);
-        if cluster.is_none() && is_listed == Some(false) {
-            tracing::debug!(cluster = %self.key, "cannot list the namespace, so the policies are not changed");
-            return false;
-        }
-        let cluster_spec = cluster.map(|cluster| &**cluster);
-        if let Err(error) = self.read_namespaces(cluster_spec).await {
-            tracing::warn!(cluster = %self.key, "its tenants are unknown, so the policies are not changed: {error}");
-            self.context.metrics.failed(CONTROLLER, error.label());
-            return false;
-        }
-        let policies = self.cache.policies();
-        let candidates = select(&self.key, cluster_spec, is_listed.is_some(), &self.namespaces, policies);
-        self.writer.settle(candidates.iter().map(|candidate| &**candidate.resource));
-        let cluster = cluster.filter(|cluster| cluster.metadata.deletion_timestamp.is_none());
-        let result = if let Some(cluster) = cluster {
-            self.push_policies(&candidates, cluster).await
-        } else {
-            self.pusher = PolicyPusher::default();
-            let (nothing, unknown) = (CurrentPolicies::default(), UnknownPolicies::default());
-            let desired = DesiredPolicies::new(&candidates, &unknown, &nothing, &UnsupportedPolicies::new());
-            PushResult { members: None, desired, problem: None }
-        };
-        self.record_members(result.members.as_ref());
-        let is_reported = self.write_statuses(&candidates, &result, woken).await;
-        self.update_metrics(&candidates);
-        if let Some(cluster) = cluster.filter(|_| result.members.is_some()) {
-            self.write_cluster_status(cluster, self.summary(&candidates, &result), is_reported).await;
-        }
-        is_reported && (result.problem.is_none() || candidates.is_empty())
-    }
-
-    /// Reads the labels that determine the tenants, if the cluster has any.
-    async fn read_namespaces(&mut self, cluster: Option<&RateLimitCluster>) -> Result<(), Error> {
-        if cluster.is_none_or(|cluster| cluster.spec.tenants.is_empty()) {
-            return Ok(());
-        }
-        let policies = self.cache.policies().filter(|policy| ClusterKey::named_by(policy) == self.key);
-        let namespaces = policies.map(|policy| policy_name(&policy).namespace).collect();
-        self.namespaces.refresh(&self.context, namespaces).await
-    }
-
-    async fn push_policies(&mut self, candidates: &[Candidate], cluster: &RateLimitCluster) -> PushResult {
-        let pods = self.cache.pods(&self.key);
-        let unknown = self.cache.unknown_policies(cluster);
-        let request = PushRequest {
-            context: &self.context,
-            pods: &pods,
-            cluster_id: cluster_id(cluster),
-            candidates,
-            unknown: &unknown,
-            is_paused: cluster.spec.paused,
-        };
-        let result = self.pusher.push(&request).await;
-        if let Some(problem) = result.problem.as_ref().filter(|_| !candidates.is_empty()) {
+        let (admission, pods) = (Admission::of(&cluster), self.cache.pods(&self.key));
+        let result = self.push(&cluster, &admission, &pods).await;
+        if let Some(problem) = result.problem.as_ref().filter(|_| !self.pending.is_empty()) {
             tracing::info!(cluster = %self.key, "the policies do not match the desired set yet: {problem}");
         }
-        if !candidates.is_empty() && result.members.is_some() {
-            self.denials.retain(candidates.iter().map(|candidate| &**candidate.resource));
-            self.denials.refresh(&self.context.limiters, &pods).await;
-            self.publish_use(candidates).await;
+        self.record_members(&result);
+        if result.members.is_some() {
+            self.count_denials(&pods).await;
         }
-        result
+        self.report(&admission, &result, inbox).await;
+        let is_done = self.pending.is_empty() && self.spreading.is_empty() && self.unreported.is_empty();
+        if let Some(status) = self.summary(&cluster, &result) {
+            self.cluster_status.write(&self.context, &cluster, status, is_done).await;
+        }
+        is_done && (result.problem.is_none() || self.tally.names().next().is_none())
     }
 
-    /// Publishes Events about the use of policies whose annotation asks for it.
-    async fn publish_use(&mut self, candidates: &[Candidate]) {
-        let asks = |policy: &QuotaPolicy| policy.annotations().get(USE_EVENTS).is_some_and(|value| value == "true");
-        for candidate in candidates.iter().filter(|candidate| asks(&candidate.resource)) {
-            if let Some(news) = self.denials.news_of(&candidate.resource) {
-                self.context.events.publish_use(&candidate.resource.object_ref(&()), news == Use::Denied).await;
-            }
-        }
-    }
-
-    fn record_members(&mut self, members: Option<&LiveMembers>) {
-        let revision = self.pusher.revision();
-        let now = members.map(|members| (members.count(), members.enforcing(revision)));
-        if self.members.0 != now {
-            self.members = (now, Instant::now());
+    fn add_pending(&mut self, changed: Changed) {
+        self.pending.extend(changed.names);
+        if changed.is_all {
+            self.pending.extend(self.cache.policies().names(&self.key).cloned());
+            self.pending.extend(self.pusher.stored.iter().flat_map(StoredPolicies::own_names).cloned());
         }
     }
 
-    /// Writes changed statuses. Returns whether all were written and all desired policies are in force.
-    async fn write_statuses(
-        &mut self,
-        candidates: &[Candidate],
-        result: &PushResult,
-        woken: &watch::Receiver<()>,
-    ) -> bool {
-        let now = Time(Timestamp::now());
-        let is_settled = self.members.1.elapsed() >= SETTLED;
-        let mut writes = Vec::new();
-        let mut is_done = true;
-        for candidate in candidates {
-            let current = self.writer.current(&candidate.resource);
-            let state = self.state_of(candidate, result);
-            match &state {
-                PolicyState::Rejected { .. } => {}
-                PolicyState::NotSent { .. } => {
-                    is_done = false;
-                    // If no node responds, the last known state of an accepted policy is still valid.
-                    if is_accepted(current, candidate.resource.metadata.generation) {
-                        continue;
-                    }
+    /// Makes the cluster's policies match the pending ones. If there are none, it only reads the cluster's members.
+    async fn push(&mut self, cluster: &RateLimitCluster, admission: &Admission, pods: &[Target]) -> PushResult {
+        let (context, heartbeat) = (&self.context.clone(), &Arc::clone(&self.heartbeat));
+        let request = PushRequest { context, heartbeat, pods, cluster_id: cluster_id(cluster) };
+        let (started, mut has_sent) = (Instant::now(), false);
+        let (mut latest, mut problem) = (None, None);
+        for _ in 0..ATTEMPTS_MAX {
+            let (view, is_outdated) = match self.pusher.read(&request).await {
+                Ok(read) => read,
+                Err(why) => {
+                    problem = Some(why);
+                    break;
                 }
-                PolicyState::Accepted { revision, members } => {
-                    is_done &= members.is_some_and(|members| members.all_enforce(*revision));
-                }
-            }
-            let denied_before =
-                current.and_then(|status| status.denied_requests).map_or(0, |denied| denied.max(0).unsigned_abs());
-            let denied = DeniedRequests {
-                total: self.denials.total(&candidate.resource, denied_before),
-                since_start: self.denials.since_start(&candidate.resource),
             };
-            let mut update = policy_status(&candidate.resource, current, &self.key, &state, denied, &now);
-            if let Some(status) = changed_status(current, update.status, is_settled) {
-                update.status = status;
-                writes.push(Write { policy: Arc::clone(&candidate.resource), update });
+            let view = latest.insert(view);
+            let changes = self.plan(cluster, admission, is_outdated);
+            problem = (cluster.spec.paused && !changes.is_empty())
+                .then(|| "the cluster's spec.paused is true, so its policies are not changed".to_owned());
+            if changes.is_empty() || cluster.spec.paused {
+                break;
+            }
+            let frees_capacity = self.frees_capacity(&changes);
+            let (label, is_final) = match self.pusher.send(&request, view, changes).await {
+                SendResult::Accepted => {
+                    has_sent = true;
+                    if frees_capacity {
+                        self.pusher.refusals.retain(|_, (_, rejection)| rejection.reason != Reason::TooMany);
+                        self.pending.append(&mut self.too_many);
+                    }
+                    ("taken", self.pusher.stored.is_some())
+                }
+                SendResult::Retry(why) => {
+                    problem = Some(why);
+                    ("again", false)
+                }
+                SendResult::Failed(why) => {
+                    problem = Some(why);
+                    ("failed", true)
+                }
+            };
+            context.metrics.policies_pushed(label);
+            if is_final {
+                break;
             }
         }
-        let mut writes = writes.into_iter().peekable();
-        while writes.peek().is_some() {
-            let some = writes.by_ref().take(WRITES_IN_A_ROW).collect();
-            is_done &= self.writer.write(&self.context, some, &self.heartbeat).await == 0;
-            if woken.has_changed().unwrap_or(true) {
-                return false;
+        if has_sent && let Some(view) = self.pusher.wait_until_enforced(&request).await {
+            if view.members.all_enforce(self.pusher.revision()) {
+                context.metrics.policy_spread.observe(started.elapsed().as_secs_f64());
             }
+            latest = Some(view);
         }
-        is_done
+        let is_complete = latest.as_ref().is_some_and(|view| view.is_complete);
+        PushResult { members: latest.map(|view| view.members), is_complete, problem }
     }
 
-    /// Updates the metrics of the policies' conditions, no matter who wrote them. A policy that is disabled on purpose is
-    /// no reason for an alert.
-    fn update_metrics(&self, candidates: &[Candidate]) {
-        let statuses = candidates.iter().filter_map(|candidate| self.writer.current(&candidate.resource));
-        let conditions = statuses.flat_map(|status| &status.conditions);
-        let conditions = conditions.filter(|condition| condition.reason != Reason::Disabled.as_str());
-        self.context.metrics.set_conditions(KIND, self.key.to_string(), conditions);
+    /// The changes that the pending policies need. `is_outdated` means that all have to be checked.
+    fn plan(&mut self, cluster: &RateLimitCluster, admission: &Admission, is_outdated: bool) -> Changes {
+        let Some(stored) = &self.pusher.stored else { return Changes::new() };
+        let is_all = is_outdated || !self.retained.is_about(cluster, stored);
+        if is_all {
+            self.retained.update(cluster, stored);
+        }
+        let now = Timestamp::now();
+        let mut names = self.retained.prune(cluster);
+        names.extend(self.disabled.iter().filter(|(_, since)| has_expired(**since, now)).map(|(name, _)| name.clone()));
+        self.add_pending(Changed { names, is_all });
+        let resource = |name| (name, self.cache.policies().lookup(&self.key, name));
+        let policies: Vec<_> = self.pending.iter().map(resource).collect();
+        for (name, _) in policies.iter().filter(|(_, resource)| matches!(resource, Lookup::Present(_))) {
+            self.retained.release(name);
+        }
+        self.planner(admission).plan(policies)
     }
 
-    /// Writes the summary to the cluster's status; only occasionally while the policies change.
-    async fn write_cluster_status(&mut self, cluster: &RateLimitCluster, now: PoliciesStatus, is_steady: bool) {
-        let observed = cluster.status.as_ref().and_then(|status| status.policies.as_ref());
-        let (current, is_due) = match &self.cluster_status {
-            Some((written, version, at)) => {
-                let is_observed = version_of(&cluster.metadata) >= *version;
-                (if is_observed { observed } else { Some(written) }, at.elapsed() >= CLUSTER_STATUS_INTERVAL)
-            }
-            None => (observed, true),
-        };
-        if current == Some(&now) || !(is_steady || is_due) {
+    fn planner<'a>(&'a self, admission: &'a Admission) -> Planner<'a> {
+        static UNKNOWN: LazyLock<StoredPolicies> = LazyLock::new(StoredPolicies::default);
+        Planner {
+            home: &self.key.namespace,
+            admission,
+            labels: &self.cache.labels,
+            stored: self.pusher.stored.as_ref().unwrap_or(&UNKNOWN),
+            retained: &self.retained,
+            refusals: &self.pusher.refusals,
+            disabled: &self.disabled,
+            // A status has whole seconds.
+            now: Timestamp::from_second(Timestamp::now().as_second()).unwrap_or_default(),
+        }
+    }
+
+    fn frees_capacity(&self, changes: &Changes) -> bool {
+        let Some(stored) = &self.pusher.stored else { return false };
+        changes.iter().any(|(name, change)| match change {
+            Change::Put(_, fingerprint) => stored.size(name).exceeds(fingerprint.size),
+            Change::Disable => false,
+            Change::Delete => true,
+        })
+    }
+
+    fn record_members(&mut self, result: &PushResult) {
+        let members = result.members.as_ref().filter(|it| result.is_complete && it.all_enforce(self.pusher.revision()));
+        let count = members.map(LiveMembers::count);
+        if self.members.map(|(before, _)| before) != count {
+            self.members = count.map(|count| (count, Instant::now()));
+        }
+        let is_settled = self.members.is_some_and(|(_, since)| since.elapsed() >= SETTLED);
+        if is_settled && !self.is_settled {
+            self.pending.extend(self.tally.names().cloned());
+        }
+        self.is_settled = is_settled;
+    }
+
+    async fn count_denials(&mut self, pods: &[Target]) {
+        if self.cache.policies().names(&self.key).next().is_none() {
             return;
         }
-        match write_cluster(&self.context, cluster, &now).await {
-            Ok(version) => self.cluster_status = Some((now, version, Instant::now())),
-            Err(error) if error.is_gone_or_replaced() => {}
-            Err(error) => {
-                self.context.metrics.failed(CONTROLLER, error.label());
-                tracing::warn!("{error}");
+        let changed = self.denials.refresh(&self.context.limiters, pods).await;
+        self.add_pending(changed);
+        for (name, news) in self.denials.take_news() {
+            if matches!(self.cache.policies().lookup(&self.key, &name), Lookup::Absent) {
+                continue;
             }
+            self.use_events.add(&self.cache, name, news);
         }
+        self.use_events.publish(&self.cache, &self.context.events);
     }
 
-    /// Counts the policies that every live member enforces, and all that are not disabled.
-    fn summary(&self, candidates: &[Candidate], result: &PushResult) -> PoliciesStatus {
-        let enabled: Vec<_> = candidates
-            .iter()
-            .filter(|candidate| candidate.resource.spec.enforcement != Enforcement::Disabled)
-            .collect();
-        let is_enforced = |candidate: &&&Candidate| match self.state_of(candidate, result) {
-            PolicyState::Accepted { revision, members } => members.is_some_and(|members| members.all_enforce(revision)),
-            PolicyState::Rejected { .. } | PolicyState::NotSent { .. } => false,
+    /// Checks the policies that may have a new state, and writes their statuses.
+    async fn report(&mut self, admission: &Admission, result: &PushResult, inbox: &Inbox) {
+        let mut unreported = std::mem::take(&mut self.unreported);
+        let mut names = std::mem::take(&mut self.pending);
+        names.append(&mut self.spreading);
+        for name in names {
+            if self.check(&name, admission, result).is_some() {
+                unreported.push(name);
+            }
+            consume_budget().await;
+        }
+        let (context, cache, heartbeat) =
+            (&self.context.clone(), &Arc::clone(&self.cache), &Arc::clone(&self.heartbeat));
+        let writer = StatusWriter { context, cache, heartbeat };
+        writer.write(&mut unreported, inbox, |name| self.check(name, admission, result)).await;
+        self.unreported = unreported;
+    }
+
+    /// Records the state of a policy. Returns its new status, if that differs.
+    fn check(&mut self, name: &PolicyName, admission: &Admission, result: &PushResult) -> Option<Write> {
+        let resource = self.cache.policies().lookup(&self.key, name);
+        let decision = self.planner(admission).decide(name, &resource);
+        self.record(name, &decision);
+        let Lookup::Present(policy) = resource else {
+            self.tally.remove(name);
+            self.denials.forget(name);
+            self.pusher.refusals.remove(name);
+            return None;
         };
-        let enforced = enabled.iter().filter(is_enforced).count();
-        PoliciesStatus {
-            enforced: Some(format!("{enforced}/{}", enabled.len())),
-            revision: i64::try_from(self.pusher.revision()).unwrap_or(i64::MAX),
-        }
-    }
-
-    fn state_of<'a>(&self, candidate: &Candidate, result: &'a PushResult) -> PolicyState<'a> {
-        let name = policy_name(&candidate.resource);
-        let current = self.pusher.current.as_ref().and_then(|current| current.own(&name));
-        if let Some(rejection) = result.desired.rejected.get(&name) {
-            // The policy stays in force, so its status stays valid, even if another operator version wrote it.
-            if let Some(current) = current.filter(|current| self.is_reported(candidate, current)) {
-                return PolicyState::Accepted { revision: current.revision, members: result.members.as_ref() };
+        let state = policy_state(&policy, &decision, self.pusher.stored.as_ref(), result);
+        let mut in_force_since = None;
+        if let Some(PolicyState::Accepted { revision, members }) = &state {
+            in_force_since = Some(*revision);
+            if !members.is_some_and(|members| members.all_enforce(*revision)) {
+                self.spreading.insert(name.clone());
             }
-            return PolicyState::Rejected { rejection, is_kept: current.is_some() };
         }
-        match (current, &candidate.policy) {
-            (Some(CurrentPolicy { revision, content: Content::Known(current), .. }), Ok(policy))
-                if current == policy =>
-            {
-                PolicyState::Accepted { revision: *revision, members: result.members.as_ref() }
-            }
-            _ => PolicyState::NotSent { why: result.problem.as_deref().unwrap_or("it is part of the next update") },
+        if policy.enforcement == Enforcement::Disabled {
+            self.tally.remove(name);
+        } else {
+            self.tally.set(name, in_force_since);
         }
+        let current = policy.status.as_ref();
+        let reported = current.and_then(|status| status.denied_requests).map_or(0, |count| count.max(0).unsigned_abs());
+        let denied = DeniedRequests {
+            total: self.denials.total(&policy, reported),
+            since_start: self.denials.since_start(&policy),
+        };
+        let mut update = policy_status(&policy, &state?, denied, &Time(Timestamp::now()));
+        update.status = changed_status(current, update.status, self.is_settled)?;
+        Some(Write { policy, update })
     }
 
-    /// Whether an operator that fully supported the policy has reported that the cluster has its current generation.
-    fn is_reported(&self, candidate: &Candidate, current: &CurrentPolicy) -> bool {
-        let status = self.writer.current(&candidate.resource);
-        !candidate.resource.unknown().is_empty()
-            && is_accepted(status, candidate.resource.metadata.generation)
-            && status.and_then(|status| status.revision) == i64::try_from(current.revision).ok()
-    }
-}
-
-async fn collect_changes(woken: &mut watch::Receiver<()>) {
-    let end = sleep(COLLECT_MAX);
-    tokio::pin!(end);
-    loop {
-        woken.mark_unchanged();
-        tokio::select! {
-            () = &mut end => return,
-            changed = timeout(QUIET, woken.changed()) => if !matches!(changed, Ok(Ok(()))) { return },
+    /// Remembers when the policy has to be decided again.
+    fn record(&mut self, name: &PolicyName, decision: &Decision) {
+        if decision.change.is_some() {
+            self.pending.insert(name.clone());
         }
+        if decision.rejection.as_ref().is_some_and(|rejection| rejection.reason == Reason::TooMany) {
+            self.too_many.insert(name.clone());
+        } else {
+            self.too_many.remove(name);
+        }
+        match decision.disabled_since {
+            Some(since) => self.disabled.insert(name.clone(), since),
+            None => self.disabled.remove(name),
+        };
     }
-}
 
-fn is_accepted(status: Option<&QuotaPolicyStatus>, generation: Option<i64>) -> bool {
-    status.is_some_and(|status| {
-        status.observed_generation == generation
-            && status.conditions.iter().any(|c| c.type_ == "Accepted" && c.status == "True")
-    })
+    /// The policies' part of the cluster's status; `None` if it is unknown.
+    fn summary(&self, cluster: &RateLimitCluster, result: &PushResult) -> Option<PoliciesStatus> {
+        let stored = self.pusher.stored.as_ref().filter(|stored| self.retained.is_about(cluster, stored))?;
+        Some(PoliciesStatus {
+            enforced: Some(self.tally.text(result.members.as_ref()?)),
+            revision: i64::try_from(stored.revision).unwrap_or(i64::MAX),
+            ..self.retained.status()
+        })
+    }
 }
 
 #[cfg(test)]

@@ -1,24 +1,16 @@
 //! Computes the status of a policy: its conditions and the columns of `kubectl get quotapolicies`. Pure.
 
-use std::fmt::Write as _;
-
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use quorate_api::spec::{Algorithm, Enforcement, LimitSpec};
+use k8s_openapi::jiff::Timestamp;
+use quorate_api::spec::Enforcement;
 use quorate_crds::conditions::{Finding, set_condition, set_kstatus};
-use quorate_crds::{ConditionStatus, ConditionType, QuotaPolicy, QuotaPolicySpec, QuotaPolicyStatus, Reason};
+use quorate_crds::{ConditionStatus, ConditionType, QuotaPolicyStatus, Reason};
 
-use super::select::Rejection;
-use crate::names::ClusterKey;
+use super::admission::Rejection;
+use super::plan::DISABLED_FOR;
+use super::summary::PolicySummary;
 
 use ConditionStatus::{False, True, Unknown};
-
-/// Maximum length of the column LIMITS in characters, without the notes at its end.
-const LIMITS_CHARS_MAX: usize = 200;
-/// Maximum number of likely mistakes in the condition `Accepted`.
-const WARNINGS_MAX: usize = 3;
-/// Behind a gateway alone, a `Concurrency` limit would silently limit nothing.
-const SLOTS_WARNING: &str = ". Only reservations take slots of its Concurrency limit. Requests that cannot release a slot \
-                             (increment, check, Envoy and other gateways) take none, and are denied while all are taken";
 
 /// The live members of a cluster, with the revision of the policies that each enforces.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -43,17 +35,27 @@ impl LiveMembers {
 pub enum PolicyState<'a> {
     Rejected {
         rejection: &'a Rejection,
-        /// Whether its previous version is still in force.
-        is_kept: bool,
+        previous: Previous,
     },
     /// The cluster has not received it yet.
-    NotSent { why: &'a str },
+    NotSent {
+        why: &'a str,
+    },
     Accepted {
         /// The revision at which it took effect.
         revision: u64,
         /// The members that enforce it; `None` if no node responded.
         members: Option<&'a LiveMembers>,
     },
+}
+
+/// The version of a rejected policy that the cluster has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Previous {
+    None,
+    InForce,
+    /// The operator has disabled it, because it is no longer admitted.
+    DisabledSince(Timestamp),
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -72,19 +74,16 @@ pub struct DeniedRequests {
     pub since_start: Option<u64>,
 }
 
-/// Computes the status of a policy. `current` is its present status.
 pub fn policy_status(
-    policy: &QuotaPolicy,
-    current: Option<&QuotaPolicyStatus>,
-    cluster: &ClusterKey,
+    policy: &PolicySummary,
     state: &PolicyState<'_>,
     denied: DeniedRequests,
     now: &Time,
 ) -> PolicyStatusUpdate {
-    let findings = findings(&policy.spec, cluster, state);
+    let (current, findings) = (policy.status.as_ref(), findings(policy, state));
     let mut status = QuotaPolicyStatus {
-        observed_generation: policy.metadata.generation,
-        limits: Some(limits_text(&policy.spec)).filter(|text| !text.is_empty()),
+        observed_generation: policy.generation,
+        limits: Some(policy.limits.clone()).filter(|text| !text.is_empty()),
         // The number of denied requests stays valid even if the cluster no longer has the policy.
         denied_requests: current.and_then(|status| status.denied_requests),
         conditions: current.map(|status| status.conditions.clone()).unwrap_or_default(),
@@ -92,13 +91,18 @@ pub fn policy_status(
     };
     if let PolicyState::Accepted { revision, members } = state {
         status.revision = i64::try_from(*revision).ok();
-        let is_on = policy.spec.enforcement != Enforcement::Disabled;
+        let is_on = policy.enforcement != Enforcement::Disabled;
         status.enforced_on = members.filter(|_| is_on).map(|m| format!("{}/{}", m.enforcing(*revision), m.count()));
         status.denied = denied.since_start.map(denied_text);
         status.denied_requests = denied.total.map(rounded_down).or(status.denied_requests);
     }
+    status.disabled_since = match state {
+        PolicyState::Rejected { previous: Previous::DisabledSince(since), .. } => Some(Time(*since)),
+        PolicyState::NotSent { .. } => current.and_then(|status| status.disabled_since.clone()),
+        PolicyState::Rejected { .. } | PolicyState::Accepted { .. } => None,
+    };
     for finding in &findings {
-        set_condition(&mut status.conditions, finding, policy.metadata.generation, now);
+        set_condition(&mut status.conditions, finding, policy.generation, now);
     }
     set_kstatus(&mut status.conditions);
     PolicyStatusUpdate { status, findings }
@@ -106,8 +110,9 @@ pub fn policy_status(
 
 /// Returns the status to write, or `None` if nothing relevant has changed.
 ///
-/// Members disappear briefly whenever a pod is replaced. With thousands of policies this would cause thousands of
-/// writes for each pod. So a policy that all members enforced keeps its status until the members are `settled`.
+/// With thousands of policies, each member that fails or returns would cause thousands of writes. So a policy that all
+/// members enforced keeps its status unless the members are `settled`: all are live and up to date, and have been for a
+/// while. Their number has then changed only if the cluster was scaled.
 pub fn changed_status(
     current: Option<&QuotaPolicyStatus>,
     mut next: QuotaPolicyStatus,
@@ -125,10 +130,18 @@ pub fn changed_status(
     (next != *current).then_some(next)
 }
 
-fn findings(spec: &QuotaPolicySpec, cluster: &ClusterKey, state: &PolicyState<'_>) -> [Finding; 2] {
+fn findings(policy: &PolicySummary, state: &PolicyState<'_>) -> [Finding; 2] {
+    let cluster = &policy.cluster.as_ref().map(ToString::to_string).unwrap_or_default();
     let (accepted, enforced) = match state {
-        PolicyState::Rejected { rejection, is_kept } => {
-            let kept = if *is_kept { ". The previous version stays in force" } else { "" };
+        PolicyState::Rejected { rejection, previous } => {
+            let kept = match previous {
+                Previous::None => String::new(),
+                Previous::InForce => ". The previous version stays in force".to_owned(),
+                Previous::DisabledSince(since) => {
+                    let end = since.checked_add(DISABLED_FOR).unwrap_or(*since);
+                    format!(". The policy is disabled, and the cluster keeps its counters until {end}")
+                }
+            };
             let status = if rejection.reason == Reason::NotManaged { Unknown } else { False };
             let both = (status, rejection.reason, format!("{}{kept}", rejection.message));
             (both.clone(), both)
@@ -138,14 +151,8 @@ fn findings(spec: &QuotaPolicySpec, cluster: &ClusterKey, state: &PolicyState<'_
             ((Unknown, Reason::NotSent, message.clone()), (False, Reason::NotSent, message))
         }
         PolicyState::Accepted { revision, members } => {
-            let has_slots = spec.limits.iter().any(|limit| limit.algorithm == Algorithm::Concurrency);
-            let warning = if has_slots { SLOTS_WARNING } else { "" };
-            let mut valid = format!("RateLimitCluster {cluster} accepts the policy");
-            for mistake in quorate_api::warnings(spec).iter().take(WARNINGS_MAX) {
-                let _ = write!(valid, ". Warning: {mistake}");
-            }
-            valid += warning;
-            ((True, Reason::Valid, valid), enforcement(spec.enforcement, cluster, *revision, *members))
+            let valid = format!("RateLimitCluster {cluster} accepts the policy{}", policy.warnings);
+            ((True, Reason::Valid, valid), enforcement(policy.enforcement, cluster, *revision, *members))
         }
     };
     [(ConditionType::Accepted, accepted), (ConditionType::Enforced, enforced)]
@@ -154,7 +161,7 @@ fn findings(spec: &QuotaPolicySpec, cluster: &ClusterKey, state: &PolicyState<'_
 
 fn enforcement(
     mode: Enforcement,
-    cluster: &ClusterKey,
+    cluster: &str,
     revision: u64,
     members: Option<&LiveMembers>,
 ) -> (ConditionStatus, Reason, String) {
@@ -183,42 +190,6 @@ fn enforcement(
                 format!("RateLimitCluster {cluster} has the policy, but no pod reports which members enforce it");
             (False, Reason::Spreading, message)
         }
-    }
-}
-
-/// A summary of the limits: `100/1m, 10/1s burst 20 (2 overrides, shadow)`.
-fn limits_text(spec: &QuotaPolicySpec) -> String {
-    let mut text = String::new();
-    for (i, limit) in spec.limits.iter().enumerate() {
-        let next = limit_text(limit);
-        if text.len() + next.len() > LIMITS_CHARS_MAX {
-            let _ = write!(text, ", {} more", spec.limits.len() - i);
-            break;
-        }
-        let _ = write!(text, "{}{next}", if i == 0 { "" } else { ", " });
-    }
-    let mut notes = Vec::new();
-    match spec.overrides.len() {
-        0 => {}
-        1 => notes.push("1 override".to_owned()),
-        count => notes.push(format!("{count} overrides")),
-    }
-    match spec.enforcement {
-        Enforcement::Enforce => {}
-        Enforcement::Shadow => notes.push("shadow".to_owned()),
-        Enforcement::Disabled => notes.push("disabled".to_owned()),
-    }
-    if !notes.is_empty() {
-        let _ = write!(text, " ({})", notes.join(", "));
-    }
-    text
-}
-
-fn limit_text(limit: &LimitSpec) -> String {
-    let Some(window) = limit.window else { return format!("{} at once", limit.limit) };
-    match limit.burst {
-        Some(burst) if burst != limit.limit => format!("{}/{window} burst {burst}", limit.limit),
-        _ => format!("{}/{window}", limit.limit),
     }
 }
 

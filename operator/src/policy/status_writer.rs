@@ -1,106 +1,142 @@
-//! Writes the status of policies: only changes, and a limited number at a time.
+//! Writes the status of policies, a limited number at a time, and their summary in the cluster's status.
 
-use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::stream::{self, StreamExt as _};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kube::Resource as _;
+use k8s_openapi::api::core::v1::ObjectReference;
+use quorate_api::spec::{API_VERSION, KIND};
+use quorate_crds::RateLimitCluster;
 use quorate_crds::cluster_status::PoliciesStatus;
-use quorate_crds::{QuotaPolicy, QuotaPolicyStatus, RateLimitCluster};
 use quorate_limits::PolicyName;
 use serde_json::json;
+use tokio::time::Instant;
 
 use super::CONTROLLER;
-use super::select::policy_name;
+use super::cache::ObjectCache;
+use super::fair_queue::FairQueue;
+use super::inbox::Inbox;
 use super::status::PolicyStatusUpdate;
-use crate::context::{ClusterObject, Context, PolicyObject};
-use crate::error::Error;
+use super::summary::{PolicySummary, WatchedPolicy, version_of};
+use crate::context::{ClusterObject, Context};
 use crate::heartbeat::Heartbeat;
 use crate::names::POLICY_FIELD_MANAGER;
 use crate::write_status::write_status;
 
 const WRITES_MAX: usize = 8;
+/// Number of status updates after which the writer checks for more urgent work.
+pub const WRITES_IN_A_ROW: usize = 128;
+/// The minimum interval of updates to the cluster's status while policies change.
+const CLUSTER_STATUS_INTERVAL: Duration = Duration::from_secs(2);
 
 pub struct Write {
-    pub policy: Arc<PolicyObject>,
+    pub policy: Arc<PolicySummary>,
     pub update: PolicyStatusUpdate,
 }
 
-/// Writes statuses, and remembers each until the watch returns the updated object.
-#[derive(Default)]
-pub struct StatusWriter {
-    /// The last written status, and the object's version after the write.
-    written: HashMap<PolicyName, (u64, QuotaPolicyStatus)>,
+pub struct StatusWriter<'a> {
+    pub context: &'a Context,
+    pub cache: &'a ObjectCache,
+    pub heartbeat: &'a Heartbeat,
 }
 
-impl StatusWriter {
-    pub fn current<'a>(&'a self, policy: &'a QuotaPolicy) -> Option<&'a QuotaPolicyStatus> {
-        match self.written.get(&policy_name(policy)) {
-            Some((version, status)) if version_of(&policy.metadata) < *version => Some(status),
-            _ => policy.status.as_ref(),
-        }
-    }
-
-    /// Forgets statuses that the watch has returned, and those of deleted policies.
-    pub fn settle<'a>(&mut self, policies: impl Iterator<Item = &'a QuotaPolicy>) {
-        if self.written.is_empty() {
-            return;
-        }
-        let versions: HashMap<PolicyName, u64> =
-            policies.map(|policy| (policy_name(policy), version_of(&policy.metadata))).collect();
-        self.written.retain(|name, (version, _)| versions.get(name).is_some_and(|seen| seen < version));
-    }
-
-    /// Writes all statuses. Returns how many failed and must be retried.
-    pub async fn write(&mut self, context: &Context, writes: Vec<Write>, heartbeat: &Heartbeat) -> usize {
-        let mut failed = 0;
-        let mut results = stream::iter(writes).map(|write| patch(context, write)).buffer_unordered(WRITES_MAX);
-        while let Some((write, result)) = results.next().await {
-            heartbeat.beat();
-            let name = policy_name(&write.policy);
-            match result {
-                Ok(version) => {
-                    context.metrics.policy_status_writes.inc();
-                    let before =
-                        self.current(&write.policy).map(|status| status.conditions.clone()).unwrap_or_default();
-                    let (policy, findings) = (write.policy.object_ref(&()), &write.update.findings);
-                    context.events.publish_changes(&policy, &before, findings).await;
-                    self.written.insert(name, (version, write.update.status));
-                }
-                // The object was deleted, or replaced by a new one of the same name, which is handled separately.
-                Err(error) if error.is_gone_or_replaced() => {}
-                Err(error) => {
-                    failed += 1;
-                    context.metrics.failed(CONTROLLER, error.label());
-                    tracing::warn!("{error}");
-                }
+impl StatusWriter<'_> {
+    /// Writes the statuses of the queued policies until the inbox has news. `prepare` computes each shortly before it is
+    /// written; `None` if it is up to date. Policies whose write has failed stay in the queue.
+    pub async fn write(
+        &self,
+        queue: &mut FairQueue,
+        inbox: &Inbox,
+        mut prepare: impl FnMut(&PolicyName) -> Option<Write>,
+    ) {
+        let mut failed = Vec::new();
+        while !queue.is_empty() {
+            let names = std::iter::from_fn(|| queue.pop());
+            let writes: Vec<_> = names.filter_map(|name| prepare(&name)).take(WRITES_IN_A_ROW).collect();
+            let mut results = stream::iter(writes).map(|write| self.patch(write)).buffer_unordered(WRITES_MAX);
+            while let Some(result) = results.next().await {
+                self.heartbeat.beat();
+                failed.extend(result.err());
+            }
+            if inbox.is_woken() {
+                break;
             }
         }
-        failed
+        queue.extend(failed);
+    }
+
+    async fn patch(&self, Write { policy, update }: Write) -> Result<(), PolicyName> {
+        let (context, metadata) = (self.context, policy.metadata());
+        match write_status::<WatchedPolicy>(&context.client, POLICY_FIELD_MANAGER, &metadata, &update.status).await {
+            Ok(written) => {
+                context.metrics.policy_status_writes.inc();
+                self.cache.policies().record_write(written.summary);
+                let before = policy.status.as_ref().map_or(&[][..], |status| &status.conditions);
+                context.events.publish_changes(&reference(&policy), before, &update.findings).await;
+                Ok(())
+            }
+            // The object was deleted, or replaced by a new one of the same name, which is handled separately.
+            Err(error) if error.is_gone_or_replaced() => Ok(()),
+            Err(error) => {
+                context.metrics.failed(CONTROLLER, error.label());
+                tracing::warn!("{error}");
+                Err(policy.name.clone())
+            }
+        }
     }
 }
 
-/// Writes the policies' part of the cluster's status, and returns the object's new version.
-pub async fn write_cluster(
-    context: &Context,
-    cluster: &RateLimitCluster,
-    policies: &PoliciesStatus,
-) -> Result<u64, Error> {
-    let status = json!({ "policies": policies });
-    let written =
-        write_status::<ClusterObject>(&context.client, POLICY_FIELD_MANAGER, &cluster.metadata, &status).await;
-    written.map(|cluster| version_of(&cluster.metadata))
+pub fn reference(policy: &PolicySummary) -> ObjectReference {
+    ObjectReference {
+        api_version: Some(API_VERSION.to_owned()),
+        kind: Some(KIND.to_owned()),
+        namespace: Some(policy.name.namespace.clone()),
+        name: Some(policy.name.name.clone()),
+        uid: policy.uid.clone(),
+        ..ObjectReference::default()
+    }
 }
 
-async fn patch(context: &Context, write: Write) -> (Write, Result<u64, Error>) {
-    let (metadata, status) = (&write.policy.metadata, &write.update.status);
-    let written = write_status::<PolicyObject>(&context.client, POLICY_FIELD_MANAGER, metadata, status).await;
-    let version = written.map(|policy| version_of(&policy.metadata));
-    (write, version)
+/// Writes `status.policies` of one cluster.
+#[derive(Debug, Default)]
+pub struct ClusterStatusWriter {
+    last: Option<Written>,
 }
 
-/// The version of an object. It increases, also from a deleted object to a new one with the same name.
-pub fn version_of(metadata: &ObjectMeta) -> u64 {
-    metadata.resource_version.as_deref().and_then(|version| version.parse().ok()).unwrap_or(0)
+#[derive(Debug)]
+struct Written {
+    sent: PoliciesStatus,
+    /// What the API server made of it: an older CRD lacks fields.
+    stored: Option<PoliciesStatus>,
+    /// The object's version after the write.
+    version: u64,
+    at: Instant,
+}
+
+impl ClusterStatusWriter {
+    /// Writes the status if it differs; only occasionally unless the policies are steady.
+    pub async fn write(&mut self, context: &Context, cluster: &RateLimitCluster, now: PoliciesStatus, is_steady: bool) {
+        let policies = |cluster: &RateLimitCluster| cluster.status.as_ref().and_then(|status| status.policies.clone());
+        let observed = policies(cluster);
+        let current = match &self.last {
+            Some(last) if version_of(&cluster.metadata) < last.version || observed == last.stored => Some(&last.sent),
+            _ => observed.as_ref(),
+        };
+        let is_due = self.last.as_ref().is_none_or(|last| last.at.elapsed() >= CLUSTER_STATUS_INTERVAL);
+        if current == Some(&now) || !(is_steady || is_due) {
+            return;
+        }
+        let status = json!({ "policies": now });
+        match write_status::<ClusterObject>(&context.client, POLICY_FIELD_MANAGER, &cluster.metadata, &status).await {
+            Ok(written) => {
+                let (stored, version) = (policies(&written), version_of(&written.metadata));
+                self.last = Some(Written { sent: now, stored, version, at: Instant::now() });
+            }
+            Err(error) if error.is_gone_or_replaced() => {}
+            Err(error) => {
+                context.metrics.failed(CONTROLLER, error.label());
+                tracing::warn!("{error}");
+            }
+        }
+    }
 }

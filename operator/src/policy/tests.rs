@@ -98,6 +98,68 @@ async fn policy_of_a_missing_cluster_is_enforced_once_it_is_created() {
     running.until_reported("shop/a", "Accepted=False ClusterNotFound, Enforced=False ClusterNotFound").await;
     running.kubernetes.put(CLUSTER, bootstrapped("u"));
     running.until_reported("shop/a", ENFORCED).await;
+    running.kubernetes.remove(CLUSTER);
+    running.until_reported("shop/a", "Accepted=False ClusterDeleted, Enforced=False ClusterDeleted").await;
+    running.until_policies_are(&[("shop/a", 1)]).await;
+    running.kubernetes.put(CLUSTER, bootstrapped("another"));
+    running.until_reported("shop/a", ENFORCED).await;
+}
+
+#[tokio::test]
+async fn policy_that_names_another_cluster_is_removed_from_the_first() {
+    let (kubernetes, context) = serving().await;
+    apply(&kubernetes, "shop/a", "edge", 1);
+    let running = Running::start(kubernetes, context);
+    running.until_reported("shop/a", ENFORCED).await;
+    apply(&running.kubernetes, "shop/a", "other", 1);
+    running.until_reported("shop/a", "Accepted=False ClusterNotFound, Enforced=False ClusterNotFound").await;
+    running.until_policies_are(&[]).await;
+}
+
+#[tokio::test]
+async fn policies_of_any_number_of_missing_clusters_share_one_task() {
+    let (kubernetes, context) = serving().await;
+    let names: Vec<_> = (0..50).map(|number| format!("shop/p{number}")).collect();
+    for (number, name) in names.iter().enumerate() {
+        apply(&kubernetes, name, &format!("wrong{number}"), 1);
+    }
+    let (mut controller, changes) = PolicyController::new(context);
+    let is_reported = |kubernetes: &FakeKubernetes| {
+        names.iter().all(|name| conditions(kubernetes, name).contains("ClusterNotFound")).then_some(())
+    };
+    tokio::select! {
+        ended = controller.follow(changes) => panic!("{ended:?}"),
+        () = kubernetes.until("all to be reported", is_reported) => {}
+    }
+    assert_eq!(controller.tasks.len(), 2, "one for the cluster that exists, and one for all others");
+}
+
+#[tokio::test]
+async fn cluster_whose_request_hangs_delays_no_other() {
+    let (kubernetes, context) = serving().await;
+    let mut silent = bootstrapped("s");
+    silent["metadata"]["name"] = "silent".into();
+    kubernetes.put(&CLUSTER.replace("edge", "silent"), silent);
+    let status = format!("PATCH {}/status", path("shop/waits"));
+    kubernetes.respond_once(&status, 0, serde_json::Value::Null);
+    apply(&kubernetes, "shop/waits", "silent", 1);
+    let running = Running::start(kubernetes, context);
+    running.kubernetes.until("the request", |kubernetes| kubernetes.writes().contains(&status).then_some(())).await;
+    apply(&running.kubernetes, "shop/a", "edge", 1);
+    running.until_reported("shop/a", ENFORCED).await;
+    assert_eq!(conditions(&running.kubernetes, "shop/waits"), "nothing");
+}
+
+#[tokio::test]
+async fn operator_of_some_namespaces_reads_the_labels_of_tenants() {
+    let (kubernetes, context) = serving().await;
+    let tenant = json!({ "namespaceSelector": { "matchLabels": { "team": "web" } }, "domains": ["default"] });
+    kubernetes.change(CLUSTER, &json!({ "spec": { "tenants": [tenant] } }));
+    let site = json!({ "metadata": { "name": "site", "labels": { "team": "web" } } });
+    kubernetes.respond_once("GET /api/v1/namespaces/site?", 200, site);
+    apply(&kubernetes, "site/a", "shop/edge", 1);
+    let namespaces = vec!["shop".to_owned(), "site".to_owned()];
+    Running::start(kubernetes, Context { namespaces, ..context }).until_reported("site/a", ENFORCED).await;
 }
 
 const UNSUPPORTED: &str = "Accepted=False Unsupported, Enforced=False Unsupported";
@@ -242,6 +304,7 @@ async fn namespace_that_can_be_listed_again_is_reconciled_again() {
 async fn policies_of_an_unwatched_namespace_are_kept_while_admitted() {
     let (kubernetes, context) = serving().await;
     kubernetes.change(CLUSTER, &json!({ "spec": { "allowedNamespaces": ["old"] } }));
+    kubernetes.change(CLUSTER, &json!({ "status": { "policies": { "clusterId": "c1" } } }));
     apply(&kubernetes, "old/b", "shop/edge", 2);
     kubernetes.set_policies("operator", &[kubernetes.get(&path("old/b")).unwrap()]);
     let running = Running::start(kubernetes, Context { namespaces: vec!["shop".to_owned()], ..context });
@@ -251,7 +314,8 @@ async fn policies_of_an_unwatched_namespace_are_kept_while_admitted() {
     running
         .kubernetes
         .change(CLUSTER, &json!({ "metadata": { "generation": 2 }, "spec": { "allowedNamespaces": [] } }));
-    running.until_policies_are(&[("shop/a", 1)]).await;
+    let is_disabled = |it: &FakeKubernetes| (it.policy_spec("old/b")["enforcement"] == "Disabled").then_some(());
+    running.kubernetes.until("the policy to be disabled", is_disabled).await;
 }
 
 #[tokio::test]

@@ -1,16 +1,22 @@
 //! Policies and a prepared cluster, for the tests of the controller of policies.
 
+use std::sync::Arc;
+
+use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
-use kube::runtime::reflector::{Lookup, store};
+use kube::runtime::reflector::store;
+use kube::runtime::reflector::store::Writer;
 use kube::runtime::watcher::Event;
 use quorate_crds::{QuotaPolicy, RateLimitCluster};
+use quorate_limits::PolicyName;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::FakeKubernetes;
-use crate::context::Context;
+use crate::context::{ClusterObject, Context};
 use crate::policy::cache::{ObjectCache, Scope};
+use crate::policy::summary::PolicySummary;
 
 /// A policy `NAMESPACE/NAME` for `CLUSTER` or `NAMESPACE/CLUSTER`, with this limit per minute.
 pub fn policy(name: &str, cluster: &str, limit: i64) -> QuotaPolicy {
@@ -29,6 +35,24 @@ pub fn policy(name: &str, cluster: &str, limit: i64) -> QuotaPolicy {
         }
     }))
     .unwrap()
+}
+
+/// The summary of such a [`policy`].
+pub fn summary(name: &str, cluster: &str, limit: i64) -> PolicySummary {
+    PolicySummary::of(&policy(name, cluster, limit).into())
+}
+
+pub fn name(text: &str) -> PolicyName {
+    let (namespace, name) = text.split_once('/').unwrap();
+    PolicyName { namespace: namespace.to_owned(), name: name.to_owned() }
+}
+
+/// Valid limits and overrides that take about 35 kB as JSON, and 300 kB on the nodes.
+pub fn large_spec() -> Value {
+    let name = |number: usize| format!("{number:x>63}");
+    let limit = |number| json!({ "name": name(number), "algorithm": "FixedWindow", "limit": 1, "window": "1m" });
+    let one = |number: usize| json!({ "match": [{ "key": "k", "exact": number.to_string() }], "limits": [{ "name": name(0), "limit": 2 }] });
+    json!({ "limits": (0..16).map(limit).collect::<Vec<_>>(), "overrides": (0..256).map(one).collect::<Vec<_>>() })
 }
 
 /// A cluster `NAMESPACE/NAME` that admits these namespaces.
@@ -53,26 +77,42 @@ pub fn path(name: &str) -> String {
     format!("/apis/quorate.dev/v1alpha1/namespaces/{namespace}/quotapolicies/{name}")
 }
 
-/// A cache with the current objects, which does not change.
-pub fn cached(kubernetes: &FakeKubernetes) -> ObjectCache {
-    fn stored<K>(objects: Vec<Value>) -> Vec<Scope<K>>
-    where
-        K: Lookup<DynamicType = ()> + Clone + DeserializeOwned + 'static,
-    {
-        let (reader, mut writer) = store();
-        writer.apply_watcher_event(&Event::Init);
-        for object in objects {
-            writer.apply_watcher_event(&Event::InitApply(serde_json::from_value(object).unwrap()));
-        }
-        writer.apply_watcher_event(&Event::InitDone);
-        vec![Scope { namespace: None, objects: reader }]
+/// A cache that changes only when the test says so.
+pub struct ManualCache {
+    pub cache: Arc<ObjectCache>,
+    clusters: Writer<ClusterObject>,
+    pods: Writer<Pod>,
+}
+
+impl ManualCache {
+    pub fn new() -> Self {
+        let ((cluster_store, clusters), (pod_store, pods)) = (store(), store());
+        let cache = ObjectCache::new(
+            vec![Scope { namespace: None, objects: cluster_store }],
+            vec![Scope { namespace: None, objects: pod_store }],
+        );
+        Self { cache: Arc::new(cache), clusters, pods }
     }
-    let list = |plural| kubernetes.list(&format!("/apis/quorate.dev/v1alpha1/{plural}"));
-    ObjectCache {
-        policies: stored(list("quotapolicies")),
-        clusters: stored(list("ratelimitclusters")),
-        pods: stored(kubernetes.list("/api/v1/pods")),
+
+    /// Lists the current objects. Returns the policies that have changed.
+    pub fn refresh(&mut self, kubernetes: &FakeKubernetes) -> Vec<PolicyName> {
+        let list = |plural| kubernetes.list(&format!("/apis/quorate.dev/v1alpha1/{plural}"));
+        listing(list("ratelimitclusters")).for_each(|event| self.clusters.apply_watcher_event(&event));
+        listing(kubernetes.list("/api/v1/pods")).for_each(|event| self.pods.apply_watcher_event(&event));
+        let touched = listing(list("quotapolicies")).flat_map(|event| self.cache.policies().apply(None, event));
+        touched.map(|touched| touched.name).collect()
     }
+}
+
+/// The events of a watch that lists these objects.
+pub fn listing<K: DeserializeOwned>(objects: Vec<Value>) -> impl Iterator<Item = Event<K>> {
+    let objects = objects.into_iter().map(|object| Event::InitApply(serde_json::from_value(object).unwrap()));
+    [Event::Init].into_iter().chain(objects).chain([Event::InitDone])
+}
+
+/// The number of policies in each set that the nodes have received since the last call.
+pub fn sent(kubernetes: &FakeKubernetes) -> Vec<usize> {
+    std::mem::take(&mut kubernetes.inner().policies.sent)
 }
 
 /// The path of the cluster that [`serving`] creates.

@@ -1,6 +1,6 @@
 use super::*;
 use crate::testing::FakeKubernetes;
-use crate::testing::policies::policy;
+use crate::testing::policies::summary;
 
 fn answer(count: u64, is_complete: bool) -> DeniedAnswer {
     DeniedAnswer { policies: [("shop/a".to_owned(), count)].into(), is_complete, ..DeniedAnswer::default() }
@@ -12,7 +12,7 @@ async fn nodes_are_polled_immediately_and_then_at_intervals() {
     let limiters = kubernetes.limiters().await;
     let pods =
         [1, 2].map(|last| Target { pod: format!("edge-{}", last - 1), ip: [127, 0, 0, last].into(), secured_by: None });
-    let a = policy("shop/a", "edge", 1);
+    let a = summary("shop/a", "edge", 1);
     let mut counts = DenialCounts::default();
     let set = |count| {
         for ordinal in 0..2 {
@@ -34,7 +34,7 @@ async fn nodes_are_polled_immediately_and_then_at_intervals() {
 
 #[test]
 fn restarted_pods_keep_their_denied_requests() {
-    let a = policy("shop/a", "edge", 1);
+    let a = summary("shop/a", "edge", 1);
     let mut counts = DenialCounts::default();
     counts.record("edge-0", answer(7, true));
     counts.record("edge-1", answer(5, true));
@@ -48,7 +48,7 @@ fn restarted_pods_keep_their_denied_requests() {
 
 #[test]
 fn count_since_start_decreases_when_a_pod_restarts_or_is_deleted() {
-    let a = policy("shop/a", "edge", 1);
+    let a = summary("shop/a", "edge", 1);
     let mut counts =
         DenialCounts { current_pods: vec!["edge-0".to_owned(), "edge-1".to_owned()], ..DenialCounts::default() };
     assert_eq!(counts.since_start(&a), None);
@@ -63,37 +63,38 @@ fn count_since_start_decreases_when_a_pod_restarts_or_is_deleted() {
 
 #[test]
 fn new_denials_and_nearly_used_limits_are_news_once() {
-    let a = policy("shop/a", "edge", 1);
+    let a = summary("shop/a", "edge", 1);
     let mut counts = DenialCounts::default();
     let near = |near_limit: u64, denied| DeniedAnswer {
         near_limit: [("shop/a".to_owned(), near_limit)].into(),
         ..answer(denied, true)
     };
     counts.record("edge-0", near(5, 5));
-    assert_eq!(counts.news_of(&a), None, "they may be old");
+    assert_eq!(counts.take_news(), [], "they may be old");
     for (next, news) in [(near(5, 5), None), (near(6, 5), Some(Use::NearLimit)), (near(7, 6), Some(Use::Denied))] {
         counts.record("edge-0", next);
-        assert_eq!((counts.news_of(&a), counts.news_of(&a)), (news, None));
+        assert_eq!(counts.take_news().pop(), news.map(|news| (a.name.clone(), news)));
+        assert_eq!(counts.take_news(), []);
     }
 }
 
 #[test]
 fn restarted_operator_continues_from_the_reported_number() {
-    let mut a = policy("shop/a", "edge", 1);
+    let mut a = summary("shop/a", "edge", 1);
     let mut counts = DenialCounts::default();
     counts.record("edge-0", answer(3, true));
     assert_eq!(counts.total(&a, 5_000), Some(5_000));
     counts.record("edge-0", answer(10, true));
     assert_eq!(counts.total(&a, 5_000), Some(5_007));
-    a.metadata.uid = Some("another".to_owned());
+    a.uid = Some("another".to_owned());
     assert_eq!(counts.total(&a, 0), Some(10));
-    counts.retain(std::iter::empty());
+    counts.forget(&a.name);
     assert!(counts.totals.is_empty());
 }
 
 #[test]
 fn policy_that_a_pod_does_not_count_has_no_number() {
-    let (a, b) = (policy("shop/a", "edge", 1), policy("shop/b", "edge", 1));
+    let (a, b) = (summary("shop/a", "edge", 1), summary("shop/b", "edge", 1));
     let mut counts = DenialCounts::default();
     assert_eq!(counts.total(&a, 1), None);
     counts.record("edge-0", answer(2, false));

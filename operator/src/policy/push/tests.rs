@@ -1,6 +1,8 @@
+use quorate_api::http::ClusterAnswer;
 use serde_json::json;
 
 use super::*;
+use crate::policy::status::LiveMembers;
 
 fn target(pod: &str) -> Target {
     Target { pod: pod.to_owned(), ip: [127, 0, 0, 1].into(), secured_by: None }
@@ -87,8 +89,8 @@ fn rejection_of_a_set_applies_to_the_policies_that_it_names() {
         fault("policies[9].spec", "is unknown"),
         fault("owner", "is unknown"),
     ];
-    let found = rejected_policies(&error(StatusCode::BAD_REQUEST, faults.clone()), &[&a, &b]);
+    let found = rejected_policies(&error(StatusCode::BAD_REQUEST, faults.clone()), &[a.clone(), b.clone()]);
     let words = "spec.limits[0].algorithm: is unknown; is not a valid policy".to_owned();
     assert_eq!(found, BTreeMap::from([(b.clone(), words)]));
-    assert!(rejected_policies(&error(StatusCode::CONFLICT, faults), &[&a, &b]).is_empty());
+    assert!(rejected_policies(&error(StatusCode::CONFLICT, faults), &[a, b]).is_empty());
 }

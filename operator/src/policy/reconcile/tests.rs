@@ -1,19 +1,27 @@
 //! Reconciliations with an API server and nodes in memory.
 
-use serde_json::json;
+use serde_json::{Value, json};
 
+use super::super::inbox::{Notifier, inbox};
 use super::super::push::OTHERS_AFTER;
+use super::super::status_writer::WRITES_IN_A_ROW;
 use super::*;
-use crate::metrics::Metrics;
-use crate::testing::policies::{CLUSTER, ENFORCED, apply, bootstrapped, cached, conditions, node, path, serving};
+use crate::testing::policies::{
+    CLUSTER, ENFORCED, ManualCache, apply, bootstrapped, conditions, large_spec, node, path, sent, serving,
+};
 use crate::testing::{FakeKubernetes, failure, within};
 
+mod absence;
+mod cost;
 mod use_events;
 
 /// The reconciler of `shop/edge` and its Kubernetes.
 struct PolicyScene {
     kubernetes: FakeKubernetes,
     reconciler: PolicyReconciler,
+    cache: ManualCache,
+    notifier: Notifier,
+    inbox: Inbox,
 }
 
 fn edge() -> ClusterKey {
@@ -23,8 +31,13 @@ fn edge() -> ClusterKey {
 impl PolicyScene {
     async fn new() -> Self {
         let (kubernetes, context) = serving().await;
-        let reconciler = PolicyReconciler::new(edge(), context, Arc::new(cached(&kubernetes)));
-        Self { kubernetes, reconciler }
+        Self::of(kubernetes, context)
+    }
+
+    fn of(kubernetes: FakeKubernetes, context: Context) -> Self {
+        let (cache, (notifier, inbox)) = (ManualCache::new(), inbox());
+        let reconciler = PolicyReconciler::new(edge(), context, Arc::clone(&cache.cache));
+        Self { kubernetes, reconciler, cache, notifier, inbox }
     }
 
     /// These policies are in force, with these limits.
@@ -40,20 +53,37 @@ impl PolicyScene {
 
     /// The operator restarts, and knows only what the objects contain.
     fn restarted(self) -> Self {
-        let PolicyReconciler { key, context, cache, .. } = self.reconciler;
-        Self { reconciler: PolicyReconciler::new(key, context, cache), ..self }
+        Self::of(self.kubernetes, self.reconciler.context)
     }
 
     /// Reconciles once with the current objects.
     async fn reconcile(&mut self) -> bool {
-        self.reconciler.cache = Arc::new(cached(&self.kubernetes));
+        self.notifier.add(self.cache.refresh(&self.kubernetes));
         self.reconcile_with_a_late_watch().await
     }
 
     /// Reconciles once with the objects from before the last reconciliation.
     async fn reconcile_with_a_late_watch(&mut self) -> bool {
-        let (_waker, woken) = watch::channel(());
-        within("a reconciliation", self.reconciler.reconcile(&woken)).await
+        within("a reconciliation", self.reconciler.reconcile(&mut self.inbox)).await
+    }
+
+    fn change_cluster(&self, change: &Value) {
+        self.kubernetes.change(CLUSTER, change);
+        self.notifier.wake_for_all();
+    }
+
+    /// Changes the response of all nodes.
+    fn change_nodes(&self, change: impl Fn(&mut Value)) {
+        for ordinal in 0..3 {
+            let mut answer = node(ordinal);
+            change(&mut answer);
+            self.kubernetes.set_node(ordinal, Some(answer));
+        }
+    }
+
+    /// `status.policies` of the cluster.
+    fn summary(&self) -> Value {
+        self.kubernetes.get(CLUSTER).unwrap()["status"]["policies"].clone()
     }
 
     /// The operator's policies in the cluster.
@@ -99,7 +129,7 @@ async fn new_policies_are_sent_as_one_set_and_each_is_reported_once() {
     let writes = scene.writes();
     assert_eq!((PolicyScene::pushes(&writes), writes.len()), (1, 3), "{writes:#?}");
     let cluster = scene.kubernetes.get(CLUSTER).unwrap();
-    assert_eq!(cluster["status"]["policies"], json!({ "enforced": "2/2", "revision": 2 }));
+    assert_eq!(cluster["status"]["policies"], json!({ "enforced": "2/2", "revision": 2, "clusterId": "c1" }));
 }
 
 #[tokio::test]
@@ -116,21 +146,6 @@ async fn restarted_operator_sends_and_writes_nothing() {
     let mut restarted = PolicyScene::enforcing(&[("shop/a", 1), ("shop/b", 2)]).await.restarted();
     assert!(restarted.reconcile().await);
     assert_eq!(restarted.kubernetes.writes(), [""; 0]);
-}
-
-#[tokio::test]
-async fn restarted_operator_counts_the_existing_policies() {
-    let mut restarted = PolicyScene::enforcing(&[("shop/a", 1), ("shop/b", 2)]).await.restarted();
-    restarted.reconciler.context.metrics = Arc::new(Metrics::new().unwrap());
-    for (deleted, count) in [(None, 2), (Some("shop/a"), 1)] {
-        if let Some(deleted) = deleted {
-            restarted.kubernetes.remove(&path(deleted));
-        }
-        assert!(restarted.reconcile().await);
-        let text = String::from_utf8(restarted.reconciler.context.metrics.text().unwrap()).unwrap();
-        let line = format!(r#"{{condition="Enforced",kind="QuotaPolicy",status="True"}} {count}"#);
-        assert!(text.contains(&line), "{text}");
-    }
 }
 
 #[tokio::test]
@@ -228,19 +243,6 @@ async fn policy_of_a_paused_cluster_is_not_sent_and_reports_it() {
 }
 
 #[tokio::test]
-async fn policies_of_a_namespace_no_longer_admitted_are_removed() {
-    let mut scene = PolicyScene::new().await;
-    scene.kubernetes.change(CLUSTER, &json!({ "spec": { "allowedNamespaces": ["guest"] } }));
-    apply(&scene.kubernetes, "guest/a", "shop/edge", 1);
-    assert!(scene.reconcile().await);
-    assert_eq!(scene.conditions("guest/a"), ENFORCED);
-    scene.kubernetes.change(CLUSTER, &json!({ "spec": { "allowedNamespaces": [] } }));
-    scene.reconcile().await;
-    assert_eq!(scene.policies(), []);
-    assert_eq!(scene.conditions("guest/a"), "Accepted=False NamespaceNotAllowed, Enforced=False NamespaceNotAllowed");
-}
-
-#[tokio::test]
 async fn policy_rejected_by_nodes_is_sent_again_to_a_new_version() {
     let mut scene = PolicyScene::new().await;
     apply(&scene.kubernetes, "shop/a", "edge", 1);
@@ -308,18 +310,6 @@ async fn status_that_could_not_be_written_is_retried() {
     assert_eq!(scene.conditions("shop/a"), "nothing");
     assert!(scene.reconcile().await);
     assert_eq!((scene.conditions("shop/a"), scene.kubernetes.policies().0), (ENFORCED.to_owned(), 2));
-}
-
-#[tokio::test]
-async fn recreated_cluster_enforces_its_policies_again() {
-    let mut scene = PolicyScene::enforcing(&[("shop/a", 1)]).await;
-    scene.kubernetes.remove(CLUSTER);
-    scene.reconcile().await;
-    assert_eq!(scene.conditions("shop/a"), "Accepted=False ClusterDeleted, Enforced=False ClusterDeleted");
-    assert_eq!(PolicyScene::pushes(&scene.writes()), 0, "the policies of a deleted cluster are not changed");
-    scene.kubernetes.put(CLUSTER, bootstrapped("another"));
-    assert!(scene.reconcile().await);
-    assert_eq!(scene.conditions("shop/a"), ENFORCED);
 }
 
 #[tokio::test]
@@ -466,10 +456,10 @@ async fn new_changes_interrupt_the_writing_of_many_statuses() {
     for number in 0..(WRITES_IN_A_ROW + 20) {
         apply(&scene.kubernetes, &format!("shop/p{number}"), "edge", 1);
     }
-    scene.reconciler.cache = Arc::new(cached(&scene.kubernetes));
-    let (waker, woken) = watch::channel(());
-    waker.send_replace(());
-    assert!(!scene.reconciler.reconcile(&woken).await);
+    scene.cache.refresh(&scene.kubernetes);
+    // A task that has to stop is interrupted like one with new changes.
+    let (_, mut interrupting) = inbox();
+    assert!(!scene.reconciler.reconcile(&mut interrupting).await);
     let statuses = scene.writes().iter().filter(|write| write.starts_with("PATCH")).count();
     assert_eq!(statuses, WRITES_IN_A_ROW);
     assert!(scene.reconcile().await);
@@ -479,11 +469,41 @@ async fn new_changes_interrupt_the_writing_of_many_statuses() {
 #[tokio::test]
 async fn summary_of_changing_policies_is_written_occasionally() {
     let mut scene = PolicyScene::new().await;
-    let enforced = |text: &str| PoliciesStatus { enforced: Some(text.to_owned()), revision: 1 };
+    let enforced = |text: &str| PoliciesStatus { enforced: Some(text.to_owned()), ..PoliciesStatus::default() };
     let shown = |scene: &PolicyScene| scene.kubernetes.get(CLUSTER).unwrap()["status"]["policies"]["enforced"].clone();
     for (text, is_steady, expected) in [("1/9", false, "1/9"), ("2/9", false, "1/9"), ("9/9", true, "9/9")] {
         let cluster = serde_json::from_value(scene.kubernetes.get(CLUSTER).unwrap()).unwrap();
-        scene.reconciler.write_cluster_status(&cluster, enforced(text), is_steady).await;
+        scene.reconciler.cluster_status.write(&scene.reconciler.context, &cluster, enforced(text), is_steady).await;
         assert_eq!(shown(&scene), expected);
     }
+}
+
+#[tokio::test]
+async fn set_that_is_too_large_for_the_nodes_is_sent_without_the_largest() {
+    let mut scene = PolicyScene::enforcing(&[("shop/a", 1)]).await;
+    apply(&scene.kubernetes, "shop/a", "edge", 20);
+    apply(&scene.kubernetes, "shop/large", "edge", 1);
+    scene.kubernetes.change(&path("shop/large"), &json!({ "spec": large_spec() }));
+    scene.kubernetes.respond_once("POST node", 413, json!({ "error": "too many bytes" }));
+    assert!(scene.reconcile().await);
+    assert_eq!((scene.policies(), scene.conditions("shop/a")), (limits(&[("shop/a", 20)]), ENFORCED.to_owned()));
+    assert_eq!(scene.conditions("shop/large"), "Accepted=False TooMany, Enforced=False TooMany");
+    scene.kubernetes.remove(&path("shop/a"));
+    assert!(!scene.reconcile().await, "the deletion has freed capacity");
+    assert!(scene.reconcile().await);
+    assert_eq!(scene.conditions("shop/large"), ENFORCED);
+}
+
+#[tokio::test]
+async fn policy_that_waits_for_an_upgrade_holds_up_no_other() {
+    let mut scene = PolicyScene::new().await;
+    apply(&scene.kubernetes, "shop/a", "edge", 1);
+    apply(&scene.kubernetes, "shop/leased", "edge", 1);
+    scene.kubernetes.change(&path("shop/leased"), &json!({ "spec": { "consistency": "Leased" } }));
+    for _ in 0..2 {
+        scene.kubernetes.respond_once("POST node", 503, json!({ "error": "older members" }));
+        assert!(!scene.reconcile().await);
+    }
+    assert_eq!((scene.policies(), scene.conditions("shop/a")), (limits(&[("shop/a", 1)]), ENFORCED.to_owned()));
+    assert!(scene.message("shop/leased").contains("older members"), "{}", scene.message("shop/leased"));
 }

@@ -1,8 +1,11 @@
+use quorate_crds::{QuotaPolicy, QuotaPolicySpec};
+
 use super::*;
+use crate::policy::describe::limits_text;
 use crate::testing::policies::{at, policy};
 
-fn edge() -> ClusterKey {
-    ClusterKey { namespace: "shop".to_owned(), name: "edge".to_owned() }
+fn summary(policy: &QuotaPolicy, current: Option<&QuotaPolicyStatus>) -> PolicySummary {
+    PolicySummary { status: current.cloned(), ..PolicySummary::of(&policy.clone().into()) }
 }
 
 fn update(
@@ -11,7 +14,7 @@ fn update(
     state: &PolicyState<'_>,
     second: i64,
 ) -> PolicyStatusUpdate {
-    policy_status(policy, current, &edge(), state, counted(Some(0)), &at(second))
+    policy_status(&summary(policy, current), state, counted(Some(0)), &at(second))
 }
 
 /// The numbers of a cluster whose nodes have never restarted.
@@ -28,9 +31,9 @@ fn state_of_a_policy_is_reported_as_conditions_and_columns() {
     let rejection = Rejection::new(Reason::NamespaceNotAllowed, "no");
     let (all, two, none) = (LiveMembers(vec![7, 8, 7]), LiveMembers(vec![7, 6, 7]), LiveMembers(vec![]));
     let not_sent = PolicyState::NotSent { why: "no pod responds" };
-    let rejected = PolicyState::Rejected { rejection: &rejection, is_kept: false };
+    let rejected = PolicyState::Rejected { rejection: &rejection, previous: Previous::None };
     let not_managed = Rejection::new(Reason::NotManaged, "no");
-    let unwatched = PolicyState::Rejected { rejection: &not_managed, is_kept: false };
+    let unwatched = PolicyState::Rejected { rejection: &not_managed, previous: Previous::None };
     for (state, enforcement, accepted, enforced, on) in [
         (&accepted(7, &all), Enforcement::Enforce, ("True", "Valid"), ("True", "OnEveryMember"), Some("3/3")),
         (&accepted(7, &all), Enforcement::Shadow, ("True", "Valid"), ("True", "OnEveryMember"), Some("3/3")),
@@ -65,13 +68,14 @@ fn state_of_a_policy_is_reported_as_conditions_and_columns() {
 fn rejection_reports_whether_the_previous_version_is_in_force() {
     let rejection = Rejection::new(Reason::Invalid, "spec.limits[0].limit: -1 is out of bounds");
     let policy = policy("shop/search", "edge", 1);
-    let message = |is_kept| {
-        update(&policy, None, &PolicyState::Rejected { rejection: &rejection, is_kept }, 1).status.conditions[0]
+    let message = |previous| {
+        update(&policy, None, &PolicyState::Rejected { rejection: &rejection, previous }, 1).status.conditions[0]
             .message
             .clone()
     };
-    assert_eq!(message(false), rejection.message);
-    assert!(message(true).ends_with("The previous version stays in force"));
+    assert_eq!(message(Previous::None), rejection.message);
+    assert!(message(Previous::InForce).ends_with("The previous version stays in force"));
+    assert!(message(Previous::DisabledSince(at(0).0)).ends_with("keeps its counters until 1970-01-02T00:00:00Z"));
 }
 
 #[test]
@@ -94,14 +98,14 @@ fn policy_that_never_matches_is_accepted_with_a_warning() {
 }
 
 #[test]
-fn number_of_denied_requests_is_kept_while_nobody_counts() {
+fn number_of_denied_requests_previous_while_nobody_counts() {
     let (policy, members) = (policy("shop/search", "edge", 100), LiveMembers(vec![7, 7, 7]));
     let denied = |current: Option<&QuotaPolicyStatus>, state: &PolicyState<'_>, denied| {
-        policy_status(&policy, current, &edge(), state, counted(denied), &at(1)).status
+        policy_status(&summary(&policy, current), state, counted(denied), &at(1)).status
     };
     let before = denied(None, &accepted(7, &members), Some(12));
     let rejection = Rejection::new(Reason::Invalid, "no");
-    let rejected = PolicyState::Rejected { rejection: &rejection, is_kept: true };
+    let rejected = PolicyState::Rejected { rejection: &rejection, previous: Previous::InForce };
     for state in [&rejected, &PolicyState::NotSent { why: "no" }, &accepted(7, &members)] {
         assert_eq!(denied(Some(&before), state, None).denied_requests, Some(10), "{state:?}");
     }
@@ -120,7 +124,7 @@ fn unchanged_status_is_not_written() {
         );
     }
     let denied =
-        policy_status(&policy, Some(&first), &edge(), &accepted(7, &members), counted(Some(12)), &at(99)).status;
+        policy_status(&summary(&policy, Some(&first)), &accepted(7, &members), counted(Some(12)), &at(99)).status;
     assert_eq!(changed_status(Some(&first), denied, false).unwrap().denied_requests, Some(10));
 }
 
@@ -149,7 +153,9 @@ fn change_of_a_policy_and_its_completion_are_reported_immediately() {
     let done = changed_status(Some(&spreading), done, false).expect("now in force");
     assert_eq!((done.enforced_on.as_deref(), done.observed_generation), (Some("3/3"), Some(2)));
     let rejection = Rejection::new(Reason::ClusterDeleted, "gone");
-    let gone = update(&policy, Some(&done), &PolicyState::Rejected { rejection: &rejection, is_kept: false }, 7).status;
+    let gone =
+        update(&policy, Some(&done), &PolicyState::Rejected { rejection: &rejection, previous: Previous::None }, 7)
+            .status;
     assert_eq!(changed_status(Some(&done), gone, false).unwrap().enforced_on, None);
 }
 
@@ -204,7 +210,7 @@ fn denied_is_the_rounded_count_since_the_nodes_started_as_text() {
         (Some(7_000_000_000), Some("5G+")),
     ] {
         let denied = DeniedRequests { total: Some(10_000_000_000), since_start };
-        let status = policy_status(&policy, None, &edge(), &accepted(7, &members), denied, &at(1)).status;
+        let status = policy_status(&summary(&policy, None), &accepted(7, &members), denied, &at(1)).status;
         assert_eq!((status.denied.as_deref(), status.denied_requests), (text, Some(10_000_000_000)));
     }
     assert!(denied_text(u64::MAX).len() <= 16, "the schema allows 16 characters");

@@ -13,6 +13,7 @@ impl PolicyScene {
         tokio::time::advance(REFRESH).await;
         tokio::time::resume();
         assert!(self.reconcile().await);
+        self.reconciler.use_events.until_published().await;
         let events = self.kubernetes.list("/apis/events.k8s.io/v1/namespaces/shop/events");
         let text = |event: &serde_json::Value| {
             [&event["regarding"]["name"], &event["type"], &event["reason"]].map(|it| it.as_str().unwrap()).join(" ")
@@ -31,4 +32,22 @@ async fn only_a_policy_that_asks_gets_events_near_and_at_its_limit() {
     assert_eq!(scene.events_after(0, 0).await, [""; 0]);
     assert_eq!(scene.events_after(1, 0).await, ["asks Normal LimitNear"]);
     assert_eq!(scene.events_after(2, 1).await, ["asks Normal LimitNear", "asks Warning LimitReached"]);
+}
+
+#[tokio::test]
+async fn event_that_the_api_server_does_not_answer_delays_no_change() {
+    let mut scene = PolicyScene::enforcing(&[("shop/asks", 5)]).await;
+    let annotation = json!({"metadata": {"annotations": {"quorate.dev/use-events": "true"}}});
+    scene.kubernetes.change(&path("shop/asks"), &annotation);
+    scene.kubernetes.set_denied(0, &[("shop/asks", 1)]);
+    scene.kubernetes.respond_once("POST /apis/events.k8s.io/", 0, Value::Null);
+    tokio::time::pause();
+    tokio::time::advance(REFRESH).await;
+    tokio::time::resume();
+    assert!(scene.reconcile().await);
+    apply(&scene.kubernetes, "shop/b", "edge", 1);
+    assert!(scene.reconcile().await);
+    assert_eq!(scene.conditions("shop/b"), ENFORCED);
+    let published = tokio::time::timeout(Duration::ZERO, scene.reconciler.use_events.until_published());
+    assert!(published.await.is_err(), "the Event is still in progress");
 }

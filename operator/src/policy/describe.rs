@@ -1,0 +1,62 @@
+//! The texts about a policy's spec in its status. Pure.
+
+use std::fmt::Write as _;
+
+use quorate_api::spec::{Algorithm, Enforcement, LimitSpec};
+use quorate_crds::QuotaPolicySpec;
+
+/// Maximum length of the column LIMITS in characters, without the notes at its end.
+const LIMITS_CHARS_MAX: usize = 200;
+/// Maximum number of likely mistakes in the condition `Accepted`.
+const WARNINGS_MAX: usize = 3;
+/// Behind a gateway alone, a `Concurrency` limit would silently limit nothing.
+const SLOTS_WARNING: &str = ". Only reservations take slots of its Concurrency limit. Requests that cannot release a slot \
+                             (increment, check, Envoy and other gateways) take none, and are denied while all are taken";
+
+/// Sentences about likely mistakes, to follow another sentence; empty if there are none.
+pub fn warnings_text(spec: &QuotaPolicySpec) -> String {
+    let mut text = String::new();
+    for mistake in quorate_api::warnings(spec).iter().take(WARNINGS_MAX) {
+        let _ = write!(text, ". Warning: {mistake}");
+    }
+    if spec.limits.iter().any(|limit| limit.algorithm == Algorithm::Concurrency) {
+        text += SLOTS_WARNING;
+    }
+    text
+}
+
+/// A summary of the limits: `100/1m, 10/1s burst 20 (2 overrides, shadow)`.
+pub fn limits_text(spec: &QuotaPolicySpec) -> String {
+    let mut text = String::new();
+    for (i, limit) in spec.limits.iter().enumerate() {
+        let next = limit_text(limit);
+        if text.len() + next.len() > LIMITS_CHARS_MAX {
+            let _ = write!(text, ", {} more", spec.limits.len() - i);
+            break;
+        }
+        let _ = write!(text, "{}{next}", if i == 0 { "" } else { ", " });
+    }
+    let mut notes = Vec::new();
+    match spec.overrides.len() {
+        0 => {}
+        1 => notes.push("1 override".to_owned()),
+        count => notes.push(format!("{count} overrides")),
+    }
+    match spec.enforcement {
+        Enforcement::Enforce => {}
+        Enforcement::Shadow => notes.push("shadow".to_owned()),
+        Enforcement::Disabled => notes.push("disabled".to_owned()),
+    }
+    if !notes.is_empty() {
+        let _ = write!(text, " ({})", notes.join(", "));
+    }
+    text
+}
+
+fn limit_text(limit: &LimitSpec) -> String {
+    let Some(window) = limit.window else { return format!("{} at once", limit.limit) };
+    match limit.burst {
+        Some(burst) if burst != limit.limit => format!("{}/{window} burst {burst}", limit.limit),
+        _ => format!("{}/{window}", limit.limit),
+    }
+}

@@ -1,0 +1,73 @@
+//! Reports on the policies whose cluster does not exist. One task does that for all of them, because anybody can name
+//! any number of such clusters.
+
+use std::sync::Arc;
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::jiff::Timestamp;
+use quorate_crds::Reason;
+use quorate_limits::PolicyName;
+
+use super::admission::Rejection;
+use super::cache::ObjectCache;
+use super::fair_queue::FairQueue;
+use super::inbox::Inbox;
+use super::status::{DeniedRequests, PolicyState, Previous, changed_status, policy_status};
+use super::status_writer::{StatusWriter, Write};
+use super::summary::PolicySummary;
+use crate::context::Context;
+
+/// Runs until the notifier of `inbox` is dropped.
+pub async fn run(context: Context, cache: Arc<ObjectCache>, mut inbox: Inbox) {
+    let heartbeat = context.heartbeats.start("the reporter of policies without a cluster");
+    let writer = StatusWriter { context: &context, cache: &cache, heartbeat: &heartbeat };
+    let mut queue = FairQueue::default();
+    loop {
+        let changed = inbox.take();
+        queue.extend(changed.names);
+        if changed.is_all {
+            queue.extend(cache.policies().names_without_cluster(|key| cache.active_cluster(key).is_some()));
+        }
+        writer.write(&mut queue, &inbox, |name| prepare(&cache, name)).await;
+        if !heartbeat.while_waiting(inbox.wait(queue.is_empty())).await {
+            return;
+        }
+    }
+}
+
+fn prepare(cache: &ObjectCache, name: &PolicyName) -> Option<Write> {
+    let policy = Arc::clone(cache.policies().get(name)?);
+    let state = PolicyState::Rejected { rejection: &rejection(cache, &policy)?, previous: Previous::None };
+    let mut update = policy_status(&policy, &state, DeniedRequests::default(), &Time(Timestamp::now()));
+    update.status = changed_status(policy.status.as_ref(), update.status, true)?;
+    Some(Write { policy, update })
+}
+
+/// `None` if the cluster exists, or if its namespace could not be listed.
+fn rejection(cache: &ObjectCache, policy: &PolicySummary) -> Option<Rejection> {
+    let Some(key) = &policy.cluster else { return policy.content.clone().err() };
+    if key.name.is_empty() {
+        return Some(Rejection::new(Reason::Invalid, "spec.clusterRef: names no cluster; write clusterRef: {name: …}"));
+    }
+    let Some(is_listed) = cache.has_listed_clusters(&key.namespace) else {
+        let message = format!(
+            "this operator does not watch namespace {}, so it does not know RateLimitCluster {key}; the cluster keeps \
+             its current version of this policy. Add the namespace to WATCH_NAMESPACES, or use another cluster",
+            key.namespace
+        );
+        return Some(Rejection::new(Reason::NotManaged, message));
+    };
+    if !is_listed || cache.active_cluster(key).is_some() {
+        return None;
+    }
+    let was_accepted = policy.accepted().is_some_and(|(status, reason)| status == "True" || reason == "ClusterDeleted");
+    Some(if was_accepted || cache.cluster(key).is_some() {
+        let message = format!(
+            "RateLimitCluster {key} was deleted, so this policy is not enforced; use another cluster, or create it again"
+        );
+        Rejection::new(Reason::ClusterDeleted, message)
+    } else {
+        let message = format!("RateLimitCluster {key} does not exist; correct spec.clusterRef, or create the cluster");
+        Rejection::new(Reason::ClusterNotFound, message)
+    })
+}

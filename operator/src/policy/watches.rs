@@ -1,0 +1,147 @@
+//! The watches of the API server. They run while their streams are read, and restart by themselves after errors.
+
+use std::collections::HashMap;
+use std::fmt::Debug;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::stream::{self, BoxStream, SelectAll, StreamExt as _, select_all};
+use k8s_openapi::api::core::v1::{Namespace, Pod};
+use kube::runtime::reflector::{Lookup, store};
+use kube::runtime::watcher::{Config, Event};
+use kube::runtime::{WatchStreamExt as _, watcher};
+use kube::{Api, Client};
+use serde::de::DeserializeOwned;
+use tokio::time::{Instant, sleep};
+
+use super::cache::{ObjectCache, Scope};
+use super::summary::WatchedPolicy;
+use crate::context::{ClusterObject, Context};
+use crate::names::ANY_CLUSTER;
+
+/// A page of a list is in memory as a whole, and each policy in it may have 1.5 MiB.
+const POLICIES_PER_PAGE: u32 = 20;
+/// How long the labels of a namespace that cannot be watched are used before they are read again.
+const LABELS_FRESH: Duration = Duration::from_mins(1);
+/// The interval of checks for labels that have to be read.
+const LABELS_INTERVAL: Duration = Duration::from_secs(1);
+
+#[expect(clippy::large_enum_variant, reason = "there is one at a time")]
+pub enum Change {
+    /// With the namespace that is watched; `None` for all.
+    Policy(Option<String>, Event<WatchedPolicy>),
+    Cluster(Event<ClusterObject>),
+    Pod(Event<Pod>),
+    Namespace(Event<Namespace>),
+}
+
+type Watch = BoxStream<'static, Result<Change, FailedWatch>>;
+pub type Changes = SelectAll<Watch>;
+
+/// A failed watch, which restarts by itself.
+#[derive(Debug)]
+pub struct FailedWatch {
+    /// The namespace that it watches; `None` for all.
+    pub namespace: Option<String>,
+    pub error: watcher::Error,
+}
+
+impl FailedWatch {
+    /// The namespace, if the operator lacks permissions there. Permissions are deleted together with their namespace.
+    pub fn forbidden_namespace(&self) -> Option<&str> {
+        use watcher::Error::{InitialListFailed, WatchFailed, WatchStartFailed};
+        match &self.error {
+            InitialListFailed(kube::Error::Api(status))
+            | WatchStartFailed(kube::Error::Api(status))
+            | WatchFailed(kube::Error::Api(status))
+                if status.is_forbidden() =>
+            {
+                self.namespace.as_deref()
+            }
+            _ => None,
+        }
+    }
+}
+
+/// Creates the cache, and the changes of everything but policies. Clusters and pods are in the cache when their change
+/// is returned.
+pub fn watch_objects(context: &Context) -> (Arc<ObjectCache>, Changes) {
+    let (clusters, cluster_changes) = reflect(context.apis(), &Config::default(), |_| {}, Change::Cluster);
+    let config = Config::default().labels(ANY_CLUSTER);
+    let (pods, pod_changes) = reflect(context.apis(), &config, |pod: &mut Pod| pod.spec = None, Change::Pod);
+    let cache = Arc::new(ObjectCache::new(clusters, pods));
+    let namespaces = if context.namespaces.is_empty() {
+        let events = watcher(Api::all(context.client.clone()), Config::default()).default_backoff();
+        changes(None, events, Change::Namespace)
+    } else {
+        poll_namespaces(context.client.clone(), context.namespaces.clone(), Arc::clone(&cache))
+    };
+    (cache, select_all(cluster_changes.into_iter().chain(pod_changes).chain([namespaces])))
+}
+
+/// Lists the policies, and then watches them.
+pub fn watch_policies(context: &Context) -> Changes {
+    select_all(context.apis::<WatchedPolicy>().into_iter().map(|api| {
+        let namespace = api.namespace().map(ToOwned::to_owned);
+        let events = watcher(api, Config::default().page_size(POLICIES_PER_PAGE)).default_backoff();
+        changes(namespace.clone(), events, move |event| Change::Policy(namespace.clone(), event))
+    }))
+}
+
+/// Permissions in single namespaces allow reading these namespaces, but not watching them. So those with policies are
+/// polled, while any cluster has tenants.
+fn poll_namespaces(client: Client, names: Vec<String>, cache: Arc<ObjectCache>) -> Watch {
+    let mut read: HashMap<String, Instant> = HashMap::new();
+    let due = move |()| {
+        let is_due = |name: &&String| {
+            read.get(*name).is_none_or(|at| at.elapsed() >= LABELS_FRESH) && cache.policies().has_policies_in(name)
+        };
+        let has_tenants = cache.clusters().any(|cluster| !cluster.spec.tenants.is_empty());
+        let due: Vec<String> = names.iter().filter(|_| has_tenants).filter(is_due).cloned().collect();
+        read.extend(due.iter().map(|name| (name.clone(), Instant::now())));
+        stream::iter(due)
+    };
+    let get = move |name: String| {
+        let api: Api<Namespace> = Api::all(client.clone());
+        async move {
+            match api.get(&name).await {
+                Ok(namespace) => Ok(Change::Namespace(Event::Apply(namespace))),
+                Err(error) => Err(FailedWatch { namespace: None, error: watcher::Error::InitialListFailed(error) }),
+            }
+        }
+    };
+    stream::repeat(()).then(|()| sleep(LABELS_INTERVAL)).flat_map(due).then(get).boxed()
+}
+
+/// One scope for each API, and the changes in it. `trim` removes what is not needed from an object.
+fn reflect<K>(
+    apis: Vec<Api<K>>,
+    config: &Config,
+    trim: fn(&mut K),
+    change: fn(Event<K>) -> Change,
+) -> (Vec<Scope<K>>, Vec<Watch>)
+where
+    K: kube::Resource<DynamicType = ()> + Lookup<DynamicType = ()> + Clone + Debug + DeserializeOwned,
+    K: Send + Sync + 'static,
+{
+    let one = |api: Api<K>| {
+        let namespace = api.namespace().map(ToOwned::to_owned);
+        let (objects, writer) = store();
+        let events = watcher(api, config.clone()).default_backoff().modify(move |object: &mut K| {
+            object.meta_mut().managed_fields = None;
+            trim(object);
+        });
+        (Scope { namespace: namespace.clone(), objects }, changes(namespace, events.reflect(writer), change))
+    };
+    apis.into_iter().map(one).unzip()
+}
+
+fn changes<K>(
+    namespace: Option<String>,
+    events: impl stream::Stream<Item = watcher::Result<Event<K>>> + Send + 'static,
+    change: impl Fn(Event<K>) -> Change + Send + 'static,
+) -> Watch {
+    events
+        .map(move |event| event.map(&change).map_err(|error| FailedWatch { namespace: namespace.clone(), error }))
+        .boxed()
+}
