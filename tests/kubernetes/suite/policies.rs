@@ -113,6 +113,54 @@ pub async fn policies_of_other_namespaces_need_permission_of_the_cluster(lab: &L
     wait_until_rejected(&forbidden, "visitor", "ClusterDeleted").await;
 }
 
+/// A tenant's label is removed and returns. Then the cluster is created again over its claim, before the policy is.
+pub async fn counters_survive_a_lost_label_and_a_late_policy(lab: &Lab) {
+    lab.install_operator().await;
+    let (home, tenant) = (lab.create_namespace("policies-label").await, lab.create_namespace("policies-tenant").await);
+    let label = |label: &str| kubectl(&format!("label namespace {} {label}", tenant.name()));
+    label("team=paid");
+    let mut edge = cluster("edge", 1);
+    edge["spec"]["storage"]["retention"]["onDelete"] = "Retain".into();
+    edge["spec"]["tenants"] = json!([{"namespaceSelector": {"matchLabels": {"team": "paid"}}, "domains": ["default"]}]);
+    home.apply(&edge).await;
+    home.wait_until_reconciled(TIMEOUT, "edge").await;
+    let mut daily = policy("daily", "edge", "paid-", 1000, "24h");
+    daily["spec"]["clusterRef"]["namespace"] = home.name().into();
+    tenant.apply(&daily).await;
+    tenant.wait_until_enforced(TIMEOUT, "daily").await;
+    let mut client = Client::new(home.service("edge").await);
+    assert_eq!(client.increment("paid-client").await, Outcome::Admitted);
+
+    label("team-");
+    let message = wait_until_rejected(&tenant, "daily", "NamespaceNotAllowed").await;
+    assert!(message.contains("keeps its counters until"), "{message}");
+    assert!(tenant.get("QuotaPolicy", "daily").await.unwrap()["status"]["disabledSince"].is_string());
+    assert_ne!(client.check("paid-client").await.unwrap().remaining_quota, Some(999), "the policy has no effect");
+    label("team=paid");
+    tenant.wait_until_enforced(TIMEOUT, "daily").await;
+    assert_eq!(client.check("paid-client").await.unwrap().remaining_quota, Some(999));
+
+    home.delete("RateLimitCluster", "edge").await;
+    wait_until_rejected(&tenant, "daily", "ClusterDeleted").await;
+    tenant.delete("QuotaPolicy", "daily").await;
+    eventually(TIMEOUT, "the pod is deleted", async || match home.pods("edge").await.len() {
+        0 => Ok(()),
+        pods => Err(format!("{pods} pods")),
+    })
+    .await;
+    home.apply(&edge).await;
+    home.wait_until_reconciled(TIMEOUT, "edge").await;
+    home.wait_for(TIMEOUT, ("RateLimitCluster", "edge"), "lists the retained policy", |edge| {
+        let status = &edge["status"]["policies"];
+        if status["retained"] == json!([format!("{}/daily", tenant.name())]) { Ok(()) } else { Err(status.to_string()) }
+    })
+    .await;
+    tenant.apply(&daily).await;
+    tenant.wait_until_enforced(TIMEOUT, "daily").await;
+    let mut client = Client::new(home.service("edge").await);
+    assert_eq!(client.check("paid-client").await.unwrap().remaining_quota, Some(999));
+}
+
 pub async fn policies_changed_through_the_admin_api_are_restored(lab: &Lab) {
     lab.install_operator().await;
     let namespace = lab.create_namespace("policies-drift").await;
