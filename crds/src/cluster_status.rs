@@ -12,6 +12,7 @@ use quorate_api::http::{HexId, Role};
 /// member of a lost disk stays for a while after its replacement has joined.
 pub const MEMBERS_MAX: usize = 32;
 pub const NEXT_STEPS_MAX: usize = 5;
+pub const RETAINED_LISTED_MAX: usize = 64;
 
 /// The state of a cluster. Text fields are for `kubectl get`; programs should read `conditions`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
@@ -132,6 +133,18 @@ pub struct PoliciesStatus {
     #[serde(default)]
     #[schemars(range(min = 0))]
     pub revision: i64,
+    /// The id of the cluster whose policies the operator manages. Another id means an adoption or a restore.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 32))]
+    pub cluster_id: Option<String>,
+    /// Policies from before an adoption or a restore, as `namespace/name`. They stay in force although their resources
+    /// have not been applied yet. At most 64 are listed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64), inner(length(max = 507)))]
+    pub retained: Vec<String>,
+    /// The number of such policies; absent if there are none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retained_count: Option<i64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, KubeSchema)]

@@ -227,7 +227,7 @@ reasons! {
         "The cluster already has a policy of this name from files or from the API, and a policy has only one owner.",
         "Delete the other policy there, or rename this one.";
     TooMany [Accepted = False, Enforced = False]:
-        "The cluster has reached its maximum number or total size of policies. The oldest policies stay in force.",
+        "The policy does not fit into the cluster, or into its namespace's share of it. What is in force stays in force.",
         "Delete policies that are not needed, combine several into one policy with overrides, or use another cluster.";
     OnEveryMember [Enforced = True]:
         "Every live member enforces this generation of the policy.",

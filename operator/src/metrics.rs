@@ -19,6 +19,7 @@ const SPREAD_BUCKETS: [f64; 9] = [0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 1
 
 /// A kind of object, and a name for the objects whose conditions are counted together.
 type Group = (&'static str, String);
+type ConditionCounts = BTreeMap<(String, String), usize>;
 
 pub struct Metrics {
     registry: Registry,
@@ -30,8 +31,8 @@ pub struct Metrics {
     policy_pushes: IntCounterVec,
     pub policy_spread: Histogram,
     pub policy_status_writes: IntCounter,
-    /// The conditions of all objects, as pairs of type and status.
-    conditions: Mutex<HashMap<Group, Vec<(String, String)>>>,
+    /// The conditions of all objects, by type and status.
+    conditions: Mutex<HashMap<Group, ConditionCounts>>,
 }
 
 impl Metrics {
@@ -102,15 +103,20 @@ impl Metrics {
         self.errors.with_label_values(&[controller, reason]).inc();
     }
 
-    /// Replaces the conditions of this group. A group is one object, or all objects that one task manages.
+    /// Replaces the conditions of one object.
     pub fn set_conditions<'a>(
         &self,
         kind: &'static str,
         group: String,
         conditions: impl IntoIterator<Item = &'a Condition>,
     ) {
-        let pairs = conditions.into_iter().map(|c| (c.type_.clone(), c.status.clone())).collect();
+        let pairs = conditions.into_iter().map(|c| ((c.type_.clone(), c.status.clone()), 1)).collect();
         self.conditions.lock().insert((kind, group), pairs);
+    }
+
+    /// Replaces the conditions of all objects of a kind.
+    pub fn set_condition_counts(&self, kind: &'static str, counts: ConditionCounts) {
+        self.conditions.lock().insert((kind, String::new()), counts);
     }
 
     /// Removes a group whose objects no longer exist.
@@ -123,11 +129,12 @@ impl Metrics {
         let mut counts: BTreeMap<(&str, &str, &str), i64> = BTreeMap::new();
         self.clusters.reset();
         for ((kind, group), pairs) in conditions.iter() {
-            for (condition, status) in pairs {
+            for ((condition, status), count) in pairs {
                 if *kind == CLUSTER_KIND {
                     self.clusters.with_label_values(&[group, condition]).set((status == "True").into());
                 }
-                *counts.entry((*kind, condition.as_str(), status.as_str())).or_default() += 1;
+                *counts.entry((*kind, condition.as_str(), status.as_str())).or_default() +=
+                    i64::try_from(*count).unwrap_or(0);
             }
         }
         self.objects.reset();

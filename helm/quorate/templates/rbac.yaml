@@ -46,10 +46,10 @@
 - apiGroups: [cert-manager.io]
   resources: [certificates]
   verbs: [create, patch]
-# The labels by which `spec.tenants` selects namespaces.
+# The labels by which `spec.tenants` selects namespaces. A Role cannot allow watching them.
 - apiGroups: [""]
   resources: [namespaces]
-  verbs: [get]
+  verbs: [{{ if .Values.watchNamespaces }}get{{ else }}list, watch{{ end }}]
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create, patch]

@@ -18,6 +18,8 @@ pub(super) struct SharedPolicies {
     pub rows: BTreeMap<String, Value>,
     /// Fields that nodes add to each spec, as newer nodes would.
     pub added: Value,
+    /// The number of policies in each set that was sent.
+    pub sent: Vec<usize>,
 }
 
 impl SharedPolicies {
@@ -70,7 +72,11 @@ pub(super) async fn node(
         (Method::POST, "/v1/policies:apply") => {
             let set: Value = serde_json::from_slice(&body).unwrap();
             if set["clusterId"] == answer["clusterId"] {
-                policies.apply(set["owner"].as_str().unwrap(), set["policies"].as_array().unwrap());
+                let new = set["policies"].as_array().unwrap();
+                policies.sent.push(new.len());
+                let kept = policies.rows.values().filter(|row| set["prune"] == false && row["owner"] == set["owner"]);
+                let all: Vec<_> = kept.chain(new).cloned().collect();
+                policies.apply(set["owner"].as_str().unwrap(), &all);
                 return axum::Json(json!({"revision": policies.revision})).into_response();
             }
         }

@@ -67,6 +67,7 @@ const SIDE_BY_SIDE: &[Scenario] = &scenarios![
     scale::manually_scaled_statefulset_is_restored,
     policies::policy_created_changed_and_deleted_is_in_force_within_a_second,
     policies::policies_of_other_namespaces_need_permission_of_the_cluster,
+    policies::counters_survive_a_lost_label_and_a_late_policy,
     policies::policies_changed_through_the_admin_api_are_restored,
     metrics::pod_monitor_selects_the_limiters_and_their_metrics_port,
     losses::cluster_recreated_over_its_claims_keeps_its_counters,

@@ -90,7 +90,8 @@ async fn operator_applies_its_policies_but_not_those_of_other_owners() {
     // The other one was created by the bootstrap.
     assert_eq!((list.revision, list.policies.len()), (changed.revision, 2));
     let spec = serde_json::to_value(&set.policies[0].spec).unwrap();
-    assert_eq!((list.policies[0].owner, &list.policies[0].spec), (Owner::Operator, &spec));
+    let listed: serde_json::Value = serde_json::from_str(list.policies[0].spec.get()).unwrap();
+    assert_eq!((list.policies[0].owner, listed), (Owner::Operator, spec));
     assert_eq!(limiters.cluster(&target).await.unwrap().members[0].applied_revision, Some(changed.revision));
 
     cluster
