@@ -5,13 +5,16 @@
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::api::core::v1::Toleration;
+use k8s_openapi::api::core::v1::{Affinity, EnvVar, Toleration, TopologySpreadConstraint};
 use kube::{CustomResource, KubeSchema};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
 use crate::cluster_security::{Clients, Network, Tenant, Tls};
+use crate::cluster_settings::{Authorize, Log, env_schema};
 use crate::cluster_status::RateLimitClusterStatus;
+use crate::pod_schemas::{self, OBJECT_NAME};
+use crate::quantity::Quantity;
 use quorate_api::Duration;
 
 pub const CLUSTER_KIND: &str = "RateLimitCluster";
@@ -21,6 +24,9 @@ pub const REPLICAS_MAX: i32 = 9;
 pub const CLUSTER_NAME_BYTES_MAX: usize = 40;
 /// The suffix of the Service through which a cluster's nodes find each other. A cluster's name must not end with it.
 pub const PEERS_SUFFIX: &str = "-peers";
+/// The suffix of the headless Service of ready pods. Any other Service of any cluster has another name: no cluster's name
+/// ends with [`PEERS_SUFFIX`], and none ends with `-`.
+pub const READY_SUFFIX: &str = "-ready--peers";
 /// The label of pods and claims with the name of their cluster.
 pub const CLUSTER_LABEL: &str = "app.kubernetes.io/instance";
 /// Selects the objects of all clusters.
@@ -69,6 +75,10 @@ pub const ALL_NAMESPACES: &str = "*";
     )
         .message("spec.tls, spec.clients, spec.ui and spec.traces require version 0.2 or later, and generation 2 of the pod \
                   template"),
+    validation = Rule::new("!has(self.spec.countersMax) || !self.spec.version.matches('^0*0[.]0*[012][.]')")
+        .message("spec.countersMax requires version 0.3 or later"),
+    validation = size_does_not_shrink(),
+    validation = reserve_fits_the_volume(),
     printcolumn(name = "Ready", type_ = "string", json_path = ".status.ready"),
     printcolumn(name = "Leader", type_ = "string", json_path = ".status.leader"),
     printcolumn(name = "Version", type_ = "string", json_path = ".status.version.running"),
@@ -158,6 +168,36 @@ pub struct RateLimitClusterSpec {
     /// Where the nodes send traces of requests. Absent: there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub traces: Option<Traces>,
+    /// What `/v1/authorize` counts requests by. Absent: `client_id`, from the header `X-Client-Id`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub authorize: Option<Authorize>,
+    /// The maximum number of connections to the data port of each pod. Absent: 20000.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 1_000_000))]
+    pub connections_max: Option<u32>,
+    /// The maximum number of counters in the cluster. A change restarts no pod, and lowering it evicts no counter. Absent:
+    /// the cluster keeps its bound, which begins at 4000000.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1000, max = 1_000_000_000))]
+    pub counters_max: Option<u32>,
+    /// Disk space that stays free on each volume. A node with less does not lead. Absent: 64Mi.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk_reserve: Option<Quantity>,
+    /// What the nodes log, and in which format.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub log: Option<Log>,
+    /// Whether `POST /rate/reset` is enabled. Every client can then reset its own quota, unless `clients` asks for tokens.
+    /// Absent: false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rate_reset: Option<bool>,
+    /// More environment variables of the limiter, as in a pod. Settings that have a field, or on which the operator depends,
+    /// are refused.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(schema_with = "env_schema")]
+    pub env: Vec<EnvVar>,
+    /// The Services for clients.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub service: Option<ClientService>,
     /// Whether the operator stops changing this cluster. It still updates the status.
     #[serde(default)]
     pub paused: bool,
@@ -225,16 +265,11 @@ impl PullPolicy {
     .message("the storage class of existing volumes cannot change; create another cluster")
     .field_path(".storageClassName"))]
 pub struct Storage {
-    /// The size of the volume, at least 256Mi.
+    /// The size of the volume, at least 256Mi. It can grow if the storage class allows volume expansion.
     #[serde(default = "default_size")]
-    #[schemars(length(min = 1, max = 20), regex(pattern = r"^[0-9]+(Ki|Mi|Gi|Ti|k|M|G|T)?$"))]
-    #[x_kube(
-        validation = Rule::new("quantity(self).compareTo(quantity('256Mi')) >= 0")
-            .message("is too small; give at least 256Mi"),
-        validation = Rule::new("quantity(self).compareTo(quantity(oldSelf)) == 0")
-            .message("cannot change for existing volumes; create another cluster")
-    )]
-    pub size: String,
+    #[x_kube(validation = Rule::new(format!("{}.compareTo(quantity('256Mi')) >= 0", Quantity::in_rule("self")))
+        .message("is too small; give at least 256Mi"))]
+    pub size: Quantity,
     /// The storage class. Defaults to the default class of the Kubernetes cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
@@ -306,17 +341,22 @@ pub enum RolloutStrategy {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Recovery {
-    /// How long the old member of a pod must be unreachable before the pod's new, empty disk replaces it. At most one
-    /// disk is replaced an hour, unless its claim was deleted.
+    /// How long the old member of a pod must be unreachable before the pod's new, empty disk replaces it.
     #[serde(default = "two_minutes")]
     #[x_kube(validation = Rule::new(Duration::rule("self", "10s", "24h"))
         .message("is out of bounds; give 10s to 24h"))]
     pub replace_lost_disk_after: Duration,
+    /// The minimum time between two such replacements, so that a failure that empties one disk after another cannot empty
+    /// the cluster. It does not apply to a disk whose claim was deleted. Absent: 1h.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[x_kube(validation = Rule::new(Duration::rule("self", "10s", "24h"))
+        .message("is out of bounds; give 10s to 24h"))]
+    pub replace_lost_disk_interval: Option<Duration>,
 }
 
 impl Default for Recovery {
     fn default() -> Self {
-        Self { replace_lost_disk_after: two_minutes() }
+        Self { replace_lost_disk_after: two_minutes(), replace_lost_disk_interval: None }
     }
 }
 
@@ -328,12 +368,76 @@ pub struct Placement {
     pub spread: Spread,
     /// Labels that a node must have.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(schema_with = "texts::<63>")]
+    #[schemars(schema_with = "pod_schemas::labels")]
     pub node_selector: BTreeMap<String, String>,
     /// Taints that the pods tolerate.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(schema_with = "tolerations")]
+    #[schemars(schema_with = "pod_schemas::tolerations")]
     pub tolerations: Vec<Toleration>,
+    /// The affinity of the pods, as in a pod. Its anti-affinity applies in addition to `spread`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "pod_schemas::affinity")]
+    pub affinity: Option<Affinity>,
+    /// How the pods are spread over zones or other domains, as in a pod. A constraint without `labelSelector` counts the
+    /// pods of this cluster.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(schema_with = "pod_schemas::topology_spread_constraints")]
+    pub topology_spread_constraints: Vec<TopologySpreadConstraint>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ClientService {
+    /// The type of the Service that has the cluster's name. Absent: `ClusterIP`.
+    #[serde(default, rename = "type", skip_serializing_if = "Option::is_none")]
+    pub type_: Option<ServiceType>,
+    /// Its annotations, such as those that configure a load balancer.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(schema_with = "pod_schemas::annotations")]
+    #[x_kube(validation = foreign_keys())]
+    pub annotations: BTreeMap<String, String>,
+    /// Which pods it prefers. `PreferSameZone` and `PreferSameNode` need Kubernetes 1.34. Absent: none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub traffic_distribution: Option<TrafficDistribution>,
+    /// Whether there is also the headless Service `NAME-ready--peers`. Its name resolves to all ready pods, so that gRPC
+    /// clients can spread their requests.
+    #[serde(default)]
+    pub headless: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum ServiceType {
+    #[default]
+    ClusterIP,
+    NodePort,
+    LoadBalancer,
+}
+
+impl ServiceType {
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::ClusterIP => "ClusterIP",
+            Self::NodePort => "NodePort",
+            Self::LoadBalancer => "LoadBalancer",
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum TrafficDistribution {
+    PreferClose,
+    PreferSameZone,
+    PreferSameNode,
+}
+
+impl TrafficDistribution {
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::PreferClose => "PreferClose",
+            Self::PreferSameZone => "PreferSameZone",
+            Self::PreferSameNode => "PreferSameNode",
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
@@ -366,20 +470,16 @@ pub enum Spread {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[x_kube(validation = Rule::new(
-    "!has(self.requests) || !has(self.limits) || self.requests.all(name, !(name in self.limits) || \
-     quantity(self.requests[name]).compareTo(quantity(self.limits[name])) <= 0)"
-)
-    .message("a request must not exceed its limit; lower the request, or raise the limit"))]
+#[x_kube(validation = memory_request_within_limit())]
 pub struct Resources {
     /// What the scheduler reserves.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "quantities")]
-    pub requests: BTreeMap<String, String>,
+    pub requests: BTreeMap<String, Quantity>,
     /// The most that a pod may use. The kernel kills a process that exceeds the memory limit.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "quantities")]
-    pub limits: BTreeMap<String, String>,
+    pub limits: BTreeMap<String, Quantity>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
@@ -387,18 +487,22 @@ pub struct Resources {
 pub struct PodTemplate {
     /// Labels, in addition to the operator's own.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(schema_with = "texts::<63>")]
+    #[schemars(schema_with = "pod_schemas::labels")]
     #[x_kube(validation = foreign_keys())]
     pub labels: BTreeMap<String, String>,
     /// Annotations, in addition to the operator's own.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(schema_with = "texts::<4096>")]
+    #[schemars(schema_with = "pod_schemas::annotations")]
     #[x_kube(validation = foreign_keys())]
     pub annotations: BTreeMap<String, String>,
     /// The priority class of the pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub priority_class_name: Option<String>,
+    /// The service account of the pods. Its token is never mounted. Absent: `default`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253), regex(pattern = OBJECT_NAME))]
+    pub service_account_name: Option<String>,
     /// Who chooses the user and group of the pods. Absent: `Fixed`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user: Option<PodUser>,
@@ -421,6 +525,35 @@ fn foreign_keys() -> kube::core::Rule {
         .message("the prefixes app.kubernetes.io/ and quorate.dev/ are reserved for the operator; use another prefix")
 }
 
+/// A size that the volumes have not reached can be taken back, because their class may be unable to expand them.
+fn size_does_not_shrink() -> kube::core::Rule {
+    let [size, before, actual] =
+        ["self.spec.storage.size", "oldSelf.spec.storage.size", "oldSelf.status.capacity.storage"]
+            .map(Quantity::in_rule);
+    kube::core::Rule::new(format!(
+        "{size}.compareTo({before}) >= 0 || (has(oldSelf.status) && has(oldSelf.status.capacity) && \
+         has(oldSelf.status.capacity.storage) && {size}.compareTo({actual}) >= 0)"
+    ))
+    .message("spec.storage.size: volumes cannot shrink; give at least status.capacity.storage")
+}
+
+/// With a reserve that is never free, no node would lead.
+fn reserve_fits_the_volume() -> kube::core::Rule {
+    let [reserve, size] = ["self.spec.diskReserve", "self.spec.storage.size"].map(Quantity::in_rule);
+    kube::core::Rule::new(format!("!has(self.spec.diskReserve) || {reserve}.add({reserve}).compareTo({size}) <= 0"))
+        .message("spec.diskReserve: is too large; give at most half of spec.storage.size")
+}
+
+fn memory_request_within_limit() -> kube::core::Rule {
+    let [request, limit] = ["requests", "limits"].map(|part| format!("self.{part}.memory"));
+    kube::core::Rule::new(format!(
+        "!has(self.requests) || !has(self.limits) || !has({request}) || !has({limit}) || {}.compareTo({}) <= 0",
+        Quantity::in_rule(&request),
+        Quantity::in_rule(&limit)
+    ))
+    .message("a request must not exceed its limit; lower the request, or raise the limit")
+}
+
 fn default_replicas() -> i32 {
     3
 }
@@ -433,8 +566,8 @@ fn default_repository() -> String {
     "quorate/ratelimiter".to_owned()
 }
 
-fn default_size() -> String {
-    "1Gi".to_owned()
+fn default_size() -> Quantity {
+    Quantity::literal("1Gi")
 }
 
 fn retain() -> RetentionPolicy {
@@ -456,45 +589,18 @@ fn two_minutes() -> Duration {
 fn default_resources() -> Resources {
     let requests = [("cpu", "100m"), ("memory", "256Mi")];
     Resources {
-        requests: requests.map(|(name, quantity)| (name.to_owned(), quantity.to_owned())).into(),
+        requests: requests.map(|(name, quantity)| (name.to_owned(), Quantity::literal(quantity))).into(),
         limits: BTreeMap::new(),
     }
 }
 
-fn texts<const LENGTH: usize>(_: &mut SchemaGenerator) -> Schema {
-    json_schema!({
-        "type": "object",
-        "maxProperties": 32,
-        "additionalProperties": { "type": "string", "maxLength": LENGTH }
-    })
-}
-
-fn quantities(_: &mut SchemaGenerator) -> Schema {
+/// Not a map, whose values would all have one schema: `cpu: 0.5` needs a schema that rules cannot read.
+fn quantities(generator: &mut SchemaGenerator) -> Schema {
+    let bytes = Quantity::json_schema(generator);
     json_schema!({
         "type": "object",
         "maxProperties": 8,
-        "additionalProperties": {
-            "type": "string",
-            "maxLength": 20,
-            "pattern": r"^[0-9]+(\.[0-9]+)?(m|k|M|G|T|Ki|Mi|Gi|Ti)?$"
-        }
-    })
-}
-
-/// The schema of a toleration in k8s-openapi has no bounds.
-fn tolerations(_: &mut SchemaGenerator) -> Schema {
-    json_schema!({
-        "type": "array",
-        "maxItems": 32,
-        "items": {
-            "type": "object",
-            "properties": {
-                "key": { "type": "string", "maxLength": 316 },
-                "operator": { "type": "string", "enum": ["Equal", "Exists"] },
-                "value": { "type": "string", "maxLength": 63 },
-                "effect": { "type": "string", "enum": ["NoSchedule", "PreferNoSchedule", "NoExecute"] },
-                "tolerationSeconds": { "type": "integer", "format": "int64" }
-            }
-        }
+        "x-kubernetes-preserve-unknown-fields": true,
+        "properties": { "cpu": Quantity::schema_with_fractions(), "memory": bytes, "ephemeral-storage": bytes }
     })
 }

@@ -6,6 +6,8 @@ use kube::KubeSchema;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
+use crate::pod_schemas;
+
 /// How nodes encrypt what they send to each other. The operator always calls them with a certificate.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -103,11 +105,11 @@ pub struct Clients {
 pub struct Network {
     /// Who may use the ports for HTTP and gRPC: peers of a `NetworkPolicy`. Absent: anyone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "peers")]
+    #[schemars(schema_with = "pod_schemas::peers")]
     pub clients_from: Option<Vec<NetworkPolicyPeer>>,
     /// Who may read metrics and health. Absent: anyone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "peers")]
+    #[schemars(schema_with = "pod_schemas::peers")]
     pub metrics_from: Option<Vec<NetworkPolicyPeer>>,
 }
 
@@ -124,7 +126,7 @@ pub struct Tenant {
     pub domains: Vec<String>,
 }
 
-/// The schema of a selector in k8s-openapi has no bounds.
+/// The schema of a selector in k8s-openapi has no bounds. The operator evaluates this one itself, so it needs no rules.
 fn selector(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "object",
@@ -144,32 +146,6 @@ fn selector(_: &mut SchemaGenerator) -> Schema {
                         "key": { "type": "string", "maxLength": 316 },
                         "operator": { "type": "string", "enum": ["In", "NotIn", "Exists", "DoesNotExist"] },
                         "values": { "type": "array", "maxItems": 64, "items": { "type": "string", "maxLength": 63 } }
-                    }
-                }
-            }
-        }
-    })
-}
-
-/// An empty list would admit anyone, so it is not valid.
-fn peers(generator: &mut SchemaGenerator) -> Schema {
-    let selector = selector(generator);
-    let cidr = json_schema!({ "type": "string", "maxLength": 43 });
-    json_schema!({
-        "type": "array",
-        "minItems": 1,
-        "maxItems": 32,
-        "items": {
-            "type": "object",
-            "properties": {
-                "namespaceSelector": selector,
-                "podSelector": selector,
-                "ipBlock": {
-                    "type": "object",
-                    "required": ["cidr"],
-                    "properties": {
-                        "cidr": cidr,
-                        "except": { "type": "array", "maxItems": 32, "items": cidr }
                     }
                 }
             }

@@ -170,7 +170,7 @@ fn prune(value: &mut Value, schema: &Value, path: &str, unknown: &mut Vec<String
         }
     };
     match value {
-        Value::Object(fields) => {
+        Value::Object(fields) if schema["x-kubernetes-preserve-unknown-fields"] != true => {
             let Some(properties) = schema["properties"].as_object() else { return };
             fields.retain(|field, value| {
                 let at = format!("{path}.{field}");

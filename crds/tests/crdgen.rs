@@ -88,9 +88,14 @@ fn printed_schemas_are_structural() {
     }
 }
 
-/// Checks that every node has one type, that objects list their fields, and that there are no references. Returns the
+/// Checks that every node except a quantity has one type, that objects list their fields, and that there are no references. Returns the
 /// number of nodes.
 fn check_structural(path: &str, node: &Value) -> usize {
+    if node.get("type").is_none() {
+        let is_quantity = node["x-kubernetes-int-or-string"] == true || path.rsplit('.').next() == Some("cpu");
+        assert!(is_quantity && node["pattern"].is_string(), "{path} has a type: {node:?}");
+        return 1;
+    }
     assert!(node["type"].is_string(), "{path} has a type: {node:?}");
     for key in ["$ref", "oneOf", "anyOf", "allOf", "not", "uniqueItems"] {
         assert!(node.get(key).is_none(), "{path} has no {key}");

@@ -7,6 +7,7 @@ use std::fs::{read_to_string, write};
 use std::path::Path;
 
 use quorate_crds::RateLimitClusterStatus;
+use quorate_crds::cluster_settings::{Source, VARIABLES};
 use quorate_operator::cluster::bootstrap_record::BootstrapRecord;
 use quorate_operator::cluster::build::{Objects, Size, build, min_available, template_name};
 use quorate_operator::cluster::observe::Observation;
@@ -66,12 +67,49 @@ fn secured() -> DesiredCluster {
     desired(&spec)
 }
 
+/// With every optional field that reaches the pods or the Services.
+fn with_options() -> DesiredCluster {
+    let mut spec = serde_json::to_value(secured().spec).unwrap();
+    let term = json!({"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app": "database"}}});
+    let pool = json!({"matchExpressions": [{"key": "pool", "operator": "In", "values": ["edge"]}]});
+    let more = json!({
+        "version": "0.3.0", "ui": true, "traces": {"endpoint": "http://collector:4318"}, "drainDelay": "5s",
+        "authorize": {"descriptors": [{"key": "user", "header": "X-User"}, {"key": "path", "uri": true}]},
+        "connectionsMax": 5000, "diskReserve": "0.25Gi", "rateReset": true,
+        "log": {"filter": "warn,openraft=info", "format": "text"},
+        "recovery": {"replaceLostDiskInterval": "10m"},
+        "env": [{"name": "OTEL_SERVICE_NAME", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}],
+        "resources": {"requests": {"cpu": 0.5}, "limits": {"cpu": 2}}, "storage": {"size": "1.5Gi"},
+        "service": {
+            "type": "LoadBalancer", "annotations": {"example.com/internal": "true"},
+            "trafficDistribution": "PreferClose", "headless": true,
+        },
+        "podTemplate": {"serviceAccountName": "limiter"},
+        "placement": {
+            "spread": "Required",
+            "affinity": {
+                "nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [pool]}},
+                "podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]},
+            },
+            "topologySpreadConstraints": [{"maxSkew": 1, "topologyKey": "rack", "whenUnsatisfiable": "DoNotSchedule"}],
+        },
+    });
+    spec.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+    desired(&spec)
+}
+
+fn variables(desired: &DesiredCluster) -> Vec<String> {
+    let template = build(desired, Size { pods: 3, voters: 3, voting_pods: 3 }, OPERATOR).stateful_set.spec.template;
+    template.spec.unwrap().containers.remove(0).env.unwrap().into_iter().map(|variable| variable.name).collect()
+}
+
 fn yaml(object: &impl Serialize) -> String {
     serde_yaml::to_string(object).unwrap()
 }
 
 fn rendered(objects: &Objects) -> String {
     let mut documents = vec![yaml(&objects.service), yaml(&objects.peers), yaml(&objects.network_policy)];
+    documents.extend(objects.ready_service.as_ref().map(yaml));
     documents.extend(objects.disruption_budget.as_ref().map(yaml));
     documents.push(yaml(&objects.stateful_set));
     documents.join("---\n")
@@ -117,6 +155,34 @@ fn full_cluster_of_generation_2_matches_its_golden_file() {
 }
 
 #[test]
+fn cluster_with_all_options_matches_its_golden_file() {
+    let objects = build(&with_options(), Size { pods: 5, voters: 5, voting_pods: 5 }, OPERATOR);
+    check("generation_2/options.yaml", &rendered(&objects));
+}
+
+#[test]
+fn every_field_of_a_setting_sets_its_variable_once() {
+    let variables = variables(&with_options());
+    // The operator sends COUNTERS_MAX to the running cluster.
+    let fields =
+        VARIABLES.iter().filter(|(name, source)| matches!(source, Source::Field(_)) && *name != "COUNTERS_MAX");
+    for (name, _) in fields {
+        assert_eq!(variables.iter().filter(|variable| variable == name).count(), 1, "{name}");
+    }
+}
+
+/// An older definition has not refused them.
+#[test]
+fn env_overrides_no_variable_of_the_operator() {
+    let mut cluster = with_options();
+    cluster.spec.env.clear();
+    let before = template_name(&cluster);
+    let names = variables(&cluster).into_iter().chain(["NODE_ID".to_owned()]);
+    cluster.spec.env = names.map(|name| serde_json::from_value(json!({"name": name, "value": "1"})).unwrap()).collect();
+    assert_eq!(template_name(&cluster), before);
+}
+
+#[test]
 fn template_generation_follows_the_version_or_the_spec() {
     let of = |spec: &Value| desired(spec).template_generation;
     assert_eq!(of(&json!({"version": "0.1.9"})), Generation::One);
@@ -155,6 +221,9 @@ fn pod_template_contains_only_what_a_running_pod_needs() {
         json!({"version": "0.1.0", "paused": true, "allowedNamespaces": ["*"]}),
         json!({"version": "0.1.0", "rollout": {"strategy": "Manual", "progressDeadline": "1h"}}),
         json!({"version": "0.1.0", "storage": {"retention": {"onDelete": "Delete"}}}),
+        json!({"version": "0.1.0", "storage": {"size": "9Gi"}, "countersMax": 1000}),
+        json!({"version": "0.1.0", "service": {"type": "NodePort", "headless": true}}),
+        json!({"version": "0.1.0", "log": {"format": "json"}, "rateReset": false, "placement": {"affinity": {}}}),
     ] {
         assert_eq!(pods(&desired(&spec)), pods(&shortest()), "{spec}");
     }

@@ -57,6 +57,14 @@ fn unknown_value_of_a_required_field_causes_no_other_error() {
 }
 
 #[test]
+fn resources_of_any_name_and_spelling_are_parsed() {
+    let limits = json!({ "cpu": 0.5, "memory": 1024, "hugepages-2Mi": "4Mi" });
+    let read = cluster(json!({ "version": "0.3.0", "resources": { "limits": limits } }), Value::Null);
+    assert!(read.is_whole(), "{read:?}");
+    assert_eq!(json!(read.spec.resources.limits), json!({ "cpu": "0.5", "memory": "1024", "hugepages-2Mi": "4Mi" }));
+}
+
+#[test]
 fn invalid_fields_are_reported_and_the_rest_is_parsed() {
     let read = policy(json!({ "clusterRef": "edge", "limits": limits(), "domain": 7 }));
     let paths: Vec<_> = read.errors().iter().map(|error| error.path.as_str()).collect();

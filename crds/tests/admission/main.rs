@@ -7,6 +7,7 @@
 
 mod case;
 mod schema;
+mod settings;
 
 use kube::CustomResourceExt;
 use quorate_api::parse_policy;
@@ -103,6 +104,25 @@ fn defaults_of_the_schema_are_those_of_the_types() {
             "consistency": "Exact"
         })
     );
+}
+
+/// kstatus calls an object without `status.observedGeneration` ready.
+#[test]
+fn new_object_has_a_status_that_no_operator_has_observed() {
+    for schema in [schema_of::<QuotaPolicy>(), schema_of::<RateLimitCluster>()] {
+        assert_eq!(kube_cel::apply_defaults(&schema, &json!({"spec": {}}))["status"]["observedGeneration"], -1);
+    }
+}
+
+#[test]
+fn volume_size_can_be_taken_back_to_the_actual_size() {
+    let cluster = |size: &str| {
+        let status = json!({"capacity": {"storage": "2Gi"}});
+        json!({"metadata": {"name": "edge"}, "spec": {"version": "0.3.0", "storage": {"size": size}}, "status": status})
+    };
+    let refusals = |size| schema::refusals(&schema_of::<RateLimitCluster>(), &cluster(size), Some(&cluster("9Gi")));
+    assert_eq!(refusals("2Gi"), [""; 0]);
+    assert!(refusals("2047Mi").concat().contains("volumes cannot shrink"));
 }
 
 #[test]

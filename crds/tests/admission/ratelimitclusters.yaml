@@ -140,15 +140,13 @@
   refused: 'spec.storage.size'
 - name: storage_size_fraction
   spec: {version: 0.1.0, storage: {size: 1.5Gi}}
-  refused: 'spec.storage.size'
-- name: storage_size_changes
+- name: storage_size_grows
   spec: {version: 0.1.0, storage: {size: 2Gi}}
   old: {version: 0.1.0, storage: {size: 1Gi}}
-  refused: 'cannot change for existing volumes'
 - name: storage_size_shrinks
   spec: {version: 0.1.0, storage: {size: 1Gi}}
   old: {version: 0.1.0, storage: {size: 2Gi}}
-  refused: 'cannot change for existing volumes'
+  refused: 'volumes cannot shrink'
 - name: storage_size_in_another_unit
   spec: {version: 0.1.0, storage: {size: 1024Mi}}
   old: {version: 0.1.0, storage: {size: 1Gi}}
@@ -277,6 +275,164 @@
 - name: scaled_and_upgraded
   spec: {version: 0.2.0, replicas: 5}
   old: {version: 0.1.0, replicas: 3}
+- name: storage_size_in_bytes
+  spec: {version: 0.3.0, storage: {size: 2147483648}}
+  old: {version: 0.3.0, storage: {size: 1Gi}}
+- name: storage_size_in_too_few_bytes
+  spec: {version: 0.3.0, storage: {size: 1024}}
+  refused: 'is too small'
+- name: quantities_as_numbers
+  spec: {version: 0.3.0, resources: {requests: {cpu: 0.5, memory: 1048576}, limits: {cpu: 2, memory: '1e9', ephemeral-storage: 1.5Gi, hugepages-2Mi: 4Mi}}}
+- name: request_in_bytes_above_its_limit
+  spec: {version: 0.3.0, resources: {requests: {memory: 2147483648}, limits: {memory: 1Gi}}}
+  refused: 'a request must not exceed its limit'
+- name: cpu_negative
+  spec: {version: 0.3.0, resources: {limits: {cpu: -0.5}}}
+  refused: 'spec.resources.limits.cpu'
+- name: cpu_a_boolean
+  spec: {version: 0.3.0, resources: {limits: {cpu: true}}}
+  refused: 'spec.resources.limits.cpu'
+- name: cpu_a_list
+  spec: {version: 0.3.0, resources: {limits: {cpu: []}}}
+  refused: 'spec.resources.limits.cpu'
+- name: cpu_an_object
+  spec: {version: 0.3.0, resources: {limits: {cpu: {}}}}
+  refused: 'spec.resources.limits.cpu'
+- name: peer_empty
+  spec: {version: 0.3.0, network: {clientsFrom: [{}]}}
+  refused: 'give either ipBlock'
+- name: peer_with_a_range_and_a_selector
+  spec: {version: 0.3.0, network: {clientsFrom: [{ipBlock: {cidr: 10.0.0.0/8}, podSelector: {}}]}}
+  refused: 'give either ipBlock'
+- name: peer_with_an_address
+  spec: {version: 0.3.0, network: {clientsFrom: [{ipBlock: {cidr: 10.0.0.1}}]}}
+  refused: 'cidr is not a valid range'
+- name: peer_for_metrics_with_an_address
+  spec: {version: 0.3.0, network: {metricsFrom: [{ipBlock: {cidr: 10.0.0.1}}]}}
+  refused: 'cidr is not a valid range'
+- name: peer_with_exceptions
+  spec: {version: 0.3.0, network: {clientsFrom: [{ipBlock: {cidr: 10.0.0.0/8, except: [10.1.0.0/16]}}, {ipBlock: {cidr: 'fd00::/8'}}]}}
+- name: peer_with_an_exception_outside
+  spec: {version: 0.3.0, network: {clientsFrom: [{ipBlock: {cidr: 10.0.0.0/8, except: [11.0.0.0/16]}}]}}
+  refused: 'must be a smaller part of cidr'
+- name: peer_with_an_exception_of_everything
+  spec: {version: 0.3.0, network: {clientsFrom: [{ipBlock: {cidr: 10.0.0.0/8, except: [10.0.0.0/8]}}]}}
+  refused: 'must be a smaller part of cidr'
+- name: peer_with_an_exception_of_an_address
+  spec: {version: 0.3.0, network: {clientsFrom: [{ipBlock: {cidr: 10.0.0.0/8, except: [10.0.0.1]}}]}}
+  refused: 'must be a smaller part of cidr'
+- name: peer_in_no_values
+  spec: {version: 0.3.0, network: {clientsFrom: [{podSelector: {matchExpressions: [{key: a, operator: In}]}}]}}
+  refused: 'the other operators need some'
+- name: peer_exists_with_values
+  spec: {version: 0.3.0, network: {clientsFrom: [{podSelector: {matchExpressions: [{key: a, operator: Exists, values: [b]}]}}]}}
+  refused: 'take no values'
+- name: peer_with_an_invalid_label
+  spec: {version: 0.3.0, network: {clientsFrom: [{podSelector: {matchLabels: {'a b': c}}}]}}
+  refused: 'a key is not valid'
+- name: label_key_invalid
+  spec: {version: 0.3.0, podTemplate: {labels: {'a b': c}}}
+  refused: 'a key is not valid'
+- name: annotation_key_in_upper_case
+  spec: {version: 0.3.0, podTemplate: {annotations: {Example.com/A: b}}}
+- name: label_value_invalid
+  spec: {version: 0.3.0, podTemplate: {labels: {a: 'b c'}}}
+  refused: 'spec.podTemplate.labels'
+- name: toleration_of_everything
+  spec: {version: 0.3.0, placement: {tolerations: [{operator: Exists}]}}
+- name: toleration_without_a_key
+  spec: {version: 0.3.0, placement: {tolerations: [{value: a}]}}
+  refused: 'Equal needs a key'
+- name: toleration_for_a_time_without_eviction
+  spec: {version: 0.3.0, placement: {tolerations: [{key: a, tolerationSeconds: 5}]}}
+  refused: 'needs the effect NoExecute'
+- name: settings_of_nodes
+  spec: {version: 0.1.0, authorize: {descriptors: [{key: user, header: X-User}, {key: path, uri: true}]}, connectionsMax: 5000, diskReserve: 0.5Gi, log: {filter: 'warn,quorate_node::consensus=debug', format: text}, rateReset: true, recovery: {replaceLostDiskInterval: 10m}}
+- name: descriptor_without_a_source
+  spec: {version: 0.3.0, authorize: {descriptors: [{key: a}]}}
+  refused: 'give either header or uri'
+- name: descriptor_with_two_sources
+  spec: {version: 0.3.0, authorize: {descriptors: [{key: a, header: b, uri: true}]}}
+  refused: 'give either header or uri'
+- name: descriptor_twice
+  spec: {version: 0.3.0, authorize: {descriptors: [{key: a, header: b}, {key: a, uri: true}]}}
+  refused: 'Duplicate value'
+- name: descriptor_with_a_comma
+  spec: {version: 0.3.0, authorize: {descriptors: [{key: 'a,b', header: b}]}}
+  refused: 'spec.authorize.descriptors[0].key'
+- name: descriptors_none
+  spec: {version: 0.3.0, authorize: {descriptors: []}}
+  refused: 'spec.authorize.descriptors'
+- name: connections_none
+  spec: {version: 0.3.0, connectionsMax: 0}
+  refused: 'spec.connectionsMax'
+- name: counters_max_changes
+  spec: {version: 0.3.0, countersMax: 1000}
+  old: {version: 0.3.0, countersMax: 1000000000}
+- name: counters_max_too_small
+  spec: {version: 0.3.0, countersMax: 999}
+  refused: 'spec.countersMax'
+- name: counters_max_for_0_2
+  spec: {version: 0.2.0, countersMax: 8000000}
+  refused: 'requires version 0.3'
+- name: disk_reserve_none
+  spec: {version: 0.3.0, diskReserve: 0}
+- name: disk_reserve_too_large
+  spec: {version: 0.3.0, diskReserve: 513Mi}
+  refused: 'give at most half of spec.storage.size'
+- name: log_level_unknown
+  spec: {version: 0.3.0, log: {filter: verbose}}
+  refused: 'spec.log.filter'
+- name: log_format_unknown
+  spec: {version: 0.3.0, log: {format: xml}}
+  refused: 'Unsupported value: "xml"'
+- name: env
+  spec: {version: 0.3.0, env: [{name: DNS_SERVER, value: 10.96.0.10}, {name: OTEL_SERVICE_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}, {name: A, valueFrom: {secretKeyRef: {name: a, key: b}}}]}
+- name: env_of_the_operator
+  spec: {version: 0.3.0, env: [{name: BOOTSTRAP_EXPECT, value: '1'}]}
+  refused: 'the operator depends on this variable'
+- name: env_with_a_field
+  spec: {version: 0.3.0, env: [{name: LOG, value: debug}]}
+  refused: 'has a field of its own'
+- name: env_twice
+  spec: {version: 0.3.0, env: [{name: A}, {name: A}]}
+  refused: 'Duplicate value'
+- name: env_without_a_source
+  spec: {version: 0.3.0, env: [{name: A, valueFrom: {}}]}
+  refused: 'give exactly one source'
+- name: env_with_two_values
+  spec: {version: 0.3.0, env: [{name: A, value: a, valueFrom: {fieldRef: {fieldPath: metadata.name}}}]}
+  refused: 'not both'
+- name: service
+  spec: {version: 0.3.0, service: {type: LoadBalancer, annotations: {example.com/internal: 'true'}, trafficDistribution: PreferClose, headless: true}}
+- name: service_of_an_external_name
+  spec: {version: 0.3.0, service: {type: ExternalName}}
+  refused: 'Unsupported value: "ExternalName"'
+- name: service_annotation_of_the_operator
+  spec: {version: 0.3.0, service: {annotations: {quorate.dev/headless-service: a}}}
+  refused: 'are reserved for the operator'
+- name: name_of_another_clusters_headless_service
+  metadataName: edge-ready--peers
+  spec: {version: 0.3.0}
+  refused: 'must not end in -peers'
+- name: affinity
+  spec: {version: 0.3.0, placement: {affinity: {nodeAffinity: {requiredDuringSchedulingIgnoredDuringExecution: {nodeSelectorTerms: [{matchExpressions: [{key: example.com/pool, operator: In, values: [a]}]}]}}, podAffinity: {preferredDuringSchedulingIgnoredDuringExecution: [{weight: 10, podAffinityTerm: {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: envoy}}}}]}}}}
+- name: affinity_without_a_topology
+  spec: {version: 0.3.0, placement: {affinity: {podAntiAffinity: {requiredDuringSchedulingIgnoredDuringExecution: [{labelSelector: {}}]}}}}
+  refused: 'topologyKey: Required value'
+- name: topology_spread
+  spec: {version: 0.3.0, placement: {topologySpreadConstraints: [{topologyKey: topology.kubernetes.io/zone, maxSkew: 1, whenUnsatisfiable: DoNotSchedule, minDomains: 3}]}}
+- name: topology_spread_without_skew
+  spec: {version: 0.3.0, placement: {topologySpreadConstraints: [{topologyKey: topology.kubernetes.io/zone, maxSkew: 0, whenUnsatisfiable: DoNotSchedule}]}}
+  refused: 'maxSkew'
+- name: topology_spread_preferred_with_domains
+  spec: {version: 0.3.0, placement: {topologySpreadConstraints: [{topologyKey: topology.kubernetes.io/zone, maxSkew: 1, whenUnsatisfiable: ScheduleAnyway, minDomains: 3}]}}
+  refused: 'minDomains needs'
+- name: service_account
+  spec: {version: 0.3.0, podTemplate: {serviceAccountName: limiter}}
+- name: service_account_invalid
+  spec: {version: 0.3.0, podTemplate: {serviceAccountName: Limiter}}
+  refused: 'spec.podTemplate.serviceAccountName'
 - name: unknown_field
   spec: {version: 0.1.0, size: 3}
   refused: 'unknown field'

@@ -39,7 +39,9 @@ fn without_nulls(schema: &Value, value: &Value) -> Value {
 
 fn walk(path: &str, schema: &Value, value: &Value, found: &mut Vec<String>) {
     let mut say = |words: String| found.push(format!("{path}: {words}"));
-    let fits = match schema["type"].as_str().unwrap() {
+    let fits = match schema["type"].as_str().unwrap_or_default() {
+        "" if schema["x-kubernetes-int-or-string"] == true => value.is_string() || value.is_i64(),
+        "" => schema["x-kubernetes-preserve-unknown-fields"] == true,
         "object" => value.is_object(),
         "array" => value.is_array(),
         "string" => value.is_string(),
@@ -54,6 +56,9 @@ fn walk(path: &str, schema: &Value, value: &Value, found: &mut Vec<String>) {
         && !allowed.contains(value)
     {
         say(format!("Unsupported value: {value}"));
+    }
+    if schema["not"]["enum"].as_array().is_some_and(|refused| refused.contains(value)) {
+        say("must not validate the schema (not)".to_owned());
     }
     let (low, high) = (schema["minimum"].as_f64(), schema["maximum"].as_f64());
     if let Some(number) = value.as_f64()
@@ -115,12 +120,15 @@ fn object(path: &str, schema: &Value, fields: &Map<String, Value>, found: &mut V
     if let Some(max) = schema["maxProperties"].as_u64().filter(|max| fields.len() as u64 > *max) {
         found.push(format!("{path}: must have at most {max} properties"));
     }
+    if let Some(min) = schema["minProperties"].as_u64().filter(|min| (fields.len() as u64) < *min) {
+        found.push(format!("{path}: should have at least {min} properties"));
+    }
     for (name, value) in fields {
         // Fields that every object has are not in the schema.
         let everywhere = path.is_empty() && ["apiVersion", "kind", "metadata"].contains(&name.as_str());
         match (schema["properties"].get(name), schema.get("additionalProperties")) {
             (Some(field), _) | (None, Some(field)) => walk(&at(name), field, value, found),
-            (None, None) if everywhere => {}
+            (None, None) if everywhere || schema["x-kubernetes-preserve-unknown-fields"] == true => {}
             (None, None) => found.push(format!("unknown field {}", at(name))),
         }
     }
@@ -137,7 +145,8 @@ fn matches(pattern: &str, text: &str) -> bool {
 /// The paths of lists, maps and strings without a bound.
 pub fn unbounded(path: &str, schema: &Value) -> Vec<String> {
     let mut found = Vec::new();
-    let bound = match schema["type"].as_str().unwrap() {
+    // A quantity has no type, and may be a string.
+    let bound = match schema["type"].as_str().unwrap_or("string") {
         "array" => Some("maxItems"),
         "string" if schema["enum"].is_null() && schema["format"] != "date-time" => Some("maxLength"),
         "object" if schema.get("additionalProperties").is_some() => Some("maxProperties"),

@@ -35,6 +35,31 @@ spec:
   policyName: {{ $name }}-secrets
   validationActions: [Deny]
 ---
+# The operator deletes a Service only when `spec.service.headless` is turned off.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ $name }}-services
+  labels: {{- include "quorate.labels" . | nindent 4 }}
+spec:
+  matchConstraints:
+    resourceRules:
+    - {apiGroups: [""], apiVersions: [v1], operations: [DELETE], resources: [services]}
+  matchConditions:
+  - {name: operator, expression: "{{ $operator }}"}
+  validations:
+  - expression: oldObject.metadata.name.endsWith('-ready--peers')
+    message: the operator may delete only the headless Services of its clusters
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ $name }}-services
+  labels: {{- include "quorate.labels" . | nindent 4 }}
+spec:
+  policyName: {{ $name }}-services
+  validationActions: [Deny]
+---
 # The operator's pods need no rights and nothing of their machine.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy

@@ -16,9 +16,10 @@
 - apiGroups: [apps]
   resources: [statefulsets]
   verbs: [get, list, watch, create, patch]
+# "delete" is for the headless Service of `spec.service.headless`.
 - apiGroups: [""]
   resources: [services]
-  verbs: [get, list, watch, create, patch]
+  verbs: [get, list, watch, create, patch, delete]
 # Its owner reference differs between generations of pods. Where these are checked, changing one needs "delete".
 - apiGroups: [networking.k8s.io]
   resources: [networkpolicies]

@@ -23,6 +23,8 @@ use super::validate::DesiredCluster;
 
 pub use disruption::min_available;
 pub use pod::template_name;
+pub use services::{may_have_ready_service, ready_service_name};
+pub use stateful_set::keep_claim_size;
 
 /// The current size of a cluster, which may differ from the desired one during an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,6 +53,8 @@ pub struct Objects {
     pub service: Service,
     /// The headless Service, which contains every pod, ready or not.
     pub peers: Service,
+    /// The headless Service of ready pods, if the spec asks for it.
+    pub ready_service: Option<Service>,
     pub network_policy: NetworkPolicy,
     /// Limits evictions. `None` for a single pod, which a drain may evict.
     pub disruption_budget: Option<PodDisruptionBudget>,
@@ -62,6 +66,7 @@ pub fn build(desired: &DesiredCluster, size: Size, operator: Option<&str>) -> Ob
     Objects {
         service: services::clients(desired),
         peers: services::peers(desired),
+        ready_service: services::ready(desired),
         network_policy: network::policy(desired, operator),
         disruption_budget: disruption::budget(desired, size),
         stateful_set: stateful_set::stateful_set(desired, size),

@@ -41,6 +41,15 @@ pub(super) fn stateful_set(desired: &DesiredCluster, size: Size) -> StatefulSet 
     }
 }
 
+/// Copies the size of the running `StatefulSet`'s claim template, which cannot change. Claims grow after they are bound.
+pub fn keep_claim_size(set: &mut StatefulSet, running: Option<&StatefulSet>) {
+    let running = running.and_then(|set| set.spec.volume_claim_templates.as_ref()?.first()?.spec.as_ref());
+    let Some(running) = running else { return };
+    for claim in set.spec.volume_claim_templates.iter_mut().flatten().filter_map(|claim| claim.spec.as_mut()) {
+        claim.resources.clone_from(&running.resources);
+    }
+}
+
 fn claim(desired: &DesiredCluster) -> PersistentVolumeClaim {
     let storage = &desired.spec.storage;
     PersistentVolumeClaim {
@@ -53,7 +62,7 @@ fn claim(desired: &DesiredCluster) -> PersistentVolumeClaim {
             access_modes: Some(vec!["ReadWriteOnce".to_owned()]),
             storage_class_name: storage.storage_class_name.clone(),
             resources: Some(VolumeResourceRequirements {
-                requests: Some(BTreeMap::from([("storage".to_owned(), Quantity(storage.size.clone()))])),
+                requests: Some(BTreeMap::from([("storage".to_owned(), Quantity::from(&storage.size))])),
                 limits: None,
             }),
             ..PersistentVolumeClaimSpec::default()

@@ -11,6 +11,7 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use quorate_crds::cluster::{PodUser, Spread};
+use quorate_crds::quantity;
 
 use crate::cluster::build::{pods, some_map};
 use crate::cluster::validate::DesiredCluster;
@@ -184,8 +185,8 @@ fn probe(path: &str, period_seconds: i32, failures: i32) -> Probe {
     }
 }
 
-fn quantities(given: &BTreeMap<String, String>) -> Option<BTreeMap<String, Quantity>> {
-    (!given.is_empty()).then(|| given.iter().map(|(name, q)| (name.clone(), Quantity(q.clone()))).collect())
+fn quantities(given: &BTreeMap<String, quantity::Quantity>) -> Option<BTreeMap<String, Quantity>> {
+    (!given.is_empty()).then(|| given.iter().map(|(name, q)| (name.clone(), q.into())).collect())
 }
 
 /// A default limit as nodes before 0.3 read it: without days, weeks, long numbers or many parts. One that they read already

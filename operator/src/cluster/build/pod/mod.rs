@@ -4,8 +4,7 @@
 
 use std::hash::Hasher;
 
-use k8s_openapi::api::core::v1::{EnvVar, PodSpec, PodTemplateSpec};
-use quorate_api::Duration;
+use k8s_openapi::api::core::v1::PodTemplateSpec;
 use siphasher::sip::SipHasher13;
 
 use crate::cluster::validate::DesiredCluster;
@@ -14,9 +13,7 @@ use crate::template_generation::Generation;
 
 mod generation_1;
 mod generation_2;
-
-/// The time that a node gets after its drain delay, for its last requests. Pods with the default delay get the same.
-const GRACE_AFTER_DRAIN_SECONDS: i64 = 20;
+mod options;
 
 pub(super) fn template(desired: &DesiredCluster) -> PodTemplateSpec {
     let mut template = unnamed(desired);
@@ -45,18 +42,8 @@ fn unnamed(desired: &DesiredCluster) -> PodTemplateSpec {
         Generation::One => first,
         Generation::Two => generation_2::template(desired, first),
     };
-    if let Some((delay, spec)) = desired.spec.drain_delay.zip(template.spec.as_mut()) {
-        set_drain_delay(spec, delay);
+    if let Some(spec) = &mut template.spec {
+        options::add(desired, spec);
     }
     template
-}
-
-/// Limiters of every version have this setting, so it belongs to no generation.
-fn set_drain_delay(spec: &mut PodSpec, delay: Duration) {
-    let seconds = i64::try_from(delay.as_nanos().div_ceil(1_000_000_000)).ok();
-    spec.termination_grace_period_seconds = seconds.map(|seconds| seconds + GRACE_AFTER_DRAIN_SECONDS);
-    for container in &mut spec.containers {
-        let variable = EnvVar { name: "DRAIN_DELAY".to_owned(), value: Some(delay.to_string()), value_from: None };
-        container.env.get_or_insert_default().push(variable);
-    }
 }
