@@ -175,8 +175,39 @@ tests:
     exp_alerts:
     - exp_labels: {instance: "n1:20301", port: peer, severity: warning}
       exp_annotations:
-        summary: the peer certificate of n1:20301 expires within a week
+        summary: the peer certificate of n1:20301 expires in 6d 23h 50m 0s
         runbook_url: docs/guides/runbook.md#a-certificate-expires
+- name: a certificate for 12 hours is not renewed, and one for 90 days has two weeks left
+  interval: 1m
+  input_series:
+  - {series: 'quorate_certificate_expires_seconds{instance="n1:20301", port="peer"}', values: '14400x90'}
+  - {series: 'quorate_certificate_lifetime_seconds{instance="n1:20301", port="peer"}', values: '43200x90'}
+  - {series: 'quorate_certificate_expires_seconds{instance="n1:20301", port="admin"}', values: '1209600x90'}
+  - {series: 'quorate_certificate_lifetime_seconds{instance="n1:20301", port="admin"}', values: '7776000x90'}
+  alert_rule_test:
+  - {eval_time: 50m, alertname: QuorateCertificateExpires, exp_alerts: []}
+  - eval_time: 1h10m
+    alertname: QuorateCertificateExpires
+    exp_alerts:
+    - exp_labels: {instance: "n1:20301", port: peer, severity: warning}
+      exp_annotations:
+        summary: the peer certificate of n1:20301 expires in 2h 50m 0s
+        runbook_url: docs/guides/runbook.md#a-certificate-expires
+- name: a share of the counters fills up, and the bound is raised
+  interval: 1m
+  input_series:
+  - {series: 'quorate_counters_share_used_ratio{namespace="shop", app_kubernetes_io_instance="edge", pod="edge-0"}', values: '0.7x10 0.85x10 0.4x10'}
+  - {series: 'quorate_counters_share_used_ratio{namespace="shop", app_kubernetes_io_instance="edge", pod="edge-1"}', values: '0.7x10 0.84x10 0.4x10'}
+  alert_rule_test:
+  - {eval_time: 15m, alertname: QuorateCountersNearlyFull, exp_alerts: []}
+  - eval_time: 17m
+    alertname: QuorateCountersNearlyFull
+    exp_alerts:
+    - exp_labels: {namespace: shop, app_kubernetes_io_instance: edge, severity: warning}
+      exp_annotations:
+        summary: a policy or a domain uses 85% of the counters that it may have
+        runbook_url: docs/guides/runbook.md#too-many-clients
+  - {eval_time: 23m, alertname: QuorateCountersNearlyFull, exp_alerts: []}
 - name: a node on an old disk, and an unexpected answer
   interval: 1m
   input_series:

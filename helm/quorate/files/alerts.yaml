@@ -108,11 +108,22 @@ groups:
     annotations:
       summary: the disk of the node {{ or $labels.pod $labels.instance }} is nearly full
       runbook_url: docs/guides/runbook.md#disk-space-is-low
-  - alert: QuorateCertificateExpires
-    expr: quorate_certificate_expires_seconds - time() < 7 * 86400
+  # New clients get no decision once their policy or domain has used its share. Nodes before 0.3 report no share.
+  - alert: QuorateCountersNearlyFull
+    expr: max by (namespace, app_kubernetes_io_instance) (quorate_counters_share_used_ratio) > 0.8
+    for: 5m
     labels: {severity: warning}
     annotations:
-      summary: the {{ $labels.port }} certificate of {{ or $labels.pod $labels.instance }} expires within a week
+      summary: 'a policy or a domain uses {{ $value | humanizePercentage }} of the counters that it may have'
+      runbook_url: docs/guides/runbook.md#too-many-clients
+  # Issuers renew a certificate when a third of its lifetime is left. Nodes before 0.3 report no lifetime.
+  - alert: QuorateCertificateExpires
+    expr: >-
+      quorate_certificate_expires_seconds - time() < 7 * 86400
+      unless quorate_certificate_expires_seconds - time() > quorate_certificate_lifetime_seconds / 4
+    labels: {severity: warning}
+    annotations:
+      summary: the {{ $labels.port }} certificate of {{ or $labels.pod $labels.instance }} expires in {{ $value | humanizeDuration }}
       runbook_url: docs/guides/runbook.md#a-certificate-expires
   - alert: QuorateOldData
     expr: increase(quorate_raft_older_disk_frames_total[10m]) > 0
