@@ -26,7 +26,8 @@ formerNamespaces: []
 
 crds:
   # Whether the chart installs and upgrades the CRDs of RateLimitCluster and QuotaPolicy. They stay when the chart is
-  # uninstalled, and so do all objects of these kinds. Set `false` if you install them another way, from manifests/crds.
+  # uninstalled, and so do all objects of these kinds and an admission policy that refuses older CRDs. Set `false` if you
+  # install them another way, from manifests/crds.
   install: true
 
 serviceAccount:
@@ -53,10 +54,9 @@ resources:
   requests: {cpu: 50m, memory: 64Mi}
   limits: {memory: 256Mi}
 
+# The user is that of the image, 65532, unless the platform chooses one, as OpenShift does.
 podSecurityContext:
   runAsNonRoot: true
-  runAsUser: 65532
-  runAsGroup: 65532
   seccompProfile: {type: RuntimeDefault}
 securityContext:
   allowPrivilegeEscalation: false

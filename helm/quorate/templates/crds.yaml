@@ -1,7 +1,47 @@
 {{- if .Values.crds.install }}
+{{- $annotations := printf "metadata:\n  annotations:\n    helm.sh/resource-policy: keep\n    quorate.dev/version: %q" .Chart.AppVersion }}
 {{- /* Taken as text, since reading YAML would turn its large integers into floating point. */ -}}
 {{- range $path, $_ := .Files.Glob "files/crds/*.yaml" }}
 ---
-{{ regexReplaceAllLiteral "(?m)^metadata:$" ($.Files.Get $path) "metadata:\n  annotations:\n    helm.sh/resource-policy: keep" }}
+{{ regexReplaceAllLiteral "(?m)^metadata:$" ($.Files.Get $path) $annotations }}
 {{- end }}
+---
+# An older definition removes newer fields, such as spec.tls, from every resource at its next write. `helm rollback` applies
+# what an older revision has stored, so only the API server can refuse it. This stays as long as the definitions do.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: quorate-definitions
+  annotations: {helm.sh/resource-policy: keep}
+  labels: {{- include "quorate.labels" . | nindent 4 }}
+spec:
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [apiextensions.k8s.io]
+      apiVersions: [v1]
+      operations: [UPDATE]
+      resources: [customresourcedefinitions]
+      resourceNames: [ratelimitclusters.quorate.dev, quotapolicies.quorate.dev]
+  variables:
+  # Definitions before 0.3 have no version.
+  - name: versions
+    expression: >-
+      [object, oldObject].map(crd, crd.metadata.?annotations[?'quorate.dev/version'].orValue('0.0.0'))
+      .map(version, version.split('+')[0].split('-')[0].split('.'))
+      .map(parts, (int(parts[0]) * 1000000 + int(parts[1])) * 1000000 + int(parts[2]))
+  validations:
+  - expression: variables.versions[0] >= variables.versions[1] || object.spec.versions == oldObject.spec.versions
+    message: >-
+      this definition is older than the installed one, and would remove fields from your resources. To return to an older
+      operator, run helm upgrade with its chart and --set crds.install=false
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: quorate-definitions
+  annotations: {helm.sh/resource-policy: keep}
+  labels: {{- include "quorate.labels" . | nindent 4 }}
+spec:
+  policyName: quorate-definitions
+  validationActions: [Deny]
 {{- end }}

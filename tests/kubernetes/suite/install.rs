@@ -75,6 +75,11 @@ pub async fn all_manifests_pass_the_server_side_dry_run(lab: &Lab) {
         let output = run_shell(&command);
         assert!(output.contains("(server dry run)"), "{command}: {output}");
     }
+    // A parent chart passes the value of its condition on.
+    run_shell("helm template quorate helm/quorate --set enabled=true");
+    let older = "helm template quorate \"$QUORATE_PREVIOUS_CHART\" --show-only templates/crds.yaml";
+    let error = try_run_shell(&format!("{older} | kubectl replace --dry-run=server -f -")).unwrap_err();
+    assert!(error.contains("this definition is older than the installed one"), "{error}");
     let error = try_run_shell("helm template quorate helm/quorate --set replica=3").unwrap_err();
     assert!(error.contains("'replica' not allowed"), "{error}");
 }

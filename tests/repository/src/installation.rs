@@ -42,7 +42,8 @@ fn rendered_manifest_contains_the_generated_crds_and_keeps_them() {
     let rendered = documents("manifests/install.yaml");
     for name in crd_files() {
         let mut expected = documents(&format!("manifests/crds/{name}")).remove(0);
-        let keep = serde_yaml::from_str("helm.sh/resource-policy: keep").unwrap();
+        let keep = serde_yaml::from_str(&format!("{{helm.sh/resource-policy: keep, quorate.dev/version: {VERSION}}}"))
+            .unwrap();
         expected["metadata"].as_mapping_mut().unwrap().insert("annotations".into(), keep);
         assert!(rendered.contains(&expected), "manifests/install.yaml has a different {name}; run: make generate");
     }
@@ -62,6 +63,15 @@ fn all_installation_files_have_the_same_version() {
     let rendered = documents("manifests/install.yaml");
     let deployment = rendered.iter().find(|object| object["kind"] == "Deployment").unwrap();
     assert_eq!(deployment["spec"]["template"]["spec"]["containers"][0]["image"], operator.as_str());
+}
+
+/// The profile `restricted-v2` of `OpenShift` refuses a pod that chooses its own user.
+#[test]
+fn operator_runs_without_root_as_any_user() {
+    let pod = &documents("helm/quorate/values.yaml")[0]["podSecurityContext"];
+    assert_eq!((&pod["runAsNonRoot"], pod.get("runAsUser"), pod.get("runAsGroup")), (&true.into(), None, None));
+    // The kubelet can only verify that a numeric user is not root.
+    assert_eq!(repository_text("Dockerfile").matches("\nUSER 65532:65532\n").count(), 2);
 }
 
 #[test]
