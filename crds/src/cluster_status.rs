@@ -5,6 +5,7 @@ use kube::KubeSchema;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
+use crate::capacity_status::CapacityStatus;
 use crate::conditions;
 use quorate_api::http::{HexId, Role};
 
@@ -16,6 +17,8 @@ pub const NEXT_STEPS_MAX: usize = 5;
 /// The state of a cluster. Text fields are for `kubectl get`; programs should read `conditions`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
+// Without it, tools such as `helm install --wait` call an object ready that no operator has seen (kstatus).
+#[schemars(extend("default" = { "observedGeneration": -1 }))]
 pub struct RateLimitClusterStatus {
     /// The generation of the spec that this status describes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -59,6 +62,9 @@ pub struct RateLimitClusterStatus {
     /// The policies of this cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub policies: Option<PoliciesStatus>,
+    /// The bound of counters, what they need, and the size of the volumes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub capacity: Option<CapacityStatus>,
     /// The operation in progress. It is recorded before its first step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operation: Option<Operation>,

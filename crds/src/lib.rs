@@ -4,12 +4,16 @@
 //! What a node reads too, such as the spec of a policy, is in [`quorate_api`]. The crate does no I/O.
 #![allow(missing_docs, reason = "nobody outside this repository imports it; docs state what a name does not")]
 
+pub mod capacity_status;
 pub mod cluster;
 pub mod cluster_security;
+pub mod cluster_settings;
 pub mod cluster_status;
 pub mod conditions;
 pub mod from_api_server;
+mod pod_schemas;
 pub mod policy_status;
+pub mod quantity;
 pub mod quota_policy;
 pub mod reason;
 

@@ -9,6 +9,8 @@ use crate::conditions;
 /// The state of a policy. Text fields are for `kubectl get`; programs should read `conditions`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
+// Without it, tools such as `helm install --wait` call an object ready that no operator has seen (kstatus).
+#[schemars(extend("default" = { "observedGeneration": -1 }))]
 pub struct QuotaPolicyStatus {
     /// The generation of the spec that this status describes.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -127,6 +127,12 @@ reasons! {
     Tidying [Progressing = True]:
         "The operator is annotating claims, or removing a member whose pod will not return. This takes seconds.",
         "Wait.";
+    ExpandingVolumes [Progressing = True]:
+        "Volumes are growing to `spec.storage.size`.",
+        "Wait. If this takes long, run `kubectl describe persistentvolumeclaim`: some drivers need the pod restarted.";
+    ChangingSettings [Progressing = True]:
+        "The nodes have not accepted `spec.countersMax` yet.",
+        "Wait: it needs a leader, and version 0.3 on every member.";
     WaitingForPods [Ready = False, Progressing = True]:
         "Some pods are not running yet.",
         "Run `kubectl describe pod`. Common causes: the image cannot be pulled, no node has enough free resources, or \
@@ -163,8 +169,18 @@ reasons! {
         "Check the pod and the node of the member that `status.members` shows as unreachable or lagging.";
     DiskLost [Degraded = True, Upgradeable = False]:
         "A pod came back with an empty disk. The leader replaces its old member with the new one.",
-        "Wait. The replacement starts after `recovery.replaceLostDiskAfter`. At most one disk is replaced an hour, \
-         unless its claim was deleted.";
+        "Wait. The replacement starts after `recovery.replaceLostDiskAfter`. At most one disk is replaced in \
+         `recovery.replaceLostDiskInterval`, unless its claim was deleted.";
+    VolumeNotExpandable [Degraded = True]:
+        "A volume cannot grow to `spec.storage.size`.",
+        "Use a storage class with `allowVolumeExpansion: true` and enough quota, or set the size back to \
+         `status.capacity.storage`.";
+    VolumeTooSmall [Degraded = True]:
+        "The volumes would fill up before the cluster has `spec.countersMax` counters.",
+        "Raise `spec.storage.size` to `status.capacity.storageNeeded`, or lower `spec.countersMax`.";
+    MemoryTooSmall [Degraded = True]:
+        "Pods would exceed their memory limit before the cluster has `spec.countersMax` counters.",
+        "Raise `spec.resources.limits.memory` to `status.capacity.memoryNeeded`, or lower `spec.countersMax`.";
     RolloutStalled [Degraded = True]:
         "An operation is taking longer than `rollout.progressDeadline`.",
         "Check `status.operation` and `status.nextSteps`. You can safely restore the previous spec: pods that never \

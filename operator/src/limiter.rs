@@ -3,6 +3,7 @@
 //! template: a client that tried without encryption could be misled.
 
 mod secure;
+mod settings;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Service};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions};
 use kube::core::Status;
@@ -58,10 +58,20 @@ impl Applier<'_> {
 
     /// Applies the objects, in the order that [`Size::is_set_first`] determines.
     pub async fn apply_objects(self, size: Size) -> Result<(), Error> {
-        let objects = build::build(self.desired, size, self.context.pod_namespace());
+        let mut objects = build::build(self.desired, size, self.context.pod_namespace());
+        build::keep_claim_size(&mut objects.stateful_set, self.observation.stateful_set.as_ref());
         let before = self.observation.stateful_set.as_ref().and_then(|set| set.spec.replicas);
         let set_first = size.is_set_first(before.and_then(|pods| usize::try_from(pods).ok()));
+        // The Service for clients records whether this one may exist, so it is applied in between.
+        let ready = build::ready_service_name(self.desired);
+        let unwanted = self.observation.metadata_of("Service", &ready).filter(|_| objects.ready_service.is_none());
+        if let Some(uid) = unwanted.and_then(|metadata| metadata.uid.as_ref()) {
+            self.delete::<Service>(&ready, uid).await?;
+        }
         self.apply(&objects.service).await?;
+        if let Some(service) = &objects.ready_service {
+            self.apply(service).await?;
+        }
         self.apply(&objects.peers).await?;
         self.apply(&objects.network_policy).await?;
         if set_first {

@@ -190,6 +190,9 @@ impl Evaluation<'_> {
         if reason == Reason::Steady && encrypted.reason.conditions().contains(&(Progressing, True)) {
             return Finding { condition: Progressing, status: True, ..encrypted };
         }
+        if let Some((reason, what)) = self.state.capacity.progress.as_ref().filter(|_| reason == Reason::Steady) {
+            return self.finding(Progressing, True, *reason, what);
+        }
         let what = if reason == Reason::UnknownField { self.unsupported() } else { self.waits_for() };
         self.finding(Progressing, status, reason, &what)
     }
@@ -218,6 +221,9 @@ impl Evaluation<'_> {
         if let Some(member) = self.unhealthy_members().find(|member| !self.is_in_operation(member)) {
             let what = format!("member {} is unreachable or lags behind", member.name);
             return self.finding(Degraded, True, Reason::MemberUnhealthy, &what);
+        }
+        if let Some((reason, what)) = &self.state.capacity.problem {
+            return self.finding(Degraded, True, *reason, what);
         }
         self.finding(Degraded, False, Reason::AsWanted, "")
     }

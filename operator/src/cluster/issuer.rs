@@ -73,6 +73,8 @@ async fn request_certificate(
         "spec": {
             "secretName": name,
             "issuerRef": issuer,
+            // Vault's default role refuses a request without one.
+            "commonName": NODE_HOST,
             "uris": [desired.key().node().to_string()],
             "dnsNames": [NODE_HOST],
             "usages": ["digital signature", "client auth", "server auth"],

@@ -10,6 +10,7 @@
 
 pub mod bootstrap_record;
 pub mod build;
+pub mod capacity;
 pub mod conditions;
 pub mod encryption;
 pub mod key_store;
@@ -29,6 +30,7 @@ mod reconcile;
 mod records;
 mod requeue;
 mod status;
+mod volumes;
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;

@@ -10,6 +10,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::ListParams;
 use quorate_api::http::ClusterAnswer;
 
+use super::build;
 use super::key_store::{self, StoredKeys};
 use super::ownership::{NameConflict, Ownership};
 use super::validate::DesiredCluster;
@@ -87,6 +88,11 @@ pub(super) async fn observe(context: &Context, desired: &DesiredCluster) -> Resu
         }),
     )?;
     let (service, headless, network_policy, budget, node_secret) = others;
+    let ready_service = if build::may_have_ready_service(desired, service.as_ref()) {
+        metadata::<Service>(context, namespace, &build::ready_service_name(desired)).await?
+    } else {
+        None
+    };
     // A single pod needs no disruption budget, so a budget with that name may belong to anyone.
     let set_pods = stateful_set.as_ref().and_then(|set| set.spec.replicas).unwrap_or(0);
     let needs_budget = desired.replicas > 1 || set_pods > 1;
@@ -95,6 +101,7 @@ pub(super) async fn observe(context: &Context, desired: &DesiredCluster) -> Resu
         ("ConfigMap", record.as_ref().map(|map| map.metadata.clone())),
         ("Service", service),
         ("Service", headless),
+        ("Service", ready_service),
         ("NetworkPolicy", network_policy),
         ("PodDisruptionBudget", budget),
         ("Secret", node_secret),

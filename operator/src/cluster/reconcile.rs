@@ -25,7 +25,7 @@ use super::requeue::{AFTER_STEP, STEADY, WAITING};
 use super::state::ClusterState;
 use super::status::{self, StatusUpdate};
 use super::validate::DesiredCluster;
-use super::{CONTROLLER, conditions, key_store};
+use super::{CONTROLLER, capacity, conditions, key_store};
 use crate::context::{ClusterObject, Context};
 use crate::error::Error;
 use crate::keys::{Keys, NodeCertificate};
@@ -147,6 +147,7 @@ impl Reconciler {
         };
         let desired = &desired;
         state.api_error = self.records.with(key, |record| record.errors.reported(generation));
+        state.capacity = capacity::reconcile(&self.context, desired, &observation, &before, plan.pods.is_some()).await;
         self.remember(key, &observation, &state, &mut plan);
         let status = |before: &RateLimitClusterStatus, state: &ClusterState, plan: &Plan| {
             status::status(before, generation, desired, &observation, state, plan, &now())
@@ -206,6 +207,7 @@ impl Reconciler {
         let is_waiting = plan.operation.is_some()
             || !plan.waits_for.is_empty()
             || state.membership.is_none()
+            || state.capacity.needs_retry
             || state.encryption.is_rotating
             || state.encryption.problem.is_some();
         if is_waiting { self.records.with(key, |record| record.requeue.waiting(Instant::now())) } else { STEADY }

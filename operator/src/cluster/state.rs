@@ -9,6 +9,7 @@ use quorate_crds::cluster_status::RateLimitClusterStatus;
 
 use super::bootstrap_record::BootstrapRecord;
 use super::build::Size;
+use super::capacity::Capacity;
 use super::encryption::Encryption;
 use super::observe::Observation;
 use super::operation::InFlight;
@@ -37,6 +38,7 @@ pub struct ClusterState {
     pub was_bootstrapped: bool,
     pub operation: Option<InFlight>,
     pub encryption: Encryption,
+    pub capacity: Capacity,
     /// Whether no `NetworkPolicy` can admit the operator.
     pub is_operator_outside: bool,
 }
@@ -156,6 +158,7 @@ impl ClusterState {
             name_conflict: observation.name_conflict.clone(),
             api_error: None,
             encryption: Encryption::default(),
+            capacity: Capacity::default(),
             is_operator_outside: false,
             was_bootstrapped: status.cluster_id.is_some(),
             operation: status.operation.as_ref().and_then(|operation| InFlight::recorded(names, operation)),

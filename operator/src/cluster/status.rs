@@ -79,6 +79,7 @@ pub fn status(
         members,
         // The controller of policies writes this field.
         policies: None,
+        capacity: state.capacity.status.clone(),
         operation,
         next_steps: plan.next_steps.iter().map(|step| shortened(step)).collect(),
         conditions,

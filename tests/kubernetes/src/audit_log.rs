@@ -109,7 +109,8 @@ impl AuditLog {
         };
         // These refusals are temporary. Nobody can create objects in a terminating namespace, and for some seconds
         // after a definition is created the API server cannot check whether its objects may be owners.
-        let temporary = ["being terminated", "cannot find RESTMapping"];
+        // A claim is refused until its storage class allows expansion.
+        let temporary = ["being terminated", "cannot find RESTMapping", "must support resize"];
         let is_forbidden = |response: &ResponseStatus| {
             response.code == 403 && !temporary.iter().any(|words| response.message.contains(words))
         };

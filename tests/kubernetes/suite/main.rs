@@ -17,6 +17,7 @@ use quorate_kubernetes_tests::lab::Lab;
 use tokio::runtime::Runtime;
 
 mod admission;
+mod capacity;
 mod delete;
 mod foreign_objects;
 mod install;
@@ -57,6 +58,7 @@ const SIDE_BY_SIDE: &[Scenario] = &scenarios![
     losses::deleted_claim_and_pod_are_replaced_by_a_new_member,
     scale::cluster_scaled_to_five_and_back_under_load_no_request_fails,
     scale::version_without_an_image_stops_at_one_pod_and_can_be_reverted,
+    capacity::volumes_and_counters_max_grow_under_load_no_request_fails needs "volumes that it expands itself",
     scale::even_number_of_pods_has_an_odd_number_of_voters,
     scale::cluster_scaled_to_one_and_back_under_load_no_request_fails,
     scale::upgrade_under_load_fails_no_request_and_replaces_the_leader_last,

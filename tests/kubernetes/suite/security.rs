@@ -103,11 +103,11 @@ pub async fn plain_cluster_is_encrypted_and_rotated_under_load_no_request_fails(
     namespace.wait_for_reason(TIMEOUT, EDGE, "Encrypted", ("False", "ChangingEncryption")).await;
     // The operator is rolled back in the middle of the change.
     let previous = std::env::var("QUORATE_PREVIOUS_CHART").expect("tests/kubernetes/scenarios sets it");
-    lab.run_revoking_permissions(&HELM_UPGRADE.replace("helm/quorate", &previous)).await;
+    let downgrade = format!("{} --set crds.install=false", HELM_UPGRADE.replace("helm/quorate", &previous));
+    lab.run_revoking_permissions(&downgrade).await;
     if std::env::var("QUORATE_PREVIOUS_VERSION").as_deref() == Ok("0.1.0") {
-        // It knows neither keys nor these pods, and its definitions remove `spec.tls`.
-        let message = namespace.wait_for_reason(TIMEOUT, EDGE, "Degraded", ("True", "NotOurs")).await;
-        assert!(message.contains("NetworkPolicy"), "{message}");
+        // It knows neither keys nor these pods, nor the fields of the newer definitions.
+        namespace.wait_for_reason(TIMEOUT, EDGE, "Degraded", ("True", "InvalidSpec")).await;
     } else {
         namespace.wait_for_condition(PHASES_MAX, EDGE, "Encrypted", "True").await;
     }

@@ -59,6 +59,10 @@ fn fields(parent: &str, schema: &Value, page: &mut String) -> Result<(), Box<dyn
         words.extend(rule_messages(field).iter().map(|rule| format!("Rule: {rule}.")));
         let words = words.join(" ").trim().replace('|', "\\|");
         writeln!(page, "| `{path}` | {} | {default} | {words} |", kind(field))?;
+        // Its many levels are those of a pod, and have no descriptions.
+        if name == "affinity" {
+            continue;
+        }
         fields(&path, field, page)?;
         if let Some(items) = field.get("items").filter(|items| items.get("properties").is_some()) {
             fields(&format!("{path}[]"), items, page)?;
@@ -82,6 +86,8 @@ fn kind(field: &Value) -> String {
             (Some(low), Some(high)) => format!("{low} to {high}"),
             _ => "integer".to_owned(),
         },
+        // Only quantities have no type.
+        "" => "quantity".to_owned(),
         other => other.to_owned(),
     }
 }

@@ -14,11 +14,13 @@ use crate::testing::{FakeKubernetes, NAMESPACE, failure, within};
 
 mod api_errors;
 mod bootstrap;
+mod capacity;
 mod keys;
 mod newer_crds;
 mod operator_0_1;
 mod ownership;
 mod rollout;
+mod services;
 mod write_order;
 
 const CLUSTER: &str = "/apis/quorate.dev/v1alpha1/namespaces/shop/ratelimitclusters/edge";
