@@ -11,6 +11,7 @@
 
 pub mod bootstrap_record;
 pub mod build;
+pub mod capacity;
 pub mod conditions;
 pub mod encryption;
 pub mod key_store;
@@ -33,6 +34,7 @@ mod renewal;
 mod requeue;
 mod slots;
 mod status;
+mod volumes;
 
 use std::collections::HashSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};

@@ -81,6 +81,7 @@ pub fn status(
         certificate_expires_at: observation.certificate_expires.and_then(time),
         // The controller of policies writes this field.
         policies: None,
+        capacity: state.capacity.status.clone(),
         operation,
         next_steps: plan.next_steps.iter().map(|step| shortened(step)).collect(),
         conditions,

@@ -18,6 +18,7 @@ use tokio::runtime::Runtime;
 
 mod admission;
 mod at_rest;
+mod capacity;
 mod delete;
 mod foreign_objects;
 mod install;
@@ -59,6 +60,7 @@ const SIDE_BY_SIDE: &[Scenario] = &scenarios![
     losses::drain_after_a_lost_disk_is_refused_and_the_quorum_survives,
     scale::cluster_scaled_to_five_and_back_under_load_no_request_fails,
     scale::version_without_an_image_stops_at_one_pod_and_can_be_reverted,
+    capacity::volumes_and_counters_max_grow_under_load_no_request_fails needs "volumes that it expands itself",
     scale::even_number_of_pods_has_an_odd_number_of_voters,
     scale::cluster_scaled_to_one_and_back_under_load_no_request_fails,
     scale::upgrade_under_load_fails_no_request_and_replaces_the_leader_last,

@@ -15,6 +15,7 @@ use crate::testing::{FakeKubernetes, NAMESPACE, failure, within};
 mod api_errors;
 mod at_scale;
 mod bootstrap;
+mod capacity;
 mod certificates;
 mod keys;
 mod lost_disks;
@@ -22,6 +23,7 @@ mod newer_crds;
 mod operator_0_1;
 mod ownership;
 mod rollout;
+mod services;
 mod write_order;
 
 const CLUSTER: &str = "/apis/quorate.dev/v1alpha1/namespaces/shop/ratelimitclusters/edge";
