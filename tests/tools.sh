@@ -6,7 +6,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 tools=$(realpath -m "${CARGO_TARGET_DIR:-target}")/tools
 mkdir -p "$tools/bin"
-groups=(helm kubernetes lint instructions faults doors python page alerts)
+groups=(helm kubernetes seaweedfs lint instructions faults doors python page alerts)
 
 fail() {
   echo "tests/tools.sh: $*" >&2
@@ -120,6 +120,7 @@ install_group() {
       actionlint biome cargo-deny docker-compose ruff shellcheck
     typescript
     ;;
+  seaweedfs) conda seaweedfs seaweedfs=4.18 -- weed ;;
   instructions) debian valgrind=valgrind ;;
   faults)
     debian ip=iproute2 nft=nftables unshare=util-linux mkfs.ext4=e2fsprogs python3=python3-minimal \
