@@ -1,0 +1,223 @@
+//! Builds the `CronJob` of the backups and the Job of a restore. Pure.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::batch::v1::{CronJob, CronJobSpec, Job, JobSpec, JobTemplateSpec};
+use k8s_openapi::api::core::v1::{
+    Container, EnvVar, EnvVarSource, KeyToPath, PersistentVolumeClaimVolumeSource, PodSpec, PodTemplateSpec,
+    ResourceRequirements, SecretKeySelector, SecretVolumeSource, Volume, VolumeMount,
+};
+use k8s_openapi::api::networking::v1::NetworkPolicyPeer;
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
+use quorate_certificates::NODE_HOST;
+use quorate_crds::cluster_backup::{Backup, S3Connection};
+
+use crate::cluster::build::owned;
+use crate::cluster::validate::DesiredCluster;
+use crate::names::CONTAINER;
+use crate::ports::ADMIN_PORT;
+
+/// Selects the Jobs of all clusters, and their pods.
+pub const ANY_JOB: &str = "app.kubernetes.io/name=quorate,app.kubernetes.io/component=backup";
+/// The annotation of a restore with the id of the empty node that receives the backup.
+const NODE_ANNOTATION: &str = "quorate.dev/node-id";
+/// A Job that hangs must end, because it blocks the next ones.
+const DEADLINE_SECONDS: i64 = 3600;
+/// How long a finished restore is kept. A failed one is started again afterwards.
+const RESTORE_KEPT_SECONDS: i32 = 3600;
+/// Kubernetes retries after 10, 20 and 40 s, which outlasts an election and a cached DNS answer.
+const RETRIES: i32 = 3;
+/// Only the group of the pod may read keys.
+const FILE_MODE: i32 = 0o440;
+
+enum Storage<'a> {
+    S3(S3Connection),
+    /// Mounted at `/backups`. Kubernetes creates `directory` if it is missing.
+    Claim {
+        name: &'a str,
+        directory: Option<String>,
+    },
+}
+
+/// The component differs from the nodes', so no selector of the cluster matches a Job's pod.
+fn labels(desired: &DesiredCluster) -> BTreeMap<String, String> {
+    let mut labels = desired.names.labels();
+    labels.insert("app.kubernetes.io/component".to_owned(), "backup".to_owned());
+    labels
+}
+
+pub(super) fn metadata(desired: &DesiredCluster, name: String) -> ObjectMeta {
+    ObjectMeta { labels: Some(labels(desired)), ..owned(desired, name) }
+}
+
+/// The pods that need the admin port; `None` if the cluster has no Jobs.
+pub fn admitted_pods(desired: &DesiredCluster) -> Option<NetworkPolicyPeer> {
+    let selector = LabelSelector { match_labels: Some(labels(desired)), match_expressions: None };
+    let has_jobs = desired.spec.backup.is_some() || desired.spec.restore.as_ref().is_some_and(|it| it.from.is_some());
+    has_jobs.then(|| NetworkPolicyPeer { pod_selector: Some(selector), ..NetworkPolicyPeer::default() })
+}
+
+pub(super) fn cron_job(desired: &DesiredCluster, nodes: &StatefulSet, backup: &Backup) -> CronJob {
+    let (file, storage) = if let Some(s3) = &backup.s3 {
+        let prefix = s3.prefix.clone().unwrap_or_else(|| desired.key().to_string());
+        (format!("s3://{}/{}/", s3.bucket, prefix.trim_end_matches('/')), Storage::S3(s3.connection()))
+    } else {
+        let name = backup.claim_name.as_deref().unwrap_or_default();
+        ("/backups/".to_owned(), Storage::Claim { name, directory: Some(desired.names.cluster()) })
+    };
+    let arguments = vec!["backup".to_owned(), file, format!("--keep={}", backup.keep)];
+    CronJob {
+        metadata: metadata(desired, desired.names.backup_job()),
+        spec: CronJobSpec {
+            schedule: backup.schedule.clone(),
+            time_zone: Some("Etc/UTC".to_owned()),
+            concurrency_policy: Some("Forbid".to_owned()),
+            successful_jobs_history_limit: Some(1),
+            failed_jobs_history_limit: Some(1),
+            job_template: JobTemplateSpec {
+                metadata: Some(ObjectMeta { labels: Some(labels(desired)), ..ObjectMeta::default() }),
+                spec: Some(job_spec(desired, nodes, arguments, &desired.names.peers(), storage)),
+            },
+            ..CronJobSpec::default()
+        },
+        status: None,
+    }
+}
+
+/// `node` is the id of the first pod's node. The error says what the spec lacks.
+pub(super) fn restore_job(desired: &DesiredCluster, nodes: &StatefulSet, node: u64) -> Result<Job, String> {
+    let restore = desired.spec.restore.as_ref().and_then(|restore| Some((restore, restore.from.as_ref()?)));
+    let (restore, from) = restore.ok_or("spec.restore.from is missing")?;
+    let backup = desired.spec.backup.as_ref();
+    let (file, storage) = if from.starts_with("s3://") {
+        let connection = restore.s3.clone().or_else(|| Some(backup?.s3.as_ref()?.connection()));
+        (from.clone(), Storage::S3(connection.unwrap_or_default()))
+    } else {
+        let name = restore.claim_name.as_deref().or_else(|| backup?.claim_name.as_deref());
+        let name = name.ok_or("spec.restore.from is a path, but no claim is named; set spec.restore.claimName")?;
+        (format!("/backups/{from}"), Storage::Claim { name, directory: None })
+    };
+    let mut arguments = vec!["restore".to_owned(), file, format!("--members={}", desired.replicas)];
+    arguments.extend(restore.lock_pause.map(|pause| format!("--lock-pause={pause}")));
+    // Always the same pod: two nodes that restore would become two clusters.
+    let host = format!("{}.{}", desired.names.pod(0), desired.names.peers());
+    let spec = job_spec(desired, nodes, arguments, &host, storage);
+    let annotations = Some([(NODE_ANNOTATION.to_owned(), format!("{node:016x}"))].into());
+    Ok(Job {
+        metadata: ObjectMeta { annotations, ..metadata(desired, desired.names.restore_job()) },
+        spec: Some(JobSpec { ttl_seconds_after_finished: Some(RESTORE_KEPT_SECONDS), ..spec }),
+        status: None,
+    })
+}
+
+/// The pod has the image, the user and the restrictions of the nodes, and may run where they may.
+fn job_spec(
+    desired: &DesiredCluster,
+    nodes: &StatefulSet,
+    mut arguments: Vec<String>,
+    host: &str,
+    storage: Storage<'_>,
+) -> JobSpec {
+    arguments.extend([
+        format!("--server=https://{host}.{}.svc:{ADMIN_PORT}", desired.namespace),
+        format!("--server-name={NODE_HOST}"),
+        "--ca=/keys/ca.crt".to_owned(),
+        "--cert=/keys/tls.crt".to_owned(),
+        "--key=/keys/tls.key".to_owned(),
+    ]);
+    let mut volumes = vec![secret_volume("keys", desired.names.backup_keys(), None)];
+    let mut environment = None;
+    match storage {
+        Storage::S3(connection) => {
+            environment = Some(s3_environment(&connection));
+            volumes.extend(connection.ca_secret_name.map(|name| secret_volume("s3-ca", name, Some("ca.crt"))));
+        }
+        Storage::Claim { name, directory } => volumes.push(claim_volume(name, directory)),
+    }
+    let (volumes, mounts) = volumes.into_iter().unzip();
+    let pod = nodes.spec.template.spec.clone().unwrap_or_default();
+    let node = pod.containers.into_iter().find(|container| container.name == CONTAINER).unwrap_or_default();
+    // A backup is streamed, so these do not depend on its size. Resource quotas may demand limits.
+    let quantities = |cpu: &str, memory: &str| {
+        Some([("cpu", cpu), ("memory", memory)].map(|(name, it)| (name.to_owned(), Quantity(it.to_owned()))).into())
+    };
+    let container = Container {
+        name: "backup".to_owned(),
+        image: node.image,
+        image_pull_policy: node.image_pull_policy,
+        args: Some(arguments),
+        env: environment,
+        resources: Some(ResourceRequirements {
+            requests: quantities("10m", "64Mi"),
+            limits: quantities("1", "512Mi"),
+            claims: None,
+        }),
+        security_context: node.security_context,
+        // So the operator learns why it failed, without the permission to read logs.
+        termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
+        volume_mounts: Some(mounts),
+        ..Container::default()
+    };
+    JobSpec {
+        active_deadline_seconds: Some(DEADLINE_SECONDS),
+        backoff_limit: Some(RETRIES),
+        template: PodTemplateSpec {
+            metadata: Some(ObjectMeta { labels: Some(labels(desired)), ..ObjectMeta::default() }),
+            spec: Some(PodSpec {
+                automount_service_account_token: Some(false),
+                enable_service_links: Some(false),
+                containers: vec![container],
+                image_pull_secrets: pod.image_pull_secrets,
+                node_selector: pod.node_selector,
+                priority_class_name: pod.priority_class_name,
+                restart_policy: Some("Never".to_owned()),
+                security_context: pod.security_context,
+                service_account_name: pod.service_account_name,
+                tolerations: pod.tolerations,
+                volumes: Some(volumes),
+                ..PodSpec::default()
+            }),
+        },
+        ..JobSpec::default()
+    }
+}
+
+fn s3_environment(connection: &S3Connection) -> Vec<EnvVar> {
+    let values = [
+        ("AWS_ENDPOINT_URL", connection.endpoint.clone()),
+        ("AWS_REGION", connection.region.clone()),
+        ("SSL_CERT_FILE", connection.ca_secret_name.as_ref().map(|_| "/s3-ca/ca.crt".to_owned())),
+    ];
+    let values = values.into_iter().filter(|(_, value)| value.is_some());
+    let values = values.map(|(name, value)| EnvVar { name: name.to_owned(), value, value_from: None });
+    let credentials = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"].into_iter().filter_map(|key| {
+        let name = connection.credentials_secret_name.clone()?;
+        let secret_key_ref = Some(SecretKeySelector { name, key: key.to_owned(), optional: None });
+        let value_from = Some(EnvVarSource { secret_key_ref, ..EnvVarSource::default() });
+        Some(EnvVar { name: key.to_owned(), value: None, value_from })
+    });
+    values.chain(credentials).collect()
+}
+
+/// Mounts a Secret, or only one `file` of it, at `/NAME`.
+fn secret_volume(name: &str, secret: String, file: Option<&str>) -> (Volume, VolumeMount) {
+    let source = SecretVolumeSource {
+        secret_name: Some(secret),
+        default_mode: Some(FILE_MODE),
+        items: file.map(|file| vec![KeyToPath { key: file.to_owned(), path: file.to_owned(), ..KeyToPath::default() }]),
+        ..SecretVolumeSource::default()
+    };
+    (Volume { name: name.to_owned(), secret: Some(source), ..Volume::default() }, mount(name))
+}
+
+fn claim_volume(claim: &str, directory: Option<String>) -> (Volume, VolumeMount) {
+    let source = PersistentVolumeClaimVolumeSource { claim_name: claim.to_owned(), read_only: None };
+    let volume = Volume { name: "backups".to_owned(), persistent_volume_claim: Some(source), ..Volume::default() };
+    (volume, VolumeMount { sub_path: directory, ..mount("backups") })
+}
+
+fn mount(name: &str) -> VolumeMount {
+    VolumeMount { name: name.to_owned(), mount_path: format!("/{name}"), ..VolumeMount::default() }
+}

@@ -1,0 +1,227 @@
+//! Scheduled backups and `spec.restore`. Jobs with the nodes' image do the work, so no backup passes through the operator.
+//! `jobs` builds them, `credential` their certificate, and `results` reads how they ended.
+//!
+//! Errors become part of the status of the backups or of the restore, and never delay a repair of the cluster. A cluster
+//! without backups costs no request.
+
+mod credential;
+mod jobs;
+mod results;
+
+use std::hash::Hasher as _;
+use std::time::SystemTime;
+
+use k8s_openapi::api::batch::v1::{CronJob, Job};
+use k8s_openapi::api::core::v1::{Pod, Secret};
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams, Preconditions};
+use kube::{Api, ResourceExt as _};
+use quorate_crds::cluster_backup::{BackupStatus, RestoreStatus, TEXT_CHARS_MAX};
+use quorate_crds::{RateLimitClusterStatus, Reason};
+use serde::Serialize;
+use serde_json::Value;
+use siphasher::sip::SipHasher13;
+
+use super::bootstrap_record::BootstrapRecord;
+use super::observe::Observation;
+use super::ownership::Ownership;
+use super::plan::Plan;
+use super::state::ClusterState;
+use super::validate::DesiredCluster;
+use crate::context::Context;
+use crate::error::{Error, done_or_gone};
+use crate::names::{CLUSTER_FIELD_MANAGER, CLUSTER_LABEL};
+use crate::write_status::Namespaced;
+
+pub(super) use jobs::{ANY_JOB, admitted_pods};
+
+/// The annotation with a hash of what the operator wrote. It shows that a field was removed since.
+const HASH_ANNOTATION: &str = "quorate.dev/hash";
+
+/// One reconciliation of a cluster's backups. Its errors are messages for the status.
+#[derive(Clone, Copy)]
+pub(super) struct Backups<'a> {
+    pub context: &'a Context,
+    pub desired: &'a DesiredCluster,
+    pub observation: &'a Observation,
+    pub state: &'a ClusterState,
+    pub plan: &'a Plan,
+}
+
+impl Backups<'_> {
+    /// Returns the next `status.backup` and `status.restore`.
+    pub async fn reconcile(self, before: &RateLimitClusterStatus) -> (Option<BackupStatus>, Option<RestoreStatus>) {
+        let mut restore = self.restore_status(before.restore.as_ref());
+        let is_pending = |restore: Option<&RestoreStatus>| restore.is_some_and(|restore| !restore.completed);
+        let has_schedule = self.desired.spec.backup.is_some() || before.backup.is_some();
+        let is_used = has_schedule || is_pending(restore.as_ref()) || is_pending(before.restore.as_ref());
+        if !is_used || self.desired.deleting || self.state.name_conflict.is_some() {
+            return (before.backup.clone(), restore);
+        }
+        let credential =
+            self.apply_credential(self.desired.spec.backup.is_some() || is_pending(restore.as_ref())).await;
+        if let Some(restore) = restore.as_mut().filter(|restore| !restore.completed && self.awaits_job()) {
+            // The Job starts only after the status names the backup, because the bootstrap record is taken from there.
+            if before.restore.as_ref().is_some_and(|before| !before.completed && before.from == restore.from) {
+                let result = if credential.is_ok() { self.run_restore().await } else { credential.clone() };
+                restore.failure = result.err().map(|failure| shortened(&failure));
+            }
+        }
+        if !has_schedule {
+            return (None, restore);
+        }
+        let mut backup = before.backup.clone().unwrap_or_default();
+        let result = credential.and(self.schedule().await).and(self.read_results(&mut backup).await);
+        backup.problem = result.err().map(|problem| shortened(&problem));
+        // The status stays until the CronJob is deleted, because only the status shows that there may be one.
+        let is_removed = self.desired.spec.backup.is_none() && self.plan.pods.is_some() && backup.problem.is_none();
+        ((!is_removed).then_some(backup), restore)
+    }
+
+    /// Whether all pods run with empty disks, and wait for the Job.
+    fn awaits_job(self) -> bool {
+        matches!(self.plan.reason, Reason::Restoring | Reason::RestoreFailed) && self.desired.restore_request.is_none()
+    }
+
+    fn restore_status(self, before: Option<&RestoreStatus>) -> Option<RestoreStatus> {
+        match &self.state.bootstrap {
+            Some(BootstrapRecord::Restored { from, .. }) => {
+                Some(RestoreStatus { from: shortened(from), completed: true, failure: None })
+            }
+            Some(_) => None,
+            None if self.awaits_job() => {
+                let from = self.desired.spec.restore.as_ref()?.from.clone()?;
+                Some(RestoreStatus { from, completed: false, failure: None })
+            }
+            None => before.filter(|before| !before.completed).cloned(),
+        }
+    }
+
+    /// Renews the certificate even while the cluster is paused. If it is not needed, the Secret is emptied, because the
+    /// operator may not delete Secrets.
+    async fn apply_credential(self, is_needed: bool) -> Result<(), String> {
+        let found = self.get::<Secret>(&self.desired.names.backup_keys()).await?;
+        let secret = match &self.observation.keys.keys {
+            Some(keys) if is_needed => credential::secret(self.desired, keys, found.as_ref(), SystemTime::now())?,
+            _ if found.is_some() && !is_needed => credential::empty_secret(self.desired),
+            _ => return Ok(()),
+        };
+        self.apply(secret, found.as_ref()).await
+    }
+
+    /// Applies or deletes the `CronJob`.
+    async fn schedule(self) -> Result<(), String> {
+        let Some(nodes) = self.observation.stateful_set.as_ref().filter(|_| self.plan.pods.is_some()) else {
+            return Ok(());
+        };
+        let found = self.get::<CronJob>(&self.desired.names.backup_job()).await?;
+        match (&self.desired.spec.backup, found) {
+            // Before the bootstrap every backup would fail.
+            (Some(_), None) if self.state.cluster_id().is_none() => Ok(()),
+            (Some(backup), found) => self.apply(jobs::cron_job(self.desired, nodes, backup), found.as_ref()).await,
+            (None, Some(found)) => self.delete(&found).await,
+            (None, None) => Ok(()),
+        }
+    }
+
+    /// Includes Jobs that a user has created from the `CronJob`.
+    async fn read_results(self, status: &mut BackupStatus) -> Result<(), String> {
+        let mut jobs = self.list::<Job>().await?;
+        jobs.retain(|job| job.name_any() != self.desired.names.restore_job());
+        let pods = if jobs.iter().all(results::is_complete) { Vec::new() } else { self.list::<Pod>().await? };
+        results::update(status, &jobs, &pods);
+        Ok(())
+    }
+
+    /// Starts the Job, or replaces it if the spec or the first disk has changed. The error says why it fails.
+    async fn run_restore(self) -> Result<(), String> {
+        let node = self.state.pods.get(&0).and_then(|pod| pod.node.as_ref());
+        let (Some(nodes), Some(node)) = (&self.observation.stateful_set, node) else { return Ok(()) };
+        let job = with_hash(jobs::restore_job(self.desired, nodes, node.id)?);
+        match self.get::<Job>(&job.name_any()).await? {
+            None => {
+                let created = self.api::<Job>().create(&PostParams::default(), &job).await;
+                created.map(drop).map_err(self.failed::<Job>("creating", &job.name_any()))
+            }
+            Some(found) if hash_of(&found) != hash_of(&job) => self.delete(&found).await,
+            Some(found) => results::failure(&found, &self.list::<Pod>().await?).map_or(Ok(()), Err),
+        }
+    }
+
+    fn api<K: Namespaced>(self) -> Api<K> {
+        self.context.api(Some(&self.desired.namespace))
+    }
+
+    fn describe<K: Namespaced>(self, name: &str) -> String {
+        format!("{} {}/{name}", K::kind(&()), self.desired.namespace)
+    }
+
+    fn failed<K: Namespaced>(self, verb: &str, name: &str) -> impl FnOnce(kube::Error) -> String + use<K> {
+        let what = format!("{verb} {}", self.describe::<K>(name));
+        |error| Error::api(what)(error).short_message()
+    }
+
+    /// An object of somebody else is an error.
+    async fn get<K: Namespaced>(self, name: &str) -> Result<Option<K>, String> {
+        match self.api::<K>().get_opt(name).await.map_err(self.failed::<K>("reading", name))? {
+            Some(found) if Ownership::of(self.desired, found.meta()) != Ownership::Ours => Err(format!(
+                "{} does not belong to this cluster; delete it, or run `kubectl quorate adopt {}`",
+                self.describe::<K>(name),
+                self.desired.names.cluster()
+            )),
+            found => Ok(found),
+        }
+    }
+
+    async fn list<K: Namespaced>(self) -> Result<Vec<K>, String> {
+        let selector = format!("{ANY_JOB},{CLUSTER_LABEL}={}", self.desired.names.cluster());
+        let list = self.api::<K>().list(&ListParams::default().labels(&selector)).await;
+        list.map(|list| list.items).map_err(self.failed::<K>("listing", "*"))
+    }
+
+    /// Writes only if the object differs from `found`. The version ensures that it still belongs to this cluster.
+    async fn apply<K: Namespaced + Serialize>(self, object: K, found: Option<&K>) -> Result<(), String> {
+        let mut object = with_hash(object);
+        let json = |object: &K| serde_json::to_value(object).unwrap_or_default();
+        if found.is_some_and(|found| contains(&json(found), &json(&object))) {
+            return Ok(());
+        }
+        object.meta_mut().resource_version = found.and_then(|found| found.meta().resource_version.clone());
+        let params = PatchParams { force: found.is_some(), ..PatchParams::apply(CLUSTER_FIELD_MANAGER) };
+        let name = object.name_any();
+        let applied = self.api::<K>().patch(&name, &params, &Patch::Apply(&object)).await;
+        applied.map(drop).map_err(self.failed::<K>("applying", &name))
+    }
+
+    /// Also deletes the pods, which Kubernetes would keep for a Job.
+    async fn delete<K: Namespaced>(self, object: &K) -> Result<(), String> {
+        let preconditions = Some(Preconditions { uid: object.uid(), resource_version: None });
+        let params = DeleteParams { preconditions, ..DeleteParams::background() };
+        let name = object.name_any();
+        let deleted = self.api::<K>().delete(&name, &params).await;
+        done_or_gone(deleted, format!("deleting {}", self.describe::<K>(&name))).map_err(|error| error.short_message())
+    }
+}
+
+fn with_hash<K: Namespaced + Serialize>(mut object: K) -> K {
+    let mut hasher = SipHasher13::new();
+    hasher.write(&serde_json::to_vec(&object).unwrap_or_default());
+    object.annotations_mut().insert(HASH_ANNOTATION.to_owned(), format!("{:016x}", hasher.finish()));
+    object
+}
+
+fn hash_of(job: &Job) -> Option<&String> {
+    job.annotations().get(HASH_ANNOTATION)
+}
+
+/// Whether `found` has all fields of `wanted`. The API server adds defaults, and omits empty values.
+fn contains(found: &Value, wanted: &Value) -> bool {
+    match wanted {
+        Value::Object(fields) => fields.iter().all(|(name, wanted)| contains(&found[name], wanted)),
+        Value::Array(items) => items.iter().enumerate().all(|(at, wanted)| contains(&found[at], wanted)),
+        _ => found == wanted,
+    }
+}
+
+fn shortened(text: &str) -> String {
+    text.chars().map(|c| if c.is_control() { ' ' } else { c }).take(TEXT_CHARS_MAX).collect()
+}

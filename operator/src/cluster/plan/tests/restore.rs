@@ -1,0 +1,84 @@
+use quorate_crds::cluster_backup::{RestorePhase, RestoreRequest, RestoreStatus};
+
+use super::*;
+
+const FROM: &str = "s3://backups/edge/";
+
+fn restoring() -> DesiredCluster {
+    desired(&json!({"restore": {"from": FROM}}))
+}
+
+fn requested(phase: RestorePhase) -> DesiredCluster {
+    let request = RestoreRequest { phase, file: "/edge.backup".to_owned(), ..RestoreRequest::default() };
+    DesiredCluster { restore_request: Some(request), ..restoring() }
+}
+
+fn pending(failure: Option<&str>) -> RestoreStatus {
+    RestoreStatus { from: FROM.to_owned(), completed: false, failure: failure.map(ToOwned::to_owned) }
+}
+
+/// The first pod has received a backup.
+fn restored() -> ClusterState {
+    let mut state = starting(3);
+    pod(&mut state, 0).node.as_mut().unwrap().cluster = Some("c1".to_owned());
+    state
+}
+
+fn record(from: &str) -> BootstrapRecord {
+    BootstrapRecord::Restored { cluster: "c1".to_owned(), from: from.to_owned() }
+}
+
+#[test]
+fn empty_pods_are_not_bootstrapped_while_a_restore_is_pending() {
+    let unreadable = DesiredCluster { restore_request: Some(RestoreRequest::parse("{")), ..three() };
+    for desired in [restoring(), desired(&json!({"restore": {}})), requested(RestorePhase::Start), unreadable] {
+        for was_bootstrapped in [false, true] {
+            let plan = plan(&desired, NEW, &ClusterState { was_bootstrapped, ..starting(3) });
+            assert_eq!((plan.pods, plan.step, plan.reason), (Some(3), None, Reason::Restoring));
+        }
+    }
+}
+
+#[test]
+fn failure_is_reported_until_the_spec_names_another_backup() {
+    let state = ClusterState { restore: Some(pending(Some("no such bucket"))), ..starting(3) };
+    let failed = plan(&restoring(), NEW, &state);
+    assert_eq!((failed.step, failed.reason), (None, Reason::RestoreFailed));
+    assert!(failed.waits_for.ends_with("no such bucket"), "{}", failed.waits_for);
+    assert_eq!(plan(&desired(&json!({"restore": {"from": "s3://other/"}})), NEW, &state).reason, Reason::Restoring);
+}
+
+#[test]
+fn bootstrap_record_names_what_was_restored() {
+    let state = ClusterState { restore: Some(pending(None)), ..restored() };
+    assert_eq!(plan(&restoring(), NEW, &state).step, Some(Step::RecordBootstrap(record(FROM))));
+    let by_plugin = plan(&requested(RestorePhase::Start), NEW, &ClusterState { was_bootstrapped: true, ..restored() });
+    assert_eq!(by_plugin.step, Some(Step::RecordBootstrap(record("/edge.backup"))));
+}
+
+#[test]
+fn existing_data_wins_over_the_spec() {
+    let adopted = Step::RecordBootstrap(BootstrapRecord::Adopted("c1".to_owned()));
+    assert_eq!(plan(&restoring(), NEW, &restored()).step, Some(adopted));
+    assert_eq!(plan(&restoring(), NEW, &running(3, NEW)).reason, Reason::Steady);
+    let mut state = starting(3);
+    state.claims.insert(1, claim(1, Some("c1")));
+    assert_eq!(plan(&restoring(), NEW, &state).reason, Reason::WaitingForMembers, "the claim has data");
+}
+
+#[test]
+fn restore_happens_only_once() {
+    let state = ClusterState { bootstrap: Some(record(FROM)), ..running(3, NEW) };
+    assert_eq!(plan(&restoring(), NEW, &state).reason, Reason::Steady);
+    let state = ClusterState { bootstrap: Some(record(FROM)), ..starting(3) };
+    assert_eq!(plan(&restoring(), NEW, &state).reason, Reason::FounderLost);
+}
+
+#[test]
+fn request_of_the_plugin_stops_all_pods_whatever_is_left() {
+    let without_pods = ClusterState { pods: BTreeMap::new(), membership: None, ..running(3, NEW) };
+    for state in [running(3, NEW), starting(3), without_pods, ClusterState::default()] {
+        let plan = plan(&requested(RestorePhase::Stop), NEW, &state);
+        assert_eq!((plan.pods, plan.step, plan.reason), (Some(0), None, Reason::Restoring));
+    }
+}
