@@ -1,7 +1,8 @@
 //! Runs `kubectl` with the user's settings.
 
-use std::io::Write as _;
-use std::process::{Command, ExitCode, Stdio};
+use std::fs::File;
+use std::io::{Seek as _, Write as _};
+use std::process::{Child, Command, ExitCode, Stdio};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -12,6 +13,16 @@ use crate::progress::{self, Progress};
 
 /// The pods of all operators.
 pub const OPERATORS: &str = "app.kubernetes.io/name=quorate-operator";
+
+/// How often a command that waits reads the objects again.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The direction in which a file is copied, from or to the program in a pod.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Direction {
+    Download,
+    Upload,
+}
 
 /// The flags of `kubectl` that select a cluster, a user and a namespace.
 #[derive(clap::Args, Clone, Debug, Default, PartialEq, Eq)]
@@ -60,19 +71,20 @@ impl Kubectl {
     }
 
     fn output(&self, arguments: &[&str], input: Option<&str>) -> Result<String, String> {
-        let failed = |error: std::io::Error| format!("cannot run kubectl: {error}");
         let mut command = self.command(arguments);
         command.stdin(if input.is_some() { Stdio::piped() } else { Stdio::inherit() });
-        let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().map_err(failed)?;
+        let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().map_err(cannot_run)?;
         if let (Some(mut stdin), Some(input)) = (child.stdin.take(), input) {
             // If kubectl has failed already, its own message is better.
             let _ = stdin.write_all(input.as_bytes());
         }
-        let report = |elapsed: Duration| {
-            let words: Vec<_> = arguments.iter().copied().filter(|word| !word.starts_with('-')).take(2).collect();
-            eprintln!("{} s: waiting for kubectl {}", elapsed.as_secs(), words.join(" "));
-        };
-        let output = self.progress.during(|| child.wait_with_output(), report).map_err(failed)?;
+        let words: Vec<_> = arguments.iter().copied().filter(|word| !word.starts_with('-')).take(2).collect();
+        self.wait_for(child, || format!("waiting for kubectl {}", words.join(" ")))
+    }
+
+    fn wait_for(&self, child: Child, progress: impl Fn() -> String) -> Result<String, String> {
+        let report = |elapsed: Duration| eprintln!("{} s: {}", elapsed.as_secs(), progress());
+        let output = self.progress.during(|| child.wait_with_output(), report).map_err(cannot_run)?;
         if output.status.success() {
             return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
         }
@@ -116,8 +128,68 @@ impl Kubectl {
     /// # Errors
     /// `kubectl` cannot be run.
     pub fn pass(&self, arguments: &[&str]) -> Result<ExitCode, String> {
-        let status = self.command(arguments).status().map_err(|error| format!("cannot run kubectl: {error}"))?;
+        let status = self.command(arguments).status().map_err(cannot_run)?;
         Ok(if status.success() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    }
+
+    /// The objects of these kinds that have these labels, in one namespace.
+    ///
+    /// # Errors
+    /// As [`text`](Self::text).
+    pub fn select(&self, kinds: &str, selector: &str) -> Result<Vec<Value>, String> {
+        let mut list = self.json(&["get", kinds, "--selector", selector])?;
+        Ok(list["items"].as_array_mut().map(std::mem::take).unwrap_or_default())
+    }
+
+    /// The names of a cluster's pods, the ready ones first.
+    ///
+    /// # Errors
+    /// As [`text`](Self::text).
+    pub fn pods(&self, cluster: &str) -> Result<Vec<String>, String> {
+        let mut pods = self.select("pods", &pods_of(cluster))?;
+        pods.sort_by_key(|pod| !is_ready(pod));
+        Ok(pods.iter().map(|pod| name(pod).to_owned()).collect())
+    }
+
+    /// Runs the limiter's program in this pod.
+    ///
+    /// # Errors
+    /// What it or `kubectl` reports.
+    pub fn in_pod(&self, pod: &str, arguments: &[&str]) -> Result<String, String> {
+        self.text(&[&["exec", pod, "--container", CONTAINER, "--", "/ratelimiter"], arguments].concat())
+    }
+
+    /// Like [`in_pod`](Self::in_pod), with a file as the program's output or input.
+    ///
+    /// # Errors
+    /// What it or `kubectl` reports.
+    pub fn copy(&self, pod: &str, arguments: &[&str], direction: Direction, file: &File) -> Result<String, String> {
+        let stdin = format!("--stdin={}", direction == Direction::Upload);
+        let exec = ["exec", &stdin, pod, "--container", CONTAINER, "--", "/ratelimiter"];
+        let mut command = self.command(&[&exec, arguments].concat());
+        // Both handles share one position, which is the progress.
+        let shared = file.try_clone().map_err(cannot_run)?;
+        let words = match direction {
+            Direction::Download => {
+                command.stdin(Stdio::null()).stdout(shared);
+                "received from"
+            }
+            Direction::Upload => {
+                command.stdin(shared).stdout(Stdio::piped());
+                "sent to"
+            }
+        };
+        let child = command.stderr(Stdio::piped()).spawn().map_err(cannot_run)?;
+        self.wait_for(child, || {
+            let mut file = file;
+            format!("{} MB {words} {pod}", file.stream_position().unwrap_or_default() / 1_000_000)
+        })
+    }
+
+    /// Waits until it is time to read the objects again.
+    pub fn pause(&self, waits_for: &str) {
+        let report = |elapsed: Duration| eprintln!("{} s: waiting for {waits_for}", elapsed.as_secs());
+        self.progress.during(|| std::thread::sleep(POLL_INTERVAL), report);
     }
 
     /// Runs the limiter's program in one of the cluster's pods: in a ready one if there is any.
@@ -125,13 +197,9 @@ impl Kubectl {
     /// # Errors
     /// Why none of them answered.
     pub fn in_node(&self, cluster: &str, arguments: &[&str]) -> Result<String, String> {
-        let mut pods = self.json(&["get", "pods", "--selector", &pods_of(cluster)])?["items"].take();
-        let pods = pods.as_array_mut().map(std::mem::take).unwrap_or_default();
-        let (ready, others): (Vec<_>, Vec<_>) = pods.iter().partition(|pod| is_ready(pod));
         let mut error = format!("RateLimitCluster {cluster} has no pods in this namespace; name another one with -n");
-        for pod in ready.into_iter().chain(others) {
-            let name = pod["metadata"]["name"].as_str().unwrap_or_default();
-            match self.text(&[&["exec", name, "--container", CONTAINER, "--", "/ratelimiter"], arguments].concat()) {
+        for name in self.pods(cluster)? {
+            match self.in_pod(&name, arguments) {
                 Ok(text) => return Ok(text),
                 Err(why) if why.contains("unrecognized subcommand") => {
                     return Err(format!("{cluster} runs a version without this command; it needs 0.2 or later"));
@@ -175,6 +243,20 @@ impl Kubectl {
     pub fn namespace(&self) -> Option<&str> {
         self.flags.iter().find_map(|flag| flag.strip_prefix("--namespace="))
     }
+}
+
+#[allow(clippy::needless_pass_by_value, reason = "for map_err")]
+fn cannot_run(error: std::io::Error) -> String {
+    format!("cannot run kubectl: {error}")
+}
+
+pub fn name(object: &Value) -> &str {
+    object["metadata"]["name"].as_str().unwrap_or_default()
+}
+
+/// Text that others may have written, without the characters that a terminal would obey.
+pub fn printable(text: &str) -> String {
+    text.replace(|c: char| c.is_control() && c != '\n', "\u{fffd}")
 }
 
 /// Whether a pod is ready.

@@ -5,11 +5,15 @@
 
 #![allow(clippy::doc_markdown, reason = "some docs are the texts of --help")]
 
+mod adopt;
+mod backup_file;
 mod check;
 mod complete;
 mod kubectl;
 mod progress;
 mod report;
+mod restore;
+mod survivors;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -18,7 +22,8 @@ use clap::Parser as _;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
-use kubectl::{Kubectl, KubectlArgs};
+use kubectl::{Kubectl, KubectlArgs, printable};
+use restore::RestoreArgs;
 
 /// Check an installation of Quorate, and show and operate its clusters.
 #[derive(clap::Parser, Clone, Debug)]
@@ -69,6 +74,35 @@ enum Command {
     },
     /// Replace all pods of a cluster, one at a time
     Restart { cluster: String },
+    /// Save the state of a cluster in a file, and verify it. The file is a secret
+    Backup {
+        cluster: String,
+        #[arg(short, long, value_name = "FILE")]
+        output: PathBuf,
+        /// Without a quorum, use the pod with the most recent log. Acknowledged hits may be missing
+        #[arg(long)]
+        stale: bool,
+    },
+    /// Replace the state of a cluster with a backup. Run it again after an interruption
+    Restore {
+        cluster: String,
+        /// The backup
+        #[arg(short, long = "filename", value_name = "FILE")]
+        file: PathBuf,
+        #[command(flatten)]
+        args: RestoreArgs,
+    },
+    /// Rebuild a cluster that has lost its quorum for good from its most recent survivor. Run it again after an interruption
+    Recover {
+        cluster: String,
+        /// Where to save the survivor's state [default: CLUSTER-ID-INDEX.backup]
+        #[arg(short, long, value_name = "FILE")]
+        output: Option<PathBuf>,
+        #[command(flatten)]
+        args: RestoreArgs,
+    },
+    /// Assign objects without an owner to their cluster, as after a restore by Velero. Restarts no pod
+    Adopt { cluster: String },
     /// Print the logs of a cluster's pods
     Logs {
         cluster: String,
@@ -99,7 +133,7 @@ fn main() -> ExitCode {
     match run(&command, &Kubectl::new(&kubectl)) {
         Ok(code) => code,
         Err(error) => {
-            eprintln!("kubectl quorate: {error}");
+            eprintln!("kubectl quorate: {}", printable(&error));
             if error.contains("(NotFound): ratelimitclusters") {
                 eprintln!("name its namespace with -n; see: kubectl get ratelimitclusters --all-namespaces");
             }
@@ -137,6 +171,14 @@ fn run(command: &Command, kubectl: &Kubectl) -> Result<ExitCode, String> {
             kubectl.text(&["patch", "ratelimitcluster", cluster, "--type=merge", "--patch", &patch])?;
             println!("the operator replaces the pods one at a time; watch it with: kubectl quorate status {cluster}");
         }
+        Command::Backup { cluster, output, stale } => {
+            let pod = survivors::source_of_backup(kubectl, cluster, *stale)?;
+            let saved = backup_file::save(kubectl, &pod, *stale, output)?;
+            println!("saved {}: {}", output.display(), saved.summary);
+        }
+        Command::Restore { cluster, file, args } => restore::restore(kubectl, cluster, file, args)?,
+        Command::Recover { cluster, output, args } => restore::recover(kubectl, cluster, output.as_deref(), args)?,
+        Command::Adopt { cluster } => adopt::run(kubectl, cluster)?,
         Command::Logs { cluster, follow, tail } => {
             let (selector, tail) = (kubectl::pods_of(cluster), format!("--tail={tail}"));
             let mut arguments = vec!["logs", "--selector", &selector, "--prefix", "--max-log-requests=9", &tail];
@@ -170,7 +212,14 @@ fn status(cluster: &Value) -> String {
     }
     let steps = status["nextSteps"].as_array().into_iter().flatten().filter_map(Value::as_str);
     lines.extend(steps.map(|step| format!("  next: {step}")));
-    lines.join("\n") + "\n"
+    let backup = |field: &str| status["backup"][field].as_str();
+    if status["backup"].is_object() {
+        lines.push(format!("  last backup: {}", backup("lastSuccessTime").unwrap_or("none")));
+    }
+    let failure = backup("lastFailureTime").zip(backup("lastFailure"));
+    lines.extend(failure.map(|(time, why)| format!("  last failed backup: {time}: {why}")));
+    lines.extend(backup("problem").map(|problem| format!("  backups are not scheduled: {problem}")));
+    printable(&lines.join("\n")) + "\n"
 }
 
 /// Returns the pod that leads afterwards.
@@ -214,10 +263,11 @@ mod tests {
                 "conditions": [condition("Progressing"), condition("Reconciling")],
                 "operation": {"kind": "ScaleUp", "waitsFor": "pod edge-3"},
                 "nextSteps": ["replace pod edge-0"],
+                "backup": {"lastFailureTime": "then", "lastFailure": "S3\u{1b}"},
             },
         });
         let expected = "RateLimitCluster edge\n  Progressing   True    ScalingUp: m\n  operation: ScaleUp, waits for pod \
-                        edge-3\n  next: replace pod edge-0\n";
+                        edge-3\n  next: replace pod edge-0\n  last backup: none\n  last failed backup: then: S3\u{fffd}\n";
         assert_eq!(status(&cluster), expected);
     }
 }
