@@ -3,6 +3,7 @@
 //! `tests/kubernetes/scenarios` runs these scenarios, or those whose names contain its argument, on the cluster that
 //! `tests/kubernetes/up` has started. `make test-kubernetes` does all of it. They run in three phases, in the order of
 //! their lists.
+//! Those whose names begin with `nightly_` run only with `NIGHTLY=1`, or if the argument contains `nightly_`.
 //! On an existing cluster, scenarios are skipped that need features of our own test cluster; their names are printed.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 
@@ -17,6 +18,7 @@ use quorate_kubernetes_tests::lab::Lab;
 use tokio::runtime::Runtime;
 
 mod admission;
+mod backups;
 mod delete;
 mod foreign_objects;
 mod install;
@@ -52,6 +54,12 @@ const FIRST: &[Scenario] = &scenarios![install::readme_commands_start_a_cluster_
 /// These use only namespaces of their own, and need the same operator all the time. The longest come first.
 const SIDE_BY_SIDE: &[Scenario] = &scenarios![
     plugin::kubectl_plugin_finds_mistakes_explains_and_operates needs "this repository's chart as release quorate",
+    backups::deleted_namespace_is_restored_from_the_last_scheduled_backup needs "an S3 server on one of its nodes",
+    backups::nightly_backups_to_a_claim_are_pruned_and_restored needs "the disks of its nodes",
+    backups::two_of_three_claims_deleted_one_command_recovers_the_counters,
+    backups::nightly_recovery_killed_after_each_step_is_run_again,
+    backups::nightly_three_of_five_claims_deleted_and_recovered,
+    backups::file_is_restored_and_objects_without_owners_are_adopted,
     security::certificate_of_cert_manager_replaces_the_operators,
     scale::pod_template_generation_can_be_pinned_and_moves_pod_by_pod,
     losses::deleted_claim_and_pod_are_replaced_by_a_new_member,
@@ -109,6 +117,8 @@ fn main() -> ExitCode {
     // These live as long as the program.
     let runtime: &Runtime = Box::leak(Box::new(Runtime::new().expect("threads")));
     let lab: &Lab = Box::leak(Box::new(runtime.block_on(Lab::connect())));
+    let runs_nightly = std::env::var_os("NIGHTLY").is_some_and(|value| value == "1")
+        || arguments.filter.as_ref().is_some_and(|word| word.contains("nightly_"));
     let mut result = ExitCode::SUCCESS;
     for (scenarios, threads) in phases {
         let trials = scenarios.iter().map(|scenario| {
@@ -116,7 +126,8 @@ fn main() -> ExitCode {
             if is_skipped {
                 println!("skipped: {}: needs {}", scenario.name, scenario.needs.join(", "));
             }
-            Trial::test(scenario.name, || run(runtime, lab, scenario)).with_ignored_flag(is_skipped)
+            let is_left_out = scenario.name.contains("::nightly_") && !runs_nightly;
+            Trial::test(scenario.name, || run(runtime, lab, scenario)).with_ignored_flag(is_skipped || is_left_out)
         });
         arguments.test_threads = Some(threads);
         if libtest_mimic::run(&arguments, trials.collect()).has_failed() {
