@@ -2,7 +2,7 @@
 // because the image contains the shared libraries that it is linked with. Needs neither a daemon nor root.
 //
 //	image -name quorate/ratelimiter:0.3.0 -output limiter.tar [-user 65532] [-label name=value]… [-sbom file]
-//	      program [argument…]
+//	      [-roots file] program [argument…]
 package main
 
 import (
@@ -26,11 +26,15 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 )
 
+// Where TLS libraries search for the CAs of the system.
+const rootsPath = "/etc/ssl/certs/ca-certificates.crt"
+
 func main() {
 	tag := flag.String("name", "", "the image's name and tag")
 	output := flag.String("output", "", "the archive to write")
 	user := flag.String("user", "65532:65532", "the ids of user and group that the program runs as")
 	sbom := flag.String("sbom", "", "a CycloneDX bill of materials, which becomes /sbom.cdx.json")
+	roots := flag.String("roots", "", "CA certificates in PEM, which become "+rootsPath)
 	labels := map[string]string{}
 	flag.Func("label", "a label, as `name=value`; may be given several times", func(label string) error {
 		key, value, found := strings.Cut(label, "=")
@@ -45,13 +49,13 @@ func main() {
 		flag.Usage()
 		os.Exit(2)
 	}
-	if err := write(*tag, *output, *user, *sbom, labels, flag.Arg(0), flag.Args()[1:]); err != nil {
+	if err := write(*tag, *output, *user, *sbom, *roots, labels, flag.Arg(0), flag.Args()[1:]); err != nil {
 		fmt.Fprintf(os.Stderr, "image %s was not written: %v\n", *tag, err)
 		os.Exit(1)
 	}
 }
 
-func write(tag, output, user, sbom string, labels map[string]string, program string, arguments []string) error {
+func write(tag, output, user, sbom, roots string, labels map[string]string, program string, arguments []string) error {
 	reference, err := name.NewTag(tag)
 	if err != nil {
 		return err
@@ -70,6 +74,10 @@ func write(tag, output, user, sbom string, labels map[string]string, program str
 	if sbom != "" {
 		files["/sbom.cdx.json"] = sbom
 		order = append(order, "/sbom.cdx.json")
+	}
+	if roots != "" {
+		files[rootsPath] = roots
+		order = append(order, rootsPath)
 	}
 	content, err := archive(order, files)
 	if err != nil {

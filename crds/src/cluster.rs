@@ -10,6 +10,7 @@ use kube::{CustomResource, KubeSchema};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
+use crate::cluster_backup::{Backup, Restore};
 use crate::cluster_security::{Clients, Network, Tenant, Tls};
 use crate::cluster_status::RateLimitClusterStatus;
 use quorate_api::Duration;
@@ -69,6 +70,11 @@ pub const ALL_NAMESPACES: &str = "*";
     )
         .message("spec.tls, spec.clients, spec.ui and spec.traces require version 0.2 or later, and generation 2 of the pod \
                   template"),
+    validation = Rule::new(
+        "(!has(self.spec.backup) && !has(self.spec.restore)) || (!self.spec.version.matches('^0*0[.]0*[012][.]') && \
+         (!has(self.spec.podTemplate) || !has(self.spec.podTemplate.generation) || self.spec.podTemplate.generation != 1))"
+    )
+        .message("spec.backup and spec.restore require version 0.3 or later, and generation 2 of the pod template"),
     printcolumn(name = "Ready", type_ = "string", json_path = ".status.ready"),
     printcolumn(name = "Leader", type_ = "string", json_path = ".status.leader"),
     printcolumn(name = "Version", type_ = "string", json_path = ".status.version.running"),
@@ -158,6 +164,12 @@ pub struct RateLimitClusterSpec {
     /// Where the nodes send traces of requests. Absent: there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub traces: Option<Traces>,
+    /// Scheduled backups. Absent: there are none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<Backup>,
+    /// The backup from which the cluster starts, unless it or its claims have data. Absent: it starts empty.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore: Option<Restore>,
     /// Whether the operator stops changing this cluster. It still updates the status.
     #[serde(default)]
     pub paused: bool,

@@ -5,6 +5,7 @@ use kube::KubeSchema;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
+use crate::cluster_backup::{BackupStatus, RestoreStatus};
 use crate::conditions;
 use quorate_api::http::{HexId, Role};
 
@@ -59,6 +60,12 @@ pub struct RateLimitClusterStatus {
     /// The policies of this cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub policies: Option<PoliciesStatus>,
+    /// The results of `spec.backup`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<BackupStatus>,
+    /// The restore that is pending, or from which the cluster started.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore: Option<RestoreStatus>,
     /// The operation in progress. It is recorded before its first step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operation: Option<Operation>,

@@ -51,7 +51,8 @@ pub fn set_condition(conditions: &mut Vec<Condition>, finding: &Finding, generat
 }
 
 /// Problems that do not end before somebody changes something.
-const STALLED: [Reason; 6] = [
+const STALLED: [Reason; 7] = [
+    Reason::RestoreFailed,
     Reason::RolloutStalled,
     Reason::ForeignClaims,
     Reason::FounderLost,

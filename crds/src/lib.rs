@@ -5,6 +5,7 @@
 #![allow(missing_docs, reason = "nobody outside this repository imports it; docs state what a name does not")]
 
 pub mod cluster;
+pub mod cluster_backup;
 pub mod cluster_security;
 pub mod cluster_status;
 pub mod conditions;

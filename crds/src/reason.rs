@@ -111,6 +111,9 @@ reasons! {
     Founding [Ready = False, Progressing = True, QuorumHealthy = False, Upgradeable = False]:
         "The pods are starting. The cluster is bootstrapped once all of them run with empty disks.",
         "Wait. If this takes long, run `kubectl describe pod` for the pod that `status.operation.waitsFor` names.";
+    Restoring [Ready = False, Progressing = True, Upgradeable = False]:
+        "The cluster is being restored from a backup. Until then the operator does not bootstrap it.",
+        "Wait. If `kubectl quorate restore` or `recover` was interrupted, run it again.";
     ScalingUp [Progressing = True, Upgradeable = False]:
         "New pods are starting. Each joins as a learner and becomes a voter once it has caught up.",
         "Wait.";
@@ -153,8 +156,7 @@ reasons! {
         "Wait: an election takes about a second. If there is still no leader, see QuorumLost.";
     QuorumLost [Ready = False, QuorumHealthy = False, Degraded = True, Upgradeable = False]:
         "Too few voters are reachable for a majority, so no request can be decided. No data is lost.",
-        "Restore the voters' pods and nodes with their volumes. Until then the operator makes no change that could \
-         harm them.";
+        "Restore the voters' pods and nodes with their volumes. If these are lost, run `kubectl quorate recover NAME`.";
     Unreachable [Ready = Unknown, QuorumHealthy = Unknown, Degraded = Unknown, Upgradeable = Unknown]:
         "No pod answers the operator. The pods may still serve requests.",
         "Check the network between the operator and the pods, including NetworkPolicies.";
@@ -175,8 +177,11 @@ reasons! {
          cluster.";
     FounderLost [Ready = False, QuorumHealthy = False, Progressing = True, Degraded = True, Upgradeable = False]:
         "The disks on which the cluster was created are gone, and no node has its data.",
-        "The data cannot be restored. Delete the cluster, its claims and, if it still exists, the ConfigMap \
-         `NAME-founding`. Then create the cluster again.";
+        "Restore a backup with `kubectl quorate restore NAME -f FILE`. Or delete the cluster, its claims and, if it \
+         still exists, the ConfigMap `NAME-founding`, and create the cluster again.";
+    RestoreFailed [Ready = False, Progressing = True, Degraded = True, Upgradeable = False]:
+        "The Job for `spec.restore` has failed or cannot start. The operator does not bootstrap the cluster.",
+        "Correct `spec.restore`, or fix the cause and delete the Job `NAME-restore`. Either starts it again.";
     NotOurs [Ready = False, Progressing = False, Degraded = True, Upgradeable = False]:
         "An object that belongs to someone else has a name that this cluster needs, so the operator changes nothing.",
         "Delete the object that the message names, or use another name for the cluster. To keep the objects of an \

@@ -11,6 +11,7 @@ use prometheus::{
     Registry, TextEncoder,
 };
 use quorate_crds::cluster::CLUSTER_KIND;
+use quorate_crds::cluster_backup::BackupStatus;
 
 /// Upper bounds in seconds, for reads only, for reads and writes, and for nodes that do not respond.
 const RECONCILE_BUCKETS: [f64; 10] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 10.0];
@@ -27,6 +28,8 @@ pub struct Metrics {
     pub leading: IntGauge,
     objects: IntGaugeVec,
     clusters: IntGaugeVec,
+    backup_success: IntGaugeVec,
+    backup_failing: IntGaugeVec,
     policy_pushes: IntCounterVec,
     pub policy_spread: Histogram,
     pub policy_status_writes: IntCounter,
@@ -74,6 +77,16 @@ impl Metrics {
                 "1 if the RateLimitCluster has this condition, 0 if not or if it is unknown.",
                 &["cluster", "condition"],
             )?,
+            backup_success: gauge(
+                "quorate_operator_backup_last_success_timestamp_seconds",
+                "When the last successful backup ended; 0 before the first one.",
+                &["cluster"],
+            )?,
+            backup_failing: gauge(
+                "quorate_operator_backup_failing",
+                "1 if the last backup has failed, or none can be scheduled.",
+                &["cluster"],
+            )?,
             policy_pushes: counter(
                 "quorate_operator_policy_pushes_total",
                 "Sets of policies sent to clusters, by result.",
@@ -111,6 +124,19 @@ impl Metrics {
     ) {
         let pairs = conditions.into_iter().map(|c| (c.type_.clone(), c.status.clone())).collect();
         self.conditions.lock().insert((kind, group), pairs);
+    }
+
+    /// `None` removes the series of a cluster.
+    pub fn set_backups(&self, cluster: &str, status: Option<&BackupStatus>) {
+        let success = status.map(|status| status.last_success_time.as_ref().map_or(0, |time| time.0.as_second()));
+        let failing = status.map(|status| status.is_failing().into());
+        for (gauge, value) in [(&self.backup_success, success), (&self.backup_failing, failing)] {
+            match value {
+                Some(value) => gauge.with_label_values(&[cluster]).set(value),
+                // It is an error if the cluster never had backups.
+                None => drop(gauge.remove_label_values(&[cluster])),
+            }
+        }
     }
 
     /// Removes a group whose objects no longer exist.
@@ -197,6 +223,7 @@ mod tests {
         metrics.reconciled("cluster", Duration::ZERO);
         metrics.failed("cluster", "Conflict");
         metrics.policies_pushed("taken");
+        metrics.set_backups("a/b", Some(&BackupStatus::default()));
         metrics.set_conditions("RateLimitCluster", "a/b".to_owned(), &ready(ConditionStatus::True, Reason::Serving));
         let text = text(&metrics);
         let names: BTreeSet<_> = text.lines().filter_map(|l| l.strip_prefix("# TYPE ")?.split(' ').next()).collect();

@@ -109,6 +109,20 @@ impl Names {
         format!("{}-node-certificate", self.cluster)
     }
 
+    /// The name of the `CronJob` of the backups.
+    pub fn backup_job(&self) -> String {
+        format!("{}-backup", self.cluster)
+    }
+
+    pub fn restore_job(&self) -> String {
+        format!("{}-restore", self.cluster)
+    }
+
+    /// The name of the Secret that both mount.
+    pub fn backup_keys(&self) -> String {
+        format!("{}-backup-keys", self.cluster)
+    }
+
     pub fn pod(&self, ordinal: usize) -> String {
         format!("{}-{ordinal}", self.cluster)
     }

@@ -294,6 +294,30 @@ tests:
         summary: no node of the cluster can be reached
         runbook_url: docs/guides/runbook.md#requests-get-no-decision
     - {exp_labels: {severity: critical}, exp_annotations: *down}
+- name: the backups of one cluster fail, those of another stop, and a third has just scheduled its first
+  interval: 1m
+  input_series:
+  - {series: 'quorate_operator_backup_failing{cluster="shop/edge"}', values: '0x9 1x30 0x10'}
+  - {series: 'quorate_operator_backup_last_success_timestamp_seconds{cluster="bank/edge"}', values: '60x2900'}
+  - {series: 'quorate_operator_backup_last_success_timestamp_seconds{cluster="new/edge"}', values: '0x2900'}
+  alert_rule_test:
+  - {eval_time: 20m, alertname: QuorateBackupFails, exp_alerts: []}
+  - eval_time: 30m
+    alertname: QuorateBackupFails
+    exp_alerts:
+    - exp_labels: {cluster: shop/edge, severity: warning}
+      exp_annotations:
+        summary: the last backup of the cluster shop/edge has failed
+        runbook_url: docs/guides/runbook.md#backups-fail
+  - {eval_time: 45m, alertname: QuorateBackupFails, exp_alerts: []}
+  - {eval_time: 47h, alertname: QuorateBackupOld, exp_alerts: []}
+  - eval_time: 48h10m
+    alertname: QuorateBackupOld
+    exp_alerts:
+    - exp_labels: {cluster: bank/edge, severity: warning}
+      exp_annotations:
+        summary: the last backup of the cluster bank/edge is older than two days
+        runbook_url: docs/guides/runbook.md#backups-fail
 - name: one request in a quiet cluster fails
   interval: 1m
   input_series:

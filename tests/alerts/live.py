@@ -34,7 +34,11 @@ EXPECTED = {"QuorateNoLeader", "QuorateNodeDown", "QuorateRequestsUndecided", "Q
 # These fire later, when enough requests have waited.
 POSSIBLE = {"QuorateDecisionsSlow", "QuorateDecisionsOftenSlow"}
 # It has no series before the first error, and a test cannot rely on one.
-RARE = {"quorate_operator_errors_total"}
+RARE = {
+    "quorate_operator_errors_total",
+    "quorate_operator_backup_failing",
+    "quorate_operator_backup_last_success_timestamp_seconds",
+}
 
 
 def get(url, method="GET"):

@@ -20,6 +20,17 @@
 - name: generation_unknown
   spec: {version: 0.2.0, podTemplate: {generation: 3}}
   refused: 'spec.podTemplate.generation'
+- name: backup_to_s3_and_restore
+  spec: {version: 0.3.0, backup: {schedule: '0 */6 * * *', s3: {bucket: backups, prefix: shop/edge/, endpoint: 'http://s3:8333'}}, restore: {from: 's3://backups/shop/edge/', lockPause: 10s}}
+- name: backup_without_a_target
+  spec: {version: 0.3.0, backup: {schedule: '@daily'}}
+  refused: 'give either s3 or claimName'
+- name: backup_with_four_fields_in_its_schedule
+  spec: {version: 0.3.0, backup: {schedule: '0 * * *', claimName: backups}}
+  refused: 'spec.backup.schedule'
+- name: backup_for_0_2
+  spec: {version: 0.2.0, backup: {schedule: '@daily', claimName: backups}}
+  refused: 'require version 0.3 or later'
 - name: tls_by_the_operator
   spec: {version: 0.2.0, tls: {}}
 - name: tls_by_cert_manager

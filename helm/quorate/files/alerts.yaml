@@ -151,3 +151,16 @@ groups:
     annotations:
       summary: 'policies that are not enforced: {{ $value }}'
       runbook_url: docs/guides/runbook.md#policies-are-not-enforced
+  - alert: QuorateBackupFails
+    expr: max by (cluster) (quorate_operator_backup_failing) == 1
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: the last backup of the cluster {{ $labels.cluster }} has failed
+      runbook_url: docs/guides/runbook.md#backups-fail
+  - alert: QuorateBackupOld
+    expr: time() - (max by (cluster) (quorate_operator_backup_last_success_timestamp_seconds) > 0) > 2 * 86400
+    labels: {severity: warning}
+    annotations:
+      summary: the last backup of the cluster {{ $labels.cluster }} is older than two days
+      runbook_url: docs/guides/runbook.md#backups-fail

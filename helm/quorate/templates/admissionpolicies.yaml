@@ -17,7 +17,7 @@ spec:
   - {name: operator, expression: "{{ $operator }}"}
   validations:
   - expression: >-
-      object.metadata.name.endsWith(request.namespace == '{{ .Release.Namespace }}' ? 'keys' : '-node-keys') &&
+      object.metadata.name.matches(request.namespace == '{{ .Release.Namespace }}' ? 'keys$' : '-(node|backup)-keys$') &&
       (oldObject == null || request.namespace == '{{ .Release.Namespace }}' ||
       (has(oldObject.metadata.ownerReferences) &&
       oldObject.metadata.ownerReferences.exists(owner, owner.kind == 'RateLimitCluster')))
@@ -45,14 +45,16 @@ spec:
   matchConstraints:
     resourceRules:
     - {apiGroups: [apps], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [statefulsets]}
+    - {apiGroups: [batch], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [cronjobs, jobs]}
   matchConditions:
   - {name: operator, expression: "{{ $operator }}"}
   variables:
-  - {name: pod, expression: object.spec.template.spec}
+  - name: pod
+    expression: "request.kind.kind == 'CronJob' ? dyn(object.spec).jobTemplate.spec.template.spec : dyn(object.spec).template.spec"
   validations:
   - expression: >-
       has(variables.pod.automountServiceAccountToken) && !variables.pod.automountServiceAccountToken &&
-      (!has(variables.pod.volumes) || variables.pod.volumes.all(volume, has(volume.secret)))
+      (!has(variables.pod.volumes) || variables.pod.volumes.all(volume, has(volume.secret) || has(volume.persistentVolumeClaim)))
     message: pods of the operator must have no token of a service account, and no volumes except Secrets and claims
   - expression: >-
       (!has(variables.pod.hostNetwork) || !variables.pod.hostNetwork) &&

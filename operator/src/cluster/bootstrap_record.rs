@@ -15,6 +15,8 @@ use crate::template_generation::Generation;
 const MEMBERS_KEY: &str = "members";
 /// The key of the id of a cluster that existed before its `RateLimitCluster`.
 const ADOPTED_KEY: &str = "adopted";
+/// The key of the backup from which that cluster was restored.
+const RESTORED_KEY: &str = "restored";
 /// The key that exists if the nodes of this cluster encrypt unless the spec says otherwise.
 const ENCRYPTED_KEY: &str = "encrypted";
 
@@ -24,6 +26,8 @@ pub enum BootstrapRecord {
     Members(BTreeMap<u64, String>),
     /// The cluster with this id existed before its `RateLimitCluster`.
     Adopted(String),
+    /// The cluster with this id was restored from this backup. Older operators read it as adopted.
+    Restored { cluster: String, from: String },
     /// The `ConfigMap` exists but cannot be parsed.
     Invalid,
 }
@@ -31,6 +35,9 @@ pub enum BootstrapRecord {
 impl BootstrapRecord {
     pub fn from_config_map(map: &ConfigMap) -> Self {
         let text = |key| map.data.as_ref().and_then(|data| data.get(key));
+        if let Some((cluster, from)) = text(ADOPTED_KEY).cloned().zip(text(RESTORED_KEY).cloned()) {
+            return Self::Restored { cluster, from };
+        }
         if let Some(cluster) = text(ADOPTED_KEY) {
             return Self::Adopted(cluster.clone());
         }
@@ -53,6 +60,9 @@ impl BootstrapRecord {
                 BTreeMap::from([(MEMBERS_KEY.to_owned(), json!(members).to_string())])
             }
             Self::Adopted(cluster) => BTreeMap::from([(ADOPTED_KEY.to_owned(), cluster.clone())]),
+            Self::Restored { cluster, from } => {
+                BTreeMap::from([(ADOPTED_KEY.to_owned(), cluster.clone()), (RESTORED_KEY.to_owned(), from.clone())])
+            }
             Self::Invalid => BTreeMap::new(),
         };
         if desired.template_generation != Generation::One {

@@ -171,6 +171,7 @@ impl Evaluation<'_> {
                 reason @ (Reason::ForeignClaims | Reason::FounderLost | Reason::NotOurs) => {
                     self.finding(Ready, False, reason, &waits_for)
                 }
+                reason @ (Reason::Restoring | Reason::RestoreFailed) => self.finding(Ready, False, reason, &waits_for),
                 reason @ Reason::UnknownField => self.finding(Ready, False, reason, &self.unsupported()),
                 _ => self.finding(Ready, False, Reason::Founding, &waits_for),
             },
@@ -196,7 +197,7 @@ impl Evaluation<'_> {
 
     fn degraded(&self) -> Finding {
         let reason = self.plan.reason;
-        if matches!(reason, Reason::ForeignClaims | Reason::FounderLost | Reason::NotOurs) {
+        if matches!(reason, Reason::ForeignClaims | Reason::FounderLost | Reason::NotOurs | Reason::RestoreFailed) {
             return self.finding(Degraded, True, reason, &self.waits_for());
         }
         if let Some(what) = self.api_error() {

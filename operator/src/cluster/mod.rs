@@ -21,6 +21,7 @@ pub mod validate;
 
 mod api_errors;
 mod apply;
+mod backup;
 mod issuer;
 mod leader_poll;
 mod ownership;
@@ -38,6 +39,7 @@ use futures::channel::mpsc;
 use futures::future::join_all;
 use futures::{Stream, StreamExt as _, stream};
 use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Service};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
@@ -46,6 +48,7 @@ use kube::runtime::controller::{self, Controller};
 use kube::runtime::reflector::{self, ObjectRef};
 use kube::runtime::{PredicateConfig, WatchStreamExt as _, watcher};
 use kube::{Api, Resource};
+use quorate_crds::cluster_backup::RESTORE_ANNOTATION;
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval};
 
@@ -137,6 +140,7 @@ fn controller(
         .owns(context.api::<PartialObjectMeta<PodDisruptionBudget>>(namespace), ours())
         .watches(context.api::<PartialObjectMeta<Pod>>(namespace), ours(), cluster_of)
         .watches(context.api::<PartialObjectMeta<PersistentVolumeClaim>>(namespace), ours(), cluster_of)
+        .watches(context.api::<PartialObjectMeta<Job>>(namespace), ours().labels(backup::ANY_JOB), cluster_of)
         .reconcile_on(triggered)
 }
 
@@ -148,6 +152,7 @@ fn relevant_parts(cluster: &ClusterObject) -> Option<u64> {
     let mut hasher = DefaultHasher::new();
     (&metadata.uid, metadata.generation, metadata.deletion_timestamp.is_some()).hash(&mut hasher);
     (cluster.unknown(), cluster.errors().len()).hash(&mut hasher);
+    metadata.annotations.as_ref().and_then(|annotations| annotations.get(RESTORE_ANNOTATION)).hash(&mut hasher);
     Some(hasher.finish())
 }
 

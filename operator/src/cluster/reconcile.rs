@@ -15,6 +15,7 @@ use quorate_crds::conditions::Finding;
 use tokio::time::timeout;
 
 use super::apply::{Applier, Outcome};
+use super::backup::Backups;
 use super::issuer::node_certificate;
 use super::leader_poll::PolledLeader;
 use super::observe::{Observation, observe};
@@ -95,6 +96,7 @@ impl Reconciler {
     pub fn forget(&self, key: &ClusterKey) {
         self.records.forget(key);
         self.context.metrics.forget(CLUSTER_KIND, key.to_string());
+        self.context.metrics.set_backups(&key.to_string(), None);
         self.context.limiters.forget_keys(key);
         let (context, key) = (self.context.clone(), key.clone());
         tokio::spawn(async move {
@@ -148,8 +150,13 @@ impl Reconciler {
         let desired = &desired;
         state.api_error = self.records.with(key, |record| record.errors.reported(generation));
         self.remember(key, &observation, &state, &mut plan);
+        let backups =
+            Backups { context: &self.context, desired, observation: &observation, state: &state, plan: &plan };
+        let (backup, restore) = Box::pin(backups.reconcile(&before)).await;
         let status = |before: &RateLimitClusterStatus, state: &ClusterState, plan: &Plan| {
-            status::status(before, generation, desired, &observation, state, plan, &now())
+            let mut update = status::status(before, generation, desired, &observation, state, plan, &now());
+            (update.status.backup, update.status.restore) = (backup.clone(), restore.clone());
+            update
         };
         // Written before anything is changed, so that the operation is recorded.
         let before = self.report(key, cluster, &before, status(&before, &state, &plan)).await?;
@@ -241,6 +248,7 @@ impl Reconciler {
     ) -> Result<RateLimitClusterStatus, Error> {
         let context = &self.context;
         context.metrics.set_conditions(CLUSTER_KIND, key.to_string(), &update.status.conditions);
+        context.metrics.set_backups(&key.to_string(), update.status.backup.as_ref());
         // The status of the policies belongs to another field manager.
         let next = RateLimitClusterStatus { policies: before.policies.clone(), ..update.status.clone() };
         if next == *before {

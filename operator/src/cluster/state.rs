@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use quorate_api::http::{ClusterAnswer, MemberAnswer, Role};
+use quorate_crds::cluster_backup::RestoreStatus;
 use quorate_crds::cluster_status::RateLimitClusterStatus;
 
 use super::bootstrap_record::BootstrapRecord;
@@ -35,6 +36,7 @@ pub struct ClusterState {
     pub api_error: Option<String>,
     /// Whether the cluster's id was known before, even if no node reports it now.
     pub was_bootstrapped: bool,
+    pub restore: Option<RestoreStatus>,
     pub operation: Option<InFlight>,
     pub encryption: Encryption,
     /// Whether no `NetworkPolicy` can admit the operator.
@@ -158,6 +160,7 @@ impl ClusterState {
             encryption: Encryption::default(),
             is_operator_outside: false,
             was_bootstrapped: status.cluster_id.is_some(),
+            restore: status.restore.clone(),
             operation: status.operation.as_ref().and_then(|operation| InFlight::recorded(names, operation)),
             membership,
         }

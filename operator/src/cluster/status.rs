@@ -79,6 +79,8 @@ pub fn status(
         members,
         // The controller of policies writes this field.
         policies: None,
+        backup: before.backup.clone(),
+        restore: before.restore.clone(),
         operation,
         next_steps: plan.next_steps.iter().map(|step| shortened(step)).collect(),
         conditions,

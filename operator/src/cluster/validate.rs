@@ -4,8 +4,9 @@
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::PodTemplateSpec;
-use kube::Resource;
+use kube::{Resource, ResourceExt as _};
 use quorate_crds::cluster::{CLUSTER_NAME_BYTES_MAX, PEERS_SUFFIX, REPLICAS_MAX};
+use quorate_crds::cluster_backup::{RESTORE_ANNOTATION, RestoreRequest};
 use quorate_crds::{FieldError, RateLimitCluster, RateLimitClusterSpec};
 pub use quorate_membership::voters_of;
 
@@ -22,6 +23,7 @@ pub struct DesiredCluster {
     pub replicas: usize,
     pub template_generation: Generation,
     pub deleting: bool,
+    pub restore_request: Option<RestoreRequest>,
     /// Fields that this operator does not support, in the spec or in the pods. If there are any, pods stay unchanged.
     pub unknown: Vec<String>,
     pub spec: RateLimitClusterSpec,
@@ -109,6 +111,7 @@ pub fn validate(cluster: &RateLimitCluster) -> Result<DesiredCluster, Vec<FieldE
             replicas,
             template_generation,
             deleting: cluster.meta().deletion_timestamp.is_some(),
+            restore_request: cluster.annotations().get(RESTORE_ANNOTATION).map(|text| RestoreRequest::parse(text)),
             unknown,
             spec: cluster.spec.clone(),
         }),

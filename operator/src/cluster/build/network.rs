@@ -9,6 +9,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
 use super::{owned, owner, pods};
+use crate::cluster::backup::admitted_pods;
 use crate::cluster::validate::DesiredCluster;
 use crate::template_generation::Generation;
 
@@ -28,6 +29,7 @@ pub(super) fn policy(desired: &DesiredCluster, operator: Option<&str>) -> Networ
     rules.push(rule(Some(vec![own]), &[("raft", "TCP"), ("gossip", "UDP")]));
     // Without this rule nobody may use the admin port.
     rules.extend(operator.map(|namespace| rule(Some(vec![operator_in(namespace)]), &[("admin", "TCP")])));
+    rules.extend(admitted_pods(desired).map(|jobs| rule(Some(vec![jobs]), &[("admin", "TCP")])));
     let is_known_to_0_1 = desired.template_generation == Generation::One;
     let owner_references = Some(vec![owner(desired, is_known_to_0_1)]);
     NetworkPolicy {

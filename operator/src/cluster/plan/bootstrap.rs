@@ -22,7 +22,7 @@ impl Planner<'_> {
         }
         let exists = self.state.cluster_id().is_some() || self.state.membership.is_some();
         match &self.state.bootstrap {
-            None => Some(self.record_bootstrap()),
+            None => Some(self.restore_instead(self.record_bootstrap())),
             Some(BootstrapRecord::Invalid) => {
                 let what = format!("ConfigMap {} to name the initial members", self.desired.names.bootstrap_record());
                 Some(Plan::unchanged(self.state.operation, Reason::FounderLost).waiting(Reason::FounderLost, what))
@@ -65,7 +65,7 @@ impl Planner<'_> {
         let nodes = self.state.pods.values().filter_map(|pod| pod.node.as_ref()?.cluster.clone());
         let claims = self.state.claims.values().filter_map(|claim| claim.cluster.clone());
         let adopted = match &self.state.bootstrap {
-            Some(BootstrapRecord::Adopted(id)) => Some(id.clone()),
+            Some(BootstrapRecord::Adopted(id) | BootstrapRecord::Restored { cluster: id, .. }) => Some(id.clone()),
             _ => None,
         };
         nodes.chain(claims).chain(adopted).collect()

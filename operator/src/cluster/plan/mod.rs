@@ -8,6 +8,7 @@
 
 mod bootstrap;
 mod outlook;
+mod restore;
 mod rollout;
 mod scale;
 mod step;
@@ -72,7 +73,8 @@ pub fn plan(desired: &DesiredCluster, template: &str, state: &ClusterState) -> P
     } else if !desired.unknown.is_empty() {
         Plan::unchanged(state.operation, Reason::UnknownField)
     } else {
-        planner.name_conflict().or_else(|| planner.bootstrap()).unwrap_or_else(|| planner.operate())
+        let held = planner.name_conflict().or_else(|| planner.stop_for_restore());
+        held.or_else(|| planner.bootstrap()).unwrap_or_else(|| planner.operate())
     };
     // This takes precedence over any operation, because Argo CD may prune a new claim as soon as it exists.
     if plan.pods.is_some() && plan.step.is_none() {

@@ -10,6 +10,7 @@ use crate::cluster::validate::{validate, voters_of};
 
 mod bootstrap;
 mod outlook;
+mod restore;
 mod rollout;
 mod scale;
 mod tidy;

@@ -13,6 +13,7 @@ use crate::names;
 use crate::testing::{FakeKubernetes, NAMESPACE, failure, within};
 
 mod api_errors;
+mod backups;
 mod bootstrap;
 mod keys;
 mod newer_crds;
