@@ -6,6 +6,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
 use crate::capacity_status::CapacityStatus;
+use crate::cluster_backup::{BackupStatus, RestoreStatus};
 use crate::conditions;
 use quorate_api::http::{HexId, Role};
 
@@ -71,6 +72,12 @@ pub struct RateLimitClusterStatus {
     /// The bound of counters, what they need, and the size of the volumes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub capacity: Option<CapacityStatus>,
+    /// The results of `spec.backup`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<BackupStatus>,
+    /// The restore that is pending, or from which the cluster started.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore: Option<RestoreStatus>,
     /// The operation in progress. It is recorded before its first step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operation: Option<Operation>,

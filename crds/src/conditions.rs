@@ -53,6 +53,7 @@ pub fn set_condition(conditions: &mut Vec<Condition>, finding: &Finding, generat
 /// Problems that do not end before somebody changes something.
 const STALLED: [Reason; 7] = [
     Reason::VolumeNotExpandable,
+    Reason::RestoreFailed,
     Reason::RolloutStalled,
     Reason::ForeignClaims,
     Reason::FounderLost,

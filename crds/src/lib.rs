@@ -6,6 +6,7 @@
 
 pub mod capacity_status;
 pub mod cluster;
+pub mod cluster_backup;
 pub mod cluster_security;
 pub mod cluster_settings;
 pub mod cluster_status;

@@ -111,6 +111,9 @@ reasons! {
     Founding [Ready = False, Progressing = True, QuorumHealthy = False, Upgradeable = False]:
         "The pods are starting. The cluster is bootstrapped once all of them run with empty disks.",
         "Wait. If this takes long, run `kubectl describe pod` for the pod that `status.operation.waitsFor` names.";
+    Restoring [Ready = False, Progressing = True, Upgradeable = False]:
+        "The cluster is being restored from a backup. Until then the operator does not bootstrap it.",
+        "Wait. If `kubectl quorate restore` or `recover` was interrupted, run it again.";
     ScalingUp [Progressing = True, Upgradeable = False]:
         "New pods are starting. Each joins as a learner and becomes a voter once it has caught up.",
         "Wait.";
@@ -193,9 +196,12 @@ reasons! {
          cluster.";
     FounderLost [Ready = False, QuorumHealthy = False, Progressing = True, Degraded = True, Upgradeable = False]:
         "The disks on which the cluster was created are gone, and no node has its data.",
-        "If a pod still has data, run `kubectl quorate recover NAME`. Otherwise restore a backup \
-         (docs/guides/backup.md). A cluster that has never served has no data: delete it and its claims, and create it \
-         again.";
+        "If a pod still has data, run `kubectl quorate recover NAME`. Otherwise restore a backup with \
+         `kubectl quorate restore NAME -f FILE`. A cluster that has never served has no data: delete it and its claims, \
+         and create it again.";
+    RestoreFailed [Ready = False, Progressing = True, Degraded = True, Upgradeable = False]:
+        "The Job for `spec.restore` has failed or cannot start. The operator does not bootstrap the cluster.",
+        "Correct `spec.restore`, or fix the cause and delete the Job `NAME-restore`. Either starts it again.";
     NotOurs [Ready = False, Progressing = False, Degraded = True, Upgradeable = False]:
         "An object that belongs to someone else has a name that this cluster needs, so the operator changes nothing. It \
          renews certificates only if the cluster owns their Secret.",

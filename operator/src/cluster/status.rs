@@ -82,6 +82,8 @@ pub fn status(
         // The controller of policies writes this field.
         policies: None,
         capacity: state.capacity.status.clone(),
+        backup: before.backup.clone(),
+        restore: before.restore.clone(),
         operation,
         next_steps: plan.next_steps.iter().map(|step| shortened(step)).collect(),
         conditions,

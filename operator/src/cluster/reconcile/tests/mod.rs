@@ -14,6 +14,7 @@ use crate::testing::{FakeKubernetes, NAMESPACE, failure, within};
 
 mod api_errors;
 mod at_scale;
+mod backups;
 mod bootstrap;
 mod capacity;
 mod certificates;
