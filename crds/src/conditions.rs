@@ -51,7 +51,7 @@ pub fn set_condition(conditions: &mut Vec<Condition>, finding: &Finding, generat
 }
 
 /// Problems that do not end before somebody changes something.
-const STALLED: [Reason; 7] = [
+const STALLED: [Reason; 8] = [
     Reason::VolumeNotExpandable,
     Reason::RestoreFailed,
     Reason::RolloutStalled,

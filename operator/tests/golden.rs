@@ -99,7 +99,10 @@ fn with_options() -> DesiredCluster {
 }
 
 fn variables(desired: &DesiredCluster) -> Vec<String> {
-    let template = build(desired, Size { pods: 3, voters: 3, voting_pods: 3 }, OPERATOR).stateful_set.spec.template;
+    let template = build(desired, Size { pods: 3, voters: 3, voting_pods: 3, lost_voters: 0 }, OPERATOR)
+        .stateful_set
+        .spec
+        .template;
     template.spec.unwrap().containers.remove(0).env.unwrap().into_iter().map(|variable| variable.name).collect()
 }
 
@@ -162,7 +165,7 @@ fn full_cluster_of_generation_2_matches_its_golden_file() {
 
 #[test]
 fn cluster_with_all_options_matches_its_golden_file() {
-    let objects = build(&with_options(), Size { pods: 5, voters: 5, voting_pods: 5 }, OPERATOR);
+    let objects = build(&with_options(), Size { pods: 5, voters: 5, voting_pods: 5, lost_voters: 0 }, OPERATOR);
     check("generation_2/options.yaml", &rendered(&objects));
 }
 

@@ -46,6 +46,8 @@ pub struct Metrics {
     pub refused_peers: IntCounterVec,
     /// When each certificate expires, in seconds since 1970, by port.
     pub certificate_expires: IntGaugeVec,
+    /// How long each certificate is valid in total, in seconds, by port.
+    pub certificate_lifetime: IntGaugeVec,
 }
 
 impl Metrics {
@@ -87,6 +89,8 @@ impl Metrics {
             "When the certificate for other nodes (peer), for clients (server) or for the admin port expires, in seconds \
              since 1970.",
         );
+        let certificate_lifetime =
+            Opts::new("quorate_certificate_lifetime_seconds", "How long each of these certificates is valid in total.");
         let build = Opts::new("quorate_build_info", "Always 1; the label has the version of the program.")
             .const_label("version", env!("CARGO_PKG_VERSION"));
         add(&registry, IntGauge::with_opts(build)?)?.set(1);
@@ -101,6 +105,7 @@ impl Metrics {
             refused_clients: add(&registry, IntCounterVec::new(refused_clients, &["reason"])?)?,
             refused_peers: add(&registry, IntCounterVec::new(refused_peers, &["reason"])?)?,
             certificate_expires: add(&registry, IntGaugeVec::new(certificate_expires, &["port"])?)?,
+            certificate_lifetime: add(&registry, IntGaugeVec::new(certificate_lifetime, &["port"])?)?,
             registry,
         })
     }

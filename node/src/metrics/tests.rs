@@ -173,6 +173,7 @@ fn every_metric_is_documented() {
     metrics.refused_peers.with_label_values(&["plain"]);
     metrics.refused_clients.with_label_values(&["token"]);
     metrics.by_policy.near_limit.with_label_values(&["p", "day"]);
+    metrics.certificate_lifetime.with_label_values(&["peer"]);
     metrics.certificate_expires.with_label_values(&["peer"]);
     let mut slots = policy("slots", &[("running", 1, 1000)]);
     slots.limits[0].algorithm = Algorithm::Concurrency;

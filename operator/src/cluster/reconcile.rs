@@ -9,6 +9,7 @@ use k8s_openapi::jiff::Timestamp;
 use kube::runtime::controller::Action;
 use kube::{Api, Resource as _};
 use quorate_crds::cluster::CLUSTER_KIND;
+use quorate_crds::cluster_security::Issuer;
 use quorate_crds::cluster_status::RateLimitClusterStatus;
 use quorate_crds::conditions::Finding;
 use quorate_crds::{FieldError, RateLimitCluster};
@@ -23,7 +24,7 @@ use super::plan::{Plan, Step};
 use super::prepare::{Prepared, desired_cluster, prepare};
 use super::records::Records;
 use super::renewal::renew;
-use super::requeue::{AFTER_STEP, WAITING, at_rest};
+use super::requeue::{AFTER_STEP, OTHER_ISSUER, WAITING, at_rest};
 use super::slots::Slots;
 use super::state::ClusterState;
 use super::status::{self, StatusUpdate};
@@ -187,7 +188,7 @@ impl Reconciler {
         let before = self.report(key, cluster, &before, status(&before, &state, &plan)).await?;
         let applier = Applier { context: &self.context, records: &self.records, desired, observation: &observation };
         match act(key, applier, keys.as_ref(), &state, &plan).await {
-            Ok(None) => Ok(Action::requeue(self.delay(key, &plan, &state, &observation))),
+            Ok(None) => Ok(Action::requeue(self.delay(desired, &plan, &state, &observation))),
             Ok(Some((Outcome::Done, step))) => {
                 let delay = self.records.with(key, |record| record.requeue.after_step(&step, Instant::now()));
                 Ok(Action::requeue(delay))
@@ -227,7 +228,14 @@ impl Reconciler {
     }
 
     /// The delay without a step. It is short without a leader, because there is nothing to poll.
-    fn delay(&self, key: &ClusterKey, plan: &Plan, state: &ClusterState, observation: &Observation) -> Duration {
+    fn delay(
+        &self,
+        desired: &DesiredCluster,
+        plan: &Plan,
+        state: &ClusterState,
+        observation: &Observation,
+    ) -> Duration {
+        let key = &desired.key();
         let is_waiting = plan.operation.is_some()
             || !plan.waits_for.is_empty()
             || state.membership.is_none()
@@ -237,6 +245,8 @@ impl Reconciler {
             || state.encryption.problem.is_some();
         if is_waiting {
             self.records.with(key, |record| record.requeue.waiting(Instant::now()))
+        } else if desired.spec.tls.as_ref().is_some_and(|tls| tls.issuer != Issuer::Operator) {
+            at_rest(key, observation.certificate_expires).min(OTHER_ISSUER)
         } else {
             at_rest(key, observation.certificate_expires)
         }

@@ -17,6 +17,8 @@ const WAITING_MAX: Duration = Duration::from_secs(10);
 /// The average while the cluster matches its spec. Only Secrets and the bootstrap record depend on it: they are not
 /// watched, because that needs the permission to read all of them.
 const STEADY: Duration = Duration::from_mins(10);
+/// The maximum if somebody else writes the Secret with the certificate, for example to replace a leaked key.
+pub const OTHER_ISSUER: Duration = Duration::from_mins(1);
 /// After the first error. The delay doubles with each further error, up to [`FAILED_MAX`].
 const FAILED: Duration = Duration::from_secs(1);
 const FAILED_MAX: Duration = Duration::from_mins(1);

@@ -6,12 +6,13 @@ use std::time::{Duration, Instant};
 use quorate_harness::client::{Client, Outcome};
 use quorate_harness::cluster::figure;
 use quorate_harness::files::{repository_text, target_folder};
+use quorate_harness::s3::{ACCESS_KEY, SECRET_KEY};
 use quorate_kubernetes_tests::commands::{apply, kubectl, try_run_shell};
 use quorate_kubernetes_tests::eventually;
 use quorate_kubernetes_tests::lab::Lab;
 use quorate_kubernetes_tests::namespace::TestNamespace;
 use quorate_kubernetes_tests::objects::{cluster, healthy_voters, policy};
-use quorate_kubernetes_tests::s3::{ACCESS_KEY, S3Server, SECRET_KEY};
+use quorate_kubernetes_tests::s3::start_s3;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -135,7 +136,7 @@ pub async fn two_of_three_claims_deleted_one_command_recovers_the_counters(lab: 
 }
 
 pub async fn deleted_namespace_is_restored_from_the_last_scheduled_backup(lab: &Lab) {
-    let s3 = S3Server::start(lab, "backups").await;
+    let s3 = start_s3(lab, "backups").await;
     // One pod is enough as the source, and starts sooner.
     let (namespace, old_id) = used_cluster(lab, "shop", 1).await;
     let shell = Shell::new(&namespace);
@@ -147,7 +148,7 @@ pub async fn deleted_namespace_is_restored_from_the_last_scheduled_backup(lab: &
     namespace.patch_spec("edge", &json!({"backup": null})).await;
     namespace.kubectl("wait --for=delete cronjob/edge-backup --timeout=2m");
     namespace.kubectl("wait --for=delete pods --selector app.kubernetes.io/component=backup --timeout=2m");
-    let keys = s3.keys("backups");
+    let keys = s3.keys("backups").await;
     assert!(!keys.is_empty() && keys.iter().all(|key| key.starts_with("shop/edge/quorate-")), "{keys:?}");
     // These are after the last backup.
     use_quota(&namespace, 2).await;

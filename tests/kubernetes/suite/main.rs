@@ -19,8 +19,8 @@ use tokio::runtime::Runtime;
 
 mod admission;
 mod at_rest;
-mod capacity;
 mod backups;
+mod capacity;
 mod delete;
 mod foreign_objects;
 mod install;

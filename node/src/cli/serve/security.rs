@@ -31,7 +31,7 @@ impl Security {
     /// Which file is missing or invalid.
     pub(super) fn load(files: &SecurityFiles, metrics: &Metrics) -> Result<Self, String> {
         let tls = |folder: &Option<_>, port, parse| {
-            folder.as_deref().map(|folder| tls(folder, port, parse, metrics.certificate_expires.clone())).transpose()
+            folder.as_deref().map(|folder| tls(folder, port, parse, metrics)).transpose()
         };
         let peers = tls(&files.peer_tls, "peer", Tls::for_peers)?;
         let mode = peers.as_ref().map_or("plain", |tls| tls.borrow().mode.name());
@@ -66,9 +66,10 @@ fn tls(
     folder: &Path,
     port: &'static str,
     parse: fn(&Contents) -> Result<Tls, String>,
-    expires: IntGaugeVec,
+    metrics: &Metrics,
 ) -> Result<watch::Receiver<Arc<Tls>>, String> {
     let names = TLS_FILES.map(str::to_owned).into();
+    let [expires, lifetime] = [&metrics.certificate_expires, &metrics.certificate_lifetime].map(IntGaugeVec::clone);
     security::watch(folder.to_owned(), names, move |contents, in_use| {
         let tls = parse(contents)?;
         match (in_use, &tls.refusal) {
@@ -77,8 +78,10 @@ fn tls(
             (None, Some(refusal)) => tracing::error!("connections to the {port} port will fail: {refusal}"),
             (None, None) => {}
         }
-        let seconds = tls.own.not_after.duration_since(UNIX_EPOCH).map_or(0, |time| time.as_secs());
-        expires.with_label_values(&[port]).set(i64::try_from(seconds).unwrap_or(i64::MAX));
+        for (gauge, since) in [(&expires, UNIX_EPOCH), (&lifetime, tls.own.not_before)] {
+            let seconds = tls.own.not_after.duration_since(since).map_or(0, |time| time.as_secs());
+            gauge.with_label_values(&[port]).set(i64::try_from(seconds).unwrap_or(i64::MAX));
+        }
         Ok(tls)
     })
 }
