@@ -9,6 +9,8 @@ FIRST ?= 0
 # The benchmark: rounds over all its rows, and seconds of each row in each round.
 RUNS ?= 5
 SECONDS ?= 4
+# Other sizes for its parts backup and operator, such as "--counters 100000" or "--clusters 10 --policies 500".
+SIZES ?=
 
 # How long each parser is fuzzed, and which; all of them unless named.
 FUZZ ?= 600s
@@ -103,19 +105,22 @@ smoke-kubernetes: build ## Test the test cluster itself: start it, cause every n
 chaos-operator: ## On the running test cluster, stop the operator before and after each of its writes
 	STOP_AT=all tests/kubernetes/scenarios stops::
 
-bench: ## Measure the performance in about 25 minutes; an estimate: RUNS=1 SECONDS=3; a part: ONLY=decisions, scrapes, neighbours, peers, locks
-	@for program in wrk:wrk $(if $(filter locks,$(or $(ONLY),locks)),etcd:etcd-server) \
+bench: ## Measure the performance in about 35 minutes; an estimate: RUNS=1 SECONDS=3; a part: ONLY=decisions, scrapes, neighbours, peers, locks, backup, operator
+	@for program in wrk:wrk $(if $(filter locks operator,$(or $(ONLY),locks)),etcd:etcd-server) \
 	$(if $(filter peers,$(or $(ONLY),peers)),h2load:nghttp2-client redis-server:redis-server protoc:protobuf-compiler); do \
 	command -v "$${program%:*}" >/dev/null || { echo "== installing $${program#*:}"; \
 	sudo=$$([ "$$(id -u)" = 0 ] || echo sudo); \
 	$$sudo apt-get update && $$sudo apt-get install --yes "$${program#*:}"; }; done
 	$(if $(filter peers,$(or $(ONLY),peers)),@tests/bench/peers.sh $(TARGET)/tools)
+	$(if $(filter operator,$(or $(ONLY),operator)),@test -x $(TARGET)/tools/bin/kube-apiserver || tests/tools.sh kubernetes)
 	@echo "== building the program, the bare server and the benchmark, optimised"
 	$(CARGO) build --locked --release --package quorate-node
+	$(if $(filter operator,$(or $(ONLY),operator)),$(CARGO) build --locked --release --package quorate-operator)
 	$(CARGO) build --locked --release --package quorate-bench --bin bare_server --bin bench
 	@mkdir -p $(TARGET)/bench
 	ulimit -n "$$(ulimit -Hn)"; RATELIMITER_BIN=$(TARGET)/release/ratelimiter TMPDIR=$(TARGET)/bench \
-	$(TARGET)/release/bench --runs $(RUNS) --seconds $(SECONDS) $(if $(ONLY),--only $(ONLY))
+	OPERATOR_BIN=$(TARGET)/release/quorate-operator \
+	$(TARGET)/release/bench --runs $(RUNS) --seconds $(SECONDS) $(if $(ONLY),--only $(ONLY)) $(SIZES)
 
 bench-durations: ## Check the documented durations, such as that of a failover, on an idle machine; needs root
 	CARGO="$(CARGO)" tests/bench/durations.sh

@@ -40,9 +40,11 @@ use quorate_harness::cluster::pause;
 use quorate_harness::files::{repository_path, target_folder};
 
 mod apply;
+mod backup;
 mod locks;
 mod memory;
 mod neighbours;
+mod operator;
 mod paced;
 mod peers;
 mod plot;
@@ -52,6 +54,9 @@ mod rows;
 mod scrapes;
 mod servers;
 mod wrk;
+
+pub use self::backup::BackupSizes;
+pub use self::operator::OperatorSizes;
 
 /// Fewer or shorter runs do not change the figures in the documentation.
 const RUNS_PUBLISHED: u32 = 5;
@@ -155,6 +160,19 @@ pub async fn scrapes_alone(options: Options) -> Result<(), String> {
 /// Measures only the response times next to a client with expensive requests, and prints them.
 pub async fn neighbours_alone(options: Options) -> Result<(), String> {
     println!("\n{}", report::table(&neighbours::measure(options).await?));
+    Ok(())
+}
+
+/// Measures only the operator with many clusters and many policies, and prints the results.
+pub async fn operator_alone(sizes: OperatorSizes) -> Result<(), String> {
+    println!("\n{}", report::table(&operator::many_clusters(sizes).await?));
+    println!("\n{}", report::table(&operator::many_policies(sizes).await?));
+    Ok(())
+}
+
+/// Measures only the memory, disk, backup and restore of two sizes of state, and prints the results.
+pub async fn backup_alone(options: Options, sizes: BackupSizes) -> Result<(), String> {
+    println!("\n{}", report::table(&backup::measure(options, sizes).await?));
     Ok(())
 }
 

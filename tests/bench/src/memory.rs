@@ -28,7 +28,7 @@ pub const CHECKS: u32 = 1000;
 const CONNECTIONS: u32 = 8;
 /// A node's memory is settled when it changes by at most this many bytes within this time.
 const SETTLED: (u64, Duration) = (1 << 20, Duration::from_millis(500));
-/// How often to decide about all counters before giving up on a snapshot.
+/// How many rounds of at least [`COUNTERS`] decisions to make before giving up on a snapshot.
 const ROUNDS_MAX: u32 = 60;
 
 /// The results: the mean of all nodes, in bytes.
@@ -45,35 +45,9 @@ pub struct Memory {
 /// Measures on its own cluster.
 pub async fn measure() -> Result<Memory, String> {
     let cluster = super::servers::cluster().await?;
-    let targets = cluster.addresses();
-    let started = written(&cluster)?;
-    while written(&cluster)? - started < WARM_UP_BYTES * targets.len() as u64 {
-        check_clients(&targets, WARM_UP_DOMAIN, WARM_UP_CLIENTS, 500).await?;
-    }
-    let before = settled_memory(&cluster).await?;
-    check_clients(&targets, "default", COUNTERS, COUNTERS / CHECKS).await?;
-    for node in cluster.nodes() {
-        let expected = u64::from(COUNTERS + WARM_UP_CLIENTS);
-        eventually(Duration::from_secs(30), "every node has all counters", async || {
-            let counters = node.client().metric("quorate_counters").await?;
-            if counters >= expected { Ok(()) } else { Err(format!("{} has {counters}", node.name())) }
-        })
-        .await;
-    }
-    let full = settled_memory(&cluster).await?;
-    let snapshots = snapshots(&cluster).await?;
-    for process in processes(&cluster) {
-        process.reset_memory_peak()?;
-    }
-    let mut rounds = 0;
-    while !self::snapshots(&cluster).await?.iter().zip(&snapshots).all(|(now, then)| now > then) {
-        check_clients(&targets, "default", COUNTERS, COUNTERS / CHECKS).await?;
-        rounds += 1;
-        if rounds > ROUNDS_MAX {
-            return Err(format!("not every node took a snapshot within {ROUNDS_MAX} million decisions"));
-        }
-    }
-    let peaks = processes(&cluster).map(Process::memory_peak).collect::<Result<Vec<_>, _>>()?;
+    let before = warm_up(&cluster).await?;
+    let full = fill(&cluster, COUNTERS).await?;
+    let peaks = snapshot_peaks(&cluster, COUNTERS).await?;
     let mean = |of: &[u64]| of.iter().sum::<u64>() as f64 / of.len() as f64;
     let growth_per_counter = |bytes: f64| (bytes - mean(&before)) / f64::from(COUNTERS);
     Ok(Memory {
@@ -83,7 +57,47 @@ pub async fn measure() -> Result<Memory, String> {
     })
 }
 
-fn processes(cluster: &Cluster) -> impl Iterator<Item = Process> {
+/// Fills the caches with decisions about a few clients. Returns the memory of each node in bytes.
+pub async fn warm_up(cluster: &Cluster) -> Result<Vec<u64>, String> {
+    let (targets, started) = (cluster.addresses(), written(cluster)?);
+    while written(cluster)? - started < WARM_UP_BYTES * targets.len() as u64 {
+        check_clients(&targets, WARM_UP_DOMAIN, WARM_UP_CLIENTS, 500).await?;
+    }
+    settled_memory(cluster).await
+}
+
+/// After [`warm_up`], gives each of the first `clients` clients a counter. Returns the memory of each node in bytes.
+pub async fn fill(cluster: &Cluster, clients: u32) -> Result<Vec<u64>, String> {
+    check_clients(&cluster.addresses(), "default", clients, clients.div_ceil(CHECKS)).await?;
+    for node in cluster.nodes() {
+        let expected = u64::from(clients + WARM_UP_CLIENTS);
+        eventually(Duration::from_secs(30), "every node has all counters", async || {
+            let counters = node.client().metric("quorate_counters").await?;
+            if counters >= expected { Ok(()) } else { Err(format!("{} has {counters}", node.name())) }
+        })
+        .await;
+    }
+    settled_memory(cluster).await
+}
+
+/// Decides about the same clients until every node has taken a snapshot. Returns each node's peak memory in bytes.
+pub async fn snapshot_peaks(cluster: &Cluster, clients: u32) -> Result<Vec<u64>, String> {
+    let before = snapshots(cluster).await?;
+    for process in processes(cluster) {
+        process.reset_memory_peak()?;
+    }
+    let (batches, mut rounds) = (clients.max(COUNTERS).div_ceil(CHECKS), 0);
+    while !snapshots(cluster).await?.iter().zip(&before).all(|(now, then)| now > then) {
+        check_clients(&cluster.addresses(), "default", clients, batches).await?;
+        rounds += 1;
+        if rounds > ROUNDS_MAX {
+            return Err(format!("not every node took a snapshot within {} decisions", rounds * batches * CHECKS));
+        }
+    }
+    processes(cluster).map(Process::memory_peak).collect()
+}
+
+pub fn processes(cluster: &Cluster) -> impl Iterator<Item = Process> {
     cluster.nodes().iter().map(|node| Process(node.pid()))
 }
 

@@ -46,6 +46,11 @@ impl Figure {
         Self { name: name.into(), unit, runs }
     }
 
+    /// Creates a figure in MiB, the unit of Kubernetes' limits, from values in bytes.
+    pub fn mebibytes(name: impl Into<String>, bytes: &[u64]) -> Self {
+        Self::new(name, "MiB", bytes.iter().map(|bytes| *bytes as f64 / f64::from(1 << 20)).collect())
+    }
+
     /// The median of all runs.
     pub fn median(&self) -> f64 {
         median(&self.runs)
@@ -110,6 +115,11 @@ pub fn format_value(value: f64) -> String {
         size if size >= 1.0 => format!("{value:.2}"),
         _ => format!("{value:.3}"),
     }
+}
+
+/// Formats a whole number with separated thousands.
+pub fn format_count(count: u32) -> String {
+    if count < 1000 { count.to_string() } else { format_value(count.into()) }
 }
 
 /// Replaces the text between the markers of a page with `figures`.

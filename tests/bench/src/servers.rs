@@ -158,8 +158,7 @@ async fn observed_cluster(other: &Cluster, observers: &mut JoinSet<()>) -> Resul
 
 /// One policy for each prefix of client ids. No client reaches its limit, except for those with [`DENIED_PREFIX`].
 async fn put_policies(cluster: &Cluster) -> Result<(), String> {
-    // The warm-up needs its own policy: by default a policy can have at most a million counters, and the measurement
-    // uses all of them.
+    // The warm-up has its own policy and domain, so that the measured clients all get new counters.
     let policies = [
         ("exact", "default", PREFIX, HUGE_LIMIT, "Exact"),
         ("denied", "default", DENIED_PREFIX, 1, "Exact"),

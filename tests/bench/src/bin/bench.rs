@@ -4,14 +4,15 @@ use std::process::ExitCode;
 
 use clap::{Parser, ValueEnum};
 use quorate_bench::{
-    Options, apply_alone, locks_alone, memory_alone, neighbours_alone, peers_alone, run, scrapes_alone, times_alone,
+    BackupSizes, OperatorSizes, Options, apply_alone, backup_alone, locks_alone, memory_alone, neighbours_alone,
+    operator_alone, peers_alone, run, scrapes_alone, times_alone,
 };
 
 /// Measures three nodes of the built program and a bare server, in turns.
 ///
-/// The full benchmark takes about 25 minutes and needs an otherwise idle host. With --runs 1 --seconds 3 it takes about
-/// eight minutes, but its results are not precise. The variable `RATELIMITER_BIN` names the program; `make bench` builds
-/// it and sets the variable. Data is stored below `TMPDIR`, which must be on a disk.
+/// The full benchmark takes about 35 minutes and needs an otherwise idle host. With --runs 1 --seconds 3 it takes about
+/// half as long, but its results are not precise. The variables `RATELIMITER_BIN` and `OPERATOR_BIN` name the programs;
+/// `make bench` builds them and sets the variables. Data is stored below `TMPDIR`, which must be on a disk.
 #[derive(Parser)]
 struct Arguments {
     /// Rounds over all rows.
@@ -23,12 +24,18 @@ struct Arguments {
     /// Measures only this.
     #[arg(long)]
     only: Option<Part>,
+    #[command(flatten)]
+    backup: BackupSizes,
+    #[command(flatten)]
+    operator: OperatorSizes,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
 enum Part {
     /// How long the largest entries take to apply; needs seconds and no cluster.
     Apply,
+    /// Memory and disk by number of counters, a backup under load, and a restore.
+    Backup,
     /// Throughput, response times and memory; updates the figures in the documentation.
     Decisions,
     /// Locks, next to those of etcd, which must be installed.
@@ -37,6 +44,8 @@ enum Part {
     Memory,
     /// Response times next to a client with the most expensive requests.
     Neighbours,
+    /// The operator with many clusters and many policies; etcd and kube-apiserver must be installed.
+    Operator,
     /// Other rate limiters, which must be installed.
     Peers,
     /// The size and the cost of scrapes.
@@ -47,17 +56,19 @@ enum Part {
 
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
 async fn main() -> ExitCode {
-    let Arguments { runs, seconds, only } = Arguments::parse();
+    let Arguments { runs, seconds, only, backup, operator } = Arguments::parse();
     let measured = match only {
         Some(Part::Apply) => apply_alone(),
+        Some(Part::Backup) => backup_alone(Options { runs, seconds }, backup).await,
         Some(Part::Locks) => locks_alone(Options { runs, seconds }).await,
         Some(Part::Memory) => memory_alone().await,
         Some(Part::Neighbours) => neighbours_alone(Options { runs, seconds }).await,
+        Some(Part::Operator) => operator_alone(operator).await,
         Some(Part::Peers) => peers_alone(Options { runs, seconds }).await,
         Some(Part::Scrapes) => scrapes_alone(Options { runs, seconds }).await,
         Some(Part::Times) => times_alone(Options { runs, seconds }).await,
         Some(Part::Decisions) => run(Options { runs, seconds }).await,
-        None => everything(Options { runs, seconds }).await,
+        None => everything(Options { runs, seconds }, backup, operator).await,
     };
     match measured {
         Ok(()) => ExitCode::SUCCESS,
@@ -68,10 +79,12 @@ async fn main() -> ExitCode {
     }
 }
 
-async fn everything(options: Options) -> Result<(), String> {
+async fn everything(options: Options, backup: BackupSizes, operator: OperatorSizes) -> Result<(), String> {
     run(options).await?;
     scrapes_alone(options).await?;
     neighbours_alone(options).await?;
     peers_alone(options).await?;
-    locks_alone(options).await
+    locks_alone(options).await?;
+    backup_alone(options, backup).await?;
+    operator_alone(operator).await
 }
