@@ -85,8 +85,9 @@ mod tests {
 
     #[tokio::test]
     async fn every_due_request_to_a_server_that_refuses_counts_as_failed() {
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let target = listener.local_addr().unwrap();
+        let addresses = quorate_harness::cluster::ClusterBuilder::new(1).build().await;
+        let target = addresses.node(0).data();
+        let listener = tokio::net::TcpListener::bind(target).await.unwrap();
         let refuse = axum::Router::new().fallback(async || hyper::StatusCode::SERVICE_UNAVAILABLE);
         tokio::spawn(async { axum::serve(listener, refuse).await });
         let load = Load::start(&[target], 10);
