@@ -24,6 +24,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     helm.sh/resource-policy: keep
+    quorate.dev/version: "0.3.0"
   name: quotapolicies.quorate.dev
 spec:
   group: quorate.dev
@@ -417,6 +418,8 @@ spec:
               message: an override's window is not valid for Concurrency; only its limit can be changed
               rule: '!has(self.overrides) || self.overrides.all(o, o.limits.all(l, !has(l.window) || !self.limits.exists(b, b.name == l.name && b.algorithm == ''Concurrency'')))'
           status:
+            default:
+              observedGeneration: -1
             description: The state of a policy. Text fields are for `kubectl get`; programs should read `conditions`.
             nullable: true
             properties:
@@ -478,8 +481,17 @@ spec:
                 minimum: 0.0
                 nullable: true
                 type: integer
+              disabledSince:
+                description: |-
+                  Since when the policy is disabled in its cluster, which no longer admits it. A day later the cluster deletes it
+                  and its counters.
+                format: date-time
+                nullable: true
+                type: string
               enforcedOn:
-                description: 'Live members that enforce the policy, and all live members: `3/3`.'
+                description: |-
+                  Live members that enforce the policy, and all live members: `3/3`. It does not change while a member is down;
+                  the cluster's status shows that.
                 maxLength: 16
                 nullable: true
                 type: string
@@ -515,6 +527,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     helm.sh/resource-policy: keep
+    quorate.dev/version: "0.3.0"
   name: ratelimitclusters.quorate.dev
 spec:
   group: quorate.dev
@@ -576,6 +589,119 @@ spec:
                 maxItems: 64
                 type: array
                 x-kubernetes-list-type: set
+              authorize:
+                description: 'What `/v1/authorize` counts requests by. Absent: `client_id`, from the header `X-Client-Id`.'
+                nullable: true
+                properties:
+                  descriptors:
+                    description: The entries by which a request is counted.
+                    items:
+                      properties:
+                        header:
+                          description: The header that contains the value.
+                          maxLength: 256
+                          minLength: 1
+                          nullable: true
+                          pattern: ^[A-Za-z0-9_.-]+$
+                          type: string
+                        key:
+                          description: The key that policies match and count by.
+                          maxLength: 256
+                          minLength: 1
+                          pattern: ^[A-Za-z0-9_.:/@-]+$
+                          type: string
+                        uri:
+                          description: Whether the value is the URI of the original request.
+                          nullable: true
+                          type: boolean
+                      required:
+                      - key
+                      type: object
+                      x-kubernetes-validations:
+                      - message: 'give either header or uri: true'
+                        rule: has(self.header) != (has(self.uri) && self.uri)
+                    maxItems: 16
+                    minItems: 1
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - key
+                    x-kubernetes-list-type: map
+                required:
+                - descriptors
+                type: object
+              backup:
+                description: 'Scheduled backups. Absent: there are none.'
+                nullable: true
+                properties:
+                  claimName:
+                    description: An existing claim in the cluster's namespace. The backups are in a directory with the name of the cluster.
+                    maxLength: 253
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  keep:
+                    default: 7
+                    description: How many backups are kept. Older ones are deleted after a successful backup.
+                    format: uint32
+                    maximum: 10000.0
+                    minimum: 1.0
+                    type: integer
+                  s3:
+                    description: A bucket in S3 or in a compatible storage.
+                    nullable: true
+                    properties:
+                      bucket:
+                        description: The name of an existing bucket.
+                        maxLength: 63
+                        minLength: 3
+                        pattern: ^[a-z0-9][a-z0-9.-]*$
+                        type: string
+                      caSecretName:
+                        description: 'A Secret whose `ca.crt` verifies the endpoint. Absent: the public CAs in the image.'
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      credentialsSecretName:
+                        description: 'A Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`. Absent: the identity that the platform gives the pod.'
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      endpoint:
+                        description: The URL of a storage other than Amazon S3.
+                        maxLength: 256
+                        nullable: true
+                        pattern: ^https?://[^ $@]+$
+                        type: string
+                      prefix:
+                        description: 'The directory in the bucket. No other cluster may use it. Absent: `NAMESPACE/NAME`.'
+                        maxLength: 256
+                        minLength: 1
+                        nullable: true
+                        pattern: ^[A-Za-z0-9._=-]+(/[A-Za-z0-9._=-]+)*/?$
+                        type: string
+                      region:
+                        description: 'The region of the bucket. Absent: `us-east-1`.'
+                        maxLength: 63
+                        nullable: true
+                        pattern: ^[A-Za-z0-9_-]+$
+                        type: string
+                    required:
+                    - bucket
+                    type: object
+                  schedule:
+                    description: 'When to make a backup: the schedule of a `CronJob` in UTC, such as `0 * * * *` or `@daily`.'
+                    maxLength: 128
+                    minLength: 1
+                    pattern: ^(@[a-z]+( [0-9hms]+)?|[^ =]+( +[^ =]+){4})$
+                    type: string
+                required:
+                - schedule
+                type: object
+                x-kubernetes-validations:
+                - message: give either s3 or claimName
+                  rule: has(self.s3) != has(self.claimName)
               clients:
                 description: 'How clients prove who they are. Absent: they need not.'
                 nullable: true
@@ -596,6 +722,22 @@ spec:
                 x-kubernetes-validations:
                 - message: give tlsSecretName, tokensSecretName or both
                   rule: has(self.tlsSecretName) || has(self.tokensSecretName)
+              connectionsMax:
+                description: 'The maximum number of connections to the data port of each pod. Absent: 20000.'
+                format: uint32
+                maximum: 1000000.0
+                minimum: 1.0
+                nullable: true
+                type: integer
+              countersMax:
+                description: |-
+                  The maximum number of counters in the cluster. A change restarts no pod, and lowering it evicts no counter. Absent:
+                  the cluster keeps its bound, which begins at 4000000.
+                format: uint32
+                maximum: 1000000000.0
+                minimum: 1000.0
+                nullable: true
+                type: integer
               defaultLimit:
                 default: 10/60s
                 description: |-
@@ -611,6 +753,13 @@ spec:
                   rule: 'self == ''none'' || (self.split(''/'')[1].matches(''^[0-9]+w$'') ? int(self.split(''/'')[1].replace(''w'', '''')) >= 1 && int(self.split(''/'')[1].replace(''w'', '''')) <= 52 : self.split(''/'')[1].matches(''^[0-9]+d$'') ? int(self.split(''/'')[1].replace(''d'', '''')) >= 1 && int(self.split(''/'')[1].replace(''d'', '''')) <= 366 : self.split(''/'')[1].matches(''[dw]'') ? true : duration(self.split(''/'')[1]) >= duration(''1ms'') && duration(self.split(''/'')[1]) <= duration(''8784h''))'
                 - message: is used only when the cluster is created, so it cannot change; use a QuotaPolicy instead
                   rule: self == oldSelf
+              diskReserve:
+                description: 'Disk space that stays free on each volume. A node with less does not lead. Absent: 64Mi.'
+                maxLength: 24
+                minimum: 0.0
+                nullable: true
+                pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
+                x-kubernetes-int-or-string: true
               drainDelay:
                 description: |-
                   How long a pod that stops or leaves keeps serving, so that the Service and clients with open connections can move
@@ -622,6 +771,99 @@ spec:
                 x-kubernetes-validations:
                 - message: is out of bounds; give 0s to 5m
                   rule: 'self.matches(''^[0-9]+w$'') ? int(self.replace(''w'', '''')) >= 0 && int(self.replace(''w'', '''')) <= 0 : self.matches(''^[0-9]+d$'') ? int(self.replace(''d'', '''')) >= 0 && int(self.replace(''d'', '''')) <= 0 : self.matches(''[dw]'') ? false : duration(self) >= duration(''0s'') && duration(self) <= duration(''5m'')'
+              env:
+                description: |-
+                  More environment variables of the limiter, as in a pod. Settings that have a field, or on which the operator depends,
+                  are refused.
+                items:
+                  properties:
+                    name:
+                      maxLength: 128
+                      pattern: ^[A-Za-z_][A-Za-z0-9_.-]*$
+                      type: string
+                      x-kubernetes-validations:
+                      - message: this setting has a field of its own; set the field that docs/reference/settings.md names
+                        rule: '!(self in [''ADMIN_TLS_DIR'', ''AUTHORIZE_DESCRIPTORS'', ''CONNECTIONS_MAX'', ''COUNTERS_MAX'', ''DEFAULT_LIMIT'', ''DISK_RESERVE'', ''DRAIN_DELAY'', ''GOSSIP_KEYS_FILE'', ''LOG'', ''LOG_FORMAT'', ''OTEL_EXPORTER_OTLP_ENDPOINT'', ''PEER_TLS_DIR'', ''RATE_RESET'', ''REPLACE_LOST_DISK_AFTER'', ''REPLACE_LOST_DISK_INTERVAL'', ''SERVER_TLS_DIR'', ''TOKENS_FILE'', ''TRACE_ONE_IN'', ''UI''])'
+                      - message: the operator depends on this variable; remove it
+                        rule: '!(self in [''ADMIN_HOST'', ''ADMIN_OPEN'', ''ADMIN_PORT'', ''ADVERTISE_HOST'', ''BIND_HOST'', ''BOOTSTRAP_EXPECT'', ''CLUSTERS'', ''DATA_DIR'', ''DISCOVERY_PORT'', ''GRPC_PORT'', ''HEALTH_PORT'', ''HOSTNAME'', ''KUBERNETES_SERVICE_HOST'', ''NODE_ID'', ''POD_IP'', ''POLICIES'', ''QUORATE_SERVER'', ''RAFT_PORT'', ''RAFT_VOL_DIR'', ''SERVER_PORT'', ''STOP_WITH_STDIN''])'
+                    value:
+                      maxLength: 4096
+                      type: string
+                    valueFrom:
+                      properties:
+                        configMapKeyRef:
+                          properties:
+                            key:
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                            name:
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                            optional:
+                              type: boolean
+                          required:
+                          - key
+                          - name
+                          type: object
+                        fieldRef:
+                          properties:
+                            apiVersion:
+                              enum:
+                              - v1
+                              type: string
+                            fieldPath:
+                              maxLength: 384
+                              minLength: 1
+                              type: string
+                          required:
+                          - fieldPath
+                          type: object
+                        resourceFieldRef:
+                          properties:
+                            divisor:
+                              maxLength: 24
+                              minLength: 1
+                              type: string
+                            resource:
+                              maxLength: 63
+                              minLength: 1
+                              type: string
+                          required:
+                          - resource
+                          type: object
+                        secretKeyRef:
+                          properties:
+                            key:
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                            name:
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                            optional:
+                              type: boolean
+                          required:
+                          - key
+                          - name
+                          type: object
+                      type: object
+                      x-kubernetes-validations:
+                      - message: give exactly one source
+                        rule: '[has(self.secretKeyRef), has(self.configMapKeyRef), has(self.fieldRef), has(self.resourceFieldRef)].exists_one(given, given)'
+                  required:
+                  - name
+                  type: object
+                  x-kubernetes-validations:
+                  - message: give value or valueFrom, not both
+                    rule: '!has(self.value) || !has(self.valueFrom)'
+                maxItems: 32
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
               image:
                 default:
                   pullPolicy: IfNotPresent
@@ -662,6 +904,25 @@ spec:
                     - message: must not contain a tag; spec.version is the tag
                       rule: '!self.matches('':[^/]*$'')'
                 type: object
+              log:
+                description: What the nodes log, and in which format.
+                nullable: true
+                properties:
+                  filter:
+                    description: 'A level (`error`, `warn`, `info`, `debug`, `trace`, `off`) or `target=level`, separated by commas. Absent: `info`.'
+                    maxLength: 1024
+                    nullable: true
+                    pattern: ^([A-Za-z_][A-Za-z0-9_:-]*=)?(off|error|warn|info|debug|trace)(,([A-Za-z_][A-Za-z0-9_:-]*=)?(off|error|warn|info|debug|trace))*$
+                    type: string
+                  format:
+                    description: 'The format of each line. Absent: `json`.'
+                    enum:
+                    - json
+                    - text
+                    - null
+                    nullable: true
+                    type: string
+                type: object
               network:
                 description: 'Who may connect to the clients'' ports. Absent: anyone.'
                 nullable: true
@@ -684,6 +945,11 @@ spec:
                           required:
                           - cidr
                           type: object
+                          x-kubernetes-validations:
+                          - message: cidr is not a valid range; write it like 10.0.0.0/8 or 10.0.0.1/32
+                            rule: isCIDR(self.cidr)
+                          - message: each range in except must be a smaller part of cidr
+                            rule: '!isCIDR(self.cidr) || !has(self.except) || self.except.all(part, isCIDR(part) && cidr(self.cidr).containsCIDR(part) && cidr(part).prefixLength() > cidr(self.cidr).prefixLength())'
                         namespaceSelector:
                           properties:
                             matchExpressions:
@@ -691,6 +957,7 @@ spec:
                                 properties:
                                   key:
                                     maxLength: 316
+                                    pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                     type: string
                                   operator:
                                     enum:
@@ -702,6 +969,7 @@ spec:
                                   values:
                                     items:
                                       maxLength: 63
+                                      pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                                       type: string
                                     maxItems: 64
                                     type: array
@@ -709,14 +977,21 @@ spec:
                                 - key
                                 - operator
                                 type: object
+                                x-kubernetes-validations:
+                                - message: Exists and DoesNotExist take no values, and the other operators need some
+                                  rule: 'self.operator in [''Exists'', ''DoesNotExist''] ? !has(self.values) || self.values.size() == 0 : has(self.values) && self.values.size() > 0'
                               maxItems: 16
                               type: array
                             matchLabels:
                               additionalProperties:
                                 maxLength: 63
+                                pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                                 type: string
                               maxProperties: 16
                               type: object
+                              x-kubernetes-validations:
+                              - message: a key is not valid; use up to 63 letters, digits, '-', '_' and '.', after an optional DNS name and '/'
+                                rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                           type: object
                         podSelector:
                           properties:
@@ -725,6 +1000,7 @@ spec:
                                 properties:
                                   key:
                                     maxLength: 316
+                                    pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                     type: string
                                   operator:
                                     enum:
@@ -736,6 +1012,7 @@ spec:
                                   values:
                                     items:
                                       maxLength: 63
+                                      pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                                       type: string
                                     maxItems: 64
                                     type: array
@@ -743,16 +1020,26 @@ spec:
                                 - key
                                 - operator
                                 type: object
+                                x-kubernetes-validations:
+                                - message: Exists and DoesNotExist take no values, and the other operators need some
+                                  rule: 'self.operator in [''Exists'', ''DoesNotExist''] ? !has(self.values) || self.values.size() == 0 : has(self.values) && self.values.size() > 0'
                               maxItems: 16
                               type: array
                             matchLabels:
                               additionalProperties:
                                 maxLength: 63
+                                pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                                 type: string
                               maxProperties: 16
                               type: object
+                              x-kubernetes-validations:
+                              - message: a key is not valid; use up to 63 letters, digits, '-', '_' and '.', after an optional DNS name and '/'
+                                rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                           type: object
                       type: object
+                      x-kubernetes-validations:
+                      - message: give either ipBlock, or one or both of namespaceSelector and podSelector
+                        rule: has(self.ipBlock) != (has(self.namespaceSelector) || has(self.podSelector))
                     maxItems: 32
                     minItems: 1
                     type: array
@@ -774,6 +1061,11 @@ spec:
                           required:
                           - cidr
                           type: object
+                          x-kubernetes-validations:
+                          - message: cidr is not a valid range; write it like 10.0.0.0/8 or 10.0.0.1/32
+                            rule: isCIDR(self.cidr)
+                          - message: each range in except must be a smaller part of cidr
+                            rule: '!isCIDR(self.cidr) || !has(self.except) || self.except.all(part, isCIDR(part) && cidr(self.cidr).containsCIDR(part) && cidr(part).prefixLength() > cidr(self.cidr).prefixLength())'
                         namespaceSelector:
                           properties:
                             matchExpressions:
@@ -781,6 +1073,7 @@ spec:
                                 properties:
                                   key:
                                     maxLength: 316
+                                    pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                     type: string
                                   operator:
                                     enum:
@@ -792,6 +1085,7 @@ spec:
                                   values:
                                     items:
                                       maxLength: 63
+                                      pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                                       type: string
                                     maxItems: 64
                                     type: array
@@ -799,14 +1093,21 @@ spec:
                                 - key
                                 - operator
                                 type: object
+                                x-kubernetes-validations:
+                                - message: Exists and DoesNotExist take no values, and the other operators need some
+                                  rule: 'self.operator in [''Exists'', ''DoesNotExist''] ? !has(self.values) || self.values.size() == 0 : has(self.values) && self.values.size() > 0'
                               maxItems: 16
                               type: array
                             matchLabels:
                               additionalProperties:
                                 maxLength: 63
+                                pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                                 type: string
                               maxProperties: 16
                               type: object
+                              x-kubernetes-validations:
+                              - message: a key is not valid; use up to 63 letters, digits, '-', '_' and '.', after an optional DNS name and '/'
+                                rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                           type: object
                         podSelector:
                           properties:
@@ -815,6 +1116,7 @@ spec:
                                 properties:
                                   key:
                                     maxLength: 316
+                                    pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                     type: string
                                   operator:
                                     enum:
@@ -826,6 +1128,7 @@ spec:
                                   values:
                                     items:
                                       maxLength: 63
+                                      pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                                       type: string
                                     maxItems: 64
                                     type: array
@@ -833,16 +1136,26 @@ spec:
                                 - key
                                 - operator
                                 type: object
+                                x-kubernetes-validations:
+                                - message: Exists and DoesNotExist take no values, and the other operators need some
+                                  rule: 'self.operator in [''Exists'', ''DoesNotExist''] ? !has(self.values) || self.values.size() == 0 : has(self.values) && self.values.size() > 0'
                               maxItems: 16
                               type: array
                             matchLabels:
                               additionalProperties:
                                 maxLength: 63
+                                pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                                 type: string
                               maxProperties: 16
                               type: object
+                              x-kubernetes-validations:
+                              - message: a key is not valid; use up to 63 letters, digits, '-', '_' and '.', after an optional DNS name and '/'
+                                rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                           type: object
                       type: object
+                      x-kubernetes-validations:
+                      - message: give either ipBlock, or one or both of namespaceSelector and podSelector
+                        rule: has(self.ipBlock) != (has(self.namespaceSelector) || has(self.podSelector))
                     maxItems: 32
                     minItems: 1
                     type: array
@@ -856,13 +1169,671 @@ spec:
                   spread: Preferred
                 description: The Kubernetes nodes on which the pods run.
                 properties:
+                  affinity:
+                    description: The affinity of the pods, as in a pod. Its anti-affinity applies in addition to `spread`.
+                    properties:
+                      nodeAffinity:
+                        properties:
+                          preferredDuringSchedulingIgnoredDuringExecution:
+                            items:
+                              properties:
+                                preference:
+                                  properties:
+                                    matchExpressions:
+                                      items:
+                                        properties:
+                                          key:
+                                            maxLength: 316
+                                            pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
+                                            type: string
+                                          operator:
+                                            enum:
+                                            - In
+                                            - NotIn
+                                            - Exists
+                                            - DoesNotExist
+                                            - Gt
+                                            - Lt
+                                            type: string
+                                          values:
+                                            items:
+                                              maxLength: 63
+                                              pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                                              type: string
+                                            maxItems: 64
+                                            type: array
+                                        required:
+                                        - key
+                                        - operator
+                                        type: object
+                                        x-kubernetes-validations:
+                                        - message: Exists and DoesNotExist take no values, and the other operators need some
+                                          rule: 'self.operator in [''Exists'', ''DoesNotExist''] ? !has(self.values) || self.values.size() == 0 : has(self.values) && self.values.size() > 0'
+                                      maxItems: 16
+                                      type: array
+                                    matchFields:
+                                      items:
+                                        properties:
+                                          key:
+                                            enum:
+                                            - metadata.name
+                                            type: string
+                                          operator:
+                                            enum:
+                                            - In
+                                            - NotIn
+                                            type: string
+                                          values:
+                                            items:
+                                              maxLength: 253
+                                              type: string
+                                            maxItems: 1
+                                            type: array
+                                        required:
+                                        - key
+                                        - operator
+                                        - values
+                                        type: object
+                                      maxItems: 16
+                                      type: array
+                                  type: object
+                                weight:
+                                  format: int32
+                                  maximum: 100.0
+                                  minimum: 1.0
+                                  type: integer
+                              required:
+                              - preference
+                              - weight
+                              type: object
+                            maxItems: 8
+                            type: array
+                          requiredDuringSchedulingIgnoredDuringExecution:
+                            properties:
+                              nodeSelectorTerms:
+                                items:
+                                  properties:
+                                    matchExpressions:
+                                      items:
+                                        properties:
+                                          key:
+                                            maxLength: 316
+                                            pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
+                                            type: string
+                                          operator:
+                                            enum:
+                                            - In
+                                            - NotIn
+                                            - Exists
+                                            - DoesNotExist
+                                            - Gt
+                                            - Lt
+                                            type: string
+                                          values:
+                                            items:
+                                              maxLength: 63
+                                              pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                                              type: string
+                                            maxItems: 64
+                                            type: array
+                                        required:
+                                        - key
+                                        - operator
+                                        type: object
+                                        x-kubernetes-validations:
+                                        - message: Exists and DoesNotExist take no values, and the other operators need some
+                                          rule: 'self.operator in [''Exists'', ''DoesNotExist''] ? !has(self.values) || self.values.size() == 0 : has(self.values) && self.values.size() > 0'
+                                      maxItems: 16
+                                      type: array
+                                    matchFields:
+                                      items:
+                                        properties:
+                                          key:
+                                            enum:
+                                            - metadata.name
+                                            type: string
+                                          operator:
+                                            enum:
+                                            - In
+                                            - NotIn
+                                            type: string
+                                          values:
+                                            items:
+                                              maxLength: 253
+                                              type: string
+                                            maxItems: 1
+                                            type: array
+                                        required:
+                                        - key
+                                        - operator
+                                        - values
+                                        type: object
+                                      maxItems: 16
+                                      type: array
+                                  type: object
+                                maxItems: 16
+                                minItems: 1
+                                type: array
+                            required:
+                            - nodeSelectorTerms
+                            type: object
+                        type: object
+                      podAffinity:
+                        properties:
+                          preferredDuringSchedulingIgnoredDuringExecution:
+                            items:
+                              properties:
+                                podAffinityTerm:
+                                  properties:
+                                    labelSelector:
+                                      properties:
+                                        matchExpressions:
+                                          items:
+                                            properties:
+                                              key:
+                                                maxLength: 316
+                                                pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
+                                                type: string
+                                              operator:
+                                                enum:
+                                                - In
+                                                - NotIn
+                                                - Exists
+                                                - DoesNotExist
+                                                type: string
+                                              values:
+                                                items:
+                                                  maxLength: 63
+                                                  pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                                                  type: string
+                                                maxItems: 64
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                            x-kubernetes-validations:
+                                            - message: Exists and DoesNotExist take no values, and the other operators need some
+                                              rule: 'self.operator in [''Exists'', ''DoesNotExist''] ? !has(self.values) || self.values.size() == 0 : has(self.values) && self.values.size() > 0'
+                                          maxItems: 16
+                                          type: array
+                                        matchLabels:
+                                          additionalProperties:
+                                            maxLength: 63
+                                            pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                                            type: string
+                                          maxProperties: 16
+                                          type: object
+                                          x-kubernetes-validations:
+                                          - message: a key is not valid; use up to 63 letters, digits, '-', '_' and '.', after an optional DNS name and '/'
+                                            rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                                      type: object
+                                    matchLabelKeys:
+                                      items:
+                                        maxLength: 316
+                                        pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
+                                        type: string
+                                      maxItems: 16
+                                      type: array
+                                    mismatchLabelKeys:
+                                      items:
+                                        maxLength: 316
+                                        pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
+                                        type: string
+                                      maxItems: 16
+                                      type: array
+                                    namespaceSelector:
+                                      properties:
+                                        matchExpressions:
+                                          items:
+                                            properties:
+                                              key:
+                                                maxLength: 316
+                                                pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
+                                                type: string
+                                              operator:
+                                                enum:
+                                                - In
+                                                - NotIn
+                                                - Exists
+                                                - DoesNotExist
+                                                type: string
+                                              values:
+                                                items:
+                                                  maxLength: 63
+                                                  pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                                                  type: string
+                                                maxItems: 64
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                            x-kubernetes-validations:
+                                            - message: Exists and DoesNotExist take no values, and the other operators need some
+                                              rule: 'self.operator in [''Exists'', ''DoesNotExist''] ? !has(self.values) || self.values.size() == 0 : has(self.values) && self.values.size() > 0'
+                                          maxItems: 16
+                                          type: array
+                                        matchLabels:
+                                          additionalProperties:
+                                            maxLength: 63
+                                            pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                                            type: string
+                                          maxProperties: 16
+                                          type: object
+                                          x-kubernetes-validations:
+                                          - message: a key is not valid; use up to 63 letters, digits, '-', '_' and '.', after an optional DNS name and '/'
+                                            rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                                      type: object
+                                    namespaces:
+                                      items:
+                                        maxLength: 63
+                                        pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                                        type: string
+                                      maxItems: 16
+                                      type: array
+                                    topologyKey:
+                                      maxLength: 316
+                                      pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
+                                      type: string
+                                  required:
+                                  - topologyKey
+                                  type: object
+                                weight:
+                                  format: int32
+                                  maximum: 100.0
+                                  minimum: 1.0
+                                  type: integer
+                              required:
+                              - podAffinityTerm
+                              - weight
+                              type: object
+                            maxItems: 8
+                            type: array
+                          requiredDuringSchedulingIgnoredDuringExecution:
+                            items:
+                              properties:
+                                labelSelector:
+                                  properties:
+                                    matchExpressions:
+                                      items:
+                                        properties:
+                                          key:
+                                            maxLength: 316
+                                            pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
+                                            type: string
+                                          operator:
+                                            enum:
+                                            - In
+                                            - NotIn
+                                            - Exists
+                                            - DoesNotExist
+                                            type: string
+                                          values:
+                                            items:
+                                              maxLength: 63
+                                              pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                                              type: string
+                                            maxItems: 64
+                                            type: array
+                                        required:
+                                        - key
+                                        - operator
+                                        type: object
+                                        x-kubernetes-validations:
+                                        - message: Exists and DoesNotExist take no values, and the other operators need some
+                                          rule: 'self.operator in [''Exists'', ''DoesNotExist''] ? !has(self.values) || self.values.size() == 0 : has(self.values) && self.values.size() > 0'
+                                      maxItems: 16
+                                      type: array
+                                    matchLabels:
+                                      additionalProperties:
+                                        maxLength: 63
+                                        pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                                        type: string
+                                      maxProperties: 16
+                                      type: object
+                                      x-kubernetes-validations:
+                                      - message: a key is not valid; use up to 63 letters, digits, '-', '_' and '.', after an optional DNS name and '/'
+                                        rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                                  type: object
+                                matchLabelKeys:
+                                  items:
+                                    maxLength: 316
+                                    pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
+                                    type: string
+                                  maxItems: 16
+                                  type: array
+                                mismatchLabelKeys:
+                                  items:
+                                    maxLength: 316
+                                    pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
+                                    type: string
+                                  maxItems: 16
+                                  type: array
+                                namespaceSelector:
+                                  properties:
+                                    matchExpressions:
+                                      items:
+                                        properties:
+                                          key:
+                                            maxLength: 316
+                                            pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
+                                            type: string
+                                          operator:
+                                            enum:
+                                            - In
+                                            - NotIn
+                                            - Exists
+                                            - DoesNotExist
+                                            type: string
+                                          values:
+                                            items:
+                                              maxLength: 63
+                                              pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                                              type: string
+                                            maxItems: 64
+                                            type: array
+                                        required:
+                                        - key
+                                        - operator
+                                        type: object
+                                        x-kubernetes-validations:
+                                        - message: Exists and DoesNotExist take no values, and the other operators need some
+                                          rule: 'self.operator in [''Exists'', ''DoesNotExist''] ? !has(self.values) || self.values.size() == 0 : has(self.values) && self.values.size() > 0'
+                                      maxItems: 16
+                                      type: array
+                                    matchLabels:
+                                      additionalProperties:
+                                        maxLength: 63
+                                        pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                                        type: string
+                                      maxProperties: 16
+                                      type: object
+                                      x-kubernetes-validations:
+                                      - message: a key is not valid; use up to 63 letters, digits, '-', '_' and '.', after an optional DNS name and '/'
+                                        rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                                  type: object
+                                namespaces:
+                                  items:
+                                    maxLength: 63
+                                    pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                                    type: string
+                                  maxItems: 16
+                                  type: array
+                                topologyKey:
+                                  maxLength: 316
+                                  pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
+                                  type: string
+                              required:
+                              - topologyKey
+                              type: object
+                            maxItems: 8
+                            type: array
+                        type: object
+                      podAntiAffinity:
+                        properties:
+                          preferredDuringSchedulingIgnoredDuringExecution:
+                            items:
+                              properties:
+                                podAffinityTerm:
+                                  properties:
+                                    labelSelector:
+                                      properties:
+                                        matchExpressions:
+                                          items:
+                                            properties:
+                                              key:
+                                                maxLength: 316
+                                                pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
+                                                type: string
+                                              operator:
+                                                enum:
+                                                - In
+                                                - NotIn
+                                                - Exists
+                                                - DoesNotExist
+                                                type: string
+                                              values:
+                                                items:
+                                                  maxLength: 63
+                                                  pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                                                  type: string
+                                                maxItems: 64
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                            x-kubernetes-validations:
+                                            - message: Exists and DoesNotExist take no values, and the other operators need some
+                                              rule: 'self.operator in [''Exists'', ''DoesNotExist''] ? !has(self.values) || self.values.size() == 0 : has(self.values) && self.values.size() > 0'
+                                          maxItems: 16
+                                          type: array
+                                        matchLabels:
+                                          additionalProperties:
+                                            maxLength: 63
+                                            pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                                            type: string
+                                          maxProperties: 16
+                                          type: object
+                                          x-kubernetes-validations:
+                                          - message: a key is not valid; use up to 63 letters, digits, '-', '_' and '.', after an optional DNS name and '/'
+                                            rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                                      type: object
+                                    matchLabelKeys:
+                                      items:
+                                        maxLength: 316
+                                        pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
+                                        type: string
+                                      maxItems: 16
+                                      type: array
+                                    mismatchLabelKeys:
+                                      items:
+                                        maxLength: 316
+                                        pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
+                                        type: string
+                                      maxItems: 16
+                                      type: array
+                                    namespaceSelector:
+                                      properties:
+                                        matchExpressions:
+                                          items:
+                                            properties:
+                                              key:
+                                                maxLength: 316
+                                                pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
+                                                type: string
+                                              operator:
+                                                enum:
+                                                - In
+                                                - NotIn
+                                                - Exists
+                                                - DoesNotExist
+                                                type: string
+                                              values:
+                                                items:
+                                                  maxLength: 63
+                                                  pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                                                  type: string
+                                                maxItems: 64
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                            x-kubernetes-validations:
+                                            - message: Exists and DoesNotExist take no values, and the other operators need some
+                                              rule: 'self.operator in [''Exists'', ''DoesNotExist''] ? !has(self.values) || self.values.size() == 0 : has(self.values) && self.values.size() > 0'
+                                          maxItems: 16
+                                          type: array
+                                        matchLabels:
+                                          additionalProperties:
+                                            maxLength: 63
+                                            pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                                            type: string
+                                          maxProperties: 16
+                                          type: object
+                                          x-kubernetes-validations:
+                                          - message: a key is not valid; use up to 63 letters, digits, '-', '_' and '.', after an optional DNS name and '/'
+                                            rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                                      type: object
+                                    namespaces:
+                                      items:
+                                        maxLength: 63
+                                        pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                                        type: string
+                                      maxItems: 16
+                                      type: array
+                                    topologyKey:
+                                      maxLength: 316
+                                      pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
+                                      type: string
+                                  required:
+                                  - topologyKey
+                                  type: object
+                                weight:
+                                  format: int32
+                                  maximum: 100.0
+                                  minimum: 1.0
+                                  type: integer
+                              required:
+                              - podAffinityTerm
+                              - weight
+                              type: object
+                            maxItems: 8
+                            type: array
+                          requiredDuringSchedulingIgnoredDuringExecution:
+                            items:
+                              properties:
+                                labelSelector:
+                                  properties:
+                                    matchExpressions:
+                                      items:
+                                        properties:
+                                          key:
+                                            maxLength: 316
+                                            pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
+                                            type: string
+                                          operator:
+                                            enum:
+                                            - In
+                                            - NotIn
+                                            - Exists
+                                            - DoesNotExist
+                                            type: string
+                                          values:
+                                            items:
+                                              maxLength: 63
+                                              pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                                              type: string
+                                            maxItems: 64
+                                            type: array
+                                        required:
+                                        - key
+                                        - operator
+                                        type: object
+                                        x-kubernetes-validations:
+                                        - message: Exists and DoesNotExist take no values, and the other operators need some
+                                          rule: 'self.operator in [''Exists'', ''DoesNotExist''] ? !has(self.values) || self.values.size() == 0 : has(self.values) && self.values.size() > 0'
+                                      maxItems: 16
+                                      type: array
+                                    matchLabels:
+                                      additionalProperties:
+                                        maxLength: 63
+                                        pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                                        type: string
+                                      maxProperties: 16
+                                      type: object
+                                      x-kubernetes-validations:
+                                      - message: a key is not valid; use up to 63 letters, digits, '-', '_' and '.', after an optional DNS name and '/'
+                                        rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                                  type: object
+                                matchLabelKeys:
+                                  items:
+                                    maxLength: 316
+                                    pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
+                                    type: string
+                                  maxItems: 16
+                                  type: array
+                                mismatchLabelKeys:
+                                  items:
+                                    maxLength: 316
+                                    pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
+                                    type: string
+                                  maxItems: 16
+                                  type: array
+                                namespaceSelector:
+                                  properties:
+                                    matchExpressions:
+                                      items:
+                                        properties:
+                                          key:
+                                            maxLength: 316
+                                            pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
+                                            type: string
+                                          operator:
+                                            enum:
+                                            - In
+                                            - NotIn
+                                            - Exists
+                                            - DoesNotExist
+                                            type: string
+                                          values:
+                                            items:
+                                              maxLength: 63
+                                              pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                                              type: string
+                                            maxItems: 64
+                                            type: array
+                                        required:
+                                        - key
+                                        - operator
+                                        type: object
+                                        x-kubernetes-validations:
+                                        - message: Exists and DoesNotExist take no values, and the other operators need some
+                                          rule: 'self.operator in [''Exists'', ''DoesNotExist''] ? !has(self.values) || self.values.size() == 0 : has(self.values) && self.values.size() > 0'
+                                      maxItems: 16
+                                      type: array
+                                    matchLabels:
+                                      additionalProperties:
+                                        maxLength: 63
+                                        pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                                        type: string
+                                      maxProperties: 16
+                                      type: object
+                                      x-kubernetes-validations:
+                                      - message: a key is not valid; use up to 63 letters, digits, '-', '_' and '.', after an optional DNS name and '/'
+                                        rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                                  type: object
+                                namespaces:
+                                  items:
+                                    maxLength: 63
+                                    pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                                    type: string
+                                  maxItems: 16
+                                  type: array
+                                topologyKey:
+                                  maxLength: 316
+                                  pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
+                                  type: string
+                              required:
+                              - topologyKey
+                              type: object
+                            maxItems: 8
+                            type: array
+                        type: object
+                    type: object
                   nodeSelector:
                     additionalProperties:
                       maxLength: 63
+                      pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                       type: string
                     description: Labels that a node must have.
                     maxProperties: 32
                     type: object
+                    x-kubernetes-validations:
+                    - message: a key is not valid; use up to 63 letters, digits, '-', '_' and '.', after an optional DNS name and '/'
+                      rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                   spread:
                     default: Preferred
                     description: How strictly pods are spread over nodes.
@@ -893,10 +1864,113 @@ spec:
                           type: integer
                         value:
                           maxLength: 63
+                          pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                           type: string
                       type: object
+                      x-kubernetes-validations:
+                      - message: the operator Exists takes no value, and Equal needs a key
+                        rule: 'has(self.operator) && self.operator == ''Exists'' ? !has(self.value) || self.value == '''' : has(self.key) && self.key != '''''
+                      - message: tolerationSeconds needs the effect NoExecute
+                        rule: '!has(self.tolerationSeconds) || (has(self.effect) && self.effect == ''NoExecute'')'
                     maxItems: 32
                     type: array
+                  topologySpreadConstraints:
+                    description: |-
+                      How the pods are spread over zones or other domains, as in a pod. A constraint without `labelSelector` counts the
+                      pods of this cluster.
+                    items:
+                      properties:
+                        labelSelector:
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    maxLength: 316
+                                    pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
+                                    type: string
+                                  operator:
+                                    enum:
+                                    - In
+                                    - NotIn
+                                    - Exists
+                                    - DoesNotExist
+                                    type: string
+                                  values:
+                                    items:
+                                      maxLength: 63
+                                      pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                                      type: string
+                                    maxItems: 64
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                                x-kubernetes-validations:
+                                - message: Exists and DoesNotExist take no values, and the other operators need some
+                                  rule: 'self.operator in [''Exists'', ''DoesNotExist''] ? !has(self.values) || self.values.size() == 0 : has(self.values) && self.values.size() > 0'
+                              maxItems: 16
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                maxLength: 63
+                                pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                                type: string
+                              maxProperties: 16
+                              type: object
+                              x-kubernetes-validations:
+                              - message: a key is not valid; use up to 63 letters, digits, '-', '_' and '.', after an optional DNS name and '/'
+                                rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                          type: object
+                        matchLabelKeys:
+                          items:
+                            maxLength: 316
+                            pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
+                            type: string
+                          maxItems: 16
+                          type: array
+                        maxSkew:
+                          format: int32
+                          minimum: 1.0
+                          type: integer
+                        minDomains:
+                          format: int32
+                          minimum: 1.0
+                          type: integer
+                        nodeAffinityPolicy:
+                          enum:
+                          - Honor
+                          - Ignore
+                          type: string
+                        nodeTaintsPolicy:
+                          enum:
+                          - Honor
+                          - Ignore
+                          type: string
+                        topologyKey:
+                          maxLength: 316
+                          pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
+                          type: string
+                        whenUnsatisfiable:
+                          enum:
+                          - DoNotSchedule
+                          - ScheduleAnyway
+                          type: string
+                      required:
+                      - maxSkew
+                      - topologyKey
+                      - whenUnsatisfiable
+                      type: object
+                      x-kubernetes-validations:
+                      - message: 'minDomains needs whenUnsatisfiable: DoNotSchedule'
+                        rule: '!has(self.minDomains) || self.whenUnsatisfiable == ''DoNotSchedule'''
+                    maxItems: 8
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - topologyKey
+                    - whenUnsatisfiable
+                    x-kubernetes-list-type: map
                 type: object
               podTemplate:
                 default: {}
@@ -910,6 +1984,8 @@ spec:
                     maxProperties: 32
                     type: object
                     x-kubernetes-validations:
+                    - message: a key is not valid; use up to 63 letters, digits, '-', '_' and '.', after an optional DNS name and '/'
+                      rule: self.all(key, key.matches('(?i)^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                     - message: the prefixes app.kubernetes.io/ and quorate.dev/ are reserved for the operator; use another prefix
                       rule: self.all(key, !key.startsWith('app.kubernetes.io/') && !key.startsWith('quorate.dev/'))
                   generation:
@@ -924,11 +2000,14 @@ spec:
                   labels:
                     additionalProperties:
                       maxLength: 63
+                      pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                       type: string
                     description: Labels, in addition to the operator's own.
                     maxProperties: 32
                     type: object
                     x-kubernetes-validations:
+                    - message: a key is not valid; use up to 63 letters, digits, '-', '_' and '.', after an optional DNS name and '/'
+                      rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                     - message: the prefixes app.kubernetes.io/ and quorate.dev/ are reserved for the operator; use another prefix
                       rule: self.all(key, !key.startsWith('app.kubernetes.io/') && !key.startsWith('quorate.dev/'))
                   priorityClassName:
@@ -936,6 +2015,13 @@ spec:
                     maxLength: 253
                     minLength: 1
                     nullable: true
+                    type: string
+                  serviceAccountName:
+                    description: 'The service account of the pods. Its token is never mounted. Absent: `default`.'
+                    maxLength: 253
+                    minLength: 1
+                    nullable: true
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                     type: string
                   user:
                     description: 'Who chooses the user and group of the pods. Absent: `Fixed`.'
@@ -946,6 +2032,12 @@ spec:
                     nullable: true
                     type: string
                 type: object
+              rateReset:
+                description: |-
+                  Whether `POST /rate/reset` is enabled. Every client can then reset its own quota, unless `clients` asks for tokens.
+                  Absent: false.
+                nullable: true
+                type: boolean
               recovery:
                 default:
                   replaceLostDiskAfter: 2m
@@ -953,10 +2045,19 @@ spec:
                 properties:
                   replaceLostDiskAfter:
                     default: 2m
-                    description: |-
-                      How long the old member of a pod must be unreachable before the pod's new, empty disk replaces it. At most one
-                      disk is replaced an hour, unless its claim was deleted.
+                    description: How long the old member of a pod must be unreachable before the pod's new, empty disk replaces it.
                     maxLength: 40
+                    pattern: ^([0-9]+(w|d|h|m|s|ms))+$
+                    type: string
+                    x-kubernetes-validations:
+                    - message: is out of bounds; give 10s to 24h
+                      rule: 'self.matches(''^[0-9]+w$'') ? int(self.replace(''w'', '''')) >= 1 && int(self.replace(''w'', '''')) <= 0 : self.matches(''^[0-9]+d$'') ? int(self.replace(''d'', '''')) >= 1 && int(self.replace(''d'', '''')) <= 1 : self.matches(''[dw]'') ? false : duration(self) >= duration(''10s'') && duration(self) <= duration(''24h'')'
+                  replaceLostDiskInterval:
+                    description: |-
+                      The minimum time between two such replacements, so that a failure that empties one disk after another cannot empty
+                      the cluster. It does not apply to a disk whose claim was deleted. Absent: 1h.
+                    maxLength: 40
+                    nullable: true
                     pattern: ^([0-9]+(w|d|h|m|s|ms))+$
                     type: string
                     x-kubernetes-validations:
@@ -980,25 +2081,131 @@ spec:
                 description: CPU and memory of each pod.
                 properties:
                   limits:
-                    additionalProperties:
-                      maxLength: 20
-                      pattern: ^[0-9]+(\.[0-9]+)?(m|k|M|G|T|Ki|Mi|Gi|Ti)?$
-                      type: string
                     description: The most that a pod may use. The kernel kills a process that exceeds the memory limit.
                     maxProperties: 8
+                    properties:
+                      cpu:
+                        maxItems: 0
+                        maxLength: 24
+                        maxProperties: 0
+                        minItems: 1
+                        minProperties: 1
+                        minimum: 0.0
+                        not:
+                          enum:
+                          - true
+                          - false
+                        pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
+                        x-kubernetes-preserve-unknown-fields: true
+                      ephemeral-storage:
+                        maxLength: 24
+                        minimum: 0.0
+                        nullable: true
+                        pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
+                        x-kubernetes-int-or-string: true
+                      memory:
+                        maxLength: 24
+                        minimum: 0.0
+                        nullable: true
+                        pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
+                        x-kubernetes-int-or-string: true
                     type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   requests:
-                    additionalProperties:
-                      maxLength: 20
-                      pattern: ^[0-9]+(\.[0-9]+)?(m|k|M|G|T|Ki|Mi|Gi|Ti)?$
-                      type: string
                     description: What the scheduler reserves.
                     maxProperties: 8
+                    properties:
+                      cpu:
+                        maxItems: 0
+                        maxLength: 24
+                        maxProperties: 0
+                        minItems: 1
+                        minProperties: 1
+                        minimum: 0.0
+                        not:
+                          enum:
+                          - true
+                          - false
+                        pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
+                        x-kubernetes-preserve-unknown-fields: true
+                      ephemeral-storage:
+                        maxLength: 24
+                        minimum: 0.0
+                        nullable: true
+                        pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
+                        x-kubernetes-int-or-string: true
+                      memory:
+                        maxLength: 24
+                        minimum: 0.0
+                        nullable: true
+                        pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
+                        x-kubernetes-int-or-string: true
                     type: object
+                    x-kubernetes-preserve-unknown-fields: true
                 type: object
                 x-kubernetes-validations:
                 - message: a request must not exceed its limit; lower the request, or raise the limit
-                  rule: '!has(self.requests) || !has(self.limits) || self.requests.all(name, !(name in self.limits) || quantity(self.requests[name]).compareTo(quantity(self.limits[name])) <= 0)'
+                  rule: '!has(self.requests) || !has(self.limits) || !has(self.requests.memory) || !has(self.limits.memory) || (self.requests.memory == string(self.requests.memory) ? quantity(self.requests.memory) : quantity(''0'').add(int(self.requests.memory))).compareTo((self.limits.memory == string(self.limits.memory) ? quantity(self.limits.memory) : quantity(''0'').add(int(self.limits.memory)))) <= 0'
+              restore:
+                description: 'The backup from which the cluster starts, unless it or its claims have data. Absent: it starts empty.'
+                nullable: true
+                properties:
+                  claimName:
+                    description: 'The claim that contains the path. Absent: `spec.backup.claimName`.'
+                    maxLength: 253
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  from:
+                    description: |-
+                      `s3://BUCKET/KEY`, or a path in a claim. With `/` at the end: the newest backup in that directory. Absent: the
+                      cluster waits for `kubectl quorate restore`.
+                    maxLength: 512
+                    minLength: 1
+                    nullable: true
+                    pattern: ^(s3://)?[A-Za-z0-9._=-]+(/[A-Za-z0-9._=-]+)*/?$
+                    type: string
+                  lockPause:
+                    description: |-
+                      How long the new cluster grants no locks and slots, because holders since the backup are unknown. Absent: the
+                      longest `ttl` plus `lockDelay` ever granted, at least 1m.
+                    maxLength: 40
+                    nullable: true
+                    pattern: ^([0-9]+(w|d|h|m|s|ms))+$
+                    type: string
+                    x-kubernetes-validations:
+                    - message: is out of bounds; give 0s to 24h
+                      rule: 'self.matches(''^[0-9]+w$'') ? int(self.replace(''w'', '''')) >= 0 && int(self.replace(''w'', '''')) <= 0 : self.matches(''^[0-9]+d$'') ? int(self.replace(''d'', '''')) >= 0 && int(self.replace(''d'', '''')) <= 1 : self.matches(''[dw]'') ? false : duration(self) >= duration(''0s'') && duration(self) <= duration(''24h'')'
+                  s3:
+                    description: 'How to reach S3. Absent: as `spec.backup.s3` says.'
+                    nullable: true
+                    properties:
+                      caSecretName:
+                        description: 'A Secret whose `ca.crt` verifies the endpoint. Absent: the public CAs in the image.'
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      credentialsSecretName:
+                        description: 'A Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`. Absent: the identity that the platform gives the pod.'
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      endpoint:
+                        description: The URL of a storage other than Amazon S3.
+                        maxLength: 256
+                        nullable: true
+                        pattern: ^https?://[^ $@]+$
+                        type: string
+                      region:
+                        description: 'The region of the bucket. Absent: `us-east-1`.'
+                        maxLength: 63
+                        nullable: true
+                        pattern: ^[A-Za-z0-9_-]+$
+                        type: string
+                    type: object
+                type: object
               rollout:
                 default:
                   progressDeadline: 10m
@@ -1022,6 +2229,47 @@ spec:
                     enum:
                     - Automatic
                     - Manual
+                    type: string
+                type: object
+              service:
+                description: The Services for clients.
+                nullable: true
+                properties:
+                  annotations:
+                    additionalProperties:
+                      maxLength: 4096
+                      type: string
+                    description: Its annotations, such as those that configure a load balancer.
+                    maxProperties: 32
+                    type: object
+                    x-kubernetes-validations:
+                    - message: a key is not valid; use up to 63 letters, digits, '-', '_' and '.', after an optional DNS name and '/'
+                      rule: self.all(key, key.matches('(?i)^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                    - message: the prefixes app.kubernetes.io/ and quorate.dev/ are reserved for the operator; use another prefix
+                      rule: self.all(key, !key.startsWith('app.kubernetes.io/') && !key.startsWith('quorate.dev/'))
+                  headless:
+                    default: false
+                    description: |-
+                      Whether there is also the headless Service `NAME-ready--peers`. Its name resolves to all ready pods, so that gRPC
+                      clients can spread their requests.
+                    type: boolean
+                  trafficDistribution:
+                    description: 'Which pods it prefers. `PreferSameZone` and `PreferSameNode` need Kubernetes 1.34. Absent: none.'
+                    enum:
+                    - PreferClose
+                    - PreferSameZone
+                    - PreferSameNode
+                    - null
+                    nullable: true
+                    type: string
+                  type:
+                    description: 'The type of the Service that has the cluster''s name. Absent: `ClusterIP`.'
+                    enum:
+                    - ClusterIP
+                    - NodePort
+                    - LoadBalancer
+                    - null
+                    nullable: true
                     type: string
                 type: object
               storage:
@@ -1055,16 +2303,15 @@ spec:
                     type: object
                   size:
                     default: 1Gi
-                    description: The size of the volume, at least 256Mi.
-                    maxLength: 20
-                    minLength: 1
-                    pattern: ^[0-9]+(Ki|Mi|Gi|Ti|k|M|G|T)?$
-                    type: string
+                    description: The size of the volume, at least 256Mi. It can grow if the storage class allows volume expansion.
+                    maxLength: 24
+                    minimum: 0.0
+                    nullable: true
+                    pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
+                    x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: is too small; give at least 256Mi
-                      rule: quantity(self).compareTo(quantity('256Mi')) >= 0
-                    - message: cannot change for existing volumes; create another cluster
-                      rule: quantity(self).compareTo(quantity(oldSelf)) == 0
+                      rule: '(self == string(self) ? quantity(self) : quantity(''0'').add(int(self))).compareTo(quantity(''256Mi'')) >= 0'
                   storageClassName:
                     description: The storage class. Defaults to the default class of the Kubernetes cluster.
                     maxLength: 253
@@ -1236,9 +2483,71 @@ spec:
             - version
             type: object
           status:
+            default:
+              observedGeneration: -1
             description: The state of a cluster. Text fields are for `kubectl get`; programs should read `conditions`.
             nullable: true
             properties:
+              backup:
+                description: The results of `spec.backup`.
+                nullable: true
+                properties:
+                  lastFailure:
+                    description: Why it failed.
+                    maxLength: 512
+                    nullable: true
+                    type: string
+                  lastFailureTime:
+                    description: When the last failed backup began.
+                    format: date-time
+                    type: string
+                  lastSuccessTime:
+                    description: When the last successful backup ended.
+                    format: date-time
+                    type: string
+                  problem:
+                    description: Why the operator cannot schedule backups now.
+                    maxLength: 512
+                    nullable: true
+                    type: string
+                type: object
+              capacity:
+                description: The bound of counters, what they need, and the size of the volumes.
+                nullable: true
+                properties:
+                  countersMax:
+                    description: The maximum number of counters that is in force. Nodes report it from version 0.3.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  memoryNeeded:
+                    description: The memory that a pod needs at its peak when all counters are in use.
+                    maxLength: 24
+                    minimum: 0.0
+                    nullable: true
+                    pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
+                    x-kubernetes-int-or-string: true
+                  storage:
+                    description: The actual size of the smallest volume.
+                    maxLength: 24
+                    minimum: 0.0
+                    nullable: true
+                    pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
+                    x-kubernetes-int-or-string: true
+                  storageNeeded:
+                    description: The volume that a pod needs when all counters are in use.
+                    maxLength: 24
+                    minimum: 0.0
+                    nullable: true
+                    pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
+                    x-kubernetes-int-or-string: true
+                type: object
+              certificateExpiresAt:
+                description: |-
+                  When the certificate that the nodes show each other expires. It is renewed after two thirds of its time, unless no
+                  operator manages the cluster.
+                format: date-time
+                type: string
               clusterId:
                 description: The cluster's id, chosen once when it is created. Its nodes report the same id.
                 maxLength: 32
@@ -1391,11 +2700,30 @@ spec:
                 description: The policies of this cluster.
                 nullable: true
                 properties:
+                  clusterId:
+                    description: The id of the cluster whose policies the operator manages. Another id means an adoption or a restore.
+                    maxLength: 32
+                    nullable: true
+                    type: string
                   enforced:
                     description: 'Policies that every live member enforces, and all policies: `14/14`.'
                     maxLength: 16
                     nullable: true
                     type: string
+                  retained:
+                    description: |-
+                      Policies from before an adoption or a restore, as `namespace/name`. They stay in force although their resources
+                      have not been applied yet. At most 64 are listed.
+                    items:
+                      maxLength: 507
+                      type: string
+                    maxItems: 64
+                    type: array
+                  retainedCount:
+                    description: The number of such policies; absent if there are none.
+                    format: int64
+                    nullable: true
+                    type: integer
                   revision:
                     default: 0
                     description: The revision of the cluster's policies.
@@ -1418,6 +2746,26 @@ spec:
                 description: The number of pods.
                 format: int32
                 type: integer
+              restore:
+                description: The restore that is pending, or from which the cluster started.
+                nullable: true
+                properties:
+                  completed:
+                    default: false
+                    description: Whether the cluster was restored.
+                    type: boolean
+                  failure:
+                    description: Why the restore fails.
+                    maxLength: 512
+                    nullable: true
+                    type: string
+                  from:
+                    description: The backup, or the directory whose newest backup is used.
+                    maxLength: 512
+                    type: string
+                required:
+                - from
+                type: object
               selector:
                 description: The selector of the pods, for `kubectl scale` and autoscalers.
                 maxLength: 256
@@ -1479,6 +2827,14 @@ spec:
           rule: '!has(self.spec.podTemplate) || !has(self.spec.podTemplate.generation) || self.spec.podTemplate.generation == 1 || !self.spec.version.matches(''^0*0[.]0*[01][.]'')'
         - message: spec.tls, spec.clients, spec.ui and spec.traces require version 0.2 or later, and generation 2 of the pod template
           rule: (!has(self.spec.clients) && (!has(self.spec.tls) || self.spec.tls.mode == 'Plain') && (!has(self.spec.ui) || !self.spec.ui) && !has(self.spec.traces)) || (!self.spec.version.matches('^0*0[.]0*[01][.]') && (!has(self.spec.podTemplate) || !has(self.spec.podTemplate.generation) || self.spec.podTemplate.generation != 1))
+        - message: spec.countersMax requires version 0.3 or later
+          rule: '!has(self.spec.countersMax) || !self.spec.version.matches(''^0*0[.]0*[012][.]'')'
+        - message: 'spec.storage.size: volumes cannot shrink; give at least status.capacity.storage'
+          rule: '(self.spec.storage.size == string(self.spec.storage.size) ? quantity(self.spec.storage.size) : quantity(''0'').add(int(self.spec.storage.size))).compareTo((oldSelf.spec.storage.size == string(oldSelf.spec.storage.size) ? quantity(oldSelf.spec.storage.size) : quantity(''0'').add(int(oldSelf.spec.storage.size)))) >= 0 || (has(oldSelf.status) && has(oldSelf.status.capacity) && has(oldSelf.status.capacity.storage) && (self.spec.storage.size == string(self.spec.storage.size) ? quantity(self.spec.storage.size) : quantity(''0'').add(int(self.spec.storage.size))).compareTo((oldSelf.status.capacity.storage == string(oldSelf.status.capacity.storage) ? quantity(oldSelf.status.capacity.storage) : quantity(''0'').add(int(oldSelf.status.capacity.storage)))) >= 0)'
+        - message: 'spec.diskReserve: is too large; give at most half of spec.storage.size'
+          rule: '!has(self.spec.diskReserve) || (self.spec.diskReserve == string(self.spec.diskReserve) ? quantity(self.spec.diskReserve) : quantity(''0'').add(int(self.spec.diskReserve))).add((self.spec.diskReserve == string(self.spec.diskReserve) ? quantity(self.spec.diskReserve) : quantity(''0'').add(int(self.spec.diskReserve)))).compareTo((self.spec.storage.size == string(self.spec.storage.size) ? quantity(self.spec.storage.size) : quantity(''0'').add(int(self.spec.storage.size)))) <= 0'
+        - message: spec.backup and spec.restore require version 0.3 or later, and generation 2 of the pod template
+          rule: (!has(self.spec.backup) && !has(self.spec.restore)) || (!self.spec.version.matches('^0*0[.]0*[012][.]') && (!has(self.spec.podTemplate) || !has(self.spec.podTemplate.generation) || self.spec.podTemplate.generation != 1))
     served: true
     storage: true
     subresources:
@@ -1514,9 +2870,10 @@ rules:
 - apiGroups: [apps]
   resources: [statefulsets]
   verbs: [get, list, watch, create, patch]
+# "delete" is for the headless Service of `spec.service.headless`.
 - apiGroups: [""]
   resources: [services]
-  verbs: [get, list, watch, create, patch]
+  verbs: [get, list, watch, create, patch, delete]
 # Its owner reference differs between generations of pods. Where these are checked, changing one needs "delete".
 - apiGroups: [networking.k8s.io]
   resources: [networkpolicies]
@@ -1524,6 +2881,13 @@ rules:
 - apiGroups: [policy]
   resources: [poddisruptionbudgets]
   verbs: [get, list, watch, create, patch, delete]
+# Scheduled backups, and restores.
+- apiGroups: [batch]
+  resources: [cronjobs]
+  verbs: [get, create, patch, delete]
+- apiGroups: [batch]
+  resources: [jobs]
+  verbs: [get, list, watch, create, delete]
 # Created once, for the bootstrap; never changed.
 - apiGroups: [""]
   resources: [configmaps]
@@ -1543,11 +2907,11 @@ rules:
   verbs: [get, create, patch]
 - apiGroups: [cert-manager.io]
   resources: [certificates]
-  verbs: [create, patch]
-# The labels by which `spec.tenants` selects namespaces.
+  verbs: [get, create, patch]
+# The labels by which `spec.tenants` selects namespaces. A Role cannot allow watching them.
 - apiGroups: [""]
   resources: [namespaces]
-  verbs: [get]
+  verbs: [list, watch]
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create, patch]
@@ -1694,9 +3058,7 @@ spec:
       serviceAccountName: quorate-operator
       enableServiceLinks: false
       securityContext:
-        runAsGroup: 65532
         runAsNonRoot: true
-        runAsUser: 65532
         seccompProfile:
           type: RuntimeDefault
       containers:
@@ -1748,7 +3110,7 @@ spec:
   - {name: operator, expression: "request.userInfo.username == 'system:serviceaccount:quorate-system:quorate-operator'"}
   validations:
   - expression: >-
-      object.metadata.name.endsWith(request.namespace == 'quorate-system' ? 'keys' : '-node-keys') &&
+      object.metadata.name.matches(request.namespace == 'quorate-system' ? 'keys$' : '-(node|backup)-keys$') &&
       (oldObject == null || request.namespace == 'quorate-system' ||
       (has(oldObject.metadata.ownerReferences) &&
       oldObject.metadata.ownerReferences.exists(owner, owner.kind == 'RateLimitCluster')))
@@ -1756,6 +3118,26 @@ spec:
   # Kubernetes puts tokens into Secrets of other types.
   - expression: object.type == 'Opaque'
     message: the operator may write only Secrets of the type Opaque
+---
+# Source: quorate/templates/admissionpolicies.yaml
+# The operator deletes a Service only when `spec.service.headless` is turned off.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: quorate-operator-services
+  labels:
+    app.kubernetes.io/name: quorate-operator
+    app.kubernetes.io/instance: quorate
+    app.kubernetes.io/version: "0.3.0"
+spec:
+  matchConstraints:
+    resourceRules:
+    - {apiGroups: [""], apiVersions: [v1], operations: [DELETE], resources: [services]}
+  matchConditions:
+  - {name: operator, expression: "request.userInfo.username == 'system:serviceaccount:quorate-system:quorate-operator'"}
+  validations:
+  - expression: oldObject.metadata.name.endsWith('-ready--peers')
+    message: the operator may delete only the headless Services of its clusters
 ---
 # Source: quorate/templates/admissionpolicies.yaml
 # The operator's pods need no rights and nothing of their machine.
@@ -1771,14 +3153,16 @@ spec:
   matchConstraints:
     resourceRules:
     - {apiGroups: [apps], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [statefulsets]}
+    - {apiGroups: [batch], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [cronjobs, jobs]}
   matchConditions:
   - {name: operator, expression: "request.userInfo.username == 'system:serviceaccount:quorate-system:quorate-operator'"}
   variables:
-  - {name: pod, expression: object.spec.template.spec}
+  - name: pod
+    expression: "request.kind.kind == 'CronJob' ? dyn(object.spec).jobTemplate.spec.template.spec : dyn(object.spec).template.spec"
   validations:
   - expression: >-
       has(variables.pod.automountServiceAccountToken) && !variables.pod.automountServiceAccountToken &&
-      (!has(variables.pod.volumes) || variables.pod.volumes.all(volume, has(volume.secret)))
+      (!has(variables.pod.volumes) || variables.pod.volumes.all(volume, has(volume.secret) || has(volume.persistentVolumeClaim)))
     message: pods of the operator must have no token of a service account, and no volumes except Secrets and claims
   - expression: >-
       (!has(variables.pod.hostNetwork) || !variables.pod.hostNetwork) &&
@@ -1787,6 +3171,39 @@ spec:
       variables.pod.containers.all(container, has(container.securityContext) &&
       has(container.securityContext.allowPrivilegeEscalation) && !container.securityContext.allowPrivilegeEscalation)
     message: pods of the operator must have no privileges on their machine
+---
+# Source: quorate/templates/crds.yaml
+# An older definition removes newer fields, such as spec.tls, from every resource at its next write. `helm rollback` applies
+# what an older revision has stored, so only the API server can refuse it. This stays as long as the definitions do.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: quorate-definitions
+  annotations: {helm.sh/resource-policy: keep}
+  labels:
+    app.kubernetes.io/name: quorate-operator
+    app.kubernetes.io/instance: quorate
+    app.kubernetes.io/version: "0.3.0"
+spec:
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [apiextensions.k8s.io]
+      apiVersions: [v1]
+      operations: [UPDATE]
+      resources: [customresourcedefinitions]
+      resourceNames: [ratelimitclusters.quorate.dev, quotapolicies.quorate.dev]
+  variables:
+  # Definitions before 0.3 have no version.
+  - name: versions
+    expression: >-
+      [object, oldObject].map(crd, crd.metadata.?annotations[?'quorate.dev/version'].orValue('0.0.0'))
+      .map(version, version.split('+')[0].split('-')[0].split('.'))
+      .map(parts, (int(parts[0]) * 1000000 + int(parts[1])) * 1000000 + int(parts[2]))
+  validations:
+  - expression: variables.versions[0] >= variables.versions[1] || object.spec.versions == oldObject.spec.versions
+    message: >-
+      this definition is older than the installed one, and would remove fields from your resources. To return to an older
+      operator, run helm upgrade with its chart and --set crds.install=false
 ---
 # Source: quorate/templates/admissionpolicies.yaml
 apiVersion: admissionregistration.k8s.io/v1
@@ -1805,6 +3222,19 @@ spec:
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
+  name: quorate-operator-services
+  labels:
+    app.kubernetes.io/name: quorate-operator
+    app.kubernetes.io/instance: quorate
+    app.kubernetes.io/version: "0.3.0"
+spec:
+  policyName: quorate-operator-services
+  validationActions: [Deny]
+---
+# Source: quorate/templates/admissionpolicies.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
   name: quorate-operator-pods
   labels:
     app.kubernetes.io/name: quorate-operator
@@ -1812,4 +3242,18 @@ metadata:
     app.kubernetes.io/version: "0.3.0"
 spec:
   policyName: quorate-operator-pods
+  validationActions: [Deny]
+---
+# Source: quorate/templates/crds.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: quorate-definitions
+  annotations: {helm.sh/resource-policy: keep}
+  labels:
+    app.kubernetes.io/name: quorate-operator
+    app.kubernetes.io/instance: quorate
+    app.kubernetes.io/version: "0.3.0"
+spec:
+  policyName: quorate-definitions
   validationActions: [Deny]

@@ -67,7 +67,7 @@ pub(super) fn desired_cluster(cluster: &ClusterObject) -> Result<DesiredCluster,
 pub async fn preview(context: &Context, cluster: &ClusterObject) -> Result<String, String> {
     let text = |errors: &[FieldError]| errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ");
     let desired = desired_cluster(cluster).map_err(|errors| text(&errors))?;
-    let observation = observe(context, &desired).await.map_err(|error| error.to_string())?;
+    let observation = Box::pin(observe(context, &desired)).await.map_err(|error| error.to_string())?;
     let issued = node_certificate(context, &desired).await;
     let before = cluster.status.clone().unwrap_or_default();
     let Prepared { desired, state, plan, .. } =

@@ -154,7 +154,7 @@ impl Reconciler {
 
     async fn step(&self, key: &ClusterKey, cluster: &ClusterObject, desired: &DesiredCluster) -> Result<Action, Error> {
         let generation = cluster.metadata.generation;
-        let observation = match observe(&self.context, desired).await {
+        let observation = match Box::pin(observe(&self.context, desired)).await {
             Ok(observed) => observed,
             Err(error) => {
                 if let Some(message) = self.failed(key, &error, generation) {

@@ -26,7 +26,7 @@ const LABELS_FRESH: Duration = Duration::from_mins(1);
 /// The interval of checks for labels that have to be read.
 const LABELS_INTERVAL: Duration = Duration::from_secs(1);
 
-#[expect(clippy::large_enum_variant, reason = "there is one at a time")]
+#[allow(clippy::large_enum_variant, reason = "there is one at a time")]
 pub enum Change {
     /// With the namespace that is watched; `None` for all.
     Policy(Option<String>, Event<WatchedPolicy>),

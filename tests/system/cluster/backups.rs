@@ -86,7 +86,7 @@ async fn two_of_three_disks_lost_the_survivor_starts_a_cluster_with_all_it_had()
     let held: Value = survivor.client().get("/v1/locks/held").await.unwrap().json();
     assert_eq!(held["token"], old_token, "{held}");
     let (status, paused) = acquire(survivor, "unknown", "b", "1s").await;
-    assert!(status == 409 && paused["delayedSeconds"].as_u64() > Some(0), "{paused}");
+    assert!(status == 409 && paused["delayedSeconds"].as_f64() > Some(0.0), "{paused}");
 
     // An old disk comes back. The cluster has had its three voters, and stays ready with two.
     lagging.kill();

@@ -394,6 +394,8 @@ spec:
               message: an override's window is not valid for Concurrency; only its limit can be changed
               rule: '!has(self.overrides) || self.overrides.all(o, o.limits.all(l, !has(l.window) || !self.limits.exists(b, b.name == l.name && b.algorithm == ''Concurrency'')))'
           status:
+            default:
+              observedGeneration: -1
             description: The state of a policy. Text fields are for `kubectl get`; programs should read `conditions`.
             nullable: true
             properties:
@@ -455,8 +457,17 @@ spec:
                 minimum: 0.0
                 nullable: true
                 type: integer
+              disabledSince:
+                description: |-
+                  Since when the policy is disabled in its cluster, which no longer admits it. A day later the cluster deletes it
+                  and its counters.
+                format: date-time
+                nullable: true
+                type: string
               enforcedOn:
-                description: 'Live members that enforce the policy, and all live members: `3/3`.'
+                description: |-
+                  Live members that enforce the policy, and all live members: `3/3`. It does not change while a member is down;
+                  the cluster's status shows that.
                 maxLength: 16
                 nullable: true
                 type: string

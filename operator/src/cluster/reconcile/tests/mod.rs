@@ -322,7 +322,7 @@ async fn invalid_spec_is_reported_once_and_changes_nothing() {
 async fn response_of_another_pod_at_the_same_address_is_ignored() {
     let scene = Scene::running().await;
     scene.kubernetes.set_node(2, Some(member(1)));
-    let observation = observe(&scene.reconciler.context, &desired()).await.unwrap();
+    let observation = Box::pin(observe(&scene.reconciler.context, &desired())).await.unwrap();
     assert_eq!(observation.answers.iter().map(|(pod, _)| pod.as_str()).collect::<Vec<_>>(), ["edge-0", "edge-1"]);
 }
 
