@@ -38,7 +38,8 @@ impl Locks {
                 if end <= ended {
                     *free_at = end.after(holder.delay_ns).max(*free_at);
                 }
-                holder.ask = None;
+                // It may have released the lock since. A new request with its id must not pass for a repetition.
+                (holder.ask, holder.id) = (None, format!("\0{}", holder.token).into());
                 end > ended
             });
         }

@@ -127,6 +127,15 @@ fn holder_is_kept_unless_the_old_cluster_may_have_passed_its_lock_on() {
 }
 
 #[test]
+fn former_holder_does_not_get_its_lock_by_asking_again() {
+    let mut old = world(policy("p"));
+    acquire(&mut old, request("job", "a", 60)).unwrap();
+    for pause_ns in [None, Some(0)] {
+        assert_eq!(acquire(&mut restored(&old, Restore { pause_ns, ..RESTORE }), request("job", "a", 60)), None);
+    }
+}
+
+#[test]
 fn reserved_hits_stay_charged_whether_they_are_settled_or_expire() {
     let options = PolicyOptions { on_expiry: OnExpiry::Refund, ..PolicyOptions::default() };
     let mut old = world(Policy { options, ..policy("p") });

@@ -134,10 +134,12 @@ impl Model {
         self.holders.iter().map(|holder| holder.promised + holder.request.delay_ns).max().unwrap_or(0)
     }
 
-    /// The requests of the old cluster are gone.
+    /// The requests of the old cluster are gone, and cannot be repeated.
     pub(super) fn restore_locks(&mut self) {
         self.lock_waits.clear();
-        self.holders.iter_mut().for_each(|holder| holder.ask = None);
+        for holder in &mut self.holders {
+            (holder.ask, holder.request.id) = (None, "restored".into());
+        }
     }
 
     /// Follows the grants to those who wait.
