@@ -3185,13 +3185,18 @@ metadata:
     app.kubernetes.io/instance: quorate
     app.kubernetes.io/version: "0.3.0"
 spec:
+  # With its defaults, or a server-side apply conflicts with the policy that `helm uninstall` has kept.
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
     - apiGroups: [apiextensions.k8s.io]
       apiVersions: [v1]
       operations: [UPDATE]
       resources: [customresourcedefinitions]
       resourceNames: [ratelimitclusters.quorate.dev, quotapolicies.quorate.dev]
+      scope: "*"
   variables:
   # Definitions before 0.3 have no version.
   - name: versions

@@ -15,13 +15,18 @@ metadata:
   annotations: {helm.sh/resource-policy: keep}
   labels: {{- include "quorate.labels" . | nindent 4 }}
 spec:
+  # With its defaults, or a server-side apply conflicts with the policy that `helm uninstall` has kept.
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
     - apiGroups: [apiextensions.k8s.io]
       apiVersions: [v1]
       operations: [UPDATE]
       resources: [customresourcedefinitions]
       resourceNames: [ratelimitclusters.quorate.dev, quotapolicies.quorate.dev]
+      scope: "*"
   variables:
   # Definitions before 0.3 have no version.
   - name: versions
