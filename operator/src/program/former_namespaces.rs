@@ -27,7 +27,8 @@ use crate::write_status::{Namespaced, write_status};
 /// Stands for all namespaces in the lease's annotation, and for all others in `FORMER_NAMESPACES`.
 const ALL: &str = "*";
 const WRITES_MAX: usize = 8;
-const PAGE: u32 = 500;
+/// A policy may have 1.5 MiB.
+const PAGE: u32 = 20;
 
 /// Reports `NotManaged` on all objects in namespaces that are in the annotation `before` or in `former` and are no
 /// longer managed. Returns the new value of the annotation, which also contains namespaces where the API server failed.
