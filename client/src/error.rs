@@ -31,7 +31,7 @@ pub enum Error {
     #[error("the reservation was denied by the limit {}", _0.denied_by.as_deref().unwrap_or("of its policy"))]
     Denied(Box<Decision>),
     /// Somebody else held the lock for as long as the request waited.
-    #[error("the lock {name} is held by {}", owner.as_deref().unwrap_or("nobody, after a holder has vanished"))]
+    #[error("the lock {name} is held by {}", owner.as_deref().unwrap_or("nobody, but paused after a restore or a lockDelay"))]
     Held {
         /// The name of the lock.
         name: String,

@@ -36,6 +36,7 @@ pub struct Header {
     pub stale: bool,
     /// The release that wrote the file.
     pub version: String,
+    pub feature_level: u32,
 }
 
 impl Header {
@@ -246,7 +247,7 @@ mod tests {
     fn header() -> Header {
         let at = DateTime::from_timestamp(1_800_000_000, 0).unwrap();
         let (cluster, node, version) = ("c1".to_owned(), "a".to_owned(), "9.9.9".to_owned());
-        Header { cluster, node, term: 2, index: 7, created_at: at, as_of: at, stale: false, version }
+        Header { cluster, node, term: 2, index: 7, created_at: at, as_of: at, stale: false, version, feature_level: 3 }
     }
 
     fn file(level: u32) -> (Vec<u8>, u128) {
@@ -282,6 +283,13 @@ mod tests {
             }
         }
         assert_eq!(read(&[&bytes[..], b"\n"].concat(), 64), Err(BackupError::Damaged("more bytes follow its end")));
+    }
+
+    /// The file never changes: it shows that each release reads what earlier ones wrote.
+    #[test]
+    fn stored_file_of_version_1_is_read() {
+        let (header, _) = read(include_bytes!("../../tests/fuzz/corpus/backup/version-1"), 64).unwrap();
+        assert_eq!((header.index, header.feature_level), (102, 1));
     }
 
     #[test]

@@ -199,6 +199,10 @@ impl Frozen {
         PieceEncoder { piece_bytes, piece, shards, shard: None, rest, sum: 0 }
     }
 
+    pub fn feature_level(&self) -> u32 {
+        self.0.feature_level
+    }
+
     /// The hash of this state, as [`StateMachine::state_hash`] gave it then.
     pub fn state_hash(&self) -> u128 {
         self.0.hash()

@@ -80,6 +80,15 @@ impl ServerArgs {
         self.server.as_ref().is_some_and(|servers| !(servers.is_empty() && is_variable_empty))
     }
 
+    /// Whether `--server` is given on the command line, and not only by the variable.
+    pub(super) fn has_flag(&self) -> bool {
+        self.server != std::env::var(VARIABLE).ok()
+    }
+
+    pub(super) fn names_several(&self) -> bool {
+        self.servers().count() > 1
+    }
+
     /// At least one if `--server` is given: an empty flag is a mistake in a script, and must not select this machine.
     fn servers(&self) -> impl Iterator<Item = &str> {
         let servers = self.server.iter().filter(|_| self.names_a_node());

@@ -26,6 +26,9 @@ pub(super) async fn run(args: &CallArgs) -> Result<(), Failure> {
     if !args.path.starts_with('/') {
         return Err(Failure::Invalid(vec![format!("{:?} is not a path; it begins with /", args.path)]));
     }
+    if args.path.starts_with("/v1/backup") && !args.path.contains("dryRun") {
+        return Err(Failure::Invalid(vec!["this command prints only text; use `ratelimiter backup FILE`".to_owned()]));
+    }
     let server = args.server.server(ADMIN_PORT)?;
     let called = server.call(args.method.clone(), &args.path, args.body.clone().into(), CHANGE_TIMEOUT).await;
     let (status, body) = called.map_err(Failure::Failed)?;

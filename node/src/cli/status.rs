@@ -19,7 +19,8 @@ const HEALTH_PORT: u16 = 20301;
 pub struct StatusArgs {
     #[command(flatten)]
     pub server: ServerArgs,
-    /// Only check whether the node is ready for requests, and fail with the reason if it is not: for health checks
+    /// Only check whether the node is ready for requests, and fail with the reason if it is not: for health checks.
+    /// Without --server it asks 127.0.0.1:20301
     #[arg(long)]
     pub ready: bool,
 }
@@ -123,6 +124,9 @@ fn autopilot(cluster: &ClusterAnswer) -> String {
     text
 }
 
+const RESTART_OR_RECOVER: &str =
+    "start the missing ones; if their data is lost, recover with `backup --stale` and `restore`";
+
 /// Why the cluster makes no decisions, if this node knows no leader.
 fn no_decisions(cluster: &ClusterAnswer) -> Option<String> {
     let voters: Vec<_> = cluster.members.iter().filter(|member| member.role == Role::Voter).collect();
@@ -134,7 +138,7 @@ fn no_decisions(cluster: &ClusterAnswer) -> Option<String> {
     let are = |number| if number == 1 { "is" } else { "are" };
     let counted = format!("no decisions: {reachable} of {} voters {} reachable", voters.len(), are(reachable));
     Some(if reachable < needed {
-        format!("{counted}, {needed} {} needed\n", are(needed))
+        format!("{counted}, {needed} {} needed\n{RESTART_OR_RECOVER}\n", are(needed))
     } else {
         format!("{counted}, but none of them leads yet\n")
     })
@@ -231,7 +235,10 @@ autopilot waits: node-3 is catching up
             leases: 0,
             keys: KeysAnswer::default(),
         };
-        assert!(table(&cluster).ends_with("\nno decisions: 1 of 3 voters is reachable, 2 are needed\n"));
+        assert!(
+            table(&cluster)
+                .contains("\nno decisions: 1 of 3 voters is reachable, 2 are needed\nstart the missing ones")
+        );
         cluster.members[1].reachable = true;
         assert!(table(&cluster).ends_with("\nno decisions: 2 of 3 voters are reachable, but none of them leads yet\n"));
         cluster.leader = Some(HexId(1));

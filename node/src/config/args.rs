@@ -75,7 +75,7 @@ pub struct ServeArgs {
     /// The maximum number of connections to the data port; further ones are refused [default: 20000]
     #[arg(long, env = "CONNECTIONS_MAX", value_name = "NUMBER", hide_env_values = true)]
     pub connections_max: Option<String>,
-    /// The maximum number of counters, set when the cluster is bootstrapped; one policy may use a quarter of them
+    /// The maximum number of counters, set when the cluster is bootstrapped; PUT /v1/settings changes it later
     /// [default: 4000000]
     #[arg(long, env = "COUNTERS_MAX", value_name = "NUMBER", hide_env_values = true)]
     pub counters_max: Option<String>,

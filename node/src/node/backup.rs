@@ -13,7 +13,8 @@ use crate::storage::{ClusterId, LogId, is_full};
 
 /// How long the leader may take to confirm the state. Longer than an election.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(4);
-const NO_STATE: &str = "this node has no state yet, because it has not joined a cluster; ask a member";
+const NO_STATE: &str =
+    "this node has no state: it has not joined a cluster, or has not received its data yet; ask another node";
 
 pub struct Backup {
     pub cluster: ClusterId,

@@ -153,6 +153,9 @@ async fn damaged_or_newer_backup_is_refused_and_leaves_no_directory() {
     }
     let used = format!("restore - --members 1 --data-dir {}", node.data_dir().display());
     Invocation::of(&used).input(&file).fails(1, "is not empty, and nothing was changed").await;
+    Invocation::of(&format!("backup {}/node.json --server {}", node.data_dir().display(), node.admin()))
+        .fails(1, "is not a backup")
+        .await;
     Invocation::of(&format!("backup - --server {}", node.data())).fails(1, "is not an admin port").await;
     Invocation::of(&format!("backup - --from {}", node.data_dir().display())).fails(1, "stop it first").await;
 }

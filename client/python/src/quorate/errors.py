@@ -67,7 +67,7 @@ class NotAcquired(QuorateError):
     """Others held the lock for as long as the caller wanted to wait."""
 
     def __init__(self, name: str, owner: str | None) -> None:
-        holder = f"{owner} holds it" if owner else "a holder has vanished, and its lockDelay has not passed"
+        holder = f"{owner} holds it" if owner else "it is paused, after a restore or for a vanished holder's lockDelay"
         super().__init__(f"lock {name} was not acquired: {holder}")
         self.owner = owner
         """Who holds it."""

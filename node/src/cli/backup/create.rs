@@ -21,7 +21,7 @@ use crate::cli::{Failure, stopped_node};
 use crate::storage::read_identity;
 
 /// How long a node may take to begin. It waits for its leader, or applies the end of its log.
-const BEGIN_TIMEOUT: Duration = Duration::from_secs(30);
+const BEGIN_TIMEOUT: Duration = Duration::from_secs(15);
 
 #[derive(clap::Args, Clone, Debug)]
 pub struct BackupArgs {
@@ -140,7 +140,7 @@ async fn download(args: &BackupArgs, options: &str) -> Result<Pieces, Failure> {
     let download = download.map_err(|error| {
         Failure::Failed(match error {
             Error::Refused { status, .. } if status == StatusCode::NOT_FOUND => format!(
-                "{server} offers no backups: it is not an admin port, or runs a release before 0.3. Use the admin port, or \
+                "{server} offers no backups: the one that answered is not an admin port, or runs a release before 0.3. Use the admin port, or \
                  stop the node and use --from"
             ),
             Error::Refused { reason, .. } => format!("there is no backup from {server}: {}", escaped(&reason)),
@@ -173,6 +173,7 @@ async fn read_directory(dir: &Path) -> Result<(Header, Frozen), Failure> {
         as_of: last_write(&dir.join("log")).unwrap_or(created_at),
         stale: true,
         version: env!("CARGO_PKG_VERSION").to_owned(),
+        feature_level: state.feature_level(),
     };
     Ok((header, state.freeze()))
 }
@@ -189,12 +190,12 @@ fn report(file: &Location, summary: &Summary, is_json: bool) {
     fields["file"] = json!(file.to_string());
     let (node, cluster) = (escaped(&header.node), escaped(&header.cluster));
     let line = format!(
-        "saved {file}: {bytes} bytes, from {node} of cluster {cluster}, up to entry {} of term {}",
+        "saved to {file}: {bytes} bytes, from {node} of cluster {cluster}, up to entry {} of term {}",
         header.index, header.term
     );
-    match (file, is_json) {
-        (Location::Pipe, true) => eprintln!("{fields}"),
-        (Location::Pipe, false) => eprintln!("{line}"),
+    match (file.is_stream(), is_json) {
+        (true, true) => eprintln!("{fields}"),
+        (true, false) => eprintln!("{line}"),
         (_, true) => print_body(fields.to_string().as_bytes()),
         (_, false) => println!("{line}"),
     }

@@ -1,19 +1,27 @@
 //! Writes a file that is complete or absent, and that only its owner can read.
 
 use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::io::{self, Read as _, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
+use crate::backup_file::Reader;
 use crate::platform::{Platform as _, Tokio};
 use crate::storage::sync_folder_of;
 
-/// The end of the name of an unfinished file or directory.
+/// The end of the name of an unfinished file.
 pub(super) const PARTIAL: &str = ".partial";
 
 /// A name next to `path` that nobody else uses.
-pub(super) fn partial_name(path: &Path) -> PathBuf {
+fn partial_name(path: &Path) -> PathBuf {
     path.with_added_extension(format!("{:08x}{PARTIAL}", Tokio::random() >> 32))
+}
+
+/// Whether a file has content that no backup begins with. A mistyped name must not cost it.
+fn is_foreign(path: &Path) -> bool {
+    let mut start = Vec::new();
+    let read = File::open(path).and_then(|file| file.take(8).read_to_end(&mut start));
+    read.is_ok() && Reader::without_state().push(&start).is_err()
 }
 
 /// Dropping it before [`finish`](Self::finish) leaves the target unchanged.
@@ -27,6 +35,9 @@ impl NewFile {
     pub fn create(path: &Path) -> io::Result<Self> {
         if path.metadata().is_ok_and(|found| !found.is_file()) {
             return Ok(Self::direct(File::options().write(true).open(path)?));
+        }
+        if is_foreign(path) {
+            return Err(io::Error::other("it exists and is not a backup; give another name, or delete it"));
         }
         // A symbolic link stays one.
         let target = path.canonicalize().unwrap_or_else(|_| path.to_owned());

@@ -125,6 +125,15 @@ impl Location {
         }
     }
 
+    /// Whether it is, or may be, the standard output.
+    pub fn is_stream(&self) -> bool {
+        match self {
+            Self::Pipe => true,
+            Self::Local(path) => path.metadata().is_ok_and(|found| !found.is_file()),
+            Self::S3(_) => false,
+        }
+    }
+
     /// What went wrong with this location, and what to check.
     fn failed(&self, verb: &str, error: impl fmt::Display) -> String {
         let remedy = match self {

@@ -4,6 +4,7 @@
 #![allow(clippy::doc_markdown, reason = "some docs are the texts of --help")]
 
 mod create;
+mod data_directory;
 mod describe;
 mod local_file;
 mod location;

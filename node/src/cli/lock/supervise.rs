@@ -259,7 +259,7 @@ async fn next_signal(front: &mut Option<UnixStream>) -> Option<Received> {
 fn describe(name: &str, notice: &LockNotice) -> String {
     match notice {
         LockNotice::Waiting { owner } => {
-            let owner = owner.as_deref().unwrap_or("nobody, after a holder has vanished");
+            let owner = owner.as_deref().unwrap_or("nobody, but paused after a restore or a lockDelay");
             format!("waiting for the lock {name}, held by {owner}")
         }
         LockNotice::Unavailable(error) => format!("{}; trying again", reason(error)),

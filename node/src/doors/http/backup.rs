@@ -39,6 +39,7 @@ pub(super) async fn backup(State(doors): SharedDoors, RawQuery(query): RawQuery)
         as_of: created_at - age,
         stale,
         version: env!("CARGO_PKG_VERSION").to_owned(),
+        feature_level: state.feature_level(),
     };
     if is_dry_run {
         return Ok(answer::json(StatusCode::OK, &header));
