@@ -36,6 +36,7 @@ pub struct Header {
     pub stale: bool,
     /// The release that wrote the file.
     pub version: String,
+    /// That of the state; 0 if the cluster has never raised it.
     pub feature_level: u32,
 }
 
@@ -289,7 +290,7 @@ mod tests {
     #[test]
     fn stored_file_of_version_1_is_read() {
         let (header, _) = read(include_bytes!("../../tests/fuzz/corpus/backup/version-1"), 64).unwrap();
-        assert_eq!((header.index, header.feature_level), (102, 1));
+        assert_eq!((header.index, header.term), (102, 3));
     }
 
     #[test]

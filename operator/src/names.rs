@@ -166,6 +166,14 @@ impl Names {
         labels.insert("app.kubernetes.io/managed-by".to_owned(), "quorate-operator".to_owned());
         labels
     }
+
+    /// The labels of backups and restores. The component differs from the nodes', so no selector of the cluster matches a
+    /// Job's pod.
+    pub fn job_labels(&self) -> BTreeMap<String, String> {
+        let mut labels = self.labels();
+        labels.insert("app.kubernetes.io/component".to_owned(), "backup".to_owned());
+        labels
+    }
 }
 
 #[cfg(test)]

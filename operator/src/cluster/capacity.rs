@@ -14,8 +14,8 @@ use crate::limiter::{Limiters, Target};
 use crate::version::numbers;
 
 const MIB: u64 = 1 << 20;
-/// The memory of a node without counters, with its buffers.
-const MEMORY_BASE: u64 = 64 * MIB;
+/// The memory of a node without counters, once its caches are full; see docs/guides/capacity.md.
+const MEMORY_BASE: u64 = 256 * MIB;
 /// The memory of a counter at the peak, while a snapshot is installed.
 const COUNTER_MEMORY: u64 = 190;
 /// The disk space of a counter in two snapshots: the current one, and the next while it is written.

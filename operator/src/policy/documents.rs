@@ -13,7 +13,7 @@ use serde::Serialize;
 use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Map, Value, json};
 
-use super::plan::{Change, Changes};
+use super::change::{Change, Changes};
 use super::summary::{PolicySummary, convert};
 use crate::context::{Context, PolicyObject};
 use crate::error::Error;

@@ -8,6 +8,7 @@
 pub mod admission;
 pub mod affected;
 pub mod cache;
+pub mod change;
 pub mod cluster_view;
 pub mod denials;
 pub mod describe;

@@ -1,7 +1,7 @@
 //! Decides what a cluster should do with a policy. Pure. Each decision concerns one policy and reads no other, so the
 //! cost of a change does not depend on their number.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
@@ -10,25 +10,16 @@ use quorate_crds::Reason;
 use quorate_limits::{Owner, PolicyName};
 
 use super::admission::{Admission, Rejection};
+use super::change::{Change, Changes};
 use super::index::Lookup;
 use super::namespace_labels::NamespaceLabels;
 use super::retained::RetainedPolicies;
 use super::shares::{Shares, Size};
 use super::stored::StoredPolicies;
-use super::summary::{Fingerprint, PolicySummary};
+use super::summary::PolicySummary;
 
 /// How long a policy that is no longer admitted stays in the cluster, disabled, which keeps its counters.
 pub const DISABLED_FOR: SignedDuration = SignedDuration::from_hours(24);
-
-#[derive(Clone, Debug, PartialEq)]
-pub enum Change {
-    Put(Arc<PolicySummary>, Fingerprint),
-    /// Disables the version that the cluster has.
-    Disable,
-    Delete,
-}
-
-pub type Changes = BTreeMap<PolicyName, Change>;
 
 /// The digests of policies that the limiters refused, and why.
 pub type Refusals = HashMap<PolicyName, (u128, Rejection)>;

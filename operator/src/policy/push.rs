@@ -13,9 +13,10 @@ use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, sleep};
 
 use super::admission::Rejection;
+use super::change::{Change, Changes};
 use super::cluster_view::ClusterView;
 use super::documents::{complete_set, new_documents};
-use super::plan::{Change, Changes, Refusals};
+use super::plan::Refusals;
 use super::stored::StoredPolicies;
 use crate::context::Context;
 use crate::heartbeat::Heartbeat;

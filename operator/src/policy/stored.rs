@@ -9,7 +9,7 @@ use quorate_api::spec::{Enforcement, PolicyDocument};
 use quorate_limits::{Owner, Policy, PolicyName};
 use serde_json::json;
 
-use super::plan::{Change, Changes};
+use super::change::{Change, Changes};
 use super::shares::{Size, Usage};
 use super::summary::Fingerprint;
 use crate::context::PolicyObject;

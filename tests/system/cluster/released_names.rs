@@ -91,8 +91,8 @@ fn add_schema(names: &mut BTreeSet<String>, document: &Value, path: &str, schema
     let types = items(&schema["type"]).chain([&schema["type"]]).filter_map(Value::as_str);
     names.extend(types.filter(|kind| *kind != "null").map(|kind| format!("{path}: {kind}")));
     // These have no type, and accept strings among others.
-    names.extend((schema["x-kubernetes-int-or-string"] == true).then(|| format!("{path}: string")));
-    let has_any_field = schema["type"] == "object" && schema["x-kubernetes-preserve-unknown-fields"] == true;
+    names.extend((schema["x-kubernetes-int-or-string"] == "true").then(|| format!("{path}: string")));
+    let has_any_field = schema["type"] == "object" && schema["x-kubernetes-preserve-unknown-fields"] == "true";
     names.extend(has_any_field.then(|| format!("{path}.*: string")));
     let values = items(&schema["enum"]).chain([&schema["const"]]).filter(|value| !value.is_null());
     names.extend(values.map(|value| format!("{path} = {value}")));

@@ -1,16 +1,13 @@
 //! Builds the `CronJob` of the backups and the Job of a restore. Pure.
 
-use std::collections::BTreeMap;
-
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::batch::v1::{CronJob, CronJobSpec, Job, JobSpec, JobTemplateSpec};
 use k8s_openapi::api::core::v1::{
     Container, EnvVar, EnvVarSource, KeyToPath, PersistentVolumeClaimVolumeSource, PodSpec, PodTemplateSpec,
     ResourceRequirements, SecretKeySelector, SecretVolumeSource, Volume, VolumeMount,
 };
-use k8s_openapi::api::networking::v1::NetworkPolicyPeer;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use quorate_certificates::NODE_HOST;
 use quorate_crds::cluster_backup::{Backup, S3Connection};
 
@@ -41,22 +38,8 @@ enum Storage<'a> {
     },
 }
 
-/// The component differs from the nodes', so no selector of the cluster matches a Job's pod.
-fn labels(desired: &DesiredCluster) -> BTreeMap<String, String> {
-    let mut labels = desired.names.labels();
-    labels.insert("app.kubernetes.io/component".to_owned(), "backup".to_owned());
-    labels
-}
-
 pub(super) fn metadata(desired: &DesiredCluster, name: String) -> ObjectMeta {
-    ObjectMeta { labels: Some(labels(desired)), ..owned(desired, name) }
-}
-
-/// The pods that need the admin port; `None` if the cluster has no Jobs.
-pub fn admitted_pods(desired: &DesiredCluster) -> Option<NetworkPolicyPeer> {
-    let selector = LabelSelector { match_labels: Some(labels(desired)), match_expressions: None };
-    let has_jobs = desired.spec.backup.is_some() || desired.spec.restore.as_ref().is_some_and(|it| it.from.is_some());
-    has_jobs.then(|| NetworkPolicyPeer { pod_selector: Some(selector), ..NetworkPolicyPeer::default() })
+    ObjectMeta { labels: Some(desired.names.job_labels()), ..owned(desired, name) }
 }
 
 pub(super) fn cron_job(desired: &DesiredCluster, nodes: &StatefulSet, backup: &Backup) -> CronJob {
@@ -77,7 +60,7 @@ pub(super) fn cron_job(desired: &DesiredCluster, nodes: &StatefulSet, backup: &B
             successful_jobs_history_limit: Some(1),
             failed_jobs_history_limit: Some(1),
             job_template: JobTemplateSpec {
-                metadata: Some(ObjectMeta { labels: Some(labels(desired)), ..ObjectMeta::default() }),
+                metadata: Some(ObjectMeta { labels: Some(desired.names.job_labels()), ..ObjectMeta::default() }),
                 spec: Some(job_spec(desired, nodes, arguments, &desired.names.peers(), storage)),
             },
             ..CronJobSpec::default()
@@ -164,7 +147,7 @@ fn job_spec(
         active_deadline_seconds: Some(DEADLINE_SECONDS),
         backoff_limit: Some(RETRIES),
         template: PodTemplateSpec {
-            metadata: Some(ObjectMeta { labels: Some(labels(desired)), ..ObjectMeta::default() }),
+            metadata: Some(ObjectMeta { labels: Some(desired.names.job_labels()), ..ObjectMeta::default() }),
             spec: Some(PodSpec {
                 automount_service_account_token: Some(false),
                 enable_service_links: Some(false),

@@ -32,7 +32,7 @@ use crate::error::{Error, done_or_gone};
 use crate::names::{CLUSTER_FIELD_MANAGER, CLUSTER_LABEL};
 use crate::write_status::Namespaced;
 
-pub(super) use jobs::{ANY_JOB, admitted_pods};
+pub(super) use jobs::ANY_JOB;
 
 /// The annotation with a hash of what the operator wrote. It shows that a field was removed since.
 const HASH_ANNOTATION: &str = "quorate.dev/hash";

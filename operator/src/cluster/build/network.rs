@@ -9,7 +9,6 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
 use super::{owned, owner, pods};
-use crate::cluster::backup::admitted_pods;
 use crate::cluster::validate::DesiredCluster;
 use crate::template_generation::Generation;
 
@@ -29,7 +28,7 @@ pub(super) fn policy(desired: &DesiredCluster, operator: Option<&str>) -> Networ
     rules.push(rule(Some(vec![own]), &[("raft", "TCP"), ("gossip", "UDP")]));
     // Without this rule nobody may use the admin port.
     rules.extend(operator.map(|namespace| rule(Some(vec![operator_in(namespace)]), &[("admin", "TCP")])));
-    rules.extend(admitted_pods(desired).map(|jobs| rule(Some(vec![jobs]), &[("admin", "TCP")])));
+    rules.extend(job_pods(desired).map(|jobs| rule(Some(vec![jobs]), &[("admin", "TCP")])));
     let is_known_to_0_1 = desired.template_generation == Generation::One;
     let owner_references = Some(vec![owner(desired, is_known_to_0_1)]);
     NetworkPolicy {
@@ -64,4 +63,11 @@ fn rule(from: Option<Vec<NetworkPolicyPeer>>, ports: &[(&str, &str)]) -> Network
         end_port: None,
     };
     NetworkPolicyIngressRule { from, ports: Some(ports.iter().map(port).collect()) }
+}
+
+/// The pods of backups and restores, which need the admin port; `None` if the cluster has no Jobs.
+fn job_pods(desired: &DesiredCluster) -> Option<NetworkPolicyPeer> {
+    let selector = LabelSelector { match_labels: Some(desired.names.job_labels()), match_expressions: None };
+    let has_jobs = desired.spec.backup.is_some() || desired.spec.restore.as_ref().is_some_and(|it| it.from.is_some());
+    has_jobs.then(|| NetworkPolicyPeer { pod_selector: Some(selector), ..NetworkPolicyPeer::default() })
 }

@@ -115,7 +115,7 @@ async fn bound_is_sent_only_if_it_differs() {
     scene.has_bound(4_000_000);
     assert_eq!(scene.resize(json!({})).await, [""; 0], "an absent field keeps the bound");
     let capacity =
-        json!({"countersMax": 4_000_000, "memoryNeeded": "789Mi", "storageNeeded": "554Mi", "storage": "1Gi"});
+        json!({"countersMax": 4_000_000, "memoryNeeded": "981Mi", "storageNeeded": "554Mi", "storage": "1Gi"});
     assert_eq!(scene.status()["capacity"], capacity);
 
     scene.has_bound(4_000_000);
@@ -149,8 +149,8 @@ async fn nodes_before_0_3_are_not_asked_for_settings() {
 async fn memory_or_volume_too_small_for_the_bound_is_reported() {
     let scene = Scene::with_volumes().await;
     for (bound, memory, degraded, words) in [
-        (4_000_000, "789Mi", "Degraded=False AsWanted", ""),
-        (4_000_000, "512Mi", "Degraded=True MemoryTooSmall", "a memory limit of 789Mi, but the pods have 512Mi"),
+        (4_000_000, "981Mi", "Degraded=False AsWanted", ""),
+        (4_000_000, "512Mi", "Degraded=True MemoryTooSmall", "a memory limit of 981Mi, but the pods have 512Mi"),
         (20_000_000, "4Gi", "Degraded=True VolumeTooSmall", "a volume of 2271Mi, but the pods have 1Gi"),
     ] {
         scene.has_bound(bound);
