@@ -63,12 +63,12 @@ async fn disk_is_full_older_backup_stays_and_a_restore_leaves_nothing_behind() {
     let before = fs::read(&file).unwrap();
     fs::create_dir(&empty).unwrap();
     // Space for the first files, but not for the state.
-    let fill = || {
-        fs::write(disk.0.join("spare"), [0; 64 << 10]).unwrap();
+    let exhaust_disk = || {
+        fs::write(disk.0.join("spare"), vec![0; 64 << 10]).unwrap();
         disk.fill();
         fs::remove_file(disk.0.join("spare")).unwrap();
     };
-    fill();
+    exhaust_disk();
     Invocation::of(&backup).fails(1, "No space left on device").await;
     for dir in [&empty, &absent] {
         let restore = format!("restore {} --members 1 --data-dir {}", file.display(), dir.display());
@@ -82,7 +82,7 @@ async fn disk_is_full_older_backup_stays_and_a_restore_leaves_nothing_behind() {
     node.set("DATA_DIR", empty.display().to_string());
     node.set("DISK_RESERVE", "0");
     start_empty(node).await;
-    fill();
+    exhaust_disk();
     let restore = format!("restore {} --members 1 --server {}", file.display(), node.admin());
     Invocation::of(&restore).fails(1, "507").await;
     disk.free_space();
