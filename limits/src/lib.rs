@@ -27,6 +27,7 @@ mod tables;
 mod testing;
 
 pub use base::codec::{CodecError, TooLarge};
+pub use base::date::{ClusterDate, Date};
 pub use base::feature_level;
 pub use base::settings::Settings;
 pub use base::time::ClusterTime;
@@ -47,18 +48,24 @@ pub use log::outcome::{
     Attempted, CountersMax, Decision, Leased, LimitLabel, LimitState, Outcome, PartOutcome, PolicyConflict,
     PolicyOutcome, Repeated, ReservationOutcome, Settled,
 };
+pub use log::overrides::{OverrideChange, OverrideOutcome, OverrideRefusal};
+pub use log::resolved::Resolved;
 pub use log::{encoded, sessions};
 pub use machine::StateMachine;
 pub use machine::restore::{PAUSE_MIN_NS, Restore};
 pub use machine::snapshot::{Decoder, Frozen, SnapshotError};
 pub use members::{DecommissionOutcome, Members};
-pub use policy::leases;
+pub use policy::addresses::{AddressKey, Network};
+pub use policy::calendar::{Bounds, Calendar, Period};
+pub use policy::quota_override::{LimitValues, Misfit, Overridden, OverrideId, QuotaOverride};
 pub use policy::request::{Descriptor, GivenLimit, Request};
 pub use policy::staging::{SetId, StagedOutcome, StagingCommand};
 pub use policy::{
     Algorithm, Consistency, Enforcement, KeyMatch, Limit, OnExpiry, OnUnavailable, Overdraft, Override, Owner, Policy,
     PolicyId, PolicyName, PolicyOptions, ValueMatch,
 };
+pub use policy::{calendar, leases};
 pub use smallvec::SmallVec;
-pub use tables::matcher::{Matched, Miss, Rules};
+pub use tables::matcher::{AppliedOverride, Matched, Miss, Rules};
+pub use tables::override_table::{Digest, OverrideFilter, OverrideTable, StoredOverride};
 pub use tables::reservation_table::{LiveReservation, RESERVATIONS_BYTES_MAX};

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use siphasher::sip128::{Hasher128, SipHasher13};
 
 use crate::base::codec;
+use crate::base::date::ClusterDate;
 use crate::base::feature_level::{EXACT_COMBINATIONS, RESERVATIONS, STAGED_POLICIES};
 use crate::base::settings::Settings;
 use crate::base::time::ClusterTime;
@@ -19,6 +20,7 @@ use crate::members::Members;
 use crate::policy::Policy;
 use crate::policy::staging::Staging;
 use crate::tables::counters::Counters;
+use crate::tables::override_table::{Moment, OverrideTable};
 use crate::tables::policy_table::PolicyTable;
 use crate::tables::reservation_table::{ReservationTable, legacy};
 use crate::tables::slot_queues::SlotQueues;
@@ -31,7 +33,9 @@ pub(crate) struct ReplicatedState {
     pub feature_level: u32,
     /// Remaining steps of a faster sweep, which starts when a counter does not fit.
     pub fast_sweep_steps: u64,
+    pub date: ClusterDate,
     pub table: Arc<PolicyTable>,
+    pub overrides: OverrideTable,
     pub sessions: Sessions,
     pub members: Members,
     pub client_names: ClientNames,
@@ -77,6 +81,11 @@ impl ReplicatedState {
         self.counters.weights.set_domains(domains.map(|(_, rows)| rows.map(|(id, _)| id)));
     }
 
+    /// The overrides, and what they need to know when they change.
+    pub fn overrides_now(&mut self) -> (&mut OverrideTable, Moment<'_>) {
+        (&mut self.overrides, Moment { policies: &self.table, now: self.now, date: self.date.at(self.now) })
+    }
+
     /// Maximum size of all policies in bytes; older releases have no maximum.
     pub fn table_bytes_max(&self) -> u64 {
         if self.reaches(STAGED_POLICIES) { Policy::TABLE_BYTES_MAX } else { u64::MAX }
@@ -89,7 +98,9 @@ impl ReplicatedState {
         DecisionContext {
             now,
             feature_level,
+            date: &self.date,
             table,
+            overrides: &self.overrides,
             counters,
             reservations,
             queues,
@@ -127,7 +138,8 @@ impl ReplicatedState {
         }
         if self.reaches(EXACT_COMBINATIONS) {
             hasher.write(&codec::encode(&(self.table.traceable_since(), self.reservations.additions())));
-            hasher.write(&codec::encode(&(self.locks.pause(), self.origin)));
+            hasher.write(&codec::encode(&(self.locks.pause(), self.origin, self.date)));
+            self.overrides.hash(&mut hasher);
         }
         hasher.write_u64(self.counters.len());
         HashOfRest { hasher, cursor: self.counters.cursor }

@@ -31,5 +31,9 @@ pub const ELASTIC_SHARES: u32 = 3;
 /// The state records what a [restore](crate::StateMachine::restore) needs, and what it has left.
 pub const RESTORES: u32 = 3;
 
+/// Overrides as objects ([`crate::Command::ChangeOverrides`]), exemptions, the date ([`crate::Part::SetDate`]) and calendar
+/// windows, further conditions, and addresses that are counted by network.
+pub const CLIENT_QUOTAS: u32 = 3;
+
 /// The highest level that this release can apply.
 pub const LATEST: u32 = EXACT_COMBINATIONS;

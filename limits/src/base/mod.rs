@@ -1,6 +1,7 @@
 //! Time, encoding, settings and small helpers. Nothing here knows of policies or commands.
 
 pub mod codec;
+pub mod date;
 pub mod domain_memory;
 pub mod feature_level;
 pub mod indexes;

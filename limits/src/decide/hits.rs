@@ -1,10 +1,13 @@
 //! Limits on hits: evaluates a charge on a counter, and on those of the limit's [views](crate::tables::views).
 
+use std::borrow::Cow;
+
 use super::DecisionContext;
 use super::writes::{Write, Writes};
 use crate::log::command::{Charge, CounterId};
 use crate::log::outcome::LimitState;
-use crate::policy::{Limit, Overdraft, PolicyId};
+use crate::policy::{Limit, Overdraft};
+use crate::tables::algorithm::calendar_window::OpenWindow;
 use crate::tables::algorithm::{self, CounterValue, Evaluation, legacy};
 use crate::tables::policy_table::PolicyRow;
 use crate::tables::views;
@@ -19,9 +22,30 @@ enum Admission {
 }
 
 impl DecisionContext<'_> {
-    /// The views of a limit that have counters of their own.
-    pub fn views<'a>(&self, row: &'a PolicyRow, limit: &Limit) -> &'a [Limit] {
-        if self.is_legacy() { &[] } else { row.views(limit) }
+    /// The views that have counters of their own, for a request that has this limit.
+    pub fn views<'a>(&self, row: &'a PolicyRow, limit: &Limit) -> Cow<'a, [Limit]> {
+        if self.is_legacy() {
+            return Cow::default();
+        }
+        if !self.overrides.shares_counters(row, limit) {
+            return Cow::Borrowed(row.views(limit));
+        }
+        let mut views = row.inline_views(limit).to_vec();
+        let plain = row.limits(None).unwrap_or_default().iter().filter(|plain| plain.name == limit.name);
+        for view in plain.chain([limit]) {
+            if views.iter().all(|known| known.terms() != view.terms()) {
+                views.push(view.clone());
+            }
+        }
+        Cow::Owned(views)
+    }
+
+    /// The open window of a calendar limit for a charge; `None` for any other limit.
+    pub fn open_window(&self, charge: &Charge, limit: &Limit, counter: Option<&CounterValue>) -> Option<OpenWindow> {
+        limit.calendar.as_ref()?;
+        let calendars = self.table.row(charge.policy)?.policy.limits.iter().filter(|it| it.calendar.is_some());
+        let bounds = calendars.zip(&charge.resolved.periods).find(|(it, _)| it.name == limit.name);
+        OpenWindow::of(counter, limit, bounds.map(|(_, bounds)| *bounds), (self.now, self.date))
     }
 
     /// Evaluates one charge on one limit, after the earlier charges of the request, and records the writes.
@@ -37,12 +61,15 @@ impl DecisionContext<'_> {
         let overdraft = if self.forgoes_overdraft { Overdraft::Deny } else { row.policy.options.overdraft };
         let (policy, checked) = (charge.policy, Admission::Checked(overdraft));
         let earlier = writes.get(id).map_or(0, |write| write.hits);
-        let (hits, shared, views) = (charge.hits.saturating_add(earlier), id, self.views(row, limit));
+        let (hits, shared, views) = (charge.hits.saturating_add(earlier), id, &*self.views(row, limit));
         let write = |id: CounterId, limit: &Limit, admission: Admission, writes: &mut Writes| {
             let sharing = if id == shared { views } else { &[] };
             let value = self.counters.get(id, policy);
-            let (Evaluation { charged, limit_state }, forgiven) =
-                self.evaluate(value.as_ref(), admission, (limit, sharing), id, hits);
+            let (Evaluation { charged, limit_state }, forgiven) = match self.open_window(charge, limit, value.as_ref())
+            {
+                None => self.evaluate(value.as_ref(), admission, (limit, sharing), id, hits),
+                Some(window) => (self.evaluate_in(&window, admission, id, hits), 0),
+            };
             let (algorithm, weight) = (limit.algorithm, value.map_or(0, |value| value.weight()));
             writes.put(Write { charged, id, policy, algorithm, hits, forgiven, weight, repeated: false }, may_repeat);
             limit_state
@@ -60,7 +87,7 @@ impl DecisionContext<'_> {
         }
         if state.exceeded && !views.is_empty() {
             // One of the two counters may have been evaluated as charged.
-            state = LimitState { retry_ns: state.retry_ns, exceeded: true, ..self.hits_state(policy, limit, id, None) };
+            state = LimitState { retry_ns: state.retry_ns, exceeded: true, ..self.hits_state(charge, limit, id, None) };
         }
         state
     }
@@ -68,17 +95,30 @@ impl DecisionContext<'_> {
     /// The state of a limit after these writes, or without any.
     pub(super) fn hits_state(
         &self,
-        policy: PolicyId,
+        charge: &Charge,
         limit: &Limit,
         id: CounterId,
         writes: Option<&Writes>,
     ) -> LimitState {
         let read = |id: CounterId| {
             let written = writes.and_then(|writes| writes.get(id)?.charged.clone());
-            self.evaluate_plain(written.or_else(|| self.counters.get(id, policy)).as_ref(), limit, 0).limit_state
+            let value = written.or_else(|| self.counters.get(id, charge.policy));
+            match self.open_window(charge, limit, value.as_ref()) {
+                None => self.evaluate_plain(value.as_ref(), limit, 0).limit_state,
+                Some(window) => self.evaluate_in(&window, Admission::Unchecked, id, 0).limit_state,
+            }
         };
-        let has_views = self.table.row(policy).is_some_and(|row| !self.views(row, limit).is_empty());
+        let has_views = self.table.row(charge.policy).is_some_and(|row| !self.views(row, limit).is_empty());
         if has_views { tighter(read(id), read(id.of_view(limit))) } else { read(id) }
+    }
+
+    fn evaluate_in(&self, window: &OpenWindow, admission: Admission, id: CounterId, hits: i64) -> Evaluation {
+        let (Evaluation { charged, limit_state }, _) =
+            self.evaluate(window.counter.as_ref(), admission, (&window.limit, &[]), id, hits);
+        Evaluation {
+            charged: charged.map(|counter| window.stored(&counter)),
+            limit_state: window.reported(limit_state),
+        }
     }
 
     /// Also returns the hits that are admitted but not added. `sharing` are all views that read this counter.
@@ -139,5 +179,6 @@ fn tighter(one: LimitState, other: LimitState) -> LimitState {
         reset_ns: one.reset_ns.max(other.reset_ns),
         retry_ns: one.retry_ns.max(other.retry_ns),
         exceeded: one.exceeded || other.exceeded,
+        ..one
     }
 }

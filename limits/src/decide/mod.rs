@@ -1,6 +1,7 @@
 //! Decides a request over several counters: either all charges are made or none.
 
 mod hits;
+mod outdated;
 mod recall;
 mod shares;
 pub mod slots;
@@ -12,6 +13,7 @@ use std::collections::BTreeSet;
 use smallvec::SmallVec;
 
 pub(crate) use self::writes::Writes;
+use crate::base::date::ClusterDate;
 use crate::base::feature_level::{EXACT_COMBINATIONS, LIMIT_STATES_AFTER_REQUEST};
 use crate::base::step_count;
 use crate::base::time::ClusterTime;
@@ -20,6 +22,7 @@ use crate::log::command::{Charge, CounterId, Reserve};
 use crate::log::outcome::{Decision, LimitState, Outcome};
 use crate::policy::{Algorithm, Enforcement, Limit, PolicyId};
 use crate::tables::counters::Counters;
+use crate::tables::override_table::OverrideTable;
 use crate::tables::policy_table::{PolicyRow, PolicyTable};
 use crate::tables::reservation_table::ReservationTable;
 use crate::tables::slot_queues::SlotQueues;
@@ -28,7 +31,9 @@ use crate::tables::slot_queues::SlotQueues;
 pub(crate) struct DecisionContext<'a> {
     pub now: ClusterTime,
     pub feature_level: u32,
+    pub date: &'a ClusterDate,
     pub table: &'a PolicyTable,
+    pub overrides: &'a OverrideTable,
     pub counters: &'a Counters,
     pub reservations: &'a ReservationTable,
     pub queues: &'a SlotQueues,
@@ -49,8 +54,8 @@ impl DecisionContext<'_> {
     /// at most n log n for n counters in the request.
     pub fn decide(&self, revision: u64, charges: &[Charge], writes: &mut Writes) -> Outcome {
         writes.clear();
-        if !self.is_current(revision, charges) {
-            return Outcome::Rematch;
+        if let Some(outcome) = self.outdated(revision, charges) {
+            return outcome;
         }
         let mut limits: SmallVec<[LimitState; 2]> = SmallVec::new();
         let mut denied = false;
@@ -58,7 +63,7 @@ impl DecisionContext<'_> {
         for charge in charges {
             let Some(row) = self.table.row(charge.policy) else { continue };
             let shadow = row.policy.enforcement == Enforcement::Shadow;
-            let may_repeat = charges.len() > 1 || row.has_views();
+            let may_repeat = charges.len() > 1 || row.has_views() || charge.resolved.overrides_revision > 0;
             for (limit, id) in self.limits_of(row, charge) {
                 step_count::add();
                 let limit_state = if limit.algorithm == Algorithm::Concurrency {
@@ -94,26 +99,6 @@ impl DecisionContext<'_> {
         Outcome::Decided(Decision { admitted: true, limits })
     }
 
-    /// Whether the charges were matched against the current policies. Never true before the bootstrap.
-    pub fn is_current(&self, revision: u64, charges: &[Charge]) -> bool {
-        if self.counters_max == 0 {
-            return false;
-        }
-        if charges.is_empty() {
-            return self.table.revision() == revision;
-        }
-        let mut domain = None;
-        let fits = |charge: &Charge| {
-            self.table.row(charge.policy).is_some_and(|row| {
-                row.domain_revision == revision
-                    && *domain.get_or_insert(&row.policy.domain) == &row.policy.domain
-                    && row.policy.enforcement != Enforcement::Disabled
-                    && row.limits(charge.overridden).is_some_and(|limits| limits.len() == charge.counters.len())
-            })
-        };
-        charges.iter().all(fits)
-    }
-
     pub fn is_legacy(&self) -> bool {
         self.feature_level < EXACT_COMBINATIONS
     }
@@ -124,24 +109,34 @@ impl DecisionContext<'_> {
         row: &'a PolicyRow,
         charge: &'a Charge,
     ) -> impl Iterator<Item = (Cow<'a, Limit>, CounterId)> + use<'a> {
-        let counted = row.limits(charge.overridden).unwrap_or_default();
-        let stated = if self.is_legacy() { counted } else { row.stated_limits(charge.overridden).unwrap_or_default() };
-        let limits = stated.iter().zip(counted).map(|(stated, counted)| charge.counted_limit(stated, counted));
-        limits.zip(charge.counters.iter().copied())
+        let inline = charge.resolved.overridden.inline();
+        let counted = row.limits(inline).unwrap_or_default();
+        let stated = if self.is_legacy() { counted } else { row.stated_limits(inline).unwrap_or_default() };
+        let of_object = self.overrides.limits(row, charge.resolved.overridden).unwrap_or_default();
+        charge.counters.iter().zip(stated.iter().zip(counted)).enumerate().map(move |(at, (id, (stated, counted)))| {
+            let limit = match of_object.get(at) {
+                Some(stated) => Cow::Owned(charge.counted_limit(stated, &row.counted(stated)).into_owned()),
+                None => charge.counted_limit(stated, counted),
+            };
+            (limit, *id)
+        })
     }
 
-    /// The limits of all charges in the order in which a decision reports them, each with its policy and counter.
-    pub fn limits<'a>(&'a self, charges: &'a [Charge]) -> impl Iterator<Item = (PolicyId, Cow<'a, Limit>, CounterId)> {
+    /// The limits of all charges in the order in which a decision reports them, each with its charge and counter.
+    pub fn limits<'a>(
+        &'a self,
+        charges: &'a [Charge],
+    ) -> impl Iterator<Item = (&'a Charge, Cow<'a, Limit>, CounterId)> {
         let rows = charges.iter().filter_map(move |charge| Some((charge, self.table.row(charge.policy)?)));
-        rows.flat_map(|(charge, row)| self.limits_of(row, charge).map(move |(limit, id)| (charge.policy, limit, id)))
+        rows.flat_map(|(charge, row)| self.limits_of(row, charge).map(move |(limit, id)| (charge, limit, id)))
     }
 
     /// Corrects the reported state of limits that were evaluated as charged, but are not charged after all.
     fn restate_uncharged(&self, charges: &[Charge], limits: &mut [LimitState], uncharged: impl Fn(PolicyId) -> bool) {
-        for (state, (policy, limit, id)) in limits.iter_mut().zip(self.limits(charges)) {
+        for (state, (charge, limit, id)) in limits.iter_mut().zip(self.limits(charges)) {
             step_count::add();
-            if !state.exceeded && uncharged(policy) {
-                *state = self.state_after(policy, &limit, id, None);
+            if !state.exceeded && uncharged(charge.policy) {
+                *state = self.state_after(charge, &limit, id, None);
             }
         }
     }
@@ -155,17 +150,17 @@ impl DecisionContext<'_> {
         writes: &Writes,
         uncharged: &BTreeSet<PolicyId>,
     ) {
-        for (state, (policy, limit, id)) in limits.iter_mut().zip(self.limits(charges)) {
+        for (state, (charge, limit, id)) in limits.iter_mut().zip(self.limits(charges)) {
             step_count::add();
-            if writes.get(id).is_some_and(|write| write.repeated) && !uncharged.contains(&policy) {
-                *state = self.state_after(policy, &limit, id, Some(writes));
+            if writes.get(id).is_some_and(|write| write.repeated) && !uncharged.contains(&charge.policy) {
+                *state = self.state_after(charge, &limit, id, Some(writes));
             }
         }
     }
 
-    fn state_after(&self, policy: PolicyId, limit: &Limit, id: CounterId, writes: Option<&Writes>) -> LimitState {
+    fn state_after(&self, charge: &Charge, limit: &Limit, id: CounterId, writes: Option<&Writes>) -> LimitState {
         if limit.algorithm != Algorithm::Concurrency {
-            return self.hits_state(policy, limit, id, writes);
+            return self.hits_state(charge, limit, id, writes);
         }
         self.slots_state(
             id,
@@ -184,7 +179,7 @@ pub(crate) fn enforced<'a>(
     let limits = context.limits(charges).zip(&decision.limits);
     let enforced = |policy| context.table.row(policy).is_some_and(|row| row.policy.enforcement == Enforcement::Enforce);
     limits
-        .filter(move |((policy, ..), _)| enforced(*policy))
+        .filter(move |((charge, ..), _)| enforced(charge.policy))
         .map(|((_, limit, counter), state)| (limit, counter, *state))
 }
 

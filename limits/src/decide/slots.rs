@@ -53,7 +53,7 @@ impl DecisionContext<'_> {
         let last = self.reservations.last_slot_end(counter, self.now, limit.window_ns);
         let reset_ns = own.max(last).map_or(0, |end| end.0.saturating_sub(self.now.0));
         let remaining = self.free_slots(counter, limit).saturating_sub(taken);
-        LimitState { remaining, reset_ns, retry_ns: 0, exceeded: false }
+        LimitState { remaining, reset_ns, ..LimitState::default() }
     }
 
     /// The slots that are neither in use nor wanted by those who wait in front of this request.

@@ -66,9 +66,17 @@ impl Writes {
 
     /// The hits or slots that are added to a counter; `None` if it is not charged.
     pub fn added(&self, id: CounterId) -> Option<u64> {
+        self.find(id).filter(|write| write.is_charge()).map(|write| write.hits.unsigned_abs() - write.forgiven)
+    }
+
+    /// A counter as it will be written.
+    pub fn charged(&self, id: CounterId) -> Option<&CounterValue> {
+        self.find(id)?.charged.as_ref()
+    }
+
+    fn find(&self, id: CounterId) -> Option<&Write> {
         // A request with a single charge has few writes, and no positions.
-        let write = self.get(id).or_else(|| self.list.iter().find(|write| write.id == id));
-        write.filter(|write| write.is_charge()).map(|write| write.hits.unsigned_abs() - write.forgiven)
+        self.get(id).or_else(|| self.list.iter().find(|write| write.id == id))
     }
 
     /// Whether any counter gets hits or slots.

@@ -14,6 +14,8 @@ use crate::base::small_vec;
 use crate::base::time::ClusterTime;
 use crate::client_names::ClientNameCommand;
 use crate::locks::LockCommand;
+use crate::log::overrides::OverrideChange;
+use crate::log::resolved::Resolved;
 use crate::policy::request::GivenLimit;
 use crate::policy::staging::StagingCommand;
 use crate::policy::{Limit, Owner, Policy, PolicyId, PolicyName};
@@ -122,6 +124,9 @@ pub enum Part {
         /// Increased by the process for each session that it requests.
         number: u64,
     },
+    /// The leader has heard the wall clocks of a majority of the voters. Contains the date minus cluster time in nanoseconds,
+    /// or `None` if they disagree: the date then stays. Needs [`CLIENT_QUOTAS`](crate::base::feature_level::CLIENT_QUOTAS).
+    SetDate(Option<i64>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -153,6 +158,8 @@ pub enum Command {
     /// Changes [`Settings::counters_max`]. A lower number evicts nothing. Needs
     /// [`ELASTIC_SHARES`](crate::base::feature_level::ELASTIC_SHARES).
     SetCountersMax(u64),
+    /// Needs [`CLIENT_QUOTAS`](crate::base::feature_level::CLIENT_QUOTAS).
+    ChangeOverrides(OverrideChange),
 }
 
 /// The id of a reservation: random, made by the node that received the request.
@@ -249,11 +256,10 @@ pub struct Reserve {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Charge {
     pub policy: PolicyId,
-    /// The index of the override that applies.
-    pub overridden: Option<u16>,
+    pub resolved: Resolved,
     /// How much to charge. 0 only reads, and a negative number is a refund.
     pub hits: i64,
-    /// One for each limit of the policy, in its order.
+    /// One for each limit of the policy, in its order. None if the request is exempt.
     #[serde(with = "small_vec")]
     pub counters: SmallVec<[CounterId; 2]>,
     pub given: Option<GivenLimit>,

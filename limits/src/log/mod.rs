@@ -3,4 +3,6 @@
 pub mod command;
 pub mod encoded;
 pub mod outcome;
+pub mod overrides;
+pub mod resolved;
 pub mod sessions;

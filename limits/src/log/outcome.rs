@@ -5,10 +5,12 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
+use crate::base::date::Date;
 use crate::base::small_vec;
 use crate::client_names::ClientNameOutcome;
 use crate::locks::LockOutcome;
 use crate::log::command::{ReservationId, Run};
+use crate::log::overrides::OverrideOutcome;
 use crate::members::DecommissionOutcome;
 use crate::policy::staging::StagedOutcome;
 use crate::policy::{Owner, PolicyId, PolicyName};
@@ -49,6 +51,14 @@ pub enum Outcome {
     /// they return nothing.
     Recalled(Decision),
     CountersMax(CountersMax),
+    Overrides(OverrideOutcome),
+    /// The overrides of a policy changed since the request was matched. It must be matched again, against this revision of
+    /// the overrides or a later one. Nothing was charged.
+    OverridesChanged {
+        revision: u64,
+    },
+    /// The request's periods do not contain this date, or the cluster has no confirmed date. Nothing was charged.
+    OtherDate(Option<Date>),
 }
 
 /// The maximum number of counters after a command that sets it.
@@ -74,7 +84,8 @@ try_from_outcome!(
     Staged(StagedOutcome),
     Lock(LockOutcome),
     Reservation(ReservationOutcome),
-    CountersMax(CountersMax)
+    CountersMax(CountersMax),
+    Overrides(OverrideOutcome)
 );
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -177,7 +188,8 @@ pub struct Settled {
     pub overdrawn: u64,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "StoredLimitState", into = "StoredLimitState")]
 pub struct LimitState {
     pub remaining: u64,
     /// Nanoseconds until the full limit is available again, if nothing more is charged.
@@ -187,6 +199,52 @@ pub struct LimitState {
     pub retry_ns: u64,
     /// Whether the request exceeds this limit, which may also be that of a shadow policy.
     pub exceeded: bool,
+    /// The end of a calendar window in minutes since 1970, which fits into the padding; 0 for other limits.
+    pub end_minute: u32,
+}
+
+impl LimitState {
+    /// The end of a calendar window.
+    pub fn reset_at(&self) -> Option<Date> {
+        (self.end_minute > 0).then(|| Date::from_seconds(u64::from(self.end_minute) * 60))
+    }
+
+    pub(crate) fn ending_at(self, seconds: u64) -> Self {
+        Self { end_minute: seconds.div_ceil(60).try_into().unwrap_or(u32::MAX), ..self }
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct StoredLimitState(u64, u64, u64, StoredVerdict);
+
+/// The first two variants are the `bool` of releases without calendar windows.
+#[derive(Serialize, Deserialize)]
+enum StoredVerdict {
+    Fits,
+    Exceeded,
+    OfCalendar(bool, u32),
+}
+
+impl From<LimitState> for StoredLimitState {
+    fn from(LimitState { remaining, reset_ns, retry_ns, exceeded, end_minute }: LimitState) -> Self {
+        let verdict = match (exceeded, end_minute) {
+            (false, 0) => StoredVerdict::Fits,
+            (true, 0) => StoredVerdict::Exceeded,
+            _ => StoredVerdict::OfCalendar(exceeded, end_minute),
+        };
+        Self(remaining, reset_ns, retry_ns, verdict)
+    }
+}
+
+impl From<StoredLimitState> for LimitState {
+    fn from(StoredLimitState(remaining, reset_ns, retry_ns, verdict): StoredLimitState) -> Self {
+        let (exceeded, end_minute) = match verdict {
+            StoredVerdict::Fits => (false, 0),
+            StoredVerdict::Exceeded => (true, 0),
+            StoredVerdict::OfCalendar(exceeded, end_minute) => (exceeded, end_minute),
+        };
+        Self { remaining, reset_ns, retry_ns, exceeded, end_minute }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

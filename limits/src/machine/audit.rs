@@ -9,6 +9,7 @@ impl StateMachine {
         let (own, other) = (&self.state, &rebuilt.state);
         let tables = [
             ("policies", own.table == other.table || !own.reaches(EXACT_COMBINATIONS)),
+            ("overrides", own.overrides == other.overrides),
             ("counters", own.counters.weighs_like(&other.counters)),
             ("reservations", own.reservations == other.reservations),
             ("queues for slots", own.slot_queues == other.slot_queues),

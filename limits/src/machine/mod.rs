@@ -2,14 +2,16 @@
 
 #[cfg(any(test, feature = "testing"))]
 mod audit;
+mod date;
 pub mod restore;
 pub mod snapshot;
+mod sweep;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::base::feature_level::{
-    ELASTIC_SHARES, EXACT_COMBINATIONS, NUMBERED_SESSIONS, RESERVATIONS, STAGED_POLICIES,
+    CLIENT_QUOTAS, ELASTIC_SHARES, EXACT_COMBINATIONS, NUMBERED_SESSIONS, RESERVATIONS, STAGED_POLICIES,
 };
 use crate::base::settings::Settings;
 use crate::base::time::ClusterTime;
@@ -21,6 +23,7 @@ use crate::log::command::{
     SessionId,
 };
 use crate::log::outcome::{CountersMax, Outcome, PartOutcome, PolicyConflict, PolicyOutcome, ReservationOutcome};
+use crate::log::overrides::{OverrideOutcome, OverrideRefusal};
 use crate::members::Members;
 use crate::policy::staging::{StagedOutcome, StagingCommand};
 use crate::policy::{Owner, PolicyId};
@@ -29,17 +32,6 @@ use crate::state::ReplicatedState;
 use crate::tables::matcher::Rules;
 use crate::tables::policy_table::PolicyTable;
 use crate::tables::reservation_table::LiveReservation;
-
-/// Each batch checks this many counters for expiry, whatever it contains.
-const SWEEP_BATCH: u64 = 256;
-/// It checks this many more for each counter that it creates. So there are at most about an eighth as many expired
-/// counters as live ones.
-const SWEEP_CREATED: u64 = 8;
-/// An empty batch checks this many instead of [`SWEEP_BATCH`], because the node has nothing else to do.
-const SWEEP_TICK: u64 = 4096;
-/// After a counter did not fit, the sweep is faster by this many counters for each batch, until it has visited every
-/// counter once.
-const SWEEP_FAST: u64 = 16_384;
 
 /// About how many reservations learn of their owner's renewal with each batch.
 const RENEWED_MAX: usize = 256;
@@ -76,7 +68,7 @@ impl StateMachine {
 
     pub(crate) fn from_state(mut state: ReplicatedState) -> Self {
         state.index_domains();
-        let rules = Arc::new(Rules::new(&state.settings, Arc::clone(&state.table)));
+        let rules = Arc::new(Rules::new(&state.settings, Arc::clone(&state.table), &state.overrides, state.date));
         let (lock_events, called_waiters, recalled_leases) = (Vec::new(), Vec::new(), Vec::new());
         Self { state, rules, writes: Writes::default(), lock_events, called_waiters, recalled_leases }
     }
@@ -94,20 +86,27 @@ impl StateMachine {
         self.lock_events.clear();
         self.recalled_leases.clear();
         self.state.locks.advance(self.state.now, &mut self.lock_events);
+        self.expire_overrides();
         self.ledger().expire();
         // Also ends waits whose time is over, which must not block the requests of this batch.
         self.called_waiters = if self.state.reaches(EXACT_COMBINATIONS) { self.call_waiters() } else { Vec::new() };
         let counters_before = self.state.counters.len();
         let mut touched = BTreeSet::new();
         let outcomes = batch.parts.iter().map(|part| self.apply_part(part, &mut touched)).collect();
-        if !touched.is_empty() {
-            self.rules = Arc::new(self.rules.updated(Arc::clone(&self.state.table), &touched));
-        }
+        self.update_rules(&touched);
         self.state.reservations.apply_renewals(RENEWED_MAX);
         let called = self.call_waiters();
         self.called_waiters.extend(called);
         self.sweep(batch.parts.is_empty(), self.state.counters.len().saturating_sub(counters_before));
         outcomes
+    }
+
+    /// Replaces the rules if the policies of the `touched` domains, the overrides or the date have changed.
+    fn update_rules(&mut self, touched: &BTreeSet<String>) {
+        let (ReplicatedState { table, overrides, date, .. }, rules) = (&self.state, &self.rules);
+        if !touched.is_empty() || rules.overrides().revision() != overrides.revision() || rules.cluster_date() != date {
+            self.rules = Arc::new(rules.updated(Arc::clone(table), touched, overrides, *date));
+        }
     }
 
     /// Applies the members (Raft id and name, learners included) of a membership entry. Members that are missing from
@@ -130,7 +129,7 @@ impl StateMachine {
             Command::Decide { revision, charges } => {
                 context.decide_or_recall(*revision, charges, &mut Writes::default(), &mut Vec::new())
             }
-            Command::Reset { revision, charges } if context.is_current(*revision, charges) => Outcome::Reset,
+            Command::Reset { revision, charges } => context.outdated(*revision, charges).unwrap_or(Outcome::Reset),
             Command::ChangePolicies(change) => {
                 let (mut table, bytes_max) = (PolicyTable::clone(&self.state.table), self.state.table_bytes_max());
                 Outcome::Policies(table.change(change, bytes_max, &mut BTreeSet::new()))
@@ -148,7 +147,7 @@ impl StateMachine {
                 Outcome::Reservation(self.find(*reservation, now.max(self.state.now)))
             }
             // These cannot be evaluated by themselves.
-            Command::Reset { .. }
+            Command::ChangeOverrides(_)
             | Command::Staging(_)
             | Command::Lock(_)
             | Command::Reservation(_)
@@ -213,9 +212,11 @@ impl StateMachine {
         status.left_ns
     }
 
-    /// When the next reservation frees slots or gives hits back. That takes an entry, so the leader should write one then.
+    /// When the next reservation frees slots or gives hits back, or the next override expires. That takes an entry, so the
+    /// leader should write one then.
     pub fn next_expiry(&self) -> Option<ClusterTime> {
-        self.state.reservations.next_expiry()
+        let of_overrides = self.state.overrides.next_expiry().and_then(|date| self.state.date.time_of(date));
+        self.state.reservations.next_expiry().into_iter().chain(of_overrides).min()
     }
 
     /// The counters in the reservations that a batch would end. Applying it takes time for each, although the batch is small.
@@ -355,12 +356,17 @@ impl StateMachine {
                 if !self.state.settings.is_bootstrapped() {
                     self.state.settings = settings.clone();
                     self.change_policies(&PolicyChange::Put(Owner::Builtin, policies.clone()), touched);
-                    self.rules = Arc::new(Rules::new(&self.state.settings, Arc::clone(&self.state.table)));
+                    let ReplicatedState { settings, table, overrides, date, .. } = &self.state;
+                    self.rules = Arc::new(Rules::new(settings, Arc::clone(table), overrides, *date));
                 }
                 PartOutcome::Done
             }
             Part::RaiseFeatureLevel(level) => {
                 self.state.raise(*level);
+                PartOutcome::Done
+            }
+            Part::SetDate(offset_ns) => {
+                self.set_date(*offset_ns);
                 PartOutcome::Done
             }
             Part::Decommission { node } => {
@@ -414,6 +420,13 @@ impl StateMachine {
                 let outcome = self.apply_to_locks(node, command);
                 self.note_lock_grant(command, &outcome);
                 Outcome::Lock(outcome)
+            }
+            Command::ChangeOverrides(_) if !self.state.reaches(CLIENT_QUOTAS) => {
+                Outcome::Overrides(OverrideOutcome::Refused(OverrideRefusal::NotYet))
+            }
+            Command::ChangeOverrides(change) => {
+                let (overrides, moment) = self.state.overrides_now();
+                Outcome::Overrides(overrides.change(change, moment))
             }
             Command::SetCountersMax(max) => {
                 if self.state.reaches(ELASTIC_SHARES) && Settings::COUNTERS_MAX_RANGE.contains(max) {
@@ -482,9 +495,12 @@ impl StateMachine {
     }
 
     fn change_policies(&mut self, change: &PolicyChange, touched: &mut BTreeSet<String>) -> PolicyOutcome {
-        let bytes_max = self.state.table_bytes_max();
+        let (bytes_max, before) = (self.state.table_bytes_max(), self.revision());
         let outcome = Arc::make_mut(&mut self.state.table).change(change, bytes_max, touched);
         self.state.index_domains();
+        if self.revision() != before {
+            self.state.overrides.follow_policies(&self.state.table, self.state.now);
+        }
         outcome
     }
 
@@ -504,26 +520,6 @@ impl StateMachine {
             }
         }
     }
-
-    /// Drops expired counters and staged sets. `tick` is whether the batch was empty, and `created` the number of
-    /// counters that it created.
-    fn sweep(&mut self, tick: bool, created: u64) {
-        let state = &mut self.state;
-        if tick && !state.staging.is_empty() {
-            Arc::make_mut(&mut state.staging).expire(state.now);
-        }
-        let fast_steps = state.fast_sweep_steps.min(SWEEP_FAST);
-        state.fast_sweep_steps -= fast_steps;
-        let steps = if tick { SWEEP_TICK } else { SWEEP_BATCH } + created.saturating_mul(SWEEP_CREATED) + fast_steps;
-        let (table, has_debts) = (&state.table, state.reaches(EXACT_COMBINATIONS));
-        state.counters.sweep(state.now, steps, |policy, counter| {
-            let row = table.row(policy)?;
-            Some(
-                row.life_ns(counter.algorithm())
-                    .saturating_mul(1 + u64::from(has_debts && row.may_be_in_debt(counter))),
-            )
-        });
-    }
 }
 
 fn counters_of(command: &Command) -> impl Iterator<Item = CounterId> {
@@ -533,6 +529,7 @@ fn counters_of(command: &Command) -> impl Iterator<Item = CounterId> {
         Command::Reservation(ReservationCommand::Lease(lease)) => lease.charges.as_slice(),
         Command::Reset { .. }
         | Command::ChangePolicies(_)
+        | Command::ChangeOverrides(_)
         | Command::ClientName(_)
         | Command::Staging(_)
         | Command::Lock(_)

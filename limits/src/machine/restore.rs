@@ -28,7 +28,7 @@ pub struct Restore {
 }
 
 impl StateMachine {
-    /// The state of a new cluster without members, at the latest feature level. Counters, policies and cluster time stay.
+    /// The state of a new cluster without members, at the latest feature level. Counters, policies, overrides and cluster time stay.
     ///
     /// # Errors
     /// The state contradicts itself, or is that before a bootstrap.
@@ -39,6 +39,7 @@ impl StateMachine {
             return Err(SnapshotError::Content("the state before a bootstrap"));
         }
         old.raise(LATEST);
+        old.date.is_confirmed = false;
         let ended = old.now.after(restore.age_ns);
         // The first term is the higher one if an earlier restore had a clock that was ahead.
         let last_token = old.locks.last_token().saturating_add(restore.age_ns / 1000).max(restore.wall_clock_us);

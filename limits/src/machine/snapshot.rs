@@ -17,6 +17,7 @@ use std::vec;
 use serde::{Deserialize, Serialize};
 
 use crate::base::codec;
+use crate::base::date::ClusterDate;
 use crate::base::feature_level::{EXACT_COMBINATIONS, SLIDING_BINS};
 use crate::base::settings::Settings;
 use crate::base::time::ClusterTime;
@@ -31,6 +32,7 @@ use crate::policy::{Algorithm, PolicyId};
 use crate::state::{HashOfRest, Origin, ReplicatedState};
 use crate::tables::algorithm::{CounterLayout, CounterValue, CounterWords, sliding_bins};
 use crate::tables::counters::{self, Counter, CounterKind, CounterShard, Counters};
+use crate::tables::override_table::{OverrideTable, StoredOverrides};
 use crate::tables::policy_table::{PolicyTable, StoredTable};
 use crate::tables::reservation_table::{ReservationAdditions, ReservationTable, StoredReservations};
 use crate::tables::slot_queues::{SlotQueues, StoredSlotQueues};
@@ -89,6 +91,8 @@ struct ExactAdditions {
     reservations: ReservationAdditions,
     pause: Pause,
     origin: Option<Origin>,
+    date: ClusterDate,
+    overrides: StoredOverrides,
 }
 
 impl Header {
@@ -116,7 +120,9 @@ impl Header {
             now: self.now,
             feature_level: self.feature_level,
             fast_sweep_steps: self.fast_sweep_steps,
+            date: added.exact.date,
             table: Arc::new(table),
+            overrides: OverrideTable::from_stored(added.exact.overrides)?,
             sessions: Sessions::from_stored(self.sessions, added.session_numbers)?,
             members: Members::from_stored(self.members)?,
             client_names: ClientNames::from_stored(self.client_names)?,
@@ -188,8 +194,12 @@ impl Frozen {
         }
         if version > VERSIONS[1] {
             let (traceable_since, reservations) = (state.table.traceable_since(), state.reservations.additions());
-            let (pause, origin) = (state.locks.pause(), state.origin);
-            header = codec::append(header, &ExactAdditions { traceable_since, reservations, pause, origin });
+            let (pause, origin, date, overrides) =
+                (state.locks.pause(), state.origin, state.date, state.overrides.to_stored());
+            header = codec::append(
+                header,
+                &ExactAdditions { traceable_since, reservations, pause, origin, date, overrides },
+            );
         }
         let mut piece = vec![version];
         piece.extend((header.len() as u64).to_le_bytes());
@@ -436,6 +446,7 @@ fn decode_counter(bytes: &[u8], version: u8) -> Result<Counter, SnapshotError> {
         0 => CounterKind::Words(Algorithm::FixedWindow),
         1 => CounterKind::Words(Algorithm::SlidingWindow),
         2 => CounterKind::Words(Algorithm::TokenBucket),
+        4 if version > VERSIONS[1] => CounterKind::Words(Algorithm::CalendarWindow),
         _ => return Err(SnapshotError::Content("an unknown algorithm")),
     };
     let words = CounterWords([number(&bytes[16..24]), number(&bytes[24..32]), number(&bytes[32..40])]);

@@ -3,39 +3,22 @@
 //! Every set is stored under one of its conditions, the one that it shares with the fewest others. A lookup returns
 //! each set whose stored condition holds, once. The caller then checks the rest of the set.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::BuildHasherDefault;
 
 use siphasher::sip128::SipHasher13;
 
+use crate::policy::addresses::{Network, address_in};
 use crate::policy::{KeyMatch, ValueMatch};
 
 /// A hash map that is never iterated, so its order has no effect. Its keys come from policies, so it needs no random
 /// seed.
 type Lookup<V> = hashbrown::HashMap<String, V, BuildHasherDefault<SipHasher13>>;
 
-/// The value of the first entry with this key; later entries with the same key are ignored everywhere.
-pub(crate) fn value_of<'a>(entries: &'a [(String, String)], key: &str) -> Option<&'a str> {
-    entries.iter().find(|(name, _)| name == key).map(|(_, value)| value.as_str())
-}
-
-pub(crate) fn all_hold(conditions: &[KeyMatch], entries: &[(String, String)]) -> bool {
-    conditions.iter().all(|condition| holds(condition, value_of(entries, &condition.key)))
-}
-
-/// Whether a condition holds for the value of its key.
-pub(crate) fn holds(condition: &KeyMatch, value: Option<&str>) -> bool {
-    value.is_some_and(|value| match &condition.value {
-        ValueMatch::Exact(text) => value == text,
-        ValueMatch::Prefix(text) => value.starts_with(text),
-        ValueMatch::Any => true,
-    })
-}
-
 /// Sets of conditions, each identified by a number.
 #[derive(Debug, Default)]
 pub(crate) struct ConditionIndex {
-    /// Sets without a condition.
+    /// Sets that have no condition, or only negations.
     always: Vec<u32>,
     keys: Lookup<KeyIndex>,
 }
@@ -45,7 +28,54 @@ struct KeyIndex {
     exact: Lookup<Vec<u32>>,
     /// By length, so that a value needs one lookup for each length that occurs.
     prefixes: BTreeMap<usize, Lookup<Vec<u32>>>,
+    suffixes: BTreeMap<usize, Lookup<Vec<u32>>>,
+    /// By whether they are IPv6, and by their bits.
+    networks: BTreeMap<(bool, u8), BTreeMap<Network, Vec<u32>>>,
     any: Vec<u32>,
+}
+
+impl KeyIndex {
+    /// Stores a set so that no value finds it twice.
+    fn add(&mut self, number: u32, value: &ValueMatch) {
+        let add_to = |texts: &mut Lookup<Vec<u32>>, text: &str| texts.entry_ref(text).or_default().push(number);
+        match value {
+            ValueMatch::Exact(text) => add_to(&mut self.exact, text),
+            ValueMatch::In(texts) => BTreeSet::from_iter(texts).into_iter().for_each(|it| add_to(&mut self.exact, it)),
+            ValueMatch::Prefix(text) => add_to(self.prefixes.entry(text.len()).or_default(), text),
+            ValueMatch::Suffix(text) => add_to(self.suffixes.entry(text.len()).or_default(), text),
+            ValueMatch::Cidr(networks) => {
+                let mut networks = networks.clone();
+                networks.sort_unstable();
+                // A network follows those that cover it.
+                networks.dedup_by(|inner, outer| outer.covers(inner));
+                for network in networks {
+                    let same_size = self.networks.entry((network.is_ipv6(), network.bits())).or_default();
+                    same_size.entry(network).or_default().push(number);
+                }
+            }
+            ValueMatch::Any | ValueMatch::Not(_) => self.any.push(number),
+        }
+    }
+
+    fn candidates(&self, value: &str, found: &mut impl FnMut(u32)) {
+        let mut all = |sets: Option<&Vec<u32>>| sets.into_iter().flatten().copied().for_each(&mut *found);
+        all(Some(&self.any));
+        all(self.exact.get(value));
+        if self.prefixes.is_empty() && self.suffixes.is_empty() && self.networks.is_empty() {
+            return;
+        }
+        for (length, prefixes) in self.prefixes.range(..=value.len()) {
+            all(value.get(..*length).and_then(|start| prefixes.get(start)));
+        }
+        for (length, suffixes) in self.suffixes.range(..=value.len()) {
+            all(value.get(value.len() - length..).and_then(|end| suffixes.get(end)));
+        }
+        if let Some(address) = (!self.networks.is_empty()).then(|| address_in(value)).flatten() {
+            for ((_, bits), networks) in self.networks.range((address.is_ipv6(), 0)..=(address.is_ipv6(), u8::MAX)) {
+                all(networks.get(&Network::of(address, *bits)));
+            }
+        }
+    }
 }
 
 impl ConditionIndex {
@@ -59,22 +89,13 @@ impl ConditionIndex {
         }
         let mut index = Self::default();
         for (number, conditions, present) in sets {
-            let rarest = index_keys(conditions, present).min_by_key(|key| (shared.get(key), key.1));
-            index.sets_at(rarest).push(number);
+            match index_keys(conditions, present).min_by_key(|key| (shared.get(key), key.1 == &ValueMatch::Any, key.1))
+            {
+                Some((key, value)) => index.keys.entry_ref(key).or_default().add(number, value),
+                None => index.always.push(number),
+            }
         }
         index
-    }
-
-    fn sets_at(&mut self, key: Option<IndexKey<'_>>) -> &mut Vec<u32> {
-        let Some((key, value)) = key else { return &mut self.always };
-        let key = self.keys.entry_ref(key).or_default();
-        match value {
-            ValueMatch::Exact(text) => key.exact.entry_ref(text.as_str()).or_default(),
-            ValueMatch::Prefix(text) => {
-                key.prefixes.entry(text.len()).or_default().entry_ref(text.as_str()).or_default()
-            }
-            ValueMatch::Any => &mut key.any,
-        }
     }
 
     /// Calls `found` with each set that may hold, in no particular order.
@@ -82,14 +103,8 @@ impl ConditionIndex {
         self.always.iter().copied().for_each(&mut found);
         for (position, (key, value)) in entries.iter().enumerate() {
             let Some(index) = self.keys.get(key) else { continue };
-            if entries[..position].iter().any(|(earlier, _)| earlier == key) {
-                continue;
-            }
-            index.any.iter().copied().for_each(&mut found);
-            index.exact.get(value).into_iter().flatten().copied().for_each(&mut found);
-            for (length, prefixes) in index.prefixes.range(..=value.len()) {
-                let sets = value.get(..*length).and_then(|start| prefixes.get(start));
-                sets.into_iter().flatten().copied().for_each(&mut found);
+            if !entries[..position].iter().any(|(earlier, _)| earlier == key) {
+                index.candidates(value, &mut found);
             }
         }
     }
@@ -99,6 +114,7 @@ impl ConditionIndex {
 type IndexKey<'a> = (&'a str, &'a ValueMatch);
 
 fn index_keys<'a>(conditions: &'a [KeyMatch], present: &'a [String]) -> impl Iterator<Item = IndexKey<'a>> {
-    let conditions = conditions.iter().map(|condition| (condition.key.as_str(), &condition.value));
+    let positive = conditions.iter().filter(|condition| !matches!(condition.value, ValueMatch::Not(_)));
+    let conditions = positive.map(|condition| (condition.key.as_str(), &condition.value));
     conditions.chain(present.iter().map(|key| (key.as_str(), &ValueMatch::Any)))
 }

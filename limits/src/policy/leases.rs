@@ -21,7 +21,7 @@ const WINDOW_PART: u64 = 20;
 pub fn lease_ns(limit: &Limit) -> Option<u64> {
     let longest = match limit.algorithm {
         // Its leases end with the window.
-        Algorithm::FixedWindow => limit.window_ns,
+        Algorithm::FixedWindow | Algorithm::CalendarWindow => limit.window_ns,
         Algorithm::SlidingWindow | Algorithm::TokenBucket => limit.window_ns / WINDOW_PART,
         Algorithm::Concurrency => 0,
     };
@@ -51,7 +51,7 @@ pub fn counted(limit: &Limit) -> Limit {
             #[cfg(feature = "testing")]
             Algorithm::TokenBucket if crate::bugs::REFILL_NOT_COUNTED.get() => {}
             Algorithm::TokenBucket => counted.burst -= refilled(limit, ns),
-            Algorithm::FixedWindow | Algorithm::Concurrency => {}
+            Algorithm::FixedWindow | Algorithm::CalendarWindow | Algorithm::Concurrency => {}
         }
     }
     counted

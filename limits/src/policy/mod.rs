@@ -1,16 +1,27 @@
 //! Policies in validated form. Parsing enforces their rules, so later code does not check them again.
 
+pub mod addresses;
+pub mod calendar;
 pub mod condition_index;
+pub mod conditions;
 pub mod leases;
+pub mod quota_override;
 pub mod request;
 pub mod staging;
+mod stored;
+
+use std::borrow::Cow;
 
 use serde::{Deserialize, Serialize};
 
+use self::addresses::AddressKey;
+use self::calendar::Calendar;
+pub use self::conditions::{KeyMatch, ValueMatch};
+use self::stored::StoredLimit;
 use crate::base::codec;
-use crate::base::feature_level::RESERVATIONS;
+use crate::base::feature_level::{CLIENT_QUOTAS, RESERVATIONS};
 
-/// A policy's name: a namespace and a name, both DNS labels or subdomains of at most 253 bytes.
+/// The name of a policy or of an override: a namespace and a name, both DNS labels or subdomains of at most 253 bytes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct PolicyName {
     /// Defaults to `default`.
@@ -22,7 +33,17 @@ pub struct PolicyName {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct PolicyId(pub u32);
 
-/// The source that wrote a policy. It changes only its own policies. Names are in lower case in the node's API.
+/// A hash of a policy's name, by which its overrides are found. The policy need not exist.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct PolicyKey(pub u64);
+
+impl PolicyKey {
+    pub fn of(namespace: &str, name: &str) -> Self {
+        Self(quota_override::digest(&codec::encode(&(namespace, name))))
+    }
+}
+
+/// The source that wrote a policy or an override. It changes only its own. Names are in lower case in the node's API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Owner {
@@ -31,6 +52,21 @@ pub enum Owner {
     Files,
     Api,
     Operator,
+    /// Of overrides that were written one by one or in a batch. No set replaces them, and no policy has this owner.
+    Direct,
+}
+
+impl Owner {
+    /// Its name in the node's API.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Builtin => "builtin",
+            Self::Files => "files",
+            Self::Api => "api",
+            Self::Operator => "operator",
+            Self::Direct => "direct",
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -43,9 +79,12 @@ pub enum Algorithm {
     TokenBucket,
     /// The slots that reservations take as long as they are in force. Needs [`RESERVATIONS`](crate::base::feature_level::RESERVATIONS).
     Concurrency,
+    /// A window that ends with a period of the calendar. Needs [`CLIENT_QUOTAS`].
+    CalendarWindow,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "StoredLimit", into = "StoredLimit")]
 pub struct Limit {
     /// Unique within the policy; part of the counter's identity.
     pub name: String,
@@ -54,10 +93,13 @@ pub struct Limit {
     /// Hits per window, or slots, 0 to [`Limit::LIMIT_MAX`]; 0 denies everything.
     pub limit: u64,
     /// The window's length in nanoseconds, at least 1 ms, at most [`Limit::WINDOW_NS_MAX`]. For `Concurrency` it is the
-    /// longest time for which a reservation takes slots without being renewed.
+    /// longest time for which a reservation takes slots without being renewed, and for `CalendarWindow` the period's
+    /// [nominal](calendar::Period::nominal_ns) length.
     pub window_ns: u64,
     /// Capacity of a token bucket in hits; defaults to `limit`. Ignored by the other algorithms.
     pub burst: u64,
+    /// Only a `CalendarWindow` has one.
+    pub calendar: Option<Calendar>,
 }
 
 impl Limit {
@@ -108,23 +150,29 @@ impl Policy {
 
     /// The lowest feature level of a cluster whose members can all read it.
     pub fn feature_level(&self) -> u32 {
-        let has_slots = self.limits.iter().any(|limit| limit.algorithm == Algorithm::Concurrency);
-        if has_slots || u8::from(self.options) > 1 { RESERVATIONS } else { 0 }
+        let uses = |algorithm| self.limits.iter().any(|limit| limit.algorithm == algorithm);
+        let mut conditions = self.matches.iter().chain(self.overrides.iter().flat_map(|over| &over.matches));
+        if uses(Algorithm::CalendarWindow)
+            || !self.options.addresses.is_empty()
+            || self.overrides.iter().any(Override::is_exempt)
+            || !conditions.all(KeyMatch::is_basic)
+        {
+            return CLIENT_QUOTAS;
+        }
+        let first_options = PolicyOptions { fallback: self.options.fallback, ..PolicyOptions::default() };
+        if uses(Algorithm::Concurrency) || self.options != first_options { RESERVATIONS } else { 0 }
     }
-}
 
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum ValueMatch {
-    Exact(String),
-    Prefix(String),
-    /// The key is present, with any value.
-    Any,
-}
+    /// The value of a `count_by` key as it identifies a counter: the network of an address, or the value itself.
+    pub fn counted_value<'a>(&self, key: &str, value: &'a str) -> Cow<'a, str> {
+        let addresses = self.options.addresses.iter().find(|addresses| addresses.key == key);
+        addresses.map_or(Cow::Borrowed(value), |addresses| addresses.counted(value))
+    }
 
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct KeyMatch {
-    pub key: String,
-    pub value: ValueMatch,
+    /// Whether all requests of a counter have the same value for this key.
+    pub(crate) fn counts_each_value(&self, key: &str) -> bool {
+        self.count_by.iter().any(|counted| counted == key) && self.options.addresses.iter().all(|it| it.key != key)
+    }
 }
 
 /// Other values for a more specific match. An override changes the values of limits that the policy names, never their
@@ -133,8 +181,15 @@ pub struct KeyMatch {
 pub struct Override {
     /// Conditions that must all hold within the descriptor that matched the policy.
     pub matches: Vec<KeyMatch>,
-    /// All limits of the policy with this override's values applied, in the policy's order.
+    /// All limits of the policy with this override's values applied, in the policy's order. Empty if it is an exemption.
     pub limits: Vec<Limit>,
+}
+
+impl Override {
+    /// Whether the policy matches its requests, but has no counters for them.
+    pub fn is_exempt(&self) -> bool {
+        self.limits.is_empty()
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -184,42 +239,15 @@ pub enum Consistency {
     Leased,
 }
 
-/// Choices that are stored together in one byte. In the first release this byte was only `fallback`. All others need
-/// [`RESERVATIONS`](crate::base::feature_level::RESERVATIONS).
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "u8", into = "u8")]
+/// What was added to policies after their other fields. The first release has only `fallback`; see [`Policy::feature_level`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PolicyOptions {
     /// Whether it applies only to requests that no other policy of its domain matches.
     pub fallback: bool,
     pub overdraft: Overdraft,
     pub on_expiry: OnExpiry,
     pub consistency: Consistency,
-}
-
-impl From<PolicyOptions> for u8 {
-    fn from(PolicyOptions { fallback, overdraft, on_expiry, consistency }: PolicyOptions) -> Self {
-        Self::from(fallback)
-            | Self::from(overdraft == Overdraft::Allow) << 1
-            | Self::from(on_expiry == OnExpiry::Refund) << 2
-            | Self::from(consistency == Consistency::Leased) << 3
-    }
-}
-
-impl TryFrom<u8> for PolicyOptions {
-    type Error = &'static str;
-
-    fn try_from(byte: u8) -> Result<Self, &'static str> {
-        let is_set = |bit: u8| byte & 1 << bit != 0;
-        if byte > 15 {
-            return Err("a policy has options that this release does not know");
-        }
-        Ok(Self {
-            fallback: is_set(0),
-            overdraft: if is_set(1) { Overdraft::Allow } else { Overdraft::Deny },
-            on_expiry: if is_set(2) { OnExpiry::Refund } else { OnExpiry::Keep },
-            consistency: if is_set(3) { Consistency::Leased } else { Consistency::Exact },
-        })
-    }
+    pub addresses: Vec<AddressKey>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -233,27 +261,11 @@ pub struct Policy {
     pub count_by: Vec<String>,
     /// At least one, with unique names.
     pub limits: Vec<Limit>,
-    /// The most specific one that matches applies: exact before longest prefix, and the first among equals.
+    /// The most specific one that matches applies: the first among equals, and before an equal
+    /// [`QuotaOverride`](crate::QuotaOverride).
     pub overrides: Vec<Override>,
     pub enforcement: Enforcement,
     /// What to answer when there is no decision in time.
     pub on_unavailable: OnUnavailable,
     pub options: PolicyOptions,
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn options_have_the_byte_of_the_first_release() {
-        for fallback in [false, true] {
-            let options = PolicyOptions { fallback, ..PolicyOptions::default() };
-            assert_eq!(codec::encode(&options), codec::encode(&fallback));
-        }
-        for byte in 0..=u8::MAX {
-            let decoded = PolicyOptions::try_from(byte);
-            assert_eq!(decoded.map(u8::from).ok(), (byte < 16).then_some(byte));
-        }
-    }
 }

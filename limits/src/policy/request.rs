@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::policy::condition_index::value_of;
+use crate::policy::conditions::value_of;
 use crate::policy::{Algorithm, Limit};
 
 /// An ordered list of key-value entries that describes one aspect of a request.
@@ -28,7 +28,7 @@ impl GivenLimit {
     /// and burst), because one says nothing about the other, nor for a limit on slots, which has no window.
     pub fn replaces(self, limit: &Limit) -> bool {
         self.window_ns == limit.window_ns
-            && matches!(limit.algorithm, Algorithm::FixedWindow | Algorithm::SlidingWindow)
+            && matches!(limit.algorithm, Algorithm::FixedWindow | Algorithm::SlidingWindow | Algorithm::CalendarWindow)
     }
 }
 

@@ -15,7 +15,7 @@ use crate::policy::{Algorithm, Enforcement};
 use crate::tables::reservation_table::Reservation;
 use crate::tables::slot_queues::Waiter;
 
-/// The longest time of a reservation to which no policy applies.
+/// The longest time of a reservation to which no limit applies.
 const UNCHARGED_NS_MAX: u64 = 60_000_000_000;
 /// A request with more counters than this is tried only twice with fewer hits.
 const OFTEN_TRIED_MAX: usize = 1024;
@@ -89,7 +89,8 @@ impl Ledger<'_> {
 
     /// The longest time for which a reservation is made or renewed. Without any limit it only takes memory.
     fn timeout_ns(&self, charges: &[Charge]) -> u64 {
-        let unlimited = if charges.is_empty() { UNCHARGED_NS_MAX } else { u64::MAX };
+        let unlimited =
+            if charges.iter().all(|charge| charge.counters.is_empty()) { UNCHARGED_NS_MAX } else { u64::MAX };
         self.state.table.hold_timeout(charges, Enforcement::Enforce).unwrap_or(unlimited)
     }
 
@@ -106,12 +107,13 @@ impl Ledger<'_> {
         }
         let (table, mut bytes) = (&self.state.table, 0);
         let rows = charges.iter().filter_map(|charge| Some((charge, table.row(charge.policy)?)));
-        let stated = rows.flat_map(|(charge, row)| {
-            row.stated_limits(charge.overridden)
-                .unwrap_or_default()
-                .iter()
-                .map(move |limit| (charge, &row.policy, limit))
-        });
+        let stated: Vec<_> = rows
+            .filter_map(|(charge, row)| {
+                Some((charge, &row.policy, self.state.overrides.stated_limits(row, charge.resolved.overridden)?))
+            })
+            .collect();
+        let stated =
+            stated.iter().flat_map(|(charge, policy, limits)| limits.iter().map(move |it| (charge, policy, it)));
         let shown = stated
             .zip(&attempted.decision.limits)
             .filter(|((_, policy, _), _)| policy.enforcement == Enforcement::Enforce);

@@ -7,8 +7,8 @@ use crate::base::key_positions::KeyPositions;
 use crate::base::time::ClusterTime;
 use crate::log::command::{Charge, CounterId, Reserve};
 use crate::log::outcome::{Decision, Outcome};
-use crate::policy::{Algorithm, Limit, PolicyId};
-use crate::tables::algorithm;
+use crate::policy::{Algorithm, Limit};
+use crate::tables::algorithm::{self, calendar_window};
 use crate::tables::reservation_table::{Reservation, ReservedCharge, Summary, legacy};
 
 /// How many different times reservations in one window are counted under.
@@ -39,32 +39,38 @@ impl Ledger<'_> {
     pub fn reset(&mut self, revision: u64, charges: &[Charge]) -> Outcome {
         let table = Arc::clone(&self.state.table);
         let context = self.state.decision_context(self.state.now);
-        if !context.is_current(revision, charges) {
-            return Outcome::Rematch;
+        if let Some(outcome) = context.outdated(revision, charges) {
+            return outcome;
         }
         if context.recall(charges.iter(), self.recalled) {
             return Outcome::Recalled(Decision::default());
         }
         for (charge, row) in charges.iter().filter_map(|charge| Some((charge, table.row(charge.policy)?))) {
-            for (limit, id) in row.limits(charge.overridden).unwrap_or_default().iter().zip(&charge.counters) {
-                self.state.reservations.forget_leases(*id);
-                self.reset_counter(*id, charge.policy, limit);
-                for view in self.state.decision_context(self.state.now).views(row, limit) {
-                    self.reset_counter(id.of_view(view), charge.policy, view);
+            let unlimited = Charge { given: None, ..charge.clone() };
+            for (limit, id) in self.state.decision_context(self.state.now).limits_of(row, &unlimited) {
+                self.state.reservations.forget_leases(id);
+                self.reset_counter(id, charge, &limit);
+                for view in &*self.state.decision_context(self.state.now).views(row, &limit) {
+                    self.reset_counter(id.of_view(view), charge, view);
                 }
             }
         }
         Outcome::Reset
     }
 
-    fn reset_counter(&mut self, id: CounterId, policy: PolicyId, limit: &Limit) {
-        let (now, Some(value)) = (self.state.now, self.state.counters.get(id, policy)) else { return };
-        let rest = match self.state.reservations.charges.kept(id, algorithm::counts_since(&value, now, limit)) {
+    fn reset_counter(&mut self, id: CounterId, charge: &Charge, limit: &Limit) {
+        let (now, policy, algorithm) = (self.state.now, charge.policy, limit.algorithm);
+        let stored = self.state.counters.get(id, policy);
+        let window = self.state.decision_context(now).open_window(charge, limit, stored.as_ref());
+        let (value, limit) = window.as_ref().map_or((&stored, limit), |window| (&window.counter, &window.limit));
+        let Some(value) = value else { return self.state.counters.remove(id, policy) };
+        let rest = match self.state.reservations.charges.kept(id, algorithm::counts_since(value, now, limit)) {
             0 => return self.state.counters.remove(id, policy),
-            kept if self.is_legacy() => algorithm::legacy::refund(&value, now, limit, u64::MAX, kept),
-            kept => algorithm::reset(&value, now, limit, kept),
+            kept if self.is_legacy() => algorithm::legacy::refund(value, now, limit, u64::MAX, kept),
+            kept => algorithm::reset(value, now, limit, kept),
         };
-        self.state.counters.put(id, policy, limit.algorithm, rest);
+        let rest = window.map(|window| window.stored(&rest)).unwrap_or(rest);
+        self.state.counters.put(id, policy, algorithm, rest);
     }
 
     /// The counters that the present writes charge, each once.
@@ -73,21 +79,24 @@ impl Ledger<'_> {
         let (mut positions, mut reserved) = (KeyPositions::default(), Vec::<ReservedCharge>::new());
         for (charge, row) in charges.iter().filter_map(|charge| Some((charge, self.state.table.row(charge.policy)?))) {
             for (limit, id) in context.limits_of(row, charge) {
-                let views =
-                    context.views(row, &limit).iter().map(|view| (view, id.of_view(view), ReservedCharge::VIEW));
-                for (limit, counter, overridden) in std::iter::once((&*limit, id, charge.overridden)).chain(views) {
+                let views = context.views(row, &limit);
+                let views = views.iter().map(|view| (view, id.of_view(view), ReservedCharge::VIEW));
+                for (limit, counter, overridden) in
+                    std::iter::once((&*limit, id, charge.resolved.overridden)).chain(views)
+                {
                     let Some(added) = self.writes.added(counter) else { continue };
                     if let Some(known) = reserved.get_mut(positions.get_or_insert(counter)) {
                         known.times += 1;
                         continue;
                     }
+                    let calendar = limit.calendar.as_ref().and_then(|_| self.writes.charged(counter));
                     reserved.push(ReservedCharge {
                         policy: charge.policy,
                         counting: row.counting,
                         overridden,
                         limit: limit.name.as_str().into(),
                         algorithm: limit.algorithm,
-                        window_ns: limit.window_ns,
+                        window_ns: calendar.map_or(limit.window_ns, calendar_window::end_of),
                         capacity: algorithm::capacity(limit),
                         rate: limit.limit,
                         revision: self.state.table.revision(),

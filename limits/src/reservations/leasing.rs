@@ -63,7 +63,7 @@ impl Ledger<'_> {
 
     /// The hits of a counter that are in use and not in a reservation or lease, of which some may be given back.
     fn used_for_certain(&self, charge: &ReservedCharge) -> Option<u64> {
-        let (now, limit) = (self.state.now, charge.limit_in(&self.state.table)?);
+        let (now, limit) = (self.state.now, charge.limit_in(&self.state.table, &self.state.overrides)?);
         let (mut value, index) =
             (self.state.counters.get(charge.counter, charge.policy)?, &self.state.reservations.charges);
         if self.is_legacy() {
@@ -80,8 +80,10 @@ impl Ledger<'_> {
         let mut shortest = LEASE_NS_MAX;
         for charge in charges {
             let row = self.state.table.row(charge.policy).filter(|row| row.policy.is_leased())?;
-            for (limit, state) in row.stated_limits(charge.overridden)?.iter().zip(states.by_ref()) {
-                let window_ns = if limit.algorithm == Algorithm::FixedWindow { state.reset_ns } else { u64::MAX };
+            let limits = self.state.overrides.stated_limits(row, charge.resolved.overridden)?;
+            for (limit, state) in limits.iter().zip(states.by_ref()) {
+                let has_end = matches!(limit.algorithm, Algorithm::FixedWindow | Algorithm::CalendarWindow);
+                let window_ns = if has_end { state.reset_ns } else { u64::MAX };
                 shortest = shortest.min(lease_ns(limit)?).min(window_ns);
             }
         }

@@ -9,7 +9,7 @@ use crate::tables::reservation_table::{ReservedCharge, legacy};
 
 /// Charges nothing if it is not known which override applies.
 pub fn overdraw(state: &mut ReplicatedState, charge: &ReservedCharge, hits: u64) -> Option<u64> {
-    let (now, limit) = (state.now, charge.limit_in(&state.table)?);
+    let (now, limit) = (state.now, charge.limit_in(&state.table, &state.overrides)?);
     let before =
         state.counters.get(charge.counter, charge.policy).map(|value| algorithm::legacy::viewed(&value, now, &limit));
     let used = algorithm::used(before.as_ref(), now, &limit).saturating_add(hits);
@@ -45,7 +45,9 @@ pub fn renew(state: &mut ReplicatedState, id: ReservationId, ttl_ns: u64) {
         state.table.row(charge.policy).is_none_or(|row| row.policy.enforcement == Enforcement::Enforce)
     };
     let slots = charges.filter(|charge| charge.algorithm == Algorithm::Concurrency).filter(is_enforced);
-    let timeouts = slots.map(|charge| charge.limit_in(&state.table).map_or(charge.window_ns, |limit| limit.window_ns));
+    let timeouts = slots.map(|charge| {
+        charge.limit_in(&state.table, &state.overrides).map_or(charge.window_ns, |limit| limit.window_ns)
+    });
     let end = state.now.after(timeouts.fold(ttl_ns, u64::min));
     legacy::renew(&mut state.reservations, id, end, state.now);
 }

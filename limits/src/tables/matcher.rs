@@ -1,5 +1,6 @@
 //! Which policies apply to a request, and which counters they use.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::hash::Hasher;
@@ -8,12 +9,19 @@ use std::sync::Arc;
 use siphasher::sip128::{Hasher128, SipHasher13};
 use smallvec::SmallVec;
 
+use crate::base::date::{ClusterDate, Date};
 use crate::base::domain_memory::domain_of;
 use crate::base::settings::Settings;
+use crate::base::time::ClusterTime;
 use crate::log::command::{Charge, CounterId, RequestKey};
-use crate::policy::condition_index::{ConditionIndex, all_hold, value_of};
+use crate::log::overrides::{OverrideChange, OverrideOutcome};
+use crate::log::resolved::Resolved;
+use crate::policy::condition_index::ConditionIndex;
+use crate::policy::conditions::{Specificity, all_hold, value_of};
+use crate::policy::quota_override::{Overridden, QuotaOverride};
 use crate::policy::request::{Descriptor, Request};
-use crate::policy::{Enforcement, KeyMatch, Limit, Owner, Policy, PolicyId, PolicyName, ValueMatch};
+use crate::policy::{Enforcement, KeyMatch, Limit, Override, Owner, Policy, PolicyId, PolicyName};
+use crate::tables::override_table::{Moment, OverrideTable};
 use crate::tables::policy_table::PolicyTable;
 use crate::tables::reservation_table::OwnerKey;
 
@@ -29,33 +37,77 @@ pub struct Matched {
     pub descriptors: SmallVec<[usize; 2]>,
     /// Whether a node may admit the request from a [lease](crate::policy::leases).
     pub is_leased: bool,
+    /// Whether a calendar limit applies, so that it needs [`Rules::resolve_periods`].
+    pub needs_date: bool,
 }
 
-/// The policies at one revision, indexed for matching. Immutable; share it as `Arc<Rules>`.
+/// The override that applies to a charge.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum AppliedOverride<'a> {
+    /// With its index in the policy.
+    Inline(usize, &'a Override),
+    Object(QuotaOverride),
+}
+
+impl AppliedOverride<'_> {
+    pub fn matches(&self) -> &[KeyMatch] {
+        match self {
+            Self::Inline(_, inline) => &inline.matches,
+            Self::Object(object) => &object.matches,
+        }
+    }
+
+    pub fn is_exempt(&self) -> bool {
+        match self {
+            Self::Inline(_, inline) => inline.is_exempt(),
+            Self::Object(object) => object.is_exempt(),
+        }
+    }
+}
+
+/// The policies and overrides at one point of the log, indexed for matching. Immutable; share it as `Arc<Rules>`.
 pub struct Rules {
     settings: Settings,
     table: Arc<PolicyTable>,
-    domains: BTreeMap<String, Arc<DomainIndex>>,
+    domains: Arc<BTreeMap<String, Arc<DomainIndex>>>,
+    overrides: OverrideTable,
+    date: ClusterDate,
 }
 
 impl Rules {
-    pub(crate) fn new(settings: &Settings, table: Arc<PolicyTable>) -> Self {
-        let empty = Self { settings: settings.clone(), table: Arc::default(), domains: BTreeMap::new() };
-        let all = table.domains().cloned().collect();
-        empty.updated(table, &all)
+    pub(crate) fn new(
+        settings: &Settings,
+        table: Arc<PolicyTable>,
+        overrides: &OverrideTable,
+        date: ClusterDate,
+    ) -> Self {
+        let (settings, all) = (settings.clone(), table.domains().cloned().collect());
+        let empty = Self {
+            settings,
+            table: Arc::default(),
+            domains: Arc::default(),
+            overrides: OverrideTable::default(),
+            date,
+        };
+        empty.updated(table, &all, overrides, date)
     }
 
-    /// The same rules with another table that differs only in the `touched` domains. The indexes of all others are
-    /// shared.
-    pub(crate) fn updated(&self, table: Arc<PolicyTable>, touched: &BTreeSet<String>) -> Self {
-        let mut domains = self.domains.clone();
+    /// The rules for a table that differs only in the `touched` domains. The indexes of all others are shared.
+    pub(crate) fn updated(
+        &self,
+        table: Arc<PolicyTable>,
+        touched: &BTreeSet<String>,
+        overrides: &OverrideTable,
+        date: ClusterDate,
+    ) -> Self {
+        let mut domains = Arc::clone(&self.domains);
         for name in touched {
             match DomainIndex::build(&self.settings.secret, &table, name) {
-                Some(index) => domains.insert(name.clone(), Arc::new(index)),
-                None => domains.remove(name),
+                Some(index) => Arc::make_mut(&mut domains).insert(name.clone(), Arc::new(index)),
+                None => Arc::make_mut(&mut domains).remove(name),
             };
         }
-        Self { settings: self.settings.clone(), table, domains }
+        Self { settings: self.settings.clone(), table, domains, overrides: overrides.clone(), date }
     }
 
     /// The policies that apply to a request, and the counters to charge.
@@ -66,9 +118,9 @@ impl Rules {
         let Some(domain) = self.domains.get(&request.domain) else {
             return Matched { revision: self.revision(), ..Matched::default() };
         };
-        let mut matched = domain.match_in(&domain.regular, request);
+        let mut matched = domain.match_in(&domain.regular, request, self);
         if matched.charges.is_empty() {
-            matched = domain.match_in(&domain.fallback, request);
+            matched = domain.match_in(&domain.fallback, request, self);
         }
         if matched.charges.is_empty() {
             matched.revision = self.revision();
@@ -76,18 +128,55 @@ impl Rules {
         matched
     }
 
-    /// The limits of a charge's counters, with the override applied, as the policy states them.
-    pub fn limits(&self, charge: &Charge) -> &[Limit] {
-        self.table.row(charge.policy).and_then(|row| row.stated_limits(charge.overridden)).unwrap_or_default()
+    /// Gives each charge the periods of its calendar limits that contain `date`.
+    pub fn resolve_periods(&self, matched: &mut Matched, date: Date) {
+        for charge in &mut matched.charges {
+            if self.table.row(charge.policy).is_some_and(|row| row.calendars > 0) {
+                let limits = self.limits(charge);
+                let periods = limits.iter().filter_map(|limit| Some(limit.calendar.as_ref()?.bounds(date))).collect();
+                charge.resolved.periods = periods;
+            }
+        }
     }
 
-    /// One of the [`limits`](Self::limits).
-    pub fn limit(&self, charge: &Charge, index: usize) -> Option<&Limit> {
-        self.limits(charge).get(index)
+    /// The date at a cluster time, even if the leader has yet to confirm it. `None` before the first one.
+    pub fn date(&self, now: ClusterTime) -> Option<Date> {
+        self.date.estimate(now)
+    }
+
+    pub fn cluster_date(&self) -> &ClusterDate {
+        &self.date
+    }
+
+    pub fn overrides(&self) -> &OverrideTable {
+        &self.overrides
+    }
+
+    /// The outcome that a change would have now. Changes nothing.
+    pub fn evaluate_overrides(&self, change: &OverrideChange, now: ClusterTime) -> OverrideOutcome {
+        self.overrides.clone().change(change, Moment { policies: &self.table, now, date: self.date.at(now) })
+    }
+
+    /// The limits of a charge's counters, with the override applied, as the policy states them.
+    pub fn limits(&self, charge: &Charge) -> Cow<'_, [Limit]> {
+        let row = self.table.row(charge.policy);
+        row.and_then(|row| self.overrides.stated_limits(row, charge.resolved.overridden)).unwrap_or_default()
+    }
+
+    pub fn override_of(&self, charge: &Charge) -> Option<AppliedOverride<'_>> {
+        match charge.resolved.overridden {
+            Overridden::None => None,
+            Overridden::Inline(index) => {
+                let index = usize::from(index);
+                Some(AppliedOverride::Inline(index, self.policy(charge.policy)?.overrides.get(index)?))
+            }
+            Overridden::Object(id) => self.overrides.definition(id).map(AppliedOverride::Object),
+        }
     }
 
     /// The time of a reservation for this request that names none, in nanoseconds: the shortest `holdTimeout` of enforced
-    /// policies, or else of shadow policies, or else of the domain's disabled policies. So switching a policy off refuses no request.
+    /// policies, or else of shadow policies, or else of policies that exempt it or are disabled. So switching a policy off
+    /// refuses no request.
     pub fn hold_timeout(&self, request: &Request) -> Option<u64> {
         let charges = self.match_request(request).charges;
         let matched = [Enforcement::Enforce, Enforcement::Shadow]
@@ -96,7 +185,9 @@ impl Rules {
         matched.or_else(|| {
             let policies = self.policies().map(|(.., policy)| policy);
             let disabled = policies.filter(|it| it.enforcement == Enforcement::Disabled && it.domain == request.domain);
-            let slots = disabled
+            let exempting = charges.iter().filter_map(|charge| self.policy(charge.policy));
+            let slots = exempting
+                .chain(disabled)
                 .flat_map(|policy| &policy.limits)
                 .filter(|limit| limit.algorithm == crate::policy::Algorithm::Concurrency);
             slots.map(|limit| limit.window_ns).min()
@@ -187,6 +278,7 @@ struct IndexedPolicy {
     identities: Vec<SipHasher13>,
     overrides: ConditionIndex,
     is_leased: bool,
+    has_calendar: bool,
 }
 
 impl DomainIndex {
@@ -203,16 +295,17 @@ impl DomainIndex {
         Some(Self { revision, regular: index(false), fallback: index(true), policies })
     }
 
-    fn match_in(&self, index: &ConditionIndex, request: &Request) -> Matched {
+    fn match_in(&self, index: &ConditionIndex, request: &Request, rules: &Rules) -> Matched {
         let (mut charges, mut descriptors) = (SmallVec::<[Charge; 1]>::new(), SmallVec::<[usize; 2]>::new());
-        let mut is_leased = true;
+        let (mut is_leased, mut needs_date) = (true, false);
         for (number, descriptor) in request.descriptors.iter().enumerate() {
             let first = charges.len();
             index.candidates(&descriptor.entries, |number| {
                 if let Some(indexed) = self.policies.get(number as usize)
-                    && let Some(charge) = indexed.charge(descriptor, request.hits)
+                    && let Some(charge) = indexed.charge(descriptor, request.hits, rules)
                 {
                     is_leased &= indexed.is_leased && charge.given.is_none();
+                    needs_date |= indexed.has_calendar && !charge.counters.is_empty();
                     charges.push(charge);
                 }
             });
@@ -220,8 +313,11 @@ impl DomainIndex {
             descriptors.resize(charges.len(), number);
         }
         let hits = charges.first().map_or(0, |charge| charge.hits);
-        let is_leased = is_leased && hits > 0 && charges.iter().all(|charge| charge.hits == hits);
-        Matched { revision: self.revision, charges, descriptors, is_leased }
+        let is_leased = is_leased
+            && hits > 0
+            && charges.iter().all(|charge| charge.hits == hits)
+            && charges.iter().any(|charge| !charge.counters.is_empty());
+        Matched { revision: self.revision, charges, descriptors, is_leased, needs_date }
     }
 }
 
@@ -234,67 +330,64 @@ impl IndexedPolicy {
             identities: policy.limits.iter().map(|limit| identity(secret, policy, limit)).collect(),
             overrides: ConditionIndex::build(overrides),
             is_leased: policy.is_leased(),
+            has_calendar: policy.limits.iter().any(|limit| limit.calendar.is_some()),
         }
     }
 
     /// The charge of a descriptor; `None` when the policy does not match it.
-    fn charge(&self, descriptor: &Descriptor, hits: i64) -> Option<Charge> {
-        let entries = &descriptor.entries;
-        if !all_hold(&self.policy.matches, entries) {
+    fn charge(&self, descriptor: &Descriptor, hits: i64, rules: &Rules) -> Option<Charge> {
+        let (entries, policy) = (&descriptor.entries, &self.policy);
+        if !all_hold(&policy.matches, entries) {
             return None;
         }
-        let values: Option<SmallVec<[&str; 2]>> =
-            self.policy.count_by.iter().map(|key| value_of(entries, key)).collect();
-        let values = values?;
-        let counters = self.identities.iter().map(|identity| {
-            let mut hasher = *identity;
-            for value in &values {
-                absorb(&mut hasher, value);
-            }
-            CounterId(hasher.finish128().as_bytes())
-        });
+        let mut hashers = SmallVec::<[SipHasher13; 2]>::from_slice(&self.identities);
+        for key in &policy.count_by {
+            let value = policy.counted_value(key, value_of(entries, key)?);
+            hashers.iter_mut().for_each(|hasher| absorb(hasher, &value));
+        }
+        let (resolved, is_exempt) = self.resolve(entries, rules);
+        if is_exempt {
+            hashers.clear();
+        }
         Some(Charge {
             policy: self.id,
-            overridden: self.overridden(entries),
+            resolved,
             hits: descriptor.hits.unwrap_or(hits),
-            counters: counters.collect(),
+            counters: hashers.iter().map(|hasher| CounterId(hasher.finish128().as_bytes())).collect(),
             given: descriptor.limit,
         })
     }
 
-    /// The most specific override that matches, the first among equals.
-    fn overridden(&self, entries: &[(String, String)]) -> Option<u16> {
-        let overrides = &self.policy.overrides;
-        let mut best: Option<(Specificity, u32)> = None;
+    /// Finds the most specific override that matches, and whether that is an exemption. Among equals, inline overrides come
+    /// first in their order, then objects by name.
+    fn resolve(&self, entries: &[(String, String)], rules: &Rules) -> (Resolved, bool) {
+        let mut best: Option<(Specificity, Overridden, bool)> = None;
         self.overrides.candidates(entries, |number| {
-            let Some(over) = overrides.get(number as usize) else { return };
-            let rank = specificity(&over.matches);
-            if all_hold(&over.matches, entries)
-                && best.is_none_or(|(other, first)| rank > other || (rank == other && number < first))
+            let Some((index, over)) = u16::try_from(number).ok().zip(self.policy.overrides.get(number as usize)) else {
+                return;
+            };
+            let own = Overridden::Inline(index);
+            if let Some(rank) = Specificity::of(&over.matches, entries)
+                && best.is_none_or(|(other, first, _)| rank > other || (rank == other && own < first))
             {
-                best = Some((rank, number));
+                best = Some((rank, own, over.is_exempt()));
             }
         });
-        best.and_then(|(_, number)| u16::try_from(number).ok())
-    }
-}
-
-/// Number of exact conditions, then bytes of prefixes, then number of conditions. Higher is more specific.
-type Specificity = (usize, usize, usize);
-
-fn specificity(conditions: &[KeyMatch]) -> Specificity {
-    let mut rank = (0, 0, conditions.len());
-    for condition in conditions {
-        match &condition.value {
-            ValueMatch::Exact(_) => rank.0 += 1,
-            ValueMatch::Prefix(text) => rank.1 += text.len(),
-            ValueMatch::Any => {}
+        let mut overrides_revision = 0;
+        if let Some(row) = (!rules.overrides.is_empty()).then(|| rules.table.row(self.id)).flatten() {
+            overrides_revision = rules.overrides.revision_of(row);
+            if let Some((rank, id, is_exempt)) = rules.overrides.best(row, entries)
+                && best.is_none_or(|(other, ..)| rank > other)
+            {
+                best = Some((rank, Overridden::Object(id), is_exempt));
+            }
         }
+        let (_, overridden, is_exempt) = best.unwrap_or_default();
+        (Resolved { overridden, overrides_revision, periods: Box::default() }, is_exempt)
     }
-    rank
 }
 
-/// Hashes a counter's identity except the values of the keys: policy, limit name, algorithm, keys. Each text follows
+/// Hashes a counter's identity except the values of the keys: policy, limit name, algorithm, period, keys. Each text follows
 /// its length, so that two different identities never give the same input.
 fn identity(secret: &[u8; 16], policy: &Policy, limit: &Limit) -> SipHasher13 {
     let mut hasher = SipHasher13::new_with_key(secret);
@@ -302,6 +395,9 @@ fn identity(secret: &[u8; 16], policy: &Policy, limit: &Limit) -> SipHasher13 {
     absorb(&mut hasher, &policy.name.name);
     absorb(&mut hasher, &limit.name);
     hasher.write_u8(limit.algorithm as u8);
+    if let Some(calendar) = &limit.calendar {
+        hasher.write_u8(calendar.period as u8);
+    }
     hasher.write_u64(policy.count_by.len() as u64);
     for key in &policy.count_by {
         absorb(&mut hasher, key);

@@ -3,6 +3,7 @@
 pub mod algorithm;
 pub mod counters;
 pub mod matcher;
+pub mod override_table;
 pub mod policy_table;
 pub mod reservation_table;
 pub mod slot_queues;

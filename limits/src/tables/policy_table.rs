@@ -11,8 +11,9 @@ use siphasher::sip128::{Hasher128, SipHasher13};
 use crate::base::codec;
 use crate::log::command::{Charge, PolicyChange};
 use crate::log::outcome::{PolicyConflict, PolicyOutcome};
+use crate::policy::calendar::Period;
 use crate::policy::leases;
-use crate::policy::{Algorithm, Consistency, Enforcement, Limit, Owner, Policy, PolicyId, PolicyName};
+use crate::policy::{Algorithm, Consistency, Enforcement, Limit, Owner, Policy, PolicyId, PolicyKey, PolicyName};
 use crate::tables::algorithm;
 use crate::tables::counters::Counter;
 use crate::tables::views::{self, Variants};
@@ -27,14 +28,19 @@ pub(crate) struct PolicyRow {
     pub policy: Arc<Policy>,
     /// The limits as they are counted: the policy's, and those of each override. Empty if they are counted as they are.
     counted: Vec<Vec<Limit>>,
-    /// The [views](views::shared) of those limits whose counters they share.
+    /// The [views](views::distinct) of those limits that have several.
     views: Vec<Vec<Limit>>,
+    /// See [`views::splits_counters`].
+    pub splits_counters: bool,
+    pub key: PolicyKey,
+    /// The number of its calendar limits.
+    pub calendars: usize,
     /// Hits that were charged at this revision or later can be given back; see [`views::stays_traceable`].
     pub traceable_since: u64,
     /// A bucket whose use is above this may be in debt.
     smallest_burst: u64,
     /// The longest life of a counter of each algorithm, in nanoseconds.
-    lives_ns: [u64; 4],
+    lives_ns: [u64; 5],
     bytes: u64,
     digest: u128,
     /// The same after a change that does not affect which limit counts in which counter, or its window: after one of
@@ -57,7 +63,7 @@ impl PolicyRow {
         };
         let all: Vec<&Limit> =
             if counted.is_empty() { stated().flatten().collect() } else { counted.iter().flatten().collect() };
-        let mut lives_ns = [0; 4];
+        let mut lives_ns = [0; 5];
         for limit in &all {
             let longest = &mut lives_ns[limit.algorithm as usize];
             *longest = algorithm::life_ns(limit).max(*longest);
@@ -70,6 +76,9 @@ impl PolicyRow {
             owner,
             revision,
             domain_revision,
+            splits_counters: views::splits_counters(&policy),
+            key: PolicyKey::of(&policy.name.namespace, &policy.name.name),
+            calendars: policy.limits.iter().filter(|limit| limit.calendar.is_some()).count(),
             policy,
             counted,
             views,
@@ -80,19 +89,16 @@ impl PolicyRow {
             digest,
             counting,
         };
-        let views = row
-            .policy
-            .limits
-            .iter()
-            .map(|limit| views::shared(&row.policy, &row.variants(&limit.name, limit.algorithm)));
+        let views = row.policy.limits.iter().map(|limit| views::distinct(&row.variants(&limit.name, limit.algorithm)));
         row.views = views.filter(|views| !views.is_empty()).collect();
         row
     }
 
     /// The row as the successor of another.
     fn after(mut self, before: &Self) -> Self {
-        let conditions =
-            |row: &'_ Self| row.policy.overrides.iter().map(|over| over.matches.clone()).collect::<Vec<_>>();
+        let conditions = |row: &'_ Self| {
+            row.policy.overrides.iter().map(|over| (over.matches.clone(), over.is_exempt())).collect::<Vec<_>>()
+        };
         let has_same_overrides = conditions(before) == conditions(&self);
         let stays = |limit: &Limit| {
             let (name, algorithm) = (&limit.name, limit.algorithm);
@@ -103,7 +109,9 @@ impl PolicyRow {
             )
         };
         // A view with a short window may have removed hits from a shared counter, which only the other views make up for.
-        let terms = |row: &Self| row.views.iter().flatten().map(Limit::terms).collect::<Vec<_>>();
+        let terms = |row: &Self| {
+            row.views.iter().filter(|_| row.splits_counters).flatten().map(Limit::terms).collect::<Vec<_>>()
+        };
         if before.policy.limits.iter().all(stays) && (!before.has_views() || terms(before) == terms(&self)) {
             self.traceable_since = before.traceable_since;
         }
@@ -119,11 +127,16 @@ impl PolicyRow {
     }
 
     pub fn has_views(&self) -> bool {
-        !self.views.is_empty()
+        self.splits_counters && !self.views.is_empty()
     }
 
     /// The views that share the counters of this limit; empty if there is only one.
     pub fn views(&self, limit: &Limit) -> &[Limit] {
+        if self.splits_counters { self.inline_views(limit) } else { &[] }
+    }
+
+    /// The views of a limit by the policy alone, whether they share counters or not; empty if there is only one.
+    pub fn inline_views(&self, limit: &Limit) -> &[Limit] {
         self.views.iter().find(|views| views[0].name == limit.name).map_or(&[], Vec::as_slice)
     }
 
@@ -143,6 +156,16 @@ impl PolicyRow {
         }
     }
 
+    /// A limit that an override states, as it is counted.
+    pub fn counted(&self, stated: &Limit) -> Limit {
+        if self.counted.is_empty() { stated.clone() } else { leases::counted(stated) }
+    }
+
+    /// The longest period of its calendar limits.
+    pub fn longest_period(&self) -> Option<Period> {
+        self.policy.limits.iter().filter_map(|limit| Some(limit.calendar.as_ref()?.period)).max()
+    }
+
     /// See [`algorithm::life_ns`]; for any counter of this policy, whichever of its limits and overrides it belongs to.
     pub fn life_ns(&self, algorithm: Algorithm) -> u64 {
         self.lives_ns[algorithm as usize]
@@ -158,6 +181,9 @@ fn counting(policy: &Policy, limits: &[&Limit]) -> u64 {
     let mut hasher = SipHasher13::new();
     let matches: Vec<_> = policy.overrides.iter().map(|over| &over.matches).collect();
     hasher.write(&codec::encode(&matches));
+    for (index, _) in (0_u64..).zip(&policy.overrides).filter(|(_, over)| over.is_exempt()) {
+        hasher.write_u64(index);
+    }
     for limit in limits {
         hasher.write(&codec::encode(&(&limit.name, limit.algorithm, limit.window_ns)));
     }
@@ -198,8 +224,9 @@ impl PolicyTable {
     /// The shortest `holdTimeout` among the policies of these charges that have this enforcement, in nanoseconds.
     pub fn hold_timeout(&self, charges: &[Charge], enforcement: Enforcement) -> Option<u64> {
         let rows = charges.iter().filter_map(|charge| Some((charge, self.row(charge.policy)?)));
-        let enforced = rows.filter(|(_, row)| row.policy.enforcement == enforcement);
-        let limits = enforced.filter_map(|(charge, row)| row.limits(charge.overridden)).flatten();
+        let enforced =
+            rows.filter(|(charge, row)| row.policy.enforcement == enforcement && !charge.counters.is_empty());
+        let limits = enforced.filter_map(|(charge, row)| row.limits(charge.resolved.overridden.inline())).flatten();
         limits.filter(|limit| limit.algorithm == Algorithm::Concurrency).map(|limit| limit.window_ns).min()
     }
 

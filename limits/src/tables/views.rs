@@ -3,6 +3,8 @@
 //! A charge removes from a counter what no longer counts by the request's own view. If another view reads the same
 //! counter, that could be hits that still count there. So where one client can come with several views, each view that it
 //! uses has a counter of its own next to the shared one, and a request must fit into both.
+//!
+//! The views of `QuotaOverride`s are too many to list. Their counters get only the hits of their own requests.
 
 use super::algorithm::{self, CounterValue};
 use crate::base::time::ClusterTime;
@@ -11,17 +13,20 @@ use crate::policy::{Algorithm, Limit, Policy};
 /// One limit of a policy, without an override and then with each.
 pub type Variants<'a> = Vec<&'a Limit>;
 
-/// The distinct views of a limit if they can share a counter; otherwise none.
-pub fn shared(policy: &Policy, variants: &Variants<'_>) -> Vec<Limit> {
-    // An override that depends only on what the policy counts by applies to all requests of a counter, or to none.
-    let mut conditions = policy.overrides.iter().flat_map(|over| &over.matches);
-    let can_share = conditions.any(|condition| !policy.count_by.contains(&condition.key));
+/// Whether an inline override may apply to only some requests of a counter. One that depends only on what the policy counts by
+/// applies to all of them, or to none.
+pub fn splits_counters(policy: &Policy) -> bool {
+    policy.overrides.iter().flat_map(|over| &over.matches).any(|condition| !policy.counts_each_value(&condition.key))
+}
+
+/// The distinct views of a limit if it has several; otherwise none.
+pub fn distinct(variants: &Variants<'_>) -> Vec<Limit> {
     let mut views = variants.clone();
     // Of equal terms the smallest limit stays, because a sliding window is only as precise as its limit asks for.
     views.sort_by_key(|view| (view.terms(), view.limit));
     views.dedup_by_key(|view| view.terms());
-    let is_shared = can_share && views.len() > 1 && views[0].algorithm != Algorithm::Concurrency;
-    if is_shared { views.into_iter().cloned().collect() } else { Vec::new() }
+    let has_several = views.len() > 1 && views[0].algorithm != Algorithm::Concurrency;
+    if has_several { views.into_iter().cloned().collect() } else { Vec::new() }
 }
 
 pub fn are_alike(variants: &Variants<'_>) -> bool {
@@ -62,7 +67,7 @@ pub fn stays_traceable(before: &Variants<'_>, after: &Variants<'_>, has_same_ove
     let stays = |before: &Limit, after: &Limit| match before.algorithm {
         Algorithm::FixedWindow | Algorithm::SlidingWindow => after.window_ns >= before.window_ns,
         Algorithm::TokenBucket => !after.is_slower_than(before) && after.burst >= before.burst,
-        Algorithm::Concurrency => true,
+        Algorithm::Concurrency | Algorithm::CalendarWindow => true,
     };
     match after.first() {
         None => false,

@@ -27,7 +27,7 @@ pub fn settings() -> Settings {
 }
 
 pub fn limit(name: &str, algorithm: Algorithm, limit: u64, window_ns: u64) -> Limit {
-    Limit { name: name.to_owned(), algorithm, limit, window_ns, burst: limit }
+    Limit { name: name.to_owned(), algorithm, limit, window_ns, burst: limit, calendar: None }
 }
 
 /// Ten hits a minute for each `client_id`.

@@ -6,8 +6,10 @@
 //! All arithmetic uses integers. Products use 128
 //! bits, which hold the product of any two `u64`.
 //!
-//! `Concurrency` has no counters; see [`slots`](crate::decide::slots). Here it behaves as if they were never used.
+//! `Concurrency` has no counters; see [`slots`](crate::decide::slots). Here it behaves as if they were never used. A
+//! `CalendarWindow` is passed as its [`OpenWindow`](calendar_window::OpenWindow).
 
+pub mod calendar_window;
 mod fixed_window;
 pub mod legacy;
 pub mod sliding_bins;
@@ -70,11 +72,11 @@ pub struct Evaluation {
 
 impl Evaluation {
     fn admitted(charged: Option<CounterValue>, remaining: u64, reset_ns: u64) -> Self {
-        Self { charged, limit_state: LimitState { remaining, reset_ns, retry_ns: 0, exceeded: false } }
+        Self { charged, limit_state: LimitState { remaining, reset_ns, retry_ns: 0, exceeded: false, end_minute: 0 } }
     }
 
     fn exceeded(remaining: u64, reset_ns: u64, retry_ns: u64) -> Self {
-        Self { charged: None, limit_state: LimitState { remaining, reset_ns, retry_ns, exceeded: true } }
+        Self { charged: None, limit_state: LimitState { remaining, reset_ns, retry_ns, exceeded: true, end_minute: 0 } }
     }
 }
 
@@ -85,7 +87,7 @@ impl Evaluation {
 pub fn evaluate(counter: Option<&CounterValue>, now: ClusterTime, limit: &Limit, hits: i64) -> Evaluation {
     let words = counter.map(|value| value.words);
     match limit.algorithm {
-        Algorithm::FixedWindow => fixed_window::evaluate(words, now.0, limit, hits),
+        Algorithm::FixedWindow | Algorithm::CalendarWindow => fixed_window::evaluate(words, now.0, limit, hits),
         Algorithm::SlidingWindow => sliding_bins::evaluate(counter, now.0, limit, hits),
         Algorithm::TokenBucket => token_bucket::evaluate(words, now.0, limit, hits),
         Algorithm::Concurrency => Evaluation::admitted(None, limit.limit, 0),
@@ -101,7 +103,7 @@ pub fn capacity(limit: &Limit) -> u64 {
 pub fn used(counter: Option<&CounterValue>, now: ClusterTime, limit: &Limit) -> u64 {
     let words = counter.map(|value| value.words);
     match limit.algorithm {
-        Algorithm::FixedWindow => fixed_window::used(words, now.0, limit),
+        Algorithm::FixedWindow | Algorithm::CalendarWindow => fixed_window::used(words, now.0, limit),
         Algorithm::SlidingWindow => sliding_bins::used(counter, now.0, limit),
         Algorithm::TokenBucket => token_bucket::used(words, now.0, limit),
         Algorithm::Concurrency => 0,
@@ -121,7 +123,7 @@ pub fn is_refilling(counter: &CounterValue, now: ClusterTime, limit: &Limit) -> 
 /// Charges before this time no longer count in a counter.
 pub fn counts_since(counter: &CounterValue, now: ClusterTime, limit: &Limit) -> ClusterTime {
     match limit.algorithm {
-        Algorithm::FixedWindow => ClusterTime(counter.words.0[0]),
+        Algorithm::FixedWindow | Algorithm::CalendarWindow => ClusterTime(counter.words.0[0]),
         Algorithm::SlidingWindow => ClusterTime((now.0 + 1).saturating_sub(limit.window_ns)),
         Algorithm::TokenBucket => ClusterTime((now.0 + 1).saturating_sub(token_bucket::life_ns(limit))),
         Algorithm::Concurrency => now,
@@ -133,7 +135,9 @@ pub fn refund(counter: &CounterValue, now: ClusterTime, limit: &Limit, hits: u64
     let used = used(Some(counter), now, limit);
     let taken = hits.min(used.saturating_sub(kept));
     match limit.algorithm {
-        Algorithm::FixedWindow => fixed_window::give_back(counter.words, now.0, limit, taken, now.0).0,
+        Algorithm::FixedWindow | Algorithm::CalendarWindow => {
+            fixed_window::give_back(counter.words, now.0, limit, taken, now.0).0
+        }
         Algorithm::SlidingWindow => sliding_bins::leave(counter, now.0, limit, used - taken),
         Algorithm::TokenBucket => token_bucket::refund(counter.words, now.0, limit, hits, kept),
         Algorithm::Concurrency => counter.clone(),
@@ -152,11 +156,17 @@ pub fn reset(counter: &CounterValue, now: ClusterTime, limit: &Limit, kept: u64)
 pub fn overdraw(counter: Option<&CounterValue>, now: ClusterTime, limit: &Limit, hits: u64) -> (CounterValue, u64) {
     let words = counter.map(|value| value.words);
     match limit.algorithm {
-        Algorithm::FixedWindow => (fixed_window::overdraw(words, now.0, limit, hits), hits),
+        Algorithm::FixedWindow | Algorithm::CalendarWindow => (fixed_window::overdraw(words, now.0, limit, hits), hits),
         Algorithm::SlidingWindow => (sliding_bins::overdraw(counter, now.0, limit, hits), hits),
         Algorithm::TokenBucket => token_bucket::overdraw(words, now.0, limit, hits),
         Algorithm::Concurrency => (CounterValue::of_words([now.0, 0, 0]), 0),
     }
+}
+
+/// Charges `hits` to a bucket whose terms are not known. It counts as if nothing had refilled since its last charge.
+pub fn add_unrefilled(counter: &CounterValue, now: ClusterTime, hits: u64) -> CounterValue {
+    let [_, used, refilled] = counter.words.0;
+    CounterValue::of_words([now.0, used.saturating_add(hits), refilled])
 }
 
 /// Lets a fixed window begin now, with its hits, if it has ended by this limit. A longer one still sees these hits.
@@ -180,7 +190,9 @@ pub fn give_back(
 ) -> (CounterValue, u64) {
     let (words, charged_at) = (counter.words, charged_at.0);
     match limit.algorithm {
-        Algorithm::FixedWindow => fixed_window::give_back(words, now.0, limit, hits, charged_at),
+        Algorithm::FixedWindow | Algorithm::CalendarWindow => {
+            fixed_window::give_back(words, now.0, limit, hits, charged_at)
+        }
         Algorithm::SlidingWindow => sliding_bins::give_back(counter, now.0, limit, hits, charged_at),
         Algorithm::TokenBucket => token_bucket::give_back(words, now.0, limit, (hits, others), charged_at),
         Algorithm::Concurrency => (counter.clone(), 0),
@@ -192,7 +204,7 @@ pub fn give_back(
 /// in debt after twice this time.
 pub fn life_ns(limit: &Limit) -> u64 {
     match limit.algorithm {
-        Algorithm::FixedWindow => limit.window_ns,
+        Algorithm::FixedWindow | Algorithm::CalendarWindow => limit.window_ns,
         Algorithm::SlidingWindow => limit.window_ns.saturating_mul(2),
         Algorithm::TokenBucket => token_bucket::life_ns(limit),
         Algorithm::Concurrency => 0,

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::Rules;
-use crate::policy::condition_index::{holds, value_of};
+use crate::policy::conditions::value_of;
 use crate::policy::request::{Descriptor, Request};
 use crate::policy::{Enforcement, KeyMatch, Policy, PolicyId};
 
@@ -48,7 +48,7 @@ impl<'a> Miss<'a> {
 fn first_miss<'a>(policy: &'a Policy, descriptor: &'a Descriptor) -> Option<(usize, Miss<'a>)> {
     let conditions = policy.matches.iter().map(|condition| {
         let value = value_of(&descriptor.entries, &condition.key);
-        (!holds(condition, value)).then_some(Miss::Condition(condition, value))
+        (!condition.holds(value)).then_some(Miss::Condition(condition, value))
     });
     let keys =
         policy.count_by.iter().map(|key| value_of(&descriptor.entries, key).is_none().then_some(Miss::NoKey(key)));

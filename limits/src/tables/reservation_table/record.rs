@@ -7,7 +7,9 @@ use serde::{Deserialize, Serialize};
 use crate::base::time::ClusterTime;
 use crate::log::command::{CounterId, ReservationId};
 use crate::log::outcome::Settled;
+use crate::policy::quota_override::Overridden;
 use crate::policy::{Algorithm, Limit, OnExpiry, PolicyId};
+use crate::tables::override_table::OverrideTable;
 use crate::tables::policy_table::PolicyTable;
 use crate::tables::views;
 
@@ -64,10 +66,11 @@ pub(crate) struct ReservedCharge {
     pub policy: PolicyId,
     /// How the policy counted. If that has changed, the override may be another one.
     pub counting: u64,
-    /// The index of the override, or [`Self::VIEW`].
-    pub overridden: Option<u16>,
+    /// Or [`Self::VIEW`].
+    pub overridden: Overridden,
     pub limit: Arc<str>,
     pub algorithm: Algorithm,
+    /// For a `CalendarWindow`, its end in seconds since 1970 instead.
     pub window_ns: u64,
     /// The most hits that the limit admitted.
     pub capacity: u64,
@@ -148,7 +151,7 @@ impl Reservation {
 
 impl ReservedCharge {
     /// In place of an override, this marks the counter of a [view](views). Its terms never change.
-    pub const VIEW: Option<u16> = Some(u16::MAX);
+    pub const VIEW: Overridden = Overridden::Inline(u16::MAX);
 
     pub fn is_of_view(&self) -> bool {
         self.overridden == Self::VIEW
@@ -168,16 +171,30 @@ impl ReservedCharge {
         self.on_expiry == OnExpiry::Refund && self.algorithm != Algorithm::Concurrency && self.hits > 0
     }
 
-    /// The limit that counts in its counter now. `None` if that is gone, or if a change of the policy has left open which
-    /// override applies, and that makes a difference.
-    pub fn limit_in(&self, table: &PolicyTable) -> Option<Limit> {
+    /// The limit by which it was charged.
+    pub fn own_limit(&self) -> Limit {
+        let (name, algorithm, window_ns) = (self.limit.to_string(), self.algorithm, self.window_ns);
+        Limit { name, algorithm, limit: self.rate, window_ns, burst: self.capacity, calendar: None }
+    }
+
+    /// The limit that counts in its counter now. `None` if that is gone, or if a change of the policy or of its override has
+    /// left open which override applies, and that makes a difference.
+    pub fn limit_in(&self, table: &PolicyTable, overrides: &OverrideTable) -> Option<Limit> {
         let row = table.row(self.policy)?;
         if self.is_of_view() {
-            let (name, algorithm) = (self.limit.to_string(), self.algorithm);
-            return Some(Limit { name, algorithm, limit: self.rate, window_ns: self.window_ns, burst: self.capacity });
+            return Some(self.own_limit());
+        }
+        let is_it = |limit: &&Limit| limit.name == *self.limit && limit.algorithm == self.algorithm;
+        if let Overridden::Object(_) = self.overridden {
+            // An object changes the terms of buckets only.
+            if self.algorithm != Algorithm::TokenBucket {
+                return row.limits(None)?.iter().find(is_it).cloned();
+            }
+            let present = row.counted(overrides.limits(row, self.overridden)?.iter().find(is_it)?);
+            return Some(present).filter(|present| present.terms() == self.own_limit().terms());
         }
         if row.counting == self.counting {
-            return row.limits(self.overridden)?.iter().find(|limit| limit.name == *self.limit).cloned();
+            return row.limits(self.overridden.inline())?.iter().find(is_it).cloned();
         }
         let variants = row.variants(&self.limit, self.algorithm);
         variants.first().copied().filter(|_| views::are_alike(&variants)).cloned()

@@ -1,0 +1,53 @@
+//! Verifies what a node has matched: the policies, the overrides and the periods must still be those of the log.
+
+use super::DecisionContext;
+use crate::log::command::Charge;
+use crate::log::outcome::Outcome;
+use crate::policy::Enforcement;
+use crate::policy::quota_override::Overridden;
+use crate::tables::policy_table::PolicyRow;
+
+impl DecisionContext<'_> {
+    /// The outcome of a request that must be matched again. Before the bootstrap every request has one.
+    pub fn outdated(&self, revision: u64, charges: &[Charge]) -> Option<Outcome> {
+        if self.counters_max == 0 || (charges.is_empty() && self.table.revision() != revision) {
+            return Some(Outcome::Rematch);
+        }
+        let mut domain = None;
+        charges.iter().find_map(|charge| {
+            let row = self.table.row(charge.policy).filter(|row| {
+                row.domain_revision == revision
+                    && *domain.get_or_insert(&row.policy.domain) == &row.policy.domain
+                    && row.policy.enforcement != Enforcement::Disabled
+            });
+            let Some(row) = row else { return Some(Outcome::Rematch) };
+            self.other_override(row, charge).or_else(|| self.other_date(row, charge))
+        })
+    }
+
+    fn other_override(&self, row: &PolicyRow, charge: &Charge) -> Option<Outcome> {
+        let changed = || Some(Outcome::OverridesChanged { revision: self.overrides.revision() });
+        if charge.resolved.overrides_revision < self.overrides.revision_of(row) {
+            return changed();
+        }
+        let Overridden::Object(id) = charge.resolved.overridden else {
+            let limits = row.limits(charge.resolved.overridden.inline());
+            return limits.is_none_or(|limits| limits.len() != charge.counters.len()).then_some(Outcome::Rematch);
+        };
+        let Some(head) = self.overrides.in_force_for(row, id) else { return changed() };
+        if charge.counters.len() != if head.limits.is_empty() { 0 } else { row.policy.limits.len() } {
+            return changed();
+        }
+        // It may have expired during an outage.
+        (head.expires_at.is_some() && self.date.is_doubted()).then_some(Outcome::OtherDate(None))
+    }
+
+    fn other_date(&self, row: &PolicyRow, charge: &Charge) -> Option<Outcome> {
+        if row.calendars == 0 || charge.counters.is_empty() {
+            return None;
+        }
+        let (date, periods) = (self.date.at(self.now), &charge.resolved.periods);
+        let is_present = date.is_some_and(|date| periods.iter().all(|period| period.contains(date)));
+        (!is_present || periods.len() != row.calendars).then_some(Outcome::OtherDate(date))
+    }
+}

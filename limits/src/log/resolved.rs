@@ -1,0 +1,51 @@
+//! What the node that matches a request has found out for one charge, and apply only verifies.
+
+use serde::{Deserialize, Serialize, Serializer};
+
+use crate::policy::calendar::Bounds;
+use crate::policy::quota_override::Overridden;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(from = "Stored<Box<[Bounds]>>")]
+pub struct Resolved {
+    pub overridden: Overridden,
+    /// The revision of the policy's [`QuotaOverride`](crate::QuotaOverride)s against which it was matched; 0 if there are none.
+    pub overrides_revision: u64,
+    /// The present period of each calendar limit, in the policy's order.
+    pub periods: Box<[Bounds]>,
+}
+
+impl Resolved {
+    /// An `overrides_revision` that apply accepts whatever was written since. A request may use it once it is matched against
+    /// all overrides that were written before it arrived. So no stream of writes keeps it from being decided.
+    pub const RECENT_ENOUGH: u64 = u64::MAX;
+}
+
+/// The first two variants are the `Option<u16>` of releases before [`CLIENT_QUOTAS`](crate::feature_level::CLIENT_QUOTAS).
+#[derive(Serialize, Deserialize)]
+enum Stored<Periods> {
+    Plain,
+    Inline(u16),
+    Whole(Overridden, u64, Periods),
+}
+
+impl Serialize for Resolved {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match (self.overridden, self.overrides_revision, &*self.periods) {
+            (Overridden::None, 0, []) => Stored::Plain,
+            (Overridden::Inline(index), 0, []) => Stored::Inline(index),
+            (overridden, revision, periods) => Stored::Whole(overridden, revision, periods),
+        }
+        .serialize(serializer)
+    }
+}
+
+impl From<Stored<Box<[Bounds]>>> for Resolved {
+    fn from(stored: Stored<Box<[Bounds]>>) -> Self {
+        match stored {
+            Stored::Plain => Self::default(),
+            Stored::Inline(index) => Self { overridden: Overridden::Inline(index), ..Self::default() },
+            Stored::Whole(overridden, overrides_revision, periods) => Self { overridden, overrides_revision, periods },
+        }
+    }
+}

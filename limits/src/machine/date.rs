@@ -1,0 +1,34 @@
+//! The date, and the overrides that expire by it.
+
+use std::collections::BTreeSet;
+
+use super::StateMachine;
+use crate::base::date::Date;
+use crate::base::feature_level::CLIENT_QUOTAS;
+
+impl StateMachine {
+    /// The date of the last batch. `None` until the present leader has heard the clocks of a majority, and they have agreed once.
+    pub fn date(&self) -> Option<Date> {
+        self.state.date.at(self.state.now)
+    }
+
+    /// Applies the first entry of a new leader. Cluster time may have stood still before it, and the date with it.
+    pub fn begin_term(&mut self) {
+        self.state.date.is_confirmed = false;
+        self.update_rules(&BTreeSet::new());
+    }
+
+    pub(super) fn set_date(&mut self, offset_ns: Option<i64>) {
+        if self.state.reaches(CLIENT_QUOTAS) {
+            self.state.date.set(offset_ns, self.state.now);
+            self.expire_overrides();
+        }
+    }
+
+    pub(super) fn expire_overrides(&mut self) {
+        if !self.state.overrides.is_empty() {
+            let (overrides, moment) = self.state.overrides_now();
+            overrides.expire(moment);
+        }
+    }
+}

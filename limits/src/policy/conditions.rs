@@ -1,0 +1,130 @@
+//! Conditions on the entries of a descriptor, and how specific they are.
+
+use serde::{Deserialize, Deserializer, Serialize};
+
+use crate::policy::addresses::{Network, address_in};
+
+/// All but the first three need [`CLIENT_QUOTAS`](crate::feature_level::CLIENT_QUOTAS).
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum ValueMatch {
+    Exact(String),
+    Prefix(String),
+    /// The key is present, with any value.
+    Any,
+    In(Vec<String>),
+    Suffix(String),
+    /// The value is an address in one of these networks.
+    Cidr(Vec<Network>),
+    /// The other condition does not hold, or the key is absent. Never contains another `Not`.
+    Not(#[serde(deserialize_with = "negated")] Box<ValueMatch>),
+}
+
+/// Decodes no `Not`, so that no bytes can nest it until the stack overflows.
+#[derive(Deserialize)]
+#[serde(remote = "ValueMatch")]
+enum Positive {
+    Exact(String),
+    Prefix(String),
+    Any,
+    In(Vec<String>),
+    Suffix(String),
+    Cidr(Vec<Network>),
+}
+
+fn negated<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Box<ValueMatch>, D::Error> {
+    Positive::deserialize(deserializer).map(Box::new)
+}
+
+impl ValueMatch {
+    fn holds(&self, value: Option<&str>) -> bool {
+        let Some(value) = value else { return matches!(self, Self::Not(_)) };
+        match self {
+            Self::Exact(text) => value == text,
+            Self::Prefix(text) => value.starts_with(text),
+            Self::Any => true,
+            Self::In(texts) => texts.iter().any(|text| value == text),
+            Self::Suffix(text) => value.ends_with(text),
+            Self::Cidr(networks) => smallest_network(networks, value).is_some(),
+            Self::Not(other) => !other.holds(Some(value)),
+        }
+    }
+}
+
+/// The bits of the smallest of these networks that contains the address in a value.
+fn smallest_network(networks: &[Network], value: &str) -> Option<u8> {
+    let address = address_in(value)?;
+    networks.iter().filter(|network| network.contains(address)).map(Network::bits).max()
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct KeyMatch {
+    pub key: String,
+    pub value: ValueMatch,
+}
+
+impl KeyMatch {
+    /// Whether it holds for the value of its key; `None` if the descriptor lacks that key.
+    pub fn holds(&self, value: Option<&str>) -> bool {
+        self.value.holds(value)
+    }
+
+    /// Whether a member below [`CLIENT_QUOTAS`](crate::feature_level::CLIENT_QUOTAS) can read it.
+    pub(crate) fn is_basic(&self) -> bool {
+        matches!(self.value, ValueMatch::Exact(_) | ValueMatch::Prefix(_) | ValueMatch::Any)
+    }
+}
+
+/// The value of the first entry with this key; later entries with the same key are ignored everywhere.
+pub(crate) fn value_of<'a>(entries: &'a [(String, String)], key: &str) -> Option<&'a str> {
+    entries.iter().find(|(name, _)| name == key).map(|(_, value)| value.as_str())
+}
+
+pub(crate) fn all_hold(conditions: &[KeyMatch], entries: &[(String, String)]) -> bool {
+    conditions.iter().all(|condition| condition.holds(value_of(entries, &condition.key)))
+}
+
+/// Decides between overrides: the greater one applies. Its fields are compared in order, and negations add to none.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Specificity {
+    /// The number of `Exact` and `In` conditions.
+    exact: usize,
+    /// Of prefixes and suffixes.
+    bytes: usize,
+    /// Of the networks that contain the descriptor's addresses.
+    bits: usize,
+    conditions: usize,
+}
+
+impl Specificity {
+    /// `None` unless all conditions hold.
+    pub fn of(conditions: &[KeyMatch], entries: &[(String, String)]) -> Option<Self> {
+        let mut rank = Self::default();
+        for condition in conditions {
+            let value = value_of(entries, &condition.key);
+            match &condition.value {
+                ValueMatch::Cidr(networks) => rank.bits += usize::from(smallest_network(networks, value?)?),
+                _ if !condition.holds(value) => return None,
+                ValueMatch::Exact(_) | ValueMatch::In(_) => rank.exact += 1,
+                ValueMatch::Prefix(text) | ValueMatch::Suffix(text) => rank.bytes += text.len(),
+                ValueMatch::Any => {}
+                ValueMatch::Not(_) => continue,
+            }
+            rank.conditions += 1;
+        }
+        Some(rank)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::codec;
+
+    #[test]
+    fn nested_negation_is_not_decoded() {
+        let once = ValueMatch::Not(Box::new(ValueMatch::Cidr(vec!["fd00::/8".parse().unwrap()])));
+        assert_eq!(codec::decode(&codec::encode(&once), "condition"), Ok(once.clone()));
+        let twice = codec::encode(&ValueMatch::Not(Box::new(once)));
+        assert!(codec::decode::<ValueMatch>(&twice, "condition").is_err());
+    }
+}

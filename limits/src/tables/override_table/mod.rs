@@ -1,0 +1,168 @@
+//! The [`QuotaOverride`]s in the replicated state. Writing one costs its own size, however many there are.
+//!
+//! They name their policy and do not depend on it: one that does not [fit](quota_override::check) is skipped when it is read.
+
+mod change;
+mod entry;
+mod facts;
+mod index;
+mod listing;
+mod stored;
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use imbl::{OrdMap, OrdSet};
+
+pub(crate) use self::change::Moment;
+use self::entry::{Entry, Head, Named};
+use self::facts::Facts;
+use self::index::MatchIndex;
+pub use self::listing::{Digest, OverrideFilter, StoredOverride};
+pub(crate) use self::stored::StoredOverrides;
+use crate::base::date::Date;
+use crate::base::time::ClusterTime;
+use crate::policy::conditions::Specificity;
+use crate::policy::quota_override::{self, Overridden, OverrideId, QuotaOverride};
+use crate::policy::{Algorithm, Limit, Owner, PolicyId, PolicyKey};
+use crate::tables::policy_table::PolicyRow;
+
+/// Clones share all entries that neither of them changes.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct OverrideTable {
+    revision: u64,
+    last_id: u64,
+    entries: OrdMap<OverrideId, Arc<Entry>>,
+    names: OrdSet<Named>,
+    policies: OrdMap<PolicyKey, OfPolicy>,
+    /// When the terms by which a client of each policy counts may have last changed because of these overrides.
+    terms_changed: OrdMap<PolicyId, ClusterTime>,
+    /// While many entries are marked as expired, a few with each log entry: the date by which all of them are.
+    expiring_until: Option<Date>,
+    /// These three have only entries that are not marked as expired.
+    expiries: OrdSet<(Date, OverrideId)>,
+    index: MatchIndex,
+    facts: Facts,
+    namespaces: OrdMap<String, Size>,
+    digests: OrdMap<(Owner, String), Digest>,
+    size: Size,
+    /// The sum of the hashes of all entries.
+    sum: u64,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+struct OfPolicy {
+    /// The table's revision at which one of its overrides last changed.
+    revision: u64,
+    count: u64,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+struct Size {
+    count: u64,
+    bytes: u64,
+}
+
+impl OverrideTable {
+    /// Rises with each change, and is independent of the revision of the policies.
+    pub fn revision(&self) -> u64 {
+        self.revision
+    }
+
+    /// Includes expired overrides, like [`bytes`](Self::bytes).
+    pub fn len(&self) -> usize {
+        self.entries.len()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.entries.is_empty()
+    }
+
+    /// About their memory, as it counts against [`QuotaOverride::TABLE_BYTES_MAX`].
+    pub fn bytes(&self) -> u64 {
+        self.size.bytes
+    }
+
+    /// The revision that a charge of this policy must have been matched against; 0 if it has no overrides.
+    pub(crate) fn revision_of(&self, row: &PolicyRow) -> u64 {
+        if self.is_empty() { 0 } else { self.policies.get(&row.key).map_or(0, |of_policy| of_policy.revision) }
+    }
+
+    /// The most specific override of a policy that matches, the first by name among equals.
+    pub(crate) fn best(
+        &self,
+        row: &PolicyRow,
+        entries: &[(String, String)],
+    ) -> Option<(Specificity, OverrideId, bool)> {
+        let matching = self.index.candidates(row.key, entries).filter_map(|id| {
+            let definition = self.definition(id).filter(|it| !self.is_expiring(it.expires_at))?;
+            let rank = Specificity::of(&definition.matches, entries)?;
+            let is_own =
+                definition.name.namespace == row.policy.name.namespace && definition.policy == row.policy.name.name;
+            (is_own && quota_override::check(&definition.limits, &row.policy).is_ok()).then_some((rank, id, definition))
+        });
+        let best = matching.max_by(|one, other| one.0.cmp(&other.0).then_with(|| other.2.name.cmp(&one.2.name)));
+        best.map(|(rank, id, definition)| (rank, id, definition.is_exempt()))
+    }
+
+    pub(crate) fn definition(&self, id: OverrideId) -> Option<QuotaOverride> {
+        self.entries.get(&id)?.definition()
+    }
+
+    /// An override that has an effect on this policy.
+    pub(crate) fn in_force_for(&self, row: &PolicyRow, id: OverrideId) -> Option<Head<'_>> {
+        let (head, policy) = (self.entries.get(&id).filter(|entry| !entry.is_expired)?.head(), &row.policy);
+        let is_own = head.namespace == policy.name.namespace && head.policy == policy.name.name;
+        (is_own && !self.is_expiring(head.expires_at) && quota_override::check(&head.limits, policy).is_ok())
+            .then_some(head)
+    }
+
+    /// The limits of a policy as an object states them; `None` for any other override, and for one that has no effect.
+    pub(crate) fn limits(&self, row: &PolicyRow, overridden: Overridden) -> Option<Vec<Limit>> {
+        let Overridden::Object(id) = overridden else { return None };
+        quota_override::applied(&self.in_force_for(row, id)?.limits, &row.policy).ok()
+    }
+
+    /// The limits of a policy with any kind of override, as they are stated; `None` if it has no such override.
+    pub(crate) fn stated_limits<'a>(&self, row: &'a PolicyRow, overridden: Overridden) -> Option<Cow<'a, [Limit]>> {
+        match overridden {
+            Overridden::Object(_) => self.limits(row, overridden).map(Cow::Owned),
+            _ => row.stated_limits(overridden.inline()).map(Cow::Borrowed),
+        }
+    }
+
+    fn is_expiring(&self, expires_at: Option<Date>) -> bool {
+        expires_at.is_some() && expires_at <= self.expiring_until
+    }
+
+    /// Whether, with these overrides, a limit may have other [terms](Limit::terms) for some requests than for others.
+    fn varies(&self, row: &PolicyRow, limit: &Limit) -> bool {
+        !row.inline_views(limit).is_empty()
+            || (limit.algorithm == Algorithm::TokenBucket && self.facts.changes(row.key, limit))
+    }
+
+    /// Whether requests with different terms may share a counter of this limit, in a policy that has such overrides.
+    pub(crate) fn shares_counters(&self, row: &PolicyRow, limit: &Limit) -> bool {
+        self.revision_of(row) > 0
+            && self.varies(row, limit)
+            && (row.splits_counters || self.facts.splits_counters(row.key, &row.policy))
+    }
+
+    /// Whether a client of this policy may have come under other terms at or after this time.
+    pub(crate) fn has_changed_terms(&self, policy: PolicyId, since: ClusterTime) -> bool {
+        self.terms_changed.get(&policy).is_some_and(|changed| *changed >= since)
+    }
+
+    /// See [`PolicyRow::life_ns`]; for the buckets of a policy with any of its overrides, even in debt.
+    pub(crate) fn bucket_life_ns(&self, row: &PolicyRow) -> u64 {
+        let buckets = row.policy.limits.iter().filter(|limit| limit.algorithm == Algorithm::TokenBucket);
+        buckets.map(|bucket| self.facts.life_ns(row.key, bucket)).max().unwrap_or(0).saturating_mul(2)
+    }
+
+    pub(crate) fn next_expiry(&self) -> Option<Date> {
+        self.expiries.get_min().map(|(date, _)| *date)
+    }
+}
+
+#[cfg(test)]
+mod tests;
