@@ -1,150 +1,59 @@
-//! Parses one `QuotaPolicy` from text, or a set of them from a request body. JSON and YAML go through the same steps:
-//! text, tree, resource, policy.
+//! Parses one `QuotaPolicy` or `QuotaOverride` from text. JSON and YAML go through the same steps: text, tree, resource,
+//! validated form.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::marker::PhantomData;
+use std::collections::BTreeMap;
 
-use quorate_limits::{Owner, Policy, TooLarge};
+use quorate_limits::{Policy, QuotaOverride};
 use serde::Deserialize;
-use serde::de::{Deserializer, IgnoredAny};
-use serde_json::value::RawValue;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_yaml::Value;
 
-use crate::body::BoundedList;
-use crate::error::{FieldError, quoted};
-use crate::http::policy_ref;
-use crate::spec::{API_VERSION, KIND, PolicyDocument, PolicyMetadata, QuotaPolicySpec};
-use crate::tree::{SET_BYTES_MAX, TEXT_BYTES_MAX, invalid_json, json_text, json_value, yaml_value};
+use crate::error::{FieldError, InvalidPolicy, quoted};
+use crate::spec::{API_VERSION, KIND, OVERRIDE_KIND, OverrideDocument, PolicyDocument, PolicyMetadata};
+use crate::tree::{TEXT_BYTES_MAX, json_value, yaml_value};
 
 /// Parsing ends after this many errors: more than one for each policy of the largest set.
 pub(crate) const ERRORS_MAX: usize = 20_000;
-/// Maximum number of errors that are reported for one policy.
-const POLICY_ERRORS_MAX: usize = 100;
+/// Maximum number of errors that are reported for one object.
+const OBJECT_ERRORS_MAX: usize = 100;
 
 /// Reads the body of `PUT /v1/policies/{ns}/{name}`: one `QuotaPolicy`, as YAML or as JSON.
 ///
 /// # Errors
 /// Every error, with its field.
 pub fn parse_policy(body: &[u8], is_yaml: bool) -> Result<Policy, Vec<FieldError>> {
-    let value = if is_yaml { yaml_value(body) } else { json_value(body, TEXT_BYTES_MAX) };
-    policy_from_value(value.map_err(|error| vec![error])?)
+    policy_from_value(tree(body, is_yaml)?)
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ParsedSet {
-    /// The owner of the policies. Defaults to [`Owner::Api`].
-    pub owner: Owner,
-    /// The cluster that the set is for, if the body names one.
-    pub cluster_id: Option<String>,
-    pub policies: Vec<Policy>,
-    /// Whether the owner's other policies are deleted. Defaults to true.
-    pub prune: bool,
-}
-
-/// Reads the body of `POST /v1/policies:apply` (JSON).
+/// Reads the body of `PUT /v1/overrides/{ns}/{name}`: one `QuotaOverride`, as YAML or as JSON.
 ///
 /// # Errors
-/// Every error, with its field. Two policies with the same name are an error.
-pub fn parse_policy_set(body: &[u8]) -> Result<ParsedSet, SetError> {
-    #[derive(Deserialize)]
-    #[serde(
-        rename_all = "camelCase",
-        deny_unknown_fields,
-        expecting = "an object with `owner`, `clusterId` and `policies`"
-    )]
-    struct Set<'a> {
-        owner: Option<Owner>,
-        cluster_id: Option<String>,
-        #[serde(borrow, deserialize_with = "policies")]
-        policies: Vec<&'a RawValue>,
-        prune: Option<bool>,
-        /// Of `GET /v1/policies`.
-        _revision: Option<IgnoredAny>,
-    }
-
-    /// `null` is how Go writes an empty list.
-    fn policies<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<&'de RawValue>, D::Error> {
-        let list = <&RawValue>::deserialize(deserializer)?.get();
-        let bounded = BoundedList {
-            max: Policy::COUNT_MAX as usize,
-            expected: "a list",
-            too_long: |_| TOO_MANY.to_owned(),
-            item: PhantomData,
-        };
-        let mut reader = serde_json::Deserializer::from_str(if list == "null" { "[]" } else { list });
-        reader.deserialize_seq(bounded).map_err(serde::de::Error::custom)
-    }
-    const TOO_MANY: &str = "has too many entries";
-
-    let invalid = |error| SetError::Invalid(vec![error]);
-    let text = json_text(body, SET_BYTES_MAX).map_err(invalid)?;
-    serde_json::from_str::<IgnoredAny>(&text).map_err(|error| invalid(invalid_json(&error)))?;
-    let set: Set<'_> = match serde_path_to_error::deserialize(&mut serde_json::Deserializer::from_str(&text)) {
-        Ok(set) => set,
-        Err(error) if error.inner().to_string().starts_with(TOO_MANY) => return Err(SetError::TooMany),
-        Err(error) => return Err(invalid(FieldError::from_serde(&error))),
-    };
-    let mut errors = Vec::new();
-    if set.owner == Some(Owner::Builtin) {
-        errors.push(FieldError::new("owner", "builtin is reserved for the limiter; use api, files or operator"));
-    }
-    let mut names = BTreeSet::new();
-    let mut policies = Vec::with_capacity(set.policies.len());
-    let (mut bytes, max) = (0, usize::try_from(Policy::TABLE_BYTES_MAX).unwrap_or(usize::MAX));
-    for (i, json) in set.policies.into_iter().enumerate() {
-        if errors.len() >= ERRORS_MAX {
-            break;
-        }
-        let path = format!("policies[{i}]");
-        let value = json_value(json.get().as_bytes(), SET_BYTES_MAX);
-        match value.map_err(|error| vec![error]).and_then(policy_from_value) {
-            Ok(policy) => {
-                if !names.insert(policy.name.clone()) {
-                    let message = format!("{} is a duplicate; keep one of them", policy_ref(&policy.name));
-                    errors.push(FieldError::new("metadata.name", message).within(&path));
-                }
-                bytes += policy.encoded_bytes();
-                // An override of a few bytes can expand to all limits of its policy, so parsing stops here.
-                if bytes > max {
-                    return Err(SetError::TooLarge(TooLarge { bytes, max }));
-                }
-                policies.push(policy);
-            }
-            Err(found) => errors.extend(found.into_iter().map(|error| error.within(&path))),
-        }
-    }
-    let owner = set.owner.unwrap_or(Owner::Api);
-    if errors.is_empty() {
-        Ok(ParsedSet { owner, cluster_id: set.cluster_id, policies, prune: set.prune.unwrap_or(true) })
-    } else {
-        Err(SetError::Invalid(errors))
-    }
+/// Every error, with its field.
+pub fn parse_override(body: &[u8], is_yaml: bool) -> Result<QuotaOverride, Vec<FieldError>> {
+    override_from_value(tree(body, is_yaml)?)
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum SetError {
-    Invalid(Vec<FieldError>),
-    /// The encoded policies are larger than [`Policy::TABLE_BYTES_MAX`]. The reported size is that of the policies up
-    /// to the first that does not fit.
-    TooLarge(TooLarge),
-    /// There are more than [`Policy::COUNT_MAX`].
-    TooMany,
+fn tree(body: &[u8], is_yaml: bool) -> Result<Value, Vec<FieldError>> {
+    if is_yaml { yaml_value(body) } else { json_value(body, TEXT_BYTES_MAX) }.map_err(|error| vec![error])
 }
 
 /// An object in a file.
 pub(crate) enum Object {
     /// It is a policy, or may be meant as one.
     Policy(Value),
+    /// It is a `QuotaOverride`, or is meant as one.
+    Override(Value),
     /// Another kind of Kubernetes object, with that kind in quotes.
     Other(String),
 }
 
-/// The objects of a document, each with its path: itself, or the items of a list as `kubectl get` and `GET /v1/policies`
-/// return it.
+/// The objects of a document, each with its path: itself, or the items of a list as `kubectl get`, `GET /v1/policies`
+/// and `GET /v1/overrides` return it.
 pub(crate) fn objects(mut document: Value) -> Vec<(String, Object)> {
     let field = match document["kind"].as_str() {
         Some(kind) if kind.ends_with("List") => "items",
-        None if document.get("revision").is_some() => "policies",
+        None if document.get("revision").is_some() && document.get("policies").is_some() => "policies",
+        None if document.get("revision").is_some() => "overrides",
         _ => return vec![(String::new(), object(document))],
     };
     match document.get_mut(field).and_then(Value::as_sequence_mut).map(std::mem::take) {
@@ -158,31 +67,54 @@ fn object(value: Value) -> Object {
     match (value["apiVersion"].as_str(), value["kind"].as_str()) {
         (Some(_), Some(kind @ "RateLimitCluster")) => Object::Other(quoted(kind)),
         (Some(version), Some(kind))
-            if !version.to_ascii_lowercase().starts_with("quorate") && !kind.eq_ignore_ascii_case(KIND) =>
+            if !version.to_ascii_lowercase().starts_with("quorate")
+                && ![KIND, OVERRIDE_KIND].iter().any(|ours| kind.eq_ignore_ascii_case(ours)) =>
         {
             Object::Other(quoted(kind))
         }
+        _ if is_override(&value) => Object::Override(value),
         _ => Object::Policy(value),
     }
 }
 
-pub(crate) fn policy_from_value(mut value: Value) -> Result<Policy, Vec<FieldError>> {
+/// With a wrong kind, `policyRef` shows what was meant.
+pub(crate) fn is_override(value: &Value) -> bool {
+    let kind = value["kind"].as_str().unwrap_or_default();
+    kind.eq_ignore_ascii_case(OVERRIDE_KIND) || (kind != KIND && value["spec"].get("policyRef").is_some())
+}
+
+pub(crate) fn policy_from_value(value: Value) -> Result<Policy, Vec<FieldError>> {
+    let (metadata, spec) = resource(value, KIND)?;
+    Policy::try_from(&PolicyDocument::new(metadata, spec)).map_err(first_errors)
+}
+
+pub(crate) fn override_from_value(value: Value) -> Result<QuotaOverride, Vec<FieldError>> {
+    let (metadata, spec) = resource(value, OVERRIDE_KIND)?;
+    QuotaOverride::try_from(&OverrideDocument::new(metadata, spec)).map_err(first_errors)
+}
+
+fn resource<S: DeserializeOwned>(mut value: Value, kind: &str) -> Result<(PolicyMetadata, S), Vec<FieldError>> {
     without_empty_fields(&mut value);
     value.get_mut("spec").into_iter().for_each(as_yaml_1_1);
-    check_kind(&value)?;
-    let document: Document =
+    check_kind(&value, kind)?;
+    let document: Document<S> =
         serde_path_to_error::deserialize(value).map_err(|e| vec![with_hint(FieldError::from_serde(&e))])?;
-    let policy = Policy::try_from(&PolicyDocument::from(document));
-    policy.map_err(|invalid| invalid.0.into_iter().take(POLICY_ERRORS_MAX).collect())
+    let Metadata { name, namespace, .. } = document.metadata;
+    Ok((PolicyMetadata { name, namespace }, document.spec))
+}
+
+fn first_errors(invalid: InvalidPolicy) -> Vec<FieldError> {
+    invalid.0.into_iter().take(OBJECT_ERRORS_MAX).collect()
 }
 
 /// Kubernetes gives a field without a value its default. Other such fields stay, and are reported as unknown: in
 /// `{limit: 10,000}` and `{exact: a,b}` they are the rest of a value.
 fn without_empty_fields(document: &mut Value) {
-    const WITH_DEFAULT: [&str; 9] = [
+    const WITH_DEFAULT: [&str; 10] = [
         "domain",
         "match",
         "countBy",
+        "addresses",
         "overrides",
         "enforcement",
         "onUnavailable",
@@ -198,14 +130,20 @@ fn without_empty_fields(document: &mut Value) {
     }
 }
 
-/// `kubectl` reads YAML 1.1, which has `yes` and `1_000`.
+/// `kubectl` reads YAML 1.1, which has `yes`, `no` and `1_000`. It drops a flag that is `null`.
 fn as_yaml_1_1(value: &mut Value) {
     match value {
         Value::Sequence(items) => items.iter_mut().for_each(as_yaml_1_1),
         Value::Mapping(fields) => {
             for (key, value) in fields {
                 match (key.as_str(), value.as_str()) {
-                    (Some("any"), Some("y" | "Y" | "yes" | "Yes" | "YES" | "on" | "On" | "ON")) => *value = true.into(),
+                    (Some("any" | "not" | "exempt"), Some("y" | "Y" | "yes" | "Yes" | "YES" | "on" | "On" | "ON")) => {
+                        *value = true.into();
+                    }
+                    (Some("not" | "exempt"), Some("n" | "N" | "no" | "No" | "NO" | "off" | "Off" | "OFF")) => {
+                        *value = false.into();
+                    }
+                    (Some("not" | "exempt"), None) if value.is_null() => *value = false.into(),
                     (Some("limit" | "burst"), Some(text)) if text.contains('_') && !text.starts_with(['0', '_']) => {
                         if let Ok(number) = text.replace('_', "").parse::<i64>() {
                             *value = number.into();
@@ -236,14 +174,14 @@ fn with_hint(mut error: FieldError) -> FieldError {
 }
 
 /// Checked first, so that a document of another kind is reported as such and not for its unknown fields.
-fn check_kind(value: &Value) -> Result<(), Vec<FieldError>> {
+fn check_kind(value: &Value, kind: &str) -> Result<(), Vec<FieldError>> {
     let Some(fields) = value.as_mapping() else {
         return Err(vec![FieldError::new(
             "",
-            format!("is not an object; write a {KIND} with apiVersion, kind, metadata and spec"),
+            format!("is not an object; write a {kind} with apiVersion, kind, metadata and spec"),
         )]);
     };
-    let errors: Vec<_> = [("apiVersion", API_VERSION), ("kind", KIND)]
+    let errors: Vec<_> = [("apiVersion", API_VERSION), ("kind", kind)]
         .into_iter()
         .filter_map(|(field, wanted)| match fields.get(field) {
             Some(Value::String(found)) if found == wanted => None,
@@ -261,13 +199,13 @@ fn check_kind(value: &Value) -> Result<(), Vec<FieldError>> {
 /// in `namespace` cannot put a policy into another namespace. `rename_all` drops the underscores of unused fields.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct Document {
+struct Document<S> {
     _api_version: IgnoredAny,
     _kind: IgnoredAny,
     metadata: Metadata,
-    spec: QuotaPolicySpec,
+    spec: S,
     _status: Option<IgnoredAny>,
-    /// This and `owner` are in the response of `GET /v1/policies/{ns}/{name}`.
+    /// This and `owner` are in the responses of `GET /v1/policies` and `GET /v1/overrides`.
     _revision: Option<IgnoredAny>,
     _owner: Option<IgnoredAny>,
 }
@@ -292,13 +230,6 @@ struct Metadata {
     _resource_version: Option<IgnoredAny>,
     _self_link: Option<IgnoredAny>,
     _uid: Option<IgnoredAny>,
-}
-
-impl From<Document> for PolicyDocument {
-    fn from(document: Document) -> Self {
-        let Metadata { name, namespace, .. } = document.metadata;
-        Self::new(PolicyMetadata { name, namespace }, document.spec)
-    }
 }
 
 #[cfg(test)]

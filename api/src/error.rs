@@ -115,7 +115,7 @@ fn without_place(message: &str) -> &str {
     }
 }
 
-/// The policy is invalid. Contains every error, in the order of the policy's fields; never empty.
+/// A policy or override is invalid. Contains every error, in the order of its fields; never empty.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))]
 pub struct InvalidPolicy(pub Vec<FieldError>);

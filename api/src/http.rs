@@ -297,6 +297,9 @@ pub struct LimitAnswer {
     pub remaining: u64,
     /// Seconds until all of the limit is available again, rounded up.
     pub reset_seconds: u64,
+    /// The end of the window of a `CalendarWindow`, in RFC 3339.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reset_at: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -367,6 +370,12 @@ pub struct ClusterAnswer {
     /// The certificates and keys that this node has loaded. Nodes before 0.2 do not report them.
     #[serde(default)]
     pub keys: KeysAnswer,
+    /// The date by which calendar windows and expiries are decided, in RFC 3339. Absent while the cluster has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub date: Option<String>,
+    /// Whether the clocks of a majority of the voters agree. Nodes before 0.3 do not report it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clocks_agree: Option<bool>,
 }
 
 /// A hash for each kind of files that a node has loaded; `null` for what it does not use.
@@ -488,6 +497,9 @@ pub struct MemberAnswer {
     pub version: Option<String>,
     /// Whether this node sees it as alive.
     pub reachable: bool,
+    /// Its wall clock minus the cluster's date. Absent when this node cannot know.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clock_skew_seconds: Option<i64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -541,7 +553,7 @@ pub struct PolicyChanged {
     pub revision: u64,
 }
 
-/// `namespace/name`, the form of a policy's name in the API.
+/// `namespace/name`, the form of a policy's or override's name in the API.
 pub fn policy_ref(name: &PolicyName) -> String {
     [&name.namespace, "/", &name.name].concat()
 }

@@ -1,5 +1,5 @@
-//! The formats in which users and programs talk to a node: the [`spec`] of a policy, policies in [`files`] and request
-//! bodies, durations, and the types of the HTTP API ([`http`], [`locks`] and [`usage`]).
+//! The formats in which users and programs talk to a node: the [`spec`] of policies and overrides, these in [`files`]
+//! and request bodies, durations, and the types of the HTTP API ([`http`], [`locks`], [`overrides`] and [`usage`]).
 //!
 //! Parsing a policy returns a valid [`quorate_limits::Policy`], so later code need not validate it again. Errors name
 //! the field and say what to do. The crate does no network I/O; only [`files`] and [`text`] read a disk. It does not
@@ -7,6 +7,7 @@
 #![allow(missing_docs, reason = "nobody outside this repository imports it; docs state what a name does not")]
 
 mod body;
+mod conditions;
 mod convert;
 pub mod document;
 pub mod duration;
@@ -15,16 +16,22 @@ pub mod files;
 mod hex_id;
 pub mod http;
 pub mod locks;
+pub mod overrides;
+mod sets;
 pub mod spec;
 pub mod text;
 mod tree;
+mod unreachable;
 pub mod usage;
 mod warnings;
 
-pub use document::{ParsedSet, SetError, parse_policy, parse_policy_set};
+pub use conditions::may_overlap;
+pub use document::{parse_override, parse_policy};
 pub use duration::Duration;
 pub use error::{FieldError, InvalidPolicy};
 pub use files::{FileError, PolicyFiles, ReadError, read_policies};
-pub use spec::{PolicyDocument, PolicyMetadata, QuotaPolicySpec};
+pub use sets::{ParsedBatch, ParsedSet, SetError, parse_override_batch, parse_policy_set};
+pub use spec::{OverrideDocument, PolicyDocument, PolicyMetadata, QuotaOverrideSpec, QuotaPolicySpec};
 pub use tree::{DOCUMENTS_MAX, SET_BYTES_MAX, TEXT_BYTES_MAX};
-pub use warnings::warnings;
+pub use unreachable::{PolicyIndex, unreachable_limits};
+pub use warnings::{override_warnings, warnings};

@@ -59,7 +59,16 @@ pub struct AppliedPolicy {
     /// The conditions of the override that replaces some of its limits, as human-readable text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overridden_for: Option<String>,
+    /// `namespace/name` of that override if it is a `QuotaOverride`; absent for an inline override.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quota_override: Option<String>,
+    /// Whether the override exempts the request from the policy. `limits` is then empty.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub exempt: bool,
     pub limits: Vec<ExplainedLimit>,
+    /// Its limits that can never be reached because of another policy, each as `path: message`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,6 +83,9 @@ pub struct ExplainedLimit {
     pub exceeded: bool,
     /// Seconds until all of the limit is available again, rounded up.
     pub reset_seconds: u64,
+    /// The end of the window of a `CalendarWindow`, in RFC 3339.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reset_at: Option<String>,
     /// Seconds until it would admit the request; `null` if it admits it now, or never will.
     pub retry_seconds: Option<u64>,
 }

@@ -1,61 +1,105 @@
-//! Finds what is valid in a policy, but most likely never matches. Released versions accept it, so it only warns.
+//! Finds what is valid in a policy or override, but most likely never matches. Released versions accept it, so it only
+//! warns.
 
+use quorate_limits::KeyMatch;
+
+use crate::conditions::exclude_each_other;
+use crate::convert::condition;
 use crate::error::{FieldError, quoted};
-use crate::spec::{Match, QuotaPolicySpec};
+use crate::spec::{Match, QuotaOverrideSpec, QuotaPolicySpec};
 
 const TYPOGRAPHIC_QUOTES: [char; 8] = ['“', '”', '„', '‘', '’', '‚', '«', '»'];
 const INVISIBLE: [char; 6] = ['\u{a0}', '\u{200b}', '\u{200e}', '\u{200f}', '\u{2060}', '\u{feff}'];
 
 /// The likely mistakes of a valid spec, in the order of its fields.
 pub fn warnings(spec: &QuotaPolicySpec) -> Vec<FieldError> {
-    let mut found = Vec::new();
-    let mut warn = |path: String, message: Option<String>| found.extend(message.map(|it| FieldError::new(path, it)));
-    warn("spec.domain".to_owned(), odd_value(&spec.domain));
-    let own = [("spec.match".to_owned(), &spec.matches, &[][..], "the policy never applies")];
-    let overrides = spec.overrides.iter().enumerate().map(|(i, it)| {
-        (format!("spec.overrides[{i}].match"), &it.matches, &spec.matches[..], "the override never applies")
-    });
-    for (path, matches, inherited, effect) in own.into_iter().chain(overrides) {
-        for (i, condition) in matches.iter().enumerate() {
-            let other = inherited.iter().chain(&matches[..i]).find(|other| exclude_each_other(condition, other));
-            let contradiction = other.map(|other| {
-                format!(
-                    "{effect}: all conditions must hold, and {} cannot have both {} and {}; write one policy or \
-                     override for each value",
-                    quoted(&condition.key),
-                    describe(other),
-                    describe(condition)
-                )
-            });
-            warn(format!("{path}[{i}]"), contradiction);
-            warn(format!("{path}[{i}].key"), odd_key(&condition.key));
-            warn(format!("{path}[{i}].exact"), condition.exact.as_deref().and_then(odd_value));
-            // "Bearer " is a sensible prefix.
-            let prefix = condition.prefix.as_deref().map(|prefix| prefix.trim_end_matches(' '));
-            warn(format!("{path}[{i}].prefix"), prefix.and_then(odd_value));
-        }
+    let mut found = Warnings::default();
+    found.add("spec.domain".to_owned(), odd_value(&spec.domain));
+    let own = found.check("spec.match", &spec.matches, &[], "policy");
+    for (i, inline) in spec.overrides.iter().enumerate() {
+        found.check(&format!("spec.overrides[{i}].match"), &inline.matches, &own, "override");
     }
     for (i, key) in spec.count_by.iter().enumerate() {
-        warn(format!("spec.countBy[{i}]"), odd_key(key));
+        found.add(format!("spec.countBy[{i}]"), odd_key(key));
     }
-    found
+    found.0
 }
 
-fn exclude_each_other(one: &Match, other: &Match) -> bool {
-    one.key == other.key
-        && match ((&one.exact, &one.prefix), (&other.exact, &other.prefix)) {
-            ((Some(one), _), (Some(other), _)) => one != other,
-            ((Some(value), _), (_, Some(prefix))) | ((_, Some(prefix)), (Some(value), _)) => !value.starts_with(prefix),
-            ((_, Some(one)), (_, Some(other))) => !one.starts_with(other) && !other.starts_with(one),
-            _ => false,
+/// The likely mistakes of a valid spec. An expiry in the past is none: the object stays until its owner deletes it.
+pub fn override_warnings(spec: &QuotaOverrideSpec) -> Vec<FieldError> {
+    let mut found = Warnings::default();
+    found.check("spec.match", &spec.matches, &[], "override");
+    found.0
+}
+
+#[derive(Default)]
+struct Warnings(Vec<FieldError>);
+
+/// A condition as it is written, and parsed.
+type Condition<'a> = (&'a Match, KeyMatch);
+
+impl Warnings {
+    fn add(&mut self, path: String, message: Option<String>) {
+        self.0.extend(message.map(|message| FieldError::new(path, message)));
+    }
+
+    /// Checks conditions that must hold in addition to the `inherited` ones, and returns them.
+    fn check<'a>(
+        &mut self,
+        path: &str,
+        given: &'a [Match],
+        inherited: &[Condition<'_>],
+        noun: &str,
+    ) -> Vec<Condition<'a>> {
+        let mut checked: Vec<Condition<'a>> = Vec::new();
+        for (i, spec) in given.iter().enumerate() {
+            let Some(parsed) = condition(spec) else { continue };
+            let other = inherited.iter().chain(&checked).find(|(_, other)| exclude_each_other(&parsed, other));
+            self.add(format!("{path}[{i}]"), other.map(|(other, _)| contradiction(noun, other, spec)));
+            self.add(format!("{path}[{i}].key"), odd_key(&spec.key));
+            self.add(format!("{path}[{i}].exact"), spec.exact.as_deref().and_then(odd_value));
+            self.add(format!("{path}[{i}].in"), spec.one_of.iter().flatten().find_map(|value| odd_value(value)));
+            // "Bearer " is a sensible prefix.
+            let prefix = spec.prefix.as_deref().map(|prefix| prefix.trim_end_matches(' '));
+            self.add(format!("{path}[{i}].prefix"), prefix.and_then(odd_value));
+            let suffix = spec.suffix.as_deref().map(|suffix| suffix.trim_start_matches(' '));
+            self.add(format!("{path}[{i}].suffix"), suffix.and_then(odd_value));
+            checked.push((spec, parsed));
         }
+        checked
+    }
+}
+
+fn contradiction(noun: &str, one: &Match, other: &Match) -> String {
+    let remedy = if one.not || other.not {
+        "remove one of them"
+    } else if one.cidr.is_some() && other.cidr.is_some() {
+        "list all networks in one cidr"
+    } else {
+        "list the values with in, or write one policy or override for each value"
+    };
+    format!(
+        "the {noun} never applies: all conditions must hold, and {} cannot have both {} and {}; {remedy}",
+        quoted(&one.key),
+        describe(one),
+        describe(other)
+    )
 }
 
 fn describe(condition: &Match) -> String {
-    match &condition.exact {
-        Some(value) => format!("the value {}", quoted(value)),
-        None => format!("the prefix {}", quoted(condition.prefix.as_deref().unwrap_or_default())),
-    }
+    let first = |all: &[String]| {
+        let more = if all.len() > 1 { ", …" } else { "" };
+        format!("[{}{more}]", all.first().map(|text| quoted(text)).unwrap_or_default())
+    };
+    let named = match condition {
+        Match { exact: Some(value), .. } => format!("the value {}", quoted(value)),
+        Match { one_of: Some(values), .. } => format!("a value in {}", first(values)),
+        Match { prefix: Some(prefix), .. } => format!("the prefix {}", quoted(prefix)),
+        Match { suffix: Some(suffix), .. } => format!("the suffix {}", quoted(suffix)),
+        Match { cidr: Some(networks), .. } => format!("an address in {}", first(networks)),
+        _ => "any value".to_owned(),
+    };
+    if condition.not { format!("not {named}") } else { named }
 }
 
 fn odd_key(key: &str) -> Option<String> {
@@ -78,7 +122,7 @@ fn odd_value(text: &str) -> Option<String> {
     } else if text.trim() != text {
         "begins or ends with a space, which requests must have too; remove it"
     } else if text.starts_with(['*', '^']) || text.ends_with('*') {
-        "is not a pattern and matches only this very text; a condition can have a prefix, or any: true"
+        "is not a pattern and matches only this very text; a condition can have a prefix, a suffix, or any: true"
     } else {
         return None;
     };
@@ -100,7 +144,7 @@ mod tests {
             (
                 "match: [{key: k, exact: a}, {key: k, exact: b}]",
                 "spec.match[1]: the policy never applies: all conditions must hold, and \"k\" cannot have both the value \
-                 \"a\" and the value \"b\"; write one policy or override for each value",
+                 \"a\" and the value \"b\"; list the values with in, or write one policy or override for each value",
             ),
             ("match: [{key: k, prefix: b}, {key: k, exact: ab}]", "spec.match[1]: the policy never applies"),
             ("match: [{key: k, prefix: ab}, {key: k, prefix: ac}]", "spec.match[1]: the policy never applies"),
@@ -112,6 +156,15 @@ mod tests {
                 "match: [{key: k, prefix: pro-}], overrides: [{match: [{key: k, exact: acme}], limits: []}]",
                 "spec.overrides[0].match[0]: the override never applies",
             ),
+            ("match: [{key: k, in: [a, b]}, {key: k, in: [c, d]}]", "spec.match[1]: the policy never applies"),
+            ("match: [{key: k, suffix: .com}, {key: k, suffix: .org}]", "spec.match[1]: the policy never applies"),
+            (
+                "match: [{key: k, cidr: [10.0.0.0/8], not: true}, {key: k, cidr: [10.1.0.0/16, 10.2.0.0/16]}]",
+                "spec.match[1]: the policy never applies: all conditions must hold, and \"k\" cannot have both not an \
+                 address in [\"10.0.0.0/8\"] and an address in [\"10.1.0.0/16\", …]; remove one of them",
+            ),
+            ("match: [{key: k, suffix: '*.example.com'}]", "spec.match[0].suffix: \"*.example.com\" is not a pattern"),
+            ("match: [{key: k, in: [a, ' b']}]", "spec.match[0].in: \" b\" begins or ends with a space"),
             ("match: [{key: k, exact: “acme”}]", "spec.match[0].exact: \"“acme”\" has typographic quotes"),
             ("match: [{key: k, exact: \"'acme'\"}]", "spec.match[0].exact: \"'acme'\" has quotes"),
             ("match: [{key: k, prefix: /api/*}]", "spec.match[0].prefix: \"/api/*\" is not a pattern"),
@@ -128,6 +181,8 @@ mod tests {
     fn conditions_that_can_hold_together_cause_no_warning() {
         for fields in [
             "match: [{key: k, exact: a}, {key: l, exact: b}, {key: k, any: true}]",
+            "match: [{key: k, cidr: [10.0.0.0/8]}, {key: k, cidr: [10.1.0.0/16], not: true}]",
+            "match: [{key: k, in: [a, b]}, {key: k, exact: a, not: true}, {key: k, exact: c, not: true}]",
             "match: [{key: k, prefix: a}, {key: k, prefix: ab}], overrides: [{match: [{key: k, exact: abc}], limits: []}]",
             "match: [{key: k, exact: 'Acme, Inc.'}, {key: l, prefix: 'Bearer '}, {key: m, exact: ''}, {key: n, exact: O’Neil}]",
         ] {

@@ -2,7 +2,7 @@
 
 use peak_alloc::PeakAlloc;
 use quorate_api::http::{BootstrapBody, CheckRequest, HoldBody, parse_body};
-use quorate_api::{files, parse_policy, parse_policy_set};
+use quorate_api::{files, parse_override_batch, parse_policy, parse_policy_set};
 
 #[global_allocator]
 static MEMORY: PeakAlloc = PeakAlloc;
@@ -18,6 +18,7 @@ fn input_beyond_a_bound_is_refused_within_five_times_its_size() {
     let yaml: Parser = |bytes| parse_policy(bytes, true).err().map(|errors| errors[0].to_string());
     let json: Parser = |bytes| parse_policy(bytes, false).err().map(|errors| errors[0].to_string());
     let set: Parser = |bytes| parse_policy_set(bytes).err().map(|error| format!("{error:?}"));
+    let batch: Parser = |bytes| parse_override_batch(bytes).err().map(|errors| errors[0].to_string());
     let file: Parser = |bytes| files::parse_files([("a.yaml", bytes)]).err().map(|errors| errors[0].to_string());
     let list =
         |start: &str, item: &str, count: usize, end: &str| format!("{start}{}{end}", vec![item; count].join(","));
@@ -37,6 +38,8 @@ fn input_beyond_a_bound_is_refused_within_five_times_its_size() {
         (json, list("[", "0", 400_000, "]"), "more than 120000 items"),
         (set, list(r#"{"policies":["#, "0", 500_000, "]}"), "TooMany"),
         (set, list(r#"{"policies":[["#, "0", 500_000, "]]}"), "more than 120000 items"),
+        (set, list(r#"{"policies":[],"overrides":["#, "0", 900_000, "]}"), "takes at most 200000 overrides"),
+        (batch, list(r#"{"delete":["#, "0", 900_000, "]}"), "delete: has 900000 entries"),
     ] {
         let before = MEMORY.current_usage();
         MEMORY.reset_peak_usage();

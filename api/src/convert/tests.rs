@@ -1,8 +1,11 @@
 use proptest::prelude::*;
-use quorate_limits::{Enforcement, OnUnavailable};
+use quorate_limits::{Enforcement, KeyMatch, Limit, OnExpiry, OnUnavailable, Overdraft, Override, ValueMatch};
 
+use super::inline_overrides::sorted;
 use super::*;
 use crate::parse_policy;
+
+mod client_quotas;
 
 /// Parses a policy with this spec, or returns every error.
 fn parse(spec: &str) -> Result<Policy, Vec<String>> {
@@ -30,7 +33,7 @@ fn repeated(count: usize, item: impl Fn(usize) -> String) -> String {
 }
 
 fn limit_of(name: &str, algorithm: quorate_limits::Algorithm, limit: u64, window_s: u64, burst: u64) -> Limit {
-    Limit { name: name.to_owned(), algorithm, limit, window_ns: window_s * 1_000_000_000, burst }
+    Limit { name: name.to_owned(), algorithm, limit, window_ns: window_s * 1_000_000_000, burst, calendar: None }
 }
 
 #[test]
@@ -193,18 +196,19 @@ fn invalid_match_is_refused_with_its_path() {
     let long = "x".repeat(257);
     let cut = format!("\"{}\"…", "x".repeat(64));
     for (matches, message) in [
-        ("{key: a}".to_owned(), "[0]: has no value; give one of exact, prefix or any: true".to_owned()),
+        ("{key: a}".to_owned(), "[0]: has no value; give one of exact, in, prefix, suffix, cidr or any: true".to_owned()),
         (
             "{key: a, exact: b, prefix: b}".to_owned(),
-            "[0]: has more than one value; give only one of exact, prefix and any: true".to_owned(),
+            "[0]: has more than one value; give only one of exact, in, prefix, suffix, cidr and any: true".to_owned(),
         ),
         (
             "{key: a, exact: b, any: true}".to_owned(),
-            "[0]: has more than one value; give only one of exact, prefix and any: true".to_owned(),
+            "[0]: has more than one value; give only one of exact, in, prefix, suffix, cidr and any: true".to_owned(),
         ),
         (
             "{key: a, any: false}".to_owned(),
-            "[0].any: can only be true; leave the entry out to match without this key".to_owned(),
+            "[0].any: can only be true; leave the entry out to match without this key, or add not: true to match only requests that \
+             lack it".to_owned(),
         ),
         ("{key: '', any: true}".to_owned(), "[0].key: is empty; give 1 to 256 bytes".to_owned()),
         (format!("{{key: {long}, any: true}}"), format!("[0].key: {cut} has 257 bytes; give at most 256")),
@@ -281,12 +285,12 @@ fn values_at_their_bounds_are_accepted() {
 #[test]
 fn invalid_override_is_refused_with_its_path() {
     for (limits, message) in [
-        ("", "limits: is empty; name the limits that differ"),
+        ("", "limits: is empty; name the limits that differ, or write exempt: true"),
         (
             "{name: hourly, limit: 1}",
             r#"limits[0].name: "hourly" is not a limit of this policy; its limits are "daily", "bucket""#,
         ),
-        ("{name: daily}", "limits[0]: changes nothing; give limit, window or burst"),
+        ("{name: daily}", "limits[0]: changes nothing; give limit, window, burst, timeZone or startsOn"),
         (
             "{name: daily, limit: 1}, {name: daily, limit: 2}",
             r#"limits[1].name: "daily" is a duplicate; name each limit once"#,
@@ -347,8 +351,13 @@ fn key_match() -> impl Strategy<Value = KeyMatch> {
     let value = prop_oneof![
         ".{0,40}".prop_map(ValueMatch::Exact),
         ".{1,40}".prop_map(ValueMatch::Prefix),
+        ".{1,40}".prop_map(ValueMatch::Suffix),
+        proptest::collection::btree_set(".{0,9}", 1..4).prop_map(|values| ValueMatch::In(values.into_iter().collect())),
+        any::<std::net::IpAddr>().prop_map(|ip| ValueMatch::Cidr(vec![ip.to_canonical().to_string().parse().unwrap()])),
         Just(ValueMatch::Any)
     ];
+    let value =
+        (value, any::<bool>()).prop_map(|(value, not)| if not { ValueMatch::Not(Box::new(value)) } else { value });
     (".{1,20}", value).prop_map(|(key, value)| KeyMatch { key, value })
 }
 
@@ -386,8 +395,14 @@ fn limit_and_others() -> impl Strategy<Value = (Limit, Vec<Limit>)> {
     prop_oneof![Just(FixedWindow), Just(SlidingWindow), Just(TokenBucket), Just(Concurrency)].prop_flat_map(
         |algorithm| {
             proptest::collection::vec(figures(algorithm), 4).prop_map(move |all| {
-                let with =
-                    |(limit, window_ns, burst)| Limit { name: String::new(), algorithm, limit, window_ns, burst };
+                let with = |(limit, window_ns, burst)| Limit {
+                    name: String::new(),
+                    algorithm,
+                    limit,
+                    window_ns,
+                    burst,
+                    calendar: None,
+                };
                 let limits: Vec<_> = all.into_iter().map(with).collect();
                 (limits[0].clone(), limits)
             })
@@ -426,7 +441,11 @@ fn policy() -> impl Strategy<Value = Policy> {
                     overrides,
                     enforcement: [Enforcement::Enforce, Enforcement::Shadow, Enforcement::Disabled][enforcement],
                     on_unavailable: if allow { OnUnavailable::Allow } else { OnUnavailable::Deny },
-                    options: PolicyOptions { fallback: false, ..PolicyOptions::try_from(options << 1 & 15).unwrap() },
+                    options: PolicyOptions {
+                        overdraft: if options & 1 == 0 { Overdraft::Deny } else { Overdraft::Allow },
+                        on_expiry: if options & 2 == 0 { OnExpiry::Keep } else { OnExpiry::Refund },
+                        ..PolicyOptions::default()
+                    },
                 }
             },
         )

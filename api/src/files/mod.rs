@@ -1,24 +1,28 @@
-//! Reads policies from files. Returns either all policies of the set or every error, and names all that it skips.
+//! Reads policies and overrides from files. Returns either the whole set or every error, and names all that it skips.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 
-use quorate_limits::{Policy, PolicyName};
+use quorate_limits::{Policy, PolicyName, QuotaOverride};
 use serde_yaml::Value;
 
 use self::listing::{Listing, NESTED_MAX, has_extension};
-use crate::document::{ERRORS_MAX, Object, objects, policy_from_value};
+use self::places::{Place, Places};
+use crate::document::{ERRORS_MAX, Object, objects, override_from_value, policy_from_value};
 use crate::error::FieldError;
 use crate::http::policy_ref;
-use crate::spec::{DEFAULT_NAMESPACE, KIND, PolicyDocument};
+use crate::spec::{DEFAULT_NAMESPACE, KIND, OVERRIDE_KIND, OverrideDocument, PolicyDocument};
 use crate::text::{FILE_BYTES_MAX, decode_lossy, read_bounded};
 use crate::tree::{TEXT_BYTES_MAX, documents};
-use crate::warnings::warnings;
+use crate::warnings::{override_warnings, warnings};
 
+mod cross_checks;
 mod listing;
+mod places;
 
 pub use listing::IN_SUBFOLDER;
 
@@ -62,9 +66,12 @@ impl ReadError {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PolicyFiles {
     pub policies: Vec<Policy>,
-    /// What is valid, but probably not meant; and objects that are not policies.
+    pub overrides: Vec<QuotaOverride>,
+    /// What is valid, but probably not meant; and objects of other kinds.
     pub warnings: Vec<FileError>,
-    /// Files that were not read, although they contain policies that no other file has.
+    /// A warning for each policy that overrides name and no file contains. The cluster may have it.
+    pub missing_policies: BTreeMap<PolicyName, FileError>,
+    /// Files that were not read, although they contain objects that no other file has.
     pub skipped: Vec<SkippedFile>,
 }
 
@@ -72,24 +79,36 @@ pub struct PolicyFiles {
 pub struct SkippedFile {
     pub file: String,
     pub reason: &'static str,
-    pub policies: Vec<PolicyName>,
-    /// If the file cannot be parsed: every word that follows `name:`. Each may be the name of a policy.
+    pub policies: BTreeSet<PolicyName>,
+    pub overrides: BTreeSet<PolicyName>,
+    /// If the file cannot be parsed: every word that follows `name:`. Each may be the name of a policy or override.
     pub names: BTreeSet<String>,
 }
 
 impl SkippedFile {
     /// Whether the file may contain this policy, given as `namespace/name`.
     pub fn may_contain(&self, policy: &str) -> bool {
-        let (namespace, name) = policy.split_once('/').unwrap_or_default();
-        self.names.contains(name) || self.policies.iter().any(|it| it.namespace == namespace && it.name == name)
+        self.may_be_among(&self.policies, policy)
+    }
+
+    /// Whether the file may contain this override, given as `namespace/name`.
+    pub fn may_contain_override(&self, name: &str) -> bool {
+        self.may_be_among(&self.overrides, name)
+    }
+
+    fn may_be_among(&self, known: &BTreeSet<PolicyName>, name: &str) -> bool {
+        let (namespace, name) = name.split_once('/').unwrap_or_default();
+        self.names.contains(name)
+            || known.contains(&PolicyName { namespace: namespace.to_owned(), name: name.to_owned() })
     }
 }
 
 impl fmt::Display for SkippedFile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { file, reason, policies, .. } = self;
-        let first = policies.first().map_or_else(|| format!("a {KIND}"), policy_ref);
-        let more = if policies.len() > 1 { format!(" and {} more", policies.len() - 1) } else { String::new() };
+        let Self { file, reason, policies, overrides, .. } = self;
+        let first = policies.first().or(overrides.first()).map_or_else(|| format!("a {KIND}"), policy_ref);
+        let count = policies.len() + overrides.len();
+        let more = if count > 1 { format!(" and {} more", count - 1) } else { String::new() };
         write!(f, "{file}: contains {}{more}, but is not read because {reason}", first.escape_debug())
     }
 }
@@ -132,10 +151,9 @@ pub fn parse_files<'a>(files: impl IntoIterator<Item = (&'a str, &'a [u8])>) -> 
 #[derive(Default)]
 struct Set {
     read: PolicyFiles,
-    /// The file and document of each policy, and its index.
-    places: BTreeMap<PolicyName, (String, usize, usize)>,
-    encoded_bytes: u64,
-    /// The first object that is not a policy.
+    policies: Places,
+    overrides: Places,
+    /// The first object of another kind.
     foreign: Option<FileError>,
     errors: Vec<FileError>,
     /// Whether a bound of the whole set is exceeded. Nothing more is read then.
@@ -144,7 +162,7 @@ struct Set {
 
 impl Set {
     fn add_piped(&mut self, name: &str, read: Result<Vec<u8>, String>) {
-        let found = |set: &Self| (set.read.policies.len(), set.errors.len());
+        let found = |set: &Self| (set.read.policies.len(), set.read.overrides.len(), set.errors.len());
         let before = found(self);
         self.add_read(name, read);
         // The program in front of the pipe has probably failed.
@@ -169,8 +187,8 @@ impl Set {
             let read = read_file(path);
             // Folders have other JSON too, which may be large.
             let is_other = || match &read {
-                Ok(bytes) => !decode_lossy(bytes).contains(KIND),
-                Err(_) => File::open(path).is_ok() && !decode_lossy(&start_of(path)).contains(KIND),
+                Ok(bytes) => !mentions_a_kind(&decode_lossy(bytes)),
+                Err(_) => File::open(path).is_ok() && !mentions_a_kind(&decode_lossy(&start_of(path))),
             };
             if !(has_extension(path, "json") && is_other()) {
                 self.add_read(&path.display().to_string(), read);
@@ -197,22 +215,20 @@ impl Set {
     fn add_file(&mut self, file: &str, bytes: &[u8]) {
         // It needs neither `apiVersion` nor `kind`.
         let is_kustomization = Path::new(file).file_stem().is_some_and(|stem| stem == "kustomization");
-        let read = documents(bytes, has_extension(Path::new(file), "json"), |number, document| {
-            for (path, object) in objects(document) {
-                let placed = |error: FieldError| FileError {
-                    file: file.to_owned(),
-                    document: Some(number),
-                    error: if path.is_empty() { error } else { error.within(&path) },
-                };
+        let name = Rc::<str>::from(file);
+        let read = documents(bytes, has_extension(Path::new(file), "json"), |document, value| {
+            for (path, object) in objects(value) {
+                let place = Place { file: Rc::clone(&name), document, path };
                 match object {
                     _ if self.is_full => return,
                     Object::Policy(value) if !is_kustomization || value["kind"] == KIND => {
-                        self.add_policy(file, number, value, placed);
+                        self.add_policy(place, value);
                     }
+                    Object::Override(value) => self.add_override(place, value),
                     Object::Other(kind) if !is_kustomization => {
-                        self.add_foreign(placed(FieldError::new("", format!("is skipped: its kind is {kind}"))));
+                        self.add_foreign(place.of(FieldError::new("", format!("is skipped: its kind is {kind}"))));
                     }
-                    _ => self.add_foreign(placed(FieldError::new("", KUSTOMIZATION))),
+                    _ => self.add_foreign(place.of(FieldError::new("", KUSTOMIZATION))),
                 }
             }
         });
@@ -231,46 +247,77 @@ impl Set {
         self.read.warnings.extend(found.into_iter().take(room));
     }
 
-    fn add_policy(&mut self, file: &str, number: usize, value: Value, placed: impl Fn(FieldError) -> FileError) {
+    fn add_invalid(&mut self, place: &Place, errors: Vec<FieldError>) {
+        self.errors.extend(errors.into_iter().map(|error| place.of(error)));
+        self.is_full = self.errors.len() >= ERRORS_MAX;
+    }
+
+    fn add_duplicate(&mut self, (duplicate, is_harmless): (FileError, bool)) {
+        if is_harmless {
+            self.warn([duplicate]);
+        } else {
+            self.errors.push(duplicate);
+            self.is_full = self.errors.len() >= ERRORS_MAX;
+        }
+    }
+
+    fn add_overflow(&mut self, place: &Place, message: String) {
+        self.errors.push(place.of(FieldError::new("", message)));
+        self.is_full = true;
+    }
+
+    fn add_policy(&mut self, place: Place, value: Value) {
         let policy = match policy_from_value(value) {
             Ok(policy) => policy,
-            Err(errors) => {
-                self.errors.extend(errors.into_iter().map(placed));
-                self.is_full = self.errors.len() >= ERRORS_MAX;
-                return;
-            }
+            Err(errors) => return self.add_invalid(&place, errors),
         };
-        if let Some((other, at, index)) = self.places.get(&policy.name) {
-            let message =
-                format!("{} is already in {other}, document {at}; keep one of them", policy_ref(&policy.name));
-            let duplicate = placed(FieldError::new("metadata.name", message));
-            // JSON that was converted from the YAML next to it is not ambiguous, and released versions ignored it.
-            let is_json = |file: &str| has_extension(Path::new(file), "json");
-            if is_json(file) != is_json(other) && self.read.policies.get(*index) == Some(&policy) {
-                return self.warn([duplicate]);
-            }
-            return self.errors.push(duplicate);
+        let is_same = |index| self.read.policies.get(index) == Some(&policy);
+        if let Some(duplicate) = self.policies.duplicate(&policy.name, &place, is_same) {
+            return self.add_duplicate(duplicate);
         }
-        self.encoded_bytes += policy.encoded_bytes() as u64;
-        if self.places.len() >= POLICIES_MAX || self.encoded_bytes > Policy::TABLE_BYTES_MAX {
+        self.policies.encoded_bytes += policy.encoded_bytes() as u64;
+        if self.read.policies.len() >= POLICIES_MAX || self.policies.encoded_bytes > Policy::TABLE_BYTES_MAX {
             let message = format!(
                 "does not fit: a cluster takes at most {POLICIES_MAX} policies, with {} bytes in all when they are \
                  encoded; remove some, or combine them into policies with overrides",
                 Policy::TABLE_BYTES_MAX
             );
-            self.is_full = true;
-            return self.errors.push(placed(FieldError::new("", message)));
+            return self.add_overflow(&place, message);
         }
-        if self.places.len() == POLICIES_MAX - BUILT_IN_MAX {
+        if self.read.policies.len() == POLICIES_MAX - BUILT_IN_MAX {
             let message = format!("may not fit: built-in policies count towards the {POLICIES_MAX} of a cluster");
-            self.warn([placed(FieldError::new("", message))]);
+            self.warn([place.of(FieldError::new("", message))]);
         }
-        self.warn(warnings(&PolicyDocument::from(&policy).spec).into_iter().map(placed));
-        self.places.insert(policy.name.clone(), (file.to_owned(), number, self.read.policies.len()));
+        self.warn(warnings(&PolicyDocument::from(&policy).spec).into_iter().map(|warning| place.of(warning)));
+        self.policies.add(&policy.name, place);
         self.read.policies.push(policy);
     }
 
-    /// Notes the skipped files that contain policies, valid or not, that the set lacks.
+    fn add_override(&mut self, place: Place, value: Value) {
+        let object = match override_from_value(value) {
+            Ok(object) => object,
+            Err(errors) => return self.add_invalid(&place, errors),
+        };
+        let is_same = |index| self.read.overrides.get(index) == Some(&object);
+        if let Some(duplicate) = self.overrides.duplicate(&object.name, &place, is_same) {
+            return self.add_duplicate(duplicate);
+        }
+        self.overrides.encoded_bytes += object.encoded_bytes() as u64;
+        let (count_max, bytes_max) = (QuotaOverride::COUNT_MAX, QuotaOverride::TABLE_BYTES_MAX);
+        if self.read.overrides.len() as u64 >= count_max || self.overrides.encoded_bytes > bytes_max {
+            let message = format!(
+                "does not fit: a cluster takes at most {count_max} overrides, with {bytes_max} bytes in all when they \
+                 are encoded; remove some, or combine those with the same limits by using in"
+            );
+            return self.add_overflow(&place, message);
+        }
+        let spec = OverrideDocument::from(&object).spec;
+        self.warn(override_warnings(&spec).into_iter().map(|warning| place.of(warning)));
+        self.overrides.add(&object.name, place);
+        self.read.overrides.push(object);
+    }
+
+    /// Notes the skipped files that contain policies or overrides, valid or not, that the set lacks.
     fn search(&mut self, skipped: Vec<(PathBuf, &'static str)>) {
         let mut searched = 0;
         // Opening a pipe would wait.
@@ -282,39 +329,74 @@ impl Set {
             let bytes = start_of(&path);
             searched += bytes.len();
             let text = decode_lossy(&bytes);
-            if !text.contains(KIND) {
+            if !mentions_a_kind(&text) {
                 continue;
             }
-            let (file, mut policies) = (path.display().to_string(), Vec::new());
+            let (file, mut policies, mut overrides) = (path.display().to_string(), BTreeSet::new(), BTreeSet::new());
             let parsed = documents(text.as_bytes(), false, |_, document| {
-                policies.extend(objects(document).into_iter().filter_map(|(_, object)| name_of(&object)));
+                for (_, object) in objects(document) {
+                    match object {
+                        Object::Policy(value) => policies.extend(name_of(&value, KIND)),
+                        Object::Override(value) => overrides.extend(name_of(&value, OVERRIDE_KIND)),
+                        Object::Other(_) => {}
+                    }
+                }
             });
-            policies.retain(|name| !self.places.contains_key(name));
+            policies.retain(|name| !self.policies.by_name.contains_key(name));
+            overrides.retain(|name| !self.overrides.by_name.contains_key(name));
             let file_name = path.file_name().unwrap_or_default().to_string_lossy().to_ascii_lowercase();
             // A README may mention policies too.
             let is_broken = parsed.is_err() && [".yaml", ".yml", ".json"].iter().any(|it| file_name.contains(it));
             let names = if is_broken { names_in(&text) } else { BTreeSet::new() };
-            if !policies.is_empty() || !names.is_empty() {
-                self.read.skipped.push(SkippedFile { file, reason, policies, names });
+            if !policies.is_empty() || !overrides.is_empty() || !names.is_empty() {
+                self.read.skipped.push(SkippedFile { file, reason, policies, overrides, names });
             }
         }
     }
 
+    /// Adds the warnings that concern several documents.
+    fn cross_check(&mut self) {
+        let PolicyFiles { policies, overrides, warnings, missing_policies, .. } = &mut self.read;
+        let by_policy = cross_checks::by_policy(overrides);
+        for (name, objects) in &by_policy {
+            if let Some(policy) = self.policies.by_name.get(name).and_then(|(_, index)| policies.get(*index)) {
+                let found = cross_checks::ineffective(policy, objects).into_iter();
+                let placed = found.filter_map(|(object, warning)| self.overrides.of(&object.name, warning));
+                warnings.extend(placed.take(ERRORS_MAX.saturating_sub(warnings.len())));
+            } else if let Some(first) = objects.first().filter(|_| missing_policies.len() < ERRORS_MAX) {
+                let warning = self.overrides.of(&first.name, cross_checks::policy_not_found(name, objects.len()));
+                missing_policies.extend(warning.map(|warning| (name.clone(), warning)));
+            }
+        }
+        cross_checks::unreachable(policies, &by_policy, |policy, warning| {
+            warnings.extend(self.policies.of(&policy.name, warning));
+            warnings.len() < ERRORS_MAX
+        });
+    }
+
     fn finish(mut self) -> Result<PolicyFiles, Vec<FileError>> {
         // The wrong file must not mean "no policies".
-        if let Some(mut only) = self.foreign.filter(|_| self.read.policies.is_empty() && self.errors.is_empty()) {
+        let is_empty = self.read.policies.is_empty() && self.read.overrides.is_empty();
+        if let Some(mut only) = self.foreign.take().filter(|_| is_empty && self.errors.is_empty()) {
             only.error.message += "; and there is no QuotaPolicy next to it. An empty file means no policies";
             self.errors.push(only);
         }
-        if self.errors.is_empty() { Ok(self.read) } else { Err(self.errors) }
+        if !self.errors.is_empty() {
+            return Err(self.errors);
+        }
+        self.cross_check();
+        Ok(self.read)
     }
 }
 
 const KUSTOMIZATION: &str = "is skipped, so it changes no policy; for its effect, pass the output of `kubectl kustomize` to `ratelimiter apply -f -`";
 
-fn name_of(object: &Object) -> Option<PolicyName> {
-    let Object::Policy(value) = object else { return None };
-    let metadata = Some(&value["metadata"]).filter(|_| value["kind"] == KIND)?;
+fn mentions_a_kind(text: &str) -> bool {
+    text.contains(KIND) || text.contains(OVERRIDE_KIND)
+}
+
+fn name_of(value: &Value, kind: &str) -> Option<PolicyName> {
+    let metadata = Some(&value["metadata"]).filter(|_| value["kind"] == kind)?;
     let namespace = metadata["namespace"].as_str().unwrap_or(DEFAULT_NAMESPACE).to_owned();
     Some(PolicyName { namespace, name: metadata["name"].as_str()?.to_owned() })
 }

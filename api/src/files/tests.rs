@@ -304,3 +304,85 @@ fn more_policies_than_a_cluster_takes_are_refused() {
     assert!(words(&read(4).unwrap().warnings)[0].starts_with("a.json: document 4095: may not fit"));
     assert!(words(&read(5).unwrap_err())[0].contains("does not fit: a cluster takes at most 16384 policies"));
 }
+
+const OVERRIDE: &str = "apiVersion: quorate.dev/v1alpha1
+kind: QuotaOverride
+metadata: {name: acme, namespace: shop}
+spec:
+  policyRef: {name: search}
+  match: [{key: client_id, exact: acme}]
+  limits: [{name: daily, limit: 1000}]
+";
+
+fn read_text(text: &str) -> Result<PolicyFiles, Vec<FileError>> {
+    parse_files([("a.yaml", text.as_bytes())])
+}
+
+#[test]
+fn overrides_are_read_from_documents_lists_and_exports() {
+    let expected = read_text(OVERRIDE).unwrap().overrides;
+    let (policy, indented) = (POLICY.replace('\n', "\n  "), OVERRIDE.replace('\n', "\n  "));
+    for text in [
+        format!("{OVERRIDE}---\n{POLICY}"),
+        format!("apiVersion: v1\nkind: List\nitems:\n- {indented}status: {{client: acme}}\n- {policy}"),
+        format!("{POLICY}---\nrevision: 7\nnext: shop/acme\noverrides:\n- {indented}owner: direct\n"),
+    ] {
+        let files = read_text(&text).unwrap();
+        assert_eq!((files.policies.len(), &files.overrides, words(&files.warnings)), (1, &expected, vec![]), "{text}");
+        assert!(files.missing_policies.is_empty());
+    }
+    assert_eq!(
+        words(
+            &read_text(&format!("{OVERRIDE}---\n{OVERRIDE}---\n{}", OVERRIDE.replace("Override", "Overide")))
+                .unwrap_err()
+        ),
+        [
+            "a.yaml: document 2: metadata.name: shop/acme is already in a.yaml, document 1; keep one of them",
+            "a.yaml: document 3: kind: \"QuotaOveride\" is not supported here; write QuotaOverride"
+        ]
+    );
+}
+
+#[test]
+fn overrides_without_an_effect_cause_one_warning_for_each_cause() {
+    let of =
+        |name: &str, old: &str, new: &str| OVERRIDE.replace("name: acme", &format!("name: {name}")).replace(old, new);
+    let documents = [
+        format!("{POLICY}  match: [{{key: client_id, prefix: a}}]\n"),
+        of("a", "daily", "hourly"),
+        of("b", "daily", "hourly"),
+        of("c", "exact: acme", "exact: globex"),
+        of("d", "search", "gone"),
+        of("e", "1000}]", "1000}]\n  expiresAt: 2001-01-01T00:00:00Z"),
+    ];
+    let files = read_text(&documents.join("---\n")).unwrap();
+    let found = [words(&files.warnings), words(&files.missing_policies.into_values().collect::<Vec<_>>())].concat();
+    let starts = [
+        "a.yaml: document 2: spec.limits: has no effect on shop/search (the same for 1 more): ",
+        "a.yaml: document 4: spec.match: has no effect on shop/search: its conditions exclude those of the policy",
+        "a.yaml: document 5: spec.policyRef.name: shop/gone is not in these files",
+    ];
+    assert!(found.len() == 3 && found.iter().zip(starts).all(|(it, start)| it.starts_with(start)), "{found:?}");
+}
+
+#[test]
+fn unreachable_limit_is_a_warning_until_an_override_raises_the_other() {
+    let acme = named("acme").replace("limit: 10,", "limit: 1000,") + "  match: [{key: client_id, exact: acme}]\n";
+    let warnings = |more: &str| words(&read_text(&format!("{POLICY}---\n{acme}---\n{more}")).unwrap().warnings);
+    let found = warnings(&OVERRIDE.replace("exact: acme", "exact: globex"));
+    let start = "a.yaml: document 2: spec.limits[0]: the limit daily (1000 per 24h) can never be reached";
+    assert!(found.len() == 1 && found[0].starts_with(start), "{found:?}");
+    assert_eq!(warnings(OVERRIDE), [""; 0]);
+}
+
+#[test]
+fn overrides_in_json_are_read_and_those_of_skipped_files_are_named() {
+    let folder = folder_with(&[("a.json", &as_json(OVERRIDE)), ("team/b.yaml", &OVERRIDE.replace("acme", "b"))]);
+    let files = read_policies(&[folder.path()], false).unwrap();
+    let skipped = &files.skipped[0];
+    assert_eq!(
+        (files.overrides.len(), skipped.may_contain_override("shop/b"), skipped.may_contain("shop/b")),
+        (1, true, false)
+    );
+    assert!(skipped.to_string().contains("b.yaml: contains shop/b, but is not read"), "{skipped}");
+}

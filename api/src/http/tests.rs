@@ -87,6 +87,7 @@ fn answers_are_converted_to_the_documented_json_and_back() {
         limit: 100,
         remaining: 99,
         reset_seconds: 60,
+        reset_at: None,
     };
     let answer = CheckAnswer {
         admitted: true,
@@ -126,6 +127,7 @@ fn cluster_answer_is_converted_to_the_documented_json_and_back() {
         applied_revision: Some(3),
         version: None,
         reachable: true,
+        clock_skew_seconds: None,
     };
     let answer = ClusterAnswer {
         cluster_id: "0a".to_owned(),
@@ -141,6 +143,8 @@ fn cluster_answer_is_converted_to_the_documented_json_and_back() {
         }),
         leases: 3,
         keys: KeysAnswer { peers: Some("5a".to_owned()), ..KeysAnswer::default() },
+        date: None,
+        clocks_agree: None,
     };
     let value = json!({"clusterId":"0a","node":"000000000000000a","leader":"ffffffffffffffff","term":2,"revision":3,"members":[
         {"name":"node-0","id":"00000000000000ff","role":"Voter","lag":0,"appliedRevision":3,"version":null,"reachable":true}
@@ -191,7 +195,12 @@ fn policy_set_of_a_client_is_parsed_by_the_node() {
         policies: vec![PolicyDocument::from(&policy)],
     };
     let body = serde_json::to_vec(&set).unwrap();
-    let read =
-        ParsedSet { owner: Owner::Operator, cluster_id: Some("c1".to_owned()), policies: vec![policy], prune: true };
+    let read = ParsedSet {
+        owner: Owner::Operator,
+        cluster_id: Some("c1".to_owned()),
+        policies: vec![policy],
+        overrides: None,
+        prune: true,
+    };
     assert_eq!(crate::parse_policy_set(&body), Ok(read));
 }

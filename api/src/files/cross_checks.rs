@@ -1,0 +1,77 @@
+//! Finds what is valid in each document, but has no effect together with the others.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+
+use quorate_limits::{Policy, PolicyName, QuotaOverride};
+
+use crate::conditions::may_overlap;
+use crate::error::FieldError;
+use crate::http::policy_ref;
+use crate::unreachable::{PolicyIndex, unreachable_limits};
+
+/// How many pairs of a policy and an override are compared. Beyond that, an override is assumed to apply.
+const COMPARISONS_MAX: usize = 5_000_000;
+
+/// The overrides by the policy that they name.
+pub(super) type ByPolicy<'a> = BTreeMap<PolicyName, Vec<&'a QuotaOverride>>;
+
+pub(super) fn by_policy(overrides: &[QuotaOverride]) -> ByPolicy<'_> {
+    let mut found = ByPolicy::new();
+    for object in overrides {
+        found.entry(object.policy_name()).or_default().push(object);
+    }
+    found
+}
+
+/// Visits each unreachable limit with its policy, until `visit` returns false.
+pub(super) fn unreachable(
+    policies: &[Policy],
+    overrides: &ByPolicy<'_>,
+    mut visit: impl FnMut(&Policy, FieldError) -> bool,
+) {
+    let (index, compared) = (PolicyIndex::new(policies.iter()), Cell::new(0));
+    for policy in policies {
+        let may_apply = |object: &&QuotaOverride| {
+            compared.replace(compared.get() + 1) > COMPARISONS_MAX || may_overlap(&object.matches, &policy.matches)
+        };
+        let raises = |general: &Policy| overrides.get(&general.name).is_some_and(|all| all.iter().any(may_apply));
+        if !unreachable_limits(policy, index.candidates(policy), raises).into_iter().all(|found| visit(policy, found)) {
+            return;
+        }
+    }
+}
+
+/// The overrides of a policy that have no effect: the first one for each cause.
+pub(super) fn ineffective<'a>(
+    policy: &Policy,
+    overrides: &[&'a QuotaOverride],
+) -> Vec<(&'a QuotaOverride, FieldError)> {
+    let mut causes = BTreeMap::new();
+    for object in overrides {
+        let cause = match object.limits_in(policy) {
+            Err(misfit) => ("spec.limits", misfit.to_string()),
+            Ok(_) if may_overlap(&object.matches, &policy.matches) => continue,
+            Ok(_) => ("spec.match", "its conditions exclude those of the policy; change one of them".to_owned()),
+        };
+        causes.entry(cause).or_insert((*object, 0)).1 += 1;
+    }
+    let name = policy_ref(&policy.name);
+    let warning = |((path, why), (first, count)): ((&str, String), (&'a QuotaOverride, usize))| {
+        (first, FieldError::new(path, format!("has no effect on {name}{}: {why}", and_others(count))))
+    };
+    causes.into_iter().map(warning).collect()
+}
+
+/// The warning for `count` overrides of a policy that no file contains.
+pub(super) fn policy_not_found(policy: &PolicyName, count: usize) -> FieldError {
+    let (name, others) = (policy_ref(policy), and_others(count));
+    FieldError::new(
+        "spec.policyRef.name",
+        format!("{name} is not in these files; unless the cluster has that policy, the override has no effect{others}"),
+    )
+}
+
+fn and_others(count: usize) -> String {
+    if count > 1 { format!(" (the same for {} more)", count - 1) } else { String::new() }
+}

@@ -1,0 +1,95 @@
+//! The overrides in the spec of a policy.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::limits::{optional_hits, time_zone, window_bounds};
+use super::matches::{Match, distinct_matches};
+use crate::duration::Duration;
+
+/// Different limits for more specific matches.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object with `match` and `limits`")]
+#[schemars(extend("x-kubernetes-validations" = [limits_or_exempt(), not_limits_and_exempt()]))]
+pub struct OverrideSpec {
+    /// Conditions that must all hold within the descriptor that matched the policy.
+    #[serde(rename = "match")]
+    #[schemars(length(min = 1, max = 16))]
+    #[schemars(extend("x-kubernetes-validations" = [distinct_matches()]))]
+    pub matches: Vec<Match>,
+    /// The limits that differ. Required unless `exempt` is set.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(min = 1, max = 16))]
+    #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
+    pub limits: Vec<OverrideLimit>,
+    /// `true` exempts these requests from the policy: it neither counts nor denies them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub exempt: bool,
+}
+
+/// Values that replace those of the limit with the same name. At least one is required.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object with `name` and the figures that differ")]
+#[schemars(extend("x-kubernetes-validations" = [
+    {
+        "rule": "has(self.limit) || has(self.window) || has(self.burst) || has(self.timeZone) || has(self.startsOn)",
+        "message": "changes nothing; give limit, window, burst, timeZone or startsOn",
+    },
+]))]
+pub struct OverrideLimit {
+    /// The name of one of the policy's limits.
+    #[schemars(length(min = 1, max = 63))]
+    pub name: String,
+    /// Hits per window; 0 denies everything.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "optional_hits")]
+    pub limit: Option<i64>,
+    /// The window's length.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("x-kubernetes-validations" = [window_bounds()]))]
+    pub window: Option<Duration>,
+    /// The capacity of a `TokenBucket` in hits. If only `limit` is given, the capacity equals it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "optional_hits")]
+    pub burst: Option<i64>,
+    /// The IANA time zone of a `CalendarWindow`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "time_zone")]
+    pub time_zone: Option<String>,
+    /// The day on which the `Month` (1 to 31) or `Week` (1 to 7) of a `CalendarWindow` starts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 31))]
+    pub starts_on: Option<i64>,
+}
+
+pub(super) fn limits_or_exempt() -> Value {
+    json!({
+        "rule": "has(self.limits) || (has(self.exempt) && self.exempt)",
+        "message": "is missing; name the limits that differ, or write exempt: true",
+        "fieldPath": ".limits",
+    })
+}
+
+pub(super) fn not_limits_and_exempt() -> Value {
+    json!({
+        "rule": "!has(self.limits) || !(has(self.exempt) && self.exempt)",
+        "message": "cannot be combined with limits; give only one of them",
+        "fieldPath": ".exempt",
+    })
+}
+
+/// A rule for the spec of a policy: no limit `l` of an inline override makes `mistake` true together with the policy's
+/// limit `b` of the same name.
+pub(super) fn no_override_with(mistake: &str, message: &str) -> Value {
+    for_each_limit(&format!("!self.limits.exists(b, b.name == l.name && {mistake})"), message)
+}
+
+/// A rule for the spec of a policy: `condition` holds for each limit `l` of its inline overrides.
+pub(super) fn for_each_limit(condition: &str, message: &str) -> Value {
+    json!({
+        "rule": format!("!has(self.overrides) || self.overrides.all(o, !has(o.limits) || o.limits.all(l, {condition}))"),
+        "message": message,
+        "fieldPath": ".overrides",
+    })
+}

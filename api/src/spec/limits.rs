@@ -1,0 +1,159 @@
+//! A limit of a policy, and the schemas of the values that overrides may replace.
+
+use quorate_limits::{Algorithm, Limit, Period};
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::duration::Duration;
+
+/// One named limit.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(
+    rename_all = "camelCase",
+    deny_unknown_fields,
+    expecting = "an object with `name`, `algorithm`, `limit` and `window`"
+)]
+#[schemars(extend("x-kubernetes-validations" = [
+    {
+        "rule": "has(self.window) || self.algorithm == 'Concurrency' || self.algorithm == 'CalendarWindow'",
+        "message": "window is missing; give the time within which the limit counts",
+        "fieldPath": ".window",
+    },
+    {
+        "rule": "!has(self.window) || self.algorithm != 'Concurrency'",
+        "message": "window is not valid for Concurrency; give holdTimeout",
+        "fieldPath": ".window",
+    },
+    {
+        "rule": "has(self.holdTimeout) || self.algorithm != 'Concurrency'",
+        "message": "holdTimeout is missing; give the longest time of a reservation that is not renewed",
+        "fieldPath": ".holdTimeout",
+    },
+    {
+        "rule": "!has(self.holdTimeout) || self.algorithm == 'Concurrency'",
+        "message": "holdTimeout is only valid for Concurrency; leave it out of other limits",
+        "fieldPath": ".holdTimeout",
+    },
+    {
+        "rule": "!has(self.burst) || self.algorithm == 'TokenBucket'",
+        "message": "burst is only valid for TokenBucket; leave it out of other limits",
+        "fieldPath": ".burst",
+    },
+    {
+        "rule": "!has(self.burst) || self.burst > 0 || self.limit == 0",
+        "message": "a burst of 0 would admit nothing; give at least 1, or set limit to 0 to deny everything",
+        "fieldPath": ".burst",
+    },
+    {
+        "rule": "!has(self.window) || self.algorithm != 'CalendarWindow'",
+        "message": "window is not valid for CalendarWindow; give period",
+        "fieldPath": ".window",
+    },
+    {
+        "rule": "has(self.period) || self.algorithm != 'CalendarWindow'",
+        "message": "period is missing; give Minute, Hour, Day, Week, Month or Year",
+        "fieldPath": ".period",
+    },
+    {
+        "rule": "self.algorithm == 'CalendarWindow' || !(has(self.period) || has(self.timeZone) || has(self.startsOn))",
+        "message": "period, timeZone and startsOn are only valid for CalendarWindow; leave them out of other limits",
+    },
+    {
+        "rule": "!has(self.startsOn) || !has(self.period) || self.period == 'Month' || self.period == 'Week'",
+        "message": "startsOn is only valid for the periods Week and Month; leave it out",
+        "fieldPath": ".startsOn",
+    },
+    {
+        "rule": "!has(self.startsOn) || !has(self.period) || self.period != 'Week' || self.startsOn <= 7",
+        "message": "startsOn is out of bounds for a Week; give 1 (Monday) to 7 (Sunday)",
+        "fieldPath": ".startsOn",
+    },
+]))]
+pub struct LimitSpec {
+    /// Unique within the policy; lower case letters, digits and dashes.
+    #[schemars(length(min = 1, max = 63), regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"))]
+    pub name: String,
+    /// How it counts: `FixedWindow` (starts with its first hit), `SlidingWindow` (counts the hits of the last window at
+    /// any time), `TokenBucket` (refills steadily), `CalendarWindow` (a day, a month or another period of the
+    /// calendar), `Concurrency` (slots that reservations take).
+    #[schemars(schema_with = "algorithm")]
+    pub algorithm: Algorithm,
+    /// Hits per window, or slots for `Concurrency`; 0 denies everything.
+    #[schemars(schema_with = "hits")]
+    pub limit: i64,
+    /// The window's length, from 1ms to 8784h (366 days). Required except for `CalendarWindow` and `Concurrency`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("x-kubernetes-validations" = [window_bounds()]))]
+    pub window: Option<Duration>,
+    /// The longest time, from 1s to 24h, for which a reservation takes slots of a `Concurrency` limit without being
+    /// renewed. If a client vanishes, its slots are free again after that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("x-kubernetes-validations" = [
+        {
+            "rule": Duration::rule("self", "1s", "24h"),
+            "message": "is out of bounds; give 1s to 24h",
+        },
+    ]))]
+    pub hold_timeout: Option<Duration>,
+    /// The capacity of a `TokenBucket` in hits. Defaults to `limit`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "optional_hits")]
+    pub burst: Option<i64>,
+    /// The period of a `CalendarWindow`, at whose end counting starts from zero.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "period")]
+    pub period: Option<Period>,
+    /// The IANA time zone of a `CalendarWindow`, such as `Europe/Berlin`. Defaults to `UTC`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "time_zone")]
+    pub time_zone: Option<String>,
+    /// The day on which a period starts: for `Month` 1 to 31, where a shorter month uses its last day; for `Week` 1
+    /// (Monday) to 7. Defaults to 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 31))]
+    pub starts_on: Option<i64>,
+}
+
+pub(super) fn window_bounds() -> Value {
+    json!({
+        "rule": Duration::rule("self", "1ms", "8784h"),
+        "message": "is out of bounds; give 1ms to 8784h (366 days)",
+    })
+}
+
+fn algorithm(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({
+        "type": "string",
+        "enum": ["FixedWindow", "SlidingWindow", "TokenBucket", "Concurrency", "CalendarWindow"],
+    })
+}
+
+fn period(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({ "type": "string", "enum": ["Minute", "Hour", "Day", "Week", "Month", "Year"], "nullable": true })
+}
+
+/// The rule fails to evaluate for a zone that the API server does not know. The pattern excludes offsets, which CEL
+/// would accept.
+pub(super) fn time_zone(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({
+        "type": "string",
+        "nullable": true,
+        "maxLength": 64,
+        "pattern": "^[A-Za-z][-+/_A-Za-z0-9]*$",
+        "x-kubernetes-validations": [{
+            "rule": "timestamp('2000-01-01T00:00:00Z').getHours(self) >= 0",
+            "message": "is not a known time zone; give an IANA name such as Europe/Berlin or UTC",
+        }],
+    })
+}
+
+fn hits(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({ "type": "integer", "format": "int64", "minimum": 0, "maximum": Limit::LIMIT_MAX })
+}
+
+pub(super) fn optional_hits(generator: &mut SchemaGenerator) -> Schema {
+    let mut schema = hits(generator);
+    schema.insert("nullable".to_owned(), true.into());
+    schema
+}

@@ -1,0 +1,206 @@
+//! The specs of `QuotaPolicy` and `QuotaOverride`, and their schemas. The rules for their values exist twice: in these
+//! schemas, as bounds, patterns and CEL for the API server, and in the conversion to the types of [`quorate_limits`].
+//! `crds/tests/admission` checks both against one table, which lists each rule that only one of them has.
+//!
+//! Every string, list and map has a bound. Without it the API server could not estimate the cost of the rules and would
+//! reject the definition. `maxLength` counts characters and the limiter counts bytes, so the rules use `bytes(…)`.
+
+pub use quorate_limits::{Algorithm, Consistency, Enforcement, OnExpiry, OnUnavailable, Overdraft, Period};
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use serde::{Deserialize, Serialize};
+
+pub use self::inline_overrides::{OverrideLimit, OverrideSpec};
+use self::inline_overrides::{for_each_limit, no_override_with};
+pub use self::limits::LimitSpec;
+pub use self::matches::{AddressSpec, Match};
+use self::matches::{distinct_matches, valid_networks};
+pub(crate) use self::quota_override::{NO_WINDOW, ONLY_NEGATED};
+pub use self::quota_override::{OVERRIDE_KIND, ObjectLimit, OverrideDocument, PolicyRef, QuotaOverrideSpec};
+
+mod inline_overrides;
+mod limits;
+mod matches;
+mod quota_override;
+
+/// The group and version of the resource.
+pub const API_VERSION: &str = "quorate.dev/v1alpha1";
+pub const KIND: &str = "QuotaPolicy";
+/// The namespace of an object in a file that sets none.
+pub const DEFAULT_NAMESPACE: &str = "default";
+
+/// A `QuotaPolicy` as the HTTP API shows it: the resource without what only Kubernetes knows.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PolicyDocument {
+    api_version: String,
+    kind: String,
+    pub metadata: PolicyMetadata,
+    pub spec: QuotaPolicySpec,
+}
+
+impl PolicyDocument {
+    pub fn new(metadata: PolicyMetadata, spec: QuotaPolicySpec) -> Self {
+        Self { api_version: API_VERSION.to_owned(), kind: KIND.to_owned(), metadata, spec }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PolicyMetadata {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// Defaults to [`DEFAULT_NAMESPACE`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<String>,
+}
+
+/// How many requests a client may make, and what happens beyond that.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object with `limits`")]
+#[schemars(extend("x-kubernetes-validations" = [
+    {"rule": "has(self.clusterRef)", "message": "is missing; write clusterRef: {name: …}", "fieldPath": ".clusterRef"},
+    {
+        "rule": "!has(self.addresses) || self.addresses.all(a, a.key in self.countBy)",
+        "message": "a key is not in countBy; add it there, or remove it from addresses",
+        "fieldPath": ".addresses",
+    },
+    for_each_limit(
+        "self.limits.exists(b, b.name == l.name)",
+        "an override's limit is not a limit of this policy; name one of spec.limits",
+    ),
+    no_override_with(
+        "has(l.burst) && b.algorithm != 'TokenBucket'",
+        "an override's burst is only valid for TokenBucket; leave it out of other limits",
+    ),
+    no_override_with(
+        "has(l.burst) && l.burst == 0 && (has(l.limit) ? l.limit : b.limit) > 0",
+        "a burst of 0 would admit nothing; give at least 1, or set limit to 0 to deny everything",
+    ),
+    no_override_with(
+        "has(l.window) && b.algorithm == 'Concurrency'",
+        "an override's window is not valid for Concurrency; only its limit can be changed",
+    ),
+    no_override_with(
+        "has(l.window) && has(b.period)",
+        "an override's window is not valid for CalendarWindow; only its limit, timeZone and startsOn can be changed",
+    ),
+    no_override_with(
+        "(has(l.timeZone) || has(l.startsOn)) && !has(b.period)",
+        "an override's timeZone and startsOn are only valid for CalendarWindow; leave them out of other limits",
+    ),
+    no_override_with(
+        "has(l.startsOn) && has(b.period) && b.period != 'Month' && (b.period != 'Week' || l.startsOn > 7)",
+        "an override's startsOn does not fit the period; give 1 to 7 for Week, 1 to 31 for Month, and none for others",
+    ),
+]))]
+pub struct QuotaPolicySpec {
+    /// The cluster that enforces the policy. A cluster in another namespace must admit the policy's namespace. Ignored
+    /// in files.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster_ref: Option<ClusterRef>,
+    /// The domain whose requests the policy counts.
+    #[serde(default = "default_domain")]
+    #[schemars(length(min = 1, max = 128))]
+    #[schemars(extend("x-kubernetes-validations" = [
+        {"rule": "bytes(self).size() <= 128", "message": "has more than 128 bytes; give at most 128"},
+    ]))]
+    pub domain: String,
+    /// Conditions that one descriptor must fulfil together. Without them, the policy applies to every descriptor of the
+    /// domain that has the `countBy` keys.
+    #[serde(default, rename = "match", skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16))]
+    #[schemars(extend("x-kubernetes-validations" = [distinct_matches(), valid_networks()]))]
+    pub matches: Vec<Match>,
+    /// The keys by whose values requests are counted separately. A descriptor that lacks one of them does not match.
+    #[serde(default = "default_count_by")]
+    #[schemars(length(min = 1, max = 8), inner(length(min = 1, max = 256)))]
+    #[schemars(extend("x-kubernetes-list-type" = "set"))]
+    #[schemars(extend("x-kubernetes-validations" = [
+        {"rule": "self.all(key, bytes(key).size() <= 256)", "message": "a key has more than 256 bytes"},
+    ]))]
+    pub count_by: Vec<String>,
+    /// The keys of `countBy` whose values are IP addresses, which are then counted by network.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 8))]
+    #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["key"]))]
+    pub addresses: Vec<AddressSpec>,
+    /// The limits. A request is admitted only if all of them admit it.
+    #[schemars(length(min = 1, max = 16))]
+    #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
+    pub limits: Vec<LimitSpec>,
+    /// Different limits for more specific matches. The most specific override applies; an exact value precedes the
+    /// longest prefix. For more than a few clients, use `QuotaOverride` objects.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 256))]
+    pub overrides: Vec<OverrideSpec>,
+    /// What happens to a request that exceeds the limits.
+    #[serde(default)]
+    #[schemars(schema_with = "enforcement")]
+    pub enforcement: Enforcement,
+    /// The answer when there is no decision in time.
+    #[serde(default)]
+    #[schemars(schema_with = "on_unavailable")]
+    pub on_unavailable: OnUnavailable,
+    /// What a request may charge when less is left than it needs. `Allow` admits it as long as anything is left, and
+    /// charges everything: for costs that are known only afterwards.
+    // Older nodes do not know it, so its default is left out, as in `onExpiry`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    #[schemars(schema_with = "overdraft")]
+    pub overdraft: Overdraft,
+    /// What happens to the hits of a reservation that is never settled: they stay charged, or are given back.
+    #[serde(default, skip_serializing_if = "is_default")]
+    #[schemars(schema_with = "on_expiry")]
+    pub on_expiry: OnExpiry,
+    /// Who decides. `Leased` lets each node admit requests by itself, from quota that it gets in advance for up to a
+    /// second: much faster, and still never more than the limit.
+    #[serde(default, skip_serializing_if = "is_default")]
+    #[schemars(schema_with = "consistency")]
+    pub consistency: Consistency,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object with `name`")]
+pub struct ClusterRef {
+    /// The cluster's name.
+    #[schemars(length(min = 1, max = 40))]
+    pub name: String,
+    /// The cluster's namespace, which must admit the policy's own (`allowedNamespaces`). Defaults to the policy's
+    /// namespace.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 63))]
+    pub namespace: Option<String>,
+}
+
+/// The domain of requests and policies that name none.
+pub const DEFAULT_DOMAIN: &str = "default";
+
+pub(crate) fn default_domain() -> String {
+    DEFAULT_DOMAIN.to_owned()
+}
+
+fn default_count_by() -> Vec<String> {
+    vec!["client_id".to_owned()]
+}
+
+fn enforcement(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({ "type": "string", "enum": ["Enforce", "Shadow", "Disabled"] })
+}
+
+fn on_unavailable(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({ "type": "string", "enum": ["Deny", "Allow"] })
+}
+
+fn overdraft(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({ "type": "string", "enum": ["Deny", "Allow"] })
+}
+
+fn consistency(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({ "type": "string", "enum": ["Exact", "Leased"], "default": "Exact" })
+}
+
+fn on_expiry(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({ "type": "string", "enum": ["Keep", "Refund"] })
+}

@@ -1,0 +1,113 @@
+//! The spec of a `QuotaOverride`: an override that is an object of its own.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::inline_overrides::{limits_or_exempt, not_limits_and_exempt};
+use super::limits::{optional_hits, time_zone};
+use super::matches::{Match, distinct_matches, valid_networks};
+use super::{API_VERSION, PolicyMetadata};
+use crate::duration::Duration;
+
+pub const OVERRIDE_KIND: &str = "QuotaOverride";
+
+pub(crate) const NO_WINDOW: &str = "cannot be changed by a QuotaOverride, because open reservations would be settled in \
+    the wrong window; change limit instead, or use an inline override in the policy";
+pub(crate) const ONLY_NEGATED: &str = "has only conditions with not: true; add one that selects the clients";
+
+/// A `QuotaOverride` as the HTTP API shows it: the resource without what only Kubernetes knows.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct OverrideDocument {
+    api_version: String,
+    kind: String,
+    pub metadata: PolicyMetadata,
+    pub spec: QuotaOverrideSpec,
+}
+
+impl OverrideDocument {
+    pub fn new(metadata: PolicyMetadata, spec: QuotaOverrideSpec) -> Self {
+        Self { api_version: API_VERSION.to_owned(), kind: OVERRIDE_KIND.to_owned(), metadata, spec }
+    }
+}
+
+/// Other limits for some clients of a policy, or their exemption from it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object with `policyRef`, `match` and `limits`")]
+#[schemars(extend("x-kubernetes-validations" = [limits_or_exempt(), not_limits_and_exempt()]))]
+pub struct QuotaOverrideSpec {
+    /// The policy whose limits it changes, in the same namespace.
+    pub policy_ref: PolicyRef,
+    /// Conditions that must all hold within the descriptor that matched the policy. At least one must be without `not`.
+    #[serde(rename = "match")]
+    #[schemars(length(min = 1, max = 16))]
+    #[schemars(extend("x-kubernetes-validations" = [
+        distinct_matches(),
+        valid_networks(),
+        {"rule": "size(self) == 0 || self.exists(m, !has(m.not) || !m.not)", "message": ONLY_NEGATED},
+    ]))]
+    pub matches: Vec<Match>,
+    /// The limits that differ. Required unless `exempt` is set.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(min = 1, max = 16))]
+    #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
+    pub limits: Vec<ObjectLimit>,
+    /// `true` exempts these requests from the policy: it neither counts nor denies them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub exempt: bool,
+    /// The time from which it has no effect, in RFC 3339, such as `2027-01-31T00:00:00Z`. The object stays until it is
+    /// deleted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64), extend("format" = "date-time"))]
+    pub expires_at: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object with `name`")]
+pub struct PolicyRef {
+    /// The policy's name.
+    #[schemars(length(min = 1, max = 253))]
+    #[schemars(regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$"))]
+    pub name: String,
+}
+
+/// Values that replace those of the policy's limit with the same name. At least one is required.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object with `name` and the values that differ")]
+#[schemars(extend("x-kubernetes-validations" = [
+    {
+        "rule": "has(self.limit) || has(self.burst) || has(self.timeZone) || has(self.startsOn) || has(self.window)",
+        "message": "changes nothing; give limit, burst, timeZone or startsOn",
+    },
+    {"rule": "!has(self.window)", "message": NO_WINDOW, "fieldPath": ".window"},
+    {
+        "rule": "!has(self.burst) || self.burst > 0 || (has(self.limit) && self.limit == 0)",
+        "message": "a burst of 0 would admit nothing; give at least 1, or set limit to 0 to deny everything",
+        "fieldPath": ".burst",
+    },
+]))]
+pub struct ObjectLimit {
+    /// The name of one of the policy's limits.
+    #[schemars(length(min = 1, max = 63), regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"))]
+    pub name: String,
+    /// Hits per window, or slots; 0 denies everything.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "optional_hits")]
+    pub limit: Option<i64>,
+    /// The capacity of a `TokenBucket` in hits. If only `limit` is given, the capacity equals it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "optional_hits")]
+    pub burst: Option<i64>,
+    /// The IANA time zone of a `CalendarWindow`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "time_zone")]
+    pub time_zone: Option<String>,
+    /// The day on which the `Month` (1 to 31) or `Week` (1 to 7) of a `CalendarWindow` starts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 31))]
+    pub starts_on: Option<i64>,
+    /// Always refused: only an inline override can change a window.
+    // In the schema, so that the API server gives the reason instead of dropping an unknown field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub window: Option<Duration>,
+}
