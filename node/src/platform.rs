@@ -3,9 +3,10 @@
 use std::fmt::Debug;
 use std::future::{Future, poll_fn};
 use std::task::Poll;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use openraft_rt::{AsyncRuntime, Instant as _};
+use quorate_limits::Date;
 use rustix::time::{ClockId, clock_gettime};
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::Notify;
@@ -34,6 +35,9 @@ pub trait Platform: Copy + Debug + Default + Eq + Ord + Send + Sync + 'static {
     fn now() -> Instant<Self> {
         Instant::<Self>::now()
     }
+
+    /// The host's date, which may be wrong and may jump. Nothing depends on it unless a majority of the voters agrees.
+    fn wall_clock() -> Date;
 
     /// How long the host was suspended since it started. [`now`](Self::now) does not advance in this time. Two results may
     /// differ by less than a millisecond although it was not suspended. Simulated hosts never are.
@@ -122,6 +126,11 @@ pub struct Tokio;
 
 impl Platform for Tokio {
     type Rt = openraft::impls::TokioRuntime;
+
+    fn wall_clock() -> Date {
+        let since_1970 = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+        Date(since_1970.as_nanos().try_into().unwrap_or(u64::MAX))
+    }
 
     fn suspended() -> Duration {
         let (awake, all) = (clock_gettime(ClockId::Monotonic), clock_gettime(ClockId::Boottime));

@@ -10,6 +10,7 @@ mod known_denials;
 mod leases;
 mod limiter;
 mod locks;
+mod override_change;
 mod pipeline;
 mod policy_change;
 mod usage;

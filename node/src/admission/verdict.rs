@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_limits::{
-    Algorithm, CounterId, Decision, Enforcement, LimitLabel, LimitState, Matched, OnUnavailable, Override, Policy,
-    PolicyName, Repeated, Request, Rules, TooLarge,
+    Algorithm, AppliedOverride, CounterId, Date, Decision, Enforcement, LimitLabel, LimitState, Matched, OnUnavailable,
+    Overridden, Policy, PolicyName, Repeated, Request, Rules, TooLarge,
 };
 
 use super::usage::{Usage, is_nearly_used};
@@ -37,12 +37,12 @@ pub struct Verdict {
 type LabelAndRefill = (LimitLabel, Option<u64>);
 
 /// What a request waits for: a counter, and the override and the request's own limit by which it is limited.
-pub type QueueKey = (CounterId, Option<u16>, Option<u64>);
+pub type QueueKey = (CounterId, Overridden, Option<u64>);
 
 /// One for each limit of a request.
 pub fn queue_keys(matched: &Matched) -> impl Iterator<Item = QueueKey> {
     matched.charges.iter().flat_map(|charge| {
-        charge.counters.iter().map(|id| (*id, charge.overridden, charge.given.map(|given| given.hits)))
+        charge.counters.iter().map(|id| (*id, charge.resolved.overridden, charge.given.map(|given| given.hits)))
     })
 }
 
@@ -60,11 +60,13 @@ pub struct LimitReport<'a> {
     pub limit: u64,
     /// For a token bucket, the hits that refill in each window.
     pub refill: Option<u64>,
-    /// Zero if the limit is one on slots, which has no window.
+    /// Zero if the limit is one on slots, which has no window. The nominal length for a calendar window.
     pub window: Duration,
     pub remaining: u64,
     /// The time until the whole limit is available again.
     pub reset: Duration,
+    /// When a calendar window ends.
+    pub reset_at: Option<Date>,
     /// The time until the same request would pass this limit; `None` if it never will.
     pub retry: Option<Duration>,
     pub exceeded: bool,
@@ -83,6 +85,7 @@ impl<'a> LimitReport<'a> {
             window: Duration::from_nanos(window_ns),
             remaining: state.remaining,
             reset: Duration::from_nanos(state.reset_ns),
+            reset_at: state.reset_at(),
             retry: (state.retry_ns != u64::MAX).then(|| Duration::from_nanos(state.retry_ns)),
             exceeded: state.exceeded,
             shadow: false,
@@ -110,7 +113,7 @@ impl Verdict {
     pub(super) fn repeated(rules: Arc<Rules>, matched: &Matched, Repeated { attempted, labels }: Repeated) -> Self {
         let buckets: Vec<_> = (matched.charges.iter())
             .filter_map(|charge| Some((&rules.policy(charge.policy)?.name, rules.limits(charge))))
-            .flat_map(|(policy, limits)| limits.iter().map(move |limit| (policy, limit)))
+            .flat_map(|(policy, limits)| limits.into_owned().into_iter().map(move |limit| (policy, limit)))
             .filter(|(_, limit)| limit.algorithm == Algorithm::TokenBucket)
             .collect();
         let refill = |label: &LimitLabel| {
@@ -145,12 +148,10 @@ impl Verdict {
     }
 
     /// Every policy that applies, with the index of the descriptor that it matches, and the override that it uses. Its
-    /// limits follow each other in [`limits`](Self::limits), in the same order.
-    pub fn policies(&self) -> impl Iterator<Item = (&Policy, usize, Option<&Override>)> {
+    /// limits follow each other in [`limits`](Self::limits), in the same order; it has none if the request is exempt.
+    pub fn policies(&self) -> impl Iterator<Item = (&Policy, usize, Option<AppliedOverride<'_>>)> {
         self.matched.charges.iter().zip(&self.matched.descriptors).filter_map(|(charge, descriptor)| {
-            let policy = self.rules.policy(charge.policy)?;
-            let overridden = charge.overridden.and_then(|index| policy.overrides.get(usize::from(index)));
-            Some((policy, *descriptor, overridden))
+            Some((self.rules.policy(charge.policy)?, *descriptor, self.rules.override_of(charge)))
         })
     }
 
@@ -170,13 +171,13 @@ impl Verdict {
         let matched =
             self.matched.charges.iter().zip(&self.matched.descriptors).flat_map(move |(charge, descriptor)| {
                 let states = rest.split_off(..charge.counters.len()).unwrap_or_default();
-                let policy = self.rules.policy(charge.policy);
-                self.rules.limits(charge).iter().zip(states).filter_map(move |(limit, state)| {
-                    let policy = policy?;
+                let (policy, limits) = (self.rules.policy(charge.policy), self.rules.limits(charge));
+                states.iter().enumerate().filter_map(move |(at, state)| {
+                    let (policy, limit) = (policy?, limits.get(at)?);
                     let window_ns = if limit.algorithm == Algorithm::Concurrency { 0 } else { limit.window_ns };
                     let report = LimitReport::new(
                         &policy.name,
-                        &limit.name,
+                        &policy.limits.get(at)?.name,
                         charge.effective_limit(limit).capacity(),
                         window_ns,
                         state,
@@ -222,6 +223,11 @@ pub enum UnavailableReason {
     AwaitsPolicies,
     #[error("no decision in time; the cluster may be without a leader")]
     Deadline,
+    #[error(
+        "the cluster has no date yet, which calendar limits and expiring overrides need; if this lasts, synchronize the \
+         clocks of a majority of the voters"
+    )]
+    NoDate,
     #[error("too many requests are waiting on this node")]
     Overloaded,
     #[error("the policy has used up its share of counters and this request needs a new one")]
@@ -232,7 +238,7 @@ pub enum UnavailableReason {
     TooLarge(TooLarge),
     #[error(
         "a member of this cluster runs an older release, or has just joined, and cannot accept policies of this size \
-         or with these fields yet; upgrade all members first"
+         or with these fields yet, nor overrides; upgrade all members first"
     )]
     OlderMembers,
     #[error("the outcome is unknown: this node's session with its cluster ended in the meantime")]
@@ -250,6 +256,7 @@ impl UnavailableReason {
             Self::NotJoined
             | Self::Removed
             | Self::AwaitsPolicies
+            | Self::NoDate
             | Self::Overloaded
             | Self::CountersFull
             | Self::DiskFull

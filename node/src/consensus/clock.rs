@@ -111,6 +111,10 @@ mod tests {
 
     impl Platform for Virtual {
         type Rt = SimRuntime;
+
+        fn wall_clock() -> quorate_limits::Date {
+            quorate_limits::Date::default()
+        }
     }
 
     fn in_virtual_time(test: impl AsyncFnOnce(ClusterClock<Virtual>)) {

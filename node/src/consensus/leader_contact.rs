@@ -42,6 +42,10 @@ mod tests {
 
     impl Platform for Virtual {
         type Rt = SimRuntime;
+
+        fn wall_clock() -> quorate_limits::Date {
+            quorate_limits::Date::default()
+        }
     }
 
     const TIMEOUT: Duration = Duration::from_millis(900);

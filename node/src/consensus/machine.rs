@@ -26,6 +26,8 @@ pub const FEATURE_LEVEL: u32 = quorate_limits::feature_level::LATEST;
 const SHORT_ENTRY_BYTES: usize = 128 << 10;
 /// So is one that ends reservations with this many counters.
 const SHORT_ENTRY_COUNTERS: usize = 4096;
+/// And a change of this many overrides.
+const SHORT_ENTRY_OVERRIDES: usize = 128;
 
 pub struct Machine<P: Platform> {
     pub(super) state: Arc<State>,
@@ -125,7 +127,10 @@ impl<P: Platform> Machine<P> {
 
 /// Even a small change may have all policies of a domain indexed again, and a new feature level converts whole tables.
 fn rebuilds_indexes(part: &Part) -> bool {
-    let is_change = |command: &Command| matches!(command, Command::ChangePolicies(_) | Command::Staging(_));
+    let is_change = |command: &Command| match command {
+        Command::ChangeOverrides(change) => change.put.len() + change.delete.len() > SHORT_ENTRY_OVERRIDES,
+        other => matches!(other, Command::ChangePolicies(_) | Command::Staging(_)),
+    };
     matches!(part, Part::RaiseFeatureLevel(_))
         || matches!(part, Part::Commands { commands, .. } if commands.iter().any(is_change))
 }
@@ -158,12 +163,17 @@ impl<P: Platform> RaftStateMachine<Types<P>> for Machine<P> {
         while let Some(item) = entries.next().await {
             let (entry, responder) = item?;
             let applied = match &entry.payload {
-                #[cfg(feature = "testing")]
-                EntryPayload::Blank if crate::bugs::active(crate::bugs::Bug::ReusedToken) => {
-                    self.state.lock().forget_released_tokens();
+                EntryPayload::Blank => {
+                    let mut machine = self.state.lock();
+                    #[cfg(feature = "testing")]
+                    if crate::bugs::active(crate::bugs::Bug::ReusedToken) {
+                        machine.forget_released_tokens();
+                    }
+                    StoredEntry::Blank.apply(&mut machine);
+                    *self.state.changed_by.lock() = Some(entry.log_id.into());
+                    self.state.publish(machine);
                     Applied::default()
                 }
-                EntryPayload::Blank => Applied::default(),
                 EntryPayload::Normal(proposal) => self.apply_proposal(entry.log_id.into(), proposal)?,
                 EntryPayload::Membership(membership) => {
                     self.membership = StoredMembership::new(Some(entry.log_id), membership.clone());

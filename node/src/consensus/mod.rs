@@ -142,7 +142,7 @@ impl Tuning {
 }
 
 /// The leadership that this node had when it was queried. Proposals under it fail once it is lost.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Leadership(CommittedLeaderId);
 
 /// The proposal was not applied under its leadership. It may still be applied later.

@@ -212,9 +212,12 @@ impl State {
         }
         let has_new_rules = !Arc::ptr_eq(&self.rules.load(), &rules);
         if has_new_rules {
-            self.policies_changed.store(now, Ordering::Relaxed);
-            if self.rules.load().has_leases() {
-                self.older_leases_end.store(now + LEASE_NS_MAX, Ordering::Relaxed);
+            let before = self.rules.load();
+            if before.revision() != rules.revision() {
+                self.policies_changed.store(now, Ordering::Relaxed);
+                if before.has_leases() {
+                    self.older_leases_end.store(now + LEASE_NS_MAX, Ordering::Relaxed);
+                }
             }
             self.rules.store(rules);
         }

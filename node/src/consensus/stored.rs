@@ -42,7 +42,7 @@ impl StoredEntry {
 
     pub(super) fn apply(self, state: &mut StateMachine) {
         match self {
-            Self::Blank => {}
+            Self::Blank => state.begin_term(),
             Self::Membership { names, voters } => {
                 state.set_members(names);
                 state.set_voters(voters as u64);

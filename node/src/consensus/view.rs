@@ -70,6 +70,12 @@ impl Membership {
         self.configs.last().cloned().unwrap_or_default()
     }
 
+    /// Whether these members are a majority of the voters; while they change, of those before and of those after.
+    pub fn is_majority(&self, ids: &BTreeSet<u64>) -> bool {
+        !self.configs.is_empty()
+            && self.configs.iter().all(|voters| voters.intersection(ids).count() > voters.len() / 2)
+    }
+
     pub fn is_joint(&self) -> bool {
         self.configs.len() > 1
     }

@@ -33,6 +33,7 @@ impl<P: Platform> Node<P> {
         self.spawn(Arc::clone(&self).keep_session());
         self.spawn(Arc::clone(&self).propose_settings());
         self.spawn(Arc::clone(&self).raise_feature_level());
+        self.spawn(Arc::clone(&self).keep_date());
         self.catch_up().await;
         self.caught_up.store(true, Ordering::SeqCst);
         info!("ready: this node has caught up with its cluster");

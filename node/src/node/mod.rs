@@ -2,6 +2,7 @@
 //! these.
 
 mod backup;
+mod date;
 mod disk_space_watch;
 mod figures;
 mod join;

@@ -68,6 +68,7 @@ impl<P: Platform> Node<P> {
             }
             Kind::Read => self.read(envelope.from, body).await,
             Kind::Status => Ok(encode(&self.own_status())),
+            Kind::Clock => Ok(encode(&P::wall_clock())),
             Kind::Usage => {
                 let policy: Option<PolicyName> = decode(&body).map_err(Refusal::malformed)?;
                 Ok(encode(&self.limiter.usage(policy.as_ref())))

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures::future::join_all;
-use quorate_limits::StateMachine;
+use futures::future::{join, join_all};
+use quorate_limits::{Date, StateMachine};
 
 use super::Node;
 use crate::consensus::Role;
@@ -27,6 +27,8 @@ pub struct MemberStatus {
     pub answer: Option<StatusAnswer>,
     /// Log entries that it lags behind the longest log of those that responded.
     pub lag: Option<u64>,
+    /// Its wall clock minus the cluster's date, if both are known.
+    pub clock_skew_ns: Option<i64>,
 }
 
 /// What a node knows about its cluster.
@@ -60,6 +62,9 @@ pub struct ClusterStatus {
     pub leases: usize,
     /// Peers that gossip considers alive, including this node.
     pub gossip_peers: usize,
+    /// See [`Node::date`] and [`Node::clocks_agree`].
+    pub date: Option<Date>,
+    pub clocks_agree: bool,
 }
 
 impl<P: Platform> Node<P> {
@@ -74,6 +79,7 @@ impl<P: Platform> Node<P> {
             reachable: id == view.me || self.consensus.link().gossip.is_alive(id),
             answer: None,
             lag: None,
+            clock_skew_ns: None,
         });
         ClusterStatus {
             cluster: self.consensus.link().cluster(),
@@ -92,6 +98,8 @@ impl<P: Platform> Node<P> {
             autopilot: self.autopilot.report(),
             leases: self.consensus.state().read(StateMachine::leases),
             gossip_peers: self.consensus.link().gossip.peers().len(),
+            date: self.date(),
+            clocks_agree: self.clocks_agree(),
         }
     }
 
@@ -114,11 +122,18 @@ impl<P: Platform> Node<P> {
             let answer = self.consensus.link().status_of(id, SURVEY_TIMEOUT).await?;
             Some((id, answer))
         });
-        let mut answers: BTreeMap<u64, StatusAnswer> = join_all(asked).await.into_iter().flatten().collect();
+        // Only members of a cluster that has a date know this message.
+        let clocks = status.members.iter().map(|member| async {
+            status.date?;
+            self.skew_of(self.consensus.link().clock_of(member.id, SURVEY_TIMEOUT).await?)
+        });
+        let (answers, skews) = join(join_all(asked), join_all(clocks)).await;
+        let mut answers: BTreeMap<u64, StatusAnswer> = answers.into_iter().flatten().collect();
         answers.insert(status.id, self.own_status());
         let last = answers.values().map(|answer| answer.last).max().unwrap_or(0);
         status.autopilot = status.leader.and_then(|leader| answers.get(&leader)?.autopilot.clone());
-        for member in &mut status.members {
+        for (member, skew_ns) in status.members.iter_mut().zip(skews) {
+            member.clock_skew_ns = skew_ns;
             member.answer = answers.remove(&member.id);
             member.reachable = member.answer.is_some();
             member.lag = member.answer.as_ref().map(|answer| last - answer.last);

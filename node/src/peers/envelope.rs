@@ -43,6 +43,8 @@ pub enum Kind {
     Usage = 12,
     /// [`Self::Forward`] for a request that is traced: a span, and the part. Needs the same feature level.
     TracedForward = 13,
+    /// The wall clock. Needs [`CLIENT_QUOTAS`](quorate_limits::feature_level::CLIENT_QUOTAS).
+    Clock = 14,
 }
 
 impl Kind {
@@ -61,6 +63,7 @@ impl Kind {
             11 => Self::StaleDisk,
             12 => Self::Usage,
             13 => Self::TracedForward,
+            14 => Self::Clock,
             _ => return None,
         })
     }

@@ -3,6 +3,7 @@
 //! This module knows neither openraft nor policies. Its formats are versioned; see `docs/internals/formats.md`.
 
 pub mod bootstrap;
+mod clock;
 mod codec;
 mod envelope;
 pub mod forward;

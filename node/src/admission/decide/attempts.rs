@@ -148,7 +148,7 @@ impl<P: Platform> Limiter<P> {
     /// or if it will be denied whatever they get.
     fn place_behind_others(&self, request: &Request, attempt: &Attempt, wait: Duration) -> Option<Place> {
         let rules = self.consensus.state().rules();
-        let matched = rules.match_request(request);
+        let matched = self.matched(&rules, request);
         let key = self.turns.find(&matched)?;
         let denial =
             self.own_denial(&matched).filter(|_| !attempt.partial).map(|denial| Verdict::new(rules, matched, denial));
@@ -177,7 +177,7 @@ impl<P: Platform> Limiter<P> {
             return future::pending().await;
         }
         let hits = if attempt.partial { 1 } else { request.hits };
-        let matched = self.consensus.state().rules().match_request(&Request { hits, ..request.clone() });
+        let matched = self.matched(&self.consensus.state().rules(), &Request { hits, ..request.clone() });
         let pauses = u32::try_from(queue_keys(&matched).count().div_ceil(FREED_COUNTERS)).unwrap_or(u32::MAX);
         loop {
             P::sleep(FREED_PAUSE * pauses.max(1)).await;
@@ -187,10 +187,16 @@ impl<P: Platform> Limiter<P> {
         }
     }
 
-    /// Waits until other policies apply to a request than these.
+    /// Waits until other policies or overrides apply to a request than these.
     async fn matches_anew(&self, request: &Request, mut rules: Arc<Rules>) {
-        let revision = rules.match_request(request).revision;
-        while rules.match_request(request).revision == revision {
+        let terms = |rules: &Rules| {
+            let matched = rules.match_request(request);
+            let limits =
+                matched.charges.iter().map(|charge| (charge.resolved.overridden, rules.limits(charge).into_owned()));
+            (matched.revision, limits.collect::<Vec<_>>())
+        };
+        let before = terms(&rules);
+        while terms(&rules) == before {
             rules = self.consensus.state().rules_other_than(&rules).await;
         }
     }

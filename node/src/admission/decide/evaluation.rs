@@ -1,4 +1,4 @@
-//! Matches requests, has them evaluated, and matches them again if the policies have changed or leases were recalled.
+//! Matches requests, has them evaluated, and matches them again if the rules have changed or leases were recalled.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -10,6 +10,7 @@ use quorate_limits::{
     ReservationCommand, Rules, TooLarge,
 };
 
+use super::rematch::Corrections;
 use crate::admission::pipeline::Outcomes;
 use crate::admission::wait::WaitingClient;
 use crate::admission::{Consistency, Limiter, REQUEST_BYTES_MAX, Unavailable, UnavailableReason};
@@ -54,7 +55,7 @@ impl<P: Platform> Limiter<P> {
         }
         let rules = self.consensus.state().rules();
         self.check_joined(&rules)?;
-        let matched = rules.match_request(request);
+        let matched = self.matched(&rules, request);
         if let Some(outcome) = self.outcome_here(action, &rules, request, &matched) {
             return Ok(Evaluated { rules, matched, outcome, is_local: true });
         }
@@ -97,18 +98,19 @@ impl<P: Platform> Limiter<P> {
         }
         let (until, mut evaluations, mut recall_pause) =
             (began + deadline, all(UnavailableReason::Deadline), RECALL_PAUSE);
-        let mut open: Vec<usize> = (0..requests.len()).collect();
+        let (mut open, mut corrections) = ((0..requests.len()).collect::<Vec<_>>(), Corrections::default());
         loop {
-            let (matched, commands) = match self.prepare(action, &rules, requests, &mut open, &mut evaluations) {
-                Ok(prepared) if !open.is_empty() => prepared,
-                Ok(_) => return evaluations,
-                Err(too_large) => {
-                    for at in open {
-                        evaluations[at] = Err(UnavailableReason::TooLarge(too_large).into());
+            let (matched, commands) =
+                match self.prepare(action, (&rules, &corrections), requests, &mut open, &mut evaluations) {
+                    Ok(prepared) if !open.is_empty() => prepared,
+                    Ok(_) => return evaluations,
+                    Err(too_large) => {
+                        for at in open {
+                            evaluations[at] = Err(UnavailableReason::TooLarge(too_large).into());
+                        }
+                        return evaluations;
                     }
-                    return evaluations;
-                }
-            };
+                };
             let outcomes = match client.take() {
                 None => self.send(action, &matched, commands, until).await,
                 Some(waiting) => waiting.send(commands, until).await.map(|(outcomes, waiting)| {
@@ -116,11 +118,12 @@ impl<P: Platform> Limiter<P> {
                     outcomes
                 }),
             };
-            let (mut outcomes, mut is_outdated) = (outcomes.map(IntoIterator::into_iter), false);
+            let mut outcomes = outcomes.map(IntoIterator::into_iter);
+            (corrections.awaits, corrections.is_outdated) = (None, false);
             for (at, matched) in std::mem::take(&mut open).into_iter().zip(matched) {
                 let outcomes = outcomes.as_mut().map_err(|reason| *reason);
                 let outcome = outcomes.and_then(|outcomes| outcomes.next().ok_or(UnavailableReason::Internal));
-                is_outdated |= matches!(outcome, Ok(Outcome::Rematch));
+                outcome.iter().for_each(|outcome| corrections.note(outcome));
                 match self.conclude(action, &rules, matched, outcome, began + deadline / 2) {
                     Some(evaluation) => evaluations[at] = evaluation,
                     None => open.push(at),
@@ -129,17 +132,18 @@ impl<P: Platform> Limiter<P> {
             if open.is_empty() {
                 return evaluations;
             }
-            if !is_outdated {
+            if !corrections.is_outdated {
                 P::sleep(recall_pause).await;
                 recall_pause = (2 * recall_pause).min(PAUSE_MAX);
                 continue;
             }
-            // The log is ahead of this node, or was when the commands were evaluated. Wait for the newer rules.
-            let newer = self.consensus.state().rules_other_than(&rules);
-            let Some(newer) = P::timeout(until.saturating_duration_since(P::now()), newer).await else {
+            let left = until.saturating_duration_since(P::now());
+            let Some(newer) =
+                P::timeout(left, self.corrected_rules(&rules, &corrections)).await.filter(|_| !left.is_zero())
+            else {
+                let reason = corrections.awaits.unwrap_or(UnavailableReason::Deadline);
                 for at in open {
-                    let charges = rules.match_request(&requests[at]).charges;
-                    evaluations[at] = Err(unavailable(UnavailableReason::Deadline, &rules, &charges));
+                    evaluations[at] = Err(unavailable(reason, &rules, &rules.match_request(&requests[at]).charges));
                 }
                 return evaluations;
             };
@@ -164,14 +168,14 @@ impl<P: Platform> Limiter<P> {
     fn prepare(
         &self,
         action: Action<'_>,
-        rules: &Arc<Rules>,
+        (rules, corrections): (&Arc<Rules>, &Corrections),
         requests: &[Request],
         open: &mut Vec<usize>,
         evaluations: &mut [Evaluation],
     ) -> Result<(Vec<Matched>, EncodedCommands), TooLarge> {
         let (mut all, mut commands) = (VecDeque::with_capacity(open.len()), EncodedCommands::default());
         for at in open.iter() {
-            let matched = rules.match_request(&requests[*at]);
+            let matched = self.matched_with(rules, &requests[*at], corrections);
             // Nothing of a batch that is too large is decided, not even here.
             if open.len() > 1 {
                 encode(&mut commands, action, &matched)?;
@@ -205,7 +209,10 @@ impl<P: Platform> Limiter<P> {
         until: Instant<P>,
     ) -> Result<Outcomes, UnavailableReason> {
         // Nothing would be charged, so no log entry is needed.
-        let charges_nothing = matched.iter().flat_map(|matched| &matched.charges).all(|charge| charge.hits == 0);
+        let charges_nothing = matched
+            .iter()
+            .flat_map(|matched| &matched.charges)
+            .all(|charge| charge.hits == 0 || charge.counters.is_empty());
         let is_denied = |outcome: &Outcome| matches!(outcome, Outcome::Decided(decision) if !decision.admitted);
         match action {
             Action::Check(Consistency::Local) => {
@@ -237,7 +244,7 @@ impl<P: Platform> Limiter<P> {
     ) -> Option<Evaluation> {
         let gives_back = matches!(action, Action::Reset) || matched.charges.iter().any(|charge| charge.hits < 0);
         let reason = match outcome {
-            Ok(Outcome::Rematch) => return None,
+            Ok(Outcome::Rematch | Outcome::OverridesChanged { .. } | Outcome::OtherDate(_)) => return None,
             Ok(Outcome::Recalled(_))
                 if !matches!(action, Action::Check(_)) && (gives_back || P::now() < recalled_until) =>
             {

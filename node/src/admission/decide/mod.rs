@@ -3,6 +3,7 @@
 mod attempts;
 mod evaluation;
 mod local;
+mod rematch;
 
 use std::time::Duration;
 
@@ -26,7 +27,7 @@ impl<P: Platform> Limiter<P> {
     }
 
     /// Decides requests one by one, in order. Each sees the charges of those before it. Only those that must wait until
-    /// leases are returned come after the others.
+    /// leases are returned, or must be matched again, come after the others.
     pub async fn decide_all(&self, requests: &[Request], deadline: Duration) -> Vec<Result<Verdict, Unavailable>> {
         let answers = self.evaluate(requests, Action::Decide, (P::now(), deadline), &mut None).await;
         requests

@@ -14,8 +14,8 @@ use openraft_rt::Instant as _;
 use parking_lot::{Mutex, MutexGuard};
 use quorate_limits::leases::{LEASE_NS_MAX, lease_ns};
 use quorate_limits::{
-    Charge, Command, CounterId, Decision, Leased, LimitState, Matched, Outcome, ReservationCommand, ReservationId,
-    ReservationOutcome, Rules, SmallVec,
+    Charge, Command, CounterId, Decision, Leased, LimitState, Matched, Outcome, Overridden, ReservationCommand,
+    ReservationId, ReservationOutcome, Resolved, Rules, SmallVec,
 };
 use tokio::sync::Notify;
 
@@ -159,7 +159,8 @@ impl<P: Platform> Entry<P> {
     fn is_of(&self, matched: &Matched) -> bool {
         let is_current = self.revision == matched.revision;
         let same = |(one, other): (&Charge, &Charge)| {
-            (one.policy, one.overridden) == (other.policy, other.overridden) && one.counters == other.counters
+            (one.policy, one.resolved.overridden) == (other.policy, other.resolved.overridden)
+                && one.counters == other.counters
         };
         #[cfg(feature = "testing")]
         let is_current = is_current || crate::bugs::active(crate::bugs::Bug::LeaseOfOlderPolicies);
@@ -236,15 +237,15 @@ impl<P: Platform> Leases<P> {
         let lease = entry.lease.as_mut()?;
         let admitted = (lease.id, lease.admit(hits_of(matched))?);
         self.admitted.fetch_add(1, Ordering::Relaxed);
-        self.note_demand(key, entry, hits_of(matched), new_id);
+        self.note_demand(key, entry, matched, new_id);
         Some(admitted)
     }
 
     /// Notes a request that the cluster has admitted. Denied ones are no demand: they would take quota that nobody uses,
     /// and cause log entries.
     pub fn note_admitted(&self, rules: &Rules, matched: &Matched, new_id: impl FnOnce() -> ReservationId) {
-        let mut limits = matched.charges.iter().flat_map(|charge| rules.limits(charge));
-        if counters_of(&matched.charges).count() > COUNTERS_MAX || limits.any(|limit| lease_ns(limit).is_none()) {
+        let is_unleased = |charge| rules.limits(charge).iter().any(|limit| lease_ns(limit).is_none());
+        if counters_of(&matched.charges).count() > COUNTERS_MAX || matched.charges.iter().any(is_unleased) {
             return;
         }
         let key = key_of(&matched.charges);
@@ -264,20 +265,22 @@ impl<P: Platform> Leases<P> {
             self.by_counter.lock().extend(counters_of(&matched.charges).map(|counter| (counter, key)));
         }
         if let Some(entry) = entries.get_mut(&key) {
-            self.note_demand(key, entry, hits_of(matched), new_id);
+            self.note_demand(key, entry, matched, new_id);
         }
     }
 
     /// Asks for the next lease when it is time.
-    fn note_demand(&self, key: u128, entry: &mut Entry<P>, hits: u64, new_id: impl FnOnce() -> ReservationId) {
+    fn note_demand(&self, key: u128, entry: &mut Entry<P>, matched: &Matched, new_id: impl FnOnce() -> ReservationId) {
         let now = P::now();
-        entry.note_request(hits, now);
-        if entry.needs_lease(now) && self.may_hold(entry) {
+        entry.note_request(hits_of(matched), now);
+        // A lease serves later requests too, so its match must be checked against the latest overrides.
+        let is_checked = || matched.charges.iter().all(|it| it.resolved.overrides_revision != Resolved::RECENT_ENOUGH);
+        if entry.needs_lease(now) && self.may_hold(entry) && is_checked() {
             let wanted = i64::try_from(entry.wanted(now)).unwrap_or(i64::MAX);
             let reservation = new_id();
             entry.taking = Some(reservation);
             entry.restart_demand(now);
-            let charges = entry.charges.iter().map(|charge| Charge { hits: wanted, ..charge.clone() }).collect();
+            let charges = matched.charges.iter().map(|charge| Charge { hits: wanted, ..charge.clone() }).collect();
             let request = quorate_limits::Lease { reservation, revision: entry.revision, charges };
             self.next.lock().taken.push((key, request));
             self.changed.notify_waiters();
@@ -469,7 +472,12 @@ fn counters_of(charges: &[Charge]) -> impl Iterator<Item = CounterId> {
 /// Identifies counters and the override by which they are limited.
 fn key_of(charges: &[Charge]) -> u128 {
     charges.iter().fold(0, |key: u128, charge| {
-        let key = key.rotate_left(1) ^ charge.overridden.map_or(0, |index| u128::from(index) + 1);
+        let overridden = match charge.resolved.overridden {
+            Overridden::None => 0,
+            Overridden::Inline(index) => u128::from(index) + 1,
+            Overridden::Object(id) => u128::from(id.0) << 17,
+        };
+        let key = key.rotate_left(1) ^ overridden;
         charge.counters.iter().fold(key, |key, counter| key.rotate_left(1) ^ u128::from_le_bytes(counter.0))
     })
 }

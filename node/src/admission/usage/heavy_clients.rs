@@ -46,7 +46,7 @@ pub enum Ending {
 
 impl HeavyClients {
     /// Counts the hits of a request. `values` are those of the keys by which the policy counts.
-    pub fn note<'a>(&mut self, id: CounterId, hits: u64, ending: Ending, values: impl Iterator<Item = &'a str>) {
+    pub fn note(&mut self, id: CounterId, hits: u64, ending: Ending, values: impl Iterator<Item = impl AsRef<str>>) {
         let [denied, near_limit] =
             [Ending::Denied, Ending::NearLimit].map(|kind| if kind == ending { hits } else { 0 });
         self.total += hits;
@@ -60,7 +60,7 @@ impl HeavyClients {
 
     /// Gives a client a place, and returns it. With many light clients nearly every request comes here, so the texts of
     /// the place are used again.
-    fn add<'a>(&mut self, id: CounterId, values: impl Iterator<Item = &'a str>) -> usize {
+    fn add(&mut self, id: CounterId, values: impl Iterator<Item = impl AsRef<str>>) -> usize {
         let place = if self.clients.len() == CLIENTS_MAX
             && let Some((place, fewest)) = self.lightest()
         {
@@ -80,6 +80,7 @@ impl HeavyClients {
         (client.id, client.denied, client.near_limit) = (id, 0, 0);
         // All clients of a policy have as many values.
         for (index, value) in values.enumerate() {
+            let value = value.as_ref();
             let value = &value[..value.floor_char_boundary(VALUE_BYTES_MAX)];
             if let Some(text) = client.values.get_mut(index) {
                 text.clear();

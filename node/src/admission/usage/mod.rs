@@ -6,6 +6,7 @@
 
 mod heavy_clients;
 
+use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::mem;
@@ -14,7 +15,7 @@ use std::time::Duration;
 
 use openraft_rt::Instant as _;
 use parking_lot::{Mutex, RwLock};
-use quorate_limits::{Decision, LimitState, Matched, Policy, PolicyId, PolicyName, Request, Rules};
+use quorate_limits::{Decision, Limit, LimitState, Matched, Policy, PolicyId, PolicyName, Request, Rules};
 
 use self::heavy_clients::{Ending, HeavyClients};
 use crate::built_in_policies::shown_value;
@@ -86,13 +87,12 @@ impl<P: Platform> Usage<P> {
         for (charge, descriptor) in matched.charges.iter().zip(&matched.descriptors) {
             let (own_limits, others) = limits.split_at(charge.counters.len().min(limits.len()));
             limits = others;
-            let is_near = |(index, state): (usize, &LimitState)| {
-                let limit = rules.limit(charge, index);
-                limit.is_some_and(|limit| is_nearly_used(state.remaining, charge.effective_limit(limit).capacity()))
+            let is_near = |(limit, state): (&Limit, &LimitState)| {
+                is_nearly_used(state.remaining, charge.effective_limit(limit).capacity())
             };
             let ending = if own_limits.iter().any(|limit| limit.exceeded) {
                 Ending::Denied
-            } else if own_limits.iter().enumerate().any(is_near) {
+            } else if rules.limits(charge).iter().zip(own_limits).any(is_near) {
                 Ending::NearLimit
             } else {
                 Ending::Admitted
@@ -106,7 +106,8 @@ impl<P: Platform> Usage<P> {
                 continue;
             }
             let counted = self.policy(rules, charge.policy, &policy.count_by);
-            let values = policy.count_by.iter().map(|key| descriptor.value(key).unwrap_or(""));
+            let values =
+                policy.count_by.iter().map(|key| policy.counted_value(key, descriptor.value(key).unwrap_or("")));
             let mut counted = counted.lock();
             if counted.keys != policy.count_by {
                 // Its sketch was granted for the old keys.
@@ -256,10 +257,11 @@ impl<P: Platform> Counted<P> {
     }
 
     /// Logs a denied request, unless another one was logged recently.
-    fn log_denial<'a>(&mut self, policy: &Policy, values: impl Iterator<Item = &'a str>) {
+    fn log_denial<'a>(&mut self, policy: &Policy, values: impl Iterator<Item = Cow<'a, str>>) {
         self.unlogged += 1;
         if P::is_due(&mut self.logged, LOG_INTERVAL) {
-            let entry = |(key, value): (&String, &str)| format!("{key}={}", shown_value(&policy.domain, key, value));
+            let entry =
+                |(key, value): (&String, Cow<'_, str>)| format!("{key}={}", shown_value(&policy.domain, key, &value));
             let client: Vec<_> = policy.count_by.iter().zip(values).map(entry).collect();
             let (client, denied) = (client.join(","), mem::take(&mut self.unlogged));
             tracing::debug!(

@@ -19,6 +19,10 @@ pub struct Sim;
 
 impl Platform for Sim {
     type Rt = SimRuntime;
+
+    fn wall_clock() -> quorate_limits::Date {
+        quorate_limits::Date::default()
+    }
 }
 
 /// Time, sender, receiver, packet.

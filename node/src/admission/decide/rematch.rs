@@ -1,0 +1,62 @@
+//! Matches requests, and learns from outcomes how to match them again.
+
+use std::sync::Arc;
+
+use quorate_limits::{Date, Matched, Outcome, Request, Resolved, Rules};
+
+use crate::admission::{Limiter, UnavailableReason};
+use crate::platform::Platform;
+
+/// What the cluster has said about earlier matches of the same requests.
+#[derive(Default)]
+pub(super) struct Corrections {
+    /// The date of the log, which this node has estimated wrongly.
+    date: Option<Date>,
+    /// A revision of the overrides from after the requests arrived. Later ones need not apply to them.
+    overrides: Option<u64>,
+    /// Why the next match needs newer rules: the reason to report if none come.
+    pub awaits: Option<UnavailableReason>,
+    /// Whether a request must be matched again.
+    pub is_outdated: bool,
+}
+
+impl Corrections {
+    pub fn note(&mut self, outcome: &Outcome) {
+        match outcome {
+            Outcome::Rematch => self.awaits = Some(UnavailableReason::Deadline),
+            Outcome::OtherDate(None) => self.awaits = Some(UnavailableReason::NoDate),
+            Outcome::OtherDate(date) => self.date = *date,
+            Outcome::OverridesChanged { revision } => self.overrides = Some(*revision),
+            _ => return,
+        }
+        self.is_outdated = true;
+    }
+}
+
+impl<P: Platform> Limiter<P> {
+    /// Matches a request by this node's own estimate of the date.
+    pub(super) fn matched(&self, rules: &Rules, request: &Request) -> Matched {
+        self.matched_with(rules, request, &Corrections::default())
+    }
+
+    pub(super) fn matched_with(&self, rules: &Rules, request: &Request, corrections: &Corrections) -> Matched {
+        let mut matched = rules.match_request(request);
+        if matched.needs_date
+            && let Some(date) = corrections.date.or_else(|| rules.date(self.consensus.clock().now()))
+        {
+            rules.resolve_periods(&mut matched, date);
+        }
+        if corrections.overrides.is_some() {
+            matched.charges.iter_mut().for_each(|charge| charge.resolved.overrides_revision = Resolved::RECENT_ENOUGH);
+        }
+        matched
+    }
+
+    /// Waits for the rules of the next match. The log is ahead of this node, or was when the commands were evaluated.
+    pub(super) async fn corrected_rules(&self, rules: &Arc<Rules>, corrections: &Corrections) -> Arc<Rules> {
+        if corrections.awaits.is_some() {
+            self.consensus.state().rules_other_than(rules).await;
+        }
+        self.rules_with_overrides(corrections.overrides.unwrap_or(0)).await
+    }
+}
