@@ -302,7 +302,7 @@ test("a policy shows its details, and leads from its clients to Explain", async 
   await dialog.locator("svg").waitFor();
   assert.deepEqual((await dialog.locator("dt, dd").allInnerTexts()).slice(0, 12), [
     "Domain", "default", "Applies to", "client_id begins with s-", "Counts by", "client_id",
-    "Limits", "second: 100/1s (SlidingWindow)", "Overrides", "if client_id begins with s-trial, second: 5",
+    "Limits", "second: 100/1s (SlidingWindow)", "Inline overrides", "if client_id begins with s-trial, second: 5",
     "Enforcement", "Enforce: denies what exceeds a limit",
   ]);
   await assertAccessible(page);
@@ -313,6 +313,63 @@ test("a policy shows its details, and leads from its clients to Explain", async 
   const answer = await explained(page, () => dialog.getByRole("button", { name: "s-zen" }).click());
   assert.match(answer, /shop\/search counts client_id=s-zen/);
   assert.ok(await dialog.isHidden());
+});
+
+test("a policy shows its calendar, its conditions and its QuotaOverrides page by page", async (context) => {
+  await startAlone(context, {
+    plan: {
+      match: [{ key: "plan", in: ["pro", "team"] }, { key: "address", cidr: ["10.0.0.0/8"], not: true }],
+      countBy: ["address"], addresses: [{ key: "address", ipv4Prefix: 24 }],
+      limits: [{ name: "monthly", algorithm: "CalendarWindow", limit: 1000, period: "Month", timeZone: "Asia/Tokyo", startsOn: 15 }],
+      overrides: [{ match: [{ key: "host", suffix: ".internal" }], exempt: true }],
+    },
+    plain: {},
+  });
+  const specs = [
+    { limits: [{ name: "monthly", limit: 5000, startsOn: 3 }], expiresAt: "2200-01-01T00:00:00Z" },
+    { exempt: true, expiresAt: "2020-01-01T00:00:00Z" },
+    { limits: [{ name: "daily", limit: 1 }] },
+  ];
+  const put = Array.from({ length: 12 }, (_, i) => ({
+    apiVersion: "quorate.dev/v1alpha1", kind: "QuotaOverride", metadata: { name: `customer-${10 + i}` },
+    spec: { policyRef: { name: "plan" }, match: [{ key: "tenant", exact: `<b>${i}` }], ...(specs[i] ?? { exempt: true }) },
+  }));
+  const batch = { method: "POST", body: JSON.stringify({ put }) };
+  await until("the overrides are written", async () => (await fetch(`http://${HOST}:21105/v1/overrides:batch`, batch)).ok);
+  await until("a hit is counted", () => use("default", { plan: "team", address: "192.0.2.7" }));
+  const page = await openLoaded(context, 5);
+  assert.equal((await rowOf(page, "policies", "default/plan"))[2], "1,000/month");
+  const openDialog = (name) => page.locator("#policies").getByRole("button", { name }).click();
+  await openDialog("default/plan");
+  const dialog = page.getByRole("dialog");
+  await dialog.getByText("customer-19").waitFor();
+  assert.deepEqual((await dialog.locator("dd").allInnerTexts()).slice(1, 5), [
+    "plan is one of pro, team and address is not in 10.0.0.0/8", "address, by network: /24 for IPv4, /64 for IPv6",
+    "monthly: 1,000/month from day 15 in Asia/Tokyo (CalendarWindow)", "if host ends with .internal, exempt",
+  ]);
+  assert.deepEqual(await rowOf(page, "overrides", "customer-10"),
+    ["customer-10", "tenant is <b>0", "monthly: 5,000 from day 3", "Enforced\nuntil 2200-01-01T00:00:00Z"]);
+  assert.match((await rowOf(page, "overrides", "customer-11"))[3], /^Expired/);
+  assert.match((await rowOf(page, "overrides", "customer-12"))[3], /^LimitNotFound\n.*daily/);
+  await assertAccessible(page);
+  if (shots) await dialog.screenshot({ path: join(shots, "page-overrides.png") });
+  await dialog.getByRole("button", { name: "Next" }).click();
+  await dialog.getByText("Page 2").waitFor();
+  await refreshes(page, 1);
+  assert.deepEqual(await page.locator("#overrides th").allInnerTexts(), ["customer-20", "customer-21"]);
+  assert.ok(await dialog.getByRole("button", { name: "Next" }).isDisabled());
+  await dialog.getByRole("button", { name: "Previous" }).click();
+  await dialog.getByText("customer-10").waitFor();
+  await page.setViewportSize({ width: 360, height: 640 });
+  assert.deepEqual(await tooWide(page), []);
+
+  assert.match(await explained(page, () => dialog.getByTitle("Explain this client").click()),
+    /default\/plan counts address=192\.0\.2\.0\/24\. monthly: 998 of 1,000 left until \d{4}-\d\d-14T15:00:00Z/);
+  assert.match(await typed(page, "plan=pro address=192.0.2.7 tenant=<b>5"),
+    /default\/plan exempts address=\S+ \(QuotaOverride default\/customer-15: tenant is "<b>5"\)/);
+  await openDialog("default/plain");
+  await refreshes(page, 1);
+  assert.ok(await dialog.getByText("QuotaOverrides").isHidden());
 });
 
 test("Explain finds the denial of a client in any domain and with any name", async (context) => {

@@ -2,11 +2,14 @@
 
 /**
  * @typedef {Record<string, string>} Client The entries by which a policy counts.
- * @typedef {{key: string, exact?: string, prefix?: string}} Condition
- * @typedef {{name: string, algorithm?: string, limit?: number, window?: string, burst?: number, holdTimeout?: string}} Limit
+ * @typedef {{key: string, exact?: string, in?: string[], prefix?: string, suffix?: string, cidr?: string[],
+ *   not?: boolean}} Condition
+ * @typedef {{name: string, algorithm?: string, limit?: number, window?: string, burst?: number, holdTimeout?: string,
+ *   period?: string, timeZone?: string, startsOn?: number}} Limit
+ * @typedef {{match: Condition[], limits?: Limit[], exempt?: boolean, expiresAt?: string}} Override
  * @typedef {{domain: string, match?: Condition[], countBy: string[], limits: Limit[], enforcement: string,
- *   overrides?: {match: Condition[], limits: Limit[]}[], onUnavailable: string, consistency?: string, overdraft?: string,
- *   onExpiry?: string}} Spec
+ *   overrides?: Override[], onUnavailable: string, consistency?: string, overdraft?: string,
+ *   onExpiry?: string, addresses?: {key: string, ipv4Prefix?: number, ipv6Prefix?: number}[]}} Spec
  * @typedef {{spec: Spec, owner: string, revision: number}} Policy
  * @typedef {{client: Client, hits: number, denied: number, nearLimit: number}} ClientUsage
  * @typedef {{policy: string, domain: string, hits: number, denied: number, clients: ClientUsage[]}} PolicyUsage

@@ -3,11 +3,12 @@
 import { ask } from "./api.js";
 import { action, clientName, count, element, find, foreign, number } from "./dom.js";
 import { entryTexts, quoted, readEntries, shownValue, unquoted } from "./names.js";
+import { example, firstAddress } from "./spec.js";
 
 /** @import {Client, Spec} from "./api.js" */
 /**
- * @typedef {{policy: string, client: Client, enforcement: string, overriddenFor?: string,
- *   limits: {name: string, remaining: number, limit: number}[]}} Applied
+ * @typedef {{policy: string, client: Client, enforcement: string, overriddenFor?: string, quotaOverride?: string,
+ *   exempt?: boolean, warnings?: string[], limits: {name: string, remaining: number, limit: number, resetAt?: string}[]}} Applied
  * @typedef {{admitted: boolean, summary: string, domain: string, otherDomains: string[], policies: Applied[],
  *   others: {policy: string, reason: string}[], othersOmitted: number}} Explanation
  */
@@ -40,14 +41,17 @@ export function learnPolicies(specs, domains) {
  */
 export const clientLink = (client, domain, spec) => action(clientName(client), "Explain this client", () => {
   // The usage has only the entries that the policy counts by. Without the others, the policy would not apply.
-  const required = (spec?.match ?? []).filter(({ key }) => !Object.hasOwn(client, key))
-    .map(({ key, exact, prefix }) => [key, shownValue(domain, key, exact ?? prefix ?? "any")]);
+  const required = (spec?.match ?? []).filter(({ key, not }) => !not && !Object.hasOwn(client, key))
+    .map((condition) => [condition.key, shownValue(domain, condition.key, example(condition))]);
+  // Requests have addresses, and the usage has their networks.
+  const addresses = (spec?.addresses ?? []).map(({ key }) => [key, firstAddress(client[key] ?? "")]);
   const notes = [];
   if (required.length > 0) notes.push(`Added for the conditions of the policy: ${required.map(([key]) => key).join(", ")}.`);
   if (Object.values(client).some((value) => new TextEncoder().encode(value).length >= CUT_BYTES_MIN)) {
     notes.push("The table cuts names after 64 bytes. If this one is longer, complete it: as it is, it names another client.");
   }
-  clientField.value = entryTexts({ ...client, ...Object.fromEntries(required) }).map((entry) => entry.join("=")).join(" ");
+  const entries = { ...client, ...Object.fromEntries([...addresses, ...required]) };
+  clientField.value = entryTexts(entries).map((entry) => entry.join("=")).join(" ");
   domainField.value = quoted(domain);
   for (const dialog of document.querySelectorAll("dialog")) dialog.close();
   clientField.focus({ preventScroll: true });
@@ -82,7 +86,7 @@ async function explain(notes = []) {
 /** @param {Explanation} answer */
 function describe({ admitted, summary, otherDomains, policies, others, othersOmitted }) {
   // A number stays on the line of its unit.
-  const result = element("p", summary.replace(/(\d) (s|min|h)\b/g, "$1\u00a0$2"), { className: admitted ? "result" : "bad" });
+  const result = element("p", summary.replace(/(\d) (s|min|h|days)\b/g, "$1\u00a0$2"), { className: admitted ? "result" : "bad" });
   const elsewhere = otherDomains.map((domain) => element("button", ["Explain in ", foreign(domain)], {
     type: "button",
     onclick: () => {
@@ -100,11 +104,14 @@ function describe({ admitted, summary, otherDomains, policies, others, othersOmi
 }
 
 /** @param {Applied} applied */
-function describeApplied({ policy, client, enforcement, limits, overriddenFor }) {
-  const left = limits.map((limit) => `${limit.name}: ${number(limit.remaining)} of ${number(limit.limit)} left`).join(", ");
-  const override = overriddenFor ? ` (override: ${overriddenFor})` : "";
+function describeApplied({ policy, client, enforcement, limits, overriddenFor, quotaOverride, exempt, warnings = [] }) {
+  const left = limits.map(({ name, remaining, limit, resetAt }) =>
+    `${name}: ${number(remaining)} of ${number(limit)} left${resetAt ? ` until ${resetAt}` : ""}`).join(", ");
+  const override = overriddenFor ? ` (${quotaOverride ? `QuotaOverride ${quotaOverride}` : "override"}: ${overriddenFor})` : "";
   const shadow = enforcement === "Shadow" ? " (shadow: denies nothing)" : "";
-  return element("li", [`${policy} counts `, ...clientName(client), `. ${left}${override}${shadow}`]);
+  const text = exempt ? [`${policy} exempts `, ...clientName(client), override]
+    : [`${policy} counts `, ...clientName(client), `. ${left}${override}${shadow}`];
+  return element("li", [...text, ...warnings.map((warning) => element("p", warning, { className: "warning" }))]);
 }
 
 find("explain").addEventListener("submit", (event) => {

@@ -5,7 +5,8 @@ import { remember, smallCurve } from "./curves.js";
 import { action, count, element, fill, find, foreign, number, row, rowInDomain, setText } from "./dom.js";
 import { clientLink, learnPolicies } from "./explain.js";
 import { minutesOf, showHealth, showState, showTile, showTotals } from "./overview.js";
-import { limitText, openPolicy, refreshPolicy } from "./policy.js";
+import { openPolicy, refreshPolicy } from "./policy.js";
+import { limitText } from "./spec.js";
 
 const INTERVAL = 2000;
 // Policies and clients in their tables, and policies after "Show more".
@@ -19,6 +20,13 @@ let revision = -1;
 let policies = new Map();
 let usage = { policies: [] };
 let showsMore = false;
+
+function clockNotes({ clocksAgree, members }) {
+  const skewed = members.filter(({ clockSkewSeconds = 0 }) => Math.abs(clockSkewSeconds) > 1);
+  const notes = skewed.map(({ name, clockSkewSeconds: skew }) =>
+    `The clock of ${name} is ${number(Math.abs(skew))}\u00a0s ${skew > 0 ? "ahead of" : "behind"} the date of the cluster.`);
+  return clocksAgree === false ? ["The clocks of the voters disagree, so the date may be wrong.", ...notes] : notes;
+}
 
 function showCluster(cluster) {
   const nameOf = (id) => cluster.members.find((member) => member.id === id)?.name;
@@ -34,7 +42,8 @@ function showCluster(cluster) {
   }), "none");
   const waits = cluster.autopilot?.waits.map((wait) => `Autopilot waits: ${wait.message}`) ?? [];
   const operation = cluster.autopilot?.operation ? [`Autopilot: ${cluster.autopilot.operation}`] : [];
-  find("autopilot").replaceChildren(...[...operation, ...waits].map((text) => element("li", text)));
+  const notes = [...operation, ...waits, ...clockNotes(cluster)];
+  find("autopilot").replaceChildren(...notes.map((text) => element("li", text)));
   return leader ? "" : "The cluster has no leader, so it makes no decisions.";
 }
 

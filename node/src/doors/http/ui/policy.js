@@ -1,11 +1,12 @@
 // The details of one policy, in a dialog.
 
 import { largeCurve } from "./curves.js";
-import { element, fill, find, foreign, number, row, setText } from "./dom.js";
+import { element, fill, find, foreign, row, setText } from "./dom.js";
 import { clientLink } from "./explain.js";
-import { quoted, shownValue } from "./names.js";
+import { openOverrides, refreshOverrides } from "./overrides.js";
+import { conditionsText, effectText, namedLimitText } from "./spec.js";
 
-/** @import {Condition, Limit, Policy, Usage} from "./api.js" */
+/** @import {Limit, Policy, Usage} from "./api.js" */
 /** @import {Content} from "./dom.js" */
 
 /** @type {Record<string, string>} */
@@ -18,44 +19,24 @@ const dialog = /** @type {HTMLDialogElement} */ (find("policy"));
 let shown = { name: "" };
 
 /**
- * The figures of a limit, or those that an override changes.
- * @param {Limit} limit
- */
-export function limitText({ algorithm, limit, window, burst }) {
-  const rate = limit === undefined ? window && `window ${window}` : `${number(limit)}${window ? `/${window}` : ""}`;
-  const parts = [rate, algorithm === "Concurrency" && "at once", burst !== undefined && `burst ${number(burst)}`];
-  return parts.filter(Boolean).join(" ");
-}
-
-/**
- * @param {string} domain
- * @param {Condition[]} conditions
- */
-const conditionsText = (domain, conditions) => conditions.flatMap(({ key, exact, prefix }, index) => {
-  const value = foreign(quoted(shownValue(domain, key, exact ?? prefix ?? "")));
-  const test = exact !== undefined ? [" is ", value] : prefix !== undefined ? [" begins with ", value] : [" is present"];
-  return [index > 0 ? " and " : "", foreign(key), ...test];
-});
-
-/**
  * @param {string} name
  * @param {Policy} policy
  */
 function facts(name, { spec, owner, revision }) {
-  const { domain, match = [], overrides = [] } = spec;
+  const { domain, match = [], overrides = [], addresses = [] } = spec;
   const applies = match.length > 0 ? conditionsText(domain, match) : ["all requests with its keys"];
-  /** @type {(limit: Limit) => string} */
-  const named = (limit) => `${limit.name}: ${limitText(limit)}`;
+  const networks = new Map(addresses.map(({ key, ipv4Prefix = 32, ipv6Prefix = 64 }) =>
+    [key, `, by network: /${ipv4Prefix} for IPv4, /${ipv6Prefix} for IPv6`]));
   /** @type {(limit: Limit) => string} */
   const kind = ({ algorithm, holdTimeout }) => (holdTimeout ? `${algorithm}, for up to ${holdTimeout}` : `${algorithm}`);
   /** @type {[string, Content[][]][]} */
   const terms = [
     ["Domain", [[foreign(domain)]]],
     ["Applies to", [[...applies, FALLBACKS.includes(name) ? ", if no other policy applies" : ""]]],
-    ["Counts by", spec.countBy.map((key) => [foreign(key)])],
-    ["Limits", spec.limits.map((limit) => [`${named(limit)} (${kind(limit)})`])],
-    ["Overrides", overrides.map(({ match, limits }) =>
-      ["if ", ...conditionsText(domain, match), `, ${limits.map(named).join(", ")}`])],
+    ["Counts by", spec.countBy.map((key) => [foreign(key), networks.get(key) ?? ""])],
+    ["Limits", spec.limits.map((limit) => [`${namedLimitText(limit)} (${kind(limit)})`])],
+    ["Inline overrides", overrides.map((override) =>
+      ["if ", ...conditionsText(domain, override.match), `, ${effectText(override)}`])],
     ["Enforcement", [[`${spec.enforcement}: ${ENFORCEMENT[spec.enforcement]}`]]],
     ["Without a decision", [[spec.onUnavailable]]],
     ["Consistency", [[spec.consistency ?? "Exact"]]],
@@ -75,6 +56,7 @@ function facts(name, { spec, owner, revision }) {
 export function openPolicy(name, policies, usage) {
   shown = { name };
   setText("policy-title", name);
+  openOverrides(name, policies.get(name)?.spec.domain ?? "");
   dialog.showModal();
   refreshPolicy(policies, usage);
 }
@@ -93,6 +75,7 @@ export function refreshPolicy(policies, usage) {
     const deleted = [element("dt", "State"), element("dd", "deleted")];
     find("policy-facts").replaceChildren(...(policy ? facts(shown.name, policy) : deleted));
   }
+  refreshOverrides();
   find("policy-curve").replaceChildren(largeCurve(shown.name));
   const used = usage.policies.find((used) => used.policy === shown.name);
   const rows = used?.clients.map(({ client, hits, denied, nearLimit }) =>
