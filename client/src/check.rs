@@ -1,7 +1,8 @@
 //! What to ask the limiter, and what it decides.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
+use chrono::{DateTime, Utc};
 use http::header::RETRY_AFTER;
 use http::{HeaderMap, HeaderName, StatusCode};
 use serde::{Deserialize, Serialize};
@@ -182,6 +183,8 @@ pub struct LimitState {
     pub remaining: u64,
     /// When the whole limit is available again, rounded up to a second.
     pub reset: Duration,
+    /// When the window of a calendar limit ends, by the date of the cluster. `None` for other limits.
+    pub reset_at: Option<SystemTime>,
 }
 
 #[derive(Deserialize)]
@@ -203,6 +206,7 @@ struct LimitBody {
     limit: u64,
     remaining: u64,
     reset_seconds: u64,
+    reset_at: Option<DateTime<Utc>>,
 }
 
 #[derive(Deserialize)]
@@ -237,6 +241,7 @@ impl Decision {
             limit: limit.limit,
             remaining: limit.remaining,
             reset: Duration::from_secs(limit.reset_seconds),
+            reset_at: limit.reset_at.map(SystemTime::from),
         });
         Ok(Self {
             admitted: body.admitted,
@@ -249,7 +254,7 @@ impl Decision {
         })
     }
 
-    /// The fewest hits that are left under any limit. `None` if no limit applies.
+    /// The fewest hits that are left under any limit. `None` if no limit applies, as for an exempt client.
     pub fn remaining(&self) -> Option<u64> {
         self.limits.iter().map(|limit| limit.remaining).min()
     }

@@ -7,6 +7,7 @@ mod documentation;
 mod layer;
 mod locks;
 mod proxy;
+mod quotas;
 mod reservations;
 mod security;
 

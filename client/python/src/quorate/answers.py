@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
 from .errors import RequestRejected, Unavailable
@@ -28,6 +29,8 @@ class Limit:
     remaining: int
     reset_seconds: int
     """Seconds until the whole limit is available again, rounded up."""
+    reset_at: datetime | None = None
+    """When the window of a calendar limit ends, in UTC. None for other limits."""
 
 
 @dataclass(frozen=True)
@@ -36,7 +39,7 @@ class Decision:
 
     admitted: bool
     limits: tuple[Limit, ...] = ()
-    """All limits that apply. Empty if no policy matches."""
+    """All limits that apply. Empty if no policy matches, or if the client is exempt."""
     granted: int = 0
     """The hits that were charged. Fewer than requested only with `partial`."""
     retry_after: int | None = None
@@ -103,6 +106,7 @@ def read_decision(reply: Reply, hits: int) -> tuple[Decision, dict[str, Any]]:
                 limit=int(limit["limit"]),
                 remaining=int(limit["remaining"]),
                 reset_seconds=int(limit["resetSeconds"]),
+                reset_at=_read_date(limit.get("resetAt")),
             )
             for limit in body["limits"]
         )
@@ -120,6 +124,11 @@ def read_decision(reply: Reply, hits: int) -> tuple[Decision, dict[str, Any]]:
     except (KeyError, TypeError, ValueError):
         raise not_from_a_node(reply) from None
     return decision, body
+
+
+def _read_date(text: object) -> datetime | None:
+    # Python 3.10 does not read the suffix Z.
+    return None if text is None else datetime.fromisoformat(str(text).replace("Z", "+00:00"))
 
 
 def read_seconds(reply: Reply, body: Mapping[str, Any]) -> float:
