@@ -33,6 +33,7 @@ pub mod load;
 pub mod lock_client;
 pub mod many_policies;
 pub mod netns;
+pub mod overrides;
 pub mod readme;
 pub mod s3;
 pub mod steady_load;

@@ -28,8 +28,14 @@ struct Node {
 
 impl Node {
     fn new(algorithm: Algorithm, limits: usize) -> Self {
-        let limit =
-            |at| Limit { name: format!("limit-{at}"), algorithm, limit: 1000, window_ns: 3600 * SECOND, burst: 1000, calendar: None };
+        let limit = |at| Limit {
+            name: format!("limit-{at}"),
+            algorithm,
+            limit: 1000,
+            window_ns: 3600 * SECOND,
+            burst: 1000,
+            calendar: None,
+        };
         let policy = Policy {
             name: PolicyName { namespace: "namespace".to_owned(), name: "policy".to_owned() },
             domain: "default".to_owned(),

@@ -31,6 +31,7 @@ mod lost_quorum;
 mod members;
 mod operator_client;
 mod operator_keys;
+mod overrides;
 mod paused_node;
 mod policies;
 mod rate_api;

@@ -9,6 +9,9 @@ use hyper::Method;
 use quorate_harness::client::{Client, Outcome, limit, policy};
 use quorate_harness::cluster::{Cluster, ClusterBuilder, Node, TIMEOUT, eventually, figure, pause, run_command};
 use quorate_harness::load::{Load, RunningLoad};
+use quorate_harness::overrides::{
+    BillingDay, apply_set, date, delete_override, send_batch, try_put_override, with_limit,
+};
 use serde_json::{Value, json};
 
 const LIMIT: u64 = 10_000_000;
@@ -252,6 +255,59 @@ async fn nodes_upgraded_one_by_one_under_load_count_every_hit_once() {
     assert!(charged >= leased, "{leased} hits were admitted with leases, but only {charged} are charged");
     assert_counted_once(&cluster, loads).await;
     assert_equal_states(&cluster).await;
+}
+
+/// Policies with each of the fields that need feature level 3.
+fn level_3_policies() -> [Value; 7] {
+    [
+        ("limits", json!([BillingDay::in_days(14).limit(5)])),
+        ("match", json!([{"key": "a", "in": ["b"]}])),
+        ("match", json!([{"key": "a", "suffix": "b"}])),
+        ("match", json!([{"key": "a", "cidr": ["10.0.0.0/8"]}])),
+        ("match", json!([{"key": "client_id", "exact": "b"}, {"key": "a", "any": true, "not": true}])),
+        ("addresses", json!([{"key": "client_id"}])),
+        ("overrides", json!([{"match": [{"key": "client_id", "exact": "new-a"}], "exempt": true}])),
+    ]
+    .map(|(field, value)| {
+        let mut new = policy("new", "new", &json!([limit("FixedWindow", 5, "24h")]));
+        new["spec"][field] = value;
+        new
+    })
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn overrides_calendars_and_new_conditions_wait_for_all_members() {
+    let cluster = cluster_of("RELEASE_BEFORE").await;
+    let (new, old) = (cluster.node(0), cluster.node(2));
+    let plain = policy("p", "acme", &json!([limit("FixedWindow", 10, "24h")]));
+    let raised = with_limit("p", "acme", 100);
+    old.admin_client().put_policy(&plain).await.unwrap();
+    assert!(old.client().v1_check(&[("client_id", "acme")], 7).await.unwrap().admitted);
+    upgrade(new).await;
+    upgrade(cluster.node(1)).await;
+    cluster.leader().await;
+
+    apply_set(new, &json!({"policies": [plain], "overrides": []})).await.expect_status(200);
+    let set = apply_set(new, &json!({"policies": [plain, raised]})).await;
+    assert!(set.text().contains("the policies of the set are in force"), "{set:?}");
+    let batch = send_batch(new, &json!({"put": [raised]})).await;
+    for refused in [set, batch, try_put_override(new, &raised).await, delete_override(new, "acme").await] {
+        assert!(refused.status == 503 && refused.text().contains("older release"), "{refused:?}");
+    }
+    for policy in level_3_policies() {
+        let refused = new.admin_client().put_policy(&policy).await.unwrap_err();
+        assert!(refused.starts_with("503") && refused.contains("older release"), "{policy}: {refused}");
+    }
+    assert_eq!(try_put_override(old, &raised).await.status, 404);
+    assert_eq!(old.client().check("acme").await.unwrap().remaining_quota, Some(3));
+
+    upgrade(old).await;
+    date(new).await;
+    try_put_override(new, &raised).await.expect_status(200);
+    assert_eq!(old.client().check("acme").await.unwrap().remaining_quota, Some(93));
+    for policy in level_3_policies() {
+        new.admin_client().put_policy(&policy).await.unwrap();
+    }
 }
 
 /// What needs feature level 2 is refused while a member has version 0.1.0, and works afterwards.

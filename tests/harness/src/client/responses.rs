@@ -42,6 +42,8 @@ pub struct LimitStatus {
     pub remaining: u64,
     /// Seconds until all is available again.
     pub reset_seconds: u64,
+    /// When the window of a calendar limit ends.
+    pub reset_at: Option<String>,
 }
 
 /// The response to a change of policies.
