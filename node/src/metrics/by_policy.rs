@@ -9,14 +9,13 @@ use prometheus::{IntCounter, IntCounterVec};
 use quorate_api::http::policy_ref;
 use quorate_limits::{PolicyName, Rules};
 
-use crate::admission::LimitReport;
-
 /// The maximum number of policies that labels name. Further ones are counted as [`OTHER`].
 pub const LABELLED_POLICIES_MAX: usize = 1000;
 /// The maximum number of limits that labels name. A limit counts once for each API, and again when it is renamed.
 pub const LABELLED_LIMITS_MAX: usize = 4000;
-/// The same for one policy: its 16 limits in all 4 APIs. So renaming limits cannot use up the labels of others.
-const POLICY_LIMITS_MAX: usize = 64;
+/// The same for one policy: its 16 limits and its exempt requests, in all 4 APIs. So renaming limits cannot use up the
+/// labels of others.
+const POLICY_LIMITS_MAX: usize = 68;
 /// The label of policies and limits beyond these maxima.
 pub const OTHER: &str = "other";
 
@@ -61,25 +60,26 @@ impl PolicyCounters {
         &self,
         rules: &Rules,
         door: &'static str,
-        limit: &LimitReport<'_>,
+        policy: &PolicyName,
+        limit: &str,
         count: impl FnOnce(&LimitCounters),
     ) {
-        match find(&self.table.load(), door, limit) {
+        match find(&self.table.load(), door, policy, limit) {
             Some(counters) => count(counters),
-            None => count(&self.add(rules, door, limit)),
+            None => count(&self.add(rules, door, policy, limit)),
         }
     }
 
-    fn add(&self, rules: &Rules, door: &'static str, limit: &LimitReport<'_>) -> LimitCounters {
+    fn add(&self, rules: &Rules, door: &'static str, policy: &PolicyName, limit: &str) -> LimitCounters {
         let mut labelled = self.labelled.lock();
         if labelled.revision < rules.revision() {
             *labelled = Labelled { limits: self.remove_deleted(rules), revision: rules.revision() };
         }
         let table = self.table.load_full();
-        if let Some(counters) = find(&table, door, limit) {
+        if let Some(counters) = find(&table, door, policy, limit) {
             return counters.clone();
         }
-        let is_full = match table.get(limit.policy) {
+        let is_full = match table.get(policy) {
             Some(limits) => limits.len() >= POLICY_LIMITS_MAX,
             None => table.len() >= LABELLED_POLICIES_MAX,
         };
@@ -87,9 +87,9 @@ impl PolicyCounters {
             drop(labelled);
             return self.counters(door, OTHER, OTHER);
         }
-        let counters = self.counters(door, &policy_ref(limit.policy), limit.name);
+        let counters = self.counters(door, &policy_ref(policy), limit);
         let mut table = Table::clone(&table);
-        Arc::make_mut(table.entry(Arc::new(limit.policy.clone())).or_default()).push(counters.clone());
+        Arc::make_mut(table.entry(Arc::new(policy.clone())).or_default()).push(counters.clone());
         self.table.store(Arc::new(table));
         labelled.limits += 1;
         counters
@@ -121,6 +121,6 @@ impl PolicyCounters {
     }
 }
 
-fn find<'a>(table: &'a Table, door: &str, limit: &LimitReport<'_>) -> Option<&'a LimitCounters> {
-    table.get(limit.policy)?.iter().find(|counters| counters.limit == limit.name && counters.door == door)
+fn find<'a>(table: &'a Table, door: &str, policy: &PolicyName, limit: &str) -> Option<&'a LimitCounters> {
+    table.get(policy)?.iter().find(|counters| counters.limit == limit && counters.door == door)
 }

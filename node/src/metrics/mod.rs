@@ -24,7 +24,7 @@ mod by_policy;
 
 pub use by_client::{LABELLED_CLIENTS_MAX, RequestsByClient};
 
-/// The label of a decision in which no policy took part. It cannot be a policy's name, because those contain a slash.
+/// The label of a decision in which no policy or no limit took part. It cannot be a policy's name, because those contain a slash.
 pub const NONE: &str = "none";
 
 /// Upper bounds in seconds, chosen around the default deadlines (15 ms, 3 s).
@@ -160,6 +160,7 @@ impl Metrics {
         let mut families = self.registry.gather();
         families.retain(|family| names_clients || family.name() != by_client::NAME);
         families.extend(gauges(figures)?);
+        families.extend(clock(figures)?);
         families.extend(totals(figures)?);
         families.extend(limits(figures)?);
         families.extend(figures.steps.iter().cloned());
@@ -194,24 +195,34 @@ pub struct DoorMetrics {
 impl DoorMetrics {
     pub fn count(&self, verdict: &Verdict, elapsed: Duration) {
         self.seconds.observe(elapsed.as_secs_f64());
-        let mut is_unmatched = true;
+        let mut has_limits = false;
         for limit in verdict.limits() {
-            is_unmatched = false;
-            self.by_policy.count(verdict.rules(), self.door, &limit, |counters| match (limit.shadow, limit.exceeded) {
-                (true, true) => counters.shadow_denied.inc(),
-                (false, true) => counters.denied.inc(),
-                // A denied request is charged to no limit.
-                (_, false) if verdict.admitted => {
-                    counters.admitted.inc();
-                    if limit.is_nearly_used() {
-                        counters.near_limit.inc();
+            has_limits = true;
+            self.by_policy.count(verdict.rules(), self.door, limit.policy, limit.name, |counters| {
+                match (limit.shadow, limit.exceeded) {
+                    (true, true) => counters.shadow_denied.inc(),
+                    (false, true) => counters.denied.inc(),
+                    // A denied request is charged to no limit.
+                    (_, false) if verdict.admitted => {
+                        counters.admitted.inc();
+                        if limit.is_nearly_used() {
+                            counters.near_limit.inc();
+                        }
                     }
+                    (_, false) => {}
                 }
-                (_, false) => {}
             });
         }
-        if is_unmatched {
-            self.unmatched.inc();
+        if has_limits {
+            return;
+        }
+        match verdict.policies().next() {
+            // The request is exempt from it.
+            Some((policy, ..)) => {
+                self.by_policy
+                    .count(verdict.rules(), self.door, &policy.name, NONE, |counters| counters.admitted.inc());
+            }
+            None => self.unmatched.inc(),
         }
     }
 
@@ -249,6 +260,8 @@ fn gauges(figures: &Figures) -> prometheus::Result<Vec<MetricFamily>> {
             "1 if this node has caught up since its start, and is neither draining nor leaving.",
         ),
         ("policy_revision", status.revision, "Revision of the policies that this node has applied."),
+        ("overrides", figures.rules.overrides().len() as u64, "QuotaOverrides in the cluster, including expired ones."),
+        ("overrides_bytes", figures.rules.overrides().bytes() as u64, "Size of all QuotaOverrides, as encoded."),
         ("raft_term", status.term, "Raft term."),
         ("raft_is_leader", (status.leader == Some(status.id)).into(), "1 if this node is the leader."),
         ("raft_has_leader", status.leader.is_some().into(), "1 if this node knows the leader."),
@@ -282,6 +295,22 @@ fn gauges(figures: &Figures) -> prometheus::Result<Vec<MetricFamily>> {
     Ok(families)
 }
 
+/// The date of the cluster, by which calendar limits and expiring overrides go.
+fn clock(figures: &Figures) -> prometheus::Result<Vec<MetricFamily>> {
+    let known = IntGauge::new("quorate_date_known", "1 if the cluster has a date; calendar limits need one.")?;
+    known.set(figures.status.date.is_some().into());
+    let agree = IntGauge::new("quorate_clocks_agree", "1 if the clocks of a majority of the voters agree.")?;
+    agree.set(figures.status.clocks_agree.into());
+    let mut families = [known.collect(), agree.collect()].concat();
+    if let Some(skew_ns) = figures.clock_skew_ns {
+        let help = "This node's wall clock minus the date of the cluster.";
+        let skew = prometheus::Gauge::new("quorate_clock_skew_seconds", help)?;
+        skew.set(Duration::from_nanos(skew_ns.unsigned_abs()).as_secs_f64() * if skew_ns < 0 { -1.0 } else { 1.0 });
+        families.extend(skew.collect());
+    }
+    Ok(families)
+}
+
 /// The limits themselves, next to which dashboards show their use.
 fn limits(figures: &Figures) -> prometheus::Result<Vec<MetricFamily>> {
     let help = "Hits that a policy allows each client in the window, or slots; for a token bucket, its burst.";
@@ -291,8 +320,9 @@ fn limits(figures: &Figures) -> prometheus::Result<Vec<MetricFamily>> {
     let policies = figures.rules.policies();
     let limits = policies.flat_map(|(id, .., policy)| policy.limits.iter().map(move |limit| (id, policy, limit)));
     for (id, policy, limit) in limits.take(LABELLED_LIMITS_MAX) {
-        let window = match limit.algorithm {
-            Algorithm::Concurrency => {
+        let window = match (limit.algorithm, &limit.calendar) {
+            (_, Some(calendar)) => format!("{:?}", calendar.period),
+            (Algorithm::Concurrency, _) => {
                 let in_use = figures.slots_in_use.get(&(id, limit.name.as_str().into())).copied().unwrap_or(0);
                 slots.with_label_values(&[&policy_ref(&policy.name), &limit.name]).set(number(in_use));
                 String::new()

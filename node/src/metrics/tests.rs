@@ -1,7 +1,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorate_limits::OnUnavailable;
+use quorate_limits::{Date, OnUnavailable};
 
 use super::*;
 use crate::admission::UnavailableReason;
@@ -31,6 +31,8 @@ fn status() -> ClusterStatus {
         autopilot: None,
         leases: 0,
         gossip_peers: 3,
+        date: Some(Date::from_seconds(1_800_000_000)),
+        clocks_agree: true,
     }
 }
 
@@ -58,6 +60,7 @@ fn figures() -> Figures {
         low_disk_space: false,
         gossip: gossip::Counts { sent: 9, received: 8, foreign: 1, unsealed: 2, repeated: 3, malformed: 0 },
         status: status(),
+        clock_skew_ns: Some(-2_500_000_000),
     }
 }
 
@@ -144,6 +147,10 @@ fn scrape_shows_the_current_state_of_the_node() {
         "quorate_counters 12",
         "quorate_ready 1",
         "quorate_policy_revision 4",
+        "quorate_overrides 0",
+        "quorate_date_known 1",
+        "quorate_clocks_agree 1",
+        "quorate_clock_skew_seconds -2.5",
         "quorate_raft_term 3",
         "quorate_raft_is_leader 1",
         "quorate_raft_has_leader 1",
@@ -161,6 +168,13 @@ fn scrape_shows_the_current_state_of_the_node() {
     ] {
         assert!(text.lines().any(|found| found == line), "{line} in {text}");
     }
+}
+
+#[test]
+fn clock_skew_is_absent_without_a_date() {
+    let figures = Figures { status: ClusterStatus { date: None, ..status() }, clock_skew_ns: None, ..figures() };
+    let text = Metrics::new().unwrap().text(&figures, true).unwrap();
+    assert!(text.contains("quorate_date_known 0") && !text.contains("quorate_clock_skew_seconds"), "{text}");
 }
 
 #[test]

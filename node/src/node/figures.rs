@@ -49,6 +49,7 @@ pub struct Figures {
     pub low_disk_space: bool,
     pub gossip: gossip::Counts,
     pub status: ClusterStatus,
+    pub clock_skew_ns: Option<i64>,
 }
 
 impl<P: Platform> Node<P> {
@@ -79,6 +80,7 @@ impl<P: Platform> Node<P> {
             low_disk_space: self.disk_space.is_low(),
             gossip: self.consensus.link().gossip.counts(),
             status: self.status(),
+            clock_skew_ns: self.clock_skew(),
         }
     }
 
