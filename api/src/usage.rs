@@ -66,7 +66,7 @@ pub struct AppliedPolicy {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub exempt: bool,
     pub limits: Vec<ExplainedLimit>,
-    /// Its limits that can never be reached because of another policy, each as `path: message`.
+    /// Its limits that this client cannot reach because of another policy, as human-readable text.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }

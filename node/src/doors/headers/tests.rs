@@ -157,6 +157,7 @@ fn limit_with_several_counters_is_listed_once_by_the_tightest() {
         window: Duration::from_mins(1),
         remaining,
         reset: Duration::from_secs(1),
+        reset_at: None,
         retry: Some(Duration::from_secs(1)),
         exceeded,
         shadow: false,

@@ -13,7 +13,8 @@ use quorate_api::http::{
 use quorate_api::{ParsedSet, SET_BYTES_MAX, SetError, parse_policy, parse_policy_set};
 use quorate_limits::{DecommissionOutcome, Owner, Policy, PolicyChange, PolicyConflict, PolicyName, PolicyOutcome};
 
-use super::answer::{HandlerResult, PathParts, Whole, bad_body, bad_request};
+use super::answer::{BadRequest, HandlerResult, PathParts, Whole, bad_body, bad_request};
+use super::overrides::changes::apply_set;
 use super::{CHANGE_DEADLINE, Doors, SharedDoors, answer};
 use crate::admission::UnavailableReason;
 use crate::membership::bootstrap::NODES_MAX;
@@ -30,13 +31,16 @@ pub(super) async fn put_policy(
         return Ok(unknown(UnavailableReason::Overloaded));
     };
     let policy = parsed.map_err(bad_body)?;
-    let named = PolicyName { namespace, name };
-    if policy.name != named {
-        let (body, path) = (policy_ref(&policy.name), policy_ref(&named));
-        let text = format!("metadata: names {body}, but the path names {path}; use the same name in both");
-        return Err(bad_request(text));
-    }
+    check_same_name(&policy.name, &PolicyName { namespace, name })?;
     Ok(change(&doors, PolicyChange::Put(Owner::Api, vec![policy])).await)
+}
+
+pub(super) fn check_same_name(in_body: &PolicyName, in_path: &PolicyName) -> Result<(), BadRequest> {
+    if in_body == in_path {
+        return Ok(());
+    }
+    let (body, path) = (policy_ref(in_body), policy_ref(in_path));
+    Err(bad_request(format!("metadata: names {body}, but the path names {path}; use the same name in both")))
 }
 
 /// `DELETE /v1/policies/{ns}/{name}`: succeeds too if the policy does not exist.
@@ -47,12 +51,13 @@ pub(super) async fn delete_policy(
     change(&doors, PolicyChange::Delete(Owner::Api, vec![PolicyName { namespace, name }])).await
 }
 
-/// `POST /v1/policies:apply`: replaces all policies of an owner, or adds to them, in one revision.
+/// `POST /v1/policies:apply`: replaces all policies of an owner, or adds to them, in one revision. Then it does the
+/// same with the owner's overrides, if the set has any.
 pub(super) async fn apply_policies(State(doors): SharedDoors, Whole(body): Whole<SET_BYTES_MAX>) -> HandlerResult {
     let Some(parsed) = in_turn(&doors, || parse_policy_set(&body)).await else {
         return Ok(unknown(UnavailableReason::Overloaded));
     };
-    let ParsedSet { owner, cluster_id, policies, prune } = match parsed {
+    let ParsedSet { owner, cluster_id, policies, overrides, prune } = match parsed {
         Ok(set) => set,
         Err(SetError::Invalid(errors)) => return Err(bad_body(errors)),
         Err(SetError::TooLarge(size)) => return Ok(unknown(UnavailableReason::TooLarge(size))),
@@ -60,19 +65,30 @@ pub(super) async fn apply_policies(State(doors): SharedDoors, Whole(body): Whole
             return Ok(to_response(&PolicyOutcome::Conflict(PolicyConflict::TooMany { max: Policy::COUNT_MAX })));
         }
     };
-    let own = doors.node.identity().cluster.map(|id| id.to_string()).unwrap_or_default();
-    if let Some(named) = cluster_id.filter(|named| *named != own) {
-        let named: String = named.chars().take(64).collect();
-        let text = format!("the set is for cluster {named:?}, but this node belongs to {own:?}; nothing was changed");
-        return Ok(answer::error(StatusCode::CONFLICT, text));
+    if let Some(conflict) = other_cluster(&doors, "set", cluster_id.as_deref()) {
+        return Ok(conflict);
     }
     let wanted = if prune { PolicyChange::ReplaceAll } else { PolicyChange::Put };
-    Ok(change(&doors, wanted(owner, policies)).await)
+    Ok(match (doors.node.limiter().change_policies(wanted(owner, policies), CHANGE_DEADLINE).await, overrides) {
+        (Ok(PolicyOutcome::Applied { revision }), Some(overrides)) => {
+            apply_set(&doors, owner, overrides, prune, revision).await
+        }
+        (Ok(outcome), _) => to_response(&outcome),
+        (Err(unavailable), _) => unknown(unavailable.reason),
+    })
+}
+
+/// The response to a `body` that names another cluster than this node's.
+pub(super) fn other_cluster(doors: &Doors, body: &str, named: Option<&str>) -> Option<Response<Body>> {
+    let own = doors.cluster_id();
+    let named: String = named.filter(|named| *named != own)?.chars().take(64).collect();
+    let text = format!("the {body} is for cluster {named:?}, but this node belongs to {own:?}; nothing was changed");
+    Some(answer::error(StatusCode::CONFLICT, text))
 }
 
 /// Parses policies, one body at a time: the largest take a core for a second, and many times their size in memory.
 /// `None` if too many others came first.
-async fn in_turn<T>(doors: &Doors, parse: impl FnOnce() -> T) -> Option<T> {
+pub(super) async fn in_turn<T>(doors: &Doors, parse: impl FnOnce() -> T) -> Option<T> {
     let _turn = tokio::time::timeout(CHANGE_DEADLINE, doors.parsing.lock()).await.ok()?;
     Some(long_work(parse))
 }
@@ -97,12 +113,16 @@ pub(super) async fn decommission(State(doors): SharedDoors, PathParts(id): PathP
 
 /// The response when it is unknown whether a change was made, or when it can never be made.
 pub(super) fn unknown(reason: UnavailableReason) -> Response<Body> {
+    answer::error(answer::status_without_decision(reason), unknown_text(reason))
+}
+
+pub(super) fn unknown_text(reason: UnavailableReason) -> String {
     let effect = match reason {
         UnavailableReason::TooLarge(_) => "nothing was changed",
         _ if reason.may_have_taken_effect() => "the change may have been made: send it again",
         _ => "the change was not made: send it again",
     };
-    answer::error(answer::status_without_decision(reason), format!("{reason}; {effect}"))
+    format!("{reason}; {effect}")
 }
 
 /// `POST /v1/cluster/transfer-leader`, with `{"to":ID}` or without a body. Only the leader can do this.
@@ -132,10 +152,7 @@ pub(super) async fn bootstrap(State(doors): SharedDoors, Whole(body): Whole<SET_
         return Ok(answer::error(StatusCode::CONFLICT, format!("this node already belongs to cluster {cluster}")));
     }
     Ok(match doors.node.bootstrap(members).await {
-        Ok(()) => {
-            let cluster_id = doors.node.identity().cluster.map(|id| id.to_string()).unwrap_or_default();
-            answer::json(StatusCode::OK, &BootstrapAnswer { cluster_id })
-        }
+        Ok(()) => answer::json(StatusCode::OK, &BootstrapAnswer { cluster_id: doors.cluster_id() }),
         Err(reason) => answer::error(StatusCode::CONFLICT, reason),
     })
 }
@@ -165,7 +182,7 @@ pub(crate) fn conflict_text(conflict: &PolicyConflict) -> String {
             let owner = match owner {
                 Owner::Builtin => "the limiter itself",
                 Owner::Files => "the nodes' policy files",
-                Owner::Api => "the admin API",
+                Owner::Api | Owner::Direct => "the admin API",
                 Owner::Operator => "the operator",
             };
             format!("policy {} belongs to {owner}; change it there, nothing was changed here", policy_ref(name))
@@ -187,7 +204,7 @@ pub(crate) fn conflict_text(conflict: &PolicyConflict) -> String {
 
 /// Any body without a JSON content type is parsed as YAML, of which JSON is a subset: curl sends files with another
 /// type.
-fn is_yaml(headers: &HeaderMap) -> bool {
+pub(super) fn is_yaml(headers: &HeaderMap) -> bool {
     let kind = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let kind = kind.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
     kind != "application/json" && !kind.ends_with("+json")

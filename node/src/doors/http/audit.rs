@@ -9,6 +9,7 @@ use axum::http::header::ORIGIN;
 use axum::http::{Response, StatusCode};
 use axum::middleware::Next;
 use quorate_api::PolicyDocument;
+use quorate_api::spec::OverrideDocument;
 use quorate_limits::PolicyName;
 
 use super::{Doors, SharedDoors, answer};
@@ -28,7 +29,8 @@ pub(super) async fn audit(State(doors): SharedDoors, sender: Sender, request: Re
         let (mut parts, body) = request.into_parts();
         let names = parts.extract::<Path<Vec<(String, String)>>>().await.map(|Path(names)| names).unwrap_or_default();
         let what = format!("{} {}", parts.method, parts.uri.path());
-        let before = state(&doors, &names);
+        let of_override = parts.uri.path().starts_with("/v1/overrides/");
+        let before = state(&doors, &names, of_override);
         let response = next.run(Request::from_parts(parts, body)).await;
         tracing::info!(
             target: "audit",
@@ -38,7 +40,7 @@ pub(super) async fn audit(State(doors): SharedDoors, sender: Sender, request: Re
             what = ?what.chars().take(STATE_CHARACTERS_MAX).collect::<String>(),
             status = response.status().as_u16(),
             before = ?before,
-            after = ?state(&doors, &names),
+            after = ?state(&doors, &names, of_override),
             "a change through the admin API"
         );
         response
@@ -48,24 +50,31 @@ pub(super) async fn audit(State(doors): SharedDoors, sender: Sender, request: Re
     })
 }
 
-/// What a change may change: the policy that the path names, or a summary of policies and members.
-fn state(doors: &Doors, names: &[(String, String)]) -> String {
+/// What a change may change: the policy or override that the path names, or a summary of the cluster.
+fn state(doors: &Doors, names: &[(String, String)], of_override: bool) -> String {
     let rules = doors.node.rules();
     let text = if let [(_, namespace), (_, name)] = names {
         let name = PolicyName { namespace: namespace.clone(), name: name.clone() };
-        let policy = rules.find(&name).map(|(.., policy)| serde_json::to_string(&PolicyDocument::from(policy).spec));
-        policy.and_then(Result::ok).unwrap_or_else(|| "none".to_owned())
+        let spec = if of_override {
+            let stored = rules.overrides().find(&name);
+            stored.map(|stored| serde_json::to_string(&OverrideDocument::from(&stored.definition).spec))
+        } else {
+            rules.find(&name).map(|(.., policy)| serde_json::to_string(&PolicyDocument::from(policy).spec))
+        };
+        spec.and_then(Result::ok).unwrap_or_else(|| "none".to_owned())
     } else {
         let status = doors.node.status();
         let members: Vec<_> = status.members.iter().map(|member| member.name.as_str()).collect();
         let leader = status.members.iter().find(|member| Some(member.id) == status.leader);
         format!(
-            "{} policies at revision {}; members {}; leader {}; countersMax {}",
+            "{} policies at revision {}; members {}; leader {}; countersMax {}; {} overrides at revision {}",
             rules.policies().count(),
             rules.revision(),
             members.join(", "),
             leader.map_or("none", |leader| &leader.name),
-            doors.node.counters_max()
+            doors.node.counters_max(),
+            rules.overrides().len(),
+            rules.overrides().revision()
         )
     };
     text.chars().take(STATE_CHARACTERS_MAX).collect()

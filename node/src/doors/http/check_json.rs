@@ -27,6 +27,7 @@ pub(super) fn to_answer(verdict: &Verdict) -> CheckAnswer {
         limit: limit.limit,
         remaining: limit.remaining,
         reset_seconds: whole_seconds(limit.reset),
+        reset_at: limit.reset_at.map(|date| date.to_string()),
     });
     CheckAnswer {
         admitted: verdict.admitted,

@@ -47,6 +47,7 @@ fn to_answer(status: ClusterStatus, keys: &LoadedKeys) -> ClusterAnswer {
         applied_revision: member.answer.as_ref().map(|answer| answer.revision),
         version: member.answer.map(|answer| answer.version),
         reachable: member.reachable,
+        clock_skew_seconds: member.clock_skew_ns.map(|skew| skew / 1_000_000_000),
     });
     ClusterAnswer {
         cluster_id: status.cluster.map(|id| id.to_string()).unwrap_or_default(),
@@ -66,5 +67,7 @@ fn to_answer(status: ClusterStatus, keys: &LoadedKeys) -> ClusterAnswer {
         }),
         leases: status.leases,
         keys: keys.to_answer(),
+        date: status.date.map(|date| date.to_string()),
+        clocks_agree: (status.date.is_some() || !status.clocks_agree).then_some(status.clocks_agree),
     }
 }

@@ -1,21 +1,22 @@
 //! `/v1/explain`: what would be decided about a request, by which policies, and why others do not apply. It changes
 //! nothing.
 
+mod conditions;
 mod hints;
 
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
-use std::slice;
 use std::time::Duration;
 
 use axum::extract::State;
 use axum::http::{StatusCode, Uri};
 use quorate_api::http::{CheckBody, Entry, parse_body, policy_ref};
 use quorate_api::spec::DEFAULT_DOMAIN;
+use quorate_api::unreachable_limits;
 use quorate_api::usage::{AppliedPolicy, ExplainAnswer, ExplainedLimit, OTHER_POLICIES_MAX, OtherPolicy};
 use quorate_limits::Consistency::Leased;
 use quorate_limits::leases::{counted, lease_ns};
-use quorate_limits::{Descriptor, KeyMatch, Miss, Policy, Request, ValueMatch};
+use quorate_limits::{AppliedOverride, Descriptor, Limit, Miss, Policy, Request};
 
 use super::answer::{HandlerResult, Whole, bad_request};
 use super::check_json::{bounded, denied_by};
@@ -26,6 +27,9 @@ use crate::admission::{Consistency, LimitReport, Verdict};
 use crate::built_in_policies::{masked_ids, shown_value};
 use crate::doors::access::Sender;
 use crate::doors::headers::whole_seconds;
+
+/// How many policies are compared with each other for warnings. Thousands may apply to one request.
+const COMPARED_POLICIES_MAX: usize = 32;
 
 /// `GET /v1/explain?client_id=a`. The parameters `domain` and `hits` are those of a check, all others are the entries of
 /// one descriptor.
@@ -87,32 +91,11 @@ fn unmask(doors: &Doors, request: &mut Request) -> Result<(), String> {
 
 fn to_answer(request: &Request, verdict: &Verdict, sender: &Sender) -> ExplainAnswer {
     let domain = &request.domain;
-    let mut limits = verdict.limits();
-    let policies = verdict.policies().map(|(policy, descriptor, overridden)| AppliedPolicy {
-        policy: policy_ref(&policy.name),
-        client: client(policy, &request.descriptors[descriptor]),
-        enforcement: policy.enforcement,
-        overridden_for: overridden.map(|overridden| conditions(domain, &overridden.matches)),
-        limits: limits
-            .by_ref()
-            .take(policy.limits.len())
-            .zip(&policy.limits)
-            .map(|(report, limit)| ExplainedLimit {
-                name: report.name.to_owned(),
-                algorithm: limit.algorithm,
-                limit: report.limit,
-                remaining: report.remaining,
-                exceeded: report.exceeded,
-                reset_seconds: whole_seconds(report.reset),
-                retry_seconds: report.retry.filter(|retry| !retry.is_zero()).map(whole_seconds),
-            })
-            .collect(),
-    });
-    let policies: Vec<_> = policies.collect();
+    let policies = applied_policies(request, verdict);
     let mut unmatched = verdict.rules().unmatched(request);
     let others = unmatched.by_ref().take(OTHER_POLICIES_MAX).map(|policy| OtherPolicy {
         policy: policy_ref(&policy.name),
-        reason: reason(domain, &Miss::of(policy, request)),
+        reason: conditions::reason(domain, &Miss::of(policy, request)),
     });
     let others: Vec<_> = others.collect();
     let mut summary = summary(verdict, request.hits) + &about_leases(verdict);
@@ -138,40 +121,69 @@ fn to_answer(request: &Request, verdict: &Verdict, sender: &Sender) -> ExplainAn
     }
 }
 
-fn client(policy: &Policy, descriptor: &Descriptor) -> BTreeMap<String, String> {
-    let entry = |key: &String| Some((key.clone(), shown_value(&policy.domain, key, descriptor.value(key)?)));
-    policy.count_by.iter().filter_map(entry).collect()
+fn applied_policies(request: &Request, verdict: &Verdict) -> Vec<AppliedPolicy> {
+    let mut limits = verdict.limits();
+    let mut warnings = warnings(verdict).into_iter();
+    let policies = verdict.policies().map(|(policy, descriptor, overridden)| {
+        let exempt = overridden.as_ref().is_some_and(AppliedOverride::is_exempt);
+        let own_limits = limits.by_ref().take(if exempt { 0 } else { policy.limits.len() });
+        AppliedPolicy {
+            policy: policy_ref(&policy.name),
+            client: client(policy, &request.descriptors[descriptor]),
+            enforcement: policy.enforcement,
+            overridden_for: overridden.as_ref().map(|it| conditions::describe(&request.domain, it.matches())),
+            quota_override: match &overridden {
+                Some(AppliedOverride::Object(definition)) => Some(policy_ref(&definition.name)),
+                _ => None,
+            },
+            exempt,
+            warnings: warnings.next().unwrap_or_default(),
+            limits: own_limits.zip(&policy.limits).map(|(report, limit)| explained(&report, limit)).collect(),
+        }
+    });
+    policies.collect()
 }
 
-fn conditions(domain: &str, matches: &[KeyMatch]) -> String {
-    let texts: Vec<_> = matches
-        .iter()
-        .map(|KeyMatch { key, value }| match value {
-            ValueMatch::Exact(text) => format!("{key} is {:?}", shown_value(domain, key, text)),
-            ValueMatch::Prefix(text) => format!("{key} begins with {:?}", shown_value(domain, key, text)),
-            ValueMatch::Any => format!("{key} is present"),
-        })
-        .collect();
-    texts.join(" and ")
-}
-
-fn reason(domain: &str, miss: &Miss<'_>) -> String {
-    match miss {
-        Miss::Disabled => "it is disabled".to_owned(),
-        Miss::NoKey(key) => format!("it counts by {key}, which the request does not have"),
-        Miss::Condition(condition, None) => {
-            format!(
-                "it applies only if {}, and the request has no {}",
-                conditions(domain, slice::from_ref(condition)),
-                condition.key
-            )
-        }
-        Miss::Condition(condition, Some(value)) => {
-            let value = shown_value(domain, &condition.key, value);
-            format!("it applies only if {}, and here it is {value:?}", conditions(domain, slice::from_ref(condition)))
-        }
-        Miss::NotNeeded => "it applies only to requests without another policy".to_owned(),
+fn explained(report: &LimitReport<'_>, limit: &Limit) -> ExplainedLimit {
+    ExplainedLimit {
+        name: report.name.to_owned(),
+        algorithm: limit.algorithm,
+        limit: report.limit,
+        remaining: report.remaining,
+        exceeded: report.exceeded,
+        reset_seconds: whole_seconds(report.reset),
+        reset_at: report.reset_at.map(|date| date.to_string()),
+        retry_seconds: report.retry.filter(|retry| !retry.is_zero()).map(whole_seconds),
     }
+}
+
+/// For each of the first policies that apply, its limits that this client cannot reach because of another of them.
+fn warnings(verdict: &Verdict) -> Vec<Vec<String>> {
+    let for_client = |(policy, _, overridden): (&Policy, _, _)| Policy {
+        limits: limits_with(policy, overridden),
+        overrides: Vec::new(),
+        ..policy.clone()
+    };
+    let applied: Vec<_> = verdict.policies().take(COMPARED_POLICIES_MAX).map(for_client).collect();
+    let of = |policy| unreachable_limits(policy, applied.iter(), |_| false).into_iter().map(|it| it.message).collect();
+    applied.iter().map(of).collect()
+}
+
+fn limits_with(policy: &Policy, overridden: Option<AppliedOverride<'_>>) -> Vec<Limit> {
+    match overridden {
+        None => policy.limits.clone(),
+        Some(AppliedOverride::Inline(_, inline)) => inline.limits.clone(),
+        Some(AppliedOverride::Object(definition)) => definition.limits_in(policy).unwrap_or_default(),
+    }
+}
+
+/// The entries by which a policy counts. An address is shown as the network that shares its counters.
+fn client(policy: &Policy, descriptor: &Descriptor) -> BTreeMap<String, String> {
+    let entry = |key: &String| {
+        let counted = policy.counted_value(key, descriptor.value(key)?);
+        Some((key.clone(), shown_value(&policy.domain, key, &counted)))
+    };
+    policy.count_by.iter().filter_map(entry).collect()
 }
 
 /// The limit that decides: of those that deny the request the one with the longest wait, else the one with the least
@@ -180,7 +192,10 @@ fn summary(verdict: &Verdict, hits: i64) -> String {
     let name = |limit: &LimitReport<'_>| format!("the limit {} of {}", limit.name, policy_ref(limit.policy));
     if verdict.admitted {
         return match verdict.limits().filter(|limit| !limit.shadow).min_by_key(|limit| limit.remaining) {
-            None => "Admitted: no enforced policy applies.".to_owned(),
+            None => match verdict.policies().find(|(.., used)| used.as_ref().is_some_and(AppliedOverride::is_exempt)) {
+                Some((policy, ..)) => format!("Admitted: the client is exempt from {}.", policy_ref(&policy.name)),
+                None => "Admitted: no enforced policy applies.".to_owned(),
+            },
             Some(limit) => {
                 format!("Admitted: {} then has {} of {} left.", name(&limit), limit.remaining, limit.limit)
             }
@@ -193,7 +208,10 @@ fn summary(verdict: &Verdict, hits: i64) -> String {
                 None => format!("; it never admits {hits} at a time"),
                 Some(_) if limit.window.is_zero() => "; it admits the request when slots are released".to_owned(),
                 Some(Duration::ZERO) => String::new(),
-                Some(retry) => format!("; it admits the request in {}", rough(whole_seconds(retry))),
+                Some(retry) => {
+                    let date = limit.reset_at.map(|date| format!(", at {date}")).unwrap_or_default();
+                    format!("; it admits the request in {}{date}", rough(whole_seconds(retry)))
+                }
             };
             format!("Denied: {} has {} of {} left{when}.", name(&limit), limit.remaining, limit.limit)
         },
@@ -212,7 +230,7 @@ fn about_leases(verdict: &Verdict) -> String {
             obstacle = Some(format!("{policy_name} has Exact, Shadow or overdraft"));
             continue;
         }
-        for limit in overridden.map_or(&policy.limits, |overridden| &overridden.limits) {
+        for limit in &limits_with(policy, overridden) {
             let (name, burst) = (format!("the limit {} of {policy_name}", limit.name), counted(limit).burst);
             if lease_ns(limit).is_none() {
                 obstacle = Some(format!("{name} counts slots, or its window or burst is too small"));
@@ -230,7 +248,8 @@ fn rough(seconds: u64) -> String {
     match seconds {
         0..120 => format!("{seconds} s"),
         120..7200 => format!("{} min", seconds.div_ceil(60)),
-        _ => format!("{} h", seconds.div_ceil(3600)),
+        7200..259_200 => format!("{} h", seconds.div_ceil(3600)),
+        _ => format!("{} days", seconds.div_ceil(86_400)),
     }
 }
 

@@ -39,6 +39,7 @@ mod holds;
 mod idempotency_key;
 mod locks;
 mod not_found;
+mod overrides;
 mod policies;
 mod query;
 mod rate;
@@ -103,7 +104,7 @@ pub struct Doors {
     gateways: Caller,
     bucket_callers: Caller,
     policy_list: RenderedList,
-    /// Locked while policies are parsed.
+    /// Locked while policies or overrides are parsed.
     parsing: tokio::sync::Mutex<()>,
     /// Locked while a backup is sent.
     backing_up: Arc<tokio::sync::Mutex<()>>,
@@ -149,6 +150,11 @@ impl Doors {
             settings,
             keys,
         })
+    }
+
+    /// Empty until the node has joined a cluster.
+    fn cluster_id(&self) -> String {
+        self.node.identity().cluster.map(|id| id.to_string()).unwrap_or_default()
     }
 
     /// The routes of the data port.
@@ -200,6 +206,8 @@ impl Doors {
         let policies = Router::new()
             .route("/v1/policies/{namespace}/{name}", put(admin::put_policy).delete(admin::delete_policy))
             .route("/v1/policies:apply", post(admin::apply_policies))
+            .route("/v1/overrides/{namespace}/{name}", put(overrides::changes::put).delete(overrides::changes::delete))
+            .route("/v1/overrides:batch", post(overrides::changes::batch))
             .route("/v1/buckets/{name}", delete(bucket::delete));
         let members = Router::new()
             .route("/v1/cluster/members/{id}/decommission", put(admin::decommission))
@@ -218,6 +226,7 @@ impl Doors {
                 Callers::Clients,
                 state_routes()
                     .merge(usage::routes())
+                    .route("/v1/overrides:digests", get(overrides::digests))
                     .route("/v1/buckets", get(bucket::list))
                     .route("/v1/settings", get(settings::get)),
             ))
@@ -243,6 +252,8 @@ fn state_routes() -> Router<Arc<Doors>> {
     Router::new()
         .route("/v1/policies", get(policies::list))
         .route("/v1/policies/{namespace}/{name}", get(policies::get))
+        .route("/v1/overrides", get(overrides::list))
+        .route("/v1/overrides/{namespace}/{name}", get(overrides::get))
         .route("/v1/denied", get(scrapes::denied))
         .route("/v1/cluster", get(cluster::cluster))
         .route("/v1/explain", get(explain::explain_client).post(explain::explain))

@@ -25,13 +25,14 @@ pub(super) async fn not_found(method: Method, uri: Uri) -> Response<Body> {
         {
             "Decisions and locks are on the data port"
         }
+        path if path.starts_with("/v1/overrides") => "Overrides are changed and compared on the admin port",
         _ => "Policies and members are changed on the admin port",
     };
     let missing = missing(&method, &uri);
     let mut response =
         error(StatusCode::NOT_FOUND, format!("{missing}. {hint}; GET /openapi.json on the data port lists all paths"));
-    // The data port only reads policies.
-    if method.is_safe() || !uri.path().starts_with("/v1/policies") {
+    // The data port only reads policies and overrides.
+    if method.is_safe() || !["/v1/policies", "/v1/overrides"].iter().any(|it| uri.path().starts_with(it)) {
         response.extensions_mut().insert(Missing(missing));
     }
     response

@@ -74,7 +74,15 @@ mod tests {
     use crate::storage::LogId;
 
     fn member(id: u64, voter: bool) -> MemberStatus {
-        MemberStatus { id, name: format!("node-{id}"), voter, reachable: true, answer: None, lag: None }
+        MemberStatus {
+            id,
+            name: format!("node-{id}"),
+            voter,
+            reachable: true,
+            answer: None,
+            lag: None,
+            clock_skew_ns: None,
+        }
     }
 
     fn status() -> ClusterStatus {
@@ -95,6 +103,8 @@ mod tests {
             autopilot: None,
             leases: 0,
             gossip_peers: 4,
+            date: None,
+            clocks_agree: true,
         }
     }
 

@@ -37,6 +37,7 @@ pub(crate) fn policy(name: &str, limits: &[(&str, u64, u64)]) -> Policy {
         limit: *limit,
         window_ns: millis * 1_000_000,
         burst: *limit,
+        calendar: None,
     };
     Policy {
         name: PolicyName { namespace: "test".to_owned(), name: name.to_owned() },
@@ -53,14 +54,20 @@ pub(crate) fn shadow(name: &str, limits: &[(&str, u64, u64)]) -> Policy {
 
 /// The state of a limit that admits the request: the hits left, and the milliseconds until all are available again.
 pub(crate) fn admits(remaining: u64, reset_millis: u64) -> LimitState {
-    LimitState { remaining, reset_ns: reset_millis * 1_000_000, retry_ns: 0, exceeded: false }
+    LimitState { remaining, reset_ns: reset_millis * 1_000_000, retry_ns: 0, exceeded: false, end_minute: 0 }
 }
 
 /// The state of a limit that denies the request: the hits left, and the milliseconds until the same request may pass;
 /// `None` for never.
 pub(crate) fn exceeded(remaining: u64, retry_millis: Option<u64>) -> LimitState {
     let retry_ns = retry_millis.map_or(u64::MAX, |millis| millis * 1_000_000);
-    LimitState { remaining, reset_ns: retry_millis.unwrap_or(9_000) * 1_000_000, retry_ns, exceeded: true }
+    LimitState {
+        remaining,
+        reset_ns: retry_millis.unwrap_or(9_000) * 1_000_000,
+        retry_ns,
+        exceeded: true,
+        end_minute: 0,
+    }
 }
 
 /// A verdict of these policies, with the states of their limits in order.

@@ -33,7 +33,7 @@ fn summary_names_the_limit_that_decides() {
         of(vec![exceeded(0, Some(1500)), exceeded(20, None)]),
         "Denied: the limit b of test/p has 20 of 20 left; it never admits 30 at a time."
     );
-    assert_eq!([119, 120, 7199, 7200].map(rough), ["119 s", "2 min", "120 min", "2 h"]);
+    assert_eq!([119, 120, 7199, 7200, 259_201].map(rough), ["119 s", "2 min", "120 min", "2 h", "4 days"]);
     let watched = verdict(vec![shadow("s", &[("a", 1, 1000)])], vec![exceeded(0, Some(1))]);
     assert_eq!(summary(&watched, 1), "Admitted: no enforced policy applies.");
 }
