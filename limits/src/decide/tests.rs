@@ -208,7 +208,10 @@ fn charges_that_do_not_match_the_policies_get_a_rematch() {
     let id = |name: &str| world.machine.rules().find(&policy_name(name)).unwrap().0;
     let invalid: [Vec<Charge>; 5] = [
         vec![Charge { policy: crate::PolicyId(99), ..charges[0].clone() }],
-        vec![Charge { overridden: Some(0), ..charges[0].clone() }],
+        vec![Charge {
+            resolved: crate::Resolved { overridden: crate::Overridden::Inline(0), ..crate::Resolved::default() },
+            ..charges[0].clone()
+        }],
         vec![Charge { counters: vec![].into(), ..charges[0].clone() }],
         vec![charges[0].clone(), Charge { policy: id("other"), ..charges[0].clone() }],
         vec![Charge { policy: id("disabled"), ..charges[0].clone() }],

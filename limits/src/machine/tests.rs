@@ -55,7 +55,7 @@ impl Model {
         let mut limit_states = vec![];
         for charge in charges {
             for (index, id) in charge.counters.iter().enumerate() {
-                let limit = rules.limit(charge, index).unwrap();
+                let limit = &rules.limits(charge)[index];
                 let evaluation =
                     algorithm::legacy::evaluate(self.counters.get(id), now, limit, charge.hits, self.level);
                 if let Some(state) = evaluation.charged {

@@ -3,9 +3,10 @@
 //! Where a change of the policy has left something open, the answer is the safe one: a refund is not made, and further hits
 //! are charged so that they count by every override.
 
+use std::borrow::Cow;
+
 use super::{Ledger, legacy};
 use crate::log::outcome::Settled;
-use crate::policy::quota_override::Overridden;
 use crate::policy::{Algorithm, Limit};
 use crate::tables::algorithm::calendar_window::OpenWindow;
 use crate::tables::algorithm::{self, CounterValue, sliding_bins};
@@ -36,32 +37,19 @@ impl Ledger<'_> {
         if self.is_legacy() {
             return legacy::overdraw(self.state, charge, hits);
         }
-        let (now, state) = (self.state.now, &*self.state);
-        let row = state.table.row(charge.policy)?;
-        let (known, own) = (charge.limit_in(&state.table, &state.overrides), charge.own_limit());
-        let mut variants = known.as_ref().map_or_else(|| row.variants(&charge.limit, charge.algorithm), |it| vec![it]);
-        if known.is_none() && !variants.is_empty() && matches!(charge.overridden, Overridden::Object(_)) {
-            variants.push(&own);
-        }
-        let (limit, before) = (views::slowest(&variants)?, state.counters.get(charge.counter, charge.policy));
-        let mut used = algorithm::used(before.as_ref(), now, &limit);
-        let (mut after, added) = if let Some(window) = self.open_window(&limit, before.as_ref()) {
-            used = algorithm::used(window.counter.as_ref(), now, &window.limit);
-            (window.stored(&algorithm::overdraw(window.counter.as_ref(), now, &window.limit, hits).0), hits)
-        } else if let Some(before) = before.as_ref().filter(|it| self.may_have_other_terms(reservation, charge, it)) {
-            if charge.algorithm == Algorithm::TokenBucket {
-                (algorithm::add_unrefilled(before, now, hits), hits)
-            } else {
-                variants = row.variants(&charge.limit, charge.algorithm);
-                algorithm::overdraw(Some(before), now, &views::slowest(&variants)?, hits)
-            }
-        } else {
-            let sharing =
-                if charge.is_of_view() { [].as_slice().into() } else { state.decision_context(now).views(row, &limit) };
-            views::overdraw(before.as_ref(), now, (&limit, &sharing), hits)
-        };
-        for variant in &variants {
-            algorithm::keep_open(&mut after, now, variant);
+        let (now, row) = (self.state.now, self.state.table.row(charge.policy)?);
+        let before = self.state.counters.get(charge.counter, charge.policy);
+        let possible = self.possible_limits(reservation, charge, before.as_ref())?;
+        let limit = views::slowest(&possible.iter().collect())?;
+        let window = self.open_window(&limit, before.as_ref());
+        let (counter, limit) = window.as_ref().map_or((&before, &limit), |window| (&window.counter, &window.limit));
+        let used = algorithm::used(counter.as_ref(), now, limit);
+        let has_views = window.is_none() && !charge.is_of_view();
+        let sharing = if has_views { self.state.decision_context(now).views(row, limit) } else { Cow::default() };
+        let (after, added) = views::overdraw(counter.as_ref(), now, (limit, &sharing), hits);
+        let mut after = window.as_ref().map(|window| window.stored(&after)).unwrap_or(after);
+        for limit in &possible {
+            algorithm::keep_open(&mut after, now, limit);
         }
         let state = &mut *self.state;
         // These hits cannot be refused, so a counter is created even without room. But none grows then.
@@ -80,17 +68,41 @@ impl Ledger<'_> {
         OpenWindow::of(counter, limit, None, (self.state.now, &self.state.date))
     }
 
-    /// Whether requests may have charged a counter by other terms since a reservation, because overrides were written. Apply
-    /// cannot tell whom they match.
-    fn may_have_other_terms(&self, reservation: &Reservation, charge: &ReservedCharge, counter: &CounterValue) -> bool {
-        let may_differ = || match charge.algorithm {
-            Algorithm::TokenBucket => counter.words.0[0] > reservation.charged_at.0,
-            _ => (self.state.table.row(charge.policy))
-                .is_some_and(|row| !row.inline_views(&charge.own_limit()).is_empty()),
+    /// The limits of which one counts in the counter of a charge now.
+    fn possible_limits(
+        &self,
+        reservation: &Reservation,
+        charge: &ReservedCharge,
+        counter: Option<&CounterValue>,
+    ) -> Option<Vec<Limit>> {
+        let row = self.state.table.row(charge.policy)?;
+        let all = || row.variants(&charge.limit, charge.algorithm).into_iter().cloned().collect::<Vec<_>>();
+        let known = charge.limit_in(&self.state.table, &self.state.overrides);
+        let mut possible = known.map_or_else(all, |limit| vec![limit]);
+        if possible.is_empty() || !self.may_have_other_override(reservation, charge) {
+            return Some(possible);
+        }
+        if charge.algorithm != Algorithm::TokenBucket {
+            return Some(all());
+        }
+        // Objects are too many to list. Any burst may apply, and any rate once the client has sent another request.
+        let own = charge.own_limit();
+        let limit = if counter.is_some_and(|counter| is_charged_since(counter, reservation)) { 0 } else { own.limit };
+        possible.push(Limit { limit, burst: Limit::LIMIT_MAX, ..own });
+        Some(possible)
+    }
+
+    /// Whether the client of a reservation may have come under other terms since, because overrides were written. Apply cannot
+    /// tell whom they match.
+    fn may_have_other_override(&self, reservation: &Reservation, charge: &ReservedCharge) -> bool {
+        let has_several = || {
+            let row = self.state.table.row(charge.policy);
+            charge.algorithm == Algorithm::TokenBucket
+                || row.is_some_and(|row| !row.inline_views(&charge.own_limit()).is_empty())
         };
         !charge.is_of_view()
             && self.state.overrides.has_changed_terms(charge.policy, reservation.charged_at)
-            && may_differ()
+            && has_several()
     }
 
     /// Gives back all but `used` hits of a charge, and returns how many still counted. `None` if that is not known.
@@ -103,10 +115,10 @@ impl Ledger<'_> {
         } else {
             // The window may have grown since, but the shorter one has dropped the hits by now.
             let is_dropped = charge.algorithm == Algorithm::SlidingWindow && now >= charged_at.after(charge.window_ns);
-            if is_dropped
-                || charge.revision < self.state.table.row(charge.policy)?.traceable_since
-                || self.may_have_other_terms(reservation, charge, &before)
-            {
+            // A faster bucket may have refilled the hits, and later ones have taken their place.
+            let is_untraceable = self.may_have_other_override(reservation, charge)
+                && (charge.algorithm != Algorithm::TokenBucket || is_charged_since(&before, reservation));
+            if is_dropped || charge.revision < self.state.table.row(charge.policy)?.traceable_since || is_untraceable {
                 return None;
             }
         }
@@ -127,4 +139,9 @@ impl Ledger<'_> {
         }
         Some(refunded)
     }
+}
+
+/// Whether a bucket was charged again after a reservation.
+fn is_charged_since(bucket: &CounterValue, reservation: &Reservation) -> bool {
+    bucket.words.0[0] > reservation.charged_at.0
 }

@@ -1,6 +1,7 @@
 //! Helpers for the tests of this crate, and tests that concern several of its modules.
 
 mod bounds;
+mod calendar_windows;
 mod combinations;
 mod decision_cost;
 mod forerunner_a;
@@ -10,13 +11,18 @@ mod shares;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::base::date::Date;
 use crate::base::settings::Settings;
 use crate::base::time::ClusterTime;
 use crate::log::command::{Batch, Command, Part, PolicyChange, Run, Sequence, SessionId};
 use crate::log::outcome::{Decision, Outcome, PartOutcome, PolicyOutcome};
+use crate::log::overrides::{OverrideChange, OverrideOutcome};
 use crate::machine::StateMachine;
+use crate::policy::quota_override::{LimitValues, QuotaOverride};
 use crate::policy::request::{Descriptor, Request};
-use crate::policy::{Algorithm, Enforcement, Limit, OnUnavailable, Owner, Policy, PolicyName, PolicyOptions};
+use crate::policy::{
+    Algorithm, Enforcement, KeyMatch, Limit, OnUnavailable, Owner, Policy, PolicyName, PolicyOptions, ValueMatch,
+};
 
 pub const SECOND: u64 = 1_000_000_000;
 pub const SESSION: SessionId = SessionId(0xfeed);
@@ -42,6 +48,17 @@ pub fn policy(name: &str) -> Policy {
         enforcement: Enforcement::Enforce,
         on_unavailable: OnUnavailable::Deny,
         options: PolicyOptions::default(),
+    }
+}
+
+/// Gives the client with the same name another limit than `policy` does.
+pub fn quota_override(name: &str, policy: &str, limit: u64) -> QuotaOverride {
+    QuotaOverride {
+        name: policy_name(name),
+        policy: policy.to_owned(),
+        expires_at: None,
+        limits: vec![LimitValues { name: "minute".to_owned(), limit: Some(limit), ..LimitValues::default() }],
+        matches: vec![KeyMatch { key: "client_id".to_owned(), value: ValueMatch::Exact(name.to_owned()) }],
     }
 }
 
@@ -122,7 +139,9 @@ impl World {
     }
 
     pub fn command(&self, request: &Request) -> Command {
-        let matched = self.machine.rules().match_request(request);
+        let rules = self.machine.rules();
+        let mut matched = rules.match_request(request);
+        rules.date(ClusterTime(self.now)).into_iter().for_each(|date| rules.resolve_periods(&mut matched, date));
         Command::Decide { revision: matched.revision, charges: matched.charges }
     }
 
@@ -155,6 +174,21 @@ impl World {
     pub fn put(&mut self, policy: Policy) {
         let outcome = self.change(PolicyChange::Put(Owner::Api, vec![policy]));
         assert!(matches!(outcome, PolicyOutcome::Applied { .. }), "{outcome:?}");
+    }
+
+    pub fn change_overrides(&mut self, change: OverrideChange) -> OverrideOutcome {
+        self.send(vec![Command::ChangeOverrides(change)]).remove(0).try_into().unwrap()
+    }
+
+    pub fn put_overrides(&mut self, put: Vec<QuotaOverride>) {
+        let outcome = self.change_overrides(OverrideChange { owner: Owner::Direct, put, delete: Vec::new() });
+        assert!(matches!(outcome, OverrideOutcome::Applied { .. }), "{outcome:?}");
+    }
+
+    pub fn set_date(&mut self, text: &str) {
+        let offset_ns = Date::parse(text).unwrap().offset_from(ClusterTime(self.now));
+        let batch = self.batch(vec![Part::SetDate(Some(offset_ns))]);
+        self.machine.apply(&batch);
     }
 
     pub fn bytes(&self) -> Vec<u8> {

@@ -12,7 +12,13 @@ use crate::policy::request::GivenLimit;
 fn decide(counters: usize) -> Command {
     let counters = (0..counters).map(|at| CounterId([u8::try_from(at % 251).unwrap(); 16])).collect();
     let given = Some(GivenLimit { hits: 7, window_ns: u64::MAX });
-    let charge = Charge { policy: PolicyId(u32::MAX), overridden: Some(9), hits: -1, counters, given };
+    let charge = Charge {
+        policy: PolicyId(u32::MAX),
+        resolved: crate::Resolved { overridden: crate::Overridden::Inline(9), ..crate::Resolved::default() },
+        hits: -1,
+        counters,
+        given,
+    };
     Command::Decide { revision: 300, charges: [charge].into_iter().collect() }
 }
 

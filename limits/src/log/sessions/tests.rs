@@ -17,7 +17,7 @@ fn opened() -> Sessions {
 
 /// A result with this many limit states, which `remaining` distinguishes from others.
 fn result(remaining: u64, limits: usize) -> Arc<Vec<Outcome>> {
-    let limit = LimitState { remaining, reset_ns: 0, retry_ns: 0, exceeded: false };
+    let limit = LimitState { remaining, ..LimitState::default() };
     Arc::new(vec![Outcome::Decided(Decision { admitted: true, limits: vec![limit; limits].into() })])
 }
 

@@ -108,7 +108,7 @@ fn hits_of_a_sliding_window_count_longer_by_the_time_of_a_lease() {
     world.pass(1).tick();
     assert_eq!(world.remaining("a"), 100);
     let rules = world.machine.rules();
-    let stated = rules.limit(&rules.match_request(&client("a", 1)).charges[0], 0).unwrap().window_ns;
+    let stated = rules.limits(&rules.match_request(&client("a", 1)).charges[0])[0].window_ns;
     assert_eq!(stated, 10 * SECOND, "reports show the policy's window");
 }
 

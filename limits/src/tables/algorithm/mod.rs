@@ -163,12 +163,6 @@ pub fn overdraw(counter: Option<&CounterValue>, now: ClusterTime, limit: &Limit,
     }
 }
 
-/// Charges `hits` to a bucket whose terms are not known. It counts as if nothing had refilled since its last charge.
-pub fn add_unrefilled(counter: &CounterValue, now: ClusterTime, hits: u64) -> CounterValue {
-    let [_, used, refilled] = counter.words.0;
-    CounterValue::of_words([now.0, used.saturating_add(hits), refilled])
-}
-
 /// Lets a fixed window begin now, with its hits, if it has ended by this limit. A longer one still sees these hits.
 pub fn keep_open(counter: &mut CounterValue, now: ClusterTime, limit: &Limit) {
     let start = &mut counter.words.0[0];

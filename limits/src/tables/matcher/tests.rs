@@ -6,11 +6,11 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::log::command::PolicyChange;
-use crate::policy::{Algorithm, Override, PolicyOptions};
-use crate::testing::{SECOND, World, client, descriptor, limit, policy, policy_name, request};
+use crate::policy::{Algorithm, PolicyOptions, ValueMatch};
+use crate::testing::{SECOND, World, client, descriptor, limit, policy, policy_name, quota_override, request};
 
 /// The result of `match_request`, found by checking every policy.
-fn scan(rules: &Rules, request: &Request) -> Vec<(PolicyId, Option<u16>, i64, usize)> {
+fn scan(rules: &Rules, request: &Request) -> Vec<(PolicyId, Overridden, i64, usize)> {
     let matched = |fallback: bool| {
         let mut found = vec![];
         for descriptor in &request.descriptors {
@@ -19,9 +19,10 @@ fn scan(rules: &Rules, request: &Request) -> Vec<(PolicyId, Option<u16>, i64, us
                     && policy.enforcement != Enforcement::Disabled
                     && policy.options.fallback == fallback;
                 let keys = policy.count_by.iter().all(|key| value(descriptor, key).is_some());
-                if takes_part && keys && reservations(&policy.matches, descriptor) {
+                if takes_part && keys && all_hold(&policy.matches, descriptor) {
                     let hits = descriptor.hits.unwrap_or(request.hits);
-                    found.push((id, most_specific(policy, descriptor), hits, policy.limits.len()));
+                    let (overridden, is_exempt) = most_specific(rules, policy, descriptor);
+                    found.push((id, overridden, hits, if is_exempt { 0 } else { policy.limits.len() }));
                 }
             }
         }
@@ -35,25 +36,60 @@ fn value<'a>(descriptor: &'a Descriptor, key: &str) -> Option<&'a String> {
     descriptor.entries.iter().find(|(name, _)| name == key).map(|(_, value)| value)
 }
 
-fn reservations(conditions: &[KeyMatch], descriptor: &Descriptor) -> bool {
-    conditions.iter().all(|condition| match (&condition.value, value(descriptor, &condition.key)) {
+fn all_hold(conditions: &[KeyMatch], descriptor: &Descriptor) -> bool {
+    conditions.iter().all(|condition| holds(&condition.value, value(descriptor, &condition.key)))
+}
+
+fn holds(condition: &ValueMatch, value: Option<&String>) -> bool {
+    match (condition, value) {
+        (ValueMatch::Not(other), _) => !holds(other, value),
         (_, None) => false,
         (ValueMatch::Any, _) => true,
         (ValueMatch::Exact(text), Some(value)) => text == value,
+        (ValueMatch::In(texts), Some(value)) => texts.contains(value),
         (ValueMatch::Prefix(text), Some(value)) => value.starts_with(text),
-    })
+        (ValueMatch::Suffix(text), Some(value)) => value.ends_with(text),
+        (ValueMatch::Cidr(networks), Some(value)) => bits(networks, value).is_some(),
+    }
 }
 
-fn most_specific(policy: &Policy, descriptor: &Descriptor) -> Option<u16> {
-    let mut holding: Vec<(usize, &Override)> =
-        policy.overrides.iter().enumerate().filter(|(_, over)| reservations(&over.matches, descriptor)).collect();
+/// The bits of the smallest of these networks that contains a value.
+fn bits(networks: &[crate::Network], value: &str) -> Option<usize> {
+    let listed = NETWORKS.iter().filter(|(text, _)| networks.contains(&text.parse().unwrap()));
+    let containing = listed.filter(|(_, addresses)| addresses.contains(&value));
+    containing.map(|(text, _)| text.split_once('/').unwrap().1.parse().unwrap()).max()
+}
+
+/// The override that applies, and whether it is an exemption.
+fn most_specific(rules: &Rules, policy: &Policy, descriptor: &Descriptor) -> (Overridden, bool) {
+    let inline =
+        (0..).zip(&policy.overrides).map(|(at, it)| (it.matches.clone(), Overridden::Inline(at), it.is_exempt()));
+    let mut objects: Vec<_> = rules.overrides().in_force().filter(|(_, it)| it.policy_name() == policy.name).collect();
+    objects.retain(|(_, it)| it.limits.iter().all(|values| values.name == "minute"));
+    objects.sort_by_key(|(_, it)| it.name.clone());
+    let objects = objects.into_iter().map(|(id, it)| (it.matches, Overridden::Object(id), it.limits.is_empty()));
+    let mut holding: Vec<_> = inline.chain(objects).filter(|(matches, ..)| all_hold(matches, descriptor)).collect();
+    let rank = |condition: &KeyMatch| match &condition.value {
+        ValueMatch::Exact(_) | ValueMatch::In(_) => 1_000_001,
+        ValueMatch::Prefix(text) | ValueMatch::Suffix(text) => text.len() * 10_000 + 1,
+        ValueMatch::Cidr(networks) => bits(networks, value(descriptor, &condition.key).unwrap()).unwrap() * 10 + 1,
+        ValueMatch::Any => 1,
+        ValueMatch::Not(_) => 0,
+    };
     // The sort is stable, so the first among equals stays first.
-    holding.sort_by_key(|(_, over)| std::cmp::Reverse(specificity(&over.matches)));
-    holding.first().map(|(index, _)| u16::try_from(*index).unwrap())
+    holding.sort_by_key(|(matches, ..)| std::cmp::Reverse(matches.iter().map(rank).sum::<usize>()));
+    holding.first().map(|(_, overridden, is_exempt)| (*overridden, *is_exempt)).unwrap_or_default()
 }
 
+/// Networks, and the `VALUES` in each.
+const NETWORKS: [(&str, &[&str]); 4] = [
+    ("0.0.0.0/0", &["10.0.0.1", "::ffff:10.1.0.1"]),
+    ("10.0.0.0/8", &["10.0.0.1", "::ffff:10.1.0.1"]),
+    ("10.0.0.0/16", &["10.0.0.1"]),
+    ("fd00::/8", &["fd00::1"]),
+];
 const KEYS: [&str; 3] = ["client_id", "path", "plan"];
-const VALUES: [&str; 7] = ["", "a", "ab", "abc", "b", "ä", "äb"];
+const VALUES: [&str; 10] = ["", "a", "ab", "abc", "b", "ä", "äb", "10.0.0.1", "::ffff:10.1.0.1", "fd00::1"];
 
 fn key() -> impl Strategy<Value = String> {
     prop::sample::select(&KEYS).prop_map(str::to_owned)
@@ -64,8 +100,16 @@ fn text() -> impl Strategy<Value = String> {
 }
 
 fn conditions() -> impl Strategy<Value = Vec<KeyMatch>> {
-    let value =
-        prop_oneof![text().prop_map(ValueMatch::Exact), text().prop_map(ValueMatch::Prefix), Just(ValueMatch::Any)];
+    let network = prop::sample::select(&NETWORKS).prop_map(|(text, _)| text.parse().unwrap());
+    let positive = prop_oneof![
+        text().prop_map(ValueMatch::Exact),
+        text().prop_map(ValueMatch::Prefix),
+        Just(ValueMatch::Any),
+        prop::collection::vec(text(), 1..6).prop_map(ValueMatch::In),
+        text().prop_map(ValueMatch::Suffix),
+        prop::collection::vec(network, 1..4).prop_map(ValueMatch::Cidr),
+    ];
+    let value = (positive, 0..5).prop_map(|(it, odds)| if odds == 0 { ValueMatch::Not(Box::new(it)) } else { it });
     prop::collection::vec((key(), value).prop_map(|(key, value)| KeyMatch { key, value }), 0..3)
 }
 
@@ -75,12 +119,15 @@ fn policies() -> impl Strategy<Value = Vec<Policy>> {
         1 => Just(Enforcement::Shadow),
         1 => Just(Enforcement::Disabled)
     ];
-    let overrides = prop::collection::vec(conditions(), 0..5);
+    let overrides = prop::collection::vec((conditions(), prop::bool::weighted(0.2)), 0..5);
     let domain = prop_oneof![3 => Just("default"), 1 => Just("other")];
     let parts = (domain, conditions(), prop::collection::vec(key(), 0..3), overrides, enforcement, any::<bool>());
     let one = parts.prop_map(|(domain, matches, count_by, overrides, enforcement, fallback)| {
         let base = policy("p");
-        let overrides = overrides.into_iter().map(|matches| Override { matches, limits: base.limits.clone() });
+        let overrides = overrides.into_iter().map(|(matches, is_exempt)| Override {
+            matches,
+            limits: if is_exempt { Vec::new() } else { base.limits.clone() },
+        });
         let overrides = overrides.collect();
         Policy {
             domain: domain.to_owned(),
@@ -100,6 +147,20 @@ fn policies() -> impl Strategy<Value = Vec<Policy>> {
     })
 }
 
+/// Some are exemptions, some name a limit that no policy has, and later ones replace earlier ones.
+fn objects() -> impl Strategy<Value = Vec<QuotaOverride>> {
+    let one = (0..30_u8, 0..3_u8, conditions(), 0..6_u8).prop_map(|(name, policy, matches, kind)| {
+        let mut object = QuotaOverride { matches, ..quota_override(&name.to_string(), &format!("p{policy}"), 5) };
+        match kind {
+            0 => object.limits.clear(),
+            1 => "other".clone_into(&mut object.limits[0].name),
+            _ => {}
+        }
+        object
+    });
+    prop::collection::vec(one, 0..40)
+}
+
 fn requests() -> impl Strategy<Value = Request> {
     let entries = prop::collection::vec((key(), text()), 0..4);
     let descriptor =
@@ -117,9 +178,12 @@ proptest! {
     fn matcher_equals_a_scan(
         policies in policies(),
         later in policies(),
+        objects in objects(),
         requests in prop::collection::vec(requests(), 1..20),
     ) {
         let mut world = World::new(policies);
+        world.raise(crate::feature_level::LATEST);
+        world.put_overrides(objects);
         for change in [None, Some(PolicyChange::ReplaceAll(Owner::Api, later))] {
             change.map(|change| world.change(change));
             let rules = world.machine.rules();
@@ -128,7 +192,7 @@ proptest! {
                 let found: Vec<_> = matched
                     .charges
                     .iter()
-                    .map(|charge| (charge.policy, charge.overridden, charge.hits, charge.counters.len()))
+                    .map(|charge| (charge.policy, charge.resolved.overridden, charge.hits, charge.counters.len()))
                     .collect();
                 prop_assert_eq!(found, scan(&rules, request));
                 // Every policy of the domain applies, or there is a reason why not.
@@ -167,7 +231,7 @@ fn valued(rules: &Rules, request: &Request) -> Vec<(Charge, Vec<String>)> {
     let mut found = vec![];
     for descriptor in &request.descriptors {
         let alone = Request { descriptors: vec![descriptor.clone()], ..request.clone() };
-        for charge in rules.match_request(&alone).charges {
+        for charge in rules.match_request(&alone).charges.into_iter().filter(|charge| !charge.counters.is_empty()) {
             let policy = rules.policy(charge.policy).unwrap();
             let values = policy.count_by.iter().map(|key| value(descriptor, key).unwrap().clone()).collect();
             found.push((charge, values));
@@ -240,7 +304,7 @@ fn override_most_specific_wins() {
     let rules = world.machine.rules();
     let figure_of = |id: &str| {
         let charge = rules.match_request(&client(id, 1)).charges.remove(0);
-        rules.limit(&charge, 0).unwrap().limit
+        rules.limits(&charge)[0].limit
     };
     assert_eq!(["other", "tram", "trial-8", "trial-7"].map(figure_of), [10, 1, 2, 3]);
 }

@@ -171,7 +171,9 @@ impl OverrideTable {
     pub(crate) fn follow_policies(&mut self, policies: &PolicyTable, now: ClusterTime) {
         let deleted: BTreeSet<_> =
             self.terms_changed.keys().copied().filter(|id| policies.row(*id).is_none()).collect();
-        deleted.iter().for_each(|id| _ = self.terms_changed.remove(id));
+        for id in deleted {
+            self.terms_changed.remove(&id);
+        }
         for (id, row) in policies.rows().filter(|(_, row)| row.revision == policies.revision()) {
             if self.revision_of(row) > 0 {
                 self.terms_changed.insert(id, now);

@@ -63,7 +63,9 @@ impl MatchIndex {
         let mut result = Ok(());
         for parts in combinations(&definition.matches) {
             let mut hasher = hasher(policy);
-            parts.iter().for_each(|(key, cut, part)| absorb(&mut hasher, key, *cut, part));
+            for (key, cut, part) in &parts {
+                absorb(&mut hasher, key, *cut, part);
+            }
             let (hash, shapes) = (hasher.finish(), self.shapes.len());
             let shape: Shape = parts.iter().map(|(key, cut, _)| ((*key).to_owned(), *cut)).collect();
             let bytes = SHAPE_BYTES + shape.iter().map(|(key, _)| PART_BYTES + key.len() as u64).sum::<u64>();
@@ -116,7 +118,9 @@ fn combinations(conditions: &[KeyMatch]) -> Vec<Vec<Part<'_>>> {
         let longer = |parts: &Vec<_>, part: &_| [parts.as_slice(), std::slice::from_ref(part)].concat();
         all = all.iter().flat_map(|parts| list.iter().map(|part| longer(parts, part))).collect();
     }
-    all.iter_mut().for_each(|parts| parts.sort());
+    for parts in &mut all {
+        parts.sort();
+    }
     all
 }
 
@@ -143,17 +147,14 @@ fn hash_of(policy: PolicyKey, shape: &Shape, entries: &[(String, String)]) -> Op
     let mut hasher = hasher(policy);
     for (key, cut) in shape {
         let value = value_of(entries, key)?;
-        let (bytes, network);
+        let (bytes, network) = (value.as_bytes(), &mut Vec::new());
         let part = match *cut {
-            Cut::Whole => value.as_bytes(),
-            Cut::Prefix(length) => value.as_bytes().get(..length)?,
-            Cut::Suffix(length) => {
-                bytes = value.as_bytes();
-                &bytes[bytes.len().checked_sub(length)?..]
-            }
+            Cut::Whole => bytes,
+            Cut::Prefix(length) => bytes.get(..length)?,
+            Cut::Suffix(length) => &bytes[bytes.len().checked_sub(length)?..],
             Cut::Ipv4(bits) | Cut::Ipv6(bits) => {
-                network = codec::encode(&Network::of(address_in(value)?, bits));
-                &network
+                *network = codec::encode(&Network::of(address_in(value)?, bits));
+                network
             }
         };
         absorb(&mut hasher, key, *cut, part);
