@@ -5,10 +5,11 @@
 
 use std::sync::Arc;
 
-use quorate_limits::feature_level::RESERVATIONS;
+use quorate_limits::feature_level::{CLIENT_QUOTAS, RESERVATIONS};
 use quorate_limits::{
-    Acquire, Algorithm, Consistency, Descriptor, Enforcement, GivenLimit, KeyMatch, Limit, LockName, OnExpiry,
-    OnUnavailable, Overdraft, Override, Policy, PolicyName, PolicyOptions, Request, ValueMatch, Wait,
+    Acquire, AddressKey, Algorithm, Calendar, Consistency, Date, Descriptor, Enforcement, GivenLimit, KeyMatch, Limit,
+    LimitValues, LockName, OnExpiry, OnUnavailable, Overdraft, Override, Period, Policy, PolicyName, PolicyOptions,
+    QuotaOverride, Request, ValueMatch, Wait,
 };
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt as _, SeedableRng as _};
@@ -16,7 +17,8 @@ use rand::{RngExt as _, SeedableRng as _};
 use crate::SECOND;
 
 const WINDOWS: [u64; 4] = [2 * SECOND, 10 * SECOND, 60 * SECOND, 3600 * SECOND];
-pub const CLIENTS: [&str; 2] = ["a", "b"];
+pub const CLIENTS: [&str; 2] = ["10.0.0.1", "10.0.0.2"];
+const ZONES: [&str; 3] = ["UTC", "Asia/Kathmandu", "Australia/Lord_Howe"];
 pub const PLANS: [&str; 3] = ["none", "gold", "trial"];
 
 /// Chooses a variant of an enum by its weight.
@@ -32,6 +34,8 @@ pub struct Generator {
     domain: &'static str,
     /// 1 if the cluster's feature level has reservations and the options that came with them, otherwise 0.
     newer: u64,
+    /// The same for calendar windows, exemptions, addresses and the conditions that came with them.
+    newest: u64,
 }
 
 impl Generator {
@@ -40,6 +44,7 @@ impl Generator {
             random: Xoshiro256PlusPlus::seed_from_u64(seed),
             domain,
             newer: u64::from(feature_level >= RESERVATIONS),
+            newest: u64::from(feature_level >= CLIENT_QUOTAS),
         }
     }
 
@@ -49,6 +54,10 @@ impl Generator {
 
     pub fn happens(&mut self, percent: u64) -> bool {
         self.below(100) < percent
+    }
+
+    fn happens_in_newest(&mut self, percent: u64) -> bool {
+        self.newest == 1 && self.happens(percent)
     }
 
     pub fn one_of<T: Clone>(&mut self, all: &[T]) -> T {
@@ -81,6 +90,10 @@ impl Generator {
                 overdraft: variant!(self, Overdraft: Deny => 3, Allow => newer),
                 on_expiry: variant!(self, OnExpiry: Keep => 2, Refund => newer),
                 consistency: variant!(self, Consistency: Exact => 2, Leased => newer),
+                // Both clients are in one network.
+                addresses: (self.happens_in_newest(10).then(|| "client_id".to_owned()).into_iter())
+                    .map(|key| AddressKey { key, ipv4_prefix: 24, ipv6_prefix: 64 })
+                    .collect(),
             },
         }
     }
@@ -95,7 +108,8 @@ impl Generator {
             3 => policy.overrides.insert(0, self.overriding(&policy.limits)),
             4 => policy.overrides.push(self.overriding(&policy.limits)),
             5 => drop(policy.overrides.pop()),
-            6 => policy.overrides.iter_mut().for_each(|over| over.limits[0] = self.other_values(&over.limits[0])),
+            6 => (policy.overrides.iter_mut().filter_map(|over| over.limits.first_mut()))
+                .for_each(|limit| *limit = self.other_values(limit)),
             _ => policy.limits[0] = self.other_values(&policy.limits[0]),
         }
         policy.overrides.truncate(3);
@@ -103,12 +117,29 @@ impl Generator {
     }
 
     fn limit(&mut self, name: &str) -> Limit {
-        let newer = self.newer;
-        let algorithm =
-            variant!(self, Algorithm: FixedWindow => 2, SlidingWindow => 2, TokenBucket => 3, Concurrency => newer);
+        let (newer, newest) = (self.newer, self.newest);
+        let algorithm = variant!(self, Algorithm:
+            FixedWindow => 2, SlidingWindow => 2, TokenBucket => 3, Concurrency => newer, CalendarWindow => 2 * newest);
+        if algorithm == Algorithm::CalendarWindow {
+            let period = variant!(self, Period: Minute => 10, Hour => 3, Day => 1, Week => 1, Month => 2, Year => 1);
+            let (limit, calendar) = (self.amount(), Some(self.calendar(period)));
+            return Limit {
+                name: name.to_owned(),
+                algorithm,
+                limit,
+                window_ns: period.nominal_ns(),
+                burst: limit,
+                calendar,
+            };
+        }
         let limit = if algorithm == Algorithm::Concurrency { self.below(4) } else { self.amount() };
         let burst = if self.happens(70) { limit } else { self.amount().max(1) };
-        Limit { name: name.to_owned(), algorithm, limit, window_ns: self.one_of(&WINDOWS), burst }
+        Limit { name: name.to_owned(), algorithm, limit, window_ns: self.one_of(&WINDOWS), burst, calendar: None }
+    }
+
+    fn calendar(&mut self, period: Period) -> Calendar {
+        let starts_on = self.one_of(&[1, 1, 7, 31]).min(period.starts_on_max().unwrap_or(1));
+        Calendar { period, time_zone: self.one_of(&ZONES).into(), starts_on }
     }
 
     fn amount(&mut self) -> u64 {
@@ -118,6 +149,9 @@ impl Generator {
     fn other_values(&mut self, limit: &Limit) -> Limit {
         let amount = if limit.algorithm == Algorithm::Concurrency { self.below(4) } else { self.amount() };
         match self.below(5) {
+            0..3 if let Some(calendar) = &limit.calendar => {
+                Limit { calendar: Some(self.calendar(calendar.period)), ..limit.clone() }
+            }
             0 | 1 => Limit { window_ns: self.one_of(&WINDOWS), ..limit.clone() },
             2 => Limit { burst: amount.max(1), ..limit.clone() },
             _ => Limit { limit: amount, burst: amount, ..limit.clone() },
@@ -125,18 +159,68 @@ impl Generator {
     }
 
     fn overriding(&mut self, limits: &[Limit]) -> Override {
+        let limits = if self.happens_in_newest(10) { &[] } else { limits };
         Override { matches: vec![self.condition()], limits: limits.iter().map(|it| self.other_values(it)).collect() }
     }
 
+    pub fn override_name(&mut self) -> PolicyName {
+        PolicyName { namespace: self.domain.to_owned(), name: self.one_of(&["k", "l", "m"]).to_owned() }
+    }
+
+    /// An override that fits this policy, and may not fit the next one with its name. It may expire soon after `date`.
+    pub fn quota_override(&mut self, policy: &Policy, date: Date) -> QuotaOverride {
+        let mut limits: Vec<_> = policy.limits.iter().map(|limit| self.limit_values(limit)).collect();
+        limits.truncate(self.one_of(&[0, 1, 1, 1, 2, 2, 2, 2]));
+        let mut matches = vec![self.positive_condition()];
+        matches.extend(self.happens(15).then(|| self.condition()));
+        let expires_at = self.happens(25).then(|| Date::from_seconds(Date(date.0 + 5 * self.span()).seconds()));
+        QuotaOverride { name: self.override_name(), policy: policy.name.name.clone(), expires_at, limits, matches }
+    }
+
+    fn limit_values(&mut self, plain: &Limit) -> LimitValues {
+        let Limit { name, limit, burst, calendar, algorithm, .. } = self.other_values(plain);
+        let has_burst = algorithm == Algorithm::TokenBucket && burst > 0 && self.happens(40);
+        let (time_zone, starts_on) =
+            calendar.map(|it| (it.time_zone, it.period.starts_on_max().map(|_| it.starts_on))).unzip();
+        let limit = if limit == plain.limit && self.happens(70) { self.amount() } else { limit };
+        LimitValues {
+            name,
+            limit: (!has_burst || self.happens(50)).then_some(limit),
+            burst: has_burst.then_some(burst),
+            time_zone,
+            starts_on: starts_on.flatten(),
+        }
+    }
+
     fn condition(&mut self) -> KeyMatch {
+        let KeyMatch { key, value } = self.positive_condition();
+        KeyMatch { key, value: if self.happens_in_newest(10) { ValueMatch::Not(Box::new(value)) } else { value } }
+    }
+
+    fn positive_condition(&mut self) -> KeyMatch {
         let (key, text) =
             if self.happens(60) { ("plan", self.one_of(&PLANS)) } else { ("client_id", self.one_of(&CLIENTS)) };
-        let values = [ValueMatch::Exact(text.to_owned()), ValueMatch::Prefix(text[..1].to_owned()), ValueMatch::Any];
+        let values = [
+            ValueMatch::Exact(text.to_owned()),
+            ValueMatch::Prefix(text.to_owned()),
+            ValueMatch::Any,
+            ValueMatch::In(vec![text.to_owned(), "trial".to_owned()]),
+            ValueMatch::Suffix(text[text.len() - 1..].to_owned()),
+            ValueMatch::Cidr(vec![text.parse().unwrap_or_else(|_| "fd00::/8".parse().unwrap())]),
+        ];
+        let newest = self.newest;
         let value = self.weighted(&values, |value| match value {
             ValueMatch::Exact(_) => 8,
             ValueMatch::Prefix(_) | ValueMatch::Any => 1,
+            ValueMatch::In(_) | ValueMatch::Suffix(_) | ValueMatch::Cidr(_) | ValueMatch::Not(_) => newest,
         });
         KeyMatch { key: key.to_owned(), value }
+    }
+
+    /// How far a date is corrected, in nanoseconds and in either direction: by seconds, hours or years.
+    pub fn date_jump(&mut self) -> i64 {
+        let end = self.one_of(&[3, 3, 90, 90, 600, 3 * 3600, 70 * 86_400, 900 * 86_400]);
+        self.below(end * SECOND).cast_signed() * self.one_of(&[1, -1])
     }
 
     /// A positive number of hits, sometimes far more than any limit.
@@ -155,7 +239,7 @@ impl Generator {
         let limit = self.happens(10).then(|| GivenLimit { hits: self.amount(), window_ns: self.one_of(&WINDOWS) });
         let count = self.one_of(&[1, 1, 1, 1, 1, 1, 2, 3]);
         let descriptors = (0..count).map(|_| {
-            let client = self.weighted(&CLIENTS, |client| if *client == "a" { 4 } else { 1 });
+            let client = self.weighted(&CLIENTS, |client| if *client == CLIENTS[0] { 4 } else { 1 });
             let plan = self.weighted(&PLANS, |plan| if *plan == "none" { 3 } else { 1 });
             Descriptor { entries: Descriptor::of([("client_id", client), ("plan", plan)]).entries, hits: None, limit }
         });

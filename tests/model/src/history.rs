@@ -3,18 +3,20 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quorate_limits::feature_level::{ELASTIC_SHARES, RESTORES};
+use quorate_limits::feature_level::{CLIENT_QUOTAS, ELASTIC_SHARES, RESTORES};
 use quorate_limits::{
-    Attempt, Batch, ClusterTime, Command, Descriptor, Lease, LockCommand, LockName, LockOutcome, Matched, Outcome,
-    Owner, Part, PartOutcome, PolicyChange, Request, RequestKey, ReservationCommand, ReservationId, ReservationOutcome,
-    Reserve, Restore, Run, SessionId, Settings, StateMachine,
+    Attempt, Batch, ClusterTime, Command, Date, Descriptor, Lease, LockCommand, LockName, LockOutcome, Matched,
+    Outcome, OverrideChange, Owner, Part, PartOutcome, PolicyChange, Request, RequestKey, ReservationCommand,
+    ReservationId, ReservationOutcome, Reserve, Restore, Rules, Run, SessionId, Settings, StateMachine,
 };
 
 use crate::generator::{CLIENTS, Generator, PLANS};
-use crate::model::{Checked, Model, Violation};
+use crate::model::{Checked, Model, Violation, ensure};
 
 const DOMAIN: &str = "default";
 const RUN: Run = Run { boot: 1, name: 1 };
+/// Two minutes before a month ends in UTC, on a Sunday.
+const FIRST_DATE: &str = "2027-01-31T23:58:00Z";
 
 /// What clients remember of their earlier requests, to refer to them.
 #[derive(Default)]
@@ -42,7 +44,9 @@ pub struct History {
     session: SessionId,
     sequence: u64,
     /// Requests without hits for every client and plan, which are read after each step.
-    reads: Vec<Command>,
+    reads: Vec<Matched>,
+    /// The rules against which they were matched, and those before.
+    rules: [Arc<Rules>; 2],
 }
 
 impl History {
@@ -58,6 +62,7 @@ impl History {
         let (generator, model, memory) =
             (Generator::new(seed, DOMAIN, feature_level), Model::default(), Memory::default());
         Self {
+            rules: [machine.rules(), machine.rules()],
             machine,
             log: vec![first],
             is_checked: true,
@@ -77,9 +82,59 @@ impl History {
         if self.is_checked && self.machine.feature_level() >= RESTORES && self.generator.below(200) == 0 {
             return self.restore();
         }
-        let (name, command) = self.command();
-        let checked = self.apply(command).and_then(|()| self.read());
+        let (name, checked) = if self.changes_date() {
+            ("a date", self.change_date())
+        } else {
+            let (name, command) = self.command();
+            (name, self.apply(command))
+        };
+        let checked = checked.and_then(|()| self.read());
         checked.map_err(|Violation { class, detail }| Violation { class: format!("{class}, at {name}"), detail })
+    }
+
+    fn changes_date(&mut self) -> bool {
+        let percent = if self.machine.date().is_some() { 2 } else { 40 };
+        self.machine.feature_level() >= CLIENT_QUOTAS && self.generator.happens(percent)
+    }
+
+    /// A leader is elected, or has heard the clocks.
+    fn change_date(&mut self) -> Checked {
+        // The first entry of a term is no batch, so a history that is only recorded has none.
+        if self.is_checked && self.generator.happens(20) {
+            self.machine.begin_term();
+            self.model.begin_term();
+            return Ok(());
+        }
+        let first = Date::parse(FIRST_DATE).unwrap().offset_from(ClusterTime(0));
+        let before = self.machine.rules().cluster_date().offset_ns;
+        let jumped = before.map_or(first, |before| before + self.generator.date_jump());
+        let offset = self.generator.one_of(&[None, before, Some(first), Some(jumped), Some(jumped)]);
+        // A leader asks for the clocks between two corrections.
+        self.now += 1;
+        self.apply_parts(vec![Part::SetDate(offset)], None)
+    }
+
+    /// Matches a request. Now and then the node has not applied the last change of the overrides or of the date.
+    fn matched(&mut self, request: &Request) -> Matched {
+        let [present, before] = &self.rules;
+        let is_behind = self.machine.feature_level() >= CLIENT_QUOTAS
+            && before.revision() == present.revision()
+            && self.generator.happens(5);
+        let rules = if is_behind { before } else { present };
+        let mut matched = rules.match_request(request);
+        rules.date(ClusterTime(self.now)).into_iter().for_each(|date| rules.resolve_periods(&mut matched, date));
+        matched
+    }
+
+    fn override_change(&mut self) -> OverrideChange {
+        let (rules, generator) = (self.machine.rules(), &mut self.generator);
+        let policy = generator.one_of(&rules.policies().map(|(.., policy)| policy).collect::<Vec<_>>());
+        let mut new = generator.quota_override(policy, rules.date(ClusterTime(self.now)).unwrap_or_default());
+        if let Some(stored) = rules.overrides().find(&new.name).filter(|_| generator.happens(50)) {
+            new.matches = stored.definition.matches;
+        }
+        let (put, delete) = if generator.happens(80) { (vec![new], Vec::new()) } else { (Vec::new(), vec![new.name]) };
+        OverrideChange { owner: if generator.happens(95) { Owner::Direct } else { Owner::Files }, put, delete }
     }
 
     /// Continues as a new cluster. Most pauses are shortened, or the rest of the history would have no locks.
@@ -98,7 +153,9 @@ impl History {
         let has_policies = self.machine.rules().policies().next().is_some();
         let kind = if has_policies { self.generator.below(100) } else { 0 };
         // Locks are granted as time passes and as commands are applied, and the model needs to know in which order.
-        if (kind < 70 && self.generator.happens(10)) || kind >= 82 {
+        if (kind < 70 && self.generator.happens(10))
+            || (kind >= 82 && (!(86..90).contains(&kind) || self.machine.feature_level() < CLIENT_QUOTAS))
+        {
             self.now += self.generator.span();
         }
         let (reservation, hits) = (self.recent(|memory| &memory.reservations), self.generator.hits());
@@ -107,12 +164,12 @@ impl History {
             0..5 => ("a policy change", Command::ChangePolicies(self.policy_change())),
             5..22 => {
                 let request = self.generator.check();
-                let Matched { revision, charges, .. } = self.machine.rules().match_request(&request);
+                let Matched { revision, charges, .. } = self.matched(&request);
                 ("a check", Command::Decide { revision, charges })
             }
             22 => {
                 let request = self.generator.request(0);
-                let Matched { revision, charges, .. } = self.machine.rules().match_request(&request);
+                let Matched { revision, charges, .. } = self.matched(&request);
                 ("a reset", Command::Reset { revision, charges })
             }
             23..44 => ("an attempt", ReservationCommand::Attempt(Box::new(self.attempt(id))).into()),
@@ -138,6 +195,9 @@ impl History {
             }
             85 if self.machine.feature_level() >= ELASTIC_SHARES => {
                 ("a new maximum", Command::SetCountersMax(100_000 + self.generator.below(100_000)))
+            }
+            86..90 if self.machine.feature_level() >= CLIENT_QUOTAS => {
+                ("a change of overrides", Command::ChangeOverrides(self.override_change()))
             }
             _ => return ("a tick", None),
         };
@@ -199,10 +259,10 @@ impl History {
         {
             reserve.reservation = id;
         }
-        let Matched { revision, charges, .. } = self.machine.rules().match_request(&request);
+        let Matched { revision, charges, .. } = self.matched(&request);
         (attempt.revision, attempt.charges) = (revision, charges);
         self.memory.attempts.push((request, attempt.clone()));
-        attempt.key.iter_mut().for_each(|key| key.fingerprint = u128::from(generator.happens(5)));
+        attempt.key.iter_mut().for_each(|key| key.fingerprint = u128::from(self.generator.happens(5)));
         attempt
     }
 
@@ -225,7 +285,7 @@ impl History {
             return Some(ReservationCommand::ReturnLease { reservation, used: self.generator.below(hits + 1) });
         }
         let request = self.generator.request(hits.cast_signed());
-        let Matched { revision, charges, is_leased, .. } = self.machine.rules().match_request(&request);
+        let Matched { revision, charges, is_leased, .. } = self.matched(&request);
         is_leased.then(|| ReservationCommand::Lease(Box::new(Lease { reservation, revision, charges })))
     }
 
@@ -255,7 +315,11 @@ impl History {
             sequence: self.sequence,
             commands: Arc::new(vec![command]),
         };
-        let batch = Batch { stamp: ClusterTime(self.now), parts: command.clone().map(part).into_iter().collect() };
+        self.apply_parts(command.clone().map(part).into_iter().collect(), command)
+    }
+
+    fn apply_parts(&mut self, parts: Vec<Part>, command: Option<Command>) -> Checked {
+        let batch = Batch { stamp: ClusterTime(self.now), parts };
         let outcomes = self.machine.apply(&batch);
         self.log.push(batch);
         let (events, called) = (self.machine.take_lock_events(), self.machine.take_called_waiters());
@@ -272,9 +336,13 @@ impl History {
             return Ok(());
         }
         self.model.advance(self.now);
+        if let [Part::SetDate(offset)] = self.log.last().unwrap().parts[..] {
+            self.model.set_date(offset);
+        }
         let Some((command, outcome)) = applied else { return self.model.end_entry(&events, &called) };
         if let Command::ChangePolicies(_) = command {
-            self.follow_policies();
+            let rules = self.machine.rules();
+            self.model.set_policies(rules.policies().map(|(id, .., policy)| (id, policy.clone())).collect());
         }
         self.model.heard();
         self.model.apply(&command, outcome)?;
@@ -299,15 +367,16 @@ impl History {
         }
     }
 
-    fn follow_policies(&mut self) {
+    fn follow_rules(&mut self) {
         let rules = self.machine.rules();
-        self.model.set_policies(rules.policies().map(|(id, .., policy)| (id, policy.clone())).collect());
+        if Arc::ptr_eq(&rules, &self.rules[0]) {
+            return;
+        }
+        self.rules = [Arc::clone(&rules), Arc::clone(&self.rules[0])];
         self.reads.clear();
         for (client, plan) in CLIENTS.into_iter().flat_map(|client| PLANS.map(|plan| (client, plan))) {
             let descriptors = vec![Descriptor::of([("client_id", client), ("plan", plan)])];
-            let Matched { revision, charges, .. } =
-                rules.match_request(&Request { domain: DOMAIN.to_owned(), descriptors, hits: 0 });
-            let read = Command::Decide { revision, charges };
+            let read = rules.match_request(&Request { domain: DOMAIN.to_owned(), descriptors, hits: 0 });
             if !self.reads.contains(&read) {
                 self.reads.push(read);
             }
@@ -316,8 +385,20 @@ impl History {
 
     /// Compares what every client has left, so that a wrong counter is found at the step that has caused it.
     fn read(&mut self) -> Checked {
-        self.reads
-            .iter()
-            .try_for_each(|read| self.model.apply(read, &self.machine.evaluate(ClusterTime(self.now), read)))
+        self.follow_rules();
+        if !self.is_checked {
+            return Ok(());
+        }
+        let (rules, now) = (&self.rules[0], ClusterTime(self.now));
+        self.model.check_overrides(&rules.overrides().in_force().collect())?;
+        for read in &mut self.reads {
+            rules.date(now).into_iter().for_each(|date| rules.resolve_periods(read, date));
+            let read = Command::Decide { revision: read.revision, charges: read.charges.clone() };
+            let outcome = self.machine.evaluate(now, &read);
+            let is_refused = matches!(outcome, Outcome::OverridesChanged { .. });
+            ensure(!is_refused, "a current match is refused", || format!("{read:?}"))?;
+            self.model.apply(&read, &outcome)?;
+        }
+        Ok(())
     }
 }

@@ -8,9 +8,10 @@ use std::sync::Arc;
 
 use quorate_limits::feature_level::LATEST;
 use quorate_limits::{
-    Acquire, Algorithm, Attempt, Batch, ClusterTime, Command, Enforcement, Limit, LockCommand, LockName, Matched,
-    OnExpiry, OnUnavailable, Part, Policy, PolicyName, PolicyOptions, Request, RequestKey, ReservationCommand,
-    ReservationId, Reserve, Run, SessionId, Settings, StateMachine, Wait,
+    Acquire, Algorithm, Attempt, Batch, ClusterTime, Command, Date, Enforcement, KeyMatch, Limit, LimitValues,
+    LockCommand, LockName, Matched, OnExpiry, OnUnavailable, OverrideChange, Owner, Part, Policy, PolicyName,
+    PolicyOptions, QuotaOverride, Request, RequestKey, ReservationCommand, ReservationId, Reserve, Run, SessionId,
+    Settings, StateMachine, ValueMatch, Wait,
 };
 use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
 
@@ -159,4 +160,27 @@ fn counted_bytes_cover_real_bytes_and_are_less_than_three_times_as_many() {
         }
     }
     assert!(wrong.is_empty(), "{wrong:?}");
+    // In the same test, because the allocator counts for all threads.
+    overrides_take_at_most_300_bytes_and_count_about_as_many();
+}
+
+fn overrides_take_at_most_300_bytes_and_count_about_as_many() {
+    let mut node = Node::new(Algorithm::FixedWindow, 1);
+    let before = node.allocated();
+    let customer = |number: u64| QuotaOverride {
+        name: PolicyName { namespace: "billing".to_owned(), name: format!("customer-{number:06}") },
+        policy: "search".to_owned(),
+        expires_at: Some(Date::from_seconds(1_800_000_000 + number)),
+        limits: vec![LimitValues { name: "monthly".to_owned(), limit: Some(number), ..LimitValues::default() }],
+        matches: vec![KeyMatch {
+            key: "client_id".to_owned(),
+            value: ValueMatch::Exact(format!("customer-{number:06}")),
+        }],
+    };
+    let put = (0..RECORDS).map(customer).collect();
+    node.send(vec![Command::ChangeOverrides(OverrideChange { owner: Owner::Direct, put, delete: Vec::new() })]);
+    let (real, counted) =
+        ((node.allocated() - before) as u64 / RECORDS, node.machine.rules().overrides().bytes() / RECORDS);
+    println!("figure: override with an expiry: {real} bytes, {counted} counted");
+    assert!(real <= 300 && (real * 9 / 10..2 * real).contains(&counted));
 }

@@ -27,6 +27,8 @@ pub struct Counter {
     shared: Tally,
     /// The charges that count by each of the terms in use, whatever requests with other terms do.
     by_terms: BTreeMap<Terms, Tally>,
+    /// Those of these terms that are [private](View::is_private).
+    private: BTreeSet<Terms>,
     most: Tally,
     /// The terms by which it was changed since it was last empty.
     seen: BTreeSet<Terms>,
@@ -49,6 +51,7 @@ impl Counter {
             limit,
             shared,
             by_terms,
+            private: BTreeSet::new(),
             most,
             seen,
             largest: 0,
@@ -92,6 +95,16 @@ impl Counter {
         self.is_changed = true;
     }
 
+    /// Allows for a settlement after a change of overrides. It forgives nothing, and refills a bucket by at most the fastest of
+    /// these views, or not at all.
+    pub fn refill_unsurely(&mut self, now: u64, views: &[View]) {
+        let rate = |view: &&View| u128::from(view.terms.rate) * HIT / u128::from(view.terms.window);
+        let terms = Terms { burst: 1_000_000, ..views.iter().max_by_key(rate).unwrap().terms };
+        self.shared.age(now, terms);
+        self.most.skip_refill(now);
+        self.seen.insert(terms);
+    }
+
     /// Begins a charge by a request with these views. Returns the terms by which `most` has aged.
     fn touch(&mut self, now: u64, views: &[View]) -> Terms {
         let slowest = |seen: &BTreeSet<Terms>| seen.iter().copied().reduce(Terms::slowest).unwrap();
@@ -119,7 +132,10 @@ impl Counter {
         for view in views {
             self.by_terms.entry(view.terms).or_insert_with(|| Tally::new(Bound::Least));
         }
+        self.private.extend(views.iter().filter(|view| view.is_private).map(|view| view.terms));
         self.is_shared |= self.by_terms.len() > 1;
+        // Refunds and resets under other terms do not reach private ones.
+        self.is_changed |= self.is_shared && !self.private.is_empty();
     }
 
     /// The earliest and the latest time from which a new charge counts.
@@ -149,6 +165,11 @@ impl Counter {
         self.shared.add(last, entry);
         for (terms, tally) in &mut self.by_terms {
             tally.age(now, *terms);
+            if self.private.contains(terms) && views.iter().any(|view| view.terms != *terms) {
+                // It is open which of these hits count there.
+                tally.entries.retain(|_| views.iter().all(|view| view.terms != *terms));
+                continue;
+            }
             if tally.units() > 0 || views.iter().any(|view| view.terms == *terms) {
                 tally.add(*terms, entry);
             }

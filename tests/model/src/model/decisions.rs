@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_limits::{Algorithm, Charge, Consistency, Decision, Enforcement, LimitState, Overdraft, Policy};
+use quorate_limits::{
+    Algorithm, Bounds, Charge, Consistency, Decision, Enforcement, LimitState, Overdraft, Overridden, Period, Policy,
+};
 
 use super::counter::Counter;
 use super::slots::SlotRequest;
@@ -16,6 +18,8 @@ pub struct Line {
     pub view: View,
     pub charge: Charge,
     pub is_enforced: bool,
+    /// Of a calendar limit.
+    pub period: Option<(Period, Bounds)>,
 }
 
 /// The lines of one counter that a request has charged, and the hits that it added for certain.
@@ -29,11 +33,14 @@ impl Model {
         let mut lines = Vec::new();
         for charge in charges {
             let policy = &self.policies[&charge.policy];
-            let limits = charge.overridden.map_or(&policy.limits, |at| &policy.overrides[usize::from(at)].limits);
+            let (overridden, mut periods) = (charge.resolved.overridden, charge.resolved.periods.iter().copied());
+            let view = if let Overridden::Object(_) = overridden { View::of_object } else { View::of };
+            let limits = self.limits(policy, overridden).unwrap_or_default();
             lines.extend(limits.iter().zip(&charge.counters).map(|(limit, id)| Line {
                 key: (charge.policy, *id),
                 name: limit.name.clone(),
-                view: View::of(policy, limit, charge.given),
+                view: view(policy, limit, charge.given),
+                period: limit.calendar.as_ref().and_then(|calendar| Some((calendar.period, periods.next()?))),
                 charge: charge.clone(),
                 is_enforced: policy.enforcement == Enforcement::Enforce,
             }));
@@ -43,6 +50,9 @@ impl Model {
 
     /// The hits that count after `span`, if nothing more is charged: at least, and at most.
     pub(super) fn used(&self, line: &Line, span: u64) -> (u64, u64) {
+        if let Some((_, bounds)) = line.period {
+            return self.used_in_window(line.key, bounds, span);
+        }
         self.counters.get(&line.key).map_or((0, 0), |counter| counter.used(self.now + span, line.view.terms))
     }
 
@@ -53,6 +63,7 @@ impl Model {
         request: Option<SlotRequest>,
         decision: &Decision,
     ) -> Result<Vec<Charged>, Violation> {
+        self.check_current(charges)?;
         let lines = self.lines(charges);
         ensure(lines.len() == decision.limits.len(), "a limit is missing", || format!("{decision:?}"))?;
         let states = || lines.iter().zip(&decision.limits);
@@ -88,12 +99,17 @@ impl Model {
         }
         let views: Vec<View> = lines.iter().map(|line| line.view).collect();
         if hits < 0 {
-            return self.refund(first, &views, hits.unsigned_abs()).map(|()| 0);
+            return self.refund(lines.last().unwrap(), &views, hits.unsigned_abs()).map(|()| 0);
         }
+        if let Some(period) = lines.last().unwrap().period {
+            self.charge_window(first, period, hits.unsigned_abs(), request.map(|request| request.id));
+            return Ok(hits.unsigned_abs());
+        }
+        let all = self.views(first.key.0, &first.name);
         let may_overdraw = self.policies[&first.key.0].options.overdraft == Overdraft::Allow;
         let counter = self.counters.entry(first.key).or_insert_with(|| Counter::new(&first.name));
         if may_overdraw && views.iter().any(|view| view.terms.is_bucket() && counter.may_hide_use(view.terms)) {
-            counter.see(&View::all(&self.policies[&first.key.0], &first.name));
+            counter.see(&all);
         }
         Ok(counter.charge(self.now, &views, hits.unsigned_abs(), may_overdraw, request.map(|request| request.id)))
     }
@@ -101,13 +117,16 @@ impl Model {
     fn refund(&mut self, line: &Line, views: &[View], hits: u64) -> Checked {
         ensure(!self.is_leased(line.key.1), "a refund does not wait for leases", || format!("{:?}", line.key))?;
         let open = self.open_reservations(line.key);
-        if let Some(counter) = self.counters.get_mut(&line.key) {
+        if let Some((_, bounds)) = line.period {
+            self.refund_in_window(line.key, bounds, hits, &open);
+        } else if let Some(counter) = self.counters.get_mut(&line.key) {
             counter.refund(self.now, views, hits, &open);
         }
         Ok(())
     }
 
     pub(super) fn reset(&mut self, charges: &[Charge]) -> Checked {
+        self.check_current(charges)?;
         self.forget_leases(charges);
         self.lines(charges).iter().try_for_each(|line| self.refund(line, &[line.view], u64::MAX))
     }
@@ -137,6 +156,14 @@ impl Model {
         let ((least, most), capacity) = (self.used(line, 0), line.view.capacity);
         self.ensure_of(line, state.remaining <= capacity.saturating_sub(least), "has too much left", state)?;
         self.ensure_of(line, state.remaining >= capacity.saturating_sub(most), "has too little left", state)?;
+        if let Some((_, bounds)) = line.period {
+            return self.ensure_of(
+                line,
+                self.is_end_of_window(line.key, bounds, state),
+                "reports a wrong reset",
+                state,
+            );
+        }
         let is_early = capacity > 0 && self.used(line, state.reset_ns).0 > 0;
         let is_late = state.reset_ns > 0 && self.used(line, state.reset_ns - 1).1 == 0;
         self.ensure_of(line, !is_early && !is_late, "reports a wrong reset", state)
@@ -156,6 +183,12 @@ impl Model {
         let circumstances: String = circumstances.iter().filter(|(is, _)| *is).map(|(_, text)| *text).collect();
         let class = format!("{:?}{circumstances} {what}", line.view.terms.algorithm);
         let used = self.used(line, 0);
-        ensure(false, &class, || format!("{state:?} of {:?}, but {used:?} are used: {counter:?}", line.view))
+        ensure(false, &class, || {
+            format!(
+                "{state:?} of {:?}, but {used:?} are used: {counter:?} {:?}",
+                line.view,
+                self.windows.get(&line.key)
+            )
+        })
     }
 }

@@ -1,8 +1,10 @@
 //! The model's state, and how it follows the log.
 
+mod calendar;
 mod counter;
 mod decisions;
 mod locks;
+mod overrides;
 mod reservations;
 mod slots;
 mod tally;
@@ -11,10 +13,12 @@ mod terms;
 use std::collections::BTreeMap;
 use std::fmt;
 
-use quorate_limits::{Command, CounterId, LockEvent, Outcome, Policy, PolicyId, ReservationId};
+use quorate_limits::{Command, CounterId, LockEvent, Outcome, Policy, PolicyId, PolicyName, ReservationId};
 
+use self::calendar::Window;
 use self::counter::Counter;
 use self::locks::Holder;
+use self::overrides::Object;
 use self::reservations::{FirstAnswer, Reservation};
 use self::slots::Waiter;
 use self::terms::View;
@@ -48,7 +52,16 @@ pub struct Model {
     policies: BTreeMap<PolicyId, Policy>,
     /// How often the terms of each policy have changed.
     changes: BTreeMap<PolicyId, u64>,
+    /// The `QuotaOverride`s, how many ids they have got, and when those of each policy have last changed.
+    objects: BTreeMap<PolicyName, Object>,
+    object_ids: u64,
+    objects_changed: BTreeMap<PolicyId, u64>,
+    /// The date minus cluster time, and whether the present leader has confirmed it.
+    offset: Option<i64>,
+    is_confirmed: bool,
     counters: BTreeMap<CounterKey, Counter>,
+    /// The counters of calendar limits.
+    windows: BTreeMap<CounterKey, Window>,
     reservations: BTreeMap<ReservationId, Reservation>,
     answers: BTreeMap<u128, FirstAnswer>,
     waiters: Vec<Waiter>,
@@ -68,6 +81,7 @@ impl Model {
     pub fn advance(&mut self, now: u64) {
         self.now = now;
         self.forget_uncalled();
+        self.expire_objects();
         self.expire_reservations();
     }
 
@@ -79,23 +93,48 @@ impl Model {
     /// Replaces all policies.
     pub fn set_policies(&mut self, policies: BTreeMap<PolicyId, Policy>) {
         let terms = |policy: &Policy| {
-            let views = policy.limits.iter().flat_map(|limit| View::all(policy, &limit.name));
+            let views = policy.limits.iter().flat_map(|limit| View::inline(policy, &limit.name));
             let names: Vec<_> = policy.limits.iter().map(|limit| limit.name.clone()).collect();
-            let matches: Vec<_> = policy.overrides.iter().map(|over| over.matches.clone()).collect();
-            (names, matches, policy.count_by.clone(), views.map(|view| view.terms).collect::<Vec<_>>())
+            let matches: Vec<_> =
+                policy.overrides.iter().map(|over| (over.matches.clone(), over.is_exempt())).collect();
+            (
+                names,
+                matches,
+                (policy.count_by.clone(), policy.options.addresses.clone()),
+                views.map(|view| view.terms).collect::<Vec<_>>(),
+            )
         };
         self.counters.retain(|(policy, _), _| policies.contains_key(policy));
-        for (id, before) in
-            self.policies.iter().filter(|(id, it)| policies.get(id).is_some_and(|new| terms(new) != terms(it)))
-        {
-            *self.changes.entry(*id).or_default() += 1;
-            for (_, counter) in self.counters.iter_mut().filter(|((policy, _), _)| policy == id) {
-                let mut views = View::all(before, &counter.limit);
-                views.retain(|view| Some(view.terms.algorithm) == counter.algorithm());
-                counter.change_terms(self.now, &views);
+        self.windows.retain(|(policy, _), _| policies.contains_key(policy));
+        for (id, new) in &policies {
+            let before = self.policies.get(id);
+            if before == Some(new) {
+                continue;
+            }
+            if before.is_some_and(|before| terms(before) != terms(new)) {
+                *self.changes.entry(*id).or_default() += 1;
+                self.change_terms(*id, |_| true);
+                self.change_calendars(*id, new);
+            }
+            if self.objects.values().any(|object| object.definition.policy_name() == new.name) {
+                self.change_objects_of(&new.name);
+                self.objects_changed.insert(*id, self.now);
             }
         }
         self.policies = policies;
+    }
+
+    /// The terms of a policy are about to change, for those limits whose present views `are_affected`.
+    fn change_terms(&mut self, policy: PolicyId, are_affected: impl Fn(&[View]) -> bool) {
+        let keys: Vec<CounterKey> = self.counters.keys().copied().filter(|(other, _)| *other == policy).collect();
+        for key in keys {
+            let mut views = self.views(policy, &self.counters[&key].limit);
+            let counter = self.counters.get_mut(&key).unwrap();
+            views.retain(|view| Some(view.terms.algorithm) == counter.algorithm());
+            if are_affected(&views) {
+                counter.change_terms(self.now, &views);
+            }
+        }
     }
 
     /// Checks the outcome of a command that was matched against the current policies, and follows it.
@@ -117,7 +156,11 @@ impl Model {
                 Command::ChangePolicies(_) | Command::Staging(_) | Command::ClientName(_) | Command::SetCountersMax(_),
                 _,
             ) => Ok(()),
-            (Command::Decide { .. } | Command::Reset { .. } | Command::Lock(_), _) => unexpected(command, outcome),
+            (Command::ChangeOverrides(change), Outcome::Overrides(outcome)) => self.change_objects(change, outcome),
+            (Command::Decide { charges, .. } | Command::Reset { charges, .. }, _) => {
+                self.check_outdated(charges, outcome)
+            }
+            (Command::Lock(_) | Command::ChangeOverrides(_), _) => unexpected(command, outcome),
         }
     }
 
@@ -130,6 +173,7 @@ impl Model {
             .max(self.now + 60 * crate::SECOND);
         (self.paused_until, self.heard_until) = (self.now + pause, 0);
         self.waiters.clear();
+        self.begin_term();
         self.restore_locks();
         self.restore_reservations();
         ensure(self.now + safe_pause >= needed, "the pause after a restore is too short", || format!("{safe_pause}"))

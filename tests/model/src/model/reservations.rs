@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use quorate_limits::{
     Algorithm, Attempt, Attempted, Charge, CounterId, KeyMatch, Lease, Leased, LimitState, OnExpiry, Outcome,
-    ReservationCommand, ReservationId, ReservationOutcome, Settled,
+    Overridden, ReservationCommand, ReservationId, ReservationOutcome, Settled,
 };
 
 use super::counter::{Counter, OpenCharge};
@@ -49,8 +49,8 @@ struct Part {
     on_expiry: OnExpiry,
     /// False after a restore.
     is_refundable: bool,
-    /// The conditions of the policy's overrides. If they change, it is unknown which override applies.
-    overrides: Vec<Vec<KeyMatch>>,
+    /// The conditions of the policy's inline overrides, and whether they exempt. If they change, it is unknown which override applies.
+    overrides: Vec<(Vec<KeyMatch>, bool)>,
     /// How often the policy's terms had changed.
     changes: u64,
     was_shared: bool,
@@ -71,6 +71,8 @@ impl Model {
         let outcome = match (command, outcome) {
             (ReservationCommand::Attempt(attempt), Outcome::Recalled(_)) => return self.recalled(&attempt.charges),
             (_, Outcome::Reservation(outcome)) => outcome,
+            (ReservationCommand::Attempt(attempt), _) => return self.check_outdated(&attempt.charges, outcome),
+            (ReservationCommand::Lease(lease), _) => return self.check_outdated(&lease.charges, outcome),
             _ => return unexpected(command, outcome),
         };
         let expected = match command {
@@ -161,7 +163,7 @@ impl Model {
             self.note_wait(&charges, request, reserve.wait_ns, answer)?;
             let lines = self.lines(&charges).into_iter();
             let slots = lines.filter(|line| line.is_enforced && line.view.terms.algorithm == Algorithm::Concurrency);
-            let longest = if charges.is_empty() { MINUTE } else { u64::MAX };
+            let longest = if charges.iter().all(|charge| charge.counters.is_empty()) { MINUTE } else { u64::MAX };
             let timeout = slots.map(|line| line.view.terms.window).fold(longest, u64::min);
             let expected = is_admitted.then_some((request.id, reserve.ttl_ns.min(timeout)));
             ensure(answer.reservation == expected, "a reservation has a wrong time", || format!("{answer:?}"))?;
@@ -221,9 +223,9 @@ impl Model {
             if line.view.terms.algorithm == Algorithm::Concurrency {
                 taken.push((line.key.1, slots * times, line.view.terms.window));
             } else {
-                let overrides = policy.overrides.iter().map(|over| over.matches.clone()).collect();
+                let overrides = policy.overrides.iter().map(|over| (over.matches.clone(), over.is_exempt())).collect();
                 parts.push(Part {
-                    views: View::all(policy, &line.name),
+                    views: self.views(key.0, &line.name),
                     line,
                     times,
                     hits,
@@ -231,7 +233,7 @@ impl Model {
                     on_expiry: policy.options.on_expiry,
                     is_refundable: true,
                     overrides,
-                    was_shared: !self.counters[&key].is_exact(),
+                    was_shared: self.counters.get(&key).is_some_and(|counter| !counter.is_exact()),
                     changes: self.changes.get(&key.0).copied().unwrap_or(0),
                 });
             }
@@ -283,32 +285,56 @@ impl Model {
     }
 
     fn replace_hits(&mut self, id: ReservationId, used: u64, of: impl Fn(&Part) -> bool) {
-        let reservation = self.reservations.get_mut(&id).unwrap();
+        let mut reservation = self.reservations.remove(&id).unwrap();
         for part in reservation.parts.iter_mut().filter(|part| of(part)) {
-            let (hits, added) = (std::mem::take(&mut part.hits), std::mem::take(&mut part.added));
-            let Part { line, times, overrides, .. } = &*part;
-            let Some(policy) = self.policies.get(&line.key.0) else { continue };
-            let mut all = View::all(policy, &line.name);
-            // A limit with another name or algorithm has other counters.
-            all.retain(|view| view.terms.algorithm == line.view.terms.algorithm);
-            let is_known = policy.overrides.iter().map(|over| &over.matches).eq(overrides);
-            let at = line.charge.overridden.map_or(0, |at| usize::from(at) + 1);
-            let Some(views) = all.get(if is_known { at..at + 1 } else { 0..all.len().max(1) }) else { continue };
-            let counter = self.counters.entry(line.key).or_insert_with(|| Counter::new(&line.name));
-            if used < hits && part.is_refundable {
-                let (at, terms) = (reservation.charged_at, line.view.terms);
-                let charge = OpenCharge { id, at, terms, hits: (added * times, hits * times) };
-                counter.give_back(self.now, views[0], &charge, used * times);
+            self.replace_hits_of(part, (id, reservation.charged_at), used);
+            (part.hits, part.added) = (0, 0);
+        }
+        self.reservations.insert(id, reservation);
+    }
+
+    fn replace_hits_of(&mut self, part: &Part, (id, at): (ReservationId, u64), used: u64) {
+        let &Part { ref line, times, hits, added, .. } = part;
+        let mut all = self.views(line.key.0, &line.name);
+        // A limit with another name or algorithm has other counters.
+        all.retain(|view| view.terms.algorithm == line.view.terms.algorithm);
+        let Some(policy) = self.policies.get(&line.key.0).filter(|_| !all.is_empty()) else { return };
+        let is_changed = self.changes.get(&line.key.0).is_some_and(|changes| *changes > part.changes);
+        if line.period.is_some() {
+            let unused = if part.is_refundable { hits.saturating_sub(used) } else { 0 };
+            self.give_back_to_window(line.key, id, unused * times, is_changed);
+            return self.charge_more_to_window(line, used.saturating_sub(hits) * times, all[0].terms);
+        }
+        let overridden = line.charge.resolved.overridden;
+        let is_same = policy.overrides.iter().map(|it| (it.matches.clone(), it.is_exempt())).eq(part.overrides.clone());
+        let limits = self.limits(policy, overridden).filter(|_| is_same || matches!(overridden, Overridden::Object(_)));
+        let own = limits.into_iter().flatten().find(|limit| limit.name == line.name);
+        let own = own.map(|limit| View::of_object(policy, &limit, None));
+        let is_unsure = self.may_have_other_terms(line.key.0, &all, at);
+        let views = match own.filter(|_| !is_unsure) {
+            Some(own) => vec![own],
+            None if is_unsure => [&all[..], &[line.view]].concat(),
+            None => all.clone(),
+        };
+        let counter = self.counters.entry(line.key).or_insert_with(|| Counter::new(&line.name));
+        if is_unsure {
+            counter.change_terms(self.now, &all);
+        }
+        if used < hits && part.is_refundable {
+            let charge = OpenCharge { id, at, terms: line.view.terms, hits: (added * times, hits * times) };
+            counter.give_back(self.now, views[0], &charge, used * times);
+        }
+        if used > hits {
+            if is_unsure && line.view.terms.is_bucket() {
+                counter.refill_unsurely(self.now, &[line.view, own.unwrap_or(line.view)]);
             }
-            if used > hits {
-                let is_changed = self.changes.get(&line.key.0).is_some_and(|changes| *changes > part.changes);
-                let others = if is_changed || part.was_shared || counter.may_hide_use(views[0].terms) {
-                    [&all[..], &part.views].concat()
-                } else {
-                    views.to_vec()
-                };
-                counter.charge_more(self.now, (views, &others), is_changed, (used - hits) * times);
-            }
+            let is_changed = is_changed || is_unsure;
+            let others = if is_changed || part.was_shared || counter.may_hide_use(views[0].terms) {
+                [&all[..], &part.views].concat()
+            } else {
+                views.clone()
+            };
+            counter.charge_more(self.now, (&views, &others), is_changed, (used - hits) * times);
         }
     }
 

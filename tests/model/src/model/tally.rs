@@ -81,6 +81,10 @@ impl Tally {
         self.refilled_at = now;
     }
 
+    pub fn skip_refill(&mut self, now: u64) {
+        self.refilled_at = now;
+    }
+
     /// Takes any window that follows for another one.
     pub fn forget_window(&mut self) {
         self.window = 0;

@@ -18,29 +18,38 @@ pub struct Terms {
 pub struct View {
     pub terms: Terms,
     pub capacity: u64,
+    /// Whether only a `QuotaOverride` has these terms. It sees the hits of other terms only as far as those have left them.
+    pub is_private: bool,
 }
 
 impl View {
     pub fn of(policy: &Policy, stated: &Limit, given: Option<GivenLimit>) -> Self {
-        let &Limit { name: _, algorithm, limit, window_ns: window, burst } = stated;
+        let &Limit { name: _, algorithm, limit, window_ns: window, burst, calendar: _ } = stated;
         let lease = (window / 20).min(SECOND);
         let lease = if policy.options.consistency == Consistency::Leased && lease >= SECOND / 20 { lease } else { 0 };
         if algorithm == Algorithm::TokenBucket {
             let refill = (limit * lease).div_ceil(window);
             let burst = if refill <= burst / 2 { burst - refill } else { burst };
             let capacity = if limit == 0 { 0 } else { burst };
-            return Self { terms: Terms { algorithm, window, rate: limit, burst }, capacity };
+            return Self { terms: Terms { algorithm, window, rate: limit, burst }, capacity, is_private: false };
         }
         let given = given.filter(|given| given.window_ns == window && algorithm != Algorithm::Concurrency);
         let window = if algorithm == Algorithm::SlidingWindow { window + lease } else { window };
         Self {
             terms: Terms { algorithm, window, rate: 0, burst: 0 },
             capacity: given.map_or(limit, |given| given.hits),
+            is_private: false,
         }
     }
 
-    /// The limit of this name without an override, and then with each override.
-    pub fn all(policy: &Policy, name: &str) -> Vec<Self> {
+    /// A limit as a `QuotaOverride` states it.
+    pub fn of_object(policy: &Policy, stated: &Limit, given: Option<GivenLimit>) -> Self {
+        let view = Self::of(policy, stated, given);
+        Self { is_private: Self::inline(policy, &stated.name).iter().all(|other| other.terms != view.terms), ..view }
+    }
+
+    /// The limit of this name without an override, and then with each inline override that is no exemption.
+    pub fn inline(policy: &Policy, name: &str) -> Vec<Self> {
         let lists = std::iter::once(&policy.limits).chain(policy.overrides.iter().map(|over| &over.limits));
         lists.flatten().filter(|limit| limit.name == name).map(|limit| Self::of(policy, limit, None)).collect()
     }

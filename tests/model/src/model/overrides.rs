@@ -1,0 +1,176 @@
+//! Follows the `QuotaOverride`s, and checks that no request is decided by an outdated match.
+
+use std::collections::BTreeMap;
+
+use quorate_limits::{
+    Algorithm, Charge, Limit, Outcome, Overridden, OverrideChange, OverrideId, OverrideOutcome, OverrideRefusal, Owner,
+    Policy, PolicyId, PolicyName, QuotaOverride, Resolved,
+};
+
+use super::terms::View;
+use super::{Checked, Model, ensure, unexpected};
+
+pub struct Object {
+    pub definition: QuotaOverride,
+    id: OverrideId,
+    owner: Owner,
+    /// The revision at which it was written.
+    revision: u64,
+    is_expired: bool,
+}
+
+impl Model {
+    /// Follows a change. The bounds on the number of overrides are not modelled.
+    pub(super) fn change_objects(&mut self, change: &OverrideChange, outcome: &OverrideOutcome) -> Checked {
+        let names = || change.delete.iter().chain(change.put.iter().map(|it| &it.name));
+        let is_foreign = names().any(|name| self.objects.get(name).is_some_and(|it| it.owner != change.owner));
+        let revision = match outcome {
+            OverrideOutcome::Applied { revision } if !is_foreign => *revision,
+            OverrideOutcome::Refused(OverrideRefusal::OwnedBy(..)) if is_foreign => return Ok(()),
+            _ => return unexpected(change, outcome),
+        };
+        for name in &change.delete {
+            self.remove_object(name);
+        }
+        for definition in &change.put {
+            if self.objects.get(&definition.name).is_some_and(|object| object.definition == *definition) {
+                continue;
+            }
+            let before = self.remove_object(&definition.name);
+            let same = before.filter(|it| {
+                (&it.definition.policy, &it.definition.matches) == (&definition.policy, &definition.matches)
+            });
+            self.object_ids += u64::from(same.is_none());
+            let id = same.map_or(OverrideId(self.object_ids), |object| object.id);
+            self.change_objects_of(&definition.policy_name());
+            let object =
+                Object { definition: definition.clone(), id, owner: change.owner, revision, is_expired: false };
+            self.objects.insert(definition.name.clone(), object);
+        }
+        self.expire_objects();
+        Ok(())
+    }
+
+    fn remove_object(&mut self, name: &PolicyName) -> Option<Object> {
+        self.change_objects_of(&self.objects.get(name)?.definition.policy_name());
+        self.objects.remove(name)
+    }
+
+    /// An override expires for good, whatever the date does afterwards.
+    pub(super) fn expire_objects(&mut self) {
+        let Some(date) = self.date() else { return };
+        let is_due = |object: &Object| !object.is_expired && object.definition.expires_at.is_some_and(|at| at <= date);
+        let due: Vec<_> = self.objects.values().filter(|it| is_due(it)).map(|it| it.definition.clone()).collect();
+        for definition in due {
+            self.change_objects_of(&definition.policy_name());
+            self.objects.get_mut(&definition.name).unwrap().is_expired = true;
+        }
+    }
+
+    /// The overrides of a policy are about to change. Limits whose terms are the same for all clients must not notice.
+    pub(super) fn change_objects_of(&mut self, policy: &PolicyName) {
+        if let Some(id) = self.policies.iter().find_map(|(id, it)| (it.name == *policy).then_some(*id)) {
+            self.objects_changed.insert(id, self.now);
+            self.change_terms(id, may_vary);
+        }
+    }
+
+    /// Whether a client of a limit with these views may have come under other terms since this time.
+    pub(super) fn may_have_other_terms(&self, policy: PolicyId, views: &[View], since: u64) -> bool {
+        self.objects_changed.get(&policy).is_some_and(|changed| *changed >= since) && may_vary(views)
+    }
+
+    /// Compares the overrides that have not expired.
+    pub fn check_overrides(&self, in_force: &BTreeMap<OverrideId, QuotaOverride>) -> Checked {
+        let own = self.objects.values().filter(|object| !object.is_expired);
+        let own: BTreeMap<_, _> = own.map(|object| (object.id, object.definition.clone())).collect();
+        ensure(own == *in_force, "other overrides are in force", || format!("{in_force:?}, not {own:?}"))
+    }
+
+    fn objects_of<'a>(&'a self, policy: &'a Policy) -> impl Iterator<Item = &'a Object> {
+        let is_own = |it: &QuotaOverride| it.policy == policy.name.name && it.name.namespace == policy.name.namespace;
+        self.objects.values().filter(move |object| !object.is_expired && is_own(&object.definition))
+    }
+
+    /// The limits of a policy with an override; `None` if there is no such override, or it has no effect.
+    pub(super) fn limits(&self, policy: &Policy, overridden: Overridden) -> Option<Vec<Limit>> {
+        match overridden {
+            Overridden::None => Some(policy.limits.clone()),
+            Overridden::Inline(at) => Some(policy.overrides.get(usize::from(at))?.limits.clone()),
+            Overridden::Object(id) => {
+                applied(&self.objects_of(policy).find(|object| object.id == id)?.definition, policy)
+            }
+        }
+    }
+
+    /// The limit of this name without an override, and then with each override of both kinds.
+    pub(super) fn views(&self, policy: PolicyId, name: &str) -> Vec<View> {
+        let Some(policy) = self.policies.get(&policy) else { return Vec::new() };
+        let limits = self.objects_of(policy).filter_map(|object| applied(&object.definition, policy)).flatten();
+        let of_objects = limits.filter(|limit| limit.name == name).map(|limit| View::of_object(policy, &limit, None));
+        View::inline(policy, name).into_iter().chain(of_objects).collect()
+    }
+
+    /// Checks that a request may be decided as it was matched.
+    pub(super) fn check_current(&self, charges: &[Charge]) -> Checked {
+        for charge in charges {
+            let (policy, Resolved { overridden, overrides_revision, .. }) =
+                (&self.policies[&charge.policy], &charge.resolved);
+            let has_missed = self.objects_of(policy).any(|object| object.revision > *overrides_revision);
+            let has_limits = self.limits(policy, *overridden).is_some_and(|it| it.len() == charge.counters.len());
+            ensure(has_limits && !has_missed, "a request is decided by outdated overrides", || format!("{charge:?}"))?;
+            ensure(!self.needs_other_date(charge), "a request is decided by a wrong date", || format!("{charge:?}"))?;
+        }
+        Ok(())
+    }
+
+    /// Checks an outcome that sends a request back to its node.
+    pub(super) fn check_outdated(&self, charges: &[Charge], outcome: &Outcome) -> Checked {
+        match outcome {
+            Outcome::OverridesChanged { .. } => Ok(()),
+            Outcome::OtherDate(date) if *date == self.date() && charges.iter().any(|it| self.needs_other_date(it)) => {
+                Ok(())
+            }
+            _ => unexpected(&charges, outcome),
+        }
+    }
+
+    fn needs_other_date(&self, charge: &Charge) -> bool {
+        let (policy, Resolved { overridden, periods, .. }) = (&self.policies[&charge.policy], &charge.resolved);
+        let expires = |it: &Object| Overridden::Object(it.id) == *overridden && it.definition.expires_at.is_some();
+        if self.offset.is_some() && !self.is_confirmed && self.objects_of(policy).any(expires) {
+            return true;
+        }
+        let calendars = policy.limits.iter().take(charge.counters.len()).filter(|it| it.calendar.is_some()).count();
+        let today = self.date().map(quorate_limits::Date::seconds);
+        periods.len() != calendars
+            || periods.iter().any(|it| today.is_none_or(|today| today < it.start || it.end <= today))
+    }
+}
+
+fn may_vary(views: &[View]) -> bool {
+    views.iter().any(|view| view.terms.is_bucket() || view.terms != views[0].terms)
+}
+
+/// `None` if an override names a limit that the policy lacks, or a value that the limit cannot have.
+fn applied(definition: &QuotaOverride, policy: &Policy) -> Option<Vec<Limit>> {
+    let mut limits = if definition.limits.is_empty() { Vec::new() } else { policy.limits.clone() };
+    for values in &definition.limits {
+        let limit = limits.iter_mut().find(|limit| limit.name == values.name)?;
+        if let Some(hits) = values.limit {
+            (limit.limit, limit.burst) = (hits, hits);
+        }
+        if let Some(burst) = values.burst {
+            limit.burst =
+                (limit.algorithm == Algorithm::TokenBucket && (burst > 0 || limit.limit == 0)).then_some(burst)?;
+        }
+        if let Some(zone) = &values.time_zone {
+            limit.calendar.as_mut()?.time_zone.clone_from(zone);
+        }
+        if let Some(day) = values.starts_on {
+            let calendar = limit.calendar.as_mut()?;
+            calendar.starts_on = (day <= calendar.period.starts_on_max()?).then_some(day)?;
+        }
+    }
+    Some(limits)
+}
