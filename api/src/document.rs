@@ -47,13 +47,26 @@ pub(crate) enum Object {
     Other(String),
 }
 
+/// A response of `GET /v1/overrides`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Page {
+    WithNext,
+    Last,
+}
+
+pub(crate) fn page(document: &Value) -> Option<Page> {
+    let has = |field: &str| !document[field].is_null();
+    let is_page = has("revision") && has("overrides") && !has("kind") && !has("policies");
+    is_page.then(|| if has("next") { Page::WithNext } else { Page::Last })
+}
+
 /// The objects of a document, each with its path: itself, or the items of a list as `kubectl get`, `GET /v1/policies`
 /// and `GET /v1/overrides` return it.
 pub(crate) fn objects(mut document: Value) -> Vec<(String, Object)> {
     let field = match document["kind"].as_str() {
         Some(kind) if kind.ends_with("List") => "items",
-        None if document.get("revision").is_some() && document.get("policies").is_some() => "policies",
-        None if document.get("revision").is_some() => "overrides",
+        None if page(&document).is_some() => "overrides",
+        None if document.get("revision").is_some() => "policies",
         _ => return vec![(String::new(), object(document))],
     };
     match document.get_mut(field).and_then(Value::as_sequence_mut).map(std::mem::take) {

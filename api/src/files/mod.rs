@@ -12,7 +12,7 @@ use serde_yaml::Value;
 
 use self::listing::{Listing, NESTED_MAX, has_extension};
 use self::places::{Place, Places};
-use crate::document::{ERRORS_MAX, Object, objects, override_from_value, policy_from_value};
+use crate::document::{ERRORS_MAX, Object, Page, objects, override_from_value, page, policy_from_value};
 use crate::error::FieldError;
 use crate::http::policy_ref;
 use crate::spec::{DEFAULT_NAMESPACE, KIND, OVERRIDE_KIND, OverrideDocument, PolicyDocument};
@@ -67,6 +67,9 @@ impl ReadError {
 pub struct PolicyFiles {
     pub policies: Vec<Policy>,
     pub overrides: Vec<QuotaOverride>,
+    /// How far the files contain an export of overrides. One without its last page is incomplete, and an empty one means
+    /// "no overrides", not "no policies".
+    pub export: Option<Page>,
     /// What is valid, but probably not meant; and objects of other kinds.
     pub warnings: Vec<FileError>,
     /// A warning for each policy that overrides name and no file contains. The cluster may have it.
@@ -217,6 +220,7 @@ impl Set {
         let is_kustomization = Path::new(file).file_stem().is_some_and(|stem| stem == "kustomization");
         let name = Rc::<str>::from(file);
         let read = documents(bytes, has_extension(Path::new(file), "json"), |document, value| {
+            self.read.export = self.read.export.max(page(&value));
             for (path, object) in objects(value) {
                 let place = Place { file: Rc::clone(&name), document, path };
                 match object {
