@@ -52,6 +52,7 @@ impl DefaultLimit {
             limit: self.limit,
             window_ns: u64::try_from(self.window.as_nanos()).unwrap_or(Limit::WINDOW_NS_MAX),
             burst: self.limit,
+            calendar: None,
         };
         Policy {
             name: PolicyName { namespace: "quorate".to_owned(), name: name.to_owned() },

@@ -4,7 +4,8 @@
 
 use bytes::Bytes;
 use quorate_api::http::{BootstrapBody, CheckRequest, HexId, TransferBody};
-use quorate_api::{SetError, files, parse_policy, parse_policy_set};
+use quorate_api::{OverrideDocument, PolicyDocument, SetError, files};
+use quorate_api::{parse_override, parse_override_batch, parse_policy, parse_policy_set};
 use quorate_limits::{
     Batch, CLIENT_NAME_BYTES_MAX, ClientNameId, Decoder, EncodedCommands, EncodedPart, Part, PolicyName, Request,
     StateMachine, decode_outcomes, encode_outcomes,
@@ -27,7 +28,7 @@ use crate::transport::parse_stream;
 /// Parses bytes, and panics if the result violates an invariant.
 pub type Parser = fn(&[u8]);
 
-pub const ALL: [(&str, Parser); 15] = [
+pub const ALL: [(&str, Parser); 17] = [
     ("check", check),
     ("bucket", bucket),
     ("query", query),
@@ -36,6 +37,8 @@ pub const ALL: [(&str, Parser); 15] = [
     ("headers", headers),
     ("policy", policy),
     ("policies", policies),
+    ("override", quota_override),
+    ("overrides", override_batch),
     ("members", members),
     ("gossip", parse_packet),
     ("stream", parse_stream),
@@ -104,8 +107,12 @@ fn headers(bytes: &[u8]) {
 /// A policy, as YAML and as JSON, and a file of policies.
 fn policy(bytes: &[u8]) {
     for is_yaml in [false, true] {
-        if let Err(errors) = parse_policy(bytes, is_yaml) {
-            assert!(!errors.is_empty(), "a refusal lists its errors");
+        match parse_policy(bytes, is_yaml) {
+            Ok(policy) => {
+                let again = quorate_limits::Policy::try_from(&PolicyDocument::from(&policy));
+                assert!(again == Ok(policy), "it changed in a round trip");
+            }
+            Err(errors) => assert!(!errors.is_empty(), "a refusal lists its errors"),
         }
     }
     drop(files::parse_files([("policies.yaml", bytes)]));
@@ -113,6 +120,26 @@ fn policy(bytes: &[u8]) {
 
 fn policies(bytes: &[u8]) {
     if let Err(SetError::Invalid(errors)) = parse_policy_set(bytes) {
+        assert!(!errors.is_empty(), "a refusal lists its errors");
+    }
+}
+
+/// An override, as YAML and as JSON, and a file with both kinds.
+fn quota_override(bytes: &[u8]) {
+    for is_yaml in [false, true] {
+        match parse_override(bytes, is_yaml) {
+            Ok(object) => {
+                let again = quorate_limits::QuotaOverride::try_from(&OverrideDocument::from(&object));
+                assert!(again == Ok(object), "it changed in a round trip");
+            }
+            Err(errors) => assert!(!errors.is_empty(), "a refusal lists its errors"),
+        }
+    }
+    drop(files::parse_files([("overrides.yaml", bytes)]));
+}
+
+fn override_batch(bytes: &[u8]) {
+    if let Err(errors) = parse_override_batch(bytes) {
         assert!(!errors.is_empty(), "a refusal lists its errors");
     }
 }
@@ -169,6 +196,7 @@ fn frame(bytes: &[u8]) {
             Kind::Promise | Kind::Welcome => both::<PromiseRequest, PromiseAnswer>(&body),
             Kind::Status => both::<StatusAnswer, AppendAnswer>(&body),
             Kind::StaleDisk => both::<StaleDisk, ()>(&body),
+            Kind::Clock => round::<quorate_limits::Date>(&body),
             Kind::Usage => both::<Option<PolicyName>, UsageAnswer>(&body),
         }
     }

@@ -7,7 +7,7 @@ use std::fmt::Write as _;
 use axum::http::Method;
 use quorate_api::http::{CheckBody, Entry};
 use quorate_api::spec::DEFAULT_DOMAIN;
-use quorate_api::usage::ExplainAnswer;
+use quorate_api::usage::{AppliedPolicy, ExplainAnswer, ExplainedLimit};
 
 use super::admin_client::{ServerArgs, read};
 use super::columns::columns;
@@ -59,24 +59,23 @@ fn describe(answer: &ExplainAnswer) -> String {
     if !answer.policies.is_empty() {
         let mut rows = vec![["APPLIES", "COUNTS", "LIMIT", "LEFT", "OF", "NOTE"].map(str::to_owned).to_vec()];
         for policy in &answer.policies {
-            let client = client_name(&policy.client);
+            let row = |cells: [String; 3], limit| {
+                let start = [policy.policy.clone(), client_name(&policy.client)];
+                start.into_iter().chain(cells).chain([notes(policy, limit)]).collect::<Vec<_>>()
+            };
+            if policy.exempt {
+                rows.push(row(["-"; 3].map(str::to_owned), None));
+            }
             for limit in &policy.limits {
-                let mut notes = Vec::new();
-                if limit.exceeded {
-                    notes.push(
-                        limit.retry_seconds.map_or("exceeded".to_owned(), |s| format!("exceeded, retry in {s} s")),
-                    );
-                }
-                notes.extend(policy.overridden_for.iter().map(|conditions| format!("override: {conditions}")));
-                if policy.enforcement == quorate_limits::Enforcement::Shadow {
-                    notes.push("denies nothing (shadow)".to_owned());
-                }
-                let (left, all) = (limit.remaining.to_string(), limit.limit.to_string());
-                let name = limit.name.clone();
-                rows.push(vec![policy.policy.clone(), client.clone(), name, left, all, notes.join("; ")]);
+                rows.push(row([limit.name.clone(), limit.remaining.to_string(), limit.limit.to_string()], Some(limit)));
             }
         }
         let _ = write!(text, "\n{}", columns(&rows));
+    }
+    for AppliedPolicy { policy, warnings, .. } in &answer.policies {
+        for warning in warnings {
+            let _ = writeln!(text, "\nwarning: {}: {}", escaped(policy), escaped(warning));
+        }
     }
     if !answer.others.is_empty() {
         let mut rows = vec![["DOES NOT APPLY", "BECAUSE"].map(str::to_owned).to_vec()];
@@ -89,9 +88,28 @@ fn describe(answer: &ExplainAnswer) -> String {
     text
 }
 
+/// The note of one limit of a policy; `None` for a policy from which the request is exempt.
+fn notes(policy: &AppliedPolicy, limit: Option<&ExplainedLimit>) -> String {
+    let mut notes = Vec::new();
+    if let Some(limit) = limit {
+        if limit.exceeded {
+            notes.push(limit.retry_seconds.map_or("exceeded".to_owned(), |s| format!("exceeded, retry in {s} s")));
+        }
+        notes.extend(limit.reset_at.iter().map(|date| format!("resets at {date}")));
+    } else {
+        notes.push("exempt".to_owned());
+    }
+    let name = policy.quota_override.as_ref().map(|name| format!(" {name}")).unwrap_or_default();
+    notes.extend(policy.overridden_for.iter().map(|conditions| format!("override{name}: {conditions}")));
+    if policy.enforcement == quorate_limits::Enforcement::Shadow {
+        notes.push("denies nothing (shadow)".to_owned());
+    }
+    notes.join("; ")
+}
+
 #[cfg(test)]
 mod tests {
-    use quorate_api::usage::{AppliedPolicy, ExplainedLimit, OtherPolicy};
+    use quorate_api::usage::OtherPolicy;
     use quorate_limits::{Algorithm, Enforcement};
 
     use super::*;
@@ -105,6 +123,7 @@ mod tests {
             remaining: 0,
             exceeded: true,
             reset_seconds: 60,
+            reset_at: None,
             retry_seconds: Some(60),
         };
         let policy = AppliedPolicy {
@@ -112,7 +131,10 @@ mod tests {
             client: [("client_id".to_owned(), "a".to_owned())].into(),
             enforcement: Enforcement::Enforce,
             overridden_for: None,
+            quota_override: None,
+            exempt: false,
             limits: vec![limit],
+            warnings: Vec::new(),
         };
         let answer = ExplainAnswer {
             admitted: false,

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
-use quorate_limits::{Batch, ClusterTime, Part};
+use quorate_limits::{Batch, ClusterTime, Command, Date, Part};
 
-use super::{Failure, backup, count, stopped_node};
+use super::{Failure, backup, count, count_objects, stopped_node};
 use crate::consensus::{StoredEntry, check_snapshot, decode_entry, decode_snapshot};
 use crate::storage::{
     LogCopy, LogId, LogState, LogStore as _, Record, SnapshotStore as _, read_identity, read_snapshots,
@@ -116,7 +116,7 @@ async fn snapshot(dir: &Path) -> Result<(Option<LogId>, String), String> {
         position(last),
         image.length(),
         count(state.counters(), "counter", "counters"),
-        count(state.rules().policies().count(), "policy", "policies")
+        count_objects(state.rules().policies().count(), state.rules().overrides().len())
     );
     Ok((last, text))
 }
@@ -189,9 +189,27 @@ fn parts(batch: &Batch) -> String {
         *kinds.entry(kind(part)).or_default() += 1;
     }
     let named = |(kind, number): (&str, usize)| if number == 1 { kind.to_owned() } else { format!("{number} {kind}") };
-    let kinds: Vec<String> = kinds.into_iter().map(named).collect();
+    let mut kinds: Vec<String> = kinds.into_iter().map(named).collect();
+    kinds.extend(batch.parts.iter().flat_map(|part| details(part, batch.stamp)));
     // A batch without parts only advances the time.
     if kinds.is_empty() { "-".to_owned() } else { kinds.join(", ") }
+}
+
+/// What a part does to the date and to overrides.
+fn details(part: &Part, stamp: ClusterTime) -> Vec<String> {
+    match part {
+        Part::SetDate(Some(offset)) => vec![format!("date {}", Date(stamp.0.saturating_add_signed(*offset)))],
+        Part::SetDate(None) => vec!["the clocks disagree".to_owned()],
+        Part::Commands { commands, .. } => {
+            let described = commands.iter().filter_map(|command| {
+                let Command::ChangeOverrides(change) = command else { return None };
+                let (owner, put, deleted) = (change.owner.name(), change.put.len(), change.delete.len());
+                Some(format!("overrides of {owner} ({put} written, {deleted} deleted)"))
+            });
+            described.collect()
+        }
+        _ => Vec::new(),
+    }
 }
 
 fn kind(part: &Part) -> &'static str {
@@ -202,12 +220,13 @@ fn kind(part: &Part) -> &'static str {
         Part::RaiseFeatureLevel(_) => "RaiseFeatureLevel",
         Part::Decommission { .. } => "Decommission",
         Part::OpenNumberedSession { .. } => "OpenNumberedSession",
+        Part::SetDate(_) => "SetDate",
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use quorate_limits::{Settings, StateMachine};
+    use quorate_limits::{OverrideChange, Owner, SessionId, Settings, StateMachine};
 
     use super::*;
     use crate::built_in_policies::bucket_policy;
@@ -266,6 +285,20 @@ last       entry 2 of term 2
         assert!(!text.contains("INDEX"), "{text}");
         assert!(
             report(folder.path(), 9).await.0.contains("         0      2  blank              2               -  -\n")
+        );
+    }
+
+    #[test]
+    fn entry_shows_the_date_and_changes_of_overrides() {
+        let change = OverrideChange { owner: Owner::Direct, put: vec![], delete: vec![bucket_policy().name] };
+        let commands = vec![Command::ChangeOverrides(change)].into();
+        let all = vec![
+            Part::SetDate(Some(86_400_000_000_000)),
+            Part::Commands { session: SessionId(1), sequence: 1, commands },
+        ];
+        assert_eq!(
+            parts(&Batch { stamp: ClusterTime(61_000_000_000), parts: all }),
+            "Commands, SetDate, date 1970-01-02T00:01:01Z, overrides of direct (0 written, 1 deleted)"
         );
     }
 

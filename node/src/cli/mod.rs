@@ -9,7 +9,7 @@ use std::fmt::Display;
 use std::io;
 use std::process::ExitCode;
 
-use quorate_api::PolicyDocument;
+use quorate_api::PolicyMetadata;
 
 use crate::config::ServeArgs;
 
@@ -28,8 +28,8 @@ mod dev;
 mod explain;
 mod inspect;
 mod lock;
-mod policy_diff;
 mod ports;
+mod progress;
 mod serve;
 mod status;
 mod stopped_node;
@@ -57,9 +57,10 @@ pub struct Cli {
 pub enum Command {
     /// Run a cluster of processes on this machine, on ports 20001…, with data under ./data
     Dev(dev::DevArgs),
-    /// Check files of policies, without a cluster
+    /// Check files of policies and overrides, without a cluster
     Validate(validate::ValidateArgs),
-    /// Replace all policies of the admin API with those of files; --prune=false only adds and changes. Needs an admin port
+    /// Replace the policies and overrides of the admin API with those of files; --prune=false only adds and changes. Needs
+    /// an admin port
     Apply(apply::ApplyArgs),
     /// Show the members of the cluster
     Status(status::StatusArgs),
@@ -116,7 +117,7 @@ pub fn run(cli: Cli) -> ExitCode {
     let result = match cli.command {
         None => runtime.block_on(serve::run(&cli.serve)),
         Some(Command::Dev(args)) => runtime.block_on(dev::run(&args)),
-        Some(Command::Validate(args)) => validate::run(&args),
+        Some(Command::Validate(args)) => runtime.block_on(async { validate::run(&args) }),
         Some(Command::Apply(args)) => runtime.block_on(apply::run(&args)),
         Some(Command::Status(args)) => runtime.block_on(status::run(&args)),
         Some(Command::Top(args)) => runtime.block_on(top::run(&args)),
@@ -183,9 +184,15 @@ fn count(number: usize, one: &str, many: &str) -> String {
     format!("{number} {}", if number == 1 { one } else { many })
 }
 
-/// The name of a policy in the form of the API, `namespace/name`.
-fn policy_name(policy: &PolicyDocument) -> String {
-    let [namespace, name] = [&policy.metadata.namespace, &policy.metadata.name].map(Option::as_deref);
+/// The number of policies, and that of overrides if there are any.
+fn count_objects(policies: usize, overrides: usize) -> String {
+    let policies = count(policies, "policy", "policies");
+    if overrides == 0 { policies } else { format!("{policies}, {}", count(overrides, "override", "overrides")) }
+}
+
+/// The name of a policy or override in the form of the API, `namespace/name`.
+fn object_name(metadata: &PolicyMetadata) -> String {
+    let [namespace, name] = [&metadata.namespace, &metadata.name].map(Option::as_deref);
     format!("{}/{}", namespace.unwrap_or_default(), name.unwrap_or_default())
 }
 

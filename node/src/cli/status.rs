@@ -14,6 +14,9 @@ use crate::config::loopback;
 pub(super) const DATA_PORT: u16 = 20001;
 /// The health port of that node.
 const HEALTH_PORT: u16 = 20301;
+/// The smallest difference between a clock and the cluster's date that is reported, in seconds. The date itself may be off
+/// by one, and so may the measurement.
+const SKEW_SECONDS_MIN: u64 = 3;
 
 #[derive(clap::Args, Clone, Debug)]
 pub struct StatusArgs {
@@ -98,11 +101,33 @@ fn table(cluster: &ClusterAnswer) -> String {
             member.version.as_deref().unwrap_or("-"),
         ]);
     }
+    text.push_str(&clocks(cluster));
     text.push_str(&autopilot(cluster));
     if cluster.leases > 0 {
         let _ = writeln!(text, "leases: {}", cluster.leases);
     }
     text.push_str(&no_decisions(cluster).unwrap_or_default());
+    text
+}
+
+/// The date of the cluster and the clocks that differ from it, one item a line. Older nodes report neither.
+fn clocks(cluster: &ClusterAnswer) -> String {
+    let mut text = cluster.date.as_ref().map(|date| format!("date: {}\n", escaped(date))).unwrap_or_default();
+    if cluster.clocks_agree == Some(false) && cluster.leader.is_some() {
+        text.push_str(if cluster.date.is_some() {
+            "clocks: no majority of the voters agrees, so the date is not corrected; synchronize their clocks\n"
+        } else {
+            "date: none yet, so calendar limits are unavailable; it needs version 0.3 on all members, and a majority of \
+             voters whose clocks agree\n"
+        });
+    }
+    for member in &cluster.members {
+        if let Some(skew) = member.clock_skew_seconds.filter(|skew| skew.unsigned_abs() >= SKEW_SECONDS_MIN) {
+            let (name, seconds) = (escaped(&member.name), skew.unsigned_abs());
+            let side = if skew > 0 { "ahead of" } else { "behind" };
+            let _ = writeln!(text, "clock: {name} is {seconds} s {side} the cluster's date; synchronize its clock");
+        }
+    }
     text
 }
 
@@ -172,6 +197,7 @@ mod tests {
             applied_revision: lag.map(|_| 7),
             version: lag.map(|_| "0.1.0".to_owned()),
             reachable: lag.is_some(),
+            clock_skew_seconds: None,
         };
         let cluster = ClusterAnswer {
             cluster_id: "00000000000000aa".to_owned(),
@@ -194,6 +220,8 @@ mod tests {
             }),
             leases: 0,
             keys: KeysAnswer::default(),
+            date: None,
+            clocks_agree: None,
         };
         let expected = "\
 cluster 00000000000000aa  term 3  revision 7
@@ -210,6 +238,21 @@ autopilot waits: node-3 is catching up
             describe(&cluster, Some("this node is draining")),
             format!("not ready: this node is draining\n{expected}")
         );
+
+        let mut cluster = ClusterAnswer { clocks_agree: Some(false), ..cluster };
+        assert!(clocks(&cluster).starts_with("date: none yet, so calendar limits are unavailable"));
+        cluster.date = Some("2027-01-31T00:00:00Z".to_owned());
+        assert!(clocks(&cluster).contains("\nclocks: no majority of the voters agrees"));
+        cluster.clocks_agree = Some(true);
+        for (member, skew) in cluster.members.iter_mut().zip([1, -90, 3600]) {
+            member.clock_skew_seconds = Some(skew);
+        }
+        let expected = "\
+date: 2027-01-31T00:00:00Z
+clock: node-2 is 90 s behind the cluster's date; synchronize its clock
+clock: node-3 is 3600 s ahead of the cluster's date; synchronize its clock
+";
+        assert!(table(&cluster).contains(expected), "{}", table(&cluster));
     }
 
     #[test]
@@ -222,6 +265,7 @@ autopilot waits: node-3 is catching up
             applied_revision: None,
             version: None,
             reachable,
+            clock_skew_seconds: None,
         };
         let mut cluster = ClusterAnswer {
             cluster_id: "00000000000000aa".to_owned(),
@@ -234,6 +278,8 @@ autopilot waits: node-3 is catching up
             autopilot: None,
             leases: 0,
             keys: KeysAnswer::default(),
+            date: None,
+            clocks_agree: None,
         };
         assert!(
             table(&cluster)
@@ -258,6 +304,8 @@ autopilot waits: node-3 is catching up
             autopilot: None,
             leases: 0,
             keys: KeysAnswer::default(),
+            date: None,
+            clocks_agree: None,
         };
         assert_eq!(describe(&cluster, None), "this node has not joined a cluster yet\n");
         assert_eq!(describe(&cluster, Some("it sees no other node")), "not ready: it sees no other node\n");

@@ -1,21 +1,22 @@
-//! `ratelimiter validate PATH…`: reports all errors and likely mistakes in policy files.
+//! `ratelimiter validate PATH…`: reports all errors and likely mistakes in files of policies and overrides.
 
 #![allow(clippy::doc_markdown, reason = "these docs are the texts of --help")]
 
 use std::path::PathBuf;
 
 use quorate_api::files::IN_SUBFOLDER;
-use quorate_api::{PolicyDocument, PolicyFiles, SET_BYTES_MAX, read_policies};
+use quorate_api::{PolicyDocument, PolicyFiles, ReadError, SET_BYTES_MAX, read_policies};
 
 use super::output::escaped;
-use super::{Failure, count};
+use super::progress::Progress;
+use super::{Failure, count, count_objects, texts};
 
 /// What the request of `apply` has besides its policies.
 const ENVELOPE_BYTES: usize = 64;
 
 #[derive(clap::Args, Clone, Debug)]
 pub struct ValidateArgs {
-    /// Files or folders of QuotaPolicy YAML or JSON; - is the standard input
+    /// Files or folders of QuotaPolicy and QuotaOverride YAML or JSON; - is the standard input
     #[arg(required = true, value_name = "PATH")]
     pub paths: Vec<PathBuf>,
     /// Read subfolders too
@@ -26,7 +27,7 @@ pub struct ValidateArgs {
 pub(super) fn run(args: &ValidateArgs) -> Result<(), Failure> {
     let paths: Vec<_> = args.paths.iter().map(|path| path.display().to_string()).collect();
     let paths = paths.join(", ");
-    let files = read_policies(&args.paths, args.recursive).map_err(|error| {
+    let files = read_files(&args.paths, args.recursive).map_err(|error| {
         let errors = error.into_errors();
         for error in &errors {
             eprintln!("{}", escaped(&error.to_string()));
@@ -34,6 +35,7 @@ pub(super) fn run(args: &ValidateArgs) -> Result<(), Failure> {
         Failure::Failed(format!("{paths}: {}", count(errors.len(), "error", "errors")))
     })?;
     let mut warnings = warnings(&files);
+    warnings.extend(texts(&files.missing_policies.values().collect::<Vec<_>>()));
     let json_bytes = |policy| serde_json::to_vec(&PolicyDocument::from(policy)).map_or(0, |json| json.len() + 1);
     if files.policies.iter().map(json_bytes).sum::<usize>() + ENVELOPE_BYTES > SET_BYTES_MAX {
         let text =
@@ -43,8 +45,14 @@ pub(super) fn run(args: &ValidateArgs) -> Result<(), Failure> {
     warn(&warnings);
     let besides =
         if warnings.is_empty() { String::new() } else { format!(", {}", count(warnings.len(), "warning", "warnings")) };
-    println!("{paths}: {}, no errors{besides}", count(files.policies.len(), "policy", "policies"));
+    println!("{paths}: {}, no errors{besides}", count_objects(files.policies.len(), files.overrides.len()));
     Ok(())
+}
+
+/// Reads the files, and reports if that takes long. Must run within the runtime.
+pub(super) fn read_files(paths: &[PathBuf], is_recursive: bool) -> Result<PolicyFiles, ReadError> {
+    let _progress = Progress::of("reading the files".to_owned());
+    read_policies(paths, is_recursive)
 }
 
 /// What the author of the files should know, a line each.

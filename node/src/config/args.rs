@@ -55,7 +55,7 @@ pub struct ServeArgs {
     /// [default: 64MiB]
     #[arg(long, env = "DISK_RESERVE", value_name = "SIZE", hide_env_values = true)]
     pub disk_reserve: Option<String>,
-    /// A folder of QuotaPolicy YAML, read at start and on SIGHUP
+    /// A folder of QuotaPolicy and QuotaOverride YAML, read at start and on SIGHUP
     #[arg(long, env = "POLICIES", value_name = "DIR", hide_env_values = true)]
     pub policies: Option<String>,
     /// The limit for clients that no policy matches, set when the cluster is bootstrapped: hits/window, or none

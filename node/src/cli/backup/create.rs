@@ -12,11 +12,11 @@ use serde_json::json;
 
 use super::describe::header_lines;
 use super::location::{Location, Pieces, Target, Writer, name_of, obsolete, unless_silent};
-use super::progress::Progress;
 use super::unless_stopped;
 use crate::backup_file::{self, BackupError, Header, Reader, Summary};
 use crate::cli::admin_client::{ADMIN_PORT, ServerArgs, parse, reason};
 use crate::cli::output::{escaped, print_body};
+use crate::cli::progress::Progress;
 use crate::cli::{Failure, stopped_node};
 use crate::storage::read_identity;
 

@@ -8,19 +8,22 @@ use quorate_limits::StateMachine;
 use serde_json::json;
 
 use super::location::{Location, Target};
-use super::progress::Progress;
 use crate::backup_file::{Header, Reader, Summary};
 use crate::cli::output::{escaped, print_body};
-use crate::cli::{Failure, count};
+use crate::cli::progress::Progress;
+use crate::cli::{Failure, count, count_objects};
 
 pub async fn inspect(path: &Path, is_json: bool) -> Result<(), Failure> {
     let file = Target::parse(path)?.newest().await?;
     let (summary, state) = load(&file).await.map_err(Failure::Failed)?;
     let (policies, counters, locks) = (state.rules().policies().count(), state.counters(), state.locks());
+    let overrides = state.rules().overrides().len();
     let pause = state.safe_pause_ns().div_ceil(1_000_000_000);
     if is_json {
         let mut fields = json!(summary);
-        for (name, number) in [("policies", policies), ("counters", counters), ("locks", locks)] {
+        for (name, number) in
+            [("policies", policies), ("overrides", overrides), ("counters", counters), ("locks", locks)]
+        {
             fields[name] = json!(number);
         }
         (fields["file"], fields["lockPauseSeconds"]) = (json!(file.to_string()), json!(pause));
@@ -32,7 +35,7 @@ pub async fn inspect(path: &Path, is_json: bool) -> Result<(), Failure> {
     print!("{}", header_lines(&summary.header));
     println!(
         "holds      {}, {}, {}",
-        count(policies, "policy", "policies"),
+        count_objects(policies, overrides),
         count(counters, "counter", "counters"),
         count(locks, "lock", "locks")
     );

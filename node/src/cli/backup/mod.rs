@@ -8,7 +8,6 @@ mod data_directory;
 mod describe;
 mod local_file;
 mod location;
-mod progress;
 mod restore;
 mod s3;
 mod s3_connector;

@@ -13,10 +13,10 @@ use quorate_membership::voters_of;
 use super::data_directory;
 use super::describe::{load, what_it_lacks};
 use super::location::{Location, Target};
-use super::progress::Progress;
 use crate::backup_file::{Header, Reader};
 use crate::cli::admin_client::{ADMIN_PORT, CHANGE_TIMEOUT, Server, ServerArgs, value};
 use crate::cli::output::escaped;
+use crate::cli::progress::Progress;
 use crate::cli::{Failure, count};
 use crate::doors::http::RestoreAnswer;
 

@@ -8,7 +8,7 @@ use quorate_api::http::PolicyView;
 
 use super::CERTS;
 use super::plan::{LocalNode, SERVER_PORT};
-use crate::cli::{first_lines, policy_name};
+use crate::cli::{first_lines, object_name};
 
 /// The nodes' addresses, the policies in force, and commands to paste.
 pub(super) fn banner(members: &[LocalNode], policies: &[PolicyView], data: &Path, is_secure: bool) -> String {
@@ -62,12 +62,13 @@ pub(super) fn banner(members: &[LocalNode], policies: &[PolicyView], data: &Path
 /// The name of a policy with its limits, as in `shop/search: 10 in 1m for each client_id`.
 fn limits(policy: &PolicyDocument) -> String {
     let spec = &policy.spec;
-    let limits = spec.limits.iter().map(|limit| match limit.window {
-        Some(window) => format!("{} in {window}", limit.limit),
-        None => format!("{} at once", limit.limit),
+    let limits = spec.limits.iter().map(|limit| match (limit.window, limit.period) {
+        (Some(window), _) => format!("{} in {window}", limit.limit),
+        (None, Some(period)) => format!("{} per {period:?}", limit.limit).to_lowercase(),
+        (None, None) => format!("{} at once", limit.limit),
     });
     let limits: Vec<_> = limits.collect();
-    format!("{}: {} for each {}", policy_name(policy), limits.join(" and "), spec.count_by.join(" and "))
+    format!("{}: {} for each {}", object_name(&policy.metadata), limits.join(" and "), spec.count_by.join(" and "))
 }
 
 #[cfg(test)]

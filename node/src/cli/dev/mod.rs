@@ -44,7 +44,7 @@ pub struct DevArgs {
     /// The folder for the nodes' data, with a subfolder for each
     #[arg(long, value_name = "DIR", default_value = "./data")]
     pub data: PathBuf,
-    /// QuotaPolicy YAML for the cluster: a file, or a folder of them
+    /// QuotaPolicy and QuotaOverride YAML for the cluster: a file, or a folder of them
     #[arg(long, value_name = "PATH")]
     pub policies: Option<PathBuf>,
     /// Encrypt all connections, with certificates in a subfolder of the data

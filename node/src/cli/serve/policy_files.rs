@@ -1,13 +1,15 @@
-//! Policies from files. They are validated at the start and on SIGHUP. They are read again when they are proposed,
-//! which happens if they differ from the policies in force.
+//! Policies and overrides from files. They are validated at the start and on SIGHUP. They are read again when they are
+//! proposed, which happens if they differ from those in force. The files are the whole desired state of their owner.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_api::{FileError, ReadError, read_policies};
-use quorate_limits::{Owner, Policy, PolicyChange, PolicyOutcome, Rules};
+use quorate_api::{FileError, PolicyFiles, ReadError, read_policies};
+use quorate_limits::{
+    OverrideOutcome, OverrideRefusal, Owner, Policy, PolicyChange, PolicyOutcome, QuotaOverride, Rules,
+};
 use tokio::task::JoinHandle;
 
 use crate::admission::{Unavailable, UnavailableReason};
@@ -25,12 +27,13 @@ const READY_PAUSE: Duration = Duration::from_millis(20);
 ///
 /// # Errors
 /// What is wrong with the files.
-pub(super) fn check(path: &Path) -> Result<Option<Vec<Policy>>, Vec<FileError>> {
+pub(super) fn check(path: &Path) -> Result<Option<PolicyFiles>, Vec<FileError>> {
     match read_policies(&[path], false) {
         Ok(files) => {
             files.skipped.iter().for_each(|skipped| tracing::warn!("{skipped}"));
             files.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
-            Ok(Some(files.policies))
+            files.missing_policies.values().for_each(|warning| tracing::warn!("{warning}"));
+            Ok(Some(files))
         }
         Err(ReadError::NoFile(error)) => {
             tracing::warn!("no policies were read from files, the old policies stay in force: {error}");
@@ -40,16 +43,21 @@ pub(super) fn check(path: &Path) -> Result<Option<Vec<Policy>>, Vec<FileError>> 
     }
 }
 
-/// Keeps the node from deciding until the policies that it has read at its start are in force, or their proposal has ended.
-pub(super) fn await_in_force(node: &Arc<Node<Tokio>>, policies: Vec<Policy>) {
+/// Keeps the node from deciding until the files that it has read at its start are in force, or their proposal has ended.
+pub(super) fn await_in_force(node: &Arc<Node<Tokio>>, files: PolicyFiles) {
     let (node, mut compared) = (Arc::clone(node), None);
     node.limiter().await_policies(true);
     tokio::spawn(async move {
+        let digest = long_work(|| digest(&files.overrides));
         while node.limiter().awaits_policies() {
             // Until it has caught up, the node's own rules may be older than those in force.
             let rules = node.has_caught_up().then(|| node.rules());
-            let unseen = rules.filter(|rules| compared.replace(rules.revision()) != Some(rules.revision()));
-            if unseen.is_some_and(|rules| !long_work(|| differ(&rules, &policies))) {
+            let unseen = rules.filter(|rules| {
+                let revisions = (rules.revision(), rules.overrides().revision());
+                compared.replace(revisions) != Some(revisions)
+            });
+            let is_in_force = |rules: &Rules| digest_in_force(rules) == digest && !differ(rules, &files.policies);
+            if unseen.is_some_and(|rules| long_work(|| is_in_force(&rules))) {
                 node.limiter().await_policies(false);
             }
             tokio::time::sleep(READY_PAUSE).await;
@@ -72,7 +80,7 @@ impl Drop for PolicyProposal {
     }
 }
 
-/// Proposes the policies of the files until the cluster accepts or refuses them. Waits until there is a file, and ends if
+/// Proposes the files until the cluster accepts or refuses them. Waits until there is a file, and ends if
 /// the files are invalid.
 pub(super) fn propose(node: &Arc<Node<Tokio>>, path: &Path) -> PolicyProposal {
     let (node, path) = (Arc::clone(node), path.to_owned());
@@ -84,8 +92,11 @@ pub(super) fn propose(node: &Arc<Node<Tokio>>, path: &Path) -> PolicyProposal {
         loop {
             // Read again each time: another node may have proposed newer files since, and this must not undo that.
             match long_work(|| read_policies(&[&path], false)) {
-                Ok(files) if try_propose(&node, &files.policies).await => break,
-                Ok(_) => {}
+                Ok(files) => {
+                    if try_propose(&node, files).await {
+                        break;
+                    }
+                }
                 Err(ReadError::NoFile(_)) => node.limiter().await_policies(false),
                 Err(ReadError::Invalid(errors)) => break log_invalid(&errors),
             }
@@ -96,34 +107,82 @@ pub(super) fn propose(node: &Arc<Node<Tokio>>, path: &Path) -> PolicyProposal {
 }
 
 /// Returns whether no further attempt is needed.
-async fn try_propose(node: &Node<Tokio>, policies: &[Policy]) -> bool {
+async fn try_propose(node: &Node<Tokio>, files: PolicyFiles) -> bool {
+    let attempt = match propose_policies(node, &files.policies).await {
+        Attempt::InForce => propose_overrides(node, files.overrides).await,
+        other => other,
+    };
+    attempt != Attempt::Unavailable
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Attempt {
+    InForce,
+    Refused,
+    Unavailable,
+}
+
+async fn propose_policies(node: &Node<Tokio>, policies: &[Policy]) -> Attempt {
     if !differ(&node.rules(), policies) {
         tracing::info!(policies = policies.len(), "the policies in force already match the files");
-        return true;
+        return Attempt::InForce;
     }
     let change = PolicyChange::ReplaceAll(Owner::Files, policies.to_vec());
     match node.limiter().change_policies(change, CHANGE_DEADLINE).await {
         Ok(PolicyOutcome::Applied { revision }) => {
             tracing::info!(policies = policies.len(), revision, "the policies of the files are in force");
-            true
+            Attempt::InForce
         }
-        Ok(PolicyOutcome::Conflict(conflict)) => {
-            tracing::error!("the policies of the files were refused: {}", conflict_text(&conflict));
-            true
-        }
-        Err(Unavailable { reason: reason @ UnavailableReason::TooLarge(_), .. }) => {
-            tracing::error!("the policies of the files were refused: {reason}");
-            true
-        }
-        Err(unavailable) => {
-            tracing::warn!("the policies of the files are not in force yet: {}", unavailable.reason);
-            if unavailable.reason == UnavailableReason::OlderMembers {
-                // A rolling upgrade replaces the older members only after this node is ready.
-                node.limiter().await_policies(false);
-            }
-            false
-        }
+        Ok(PolicyOutcome::Conflict(conflict)) => refused("policies", &conflict_text(&conflict)),
+        Err(Unavailable { reason, .. }) => undecided(node, "policies", reason),
     }
+}
+
+/// Sends nothing if neither the files nor the cluster have any, so a cluster with older members notices nothing.
+async fn propose_overrides(node: &Node<Tokio>, overrides: Vec<QuotaOverride>) -> Attempt {
+    if long_work(|| digest(&overrides)) == digest_in_force(&node.rules()) {
+        return Attempt::InForce;
+    }
+    let count = overrides.len();
+    match node.limiter().replace_overrides(Owner::Files, overrides, true, CHANGE_DEADLINE).await {
+        Ok(OverrideOutcome::Applied { revision }) => {
+            tracing::info!(overrides = count, revision, "the overrides of the files are in force");
+            Attempt::InForce
+        }
+        Ok(OverrideOutcome::Refused(OverrideRefusal::NotYet)) => {
+            undecided(node, "overrides", UnavailableReason::OlderMembers)
+        }
+        Ok(OverrideOutcome::Refused(refusal)) => refused("overrides", &refusal.to_string()),
+        Err(Unavailable { reason, .. }) => undecided(node, "overrides", reason),
+    }
+}
+
+fn refused(kind: &str, why: &str) -> Attempt {
+    tracing::error!("the {kind} of the files were refused: {why}");
+    Attempt::Refused
+}
+
+fn undecided(node: &Node<Tokio>, kind: &str, reason: UnavailableReason) -> Attempt {
+    if matches!(reason, UnavailableReason::TooLarge(_)) {
+        return refused(kind, &reason.to_string());
+    }
+    tracing::warn!("the {kind} of the files are not in force yet: {reason}");
+    if reason == UnavailableReason::OlderMembers {
+        // A rolling upgrade replaces the older members only after this node is ready.
+        node.limiter().await_policies(false);
+    }
+    Attempt::Unavailable
+}
+
+/// The number of overrides and the sum of their hashes.
+fn digest(overrides: &[QuotaOverride]) -> (u64, u64) {
+    (overrides.len() as u64, overrides.iter().map(QuotaOverride::digest).fold(0, u64::wrapping_add))
+}
+
+/// The [`digest`] of the overrides of the files that are in force.
+fn digest_in_force(rules: &Rules) -> (u64, u64) {
+    let namespaces = rules.overrides().digests(Owner::Files);
+    namespaces.fold((0, 0), |(count, sum), (_, digest)| (count + digest.count, sum.wrapping_add(digest.sum)))
 }
 
 /// Whether `policies` differ from those of the files that are in force.
@@ -165,7 +224,7 @@ mod tests {
         let path = folder.path();
         assert!(matches!(read_policies(&[path], false), Err(ReadError::NoFile(_))) && check(path) == Ok(None));
         std::fs::write(path.join("none.yaml"), "").unwrap();
-        assert_eq!(check(path), Ok(Some(vec![])));
+        assert_eq!(check(path), Ok(Some(PolicyFiles::default())));
         std::fs::write(path.join("wrong.yaml"), "a: 1").unwrap();
         assert!(check(path).is_err());
     }

@@ -1,0 +1,83 @@
+//! Reads the overrides of a cluster in pages, and writes their differences in batches.
+
+use axum::http::StatusCode;
+use quorate_api::http::{Owner, PolicyChanged};
+use quorate_api::overrides::{OverrideBatch, OverrideList, OverrideView};
+use quorate_api::{OverrideDocument, SET_BYTES_MAX};
+
+use super::diff::Changes;
+use crate::cli::Failure;
+use crate::cli::admin_client::{Server, read, value};
+use crate::cli::progress::Progress;
+
+/// Maximum number of overrides in one request: what a node writes as one log entry, and returns as one page.
+pub(super) const BATCH_MAX: usize = 1000;
+
+/// The overrides of a node that is ready: those of owner `api`, or all.
+pub(super) async fn in_force(server: &Server, only_own: bool) -> Result<Vec<OverrideView>, Failure> {
+    server.find_ready().await.map_err(Failure::Failed)?;
+    let progress = Progress::of(format!("reading the overrides of {server}"));
+    let first = format!("/v1/overrides?limit={BATCH_MAX}{}", if only_own { "&owner=api" } else { "" });
+    let (mut all, mut path, mut bytes) = (Vec::new(), first.clone(), 0);
+    loop {
+        let (status, body) = server.get(&path).await.map_err(Failure::Failed)?;
+        if status == StatusCode::NOT_FOUND {
+            return Err(Failure::Failed(too_old(server)));
+        }
+        bytes += body.len() as u64;
+        progress.set(bytes);
+        let page: OverrideList = read(server, (status, body))?;
+        all.extend(page.overrides);
+        match page.next {
+            Some(after) => path = format!("{first}&after={after}"),
+            None => return Ok(all),
+        }
+    }
+}
+
+/// Deletes last, so that a client whose override was renamed always has one.
+pub(super) async fn send_in_batches(server: &Server, changes: &Changes<'_, OverrideDocument>) -> Result<(), Failure> {
+    let (written, deleted): (Vec<_>, Vec<_>) = (changes.written().collect(), changes.deleted().collect());
+    let batch = |put: &[&OverrideDocument], delete: &[&str]| {
+        let delete = delete.iter().map(|name| (*name).to_owned()).collect();
+        let body = OverrideBatch { owner: Some(Owner::Api), cluster_id: None, put: put.to_vec(), delete };
+        serde_json::to_vec(&body).map(|json| (json, put.len() + body.delete.len())).map_err(Failure::of)
+    };
+    let puts = chunks(&written).into_iter().map(|put| batch(put, &[]));
+    let removals = deleted.chunks(BATCH_MAX).map(|delete| batch(&[], delete));
+    let (total, mut done, mut bytes) = (written.len() + deleted.len(), 0, 0);
+    let progress = Progress::of(format!("sending {total} changes of overrides"));
+    for batch in puts.chain(removals) {
+        let (json, count) = batch?;
+        bytes += json.len() as u64;
+        let answer = server.post("/v1/overrides:batch", json.into()).await.and_then(|(status, body)| match status {
+            StatusCode::NOT_FOUND => Err(too_old(server)),
+            _ => value::<PolicyChanged>(server, status, &body),
+        });
+        answer
+            .map_err(|why| Failure::Failed(format!("stopped after {done} of {total} changes of overrides: {why}")))?;
+        done += count;
+        progress.set(bytes);
+    }
+    Ok(())
+}
+
+/// Splits overrides into lists that fit into a request, in number and in bytes.
+fn chunks<'a, 'd>(mut rest: &'a [&'d OverrideDocument]) -> Vec<&'a [&'d OverrideDocument]> {
+    let mut chunks = Vec::new();
+    while !rest.is_empty() {
+        let mut bytes = 0;
+        let fits = |document: &&&OverrideDocument| {
+            bytes += serde_json::to_vec(document).map_or(0, |json| json.len());
+            bytes <= SET_BYTES_MAX / 4
+        };
+        let (chunk, after) = rest.split_at(rest.iter().take(BATCH_MAX).take_while(fits).count().max(1));
+        chunks.push(chunk);
+        rest = after;
+    }
+    chunks
+}
+
+fn too_old(server: &Server) -> String {
+    format!("a QuotaOverride needs the admin port of a node of version 0.3, and {server} has no such route")
+}
