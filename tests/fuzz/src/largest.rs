@@ -22,6 +22,7 @@ pub fn inputs(parser: &str) -> Vec<Vec<u8>> {
         "policies" => {
             vec![format!(r#"{{"owner":"api","policies":[{}]}}"#, list(64, &policy_text)).into()]
         }
+        "overrides" => vec![format!(r#"{{"put":[{}]}}"#, list(1000, &override_text)).into()],
         "batch" => vec![entry()],
         "frame" => vec![frame(Kind::Forward, part().as_bytes()), frame(Kind::Append, &append())],
         _ => vec![],
@@ -57,6 +58,14 @@ fn policy_text(index: usize) -> String {
     let (limits, overrides) = (list(16, &limit), list(256, &override_of));
     format!(
         r#"{{"apiVersion":"quorate.dev/v1alpha1","kind":"QuotaPolicy","metadata":{{"name":"p{index}"}},"spec":{{"limits":[{limits}],"overrides":[{overrides}]}}}}"#
+    )
+}
+
+/// An override with 256 values.
+fn override_text(index: usize) -> String {
+    let values = list(256, &|value| format!(r#""{index}-{value}""#));
+    format!(
+        r#"{{"apiVersion":"quorate.dev/v1alpha1","kind":"QuotaOverride","metadata":{{"name":"o{index}"}},"spec":{{"policyRef":{{"name":"p"}},"match":[{{"key":"k","in":[{values}]}}],"exempt":true}}}}"#
     )
 }
 

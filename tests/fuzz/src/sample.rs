@@ -9,8 +9,14 @@ pub const SESSION: SessionId = SessionId(7);
 pub const RUN: Run = Run { boot: 2, name: 9 };
 
 pub fn policy(algorithm: Algorithm) -> Policy {
-    let limit =
-        |name: &str, limit, window_ns| Limit { name: name.to_owned(), algorithm, limit, window_ns, burst: limit };
+    let limit = |name: &str, limit, window_ns| Limit {
+        name: name.to_owned(),
+        algorithm,
+        limit,
+        window_ns,
+        burst: limit,
+        calendar: None,
+    };
     Policy {
         name: PolicyName { namespace: "fuzz".to_owned(), name: format!("{algorithm:?}").to_lowercase() },
         domain: "default".to_owned(),

@@ -8,10 +8,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::{env, fs};
 
-use quorate_limits::feature_level::SLIDING_BINS;
+use quorate_limits::feature_level::{CLIENT_QUOTAS, SLIDING_BINS};
 use quorate_limits::{
-    Algorithm, Batch, ClientNameCommand, ClientNameId, ClusterTime, Command, EncodedCommands, Owner, Part,
-    PolicyChange, Request, Settings, StateMachine, encode_outcomes,
+    Algorithm, Batch, Calendar, ClientNameCommand, ClientNameId, ClusterTime, Command, Date, EncodedCommands,
+    LimitValues, OverrideChange, Owner, Part, Period, PolicyChange, QuotaOverride, Request, Settings, StateMachine,
+    encode_outcomes,
 };
 use quorate_node::gossip::Peer;
 use quorate_node::peers::bootstrap::PromiseRequest;
@@ -73,6 +74,45 @@ fn slots() -> StateMachine {
     state
 }
 
+/// One entry that bootstraps a cluster of feature level 3 with a date, a calendar limit and an override, and charges both.
+fn client_quotas() -> (Batch, StateMachine) {
+    let mut monthly = policy(Algorithm::CalendarWindow);
+    for limit in &mut monthly.limits {
+        limit.window_ns = Period::Month.nominal_ns();
+        limit.calendar = Some(Calendar { period: Period::Month, time_zone: "Europe/Berlin".into(), starts_on: 31 });
+    }
+    let date = Date::from_seconds(1_800_000_000);
+    let object = QuotaOverride {
+        name: monthly.name.clone(),
+        policy: monthly.name.name.clone(),
+        matches: monthly.matches.clone(),
+        limits: vec![LimitValues { name: "hour".to_owned(), limit: Some(9), ..LimitValues::default() }],
+        expires_at: Some(Date::from_seconds(1_900_000_000)),
+    };
+    let commands = |sequence, commands| Part::Commands { session: SESSION, sequence, commands: Arc::new(commands) };
+    let changes = vec![
+        Command::ChangePolicies(PolicyChange::Put(Owner::Api, vec![monthly])),
+        Command::ChangeOverrides(OverrideChange { owner: Owner::Direct, put: vec![object], delete: vec![] }),
+    ];
+    let stamp = ClusterTime(1);
+    let parts = vec![
+        Part::Bootstrap { settings: Settings { secret: [3; 16], counters_max: 1000 }, policies: vec![] },
+        Part::RaiseFeatureLevel(CLIENT_QUOTAS),
+        Part::OpenSession { node: 4, run: RUN, session: SESSION },
+        Part::SetDate(Some(date.offset_from(stamp))),
+        commands(1, changes),
+    ];
+    let (mut batch, mut state) = (Batch { stamp, parts }, StateMachine::default());
+    state.apply(&batch);
+    let mut matched = state.rules().match_request(&Request::of_client("client-1"));
+    state.rules().resolve_periods(&mut matched, date);
+    assert!(!matched.charges.is_empty(), "the policy is in force");
+    let decide = commands(2, vec![Command::Decide { revision: matched.revision, charges: matched.charges }]);
+    state.apply(&Batch { stamp, parts: vec![decide.clone()] });
+    batch.parts.push(decide);
+    (batch, state)
+}
+
 /// The folder of the corpora, with a folder for each parser.
 struct Corpora(PathBuf);
 
@@ -91,6 +131,9 @@ fn main() {
     let snapshot = state.freeze().encode();
     corpora.write("snapshot", "state", &snapshot);
     corpora.write("snapshot", "slots", &slots().freeze().encode());
+    let (entry, mut quotas) = client_quotas();
+    corpora.write("batch", "client-quotas", &entry.encode());
+    corpora.write("snapshot", "client-quotas", &quotas.freeze().encode());
     corpora.write("snapshot", "empty", &StateMachine::default().freeze().encode());
     // The fuzzed parser starts with an empty state, so the whole history in one entry is the largest state that it can
     // reach.
