@@ -10,8 +10,8 @@ mod schema;
 mod settings;
 
 use kube::CustomResourceExt;
-use quorate_api::parse_policy;
-use quorate_crds::{QuotaPolicy, RateLimitCluster};
+use quorate_api::{parse_override, parse_policy};
+use quorate_crds::{QuotaOverride, QuotaPolicy, RateLimitCluster};
 use serde_json::{Value, json};
 
 use case::Case;
@@ -20,6 +20,10 @@ const NAMESPACE: &str = "shop";
 
 fn policies() -> Vec<Case> {
     Case::all(include_str!("quotapolicies.yaml"))
+}
+
+fn overrides() -> Vec<Case> {
+    Case::all(include_str!("quotaoverrides.yaml"))
 }
 
 fn clusters() -> Vec<Case> {
@@ -43,9 +47,10 @@ fn check(case: &Case, found: &[String], expected: Option<&String>, whose: &str) 
 fn api_server_accepts_and_refuses_the_specs_of_the_tables() {
     for (kind, schema, cases) in [
         ("QuotaPolicy", schema_of::<QuotaPolicy>(), policies()),
+        ("QuotaOverride", schema_of::<QuotaOverride>(), overrides()),
         ("RateLimitCluster", schema_of::<RateLimitCluster>(), clusters()),
     ] {
-        assert!(cases.iter().any(|case| case.refused.is_none()) && cases.len() > 40, "the table is incomplete");
+        assert!(cases.iter().any(|case| case.refused.is_none()) && cases.len() > 20, "the table is incomplete");
         for case in cases {
             let old = case.old.as_ref().map(|spec| case.object(kind, NAMESPACE, spec));
             let found = schema::refusals(&schema, &case.object(kind, NAMESPACE, &case.spec), old.as_ref());
@@ -56,12 +61,14 @@ fn api_server_accepts_and_refuses_the_specs_of_the_tables() {
 
 #[test]
 fn limiter_accepts_and_refuses_the_specs_of_the_tables() {
-    for case in policies() {
-        let text = case.object("QuotaPolicy", NAMESPACE, &case.spec).to_string();
-        let found: Vec<String> = match parse_policy(text.as_bytes(), false) {
-            Ok(_) => Vec::new(),
-            Err(errors) => errors.iter().map(ToString::to_string).collect(),
+    let policies = policies().into_iter().map(|case| ("QuotaPolicy", case));
+    for (kind, case) in policies.chain(overrides().into_iter().map(|case| ("QuotaOverride", case))) {
+        let text = case.object(kind, NAMESPACE, &case.spec).to_string();
+        let errors = match kind {
+            "QuotaPolicy" => parse_policy(text.as_bytes(), false).err(),
+            _ => parse_override(text.as_bytes(), false).err(),
         };
+        let found: Vec<String> = errors.iter().flatten().map(ToString::to_string).collect();
         check(&case, &found, case.refused_by_node.as_ref(), "a limiter");
         assert_eq!(
             case.refused.is_some() == case.refused_by_node.is_some(),
@@ -109,7 +116,7 @@ fn defaults_of_the_schema_are_those_of_the_types() {
 /// kstatus calls an object without `status.observedGeneration` ready.
 #[test]
 fn new_object_has_a_status_that_no_operator_has_observed() {
-    for schema in [schema_of::<QuotaPolicy>(), schema_of::<RateLimitCluster>()] {
+    for schema in [schema_of::<QuotaPolicy>(), schema_of::<QuotaOverride>(), schema_of::<RateLimitCluster>()] {
         assert_eq!(kube_cel::apply_defaults(&schema, &json!({"spec": {}}))["status"]["observedGeneration"], -1);
     }
 }
@@ -127,7 +134,7 @@ fn volume_size_can_be_taken_back_to_the_actual_size() {
 
 #[test]
 fn every_list_map_and_text_is_bounded() {
-    for schema in [schema_of::<QuotaPolicy>(), schema_of::<RateLimitCluster>()] {
+    for schema in [schema_of::<QuotaPolicy>(), schema_of::<QuotaOverride>(), schema_of::<RateLimitCluster>()] {
         let unbounded = schema::unbounded("", &schema);
         assert_eq!(unbounded, Vec::<String>::new(), "the API server cannot estimate the cost of the rules");
     }
@@ -142,6 +149,7 @@ fn sample_resources_are_accepted() {
         let object: Value = serde_yaml::from_str(&std::fs::read_to_string(&path).unwrap()).unwrap();
         let schema = match object["kind"].as_str().unwrap() {
             "QuotaPolicy" => schema_of::<QuotaPolicy>(),
+            "QuotaOverride" => schema_of::<QuotaOverride>(),
             "RateLimitCluster" => schema_of::<RateLimitCluster>(),
             other => panic!("{}: this test knows no {other}", path.display()),
         };

@@ -293,9 +293,9 @@
   refused: 'must have at most 16 items'
   refusedByNode: 'spec.match: has 17 entries'
 - name: match_unknown_field
-  spec: {clusterRef: {name: edge}, match: [{key: a, suffix: b}], limits: [{name: daily, algorithm: FixedWindow, limit: 100, window: 24h}]}
+  spec: {clusterRef: {name: edge}, match: [{key: a, regex: b}], limits: [{name: daily, algorithm: FixedWindow, limit: 100, window: 24h}]}
   refused: 'unknown field'
-  refusedByNode: 'suffix: is not a known field'
+  refusedByNode: 'regex: is not a known field'
 - name: override_says_no_value
   spec: {clusterRef: {name: edge}, limits: [{name: daily, algorithm: FixedWindow, limit: 100, window: 24h}, {name: bucket, algorithm: TokenBucket, limit: 10, window: 1s, burst: 20}], overrides: [{match: [{key: a}], limits: [{name: daily, limit: 1}]}]}
   refused: 'has no value'
@@ -345,9 +345,9 @@
   refused: 'must have at most 16 items'
   refusedByNode: 'spec.overrides[0].match: has 17 entries'
 - name: override_unknown_field
-  spec: {clusterRef: {name: edge}, limits: [{name: daily, algorithm: FixedWindow, limit: 100, window: 24h}, {name: bucket, algorithm: TokenBucket, limit: 10, window: 1s, burst: 20}], overrides: [{match: [{key: a, suffix: b}], limits: [{name: daily, limit: 1}]}]}
+  spec: {clusterRef: {name: edge}, limits: [{name: daily, algorithm: FixedWindow, limit: 100, window: 24h}, {name: bucket, algorithm: TokenBucket, limit: 10, window: 1s, burst: 20}], overrides: [{match: [{key: a, regex: b}], limits: [{name: daily, limit: 1}]}]}
   refused: 'unknown field'
-  refusedByNode: 'suffix: is not a known field'
+  refusedByNode: 'regex: is not a known field'
 - name: override_without_match
   spec: {clusterRef: {name: edge}, limits: [{name: daily, algorithm: FixedWindow, limit: 100, window: 24h}], overrides: [{match: [], limits: [{name: daily, limit: 1}]}]}
   refused: 'spec.overrides[0].match'
@@ -362,7 +362,7 @@
   refusedByNode: '"hourly" is not a limit of this policy'
 - name: override_that_changes_nothing
   spec: {clusterRef: {name: edge}, limits: [{name: daily, algorithm: FixedWindow, limit: 100, window: 24h}, {name: bucket, algorithm: TokenBucket, limit: 10, window: 1s, burst: 20}], overrides: [{match: [{key: k, exact: v}], limits: [{name: daily}]}]}
-  refused: 'changes nothing; give limit, window or burst'
+  refused: 'changes nothing; give limit, window, burst, timeZone or startsOn'
   refusedByNode: 'changes nothing'
 - name: override_that_names_a_limit_twice
   spec: {clusterRef: {name: edge}, limits: [{name: daily, algorithm: FixedWindow, limit: 100, window: 24h}, {name: bucket, algorithm: TokenBucket, limit: 10, window: 1s, burst: 20}], overrides: [{match: [{key: k, exact: v}], limits: [{name: daily, limit: 1}, {name: daily, limit: 2}]}]}
@@ -424,3 +424,119 @@
   spec: {clusterRef: {name: edge}, limits: [{name: a, algorithm: FixedWindow, limit: 1, window: 1s}], overrides: [{match: [{key: k, exact: v}], limits: [{name: a, window: 1y}]}]}
   refused: 'spec.overrides[0].limits[0].window'
   refusedByNode: 'spec.overrides[0].limits[0].window: "1y" is not a duration'
+- name: calendar_windows
+  spec: {clusterRef: {name: edge}, limits: [{name: a, algorithm: CalendarWindow, limit: 100, period: Minute}, {name: b, algorithm: CalendarWindow, limit: 100, period: Week, startsOn: 7}, {name: c, algorithm: CalendarWindow, limit: 100, period: Month, timeZone: Europe/Berlin, startsOn: 31}, {name: d, algorithm: CalendarWindow, limit: 100, period: Year, timeZone: null}], overrides: [{match: [{key: k, exact: v}], limits: [{name: c, timeZone: UTC, startsOn: 15}, {name: b, startsOn: 3}]}]}
+- name: calendar_without_period
+  spec: {clusterRef: {name: edge}, limits: [{name: c, algorithm: CalendarWindow, limit: 100}]}
+  refused: 'period is missing'
+  refusedByNode: 'spec.limits[0].period: is required for CalendarWindow'
+- name: calendar_with_window
+  spec: {clusterRef: {name: edge}, limits: [{name: c, algorithm: CalendarWindow, limit: 100, period: Day, window: 24h}]}
+  refused: 'window is not valid for CalendarWindow'
+  refusedByNode: 'spec.limits[0].window: is not valid for CalendarWindow'
+- name: calendar_with_unknown_period
+  spec: {clusterRef: {name: edge}, limits: [{name: c, algorithm: CalendarWindow, limit: 100, period: Quarter}]}
+  refused: 'Unsupported value: "Quarter"'
+  refusedByNode: 'must be one of Minute, Hour, Day, Week, Month, Year'
+- name: period_of_a_fixed_window
+  spec: {clusterRef: {name: edge}, limits: [{name: daily, algorithm: FixedWindow, limit: 100, window: 24h, period: Day}]}
+  refused: 'only valid for CalendarWindow'
+  refusedByNode: 'spec.limits[0].period: is only valid for CalendarWindow'
+- name: time_zone_is_unknown
+  spec: {clusterRef: {name: edge}, limits: [{name: c, algorithm: CalendarWindow, limit: 100, period: Day, timeZone: Europe/Atlantis}]}
+  refused: 'is not a known time zone'
+  refusedByNode: '"Europe/Atlantis" is not a known time zone'
+- name: time_zone_is_an_offset
+  spec: {clusterRef: {name: edge}, limits: [{name: c, algorithm: CalendarWindow, limit: 100, period: Day, timeZone: '+01:00'}]}
+  refused: 'spec.limits[0].timeZone'
+  refusedByNode: 'is not a known time zone'
+- name: month_starts_on_32
+  spec: {clusterRef: {name: edge}, limits: [{name: c, algorithm: CalendarWindow, limit: 100, period: Month, startsOn: 32}]}
+  refused: 'spec.limits[0].startsOn'
+  refusedByNode: 'startsOn: 32 is out of bounds; give 1 to 31'
+- name: week_starts_on_8
+  spec: {clusterRef: {name: edge}, limits: [{name: c, algorithm: CalendarWindow, limit: 100, period: Week, startsOn: 8}]}
+  refused: 'give 1 (Monday) to 7 (Sunday)'
+  refusedByNode: 'give 1 (Monday) to 7 (Sunday)'
+- name: day_starts_on_1
+  spec: {clusterRef: {name: edge}, limits: [{name: c, algorithm: CalendarWindow, limit: 100, period: Day, startsOn: 1}]}
+  refused: 'only valid for the periods Week and Month'
+  refusedByNode: 'only valid for the periods Week and Month'
+- name: override_of_a_calendars_window
+  spec: {clusterRef: {name: edge}, limits: [{name: c, algorithm: CalendarWindow, limit: 100, period: Month}], overrides: [{match: [{key: k, exact: v}], limits: [{name: c, window: 1h}]}]}
+  refused: 'an override''s window is not valid for CalendarWindow'
+  refusedByNode: 'window: is not valid for CalendarWindow'
+- name: override_with_unknown_time_zone
+  spec: {clusterRef: {name: edge}, limits: [{name: c, algorithm: CalendarWindow, limit: 100, period: Month}], overrides: [{match: [{key: k, exact: v}], limits: [{name: c, timeZone: Europe/Atlantis}]}]}
+  refused: 'is not a known time zone'
+  refusedByNode: 'is not a known time zone'
+- name: override_of_a_fixed_windows_time_zone
+  spec: {clusterRef: {name: edge}, limits: [{name: daily, algorithm: FixedWindow, limit: 100, window: 24h}], overrides: [{match: [{key: k, exact: v}], limits: [{name: daily, timeZone: UTC}]}]}
+  refused: 'only valid for CalendarWindow'
+  refusedByNode: 'only valid for CalendarWindow'
+- name: override_starts_a_week_on_8
+  spec: {clusterRef: {name: edge}, limits: [{name: c, algorithm: CalendarWindow, limit: 100, period: Week}], overrides: [{match: [{key: k, exact: v}], limits: [{name: c, startsOn: 8}]}]}
+  refused: 'startsOn does not fit the period'
+  refusedByNode: 'startsOn: 8 is out of bounds'
+- name: override_exempts
+  spec: {clusterRef: {name: edge}, limits: [{name: daily, algorithm: FixedWindow, limit: 100, window: 24h}], overrides: [{match: [{key: k, exact: v}], exempt: true}]}
+- name: override_exempts_and_has_limits
+  spec: {clusterRef: {name: edge}, limits: [{name: daily, algorithm: FixedWindow, limit: 100, window: 24h}], overrides: [{match: [{key: k, exact: v}], exempt: true, limits: [{name: daily, limit: 1}]}]}
+  refused: 'cannot be combined with limits'
+  refusedByNode: 'cannot be combined with limits'
+- name: override_neither_exempts_nor_has_limits
+  spec: {clusterRef: {name: edge}, limits: [{name: daily, algorithm: FixedWindow, limit: 100, window: 24h}], overrides: [{match: [{key: k, exact: v}], exempt: false}]}
+  refused: 'or write exempt: true'
+  refusedByNode: 'or write exempt: true'
+- name: all_kinds_of_conditions
+  spec: {clusterRef: {name: edge}, limits: [{name: daily, algorithm: FixedWindow, limit: 100, window: 24h}], match: [{key: a, in: [pro, team]}, {key: b, suffix: .example.com, not: false}, {key: c, cidr: [10.0.0.0/8, 'fd00::/8', 192.0.2.1], not: true}]}
+- name: match_says_in_and_suffix
+  spec: {clusterRef: {name: edge}, limits: [{name: daily, algorithm: FixedWindow, limit: 100, window: 24h}], match: [{key: a, in: [x], suffix: x}]}
+  refused: 'has more than one value'
+  refusedByNode: 'has more than one value'
+- name: match_says_only_not
+  spec: {clusterRef: {name: edge}, limits: [{name: daily, algorithm: FixedWindow, limit: 100, window: 24h}], match: [{key: a, not: true}]}
+  refused: 'has no value'
+  refusedByNode: 'has no value'
+- name: match_in_is_empty
+  spec: {clusterRef: {name: edge}, limits: [{name: daily, algorithm: FixedWindow, limit: 100, window: 24h}], match: [{key: a, in: []}]}
+  refused: 'spec.match[0].in'
+  refusedByNode: 'spec.match[0].in: has 0 entries'
+- name: match_in_of_258_bytes
+  spec: {clusterRef: {name: edge}, limits: [{name: daily, algorithm: FixedWindow, limit: 100, window: 24h}], match: [{key: a, in: [äääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääää]}]}
+  refusedByNode: 'has 258 bytes'
+  because: 'checking each entry costs more than an API server allows a rule'
+- name: match_suffix_of_258_bytes
+  spec: {clusterRef: {name: edge}, limits: [{name: daily, algorithm: FixedWindow, limit: 100, window: 24h}], match: [{key: a, suffix: äääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääää}]}
+  refused: 'suffix has more than 256 bytes'
+  refusedByNode: 'has 258 bytes'
+- name: cidr_is_a_name
+  spec: {clusterRef: {name: edge}, limits: [{name: daily, algorithm: FixedWindow, limit: 100, window: 24h}], match: [{key: a, cidr: [office]}]}
+  refused: 'spec.match[0].cidr[0]'
+  refusedByNode: 'spec.match[0].cidr[0]: "office"'
+- name: cidr_of_33_bits
+  spec: {clusterRef: {name: edge}, limits: [{name: daily, algorithm: FixedWindow, limit: 100, window: 24h}], match: [{key: a, cidr: [10.0.0.0/33]}]}
+  refused: 'is not a valid network'
+  refusedByNode: 'spec.match[0].cidr[0]: "10.0.0.0/33"'
+- name: cidr_with_host_bits
+  spec: {clusterRef: {name: edge}, limits: [{name: daily, algorithm: FixedWindow, limit: 100, window: 24h}], match: [{key: a, cidr: [10.0.0.1/8]}]}
+  refusedByNode: 'spec.match[0].cidr[0]: "10.0.0.1/8"'
+  because: 'isCIDR accepts host bits'
+- name: override_cidr_of_33_bits
+  spec: {clusterRef: {name: edge}, limits: [{name: daily, algorithm: FixedWindow, limit: 100, window: 24h}], overrides: [{match: [{key: a, cidr: [10.0.0.0/33]}], exempt: true}]}
+  refusedByNode: 'spec.overrides[0].match[0].cidr[0]'
+  because: 'checking each entry costs more than an API server allows a rule'
+- name: addresses
+  spec: {clusterRef: {name: edge}, limits: [{name: daily, algorithm: FixedWindow, limit: 100, window: 24h}], countBy: [a, b], addresses: [{key: a}, {key: b, ipv4Prefix: 24, ipv6Prefix: 128}]}
+- name: address_is_not_counted
+  spec: {clusterRef: {name: edge}, limits: [{name: daily, algorithm: FixedWindow, limit: 100, window: 24h}], addresses: [{key: a}]}
+  refused: 'is not in countBy'
+  refusedByNode: '"a" is not in countBy'
+- name: address_twice
+  spec: {clusterRef: {name: edge}, limits: [{name: daily, algorithm: FixedWindow, limit: 100, window: 24h}], addresses: [{key: client_id}, {key: client_id}]}
+  refused: 'spec.addresses[1]: Duplicate value'
+  refusedByNode: 'is a duplicate'
+- name: address_of_33_bits
+  spec: {clusterRef: {name: edge}, limits: [{name: daily, algorithm: FixedWindow, limit: 100, window: 24h}], addresses: [{key: client_id, ipv4Prefix: 33}]}
+  refused: 'spec.addresses[0].ipv4Prefix'
+  refusedByNode: '33 is out of bounds; give 0 to 32'

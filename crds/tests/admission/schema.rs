@@ -9,6 +9,7 @@ use serde_json::{Map, Value};
 pub fn refusals(schema: &Value, object: &Value, old: Option<&Value>) -> Vec<String> {
     let object = kube_cel::apply_defaults(schema, &without_nulls(schema, object));
     let old = old.map(|old| kube_cel::apply_defaults(schema, old));
+    let schema = &with_time_zones(schema);
     let mut found = Vec::new();
     walk("", schema, &object, &mut found);
     // Like an API server, check the rules only for an object that matches the schema.
@@ -18,6 +19,12 @@ pub fn refusals(schema: &Value, object: &Value, old: Option<&Value>) -> Vec<Stri
         found.extend(errors.into_vec().into_iter().map(|error| format!("{}: {}", error.field_path, error.message)));
     }
     found
+}
+
+/// kube-cel has no time zone database, so a list of the zones in the tables replaces the rule that reads it.
+fn with_time_zones(schema: &Value) -> Value {
+    let rule = "timestamp('2000-01-01T00:00:00Z').getHours(self) >= 0";
+    serde_json::from_str(&schema.to_string().replace(rule, "self in ['UTC', 'Europe/Berlin']")).unwrap()
 }
 
 /// Removes nulls where the field is nullable or has a default, which then replaces the null.
@@ -73,6 +80,9 @@ fn walk(path: &str, schema: &Value, value: &Value, found: &mut Vec<String>) {
         }
         if let Some(min) = schema["minLength"].as_u64().filter(|min| chars < *min) {
             say(format!("should be at least {min} chars long"));
+        }
+        if schema["format"] == "date-time" && quorate_limits::Date::parse(text).is_none() {
+            say("must be of type date-time".to_owned());
         }
         if let Some(pattern) = schema["pattern"].as_str()
             && !matches(pattern, text)

@@ -31,6 +31,7 @@ mod lost_quorum;
 mod members;
 mod operator_client;
 mod operator_keys;
+mod override_files;
 mod overrides;
 mod paused_node;
 mod policies;
