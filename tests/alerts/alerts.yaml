@@ -359,3 +359,57 @@ tests:
   - {eval_time: 1h, alertname: QuorateRequestsUndecided, exp_alerts: []}
   - {eval_time: 1h, alertname: QuorateDecisionsSlow, exp_alerts: []}
   - {eval_time: 1h, alertname: QuorateDecisionsOftenSlow, exp_alerts: []}
+- name: one clock is a minute behind, and the clocks of another cluster disagree
+  interval: 1m
+  input_series:
+  - {series: 'quorate_clock_skew_seconds{pod="edge-0"}', values: '1x10'}
+  - {series: 'quorate_clock_skew_seconds{pod="edge-1"}', values: '-60x10'}
+  - {series: 'quorate_clocks_agree{namespace="shop", pod="edge-0"}', values: '1x10'}
+  - {series: 'quorate_clocks_agree{namespace="shop", pod="edge-1"}', values: '0x10'}
+  - {series: 'quorate_clocks_agree{namespace="bank", pod="edge-0"}', values: '0x10'}
+  alert_rule_test:
+  - eval_time: 4m
+    alertname: QuorateClockDiffers
+    exp_alerts: []
+  - eval_time: 6m
+    alertname: QuorateClockDiffers
+    exp_alerts:
+    - exp_labels: {pod: edge-1, severity: warning}
+      exp_annotations:
+        summary: the clock of the node edge-1 differs from the cluster's date by 1m 0s
+        runbook_url: docs/guides/runbook.md#a-clock-is-wrong
+  - eval_time: 6m
+    alertname: QuorateClocksDisagree
+    exp_alerts:
+    - exp_labels: {namespace: bank, severity: warning}
+      exp_annotations:
+        summary: no majority of the voters has the same date, so calendar windows may end at the wrong time
+        runbook_url: docs/guides/runbook.md#a-clock-is-wrong
+- name: clusters have many or large overrides, and some are not enforced
+  interval: 1m
+  input_series:
+  - {series: 'quorate_overrides{namespace="few"}', values: '20000x20'}
+  - {series: 'quorate_overrides_bytes{namespace="few"}', values: '2000000x20'}
+  - {series: 'quorate_overrides{namespace="many"}', values: '90000x20'}
+  - {series: 'quorate_overrides{namespace="large"}', values: '700x20'}
+  - {series: 'quorate_overrides_bytes{namespace="large"}', values: '45000000x20'}
+  - {series: 'quorate_operator_objects{kind="QuotaOverride", condition="Enforced", status="False"}', values: '3x20'}
+  alert_rule_test:
+  - eval_time: 16m
+    alertname: QuorateManyOverrides
+    exp_alerts:
+    - exp_labels: {namespace: many, severity: warning}
+      exp_annotations:
+        summary: the cluster has 90000 overrides, so a namespace may soon have used its share
+        runbook_url: docs/guides/runbook.md#too-many-overrides
+    - exp_labels: {namespace: large, severity: warning}
+      exp_annotations:
+        summary: the cluster has 700 overrides, so a namespace may soon have used its share
+        runbook_url: docs/guides/runbook.md#too-many-overrides
+  - eval_time: 16m
+    alertname: QuorateOverridesNotEnforced
+    exp_alerts:
+    - exp_labels: {severity: warning}
+      exp_annotations:
+        summary: 'overrides that are not enforced: 3'
+        runbook_url: docs/guides/runbook.md#overrides-are-not-enforced

@@ -116,6 +116,31 @@ groups:
     annotations:
       summary: 'a policy or a domain uses {{ $value | humanizePercentage }} of the counters that it may have'
       runbook_url: docs/guides/runbook.md#too-many-clients
+  # A cluster takes 200,000 overrides or 96 MiB, and one namespace half of what the others leave free.
+  - alert: QuorateManyOverrides
+    expr: >-
+      max by (namespace, app_kubernetes_io_instance) (quorate_overrides) > 0.8 * 100000
+      or (max by (namespace, app_kubernetes_io_instance) (quorate_overrides)
+      and max by (namespace, app_kubernetes_io_instance) (quorate_overrides_bytes) > 0.8 * 48 * 1048576)
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: 'the cluster has {{ $value }} overrides, so a namespace may soon have used its share'
+      runbook_url: docs/guides/runbook.md#too-many-overrides
+  - alert: QuorateClockDiffers
+    expr: abs(quorate_clock_skew_seconds) >= 5
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: the clock of the node {{ or $labels.pod $labels.instance }} differs from the cluster's date by {{ $value | humanizeDuration }}
+      runbook_url: docs/guides/runbook.md#a-clock-is-wrong
+  - alert: QuorateClocksDisagree
+    expr: max by (namespace, app_kubernetes_io_instance) (quorate_clocks_agree) == 0
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: no majority of the voters has the same date, so calendar windows may end at the wrong time
+      runbook_url: docs/guides/runbook.md#a-clock-is-wrong
   # Issuers renew a certificate when a third of its lifetime is left. Nodes before 0.3 report no lifetime.
   - alert: QuorateCertificateExpires
     expr: >-
@@ -162,6 +187,13 @@ groups:
     annotations:
       summary: 'policies that are not enforced: {{ $value }}'
       runbook_url: docs/guides/runbook.md#policies-are-not-enforced
+  - alert: QuorateOverridesNotEnforced
+    expr: sum(quorate_operator_objects{kind="QuotaOverride", condition="Enforced", status="False"}) > 0
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: 'overrides that are not enforced: {{ $value }}'
+      runbook_url: docs/guides/runbook.md#overrides-are-not-enforced
   - alert: QuorateBackupFails
     expr: max by (cluster) (quorate_operator_backup_failing) == 1
     for: 15m
