@@ -82,7 +82,7 @@ simulate: ## Run only the simulation: make simulate SEEDS=1000 FIRST=5000; LARGE
 generate: ## Generate manifests and two pages of the documentation from the resources' types and the chart
 	$(CARGO) build --locked --workspace --bin crdgen
 	@mkdir -p manifests/crds
-	for what in ratelimitclusters quotapolicies; do \
+	for what in ratelimitclusters quotapolicies quotaoverrides; do \
 	$${CARGO_TARGET_DIR:-target}/debug/crdgen $$what >manifests/crds/$$what.yaml || exit 1; done
 	for what in resources conditions; do \
 	$${CARGO_TARGET_DIR:-target}/debug/crdgen $$what >docs/reference/$$what.md || exit 1; done

@@ -25,6 +25,321 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
     quorate.dev/version: "0.3.0"
+  name: quotaoverrides.quorate.dev
+spec:
+  group: quorate.dev
+  names:
+    categories:
+    - quorate
+    kind: QuotaOverride
+    plural: quotaoverrides
+    shortNames:
+    - qo
+    singular: quotaoverride
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .spec.policyRef.name
+      name: Policy
+      type: string
+    - jsonPath: .status.client
+      name: Client
+      type: string
+    - jsonPath: .status.limits
+      name: Limits
+      type: string
+    - jsonPath: .spec.expiresAt
+      name: Expires
+      type: string
+    - jsonPath: .status.conditions[?(@.type=='Enforced')].status
+      name: Enforced
+      type: string
+    - jsonPath: .status.conditions[?(@.type=='Enforced')].reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.conditions[?(@.type=='Enforced')].message
+      name: Message
+      priority: 1
+      type: string
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: Other limits for some clients of a QuotaPolicy, or their exemption from it.
+        properties:
+          spec:
+            description: Other limits for some clients of a policy, or their exemption from it.
+            properties:
+              exempt:
+                description: '`true` exempts these requests from the policy: it neither counts nor denies them.'
+                type: boolean
+              expiresAt:
+                description: |-
+                  The time from which it has no effect, in RFC 3339, such as `2027-01-31T00:00:00Z`. The object stays until it is
+                  deleted.
+                format: date-time
+                maxLength: 64
+                nullable: true
+                type: string
+              limits:
+                description: The limits that differ. Required unless `exempt` is set.
+                items:
+                  description: Values that replace those of the policy's limit with the same name. At least one is required.
+                  properties:
+                    burst:
+                      description: The capacity of a `TokenBucket` in hits. If only `limit` is given, the capacity equals it.
+                      format: int64
+                      maximum: 1000000000000000.0
+                      minimum: 0.0
+                      nullable: true
+                      type: integer
+                    limit:
+                      description: Hits per window, or slots; 0 denies everything.
+                      format: int64
+                      maximum: 1000000000000000.0
+                      minimum: 0.0
+                      nullable: true
+                      type: integer
+                    name:
+                      description: The name of one of the policy's limits.
+                      maxLength: 63
+                      minLength: 1
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                      type: string
+                    startsOn:
+                      description: The day on which the `Month` (1 to 31) or `Week` (1 to 7) of a `CalendarWindow` starts.
+                      format: int64
+                      maximum: 31.0
+                      minimum: 1.0
+                      nullable: true
+                      type: integer
+                    timeZone:
+                      description: The IANA time zone of a `CalendarWindow`.
+                      maxLength: 64
+                      nullable: true
+                      pattern: ^[A-Za-z][-+/_A-Za-z0-9]*$
+                      type: string
+                      x-kubernetes-validations:
+                      - message: is not a known time zone; give an IANA name such as Europe/Berlin or UTC
+                        rule: timestamp('2000-01-01T00:00:00Z').getHours(self) >= 0
+                    window:
+                      description: 'Always refused: only an inline override can change a window.'
+                      maxLength: 40
+                      nullable: true
+                      pattern: ^([0-9]+(w|d|h|m|s|ms))+$
+                      type: string
+                  required:
+                  - name
+                  type: object
+                  x-kubernetes-validations:
+                  - message: changes nothing; give limit, burst, timeZone or startsOn
+                    rule: has(self.limit) || has(self.burst) || has(self.timeZone) || has(self.startsOn) || has(self.window)
+                  - fieldPath: .window
+                    message: cannot be changed by a QuotaOverride, because open reservations would be settled in the wrong window; change limit instead, or use an inline override in the policy
+                    rule: '!has(self.window)'
+                  - fieldPath: .burst
+                    message: a burst of 0 would admit nothing; give at least 1, or set limit to 0 to deny everything
+                    rule: '!has(self.burst) || self.burst > 0 || (has(self.limit) && self.limit == 0)'
+                maxItems: 16
+                minItems: 1
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
+              match:
+                description: Conditions that must all hold within the descriptor that matched the policy. At least one must be without `not`.
+                items:
+                  description: 'A condition on the entry of a descriptor: a key, and exactly one of `exact`, `in`, `prefix`, `suffix`, `cidr` and `any`.'
+                  properties:
+                    any:
+                      description: '`true` matches every value.'
+                      nullable: true
+                      type: boolean
+                      x-kubernetes-validations:
+                      - message: can only be true; leave the entry out to match without this key
+                        rule: self
+                    cidr:
+                      description: |-
+                        The value is an IP address in one of these networks, such as `10.0.0.0/8` or `fd00::/8`. An address without a
+                        length stands for itself.
+                      items:
+                        maxLength: 49
+                        pattern: ^[0-9a-fA-F:.]+(/[0-9]{1,3})?$
+                        type: string
+                      maxItems: 256
+                      minItems: 1
+                      nullable: true
+                      type: array
+                    exact:
+                      description: The exact value.
+                      maxLength: 256
+                      nullable: true
+                      type: string
+                    in:
+                      description: The value is one of these.
+                      items:
+                        maxLength: 256
+                        type: string
+                      maxItems: 256
+                      minItems: 1
+                      nullable: true
+                      type: array
+                    key:
+                      description: The entry's key.
+                      maxLength: 256
+                      minLength: 1
+                      type: string
+                    not:
+                      description: '`true` inverts the condition. It then also holds if the descriptor lacks the key.'
+                      type: boolean
+                    prefix:
+                      description: A prefix of the value.
+                      maxLength: 256
+                      minLength: 1
+                      nullable: true
+                      type: string
+                    suffix:
+                      description: A suffix of the value.
+                      maxLength: 256
+                      minLength: 1
+                      nullable: true
+                      type: string
+                  required:
+                  - key
+                  type: object
+                  x-kubernetes-validations:
+                  - message: 'has no value; give one of exact, in, prefix, suffix, cidr or any: true'
+                    rule: '(has(self.exact) ? 1 : 0) + (has(self.__in__) ? 1 : 0) + (has(self.prefix) ? 1 : 0) + (has(self.suffix) ? 1 : 0) + (has(self.cidr) ? 1 : 0) + (has(self.any) ? 1 : 0) > 0'
+                  - message: 'has more than one value; give only one of exact, in, prefix, suffix, cidr and any: true'
+                    rule: '(has(self.exact) ? 1 : 0) + (has(self.__in__) ? 1 : 0) + (has(self.prefix) ? 1 : 0) + (has(self.suffix) ? 1 : 0) + (has(self.cidr) ? 1 : 0) + (has(self.any) ? 1 : 0) < 2'
+                  - fieldPath: .key
+                    message: key has more than 256 bytes
+                    rule: bytes(self.key).size() <= 256
+                  - fieldPath: .exact
+                    message: exact has more than 256 bytes
+                    rule: '!has(self.exact) || bytes(self.exact).size() <= 256'
+                  - fieldPath: .prefix
+                    message: prefix has more than 256 bytes
+                    rule: '!has(self.prefix) || bytes(self.prefix).size() <= 256'
+                  - fieldPath: .suffix
+                    message: suffix has more than 256 bytes
+                    rule: '!has(self.suffix) || bytes(self.suffix).size() <= 256'
+                maxItems: 16
+                minItems: 1
+                type: array
+                x-kubernetes-validations:
+                - message: an entry is a duplicate; remove one of them
+                  rule: self.all(m, self.exists_one(n, n == m))
+                - message: an entry of cidr is not a valid network; write it like 10.0.0.0/8 or fd00::/8
+                  rule: self.all(m, !has(m.cidr) || m.cidr.all(c, isCIDR(c) || isIP(c)))
+                - message: 'has only conditions with not: true; add one that selects the clients'
+                  rule: size(self) == 0 || self.exists(m, !has(m.not) || !m.not)
+              policyRef:
+                description: The policy whose limits it changes, in the same namespace.
+                properties:
+                  name:
+                    description: The policy's name.
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                    type: string
+                required:
+                - name
+                type: object
+            required:
+            - match
+            - policyRef
+            type: object
+            x-kubernetes-validations:
+            - fieldPath: .limits
+              message: 'is missing; name the limits that differ, or write exempt: true'
+              rule: has(self.limits) || (has(self.exempt) && self.exempt)
+            - fieldPath: .exempt
+              message: cannot be combined with limits; give only one of them
+              rule: '!has(self.limits) || !(has(self.exempt) && self.exempt)'
+          status:
+            default:
+              observedGeneration: -1
+            description: The state of an override. Text fields are for `kubectl get`; programs should read `conditions`.
+            nullable: true
+            properties:
+              client:
+                description: 'A summary of its conditions: `client_id=acme`.'
+                maxLength: 128
+                nullable: true
+                type: string
+              conditions:
+                description: '`Accepted` and `Enforced`; `Reconciling` or `Stalled` while it should be enforced and is not.'
+                items:
+                  properties:
+                    lastTransitionTime:
+                      description: When the status last changed.
+                      format: date-time
+                      type: string
+                    message:
+                      description: The affected object, and what to do.
+                      maxLength: 1024
+                      type: string
+                    observedGeneration:
+                      description: The generation of the spec that it describes.
+                      format: int64
+                      type: integer
+                    reason:
+                      description: Why it has this status, in one word.
+                      maxLength: 64
+                      type: string
+                    status:
+                      description: Its status.
+                      enum:
+                      - 'True'
+                      - 'False'
+                      - Unknown
+                      type: string
+                    type:
+                      description: The condition's type.
+                      maxLength: 64
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                maxItems: 8
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              limits:
+                description: 'A summary of its values: `daily=1000000`, or `exempt`.'
+                maxLength: 128
+                nullable: true
+                type: string
+              observedGeneration:
+                description: The generation of the spec that this status describes.
+                format: int64
+                nullable: true
+                type: integer
+            type: object
+        required:
+        - spec
+        title: QuotaOverride
+        type: object
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+# Source: quorate/templates/crds.yaml
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    helm.sh/resource-policy: keep
+    quorate.dev/version: "0.3.0"
   name: quotapolicies.quorate.dev
 spec:
   group: quorate.dev
@@ -69,6 +384,38 @@ spec:
           spec:
             description: How many requests a client may make, and what happens beyond that.
             properties:
+              addresses:
+                description: The keys of `countBy` whose values are IP addresses, which are then counted by network.
+                items:
+                  description: A key of `countBy` whose values are IP addresses. All addresses of a network share a counter.
+                  properties:
+                    ipv4Prefix:
+                      description: The prefix length of the IPv4 networks. Defaults to 32, a single address.
+                      format: int64
+                      maximum: 32.0
+                      minimum: 0.0
+                      nullable: true
+                      type: integer
+                    ipv6Prefix:
+                      description: The prefix length of the IPv6 networks. Defaults to 64, which one subscriber usually has.
+                      format: int64
+                      maximum: 128.0
+                      minimum: 0.0
+                      nullable: true
+                      type: integer
+                    key:
+                      description: One of the keys in `countBy`. Values that are not addresses are counted as text.
+                      maxLength: 256
+                      minLength: 1
+                      type: string
+                  required:
+                  - key
+                  type: object
+                maxItems: 8
+                type: array
+                x-kubernetes-list-map-keys:
+                - key
+                x-kubernetes-list-type: map
               clusterRef:
                 description: |-
                   The cluster that enforces the policy. A cluster in another namespace must admit the policy's namespace. Ignored
@@ -140,12 +487,14 @@ spec:
                     algorithm:
                       description: |-
                         How it counts: `FixedWindow` (starts with its first hit), `SlidingWindow` (counts the hits of the last window at
-                        any time), `TokenBucket` (refills steadily), `Concurrency` (slots that reservations take).
+                        any time), `TokenBucket` (refills steadily), `CalendarWindow` (a day, a month or another period of the
+                        calendar), `Concurrency` (slots that reservations take).
                       enum:
                       - FixedWindow
                       - SlidingWindow
                       - TokenBucket
                       - Concurrency
+                      - CalendarWindow
                       type: string
                     burst:
                       description: The capacity of a `TokenBucket` in hits. Defaults to `limit`.
@@ -177,8 +526,37 @@ spec:
                       minLength: 1
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
+                    period:
+                      description: The period of a `CalendarWindow`, at whose end counting starts from zero.
+                      enum:
+                      - Minute
+                      - Hour
+                      - Day
+                      - Week
+                      - Month
+                      - Year
+                      nullable: true
+                      type: string
+                    startsOn:
+                      description: |-
+                        The day on which a period starts: for `Month` 1 to 31, where a shorter month uses its last day; for `Week` 1
+                        (Monday) to 7. Defaults to 1.
+                      format: int64
+                      maximum: 31.0
+                      minimum: 1.0
+                      nullable: true
+                      type: integer
+                    timeZone:
+                      description: The IANA time zone of a `CalendarWindow`, such as `Europe/Berlin`. Defaults to `UTC`.
+                      maxLength: 64
+                      nullable: true
+                      pattern: ^[A-Za-z][-+/_A-Za-z0-9]*$
+                      type: string
+                      x-kubernetes-validations:
+                      - message: is not a known time zone; give an IANA name such as Europe/Berlin or UTC
+                        rule: timestamp('2000-01-01T00:00:00Z').getHours(self) >= 0
                     window:
-                      description: The window's length, from 1ms to 8784h (366 days). Required except for `Concurrency`.
+                      description: The window's length, from 1ms to 8784h (366 days). Required except for `CalendarWindow` and `Concurrency`.
                       maxLength: 40
                       nullable: true
                       pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -194,7 +572,7 @@ spec:
                   x-kubernetes-validations:
                   - fieldPath: .window
                     message: window is missing; give the time within which the limit counts
-                    rule: has(self.window) || self.algorithm == 'Concurrency'
+                    rule: has(self.window) || self.algorithm == 'Concurrency' || self.algorithm == 'CalendarWindow'
                   - fieldPath: .window
                     message: window is not valid for Concurrency; give holdTimeout
                     rule: '!has(self.window) || self.algorithm != ''Concurrency'''
@@ -210,6 +588,20 @@ spec:
                   - fieldPath: .burst
                     message: a burst of 0 would admit nothing; give at least 1, or set limit to 0 to deny everything
                     rule: '!has(self.burst) || self.burst > 0 || self.limit == 0'
+                  - fieldPath: .window
+                    message: window is not valid for CalendarWindow; give period
+                    rule: '!has(self.window) || self.algorithm != ''CalendarWindow'''
+                  - fieldPath: .period
+                    message: period is missing; give Minute, Hour, Day, Week, Month or Year
+                    rule: has(self.period) || self.algorithm != 'CalendarWindow'
+                  - message: period, timeZone and startsOn are only valid for CalendarWindow; leave them out of other limits
+                    rule: self.algorithm == 'CalendarWindow' || !(has(self.period) || has(self.timeZone) || has(self.startsOn))
+                  - fieldPath: .startsOn
+                    message: startsOn is only valid for the periods Week and Month; leave it out
+                    rule: '!has(self.startsOn) || !has(self.period) || self.period == ''Month'' || self.period == ''Week'''
+                  - fieldPath: .startsOn
+                    message: startsOn is out of bounds for a Week; give 1 (Monday) to 7 (Sunday)
+                    rule: '!has(self.startsOn) || !has(self.period) || self.period != ''Week'' || self.startsOn <= 7'
                 maxItems: 16
                 minItems: 1
                 type: array
@@ -221,7 +613,7 @@ spec:
                   Conditions that one descriptor must fulfil together. Without them, the policy applies to every descriptor of the
                   domain that has the `countBy` keys.
                 items:
-                  description: 'A condition on the entry of a descriptor: a key, and exactly one of `exact`, `prefix` and `any`.'
+                  description: 'A condition on the entry of a descriptor: a key, and exactly one of `exact`, `in`, `prefix`, `suffix`, `cidr` and `any`.'
                   properties:
                     any:
                       description: '`true` matches every value.'
@@ -230,18 +622,48 @@ spec:
                       x-kubernetes-validations:
                       - message: can only be true; leave the entry out to match without this key
                         rule: self
+                    cidr:
+                      description: |-
+                        The value is an IP address in one of these networks, such as `10.0.0.0/8` or `fd00::/8`. An address without a
+                        length stands for itself.
+                      items:
+                        maxLength: 49
+                        pattern: ^[0-9a-fA-F:.]+(/[0-9]{1,3})?$
+                        type: string
+                      maxItems: 256
+                      minItems: 1
+                      nullable: true
+                      type: array
                     exact:
                       description: The exact value.
                       maxLength: 256
                       nullable: true
                       type: string
+                    in:
+                      description: The value is one of these.
+                      items:
+                        maxLength: 256
+                        type: string
+                      maxItems: 256
+                      minItems: 1
+                      nullable: true
+                      type: array
                     key:
                       description: The entry's key.
                       maxLength: 256
                       minLength: 1
                       type: string
+                    not:
+                      description: '`true` inverts the condition. It then also holds if the descriptor lacks the key.'
+                      type: boolean
                     prefix:
                       description: A prefix of the value.
+                      maxLength: 256
+                      minLength: 1
+                      nullable: true
+                      type: string
+                    suffix:
+                      description: A suffix of the value.
                       maxLength: 256
                       minLength: 1
                       nullable: true
@@ -250,10 +672,10 @@ spec:
                   - key
                   type: object
                   x-kubernetes-validations:
-                  - message: 'has no value; give one of exact, prefix or any: true'
-                    rule: has(self.exact) || has(self.prefix) || has(self.any)
-                  - message: 'has more than one value; give only one of exact, prefix and any: true'
-                    rule: '!(has(self.exact) && has(self.prefix)) && !(has(self.any) && (has(self.exact) || has(self.prefix)))'
+                  - message: 'has no value; give one of exact, in, prefix, suffix, cidr or any: true'
+                    rule: '(has(self.exact) ? 1 : 0) + (has(self.__in__) ? 1 : 0) + (has(self.prefix) ? 1 : 0) + (has(self.suffix) ? 1 : 0) + (has(self.cidr) ? 1 : 0) + (has(self.any) ? 1 : 0) > 0'
+                  - message: 'has more than one value; give only one of exact, in, prefix, suffix, cidr and any: true'
+                    rule: '(has(self.exact) ? 1 : 0) + (has(self.__in__) ? 1 : 0) + (has(self.prefix) ? 1 : 0) + (has(self.suffix) ? 1 : 0) + (has(self.cidr) ? 1 : 0) + (has(self.any) ? 1 : 0) < 2'
                   - fieldPath: .key
                     message: key has more than 256 bytes
                     rule: bytes(self.key).size() <= 256
@@ -263,11 +685,16 @@ spec:
                   - fieldPath: .prefix
                     message: prefix has more than 256 bytes
                     rule: '!has(self.prefix) || bytes(self.prefix).size() <= 256'
+                  - fieldPath: .suffix
+                    message: suffix has more than 256 bytes
+                    rule: '!has(self.suffix) || bytes(self.suffix).size() <= 256'
                 maxItems: 16
                 type: array
                 x-kubernetes-validations:
                 - message: an entry is a duplicate; remove one of them
                   rule: self.all(m, self.exists_one(n, n == m))
+                - message: an entry of cidr is not a valid network; write it like 10.0.0.0/8 or fd00::/8
+                  rule: self.all(m, !has(m.cidr) || m.cidr.all(c, isCIDR(c) || isIP(c)))
               onExpiry:
                 description: 'What happens to the hits of a reservation that is never settled: they stay charged, or are given back.'
                 enum:
@@ -292,12 +719,15 @@ spec:
               overrides:
                 description: |-
                   Different limits for more specific matches. The most specific override applies; an exact value precedes the
-                  longest prefix.
+                  longest prefix. For more than a few clients, use `QuotaOverride` objects.
                 items:
                   description: Different limits for more specific matches.
                   properties:
+                    exempt:
+                      description: '`true` exempts these requests from the policy: it neither counts nor denies them.'
+                      type: boolean
                     limits:
-                      description: The limits that differ.
+                      description: The limits that differ. Required unless `exempt` is set.
                       items:
                         description: Values that replace those of the limit with the same name. At least one is required.
                         properties:
@@ -320,6 +750,22 @@ spec:
                             maxLength: 63
                             minLength: 1
                             type: string
+                          startsOn:
+                            description: The day on which the `Month` (1 to 31) or `Week` (1 to 7) of a `CalendarWindow` starts.
+                            format: int64
+                            maximum: 31.0
+                            minimum: 1.0
+                            nullable: true
+                            type: integer
+                          timeZone:
+                            description: The IANA time zone of a `CalendarWindow`.
+                            maxLength: 64
+                            nullable: true
+                            pattern: ^[A-Za-z][-+/_A-Za-z0-9]*$
+                            type: string
+                            x-kubernetes-validations:
+                            - message: is not a known time zone; give an IANA name such as Europe/Berlin or UTC
+                              rule: timestamp('2000-01-01T00:00:00Z').getHours(self) >= 0
                           window:
                             description: The window's length.
                             maxLength: 40
@@ -333,8 +779,8 @@ spec:
                         - name
                         type: object
                         x-kubernetes-validations:
-                        - message: changes nothing; give limit, window or burst
-                          rule: has(self.limit) || has(self.window) || has(self.burst)
+                        - message: changes nothing; give limit, window, burst, timeZone or startsOn
+                          rule: has(self.limit) || has(self.window) || has(self.burst) || has(self.timeZone) || has(self.startsOn)
                       maxItems: 16
                       minItems: 1
                       type: array
@@ -344,7 +790,7 @@ spec:
                     match:
                       description: Conditions that must all hold within the descriptor that matched the policy.
                       items:
-                        description: 'A condition on the entry of a descriptor: a key, and exactly one of `exact`, `prefix` and `any`.'
+                        description: 'A condition on the entry of a descriptor: a key, and exactly one of `exact`, `in`, `prefix`, `suffix`, `cidr` and `any`.'
                         properties:
                           any:
                             description: '`true` matches every value.'
@@ -353,18 +799,48 @@ spec:
                             x-kubernetes-validations:
                             - message: can only be true; leave the entry out to match without this key
                               rule: self
+                          cidr:
+                            description: |-
+                              The value is an IP address in one of these networks, such as `10.0.0.0/8` or `fd00::/8`. An address without a
+                              length stands for itself.
+                            items:
+                              maxLength: 49
+                              pattern: ^[0-9a-fA-F:.]+(/[0-9]{1,3})?$
+                              type: string
+                            maxItems: 256
+                            minItems: 1
+                            nullable: true
+                            type: array
                           exact:
                             description: The exact value.
                             maxLength: 256
                             nullable: true
                             type: string
+                          in:
+                            description: The value is one of these.
+                            items:
+                              maxLength: 256
+                              type: string
+                            maxItems: 256
+                            minItems: 1
+                            nullable: true
+                            type: array
                           key:
                             description: The entry's key.
                             maxLength: 256
                             minLength: 1
                             type: string
+                          not:
+                            description: '`true` inverts the condition. It then also holds if the descriptor lacks the key.'
+                            type: boolean
                           prefix:
                             description: A prefix of the value.
+                            maxLength: 256
+                            minLength: 1
+                            nullable: true
+                            type: string
+                          suffix:
+                            description: A suffix of the value.
                             maxLength: 256
                             minLength: 1
                             nullable: true
@@ -373,10 +849,10 @@ spec:
                         - key
                         type: object
                         x-kubernetes-validations:
-                        - message: 'has no value; give one of exact, prefix or any: true'
-                          rule: has(self.exact) || has(self.prefix) || has(self.any)
-                        - message: 'has more than one value; give only one of exact, prefix and any: true'
-                          rule: '!(has(self.exact) && has(self.prefix)) && !(has(self.any) && (has(self.exact) || has(self.prefix)))'
+                        - message: 'has no value; give one of exact, in, prefix, suffix, cidr or any: true'
+                          rule: '(has(self.exact) ? 1 : 0) + (has(self.__in__) ? 1 : 0) + (has(self.prefix) ? 1 : 0) + (has(self.suffix) ? 1 : 0) + (has(self.cidr) ? 1 : 0) + (has(self.any) ? 1 : 0) > 0'
+                        - message: 'has more than one value; give only one of exact, in, prefix, suffix, cidr and any: true'
+                          rule: '(has(self.exact) ? 1 : 0) + (has(self.__in__) ? 1 : 0) + (has(self.prefix) ? 1 : 0) + (has(self.suffix) ? 1 : 0) + (has(self.cidr) ? 1 : 0) + (has(self.any) ? 1 : 0) < 2'
                         - fieldPath: .key
                           message: key has more than 256 bytes
                           rule: bytes(self.key).size() <= 256
@@ -386,6 +862,9 @@ spec:
                         - fieldPath: .prefix
                           message: prefix has more than 256 bytes
                           rule: '!has(self.prefix) || bytes(self.prefix).size() <= 256'
+                        - fieldPath: .suffix
+                          message: suffix has more than 256 bytes
+                          rule: '!has(self.suffix) || bytes(self.suffix).size() <= 256'
                       maxItems: 16
                       minItems: 1
                       type: array
@@ -393,9 +872,15 @@ spec:
                       - message: an entry is a duplicate; remove one of them
                         rule: self.all(m, self.exists_one(n, n == m))
                   required:
-                  - limits
                   - match
                   type: object
+                  x-kubernetes-validations:
+                  - fieldPath: .limits
+                    message: 'is missing; name the limits that differ, or write exempt: true'
+                    rule: has(self.limits) || (has(self.exempt) && self.exempt)
+                  - fieldPath: .exempt
+                    message: cannot be combined with limits; give only one of them
+                    rule: '!has(self.limits) || !(has(self.exempt) && self.exempt)'
                 maxItems: 256
                 type: array
             required:
@@ -405,18 +890,30 @@ spec:
             - fieldPath: .clusterRef
               message: 'is missing; write clusterRef: {name: …}'
               rule: has(self.clusterRef)
+            - fieldPath: .addresses
+              message: a key is not in countBy; add it there, or remove it from addresses
+              rule: '!has(self.addresses) || self.addresses.all(a, a.key in self.countBy)'
             - fieldPath: .overrides
               message: an override's limit is not a limit of this policy; name one of spec.limits
-              rule: '!has(self.overrides) || self.overrides.all(o, o.limits.all(l, self.limits.exists(b, b.name == l.name)))'
+              rule: '!has(self.overrides) || self.overrides.all(o, !has(o.limits) || o.limits.all(l, self.limits.exists(b, b.name == l.name)))'
             - fieldPath: .overrides
               message: an override's burst is only valid for TokenBucket; leave it out of other limits
-              rule: '!has(self.overrides) || self.overrides.all(o, o.limits.all(l, !has(l.burst) || !self.limits.exists(b, b.name == l.name && b.algorithm != ''TokenBucket'')))'
+              rule: '!has(self.overrides) || self.overrides.all(o, !has(o.limits) || o.limits.all(l, !self.limits.exists(b, b.name == l.name && has(l.burst) && b.algorithm != ''TokenBucket'')))'
             - fieldPath: .overrides
               message: a burst of 0 would admit nothing; give at least 1, or set limit to 0 to deny everything
-              rule: '!has(self.overrides) || self.overrides.all(o, o.limits.all(l, !has(l.burst) || l.burst > 0 || !self.limits.exists(b, b.name == l.name && (has(l.limit) ? l.limit : b.limit) > 0)))'
+              rule: '!has(self.overrides) || self.overrides.all(o, !has(o.limits) || o.limits.all(l, !self.limits.exists(b, b.name == l.name && has(l.burst) && l.burst == 0 && (has(l.limit) ? l.limit : b.limit) > 0)))'
             - fieldPath: .overrides
               message: an override's window is not valid for Concurrency; only its limit can be changed
-              rule: '!has(self.overrides) || self.overrides.all(o, o.limits.all(l, !has(l.window) || !self.limits.exists(b, b.name == l.name && b.algorithm == ''Concurrency'')))'
+              rule: '!has(self.overrides) || self.overrides.all(o, !has(o.limits) || o.limits.all(l, !self.limits.exists(b, b.name == l.name && has(l.window) && b.algorithm == ''Concurrency'')))'
+            - fieldPath: .overrides
+              message: an override's window is not valid for CalendarWindow; only its limit, timeZone and startsOn can be changed
+              rule: '!has(self.overrides) || self.overrides.all(o, !has(o.limits) || o.limits.all(l, !self.limits.exists(b, b.name == l.name && has(l.window) && has(b.period))))'
+            - fieldPath: .overrides
+              message: an override's timeZone and startsOn are only valid for CalendarWindow; leave them out of other limits
+              rule: '!has(self.overrides) || self.overrides.all(o, !has(o.limits) || o.limits.all(l, !self.limits.exists(b, b.name == l.name && (has(l.timeZone) || has(l.startsOn)) && !has(b.period))))'
+            - fieldPath: .overrides
+              message: an override's startsOn does not fit the period; give 1 to 7 for Week, 1 to 31 for Month, and none for others
+              rule: '!has(self.overrides) || self.overrides.all(o, !has(o.limits) || o.limits.all(l, !self.limits.exists(b, b.name == l.name && has(l.startsOn) && has(b.period) && b.period != ''Month'' && (b.period != ''Week'' || l.startsOn > 7))))'
           status:
             default:
               observedGeneration: -1
@@ -2555,8 +3052,8 @@ spec:
                 type: string
               conditions:
                 description: |-
-                  `Ready`, `Progressing`, `Degraded`, `QuorumHealthy`, `Upgradeable` and `Encrypted`; `Reconciling` or `Stalled`
-                  while the cluster does not match its spec.
+                  `Ready`, `Progressing`, `Degraded`, `QuorumHealthy`, `Upgradeable`, `Encrypted` and `ClocksSynchronized`;
+                  `Reconciling` or `Stalled` while the cluster does not match its spec.
                 items:
                   properties:
                     lastTransitionTime:
@@ -2710,6 +3207,28 @@ spec:
                     maxLength: 16
                     nullable: true
                     type: string
+                  overrides:
+                    description: The overrides of these policies. Absent for nodes before 0.3.
+                    nullable: true
+                    properties:
+                      clusterId:
+                        default: ''
+                        description: The id of the cluster whose overrides the operator manages.
+                        maxLength: 32
+                        type: string
+                      count:
+                        default: 0
+                        description: The number of overrides that the cluster has from the operator.
+                        format: int64
+                        type: integer
+                      retainedCount:
+                        default: 0
+                        description: |-
+                          The number of those from before an adoption or a restore. They stay in force although their resources have not
+                          been applied yet.
+                        format: int64
+                        type: integer
+                    type: object
                   retained:
                     description: |-
                       Policies from before an adoption or a restore, as `namespace/name`. They stay in force although their resources
@@ -2858,10 +3377,10 @@ rules:
   resources: [ratelimitclusters]
   verbs: [get, list, watch]
 - apiGroups: [quorate.dev]
-  resources: [quotapolicies]
+  resources: [quotapolicies, quotaoverrides]
   verbs: [list, watch]
 - apiGroups: [quorate.dev]
-  resources: [ratelimitclusters/status, quotapolicies/status]
+  resources: [ratelimitclusters/status, quotapolicies/status, quotaoverrides/status]
   verbs: [patch]
 # Objects that block their owner's deletion need it where owner references are checked.
 - apiGroups: [quorate.dev]
@@ -2931,7 +3450,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
 - apiGroups: [quorate.dev]
-  resources: [ratelimitclusters, quotapolicies]
+  resources: [ratelimitclusters, quotapolicies, quotaoverrides]
   verbs: [get, list, watch]
 ---
 # Source: quorate/templates/userroles.yaml
@@ -2947,7 +3466,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
 - apiGroups: [quorate.dev]
-  resources: [quotapolicies]
+  resources: [quotapolicies, quotaoverrides]
   verbs: [create, update, patch, delete, deletecollection]
 ---
 # Source: quorate/templates/userroles.yaml
@@ -3195,7 +3714,7 @@ spec:
       apiVersions: [v1]
       operations: [UPDATE]
       resources: [customresourcedefinitions]
-      resourceNames: [ratelimitclusters.quorate.dev, quotapolicies.quorate.dev]
+      resourceNames: [ratelimitclusters.quorate.dev, quotapolicies.quorate.dev, quotaoverrides.quorate.dev]
       scope: "*"
   variables:
   # Definitions before 0.3 have no version.

@@ -85,8 +85,8 @@ pub struct RateLimitClusterStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 5), inner(length(max = 256)))]
     pub next_steps: Vec<String>,
-    /// `Ready`, `Progressing`, `Degraded`, `QuorumHealthy`, `Upgradeable` and `Encrypted`; `Reconciling` or `Stalled`
-    /// while the cluster does not match its spec.
+    /// `Ready`, `Progressing`, `Degraded`, `QuorumHealthy`, `Upgradeable`, `Encrypted` and `ClocksSynchronized`;
+    /// `Reconciling` or `Stalled` while the cluster does not match its spec.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "conditions::schema")]
     pub conditions: Vec<Condition>,
@@ -163,6 +163,25 @@ pub struct PoliciesStatus {
     /// The number of such policies; absent if there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retained_count: Option<i64>,
+    /// The overrides of these policies. Absent for nodes before 0.3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub overrides: Option<OverridesStatus>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct OverridesStatus {
+    /// The id of the cluster whose overrides the operator manages.
+    #[serde(default)]
+    #[schemars(length(max = 32))]
+    pub cluster_id: String,
+    /// The number of overrides that the cluster has from the operator.
+    #[serde(default)]
+    pub count: i64,
+    /// The number of those from before an adoption or a restore. They stay in force although their resources have not
+    /// been applied yet.
+    #[serde(default)]
+    pub retained_count: i64,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, KubeSchema)]

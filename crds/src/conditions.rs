@@ -1,4 +1,4 @@
-//! `status.conditions` of both resources.
+//! `status.conditions` of all resources.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use schemars::{Schema, SchemaGenerator, json_schema};
@@ -74,7 +74,7 @@ pub fn set_kstatus(conditions: &mut Vec<Condition>) {
     });
     let reconciling = find(|condition| match (condition.type_.as_str(), condition.status.as_str()) {
         ("Progressing", "True") => true,
-        ("Enforced", "False") => condition.reason != Reason::Disabled.as_str(),
+        ("Enforced", "False") => !Reason::INTENDED.iter().any(|reason| reason.as_str() == condition.reason),
         _ => false,
     });
     let reconciling = reconciling.filter(|_| stalled.is_none());
@@ -188,7 +188,9 @@ mod tests {
             of(&[(Accepted, True, Reason::Valid), (Enforced, False, Reason::Spreading)]),
             expect("Reconciling", Reason::Spreading)
         );
-        assert_eq!(of(&[(Accepted, True, Reason::Valid), (Enforced, False, Reason::Disabled)]), Vec::<String>::new());
+        for reason in Reason::INTENDED {
+            assert_eq!(of(&[(Accepted, True, Reason::Valid), (Enforced, False, reason)]), Vec::<String>::new());
+        }
     }
 
     #[test]

@@ -13,7 +13,7 @@ use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer};
 use serde_json::{Value, json};
 
-use crate::{QuotaPolicy, RateLimitCluster};
+use crate::{QuotaOverride, QuotaPolicy, RateLimitCluster};
 use quorate_api::FieldError;
 
 /// Maximum number of unknown fields and of errors that are reported; an object may have any number.
@@ -36,6 +36,15 @@ impl Known for QuotaPolicy {
 
     fn spec_schema() -> &'static Value {
         static SCHEMA: LazyLock<Value> = LazyLock::new(spec_schema::<QuotaPolicy>);
+        &SCHEMA
+    }
+}
+
+impl Known for QuotaOverride {
+    const REQUIRED: &[Required] = &[("policyRef", || json!({ "name": "" })), ("match", || json!([]))];
+
+    fn spec_schema() -> &'static Value {
+        static SCHEMA: LazyLock<Value> = LazyLock::new(spec_schema::<QuotaOverride>);
         &SCHEMA
     }
 }

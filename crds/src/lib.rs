@@ -1,5 +1,5 @@
-//! The Kubernetes resources [`QuotaPolicy`] and [`RateLimitCluster`], their status, and the reasons of their conditions
-//! ([`Reason`]).
+//! The Kubernetes resources [`QuotaPolicy`], [`QuotaOverride`] and [`RateLimitCluster`], their status, and the reasons of
+//! their conditions ([`Reason`]).
 //!
 //! What a node reads too, such as the spec of a policy, is in [`quorate_api`]. The crate does no I/O.
 #![allow(missing_docs, reason = "nobody outside this repository imports it; docs state what a name does not")]
@@ -15,6 +15,7 @@ pub mod from_api_server;
 mod pod_schemas;
 pub mod policy_status;
 pub mod quantity;
+pub mod quota_override;
 pub mod quota_policy;
 pub mod reason;
 
@@ -23,5 +24,6 @@ pub use cluster_status::RateLimitClusterStatus;
 pub use from_api_server::FromApiServer;
 pub use policy_status::QuotaPolicyStatus;
 pub use quorate_api::{Duration, FieldError, QuotaPolicySpec, SET_BYTES_MAX};
+pub use quota_override::{QuotaOverride, QuotaOverrideStatus};
 pub use quota_policy::{QuotaPolicy, ResourceSpec};
 pub use reason::{ConditionStatus, ConditionType, Reason};

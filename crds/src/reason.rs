@@ -27,8 +27,10 @@ macro_rules! named {
 }
 
 named! {
-    /// The types of the conditions: those of `RateLimitCluster`, then the two of `QuotaPolicy`.
-    ConditionType { Ready, Progressing, Degraded, QuorumHealthy, Upgradeable, Encrypted, Accepted, Enforced }
+    /// The types of the conditions: those of `RateLimitCluster`, then the two of `QuotaPolicy` and `QuotaOverride`.
+    ConditionType {
+        Ready, Progressing, Degraded, QuorumHealthy, Upgradeable, Encrypted, ClocksSynchronized, Accepted, Enforced
+    }
 }
 
 named!(ConditionStatus { True, False, Unknown });
@@ -43,8 +45,11 @@ impl ConditionType {
             Self::QuorumHealthy => "The leader reaches a majority of the voters, and they have caught up.",
             Self::Upgradeable => "The operator would roll out a new `spec.version` immediately.",
             Self::Encrypted => "Nodes accept only encrypted connections from each other.",
-            Self::Accepted => "The cluster exists, admits the policy's namespace, and supports the policy.",
-            Self::Enforced => "Every live member enforces this generation of the policy.",
+            Self::ClocksSynchronized => {
+                "The clocks of all reachable nodes show the cluster's date. It needs version 0.3."
+            }
+            Self::Accepted => "The cluster exists, admits the namespace, and supports the policy or override.",
+            Self::Enforced => "Every live member enforces this generation of the policy or override.",
         }
     }
 }
@@ -76,6 +81,11 @@ macro_rules! reasons {
     };
 }
 
+impl Reason {
+    /// Why a policy or an override has no effect on purpose. Nothing is pending then, and nobody has to act.
+    pub const INTENDED: [Self; 2] = [Self::Disabled, Self::Expired];
+}
+
 reasons! {
     // RateLimitCluster: healthy
     Serving [Ready = True]:
@@ -92,6 +102,10 @@ reasons! {
         "Nothing.";
     SameVersion [Upgradeable = True]:
         "All members are healthy and run the same version.",
+        "Nothing.";
+
+    ClocksAgree [ClocksSynchronized = True]:
+        "The clocks of all reachable nodes show the cluster's date.",
         "Nothing.";
 
     KeysInUse [Encrypted = True]:
@@ -176,6 +190,14 @@ reasons! {
         "A pod came back with an empty disk. The leader replaces its old member with the new one.",
         "Wait. The replacement starts after `recovery.replaceLostDiskAfter`. At most one disk is replaced in \
          `recovery.replaceLostDiskInterval`, unless its claim was deleted.";
+    ClockDiffers [ClocksSynchronized = False]:
+        "The clock of a node differs from the cluster's date. That has no effect while a majority of the voters has the \
+         right date.",
+        "Repair the time synchronization (NTP) of the machine on which that pod runs.";
+    ClocksDisagree [ClocksSynchronized = False]:
+        "No majority of the voters has the same date. Calendar windows and expiries follow the last agreed date, or \
+         are unavailable if there never was one.",
+        "Repair the time synchronization (NTP) of the machines on which the pods run.";
     VolumeNotExpandable [Degraded = True]:
         "A volume cannot grow to `spec.storage.size`.",
         "Use a storage class with `allowVolumeExpansion: true` and enough quota, or set the size back to \
@@ -217,7 +239,7 @@ reasons! {
          does not change pods.",
         "Upgrade the operator to the version of the CRDs, or remove what the message names.";
     NotManaged [Ready = Unknown, Progressing = Unknown, Degraded = Unknown, QuorumHealthy = Unknown, Upgradeable = Unknown,
-        Encrypted = Unknown, Accepted = Unknown, Enforced = Unknown]:
+        Encrypted = Unknown, ClocksSynchronized = Unknown, Accepted = Unknown, Enforced = Unknown]:
         "The operator does not watch this namespace, or the namespace of the policy's cluster. Running pods continue, \
          but nothing checks or changes them, and their certificate ends at `status.certificateExpiresAt`.",
         "Add the namespace to the operator's WATCH_NAMESPACES (watchNamespaces in the chart), or delete the object.";
@@ -229,14 +251,14 @@ reasons! {
         "The spec breaks a rule that the API server did not check. The operator only renews certificates.",
         "Correct the field that the message names.";
 
-    // QuotaPolicy
+    // QuotaPolicy and QuotaOverride
     Valid [Accepted = True]:
-        "The cluster accepts the policy.",
+        "The cluster accepts the policy or override.",
         "Nothing.";
     Invalid [Accepted = False, Enforced = False]:
-        "The policy breaks a rule that the API server did not check, or has a field or value that this operator does \
-         not support.",
-        "Correct the field that the message names. If the policy is valid in a newer version, upgrade the operator.";
+        "The spec breaks a rule that the API server did not check, has a field or value that this operator does not \
+         support, or overrides a field that the limit does not have.",
+        "Correct the field that the message names. If it is valid in a newer version, upgrade the operator.";
     ClusterNotFound [Accepted = False, Enforced = False]:
         "The `RateLimitCluster` that the policy names does not exist.",
         "Correct `spec.clusterRef`, or create the cluster.";
@@ -248,27 +270,39 @@ reasons! {
         "Add the namespace to the cluster's `spec.allowedNamespaces` or the domain to its `spec.tenants`, or use a \
          cluster in the policy's own namespace.";
     Unsupported [Accepted = False, Enforced = False]:
-        "The version of the cluster or of the operator does not support a part of the policy.",
+        "The version of the cluster or of the operator does not support the override, or a part of the policy.",
         "Raise the cluster's `spec.version`, upgrade the operator, or remove that part. The message says which.";
     OwnedElsewhere [Accepted = False, Enforced = False]:
-        "The cluster already has a policy of this name from files or from the API, and a policy has only one owner.",
-        "Delete the other policy there, or rename this one.";
+        "The cluster already has a policy or override of this name from files or from the API, and each has only one \
+         owner.",
+        "Delete the other one there, or rename this one.";
     TooMany [Accepted = False, Enforced = False]:
-        "The policy does not fit into the cluster, or into its namespace's share of it. What is in force stays in force.",
-        "Delete policies that are not needed, combine several into one policy with overrides, or use another cluster.";
+        "The policy or override does not fit into the cluster, or into its namespace's share of it. What is in force \
+         stays in force.",
+        "Delete those that are not needed, combine several into one policy with overrides, or use another cluster.";
     OnEveryMember [Enforced = True]:
-        "Every live member enforces this generation of the policy.",
+        "Every live member enforces this generation of the policy or override.",
         "Nothing.";
     Spreading [Enforced = False]:
         "The policy is committed, but not every live member enforces it yet.",
         "Wait. `ENFORCED` shows how many members do.";
     NotSent [Accepted = Unknown, Enforced = False]:
-        "The cluster has not received this generation of the policy yet. The previous generation, if any, stays in \
-         force.",
+        "The cluster has not received this generation yet. The previous generation, if any, stays in force.",
         "Wait. If this takes long, check the cluster's conditions.";
     Disabled [Enforced = False]:
-        "`spec.enforcement` is `Disabled`, so the policy has no effect.",
+        "`spec.enforcement` is `Disabled`, so the policy and its overrides have no effect.",
         "Set `spec.enforcement` to `Enforce` or `Shadow`.";
+
+    // QuotaOverride
+    PolicyNotFound [Accepted = False, Enforced = False]:
+        "The `QuotaPolicy` that the override names does not exist in its namespace, or its cluster has not accepted it.",
+        "Correct `spec.policyRef`, or create or correct the policy.";
+    LimitNotFound [Accepted = False, Enforced = False]:
+        "The override names a limit that its policy does not have, so it has no effect.",
+        "Correct `spec.limits`, or add the limit to the policy.";
+    Expired [Enforced = False]:
+        "The cluster's date has reached `spec.expiresAt`, so the override has no effect.",
+        "Delete the override, or set a later `spec.expiresAt`.";
 }
 
 #[cfg(test)]

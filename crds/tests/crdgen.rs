@@ -23,6 +23,7 @@ fn generated_files_in_the_repository_are_up_to_date() {
     for (what, file) in [
         ("ratelimitclusters", "manifests/crds/ratelimitclusters.yaml"),
         ("quotapolicies", "manifests/crds/quotapolicies.yaml"),
+        ("quotaoverrides", "manifests/crds/quotaoverrides.yaml"),
         ("resources", "docs/reference/resources.md"),
         ("conditions", "docs/reference/conditions.md"),
     ] {
@@ -33,11 +34,11 @@ fn generated_files_in_the_repository_are_up_to_date() {
 }
 
 #[test]
-fn both_definitions_are_printed_without_an_argument() {
+fn all_definitions_are_printed_without_an_argument() {
     let documents: Vec<Value> = serde_yaml::Deserializer::from_str(&printed(&[]))
         .map(|document| Value::deserialize(document).unwrap())
         .collect();
-    assert_eq!(documents, [definition("ratelimitclusters"), definition("quotapolicies")]);
+    assert_eq!(documents, ["ratelimitclusters", "quotapolicies", "quotaoverrides"].map(definition));
 }
 
 #[test]
@@ -62,6 +63,12 @@ fn definitions_have_the_stable_names() {
             "qp",
             vec!["Limits", "Cluster", "Accepted", "Enforced", "Denied", "Age", "Message"],
         ),
+        (
+            "quotaoverrides",
+            "QuotaOverride",
+            "qo",
+            vec!["Policy", "Client", "Limits", "Expires", "Enforced", "Reason", "Age", "Message"],
+        ),
     ] {
         let crd = definition(plural);
         assert_eq!(crd["metadata"]["name"], Value::from(format!("{plural}.quorate.dev")));
@@ -82,7 +89,7 @@ fn definitions_have_the_stable_names() {
 
 #[test]
 fn printed_schemas_are_structural() {
-    for (plural, nodes) in [("ratelimitclusters", 60), ("quotapolicies", 40)] {
+    for (plural, nodes) in [("ratelimitclusters", 60), ("quotapolicies", 40), ("quotaoverrides", 25)] {
         let schema = &definition(plural)["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
         assert!(check_structural("", schema) > nodes, "the schema is incomplete");
     }

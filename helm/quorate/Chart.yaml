@@ -1,6 +1,6 @@
 apiVersion: v2
 name: quorate
-description: The operator of Quorate, a distributed rate limiter that needs no Redis, and its resources RateLimitCluster and QuotaPolicy.
+description: The operator of Quorate, a distributed rate limiter that needs no Redis, and its resources RateLimitCluster, QuotaPolicy and QuotaOverride.
 type: application
 # The chart, the operator and the limiter are released together, under one version.
 version: 0.3.0

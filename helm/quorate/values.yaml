@@ -25,7 +25,7 @@ watchNamespaces: []
 formerNamespaces: []
 
 crds:
-  # Whether the chart installs and upgrades the CRDs of RateLimitCluster and QuotaPolicy. They stay when the chart is
+  # Whether the chart installs and upgrades the CRDs of its three resources. They stay when the chart is
   # uninstalled, and so do all objects of these kinds and an admission policy that refuses older CRDs. Set `false` if you
   # install them another way, from manifests/crds.
   install: true
@@ -41,7 +41,7 @@ rbac:
   # Whether to create the roles of the operator. Set `false` if an administrator creates them.
   create: true
   # Whether namespace users get rights for the objects of Quorate: whoever may view, edit or administrate a namespace may
-  # read its objects, write its QuotaPolicies, or write its RateLimitClusters too. Not with watchNamespaces.
+  # read its objects, write its policies and overrides, or write its RateLimitClusters too. Not with watchNamespaces.
   aggregate: true
 
 log:

@@ -4,10 +4,10 @@
   resources: [ratelimitclusters]
   verbs: [get, list, watch]
 - apiGroups: [quorate.dev]
-  resources: [quotapolicies]
+  resources: [quotapolicies, quotaoverrides]
   verbs: [list, watch]
 - apiGroups: [quorate.dev]
-  resources: [ratelimitclusters/status, quotapolicies/status]
+  resources: [ratelimitclusters/status, quotapolicies/status, quotaoverrides/status]
   verbs: [patch]
 # Objects that block their owner's deletion need it where owner references are checked.
 - apiGroups: [quorate.dev]
@@ -65,10 +65,10 @@
 {{- /* To report NotManaged for objects that the operator no longer manages. */ -}}
 {{- define "quorate.formerRules" -}}
 - apiGroups: [quorate.dev]
-  resources: [ratelimitclusters, quotapolicies]
+  resources: [ratelimitclusters, quotapolicies, quotaoverrides]
   verbs: [list]
 - apiGroups: [quorate.dev]
-  resources: [ratelimitclusters/status, quotapolicies/status]
+  resources: [ratelimitclusters/status, quotapolicies/status, quotaoverrides/status]
   verbs: [patch]
 {{- end }}
 {{- if .Values.rbac.create }}

@@ -13,7 +13,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
 - apiGroups: [quorate.dev]
-  resources: [ratelimitclusters, quotapolicies]
+  resources: [ratelimitclusters, quotapolicies, quotaoverrides]
   verbs: [get, list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -26,7 +26,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
 - apiGroups: [quorate.dev]
-  resources: [quotapolicies]
+  resources: [quotapolicies, quotaoverrides]
   verbs: [create, update, patch, delete, deletecollection]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -9,25 +9,27 @@ use std::process::ExitCode;
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::CustomResourceExt;
-use quorate_crds::{QuotaPolicy, RateLimitCluster};
+use quorate_crds::{QuotaOverride, QuotaPolicy, RateLimitCluster};
 
 const USAGE: &str = "usage: crdgen [WHAT]
 
 WHAT is one of
   ratelimitclusters   the definition of RateLimitCluster, as YAML
   quotapolicies       the definition of QuotaPolicy, as YAML
+  quotaoverrides      the definition of QuotaOverride, as YAML
   resources           docs/reference/resources.md
   conditions          docs/reference/conditions.md
-Without WHAT it prints both definitions.";
+Without WHAT it prints all definitions.";
 
 fn main() -> ExitCode {
     let words: Vec<String> = args().skip(1).collect();
-    let (clusters, policies) = (RateLimitCluster::crd(), QuotaPolicy::crd());
+    let (clusters, policies, overrides) = (RateLimitCluster::crd(), QuotaPolicy::crd(), QuotaOverride::crd());
     let printed = match words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-        [] => yaml(&[clusters, policies]),
+        [] => yaml(&[clusters, policies, overrides]),
         ["ratelimitclusters"] => yaml(&[clusters]),
         ["quotapolicies"] => yaml(&[policies]),
-        ["resources"] => pages::resources(&[clusters, policies]),
+        ["quotaoverrides"] => yaml(&[overrides]),
+        ["resources"] => pages::resources(&[clusters, policies, overrides]),
         ["conditions"] => pages::conditions(),
         ["--help" | "-h"] => Ok(format!("{USAGE}\n")),
         _ => Err(USAGE.into()),

@@ -7,11 +7,11 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 use quorate_crds::{ConditionType, Reason};
 use serde_json::Value;
 
-/// docs/reference/resources.md: every field of both resources.
+/// docs/reference/resources.md: every field of all resources.
 pub fn resources(definitions: &[CustomResourceDefinition]) -> Result<String, Box<dyn Error>> {
     let mut page = "# Resources\n\n\
-        Every field of `RateLimitCluster` and `QuotaPolicy`. `make generate` prints this page from their definitions in \
-        `manifests/crds`.\n\n\
+        Every field of `RateLimitCluster`, `QuotaPolicy` and `QuotaOverride`. `make generate` prints this page from their \
+        definitions in `manifests/crds`.\n\n\
         The API server validates all of it when you apply an object: types, bounds, patterns and the rules below. \
         It rejects or drops unknown fields, depending on `kubectl --validate`. Durations are written like \
         `90s`, `1h30m`, `500ms`, `7d` or `2w`.\n"
@@ -107,7 +107,7 @@ pub fn conditions() -> Result<String, Box<dyn Error>> {
         .to_owned();
     for condition in ConditionType::ALL {
         let resource = match condition {
-            ConditionType::Accepted | ConditionType::Enforced => "QuotaPolicy",
+            ConditionType::Accepted | ConditionType::Enforced => "QuotaPolicy, QuotaOverride",
             _ => "RateLimitCluster",
         };
         writeln!(page, "| `{condition}` | {resource} | {} |", condition.meaning())?;

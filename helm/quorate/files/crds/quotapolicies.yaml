@@ -45,6 +45,38 @@ spec:
           spec:
             description: How many requests a client may make, and what happens beyond that.
             properties:
+              addresses:
+                description: The keys of `countBy` whose values are IP addresses, which are then counted by network.
+                items:
+                  description: A key of `countBy` whose values are IP addresses. All addresses of a network share a counter.
+                  properties:
+                    ipv4Prefix:
+                      description: The prefix length of the IPv4 networks. Defaults to 32, a single address.
+                      format: int64
+                      maximum: 32.0
+                      minimum: 0.0
+                      nullable: true
+                      type: integer
+                    ipv6Prefix:
+                      description: The prefix length of the IPv6 networks. Defaults to 64, which one subscriber usually has.
+                      format: int64
+                      maximum: 128.0
+                      minimum: 0.0
+                      nullable: true
+                      type: integer
+                    key:
+                      description: One of the keys in `countBy`. Values that are not addresses are counted as text.
+                      maxLength: 256
+                      minLength: 1
+                      type: string
+                  required:
+                  - key
+                  type: object
+                maxItems: 8
+                type: array
+                x-kubernetes-list-map-keys:
+                - key
+                x-kubernetes-list-type: map
               clusterRef:
                 description: |-
                   The cluster that enforces the policy. A cluster in another namespace must admit the policy's namespace. Ignored
@@ -116,12 +148,14 @@ spec:
                     algorithm:
                       description: |-
                         How it counts: `FixedWindow` (starts with its first hit), `SlidingWindow` (counts the hits of the last window at
-                        any time), `TokenBucket` (refills steadily), `Concurrency` (slots that reservations take).
+                        any time), `TokenBucket` (refills steadily), `CalendarWindow` (a day, a month or another period of the
+                        calendar), `Concurrency` (slots that reservations take).
                       enum:
                       - FixedWindow
                       - SlidingWindow
                       - TokenBucket
                       - Concurrency
+                      - CalendarWindow
                       type: string
                     burst:
                       description: The capacity of a `TokenBucket` in hits. Defaults to `limit`.
@@ -153,8 +187,37 @@ spec:
                       minLength: 1
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
+                    period:
+                      description: The period of a `CalendarWindow`, at whose end counting starts from zero.
+                      enum:
+                      - Minute
+                      - Hour
+                      - Day
+                      - Week
+                      - Month
+                      - Year
+                      nullable: true
+                      type: string
+                    startsOn:
+                      description: |-
+                        The day on which a period starts: for `Month` 1 to 31, where a shorter month uses its last day; for `Week` 1
+                        (Monday) to 7. Defaults to 1.
+                      format: int64
+                      maximum: 31.0
+                      minimum: 1.0
+                      nullable: true
+                      type: integer
+                    timeZone:
+                      description: The IANA time zone of a `CalendarWindow`, such as `Europe/Berlin`. Defaults to `UTC`.
+                      maxLength: 64
+                      nullable: true
+                      pattern: ^[A-Za-z][-+/_A-Za-z0-9]*$
+                      type: string
+                      x-kubernetes-validations:
+                      - message: is not a known time zone; give an IANA name such as Europe/Berlin or UTC
+                        rule: timestamp('2000-01-01T00:00:00Z').getHours(self) >= 0
                     window:
-                      description: The window's length, from 1ms to 8784h (366 days). Required except for `Concurrency`.
+                      description: The window's length, from 1ms to 8784h (366 days). Required except for `CalendarWindow` and `Concurrency`.
                       maxLength: 40
                       nullable: true
                       pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -170,7 +233,7 @@ spec:
                   x-kubernetes-validations:
                   - fieldPath: .window
                     message: window is missing; give the time within which the limit counts
-                    rule: has(self.window) || self.algorithm == 'Concurrency'
+                    rule: has(self.window) || self.algorithm == 'Concurrency' || self.algorithm == 'CalendarWindow'
                   - fieldPath: .window
                     message: window is not valid for Concurrency; give holdTimeout
                     rule: '!has(self.window) || self.algorithm != ''Concurrency'''
@@ -186,6 +249,20 @@ spec:
                   - fieldPath: .burst
                     message: a burst of 0 would admit nothing; give at least 1, or set limit to 0 to deny everything
                     rule: '!has(self.burst) || self.burst > 0 || self.limit == 0'
+                  - fieldPath: .window
+                    message: window is not valid for CalendarWindow; give period
+                    rule: '!has(self.window) || self.algorithm != ''CalendarWindow'''
+                  - fieldPath: .period
+                    message: period is missing; give Minute, Hour, Day, Week, Month or Year
+                    rule: has(self.period) || self.algorithm != 'CalendarWindow'
+                  - message: period, timeZone and startsOn are only valid for CalendarWindow; leave them out of other limits
+                    rule: self.algorithm == 'CalendarWindow' || !(has(self.period) || has(self.timeZone) || has(self.startsOn))
+                  - fieldPath: .startsOn
+                    message: startsOn is only valid for the periods Week and Month; leave it out
+                    rule: '!has(self.startsOn) || !has(self.period) || self.period == ''Month'' || self.period == ''Week'''
+                  - fieldPath: .startsOn
+                    message: startsOn is out of bounds for a Week; give 1 (Monday) to 7 (Sunday)
+                    rule: '!has(self.startsOn) || !has(self.period) || self.period != ''Week'' || self.startsOn <= 7'
                 maxItems: 16
                 minItems: 1
                 type: array
@@ -197,7 +274,7 @@ spec:
                   Conditions that one descriptor must fulfil together. Without them, the policy applies to every descriptor of the
                   domain that has the `countBy` keys.
                 items:
-                  description: 'A condition on the entry of a descriptor: a key, and exactly one of `exact`, `prefix` and `any`.'
+                  description: 'A condition on the entry of a descriptor: a key, and exactly one of `exact`, `in`, `prefix`, `suffix`, `cidr` and `any`.'
                   properties:
                     any:
                       description: '`true` matches every value.'
@@ -206,18 +283,48 @@ spec:
                       x-kubernetes-validations:
                       - message: can only be true; leave the entry out to match without this key
                         rule: self
+                    cidr:
+                      description: |-
+                        The value is an IP address in one of these networks, such as `10.0.0.0/8` or `fd00::/8`. An address without a
+                        length stands for itself.
+                      items:
+                        maxLength: 49
+                        pattern: ^[0-9a-fA-F:.]+(/[0-9]{1,3})?$
+                        type: string
+                      maxItems: 256
+                      minItems: 1
+                      nullable: true
+                      type: array
                     exact:
                       description: The exact value.
                       maxLength: 256
                       nullable: true
                       type: string
+                    in:
+                      description: The value is one of these.
+                      items:
+                        maxLength: 256
+                        type: string
+                      maxItems: 256
+                      minItems: 1
+                      nullable: true
+                      type: array
                     key:
                       description: The entry's key.
                       maxLength: 256
                       minLength: 1
                       type: string
+                    not:
+                      description: '`true` inverts the condition. It then also holds if the descriptor lacks the key.'
+                      type: boolean
                     prefix:
                       description: A prefix of the value.
+                      maxLength: 256
+                      minLength: 1
+                      nullable: true
+                      type: string
+                    suffix:
+                      description: A suffix of the value.
                       maxLength: 256
                       minLength: 1
                       nullable: true
@@ -226,10 +333,10 @@ spec:
                   - key
                   type: object
                   x-kubernetes-validations:
-                  - message: 'has no value; give one of exact, prefix or any: true'
-                    rule: has(self.exact) || has(self.prefix) || has(self.any)
-                  - message: 'has more than one value; give only one of exact, prefix and any: true'
-                    rule: '!(has(self.exact) && has(self.prefix)) && !(has(self.any) && (has(self.exact) || has(self.prefix)))'
+                  - message: 'has no value; give one of exact, in, prefix, suffix, cidr or any: true'
+                    rule: '(has(self.exact) ? 1 : 0) + (has(self.__in__) ? 1 : 0) + (has(self.prefix) ? 1 : 0) + (has(self.suffix) ? 1 : 0) + (has(self.cidr) ? 1 : 0) + (has(self.any) ? 1 : 0) > 0'
+                  - message: 'has more than one value; give only one of exact, in, prefix, suffix, cidr and any: true'
+                    rule: '(has(self.exact) ? 1 : 0) + (has(self.__in__) ? 1 : 0) + (has(self.prefix) ? 1 : 0) + (has(self.suffix) ? 1 : 0) + (has(self.cidr) ? 1 : 0) + (has(self.any) ? 1 : 0) < 2'
                   - fieldPath: .key
                     message: key has more than 256 bytes
                     rule: bytes(self.key).size() <= 256
@@ -239,11 +346,16 @@ spec:
                   - fieldPath: .prefix
                     message: prefix has more than 256 bytes
                     rule: '!has(self.prefix) || bytes(self.prefix).size() <= 256'
+                  - fieldPath: .suffix
+                    message: suffix has more than 256 bytes
+                    rule: '!has(self.suffix) || bytes(self.suffix).size() <= 256'
                 maxItems: 16
                 type: array
                 x-kubernetes-validations:
                 - message: an entry is a duplicate; remove one of them
                   rule: self.all(m, self.exists_one(n, n == m))
+                - message: an entry of cidr is not a valid network; write it like 10.0.0.0/8 or fd00::/8
+                  rule: self.all(m, !has(m.cidr) || m.cidr.all(c, isCIDR(c) || isIP(c)))
               onExpiry:
                 description: 'What happens to the hits of a reservation that is never settled: they stay charged, or are given back.'
                 enum:
@@ -268,12 +380,15 @@ spec:
               overrides:
                 description: |-
                   Different limits for more specific matches. The most specific override applies; an exact value precedes the
-                  longest prefix.
+                  longest prefix. For more than a few clients, use `QuotaOverride` objects.
                 items:
                   description: Different limits for more specific matches.
                   properties:
+                    exempt:
+                      description: '`true` exempts these requests from the policy: it neither counts nor denies them.'
+                      type: boolean
                     limits:
-                      description: The limits that differ.
+                      description: The limits that differ. Required unless `exempt` is set.
                       items:
                         description: Values that replace those of the limit with the same name. At least one is required.
                         properties:
@@ -296,6 +411,22 @@ spec:
                             maxLength: 63
                             minLength: 1
                             type: string
+                          startsOn:
+                            description: The day on which the `Month` (1 to 31) or `Week` (1 to 7) of a `CalendarWindow` starts.
+                            format: int64
+                            maximum: 31.0
+                            minimum: 1.0
+                            nullable: true
+                            type: integer
+                          timeZone:
+                            description: The IANA time zone of a `CalendarWindow`.
+                            maxLength: 64
+                            nullable: true
+                            pattern: ^[A-Za-z][-+/_A-Za-z0-9]*$
+                            type: string
+                            x-kubernetes-validations:
+                            - message: is not a known time zone; give an IANA name such as Europe/Berlin or UTC
+                              rule: timestamp('2000-01-01T00:00:00Z').getHours(self) >= 0
                           window:
                             description: The window's length.
                             maxLength: 40
@@ -309,8 +440,8 @@ spec:
                         - name
                         type: object
                         x-kubernetes-validations:
-                        - message: changes nothing; give limit, window or burst
-                          rule: has(self.limit) || has(self.window) || has(self.burst)
+                        - message: changes nothing; give limit, window, burst, timeZone or startsOn
+                          rule: has(self.limit) || has(self.window) || has(self.burst) || has(self.timeZone) || has(self.startsOn)
                       maxItems: 16
                       minItems: 1
                       type: array
@@ -320,7 +451,7 @@ spec:
                     match:
                       description: Conditions that must all hold within the descriptor that matched the policy.
                       items:
-                        description: 'A condition on the entry of a descriptor: a key, and exactly one of `exact`, `prefix` and `any`.'
+                        description: 'A condition on the entry of a descriptor: a key, and exactly one of `exact`, `in`, `prefix`, `suffix`, `cidr` and `any`.'
                         properties:
                           any:
                             description: '`true` matches every value.'
@@ -329,18 +460,48 @@ spec:
                             x-kubernetes-validations:
                             - message: can only be true; leave the entry out to match without this key
                               rule: self
+                          cidr:
+                            description: |-
+                              The value is an IP address in one of these networks, such as `10.0.0.0/8` or `fd00::/8`. An address without a
+                              length stands for itself.
+                            items:
+                              maxLength: 49
+                              pattern: ^[0-9a-fA-F:.]+(/[0-9]{1,3})?$
+                              type: string
+                            maxItems: 256
+                            minItems: 1
+                            nullable: true
+                            type: array
                           exact:
                             description: The exact value.
                             maxLength: 256
                             nullable: true
                             type: string
+                          in:
+                            description: The value is one of these.
+                            items:
+                              maxLength: 256
+                              type: string
+                            maxItems: 256
+                            minItems: 1
+                            nullable: true
+                            type: array
                           key:
                             description: The entry's key.
                             maxLength: 256
                             minLength: 1
                             type: string
+                          not:
+                            description: '`true` inverts the condition. It then also holds if the descriptor lacks the key.'
+                            type: boolean
                           prefix:
                             description: A prefix of the value.
+                            maxLength: 256
+                            minLength: 1
+                            nullable: true
+                            type: string
+                          suffix:
+                            description: A suffix of the value.
                             maxLength: 256
                             minLength: 1
                             nullable: true
@@ -349,10 +510,10 @@ spec:
                         - key
                         type: object
                         x-kubernetes-validations:
-                        - message: 'has no value; give one of exact, prefix or any: true'
-                          rule: has(self.exact) || has(self.prefix) || has(self.any)
-                        - message: 'has more than one value; give only one of exact, prefix and any: true'
-                          rule: '!(has(self.exact) && has(self.prefix)) && !(has(self.any) && (has(self.exact) || has(self.prefix)))'
+                        - message: 'has no value; give one of exact, in, prefix, suffix, cidr or any: true'
+                          rule: '(has(self.exact) ? 1 : 0) + (has(self.__in__) ? 1 : 0) + (has(self.prefix) ? 1 : 0) + (has(self.suffix) ? 1 : 0) + (has(self.cidr) ? 1 : 0) + (has(self.any) ? 1 : 0) > 0'
+                        - message: 'has more than one value; give only one of exact, in, prefix, suffix, cidr and any: true'
+                          rule: '(has(self.exact) ? 1 : 0) + (has(self.__in__) ? 1 : 0) + (has(self.prefix) ? 1 : 0) + (has(self.suffix) ? 1 : 0) + (has(self.cidr) ? 1 : 0) + (has(self.any) ? 1 : 0) < 2'
                         - fieldPath: .key
                           message: key has more than 256 bytes
                           rule: bytes(self.key).size() <= 256
@@ -362,6 +523,9 @@ spec:
                         - fieldPath: .prefix
                           message: prefix has more than 256 bytes
                           rule: '!has(self.prefix) || bytes(self.prefix).size() <= 256'
+                        - fieldPath: .suffix
+                          message: suffix has more than 256 bytes
+                          rule: '!has(self.suffix) || bytes(self.suffix).size() <= 256'
                       maxItems: 16
                       minItems: 1
                       type: array
@@ -369,9 +533,15 @@ spec:
                       - message: an entry is a duplicate; remove one of them
                         rule: self.all(m, self.exists_one(n, n == m))
                   required:
-                  - limits
                   - match
                   type: object
+                  x-kubernetes-validations:
+                  - fieldPath: .limits
+                    message: 'is missing; name the limits that differ, or write exempt: true'
+                    rule: has(self.limits) || (has(self.exempt) && self.exempt)
+                  - fieldPath: .exempt
+                    message: cannot be combined with limits; give only one of them
+                    rule: '!has(self.limits) || !(has(self.exempt) && self.exempt)'
                 maxItems: 256
                 type: array
             required:
@@ -381,18 +551,30 @@ spec:
             - fieldPath: .clusterRef
               message: 'is missing; write clusterRef: {name: …}'
               rule: has(self.clusterRef)
+            - fieldPath: .addresses
+              message: a key is not in countBy; add it there, or remove it from addresses
+              rule: '!has(self.addresses) || self.addresses.all(a, a.key in self.countBy)'
             - fieldPath: .overrides
               message: an override's limit is not a limit of this policy; name one of spec.limits
-              rule: '!has(self.overrides) || self.overrides.all(o, o.limits.all(l, self.limits.exists(b, b.name == l.name)))'
+              rule: '!has(self.overrides) || self.overrides.all(o, !has(o.limits) || o.limits.all(l, self.limits.exists(b, b.name == l.name)))'
             - fieldPath: .overrides
               message: an override's burst is only valid for TokenBucket; leave it out of other limits
-              rule: '!has(self.overrides) || self.overrides.all(o, o.limits.all(l, !has(l.burst) || !self.limits.exists(b, b.name == l.name && b.algorithm != ''TokenBucket'')))'
+              rule: '!has(self.overrides) || self.overrides.all(o, !has(o.limits) || o.limits.all(l, !self.limits.exists(b, b.name == l.name && has(l.burst) && b.algorithm != ''TokenBucket'')))'
             - fieldPath: .overrides
               message: a burst of 0 would admit nothing; give at least 1, or set limit to 0 to deny everything
-              rule: '!has(self.overrides) || self.overrides.all(o, o.limits.all(l, !has(l.burst) || l.burst > 0 || !self.limits.exists(b, b.name == l.name && (has(l.limit) ? l.limit : b.limit) > 0)))'
+              rule: '!has(self.overrides) || self.overrides.all(o, !has(o.limits) || o.limits.all(l, !self.limits.exists(b, b.name == l.name && has(l.burst) && l.burst == 0 && (has(l.limit) ? l.limit : b.limit) > 0)))'
             - fieldPath: .overrides
               message: an override's window is not valid for Concurrency; only its limit can be changed
-              rule: '!has(self.overrides) || self.overrides.all(o, o.limits.all(l, !has(l.window) || !self.limits.exists(b, b.name == l.name && b.algorithm == ''Concurrency'')))'
+              rule: '!has(self.overrides) || self.overrides.all(o, !has(o.limits) || o.limits.all(l, !self.limits.exists(b, b.name == l.name && has(l.window) && b.algorithm == ''Concurrency'')))'
+            - fieldPath: .overrides
+              message: an override's window is not valid for CalendarWindow; only its limit, timeZone and startsOn can be changed
+              rule: '!has(self.overrides) || self.overrides.all(o, !has(o.limits) || o.limits.all(l, !self.limits.exists(b, b.name == l.name && has(l.window) && has(b.period))))'
+            - fieldPath: .overrides
+              message: an override's timeZone and startsOn are only valid for CalendarWindow; leave them out of other limits
+              rule: '!has(self.overrides) || self.overrides.all(o, !has(o.limits) || o.limits.all(l, !self.limits.exists(b, b.name == l.name && (has(l.timeZone) || has(l.startsOn)) && !has(b.period))))'
+            - fieldPath: .overrides
+              message: an override's startsOn does not fit the period; give 1 to 7 for Week, 1 to 31 for Month, and none for others
+              rule: '!has(self.overrides) || self.overrides.all(o, !has(o.limits) || o.limits.all(l, !self.limits.exists(b, b.name == l.name && has(l.startsOn) && has(b.period) && b.period != ''Month'' && (b.period != ''Week'' || l.startsOn > 7))))'
           status:
             default:
               observedGeneration: -1

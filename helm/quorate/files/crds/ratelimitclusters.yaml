@@ -2028,8 +2028,8 @@ spec:
                 type: string
               conditions:
                 description: |-
-                  `Ready`, `Progressing`, `Degraded`, `QuorumHealthy`, `Upgradeable` and `Encrypted`; `Reconciling` or `Stalled`
-                  while the cluster does not match its spec.
+                  `Ready`, `Progressing`, `Degraded`, `QuorumHealthy`, `Upgradeable`, `Encrypted` and `ClocksSynchronized`;
+                  `Reconciling` or `Stalled` while the cluster does not match its spec.
                 items:
                   properties:
                     lastTransitionTime:
@@ -2183,6 +2183,28 @@ spec:
                     maxLength: 16
                     nullable: true
                     type: string
+                  overrides:
+                    description: The overrides of these policies. Absent for nodes before 0.3.
+                    nullable: true
+                    properties:
+                      clusterId:
+                        default: ''
+                        description: The id of the cluster whose overrides the operator manages.
+                        maxLength: 32
+                        type: string
+                      count:
+                        default: 0
+                        description: The number of overrides that the cluster has from the operator.
+                        format: int64
+                        type: integer
+                      retainedCount:
+                        default: 0
+                        description: |-
+                          The number of those from before an adoption or a restore. They stay in force although their resources have not
+                          been applied yet.
+                        format: int64
+                        type: integer
+                    type: object
                   retained:
                     description: |-
                       Policies from before an adoption or a restore, as `namespace/name`. They stay in force although their resources
