@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kube::{Api, Client};
-use quorate_crds::{FromApiServer, QuotaPolicy, RateLimitCluster};
+use quorate_crds::{FromApiServer, QuotaOverride, QuotaPolicy, RateLimitCluster};
 
 use crate::events::Events;
 use crate::heartbeat::Heartbeats;
@@ -14,6 +14,7 @@ use crate::write_status::Namespaced;
 /// A cluster, as far as it can be parsed, so that an object of another version does not block the others.
 pub type ClusterObject = FromApiServer<RateLimitCluster>;
 pub type PolicyObject = FromApiServer<QuotaPolicy>;
+pub type OverrideObject = FromApiServer<QuotaOverride>;
 
 #[derive(Clone)]
 pub struct Context {

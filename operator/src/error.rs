@@ -45,6 +45,10 @@ impl Error {
         matches!(self.status_code(), Some(401 | 403))
     }
 
+    pub fn is_not_found(&self) -> bool {
+        self.status_code() == Some(404)
+    }
+
     /// Whether the object was deleted, or replaced by a new one of the same name, since it was read.
     pub fn is_gone_or_replaced(&self) -> bool {
         matches!(self.status_code(), Some(404 | 409))

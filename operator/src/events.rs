@@ -14,7 +14,9 @@ use quorate_crds::{ConditionType, Reason};
 
 use crate::error::is_end_of_namespace;
 
-use ConditionType::{Accepted, Degraded, Encrypted, Enforced, Progressing, QuorumHealthy, Ready, Upgradeable};
+use ConditionType::{
+    Accepted, ClocksSynchronized, Degraded, Encrypted, Enforced, Progressing, QuorumHealthy, Ready, Upgradeable,
+};
 use Reason::{Deleting, Founding, NotManaged, NotSent, WaitingForPods};
 
 const CONTROLLER: &str = "quorate-operator";
@@ -106,7 +108,7 @@ fn event_type(before: Option<&Condition>, finding: &Finding) -> Option<EventType
             let is_new = before.is_none_or(|before| before.reason != reason);
             (finding.reason == Reason::NoCertificate && is_new).then_some(EventType::Warning)
         }
-        Ready | Degraded | Accepted => match before {
+        Ready | Degraded | ClocksSynchronized | Accepted => match before {
             Some(before) if before.status == status && before.reason == reason => None,
             _ if is_good(status) => {
                 let was_wrong = before.is_some_and(|before| before.reason != NotSent.as_str()) && !was_good;

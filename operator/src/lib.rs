@@ -1,5 +1,5 @@
 //! The operator: it changes the objects of each `RateLimitCluster` one step at a time until they match the spec, and
-//! sends `QuotaPolicies` to the clusters' nodes.
+//! sends `QuotaPolicies` and `QuotaOverrides` to the clusters' nodes.
 //!
 //! The modules are layers; ARCHITECTURE.md lists them. [`cluster`] and `policy` are the controllers of these resources.
 #![allow(

@@ -34,6 +34,8 @@ pub struct Metrics {
     policy_pushes: IntCounterVec,
     pub policy_spread: Histogram,
     pub policy_status_writes: IntCounter,
+    override_batches: IntCounterVec,
+    pub override_status_writes: IntCounter,
     /// The conditions of all objects, by type and status.
     conditions: Mutex<HashMap<Group, ConditionCounts>>,
 }
@@ -98,6 +100,15 @@ impl Metrics {
                 &registry,
                 IntCounter::new("quorate_operator_policy_status_writes_total", "Status updates of QuotaPolicies.")?,
             )?,
+            override_batches: counter(
+                "quorate_operator_override_batches_total",
+                "Batches of overrides sent to clusters, by result.",
+                &["result"],
+            )?,
+            override_status_writes: register(
+                &registry,
+                IntCounter::new("quorate_operator_override_status_writes_total", "Status updates of QuotaOverrides.")?,
+            )?,
             conditions: Mutex::default(),
             registry,
         })
@@ -106,6 +117,11 @@ impl Metrics {
     /// Records that a set of policies was sent; `result` is `taken`, `again` or `failed`.
     pub fn policies_pushed(&self, result: &str) {
         self.policy_pushes.with_label_values(&[result]).inc();
+    }
+
+    /// Records that a batch of overrides was sent; `result` is `taken`, `refused` or `failed`.
+    pub fn overrides_pushed(&self, result: &str) {
+        self.override_batches.with_label_values(&[result]).inc();
     }
 
     pub fn reconciled(&self, controller: &str, took: Duration) {
@@ -230,6 +246,7 @@ mod tests {
         metrics.reconciled("cluster", Duration::ZERO);
         metrics.failed("cluster", "Conflict");
         metrics.policies_pushed("taken");
+        metrics.overrides_pushed("taken");
         metrics.set_backups("a/b", Some(&BackupStatus::default()));
         metrics.set_conditions("RateLimitCluster", "a/b".to_owned(), &ready(ConditionStatus::True, Reason::Serving));
         let text = text(&metrics);

@@ -24,7 +24,7 @@ pub const ARGO_CD_ANNOTATIONS: [(&str, &str); 2] = [
 ];
 /// The field manager of the clusters' objects and of the status of `RateLimitClusters`, except that of their policies.
 pub const CLUSTER_FIELD_MANAGER: &str = "quorate-operator";
-/// The field manager of the status of `QuotaPolicies`, and of that of the policies in `RateLimitClusters`.
+/// The field manager of the status of policies and overrides, and of that of the policies in `RateLimitClusters`.
 pub const POLICY_FIELD_MANAGER: &str = "quorate-operator-policies";
 /// The label of the Secrets in which the operator keeps keys, with the name of the cluster.
 pub const OPERATOR_KEYS_LABEL: &str = "quorate.dev/keys-of";

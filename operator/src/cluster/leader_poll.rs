@@ -3,6 +3,7 @@
 
 use quorate_api::http::{ClusterAnswer, KeysAnswer};
 
+use super::clocks;
 use super::observe::leader_of;
 use super::state::Membership;
 use crate::limiter::{Limiters, Target};
@@ -14,16 +15,23 @@ pub struct PolledLeader {
     pub known: Membership,
     /// The files that it had loaded. Secrets are not watched, so only this shows soon that somebody has changed them.
     pub keys: KeysAnswer,
+    /// See [`clocks_in`].
+    pub clocks: String,
 }
 
 impl PolledLeader {
     /// Polls the leader. Returns whether its response has changed or is missing.
     pub async fn has_changed(&self, limiters: &Limiters) -> bool {
-        limiters
-            .cluster(&self.target)
-            .await
-            .map_or(true, |answer| answer.keys != self.keys || differs(&self.known, &answer))
+        limiters.cluster(&self.target).await.map_or(true, |answer| {
+            let has_other_clocks = clocks_in(&answer, &self.clocks).is_some_and(|clocks| clocks != self.clocks);
+            answer.keys != self.keys || has_other_clocks || differs(&self.known, &answer)
+        })
     }
+}
+
+/// What the status would say about the clocks, if it says `reported` now.
+pub fn clocks_in(leader: &ClusterAnswer, reported: &str) -> Option<String> {
+    clocks::finding("", leader, reported).map(|finding| finding.message)
 }
 
 /// A node that is no longer the leader does not know the state of members, which also counts as a difference.

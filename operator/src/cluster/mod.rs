@@ -25,6 +25,7 @@ mod api_errors;
 mod applied;
 mod apply;
 mod backup;
+mod clocks;
 mod issuer;
 mod leader_poll;
 mod ownership;

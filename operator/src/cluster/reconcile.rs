@@ -18,7 +18,7 @@ use tokio::time::timeout;
 use super::apply::{Applier, Outcome};
 use super::backup::Backups;
 use super::issuer::{node_certificate, request_certificate};
-use super::leader_poll::PolledLeader;
+use super::leader_poll::{PolledLeader, clocks_in};
 use super::observe::{Observation, observe};
 use super::plan::{Plan, Step};
 use super::prepare::{Prepared, desired_cluster, prepare};
@@ -175,7 +175,7 @@ impl Reconciler {
         state.encryption.problem = requested.err().or(state.encryption.problem);
         state.api_error = self.records.with(key, |record| record.errors.reported(generation));
         state.capacity = capacity::reconcile(&self.context, desired, &observation, &before, plan.pods.is_some()).await;
-        self.remember(key, &observation, &state, &mut plan);
+        self.remember(key, &before, &observation, &state, &mut plan);
         let backups =
             Backups { context: &self.context, desired, observation: &observation, state: &state, plan: &plan };
         let (backup, restore) = Box::pin(backups.reconcile(&before)).await;
@@ -213,7 +213,14 @@ impl Reconciler {
     }
 
     /// If the next step is the one that was rejected last, the plan keeps what that waits for.
-    fn remember(&self, key: &ClusterKey, observation: &Observation, state: &ClusterState, plan: &mut Plan) {
+    fn remember(
+        &self,
+        key: &ClusterKey,
+        before: &RateLimitClusterStatus,
+        observation: &Observation,
+        state: &ClusterState,
+        plan: &mut Plan,
+    ) {
         self.records.with(key, |record| {
             record.requeue.observed_pods(&observation.pods, Instant::now());
             let rejected = record.rejected_step.take().filter(|(step, _)| plan.step.as_ref() == Some(step));
@@ -221,8 +228,9 @@ impl Reconciler {
                 plan.waits_for = what;
             }
             record.leader = state.membership.as_ref().and_then(|membership| {
-                let (target, keys) = (observation.target_of(membership.leader)?, observation.leader()?.keys.clone());
-                Some(PolledLeader { target, known: membership.clone(), keys })
+                let (target, leader) = (observation.target_of(membership.leader)?, observation.leader()?);
+                let clocks = clocks_in(leader, status::clocks_message(before)).unwrap_or_default();
+                Some(PolledLeader { target, known: membership.clone(), keys: leader.keys.clone(), clocks })
             });
         });
     }

@@ -12,6 +12,7 @@ use quorate_crds::cluster_status::{
 use quorate_crds::conditions::{Finding, set_condition, set_kstatus};
 use quorate_crds::{ConditionType, Reason};
 
+use super::clocks;
 use super::conditions::{self, Progress};
 use super::observe::Observation;
 use super::operation::InFlight;
@@ -54,13 +55,15 @@ pub fn status(
         Some(elapsed) if elapsed > ADVICE_AFTER => Progress::Lasting,
         _ => Progress::Begun,
     };
-    let findings = conditions::evaluate(desired, state, plan, progress);
+    let leader = observation.leader();
+    let mut findings = conditions::evaluate(desired, state, plan, progress);
+    findings
+        .extend(leader.and_then(|leader| clocks::finding(&desired.names.cluster(), leader, clocks_message(before))));
     let mut conditions = before.conditions.clone();
     for finding in &findings {
         set_condition(&mut conditions, finding, generation, now);
     }
     set_kstatus(&mut conditions);
-    let leader = observation.leader();
     let latest = || observation.answers.iter().map(|(_, answer)| answer).max_by_key(|answer| answer.term);
     let members =
         leader.or_else(latest).map_or_else(|| before.members.clone(), |answer| members(answer, &before.members));
@@ -89,6 +92,12 @@ pub fn status(
         conditions,
     };
     StatusUpdate { status, findings }
+}
+
+/// The message of the condition `ClocksSynchronized`; empty if there is none.
+pub fn clocks_message(status: &RateLimitClusterStatus) -> &str {
+    let mut conditions = status.conditions.iter();
+    conditions.find(|it| it.type_ == ConditionType::ClocksSynchronized.as_str()).map_or("", |it| &it.message)
 }
 
 /// The status after a failed observation: the previous one with the conditions that report the error.

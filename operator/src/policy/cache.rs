@@ -1,4 +1,4 @@
-//! A cache of the policies, clusters, pods and namespaces in the API server.
+//! A cache of the policies, overrides, clusters, pods and namespaces in the API server.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -8,9 +8,11 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::runtime::reflector::{Lookup, ObjectRef, Store};
 use parking_lot::{Mutex, MutexGuard};
 use quorate_crds::RateLimitCluster;
+use quorate_limits::PolicyName;
 
-use super::index::PolicyIndex;
+use super::index::{Index, PolicyIndex};
 use super::namespace_labels::NamespaceLabels;
+use super::override_summary::OverrideSummary;
 use crate::context::ClusterObject;
 use crate::limiter::Target;
 use crate::names::{ClusterKey, Names};
@@ -18,6 +20,7 @@ use crate::names::{ClusterKey, Names};
 /// The objects in the managed namespaces, as the [watches](super::watches) have returned them.
 pub struct ObjectCache {
     policies: Mutex<PolicyIndex>,
+    overrides: Mutex<Index<OverrideSummary>>,
     pub labels: NamespaceLabels,
     clusters: Vec<Scope<ClusterObject>>,
     pods: Vec<Scope<Pod>>,
@@ -41,16 +44,28 @@ impl<K: Lookup<DynamicType = ()> + Clone + 'static> Scope<K> {
 
 impl ObjectCache {
     pub fn new(clusters: Vec<Scope<ClusterObject>>, pods: Vec<Scope<Pod>>) -> Self {
-        Self { policies: Mutex::default(), labels: NamespaceLabels::default(), clusters, pods }
+        Self {
+            policies: Mutex::default(),
+            overrides: Mutex::default(),
+            labels: NamespaceLabels::default(),
+            clusters,
+            pods,
+        }
     }
 
-    /// Whether everything was listed once, except in `forbidden` namespaces.
+    /// Whether everything but the overrides was listed once, except in `forbidden` namespaces.
     pub fn is_listed(&self, forbidden: &HashSet<String>) -> bool {
         // All kinds are watched in the same namespaces.
         let mut namespaces = self.clusters.iter().map(|scope| scope.namespace.as_deref());
         namespaces.all(|it| self.policies().is_listed(it) || it.is_some_and(|it| forbidden.contains(it)))
             && self.clusters.iter().all(|scope| scope.is_listed_unless(forbidden))
             && self.pods.iter().all(|scope| scope.is_listed_unless(forbidden))
+    }
+
+    /// Whether the overrides were listed once, except by the watches that have `failed`.
+    pub fn has_listed_overrides(&self, failed: &HashSet<Option<String>>) -> bool {
+        let mut namespaces = self.clusters.iter().map(|scope| &scope.namespace);
+        namespaces.all(|it| self.overrides().is_listed(it.as_deref()) || failed.contains(it))
     }
 
     /// Whether the clusters of this namespace were listed; `None` if they are not watched.
@@ -62,6 +77,16 @@ impl ObjectCache {
     /// Locks the policies, for all tasks.
     pub fn policies(&self) -> MutexGuard<'_, PolicyIndex> {
         self.policies.lock()
+    }
+
+    /// Locks the overrides, for all tasks. Whoever needs both locks takes this one first.
+    pub fn overrides(&self) -> MutexGuard<'_, Index<OverrideSummary>> {
+        self.overrides.lock()
+    }
+
+    /// The cluster that this policy names.
+    pub fn cluster_of(&self, policy: &PolicyName) -> Option<ClusterKey> {
+        self.policies().get(policy)?.cluster.clone()
     }
 
     /// The cluster, unless it is being deleted.

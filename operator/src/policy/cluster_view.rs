@@ -8,6 +8,8 @@ use super::status::LiveMembers;
 use crate::limiter::Target;
 use crate::version::numbers;
 
+/// The first version whose nodes know overrides as objects, calendar windows and further conditions.
+const CLIENT_QUOTAS_SINCE: [u64; 2] = [0, 3];
 /// The first version whose nodes know `"prune":false`.
 const SINGLE_POLICIES_SINCE: [u64; 2] = [0, 3];
 
@@ -62,6 +64,11 @@ impl ClusterView {
             newest: newest.clone(),
             takes_single_policies: version.is_some_and(|version| numbers(version)[..] >= SINGLE_POLICIES_SINCE[..]),
         })
+    }
+
+    /// The version of a live member that keeps the cluster below the feature level `CLIENT_QUOTAS`.
+    pub fn version_without_client_quotas(&self) -> Option<&str> {
+        self.versions.iter().map(String::as_str).find(|version| numbers(version)[..] < CLIENT_QUOTAS_SINCE[..])
     }
 }
 

@@ -67,7 +67,7 @@ impl DenialCounts {
             }
         }
         names.append(&mut self.counted());
-        Changed { names, is_all: self.is_complete() != was_complete }
+        Changed { names, is_all: self.is_complete() != was_complete, ..Changed::default() }
     }
 
     /// The policies for which a pod has reported denials.

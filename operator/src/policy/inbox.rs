@@ -1,4 +1,4 @@
-//! Passes the names of changed policies from the controller to a task, and wakes it.
+//! Passes the names of changed policies and overrides from the controller to a task, and wakes it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,7 +20,9 @@ const COLLECT_MAX: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Default)]
 pub struct Changed {
+    /// Of policies.
     pub names: BTreeSet<PolicyName>,
+    pub overrides: BTreeSet<PolicyName>,
     /// Whether something has changed that concerns all policies.
     pub is_all: bool,
 }
@@ -39,7 +41,7 @@ pub struct Inbox {
 
 /// In a new inbox all policies count as changed.
 pub fn inbox() -> (Notifier, Inbox) {
-    let changed = Arc::new(Mutex::new(Changed { names: BTreeSet::new(), is_all: true }));
+    let changed = Arc::new(Mutex::new(Changed { is_all: true, ..Changed::default() }));
     let (waker, woken) = watch::channel(());
     (Notifier { changed: Arc::clone(&changed), waker }, Inbox { changed, woken, pause: RETRY })
 }
@@ -48,6 +50,11 @@ impl Notifier {
     /// Adds policies for the next reconciliation, without waking the task.
     pub fn add(&self, names: impl IntoIterator<Item = PolicyName>) {
         self.changed.lock().names.extend(names);
+    }
+
+    /// Like [`add`](Self::add), for overrides.
+    pub fn add_overrides(&self, names: impl IntoIterator<Item = PolicyName>) {
+        self.changed.lock().overrides.extend(names);
     }
 
     pub fn wake(&self) {

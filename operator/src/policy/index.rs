@@ -1,5 +1,5 @@
-//! The summaries of all policies, by name and by cluster. A new list replaces them one by one, so it needs no second
-//! copy, and reports only the policies that differ.
+//! The summaries of all resources of one kind, by name and by what they refer to. A new list replaces them one by one, so
+//! it needs no second copy, and reports only the resources that differ.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -9,76 +9,111 @@ use kube::runtime::watcher::Event;
 use quorate_crds::Reason;
 use quorate_limits::PolicyName;
 
-use super::summary::{PolicySummary, WatchedPolicy};
+use super::summary::PolicySummary;
+use super::watched::{Summary, Watched};
 use crate::names::ClusterKey;
 
-/// The memory for the policies of one namespace. More usual policies fit than a cluster can have.
-pub const NAMESPACE_BYTES_MAX: usize = 40 << 20;
+pub type PolicyIndex = Index<PolicySummary>;
 
-/// The resource of a policy, as one cluster sees it.
 #[derive(Clone, Debug)]
-pub enum Lookup {
-    Present(Arc<PolicySummary>),
-    /// It does not exist, is being deleted, or names another cluster.
+pub enum Lookup<S = PolicySummary> {
+    Present(Arc<S>),
+    /// It does not exist or is being deleted. For a cluster, also a policy that names another one.
     Absent,
-    /// Its namespace was not listed completely, or its `clusterRef` cannot be parsed.
+    /// Its namespace was not listed completely. For a cluster, also a policy whose `clusterRef` cannot be parsed.
     Unknown,
 }
 
-/// A policy that has to be reconciled.
+/// A resource that has to be reconciled.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Touched {
+pub struct Touched<G = ClusterKey> {
     pub name: PolicyName,
-    /// A cluster that it names or named; `None` if that cannot be parsed.
-    pub cluster: Option<ClusterKey>,
+    /// What it refers or referred to; `None` if that cannot be parsed.
+    pub group: Option<G>,
     /// Whether the watch has only returned the operator's own write.
     pub is_echo: bool,
 }
 
-#[derive(Debug, Default)]
-pub struct PolicyIndex {
-    namespaces: HashMap<String, NamespacePolicies>,
-    by_cluster: HashMap<Option<ClusterKey>, BTreeSet<PolicyName>>,
+#[derive(Debug)]
+pub struct Index<S: Summary> {
+    namespaces: HashMap<String, NamespaceEntries<S>>,
+    groups: HashMap<Option<S::Group>, BTreeSet<PolicyName>>,
     /// The namespaces that were listed once; `None` stands for all.
     listed: BTreeSet<Option<String>>,
-    /// The number of policies by the type and the status of their conditions.
+    /// The number of resources by the type and the status of their conditions.
     conditions: BTreeMap<(String, String), usize>,
 }
 
-#[derive(Debug, Default)]
-struct NamespacePolicies {
-    policies: HashMap<String, Entry>,
+#[derive(Debug)]
+struct NamespaceEntries<S> {
+    entries: HashMap<String, Entry<S>>,
     bytes: usize,
-    /// Whether a policy is missing because of [`NAMESPACE_BYTES_MAX`].
+    /// Whether a resource is missing because of [`Summary::NAMESPACE_BYTES_MAX`].
     is_incomplete: bool,
     /// Whether that has happened since the last list began.
     has_overflowed: bool,
 }
 
 #[derive(Debug)]
-struct Entry {
-    policy: Arc<PolicySummary>,
+struct Entry<S> {
+    summary: Arc<S>,
     /// Whether the list in progress has not returned it yet.
     is_stale: bool,
 }
 
+impl<S: Summary> Default for Index<S> {
+    fn default() -> Self {
+        Self {
+            namespaces: HashMap::new(),
+            groups: HashMap::new(),
+            listed: BTreeSet::new(),
+            conditions: BTreeMap::new(),
+        }
+    }
+}
+
+impl<S> Default for NamespaceEntries<S> {
+    fn default() -> Self {
+        Self { entries: HashMap::new(), bytes: 0, is_incomplete: false, has_overflowed: false }
+    }
+}
+
 impl PolicyIndex {
-    /// Applies an event of the watch of this namespace, or of all.
-    pub fn apply(&mut self, scope: Option<&str>, event: Event<WatchedPolicy>) -> Vec<Touched> {
-        match event {
-            Event::Apply(policy) | Event::InitApply(policy) if policy.meta().deletion_timestamp.is_some() => {
-                self.delete(&policy.summary.name)
-            }
-            Event::Delete(policy) => self.delete(&policy.summary.name),
-            Event::Apply(WatchedPolicy { summary, .. }) => match self.get(&summary.name) {
-                Some(cached) if cached.uid == summary.uid && cached.version > summary.version => Vec::new(),
-                Some(cached) if **cached == summary => vec![Touched { is_echo: true, ..touched(cached) }],
-                _ => self.put(summary),
+    /// The resource of a policy, as one cluster sees it.
+    pub fn lookup(&self, cluster: &ClusterKey, name: &PolicyName) -> Lookup {
+        match self.find(name) {
+            Lookup::Present(policy) => match &policy.cluster {
+                Some(named) if named == cluster => Lookup::Present(policy),
+                Some(_) => Lookup::Absent,
+                None => Lookup::Unknown,
             },
-            Event::InitApply(WatchedPolicy { summary, .. }) => {
-                let namespace = self.namespaces.get_mut(&summary.name.namespace);
-                match namespace.and_then(|namespace| namespace.policies.get_mut(&summary.name.name)) {
-                    Some(entry) if *entry.policy == summary => {
+            other => other,
+        }
+    }
+}
+
+impl<S: Summary> Index<S> {
+    /// Applies an event of the watch of this namespace, or of all.
+    pub fn apply(&mut self, scope: Option<&str>, event: Event<Watched<S>>) -> Vec<Touched<S::Group>> {
+        match event {
+            Event::Apply(watched) | Event::InitApply(watched) if watched.meta().deletion_timestamp.is_some() => {
+                self.delete(watched.summary.name())
+            }
+            Event::Delete(watched) => self.delete(watched.summary.name()),
+            Event::Apply(Watched { summary, .. }) => {
+                let new = summary.version();
+                match self.get(summary.name()) {
+                    Some(cached) if cached.version().uid == new.uid && cached.version().number > new.number => {
+                        Vec::new()
+                    }
+                    Some(cached) if **cached == summary => vec![Touched { is_echo: true, ..touched(&summary) }],
+                    _ => self.put(summary),
+                }
+            }
+            Event::InitApply(Watched { summary, .. }) => {
+                let namespace = self.namespaces.get_mut(&summary.name().namespace);
+                match namespace.and_then(|namespace| namespace.entries.get_mut(&summary.name().name)) {
+                    Some(entry) if *entry.summary == summary => {
                         entry.is_stale = false;
                         Vec::new()
                     }
@@ -88,7 +123,7 @@ impl PolicyIndex {
             Event::Init => {
                 for namespace in self.in_scope(scope) {
                     namespace.has_overflowed = false;
-                    namespace.policies.values_mut().for_each(|entry| entry.is_stale = true);
+                    namespace.entries.values_mut().for_each(|entry| entry.is_stale = true);
                 }
                 Vec::new()
             }
@@ -96,7 +131,9 @@ impl PolicyIndex {
                 let mut gone = Vec::new();
                 for namespace in self.in_scope(scope) {
                     namespace.is_incomplete = namespace.has_overflowed;
-                    gone.extend(namespace.policies.values().filter(|it| it.is_stale).map(|it| it.policy.name.clone()));
+                    gone.extend(
+                        namespace.entries.values().filter(|it| it.is_stale).map(|it| it.summary.name().clone()),
+                    );
                 }
                 self.listed.insert(scope.map(ToOwned::to_owned));
                 gone.iter().flat_map(|name| self.delete(name)).collect()
@@ -106,139 +143,141 @@ impl PolicyIndex {
 
     /// Records the result of a status update before the watch returns it, so that it is not repeated. Any other change
     /// is left to the watch, which reports it.
-    pub fn record_write(&mut self, written: PolicySummary) {
-        let Some(entry) = self.entry(&written.name) else { return };
-        let cached = &entry.policy;
-        if (&cached.uid, cached.generation) == (&written.uid, written.generation) && cached.version < written.version {
-            let (is_stale, version, status) = (entry.is_stale, written.version, written.status);
-            let policy = PolicySummary { version, status, ..PolicySummary::clone(cached) };
-            self.remove(&written.name);
-            self.insert(Entry { policy: Arc::new(policy), is_stale });
+    pub fn record_write(&mut self, written: S) {
+        let Some(entry) = self.entry(written.name()) else { return };
+        let (old, new) = (entry.summary.version(), written.version());
+        if (old.uid, old.generation) == (new.uid, new.generation) && old.number < new.number {
+            let entry = Entry { summary: Arc::new(entry.summary.with_status_of(written)), is_stale: entry.is_stale };
+            self.remove(entry.summary.name());
+            self.insert(entry);
         }
     }
 
-    pub fn get(&self, name: &PolicyName) -> Option<&Arc<PolicySummary>> {
-        self.entry(name).map(|entry| &entry.policy)
+    pub fn get(&self, name: &PolicyName) -> Option<&Arc<S>> {
+        self.entry(name).map(|entry| &entry.summary)
     }
 
-    pub fn lookup(&self, cluster: &ClusterKey, name: &PolicyName) -> Lookup {
+    /// Like [`get`](Self::get), but also says whether a missing resource is known not to exist.
+    pub fn find(&self, name: &PolicyName) -> Lookup<S> {
         match self.get(name) {
-            Some(policy) => match &policy.cluster {
-                Some(named) if named == cluster => Lookup::Present(Arc::clone(policy)),
-                Some(_) => Lookup::Absent,
-                None => Lookup::Unknown,
-            },
+            Some(summary) => Lookup::Present(Arc::clone(summary)),
             None if self.namespaces.get(&name.namespace).is_some_and(|it| it.is_incomplete) => Lookup::Unknown,
             None if self.is_listed(None) || self.is_listed(Some(&name.namespace)) => Lookup::Absent,
             None => Lookup::Unknown,
         }
     }
 
-    /// Whether the watch of this namespace, or of all, has listed its policies once.
+    /// Whether the watch of this namespace, or of all, has listed its resources once.
     pub fn is_listed(&self, scope: Option<&str>) -> bool {
         self.listed.contains(&scope.map(ToOwned::to_owned))
     }
 
-    /// The namespaces whose policies exceed [`NAMESPACE_BYTES_MAX`], or did so since they were last listed.
+    pub fn is_listed_anywhere(&self) -> bool {
+        !self.listed.is_empty()
+    }
+
+    /// The namespaces that exceed [`Summary::NAMESPACE_BYTES_MAX`], or did so since they were last listed.
     pub fn incomplete_namespaces(&self) -> Vec<String> {
         self.namespaces.iter().filter(|(_, it)| it.is_incomplete).map(|(name, _)| name.clone()).collect()
     }
 
-    pub fn has_policies_in(&self, namespace: &str) -> bool {
+    pub fn has_any_in(&self, namespace: &str) -> bool {
         self.namespaces.contains_key(namespace)
     }
 
-    /// The policies that name this cluster.
-    pub fn names(&self, cluster: &ClusterKey) -> impl Iterator<Item = &PolicyName> {
-        self.by_cluster.get(&Some(cluster.clone())).into_iter().flatten()
+    /// The resources that refer to this.
+    pub fn names(&self, group: &S::Group) -> impl Iterator<Item = &PolicyName> + use<'_, S> {
+        self.groups.get(&Some(group.clone())).into_iter().flatten()
     }
 
-    /// The policies of one namespace that name this cluster.
-    pub fn names_in(&self, cluster: &ClusterKey, namespace: &str) -> Vec<PolicyName> {
+    /// The resources of one namespace that refer to this.
+    pub fn names_in(&self, group: &S::Group, namespace: &str) -> Vec<PolicyName> {
         let first = PolicyName { namespace: namespace.to_owned(), name: String::new() };
-        let Some(names) = self.by_cluster.get(&Some(cluster.clone())) else { return Vec::new() };
+        let Some(names) = self.groups.get(&Some(group.clone())) else { return Vec::new() };
         names.range(first..).take_while(|name| name.namespace == namespace).cloned().collect()
     }
 
-    /// The policies that name none of the clusters that exist.
-    pub fn names_without_cluster(&self, exists: impl Fn(&ClusterKey) -> bool) -> Vec<PolicyName> {
-        let groups = self.by_cluster.iter().filter(|(cluster, _)| !cluster.as_ref().is_some_and(&exists));
+    /// The resources whose reference cannot be parsed, or is not one that `exists`.
+    pub fn names_without_group(&self, exists: impl Fn(&S::Group) -> bool) -> Vec<PolicyName> {
+        let groups = self.groups.iter().filter(|(group, _)| !group.as_ref().is_some_and(&exists));
         groups.flat_map(|(_, names)| names).cloned().collect()
     }
 
-    /// The number of policies by the type and the status of their conditions. A policy that is disabled on purpose is no
+    /// The number of resources by the type and the status of their conditions. What has no effect on purpose is no
     /// reason for an alert, so that condition is left out.
     pub fn conditions(&self) -> BTreeMap<(String, String), usize> {
         self.conditions.clone()
     }
 
-    fn entry(&self, name: &PolicyName) -> Option<&Entry> {
-        self.namespaces.get(&name.namespace)?.policies.get(&name.name)
+    fn entry(&self, name: &PolicyName) -> Option<&Entry<S>> {
+        self.namespaces.get(&name.namespace)?.entries.get(&name.name)
     }
 
-    fn in_scope(&mut self, scope: Option<&str>) -> impl Iterator<Item = &mut NamespacePolicies> {
+    fn in_scope(&mut self, scope: Option<&str>) -> impl Iterator<Item = &mut NamespaceEntries<S>> {
         let all = self.namespaces.iter_mut();
         all.filter(move |(name, _)| scope.is_none_or(|scope| scope == *name)).map(|(_, namespace)| namespace)
     }
 
-    fn put(&mut self, policy: PolicySummary) -> Vec<Touched> {
-        let mut all: Vec<_> = self.remove(&policy.name).as_deref().map(touched).into_iter().collect();
-        let namespace = self.namespaces.entry(policy.name.namespace.clone()).or_default();
-        if namespace.bytes + policy.bytes() > NAMESPACE_BYTES_MAX {
+    fn put(&mut self, summary: S) -> Vec<Touched<S::Group>> {
+        let mut all: Vec<_> = self.remove(summary.name()).as_deref().map(touched).into_iter().collect();
+        let namespace = self.namespaces.entry(summary.name().namespace.clone()).or_default();
+        if namespace.bytes + summary.bytes() > S::NAMESPACE_BYTES_MAX {
             (namespace.is_incomplete, namespace.has_overflowed) = (true, true);
             return all;
         }
-        all.push(touched(&policy));
+        all.push(touched(&summary));
         all.dedup();
-        self.insert(Entry { policy: Arc::new(policy), is_stale: false });
+        self.insert(Entry { summary: Arc::new(summary), is_stale: false });
         all
     }
 
-    fn delete(&mut self, name: &PolicyName) -> Vec<Touched> {
+    fn delete(&mut self, name: &PolicyName) -> Vec<Touched<S::Group>> {
         let removed = self.remove(name);
-        if self.namespaces.get(&name.namespace).is_some_and(|it| it.policies.is_empty() && !it.is_incomplete) {
+        if self.namespaces.get(&name.namespace).is_some_and(|it| it.entries.is_empty() && !it.is_incomplete) {
             self.namespaces.remove(&name.namespace);
         }
         removed.as_deref().map(touched).into_iter().collect()
     }
 
-    fn insert(&mut self, entry: Entry) {
-        let policy = &entry.policy;
-        for condition in counted_conditions(policy) {
+    fn insert(&mut self, entry: Entry<S>) {
+        let summary = &*entry.summary;
+        for condition in counted_conditions(summary) {
             *self.conditions.entry(condition).or_default() += 1;
         }
-        self.by_cluster.entry(policy.cluster.clone()).or_default().insert(policy.name.clone());
-        let namespace = self.namespaces.entry(policy.name.namespace.clone()).or_default();
-        namespace.bytes += policy.bytes();
-        namespace.policies.insert(policy.name.name.clone(), entry);
+        self.groups.entry(summary.group().cloned()).or_default().insert(summary.name().clone());
+        let namespace = self.namespaces.entry(summary.name().namespace.clone()).or_default();
+        namespace.bytes += summary.bytes();
+        namespace.entries.insert(summary.name().name.clone(), entry);
     }
 
-    fn remove(&mut self, name: &PolicyName) -> Option<Arc<PolicySummary>> {
+    fn remove(&mut self, name: &PolicyName) -> Option<Arc<S>> {
         let namespace = self.namespaces.get_mut(&name.namespace)?;
-        let policy = namespace.policies.remove(&name.name)?.policy;
-        namespace.bytes -= policy.bytes();
-        if let Some(names) = self.by_cluster.get_mut(&policy.cluster) {
+        let summary = namespace.entries.remove(&name.name)?.summary;
+        namespace.bytes -= summary.bytes();
+        let group = summary.group().cloned();
+        if let Some(names) = self.groups.get_mut(&group) {
             names.remove(name);
             if names.is_empty() {
-                self.by_cluster.remove(&policy.cluster);
+                self.groups.remove(&group);
             }
         }
-        for condition in counted_conditions(&policy) {
+        for condition in counted_conditions(&*summary) {
             if let Some(count @ 2..) = self.conditions.remove(&condition) {
                 self.conditions.insert(condition, count - 1);
             }
         }
-        Some(policy)
+        Some(summary)
     }
 }
 
-fn touched(policy: &PolicySummary) -> Touched {
-    Touched { name: policy.name.clone(), cluster: policy.cluster.clone(), is_echo: false }
+fn touched<S: Summary>(summary: &S) -> Touched<S::Group> {
+    Touched { name: summary.name().clone(), group: summary.group().cloned(), is_echo: false }
 }
 
-fn counted_conditions(policy: &PolicySummary) -> impl Iterator<Item = (String, String)> {
-    let conditions = policy.status.iter().flat_map(|status| &status.conditions);
-    conditions.filter(|it| it.reason != Reason::Disabled.as_str()).map(|it| (it.type_.clone(), it.status.clone()))
+fn counted_conditions(summary: &impl Summary) -> impl Iterator<Item = (String, String)> {
+    let counted =
+        summary.conditions().filter(|[_, _, reason]| Reason::INTENDED.iter().all(|it| it.as_str() != *reason));
+    counted.map(|[type_, status, _]| (type_.to_owned(), status.to_owned()))
 }
 
 #[cfg(test)]

@@ -1,10 +1,11 @@
-//! Reports on the policies whose cluster does not exist. One task does that for all of them, because anybody can name
-//! any number of such clusters.
+//! Reports on the policies whose cluster does not exist, on their overrides, and on overrides without a policy. One task
+//! does that for all of them, because anybody can name any number of such clusters.
 
 use std::sync::Arc;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
+use quorate_api::http::policy_ref;
 use quorate_crds::Reason;
 use quorate_limits::PolicyName;
 
@@ -12,6 +13,8 @@ use super::admission::Rejection;
 use super::cache::ObjectCache;
 use super::fair_queue::FairQueue;
 use super::inbox::Inbox;
+use super::index::Lookup;
+use super::overrides::status::{OverrideState, changed_override_status};
 use super::status::{DeniedRequests, PolicyState, Previous, changed_status, policy_status};
 use super::status_writer::{StatusWriter, Write};
 use super::summary::PolicySummary;
@@ -21,15 +24,23 @@ use crate::context::Context;
 pub async fn run(context: Context, cache: Arc<ObjectCache>, mut inbox: Inbox) {
     let heartbeat = context.heartbeats.start("the reporter of policies without a cluster");
     let writer = StatusWriter { context: &context, cache: &cache, heartbeat: &heartbeat };
-    let mut queue = FairQueue::default();
+    let (mut queue, mut overrides) = (FairQueue::default(), FairQueue::default());
     loop {
         let changed = inbox.take();
-        queue.extend(changed.names);
+        overrides.extend(changed.overrides);
+        for policy in changed.names {
+            if !has_cluster(&cache, &policy) {
+                overrides.extend(cache.overrides().names(&policy).cloned());
+            }
+            queue.push(policy);
+        }
         if changed.is_all {
-            queue.extend(cache.policies().names_without_cluster(|key| cache.active_cluster(key).is_some()));
+            queue.extend(cache.policies().names_without_group(|key| cache.active_cluster(key).is_some()));
+            overrides.extend(cache.overrides().names_without_group(|policy| has_cluster(&cache, policy)));
         }
         writer.write(&mut queue, &inbox, |name| prepare(&cache, name)).await;
-        if !heartbeat.while_waiting(inbox.wait(queue.is_empty())).await {
+        writer.write(&mut overrides, &inbox, |name| prepare_override(&cache, name)).await;
+        if !heartbeat.while_waiting(inbox.wait(queue.is_empty() && overrides.is_empty())).await {
             return;
         }
     }
@@ -40,7 +51,36 @@ fn prepare(cache: &ObjectCache, name: &PolicyName) -> Option<Write> {
     let state = PolicyState::Rejected { rejection: &rejection(cache, &policy)?, previous: Previous::None };
     let mut update = policy_status(&policy, &state, DeniedRequests::default(), &Time(Timestamp::now()));
     update.status = changed_status(policy.status.as_ref(), update.status, true)?;
-    Some(Write { policy, update })
+    Some(Write::Policy(policy, update))
+}
+
+fn has_cluster(cache: &ObjectCache, policy: &PolicyName) -> bool {
+    cache.cluster_of(policy).is_some_and(|key| cache.active_cluster(&key).is_some())
+}
+
+fn prepare_override(cache: &ObjectCache, name: &PolicyName) -> Option<Write> {
+    let summary = Arc::clone(cache.overrides().get(name)?);
+    let of_policy = |name| {
+        let policy = cache.policies().find(name);
+        match policy {
+            Lookup::Present(policy) => rejection(cache, &policy).map(|Rejection { reason, message }| {
+                let reason = if reason == Reason::Invalid { Reason::PolicyNotFound } else { reason };
+                Rejection::new(reason, format!("QuotaPolicy {}: {message}", policy_ref(name)))
+            }),
+            Lookup::Absent => Some(Rejection::new(
+                Reason::PolicyNotFound,
+                format!(
+                    "QuotaPolicy {} does not exist; correct spec.policyRef, or create the policy",
+                    policy_ref(name)
+                ),
+            )),
+            Lookup::Unknown => None,
+        }
+    };
+    let rejection = summary.policy.as_ref().map_or_else(|| summary.content.as_ref().err().cloned(), of_policy)?;
+    let state = OverrideState::Rejected { rejection, has_previous: false };
+    let status = changed_override_status(&summary, &state, Timestamp::now())?;
+    Some(Write::Override(summary, status))
 }
 
 /// `None` if the cluster exists, or if its namespace could not be listed.

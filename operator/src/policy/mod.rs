@@ -1,9 +1,10 @@
-//! The controller of `QuotaPolicies`: sends them to the nodes of each cluster, and updates their status.
+//! The controller of `QuotaPolicies` and `QuotaOverrides`: sends them to the nodes of each cluster, and updates
+//! their status.
 //!
 //! The [`watches`] fill the [`cache`], whose [`index`] has a [`summary`] of each policy. Each cluster has a task, a
 //! [`PolicyReconciler`], and gets the names of its changed policies through an [`inbox`](mod@inbox). For these it makes a
 //! [`plan`] from [`admission`], [`shares`] and the [`stored`] and [`retained`] policies (all pure). [`push`] sends the
-//! changes, and [`status_writer`] writes the [`status`].
+//! changes, and [`status_writer`] writes the [`status`]. The same task then reconciles the [`overrides`] of its policies.
 
 pub mod admission;
 pub mod affected;
@@ -18,6 +19,9 @@ pub mod inbox;
 pub mod index;
 pub mod missing_clusters;
 pub mod namespace_labels;
+pub mod outlines;
+pub mod override_summary;
+pub mod overrides;
 pub mod plan;
 pub mod push;
 pub mod reconcile;
@@ -31,7 +35,9 @@ pub mod summary;
 pub mod tally;
 #[cfg(test)]
 mod tests;
+pub mod unreachable;
 pub mod use_events;
+pub mod watched;
 pub mod watches;
 
 use std::collections::{HashMap, HashSet};
@@ -40,8 +46,9 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use k8s_openapi::api::core::v1::{Namespace, Pod};
+use kube::Resource as _;
 use kube::runtime::watcher::Event;
-use quorate_api::spec::KIND;
+use quorate_api::spec::{KIND, OVERRIDE_KIND};
 use tokio::sync::watch;
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, interval_at};
@@ -52,14 +59,16 @@ use crate::names::ClusterKey;
 use affected::AffectedClusters;
 use cache::ObjectCache;
 use inbox::{Notifier, inbox};
-use index::{NAMESPACE_BYTES_MAX, Touched};
+use index::{Index, Touched};
+use override_summary::OverrideSummary;
 use reconcile::PolicyReconciler;
-use summary::WatchedPolicy;
-use watches::{Change, Changes, FailedWatch, watch_objects, watch_policies};
+use summary::PolicySummary;
+use watched::{Summary, Watched};
+use watches::{Change, Changes, FailedWatch, watch_objects, watch_summaries};
 
 /// The value of the label `controller` in the metrics.
 const CONTROLLER: &str = "policy";
-/// The interval at which policies are listed again while those of a namespace do not all fit into the cache.
+/// The interval at which resources are listed again while those of a namespace do not all fit into the cache.
 const RELIST_INTERVAL: Duration = Duration::from_mins(10);
 
 /// Runs until `stop` becomes true. The reconcilers then complete their current work.
@@ -94,6 +103,8 @@ struct PolicyController {
     tasks: JoinSet<()>,
     /// Namespaces that the operator lacked permissions to watch.
     forbidden: HashSet<String>,
+    /// The scopes whose watch of overrides has failed. Policies do not wait for these.
+    without_overrides: HashSet<Option<String>>,
 }
 
 impl PolicyController {
@@ -107,20 +118,32 @@ impl PolicyController {
             missing: None,
             tasks: JoinSet::new(),
             forbidden: HashSet::new(),
+            without_overrides: HashSet::new(),
         };
         (controller, changes)
     }
 
     async fn follow(&mut self, mut objects: Changes) -> Result<(), String> {
-        let mut policies = watch_policies(&self.context);
+        let mut policies = watch_summaries(&self.context, Change::Policy);
+        let mut overrides = watch_summaries(&self.context, Change::Override);
         let mut relist = interval_at(Instant::now() + RELIST_INTERVAL, RELIST_INTERVAL);
         loop {
             let change = tokio::select! {
                 change = objects.next() => change,
                 change = policies.next() => change,
+                change = overrides.next() => match change {
+                    Some(Err(failed)) => {
+                        self.override_watch_failed(failed);
+                        continue;
+                    }
+                    change => change,
+                },
                 _ = relist.tick() => {
-                    if self.report_incomplete_namespaces() {
-                        policies = watch_policies(&self.context);
+                    if self.report_incomplete_namespaces(&self.cache.policies()) {
+                        policies = watch_summaries(&self.context, Change::Policy);
+                    }
+                    if self.report_incomplete_namespaces(&self.cache.overrides()) {
+                        overrides = watch_summaries(&self.context, Change::Override);
                     }
                     continue;
                 }
@@ -131,6 +154,7 @@ impl PolicyController {
             };
             match change {
                 Some(Ok(Change::Policy(scope, event))) => self.policy_changed(scope.as_deref(), event),
+                Some(Ok(Change::Override(scope, event))) => self.override_changed(scope.as_deref(), event),
                 Some(Ok(Change::Cluster(event))) => self.cluster_changed(&event),
                 Some(Ok(Change::Pod(event))) => self.pod_changed(&event),
                 Some(Ok(Change::Namespace(event))) => self.namespace_changed(event),
@@ -140,11 +164,11 @@ impl PolicyController {
         }
     }
 
-    fn policy_changed(&mut self, scope: Option<&str>, event: Event<WatchedPolicy>) {
+    fn policy_changed(&mut self, scope: Option<&str>, event: Event<Watched<PolicySummary>>) {
         let is_listed = matches!(event, Event::InitDone);
         let touched = self.cache.policies().apply(scope, event);
         self.context.metrics.set_condition_counts(KIND, self.cache.policies().conditions());
-        for Touched { name, cluster, is_echo } in touched {
+        for Touched { name, group: cluster, is_echo } in touched {
             let notify = |task: &Notifier| {
                 task.add([name.clone()]);
                 // Two tasks may have written at the same time, so the result is checked, but that is not urgent.
@@ -157,9 +181,35 @@ impl PolicyController {
                 // Any cluster may have an earlier version.
                 None => self.reconcilers.values().chain(&self.missing).for_each(notify),
             }
+            // Its overrides may have lost their policy.
+            if self.cache.overrides().names(&name).next().is_some() {
+                self.missing.iter().for_each(notify);
+            }
         }
         if is_listed {
-            self.report_incomplete_namespaces();
+            self.report_incomplete_namespaces(&self.cache.policies());
+            self.wake_all();
+        }
+    }
+
+    /// Notifies the task of the cluster that the override's policy names. Any other that has a version of it checks that
+    /// every few seconds.
+    fn override_changed(&mut self, scope: Option<&str>, event: Event<Watched<OverrideSummary>>) {
+        let is_listed = matches!(event, Event::InitDone);
+        let touched = self.cache.overrides().apply(scope, event);
+        self.context.metrics.set_condition_counts(OVERRIDE_KIND, self.cache.overrides().conditions());
+        for Touched { name, group: policy, is_echo } in touched {
+            let cluster = policy.and_then(|policy| self.cache.cluster_of(&policy));
+            if let Some(task) = cluster.and_then(|key| self.reconcilers.get(&key)).or(self.missing.as_ref()) {
+                task.add_overrides([name]);
+                if !is_echo {
+                    task.wake();
+                }
+            }
+        }
+        if is_listed {
+            self.without_overrides.remove(&scope.map(ToOwned::to_owned));
+            self.report_incomplete_namespaces(&self.cache.overrides());
             self.wake_all();
         }
     }
@@ -206,15 +256,16 @@ impl PolicyController {
         }
     }
 
-    /// Logs the namespaces whose policies do not all fit into the cache. Returns whether there are any.
-    fn report_incomplete_namespaces(&self) -> bool {
-        let namespaces = self.cache.policies().incomplete_namespaces();
+    /// Logs the namespaces whose resources do not all fit into the cache. Returns whether there are any.
+    fn report_incomplete_namespaces<S: Summary>(&self, index: &Index<S>) -> bool {
+        let namespaces = index.incomplete_namespaces();
         for namespace in &namespaces {
             self.context.metrics.failed(CONTROLLER, "TooMany");
             tracing::warn!(
-                "the QuotaPolicies of namespace {namespace} need more than {} MiB of memory, so some are ignored and \
+                "the {} of namespace {namespace} need more than {} MiB of memory, so some are ignored and \
                  none is removed from a cluster; delete some, and limit their number with a ResourceQuota",
-                NAMESPACE_BYTES_MAX >> 20
+                S::Resource::plural(&()),
+                S::NAMESPACE_BYTES_MAX >> 20
             );
         }
         !namespaces.is_empty()
@@ -238,10 +289,30 @@ impl PolicyController {
         }
     }
 
+    /// An installation may lack the definition of overrides or the permissions for them, so that is logged only once.
+    fn override_watch_failed(&mut self, failed: FailedWatch) {
+        if !failed.is_not_installed() {
+            self.watch_failed(&failed);
+        } else if !self.without_overrides.contains(&failed.namespace) {
+            tracing::warn!(
+                "cannot watch QuotaOverrides in {}, so those in the clusters are not changed: {}; to use them, install \
+                 the CRDs and the permissions of this operator's version",
+                failed.namespace.as_deref().unwrap_or("all namespaces"),
+                failed.error
+            );
+        }
+        self.without_overrides.insert(failed.namespace);
+        if self.missing.is_none() {
+            self.wake_all();
+        }
+    }
+
     fn wake_all(&mut self) {
         match &self.missing {
             Some(missing) => missing.wake_for_all(),
-            None if self.cache.is_listed(&self.forbidden) => {
+            None if self.cache.is_listed(&self.forbidden)
+                && self.cache.has_listed_overrides(&self.without_overrides) =>
+            {
                 let (notifier, inbox) = inbox();
                 self.tasks.spawn(missing_clusters::run(self.context.clone(), Arc::clone(&self.cache), inbox));
                 self.missing = Some(notifier);

@@ -105,7 +105,7 @@ impl Planner<'_> {
         Ok(Some(Change::Put(Arc::clone(policy), fingerprint)))
     }
 
-    fn admit(&self, name: &PolicyName, domain: Option<&str>) -> Result<(), Rejection> {
+    pub fn admit(&self, name: &PolicyName, domain: Option<&str>) -> Result<(), Rejection> {
         self.admission.check(&name.namespace, self.labels.of(&name.namespace).as_deref(), domain)
     }
 
@@ -142,7 +142,7 @@ fn check_owner(name: &PolicyName, other: Option<Owner>) -> Result<(), Rejection>
     let owner = match other {
         Some(Owner::Files) => "the nodes' policy files; delete it there",
         Some(Owner::Api) => "the admin API; delete it there (DELETE /v1/policies/NAMESPACE/NAME on the admin port)",
-        Some(Owner::Operator | Owner::Builtin) | None => return Ok(()),
+        Some(Owner::Operator | Owner::Builtin | Owner::Direct) | None => return Ok(()),
     };
     let message = format!("the cluster already has policy {} from {owner}, or rename this one", policy_ref(name));
     Err(Rejection::new(Reason::OwnedElsewhere, message))

@@ -8,6 +8,7 @@ use futures::stream::{FuturesUnordered, StreamExt as _};
 use hyper::StatusCode;
 use quorate_api::http::{Fault, PolicyChanged, PolicySet};
 use quorate_crds::Reason;
+use quorate_limits::feature_level::CLIENT_QUOTAS;
 use quorate_limits::{Owner, PolicyName};
 use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, sleep};
@@ -18,6 +19,7 @@ use super::cluster_view::ClusterView;
 use super::documents::{complete_set, new_documents};
 use super::plan::Refusals;
 use super::stored::StoredPolicies;
+use super::summary::Fingerprint;
 use crate::context::Context;
 use crate::heartbeat::Heartbeat;
 use crate::limiter::{CallError, Failure, Target};
@@ -95,16 +97,40 @@ impl PolicyPusher {
     }
 
     /// Sends the changes. During an upgrade, a cluster is unavailable for a request with any policy that its older members
-    /// cannot read. So if the request fails, the other changes are sent alone.
-    pub async fn send(&mut self, request: &PushRequest<'_>, view: &ClusterView, changes: Changes) -> SendResult {
-        let mut others = changes.clone();
-        others.retain(|_, change| !matches!(change, Change::Put(_, fingerprint) if fingerprint.needs_feature_level));
-        let is_mixed = !others.is_empty() && others.len() < changes.len();
-        let result = self.send_once(request, view, changes).await;
-        if is_mixed && matches!(result, SendResult::Failed(_)) {
-            self.send_once(request, view, others).await;
+    /// cannot read. So if the request fails, it is sent again without the policies of the highest feature level.
+    pub async fn send(&mut self, request: &PushRequest<'_>, view: &ClusterView, mut changes: Changes) -> SendResult {
+        if self.refuse_client_quotas(view, &changes) {
+            return SendResult::Retry("the cluster's version does not support some policies".to_owned());
+        }
+        let result = self.send_once(request, view, changes.clone()).await;
+        let level =
+            |change: &Change| if let Change::Put(_, fingerprint) = change { fingerprint.feature_level } else { 0 };
+        let mut has_failed = matches!(result, SendResult::Failed(_));
+        while has_failed {
+            let highest = changes.values().map(level).max();
+            changes.retain(|_, change| Some(level(change)) < highest);
+            has_failed = !changes.is_empty()
+                && matches!(self.send_once(request, view, changes.clone()).await, SendResult::Failed(_));
         }
         result
+    }
+
+    /// Refuses the policies that need version 0.3 if a member has an older one. Returns whether there are any. Such nodes
+    /// would only name a field that they do not know.
+    fn refuse_client_quotas(&mut self, view: &ClusterView, changes: &Changes) -> bool {
+        let Some(version) = view.version_without_client_quotas() else { return false };
+        let message = format!(
+            "a member of the cluster runs version {version}, and CalendarWindow, addresses, exempt and the conditions in, \
+             suffix, cidr and not need 0.3; raise the cluster's spec.version, or remove that part"
+        );
+        let mut is_any = false;
+        for (name, change) in changes {
+            if let Change::Put(_, Fingerprint { digest, feature_level: CLIENT_QUOTAS.., .. }) = change {
+                self.refusals.insert(name.clone(), (*digest, Rejection::new(Reason::Unsupported, &*message)));
+                is_any = true;
+            }
+        }
+        is_any
     }
 
     /// Sends only the changed policies if possible. Deleting or disabling one takes the complete set, and so does
@@ -143,6 +169,13 @@ impl PolicyPusher {
             Ok(PolicyChanged { revision }) => {
                 tracing::debug!(cluster = %view.cluster_id, revision, policies = names.len(), "sent");
                 self.stored = self.stored.take().and_then(|stored| stored.after(&changes, revision));
+                if let Some(stored) = &mut self.stored {
+                    let new = names
+                        .iter()
+                        .zip(&body.policies)
+                        .filter(|(name, _)| matches!(changes.get(name), Some(Change::Put(..))));
+                    new.for_each(|(_, document)| stored.outlines.add_document(document.get()));
+                }
                 SendResult::Accepted
             }
             // If a change was made nevertheless, the next read finds another revision.

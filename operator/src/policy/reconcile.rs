@@ -1,4 +1,5 @@
-//! Reconciles the policies of one cluster after every change, and every few seconds to detect changes by others.
+//! Reconciles the policies and overrides of one cluster after every change, and every few seconds to detect changes
+//! by others.
 //!
 //! A reconciliation handles only the policies that have changed or are pending. It passes over all of them only after
 //! the cluster's spec, its size or its stored policies were changed by somebody else.
@@ -20,10 +21,12 @@ use super::CONTROLLER;
 use super::admission::Admission;
 use super::cache::{ObjectCache, cluster_id};
 use super::change::{Change, Changes};
+use super::cluster_view::ClusterView;
 use super::denials::DenialCounts;
 use super::fair_queue::FairQueue;
 use super::inbox::{Changed, Inbox};
 use super::index::Lookup;
+use super::overrides::reconcile::{OverrideReconciler, Surroundings};
 use super::plan::{Decision, Planner, has_expired};
 use super::push::{PolicyPusher, PushRequest, SendResult};
 use super::report::{PushResult, policy_state};
@@ -31,7 +34,9 @@ use super::retained::RetainedPolicies;
 use super::status::{DeniedRequests, LiveMembers, PolicyState, changed_status, policy_status};
 use super::status_writer::{ClusterStatusWriter, StatusWriter, Write};
 use super::stored::StoredPolicies;
+use super::summary::PolicySummary;
 use super::tally::Tally;
+use super::unreachable::UnreachableLimits;
 use super::use_events::UseEvents;
 use crate::context::Context;
 use crate::heartbeat::Heartbeat;
@@ -60,6 +65,8 @@ pub struct PolicyReconciler {
     too_many: BTreeSet<PolicyName>,
     /// Since when policies are disabled because they are no longer admitted.
     disabled: HashMap<PolicyName, Timestamp>,
+    overrides: OverrideReconciler,
+    unreachable: UnreachableLimits,
     tally: Tally,
     denials: DenialCounts,
     use_events: UseEvents,
@@ -86,6 +93,8 @@ impl PolicyReconciler {
             spreading: BTreeSet::new(),
             too_many: BTreeSet::new(),
             disabled: HashMap::new(),
+            overrides: OverrideReconciler::default(),
+            unreachable: UnreachableLimits::default(),
             tally: Tally::default(),
             denials: DenialCounts::default(),
             use_events: UseEvents::default(),
@@ -109,7 +118,11 @@ impl PolicyReconciler {
 
     /// Reconciles once. Returns whether the cluster matches the desired state.
     async fn reconcile(&mut self, inbox: &mut Inbox) -> bool {
-        let changed = inbox.take();
+        let mut changed = inbox.take();
+        if changed.is_all || !changed.overrides.is_empty() {
+            self.unreachable.overrides_changed();
+        }
+        self.overrides.add_pending(std::mem::take(&mut changed.overrides), changed.is_all);
         // Even if its resource was deleted again, it has been seen.
         changed.names.iter().for_each(|name| self.retained.release(name));
         self.add_pending(changed);
@@ -120,16 +133,25 @@ impl PolicyReconciler {
             return false;
         }
         let (admission, pods) = (Admission::of(&cluster), self.cache.pods(&self.key));
-        let result = self.push(&cluster, &admission, &pods).await;
+        let (result, view) = self.push(&cluster, &admission, &pods).await;
         if let Some(problem) = result.problem.as_ref().filter(|_| !self.pending.is_empty()) {
             tracing::info!(cluster = %self.key, "the policies do not match the desired set yet: {problem}");
+        }
+        // It borrows the state of the policies.
+        let mut overrides = std::mem::take(&mut self.overrides);
+        let view = view.filter(|_| self.pusher.stored.is_some());
+        overrides.push(&self.surroundings(&cluster, &admission), &self.pending, view.as_ref()).await;
+        if let Some(stored) = &self.pusher.stored {
+            self.pending.append(&mut self.unreachable.update(stored, &self.cache).await);
         }
         self.record_members(&result);
         if result.members.is_some() {
             self.count_denials(&pods).await;
         }
         self.report(&admission, &result, inbox).await;
-        let is_done = self.pending.is_empty() && self.spreading.is_empty() && self.unreported.is_empty();
+        let is_done = overrides.report(&self.surroundings(&cluster, &admission), inbox).await;
+        self.overrides = overrides;
+        let is_done = is_done && self.pending.is_empty() && self.spreading.is_empty() && self.unreported.is_empty();
         if let Some(status) = self.summary(&cluster, &result) {
             self.cluster_status.write(&self.context, &cluster, status, is_done).await;
         }
@@ -145,7 +167,13 @@ impl PolicyReconciler {
     }
 
     /// Makes the cluster's policies match the pending ones. If there are none, it only reads the cluster's members.
-    async fn push(&mut self, cluster: &RateLimitCluster, admission: &Admission, pods: &[Target]) -> PushResult {
+    /// Also returns what a node has reported last.
+    async fn push(
+        &mut self,
+        cluster: &RateLimitCluster,
+        admission: &Admission,
+        pods: &[Target],
+    ) -> (PushResult, Option<ClusterView>) {
         let (context, heartbeat) = (&self.context.clone(), &Arc::clone(&self.heartbeat));
         let request = PushRequest { context, heartbeat, pods, cluster_id: cluster_id(cluster) };
         let (started, mut has_sent) = (Instant::now(), false);
@@ -196,7 +224,7 @@ impl PolicyReconciler {
             latest = Some(view);
         }
         let is_complete = latest.as_ref().is_some_and(|view| view.is_complete);
-        PushResult { members: latest.map(|view| view.members), is_complete, problem }
+        (PushResult { members: latest.as_ref().map(|view| view.members.clone()), is_complete, problem }, latest)
     }
 
     /// The changes that the pending policies need. `is_outdated` means that all have to be checked.
@@ -209,7 +237,7 @@ impl PolicyReconciler {
         let now = Timestamp::now();
         let mut names = self.retained.prune(cluster);
         names.extend(self.disabled.iter().filter(|(_, since)| has_expired(**since, now)).map(|(name, _)| name.clone()));
-        self.add_pending(Changed { names, is_all });
+        self.add_pending(Changed { names, is_all, ..Changed::default() });
         let resource = |name| (name, self.cache.policies().lookup(&self.key, name));
         let policies: Vec<_> = self.pending.iter().map(resource).collect();
         for (name, _) in policies.iter().filter(|(_, resource)| matches!(resource, Lookup::Present(_))) {
@@ -231,6 +259,11 @@ impl PolicyReconciler {
             // A status has whole seconds.
             now: Timestamp::from_second(Timestamp::now().as_second()).unwrap_or_default(),
         }
+    }
+
+    fn surroundings<'a>(&'a self, cluster: &'a RateLimitCluster, admission: &'a Admission) -> Surroundings<'a> {
+        let Self { key, context, cache, heartbeat, .. } = self;
+        Surroundings { key, cluster, context, cache, heartbeat, policies: self.planner(admission) }
     }
 
     fn frees_capacity(&self, changes: &Changes) -> bool {
@@ -318,9 +351,13 @@ impl PolicyReconciler {
             total: self.denials.total(&policy, reported),
             since_start: self.denials.since_start(&policy),
         };
-        let mut update = policy_status(&policy, &state?, denied, &Time(Timestamp::now()));
+        let warned = self.unreachable.warning(name).map(|warning| PolicySummary {
+            warnings: [warning, &policy.warnings].concat(),
+            ..PolicySummary::clone(&policy)
+        });
+        let mut update = policy_status(warned.as_ref().unwrap_or(&policy), &state?, denied, &Time(Timestamp::now()));
         update.status = changed_status(current, update.status, self.is_settled)?;
-        Some(Write { policy, update })
+        Some(Write::Policy(policy, update))
     }
 
     /// Remembers when the policy has to be decided again.
@@ -345,6 +382,7 @@ impl PolicyReconciler {
         Some(PoliciesStatus {
             enforced: Some(self.tally.text(result.members.as_ref()?)),
             revision: i64::try_from(stored.revision).unwrap_or(i64::MAX),
+            overrides: self.overrides.status(cluster),
             ..self.retained.status()
         })
     }

@@ -1,6 +1,6 @@
 //! Computes the status of a policy: its conditions and the columns of `kubectl get quotapolicies`. Pure.
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 use quorate_api::spec::Enforcement;
 use quorate_crds::conditions::{Finding, set_condition, set_kstatus};
@@ -125,7 +125,13 @@ pub fn changed_status(
     };
     if !settled && is_enforced(current) && of(current) == of(&next) && next.revision.is_some() {
         next.enforced_on.clone_from(&current.enforced_on);
+        // Its warnings depend on other policies, not on members.
+        let is_accepted = |condition: &&Condition| condition.type_ == ConditionType::Accepted.as_str();
+        let accepted = next.conditions.iter().find(is_accepted).cloned();
         next.conditions.clone_from(&current.conditions);
+        if let Some((kept, accepted)) = next.conditions.iter_mut().find(|it| is_accepted(&&**it)).zip(accepted) {
+            *kept = accepted;
+        }
     }
     (next != *current).then_some(next)
 }

@@ -1,4 +1,4 @@
-//! Writes the status of policies, a limited number at a time, and their summary in the cluster's status.
+//! Writes the status of policies and overrides, a limited number at a time, and their summary in the cluster's status.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,9 +6,10 @@ use std::time::Duration;
 use futures::stream::{self, StreamExt as _};
 use k8s_openapi::api::core::v1::ObjectReference;
 use quorate_api::spec::{API_VERSION, KIND};
-use quorate_crds::RateLimitCluster;
 use quorate_crds::cluster_status::PoliciesStatus;
+use quorate_crds::{QuotaOverrideStatus, RateLimitCluster};
 use quorate_limits::PolicyName;
+use serde::Serialize;
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -16,8 +17,10 @@ use super::CONTROLLER;
 use super::cache::ObjectCache;
 use super::fair_queue::FairQueue;
 use super::inbox::Inbox;
+use super::override_summary::OverrideSummary;
 use super::status::PolicyStatusUpdate;
-use super::summary::{PolicySummary, WatchedPolicy, version_of};
+use super::summary::PolicySummary;
+use super::watched::{Summary, Watched, version_of};
 use crate::context::{ClusterObject, Context};
 use crate::heartbeat::Heartbeat;
 use crate::names::POLICY_FIELD_MANAGER;
@@ -29,9 +32,10 @@ pub const WRITES_IN_A_ROW: usize = 128;
 /// The minimum interval of updates to the cluster's status while policies change.
 const CLUSTER_STATUS_INTERVAL: Duration = Duration::from_secs(2);
 
-pub struct Write {
-    pub policy: Arc<PolicySummary>,
-    pub update: PolicyStatusUpdate,
+#[allow(clippy::large_enum_variant, reason = "there are few at a time, all of one kind")]
+pub enum Write {
+    Policy(Arc<PolicySummary>, PolicyStatusUpdate),
+    Override(Arc<OverrideSummary>, QuotaOverrideStatus),
 }
 
 pub struct StatusWriter<'a> {
@@ -41,8 +45,8 @@ pub struct StatusWriter<'a> {
 }
 
 impl StatusWriter<'_> {
-    /// Writes the statuses of the queued policies until the inbox has news. `prepare` computes each shortly before it is
-    /// written; `None` if it is up to date. Policies whose write has failed stay in the queue.
+    /// Writes the statuses of the queued resources until the inbox has news. `prepare` computes each shortly before it is
+    /// written; `None` if it is up to date. Those whose write has failed stay in the queue.
     pub async fn write(
         &self,
         queue: &mut FairQueue,
@@ -65,22 +69,36 @@ impl StatusWriter<'_> {
         queue.extend(failed);
     }
 
-    async fn patch(&self, Write { policy, update }: Write) -> Result<(), PolicyName> {
-        let (context, metadata) = (self.context, policy.metadata());
-        match write_status::<WatchedPolicy>(&context.client, POLICY_FIELD_MANAGER, &metadata, &update.status).await {
-            Ok(written) => {
+    async fn patch(&self, write: Write) -> Result<(), PolicyName> {
+        let context = self.context;
+        match write {
+            Write::Policy(policy, update) => {
+                let Some(written) = self.patch_status(&*policy, &update.status).await? else { return Ok(()) };
                 context.metrics.policy_status_writes.inc();
-                self.cache.policies().record_write(written.summary);
+                self.cache.policies().record_write(written);
                 let before = policy.status.as_ref().map_or(&[][..], |status| &status.conditions);
                 context.events.publish_changes(&reference(&policy), before, &update.findings).await;
-                Ok(())
             }
+            // It gets no Events: one missing policy would cause thousands.
+            Write::Override(summary, status) => {
+                let Some(written) = self.patch_status(&*summary, &status).await? else { return Ok(()) };
+                context.metrics.override_status_writes.inc();
+                self.cache.overrides().record_write(written);
+            }
+        }
+        Ok(())
+    }
+
+    async fn patch_status<S: Summary>(&self, summary: &S, status: &impl Serialize) -> Result<Option<S>, PolicyName> {
+        let context = self.context;
+        match write_status::<Watched<S>>(&context.client, POLICY_FIELD_MANAGER, &summary.metadata(), status).await {
+            Ok(written) => Ok(Some(written.summary)),
             // The object was deleted, or replaced by a new one of the same name, which is handled separately.
-            Err(error) if error.is_gone_or_replaced() => Ok(()),
+            Err(error) if error.is_gone_or_replaced() => Ok(None),
             Err(error) => {
                 context.metrics.failed(CONTROLLER, error.label());
                 tracing::warn!("{error}");
-                Err(policy.name.clone())
+                Err(summary.name().clone())
             }
         }
     }

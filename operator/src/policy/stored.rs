@@ -10,6 +10,7 @@ use quorate_limits::{Owner, Policy, PolicyName};
 use serde_json::json;
 
 use super::change::{Change, Changes};
+use super::outlines::Outlines;
 use super::shares::{Size, Usage};
 use super::summary::Fingerprint;
 use crate::context::PolicyObject;
@@ -24,6 +25,7 @@ pub struct StoredPolicies {
     /// The revision of the whole set.
     pub revision: u64,
     pub usage: Usage,
+    pub outlines: Outlines,
     own: HashMap<PolicyName, StoredPolicy>,
     others: HashMap<PolicyName, Owner>,
 }
@@ -41,25 +43,27 @@ pub struct StoredPolicy {
 }
 
 impl StoredPolicy {
-    fn of(row: &PolicyRow) -> Self {
+    /// Also returns the policy, if this operator supports all of it.
+    fn of(row: &PolicyRow) -> (Self, Option<Policy>) {
         let parse = |spec| Policy::try_from(&PolicyDocument::new(row.metadata.clone(), spec)).ok();
         if let Some(policy) = serde_json::from_str(row.spec.get()).ok().and_then(parse) {
             let (Fingerprint { digest, size, .. }, _) = Fingerprint::of(&policy);
-            let (domain, is_disabled) = (Some(policy.domain), policy.enforcement == Enforcement::Disabled);
-            return Self { revision: row.revision, digest: Some(digest), size, domain, is_disabled };
+            let (domain, is_disabled) = (Some(policy.domain.clone()), policy.enforcement == Enforcement::Disabled);
+            return (Self { revision: row.revision, digest: Some(digest), size, domain, is_disabled }, Some(policy));
         }
         // The part that this operator supports gives an estimate.
         let known = serde_json::from_value::<PolicyObject>(json!({ "metadata": row.metadata, "spec": row.spec })).ok();
         let policy = known.as_deref().and_then(|known| Policy::try_from(known).ok());
         let name = row.name();
         let json = DOCUMENT_BYTES + name.namespace.len() + name.name.len() + row.spec.get().len();
-        Self {
+        let stored = Self {
             revision: row.revision,
             digest: None,
             size: Size::of_policy(json, json + policy.map_or(0, |policy| policy.encoded_bytes())),
             is_disabled: known.as_ref().is_some_and(|known| known.spec.enforcement == Enforcement::Disabled),
             domain: known.map(|known| known.spec.domain.clone()),
-        }
+        };
+        (stored, None)
     }
 }
 
@@ -70,7 +74,10 @@ impl StoredPolicies {
 
     /// Adds a policy that a node has listed.
     pub fn add(&mut self, row: &PolicyRow) {
-        let policy = StoredPolicy::of(row);
+        let (policy, parsed) = StoredPolicy::of(row);
+        if let Some(parsed) = parsed {
+            self.outlines.add(parsed);
+        }
         if row.owner == Owner::Operator {
             self.set(&row.name(), Some(policy));
         } else {
@@ -101,6 +108,7 @@ impl StoredPolicies {
     /// someone else has, or may have, changed policies at the same time.
     ///
     /// Sending what the cluster has keeps the revision. So the revision also confirms policies with an unknown digest.
+    /// The caller adds the outlines of new versions.
     pub fn after(mut self, changes: &Changes, revision: u64) -> Option<Self> {
         let is_uncertain = |(name, change): (&PolicyName, &Change)| {
             matches!(change, Change::Put(..)) && self.own(name).is_some_and(|policy| policy.digest.is_none())
@@ -130,6 +138,7 @@ impl StoredPolicies {
                 Change::Delete => None,
             };
             self.set(name, policy);
+            self.outlines.remove(name);
         }
         self.revision = revision;
         Some(self)

@@ -1,21 +1,17 @@
 //! What the operator keeps of a `QuotaPolicy`. It is computed once for each version, and its size does not depend on
 //! the resource's, which anybody who may edit a namespace can choose.
 
-use std::borrow::Cow;
-
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
-use kube::{Resource, ResourceExt as _};
-use quorate_api::spec::{DEFAULT_NAMESPACE, Enforcement, PolicyDocument};
-use quorate_crds::conditions::MESSAGE_CHARS_MAX;
+use kube::ResourceExt as _;
+use quorate_api::spec::{Enforcement, PolicyDocument};
 use quorate_crds::{QuotaPolicy, QuotaPolicyStatus, Reason};
 use quorate_limits::{Policy, PolicyName};
-use serde::{Deserialize, Deserializer};
 use siphasher::sip128::SipHasher13;
 
 use super::admission::Rejection;
 use super::describe::{limits_text, warnings_text};
 use super::shares::Size;
+use super::watched::{Summary, Version, bounded, invalid_or_unsupported, name_of, version_of};
 use crate::context::PolicyObject;
 use crate::names::{ClusterKey, USE_EVENTS};
 
@@ -29,8 +25,8 @@ const FIXED_BYTES: usize = 1200;
 pub struct Fingerprint {
     pub digest: u128,
     pub size: Size,
-    /// Whether a cluster refuses it while it has members of the first release.
-    pub needs_feature_level: bool,
+    /// A cluster refuses it while any member has a lower feature level.
+    pub feature_level: u32,
 }
 
 impl Fingerprint {
@@ -47,7 +43,7 @@ impl Fingerprint {
         // One more byte each: a comma in the request, and the owner in the nodes' table.
         let size = Size::of_policy(json.len() + to_disable + 1, policy.encoded_bytes() + 1);
         let digest = SipHasher13::new().hash(json.as_bytes()).as_u128();
-        (Self { digest, size, needs_feature_level: policy.feature_level() > 0 }, json)
+        (Self { digest, size, feature_level: policy.feature_level() }, json)
     }
 }
 
@@ -84,10 +80,7 @@ impl PolicySummary {
             Err(rejection) => (Err(Rejection::new(rejection.reason, bounded(&rejection.message))), None),
         };
         Self {
-            name: PolicyName {
-                namespace: resource.namespace().unwrap_or_else(|| DEFAULT_NAMESPACE.to_owned()),
-                name: resource.name_any(),
-            },
+            name: name_of(&resource.metadata),
             uid: resource.uid(),
             generation: resource.metadata.generation,
             version: version_of(&resource.metadata),
@@ -104,24 +97,6 @@ impl PolicySummary {
         }
     }
 
-    /// An estimate of its memory in bytes, including the copies of its texts that its status will have.
-    pub fn bytes(&self) -> usize {
-        let error = self.content.as_ref().err().map_or(0, |rejection| rejection.message.len());
-        let repeated = self.name.namespace.len()
-            + self.name.name.len()
-            + self.domain.as_ref().map_or(0, String::len)
-            + self.limits.len()
-            + self.warnings.len()
-            + error;
-        FIXED_BYTES + self.document.as_ref().map_or(0, |json| json.len()) + 4 * repeated
-    }
-
-    /// The metadata that identifies the resource.
-    pub fn metadata(&self) -> ObjectMeta {
-        let PolicyName { namespace, name } = self.name.clone();
-        ObjectMeta { namespace: Some(namespace), name: Some(name), uid: self.uid.clone(), ..ObjectMeta::default() }
-    }
-
     /// The status and the reason of the condition `Accepted`, if it describes this generation.
     pub fn accepted(&self) -> Option<(&str, &str)> {
         let status = self.status.as_ref().filter(|status| status.observed_generation == self.generation)?;
@@ -134,92 +109,57 @@ impl PolicySummary {
     }
 }
 
-/// The version of an object. It increases, also from a deleted object to a new one with the same name.
-pub fn version_of(metadata: &ObjectMeta) -> u64 {
-    metadata.resource_version.as_deref().and_then(|version| version.parse().ok()).unwrap_or(0)
-}
-
 /// Converts a resource to the JSON that nodes take.
 pub fn convert(resource: &PolicyObject) -> Result<(Fingerprint, String), Rejection> {
     if !resource.is_whole() {
-        return Err(invalid_or_unsupported(resource));
+        return Err(invalid_or_unsupported("policy", resource));
     }
     let policy =
         Policy::try_from(&**resource).map_err(|invalid| Rejection::new(Reason::Invalid, invalid.to_string()))?;
     Ok(Fingerprint::of(&policy))
 }
 
-/// Fields that only a newer CRD has require a newer operator. All other errors are errors of the policy.
-fn invalid_or_unsupported(resource: &PolicyObject) -> Rejection {
-    let errors: Vec<_> = resource.errors().iter().map(ToString::to_string).collect();
-    match resource.unknown() {
-        [] => Rejection::new(
-            Reason::Invalid,
-            format!(
-                "the policy is invalid: {}; correct it, or upgrade the operator if the policy is for a newer version",
-                errors.join("; ")
-            ),
-        ),
-        unknown => Rejection::new(
-            Reason::Unsupported,
-            format!(
-                "this operator does not support {}; upgrade the operator to the version of the CRDs, or remove that \
-                 part",
-                unknown.join(", ")
-            ),
-        ),
-    }
-}
+impl Summary for PolicySummary {
+    type Resource = QuotaPolicy;
+    type Group = ClusterKey;
 
-fn bounded(text: &str) -> String {
-    text[..text.floor_char_boundary(MESSAGE_CHARS_MAX)].to_owned()
-}
+    /// More usual policies fit than a cluster can have.
+    const NAMESPACE_BYTES_MAX: usize = 40 << 20;
 
-/// A `QuotaPolicy` that is summarized while it is parsed, so that a list never has whole objects.
-#[derive(Clone, Debug)]
-pub struct WatchedPolicy {
-    /// Only the version, and whether it is being deleted.
-    metadata: ObjectMeta,
-    pub summary: PolicySummary,
-}
-
-impl<'de> Deserialize<'de> for WatchedPolicy {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let resource = PolicyObject::deserialize(deserializer)?;
-        let metadata = ObjectMeta {
-            resource_version: resource.resource_version(),
-            deletion_timestamp: resource.metadata.deletion_timestamp.clone(),
-            ..ObjectMeta::default()
-        };
-        Ok(Self { metadata, summary: PolicySummary::of(&resource) })
-    }
-}
-
-impl Resource for WatchedPolicy {
-    type DynamicType = ();
-    type Scope = <QuotaPolicy as Resource>::Scope;
-
-    fn kind(dynamic: &()) -> Cow<'_, str> {
-        QuotaPolicy::kind(dynamic)
+    fn new(resource: &PolicyObject) -> Self {
+        Self::of(resource)
     }
 
-    fn group(dynamic: &()) -> Cow<'_, str> {
-        QuotaPolicy::group(dynamic)
+    fn name(&self) -> &PolicyName {
+        &self.name
     }
 
-    fn version(dynamic: &()) -> Cow<'_, str> {
-        QuotaPolicy::version(dynamic)
+    fn version(&self) -> Version<'_> {
+        Version { uid: self.uid.as_deref(), generation: self.generation, number: self.version }
     }
 
-    fn plural(dynamic: &()) -> Cow<'_, str> {
-        QuotaPolicy::plural(dynamic)
+    fn group(&self) -> Option<&ClusterKey> {
+        self.cluster.as_ref()
     }
 
-    fn meta(&self) -> &ObjectMeta {
-        &self.metadata
+    fn bytes(&self) -> usize {
+        let error = self.content.as_ref().err().map_or(0, |rejection| rejection.message.len());
+        // Its status will have copies of these texts.
+        let repeated = self.name.namespace.len()
+            + self.name.name.len()
+            + self.domain.as_ref().map_or(0, String::len)
+            + self.limits.len()
+            + self.warnings.len()
+            + error;
+        FIXED_BYTES + self.document.as_ref().map_or(0, |json| json.len()) + 4 * repeated
     }
 
-    fn meta_mut(&mut self) -> &mut ObjectMeta {
-        &mut self.metadata
+    fn conditions(&self) -> impl Iterator<Item = [&str; 3]> {
+        let conditions = self.status.iter().flat_map(|status| &status.conditions);
+        conditions.map(|it| [it.type_.as_str(), &it.status, &it.reason])
+    }
+
+    fn with_status_of(&self, written: Self) -> Self {
+        Self { version: written.version, status: written.status, ..self.clone() }
     }
 }

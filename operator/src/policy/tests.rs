@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use super::*;
+use crate::testing::overrides::{create_override, enforced, override_path, quota_override};
 use crate::testing::policies::{CLUSTER, ENFORCED, apply, bootstrapped, conditions, path, serving};
 use crate::testing::{FakeKubernetes, failure, within};
 
@@ -27,6 +28,10 @@ impl Running {
                 (conditions(kubernetes, name) == expected).then_some(())
             })
             .await;
+    }
+
+    async fn until_override_is(&self, name: &str, reason: &str) {
+        self.kubernetes.until(&format!("{name}: {reason}"), |it| (enforced(it, name).0 == reason).then_some(())).await;
     }
 
     /// Waits until this number of policies is counted as enforced.
@@ -59,6 +64,47 @@ async fn policy_is_created_changed_and_deleted_in_the_cluster() {
     running.until_policies_are(&[("shop/a", 2)]).await;
     running.kubernetes.remove(&path("shop/a"));
     running.until_policies_are(&[]).await;
+}
+
+#[tokio::test]
+async fn override_follows_its_policy_and_its_cluster() {
+    let (kubernetes, context) = serving().await;
+    kubernetes.set_versions(["0.3.0"; 3]);
+    let running = Running::start(kubernetes, context);
+    let kubernetes = &running.kubernetes;
+    create_override(kubernetes, "shop/acme", "a", 5);
+    running.until_override_is("shop/acme", "PolicyNotFound").await;
+    apply(kubernetes, "shop/a", "other", 1);
+    running.until_override_is("shop/acme", "ClusterNotFound").await;
+    apply(kubernetes, "shop/a", "edge", 1);
+    running.until_override_is("shop/acme", "OnEveryMember").await;
+    kubernetes.remove(&path("shop/a"));
+    running.until_override_is("shop/acme", "PolicyNotFound").await;
+    running.until_policies_are(&[]).await;
+    assert_eq!(kubernetes.overrides(), ["shop/acme=5"]);
+    apply(kubernetes, "shop/a", "edge", 1);
+    running.until_override_is("shop/acme", "OnEveryMember").await;
+    kubernetes.remove(&override_path("shop/acme"));
+    kubernetes.until("its deletion", |kubernetes| kubernetes.overrides().is_empty().then_some(())).await;
+}
+
+#[tokio::test]
+async fn policies_work_without_the_crd_of_overrides_or_its_permissions() {
+    for status in [404, 403] {
+        let (kubernetes, context) = serving().await;
+        kubernetes.set_versions(["0.3.0"; 3]);
+        kubernetes.set_override(quorate_limits::Owner::Operator, &quota_override("shop/acme", "a", 5));
+        let recorded = json!({ "clusterId": "c1", "overrides": { "clusterId": "c1", "count": 1, "retainedCount": 0 } });
+        kubernetes.change(CLUSTER, &json!({ "status": { "policies": recorded } }));
+        // More than the watch asks for until the test gives up.
+        for _ in 0..20 {
+            kubernetes.respond_once("GET /apis/quorate.dev/v1alpha1/quotaoverrides?", status, failure(status, "No"));
+        }
+        apply(&kubernetes, "shop/a", "edge", 1);
+        let running = Running::start(kubernetes, context);
+        running.until_reported("shop/a", ENFORCED).await;
+        assert_eq!(running.kubernetes.overrides(), ["shop/acme=5"], "{status}");
+    }
 }
 
 #[tokio::test]

@@ -15,12 +15,14 @@ use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep};
 
 use super::cache::{ObjectCache, Scope};
-use super::summary::WatchedPolicy;
+use super::override_summary::OverrideSummary;
+use super::summary::PolicySummary;
+use super::watched::{Summary, Watched};
 use crate::context::{ClusterObject, Context};
 use crate::names::ANY_CLUSTER;
 
-/// A page of a list is in memory as a whole, and each policy in it may have 1.5 MiB.
-const POLICIES_PER_PAGE: u32 = 20;
+/// A page of a list is in memory as a whole, and each resource in it may have 1.5 MiB.
+const PAGE_SIZE: u32 = 20;
 /// How long the labels of a namespace that cannot be watched are used before they are read again.
 const LABELS_FRESH: Duration = Duration::from_mins(1);
 /// The interval of checks for labels that have to be read.
@@ -29,7 +31,8 @@ const LABELS_INTERVAL: Duration = Duration::from_secs(1);
 #[allow(clippy::large_enum_variant, reason = "there is one at a time")]
 pub enum Change {
     /// With the namespace that is watched; `None` for all.
-    Policy(Option<String>, Event<WatchedPolicy>),
+    Policy(Option<String>, Event<Watched<PolicySummary>>),
+    Override(Option<String>, Event<Watched<OverrideSummary>>),
     Cluster(Event<ClusterObject>),
     Pod(Event<Pod>),
     Namespace(Event<Namespace>),
@@ -49,22 +52,27 @@ pub struct FailedWatch {
 impl FailedWatch {
     /// The namespace, if the operator lacks permissions there. Permissions are deleted together with their namespace.
     pub fn forbidden_namespace(&self) -> Option<&str> {
+        self.namespace.as_deref().filter(|_| self.status_code() == Some(403))
+    }
+
+    /// Whether the resource's definition is not installed, or the operator has no permissions for it.
+    pub fn is_not_installed(&self) -> bool {
+        matches!(self.status_code(), Some(403 | 404))
+    }
+
+    fn status_code(&self) -> Option<u16> {
         use watcher::Error::{InitialListFailed, WatchFailed, WatchStartFailed};
         match &self.error {
             InitialListFailed(kube::Error::Api(status))
             | WatchStartFailed(kube::Error::Api(status))
-            | WatchFailed(kube::Error::Api(status))
-                if status.is_forbidden() =>
-            {
-                self.namespace.as_deref()
-            }
+            | WatchFailed(kube::Error::Api(status)) => Some(status.code),
             _ => None,
         }
     }
 }
 
-/// Creates the cache, and the changes of everything but policies. Clusters and pods are in the cache when their change
-/// is returned.
+/// Creates the cache, and the changes of everything but policies and overrides. Clusters and pods are in the cache
+/// when their change is returned.
 pub fn watch_objects(context: &Context) -> (Arc<ObjectCache>, Changes) {
     let (clusters, cluster_changes) = reflect(context.apis(), &Config::default(), |_| {}, Change::Cluster);
     let config = Config::default().labels(ANY_CLUSTER);
@@ -79,12 +87,15 @@ pub fn watch_objects(context: &Context) -> (Arc<ObjectCache>, Changes) {
     (cache, select_all(cluster_changes.into_iter().chain(pod_changes).chain([namespaces])))
 }
 
-/// Lists the policies, and then watches them.
-pub fn watch_policies(context: &Context) -> Changes {
-    select_all(context.apis::<WatchedPolicy>().into_iter().map(|api| {
+/// Lists the policies or the overrides, and then watches them.
+pub fn watch_summaries<S: Summary>(
+    context: &Context,
+    change: fn(Option<String>, Event<Watched<S>>) -> Change,
+) -> Changes {
+    select_all(context.apis::<Watched<S>>().into_iter().map(|api| {
         let namespace = api.namespace().map(ToOwned::to_owned);
-        let events = watcher(api, Config::default().page_size(POLICIES_PER_PAGE)).default_backoff();
-        changes(namespace.clone(), events, move |event| Change::Policy(namespace.clone(), event))
+        let events = watcher(api, Config::default().page_size(PAGE_SIZE)).default_backoff();
+        changes(namespace.clone(), events, move |event| change(namespace.clone(), event))
     }))
 }
 
@@ -94,7 +105,7 @@ fn poll_namespaces(client: Client, names: Vec<String>, cache: Arc<ObjectCache>) 
     let mut read: HashMap<String, Instant> = HashMap::new();
     let due = move |()| {
         let is_due = |name: &&String| {
-            read.get(*name).is_none_or(|at| at.elapsed() >= LABELS_FRESH) && cache.policies().has_policies_in(name)
+            read.get(*name).is_none_or(|at| at.elapsed() >= LABELS_FRESH) && cache.policies().has_any_in(name)
         };
         let has_tenants = cache.clusters().any(|cluster| !cluster.spec.tenants.is_empty());
         let due: Vec<String> = names.iter().filter(|_| has_tenants).filter(is_due).cloned().collect();

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 
 use tracing_subscriber::EnvFilter;
 
-/// Manages the RateLimitClusters and QuotaPolicies of a Kubernetes cluster.
+/// Manages the RateLimitClusters, QuotaPolicies and QuotaOverrides of a Kubernetes cluster.
 ///
 /// It connects to the API server in KUBECONFIG, or, in a pod, to that of its own cluster.
 #[derive(clap::Parser, Clone, Debug)]

@@ -15,7 +15,8 @@ use kube::api::ListParams;
 use quorate_crds::cluster_status::RateLimitClusterStatus;
 use quorate_crds::conditions::{Finding, set_condition, set_kstatus};
 use quorate_crds::{
-    ConditionStatus, ConditionType, FromApiServer, QuotaPolicy, QuotaPolicyStatus, RateLimitCluster, Reason,
+    ConditionStatus, ConditionType, FromApiServer, QuotaOverride, QuotaOverrideStatus, QuotaPolicy, QuotaPolicyStatus,
+    RateLimitCluster, Reason,
 };
 use serde_json::{Value, json};
 
@@ -46,11 +47,19 @@ pub async fn report(context: &Context, before: &str, former: &[String]) -> Strin
         let what = if namespace == ALL { "other namespaces" } else { namespace };
         let clusters = set_unmanaged(context, namespace, CLUSTER_FIELD_MANAGER, unmanaged_cluster);
         let policies = set_unmanaged(context, namespace, POLICY_FIELD_MANAGER, unmanaged_policy);
-        match tokio::try_join!(clusters, policies) {
-            Ok((clusters, policies)) => {
+        let overrides = async {
+            match set_unmanaged(context, namespace, POLICY_FIELD_MANAGER, unmanaged_override).await {
+                // Their definition and the permissions for them are optional.
+                Err(error) if error.is_not_found() || error.is_forbidden() => Ok(0),
+                result => result,
+            }
+        };
+        match tokio::try_join!(clusters, policies, overrides) {
+            Ok((clusters, policies, overrides)) => {
                 tracing::info!(
                     clusters,
                     policies,
+                    overrides,
                     "{what}: no longer managed; the conditions there now report NotManaged"
                 );
             }
@@ -129,6 +138,13 @@ fn unmanaged_policy(policy: &QuotaPolicy) -> Option<Value> {
     (next != before).then(|| json!(next))
 }
 
+fn unmanaged_override(resource: &QuotaOverride) -> Option<Value> {
+    let before = resource.status.clone()?;
+    let conditions = unmanaged_conditions(before.conditions.clone(), resource.metadata.generation);
+    let next = QuotaOverrideStatus { conditions, ..before.clone() };
+    (next != before).then(|| json!(next))
+}
+
 /// The same conditions with the status `Unknown`.
 fn unmanaged_conditions(mut conditions: Vec<Condition>, generation: Option<i64>) -> Vec<Condition> {
     let now = Time(Timestamp::now());
@@ -150,6 +166,7 @@ mod tests {
 
     const CLUSTER: &str = "/apis/quorate.dev/v1alpha1/namespaces/old/ratelimitclusters/edge";
     const POLICIES: &str = "/apis/quorate.dev/v1alpha1/namespaces/old/quotapolicies";
+    const OVERRIDE: &str = "/apis/quorate.dev/v1alpha1/namespaces/old/quotaoverrides/acme";
 
     async fn scene() -> (FakeKubernetes, Context) {
         let kubernetes = FakeKubernetes::default();
@@ -175,6 +192,14 @@ mod tests {
                 },
             }),
         );
+        kubernetes.put(
+            OVERRIDE,
+            json!({
+                "apiVersion": "quorate.dev/v1alpha1", "kind": "QuotaOverride", "metadata": metadata("acme"),
+                "spec": {"policyRef": {"name": "free"}, "match": [{"key": "k", "exact": "v"}], "exempt": true},
+                "status": {"conditions": [condition("Enforced")]},
+            }),
+        );
         let context = Context { namespaces: vec!["shop".to_owned()], ..kubernetes.context().await };
         (kubernetes, context)
     }
@@ -197,6 +222,7 @@ mod tests {
         assert_eq!(conditions(&policy)[..2], ["Accepted=Unknown NotManaged", "Enforced=Unknown NotManaged"]);
         assert_eq!((&cluster["status"]["ready"], &cluster["status"]["clusterId"]), (&Value::Null, &json!("c")));
         assert_eq!((&policy["status"]["enforcedOn"], &policy["status"]["limits"]), (&Value::Null, &json!("1/1m")));
+        assert_eq!(conditions(&kubernetes.get(OVERRIDE).unwrap()), ["Enforced=Unknown NotManaged"]);
         kubernetes.writes();
         assert_eq!(report(&context, "shop", &["old".to_owned()]).await, "shop");
         assert_eq!(kubernetes.writes(), Vec::<String>::new(), "it is reported once");

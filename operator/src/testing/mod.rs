@@ -5,6 +5,7 @@
 pub mod aging;
 mod api_server;
 mod nodes;
+pub mod overrides;
 pub mod policies;
 
 use std::collections::{BTreeMap, HashMap};
@@ -29,6 +30,7 @@ use crate::heartbeat::Heartbeats;
 use crate::limiter::{Limiters, Ports};
 use crate::metrics::Metrics;
 use nodes::{SharedPolicies, node};
+use overrides::SharedOverrides;
 
 /// The default namespace of all objects.
 pub const NAMESPACE: &str = "shop";
@@ -64,6 +66,7 @@ struct Inner {
     denied: HashMap<u8, Value>,
     /// The policies that the nodes share.
     policies: SharedPolicies,
+    overrides: SharedOverrides,
 }
 
 /// The API server and the nodes. Clones share their state.

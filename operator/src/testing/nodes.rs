@@ -67,6 +67,10 @@ pub(super) async fn node(
     let Some(mut answer) = inner.nodes.get(&number).cloned() else {
         return StatusCode::SERVICE_UNAVAILABLE.into_response();
     };
+    if uri.path().starts_with("/v1/overrides") {
+        let (status, answer) = inner.overrides.answer(&answer["clusterId"], &method, &uri, &body);
+        return (status, axum::Json(answer)).into_response();
+    }
     let policies = &mut inner.policies;
     match (method, uri.path()) {
         (Method::POST, "/v1/policies:apply") => {

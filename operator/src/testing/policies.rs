@@ -102,6 +102,12 @@ impl ManualCache {
         let touched = listing(list("quotapolicies")).flat_map(|event| self.cache.policies().apply(None, event));
         touched.map(|touched| touched.name).collect()
     }
+
+    /// Like [`refresh`](Self::refresh), for overrides.
+    pub fn refresh_overrides(&self, kubernetes: &FakeKubernetes) -> Vec<PolicyName> {
+        let events = listing(kubernetes.list("/apis/quorate.dev/v1alpha1/quotaoverrides"));
+        events.flat_map(|event| self.cache.overrides().apply(None, event)).map(|touched| touched.name).collect()
+    }
 }
 
 /// The events of a watch that lists these objects.

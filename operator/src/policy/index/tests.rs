@@ -9,7 +9,7 @@ fn object(name: &str, cluster: &str, version: u64) -> Value {
     object
 }
 
-fn watched(object: Value) -> WatchedPolicy {
+fn watched(object: Value) -> Watched<PolicySummary> {
     serde_json::from_value(object).unwrap()
 }
 
@@ -18,7 +18,7 @@ fn edge() -> ClusterKey {
 }
 
 fn texts(touched: &[Touched]) -> Vec<String> {
-    touched.iter().map(|it| format!("{} {}", it.name.name, it.cluster.as_ref().unwrap().name)).collect()
+    touched.iter().map(|it| format!("{} {}", it.name.name, it.group.as_ref().unwrap().name)).collect()
 }
 
 fn list(index: &mut PolicyIndex, objects: Vec<Value>) -> Vec<String> {
@@ -63,7 +63,11 @@ fn huge_policy_takes_no_more_memory_than_a_small_one() {
     assert!(huge.summary.content.is_ok() && huge.summary.document.is_none());
     assert!(format!("{huge:?}").len() < 2000, "{huge:?}");
     let usual = watched(object("shop/a", "edge", 1)).summary;
-    assert!(usual.bytes() * quorate_limits::Policy::COUNT_MAX as usize <= NAMESPACE_BYTES_MAX, "{}", usual.bytes());
+    assert!(
+        usual.bytes() * quorate_limits::Policy::COUNT_MAX as usize <= PolicySummary::NAMESPACE_BYTES_MAX,
+        "{}",
+        usual.bytes()
+    );
 }
 
 #[test]

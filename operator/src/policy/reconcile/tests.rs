@@ -13,6 +13,8 @@ use crate::testing::{FakeKubernetes, failure, within};
 
 mod absence;
 mod cost;
+mod overrides;
+mod unreachable;
 mod use_events;
 
 /// The reconciler of `shop/edge` and its Kubernetes.
@@ -190,7 +192,7 @@ async fn deleted_policy_is_removed_from_the_cluster() {
 
 #[tokio::test]
 async fn changed_policy_is_reported_with_its_new_generation() {
-    let mut scene = PolicyScene::enforcing(&[("shop/a", 1), ("shop/b", 2)]).await;
+    let mut scene = PolicyScene::enforcing(&[("shop/a", 3), ("shop/b", 2)]).await;
     apply(&scene.kubernetes, "shop/a", "edge", 9);
     assert!(scene.reconcile().await);
     assert_eq!(
@@ -506,4 +508,30 @@ async fn policy_that_waits_for_an_upgrade_holds_up_no_other() {
     }
     assert_eq!((scene.policies(), scene.conditions("shop/a")), (limits(&[("shop/a", 1)]), ENFORCED.to_owned()));
     assert!(scene.message("shop/leased").contains("older members"), "{}", scene.message("shop/leased"));
+}
+
+#[tokio::test]
+async fn policies_that_need_version_0_3_are_refused_alone_until_the_upgrade() {
+    let mut scene = PolicyScene::new().await;
+    scene.kubernetes.set_versions(["0.2.0", "0.3.0", "0.3.0"]);
+    let month = json!({ "limits": [{ "name": "m", "algorithm": "CalendarWindow", "limit": 2, "period": "Month" }] });
+    let suffix = json!({ "match": [{ "key": "host", "suffix": ".example.com" }] });
+    for (name, spec) in
+        [("shop/leased", json!({ "consistency": "Leased" })), ("shop/month", month), ("shop/suffix", suffix)]
+    {
+        apply(&scene.kubernetes, name, "edge", 1);
+        scene.kubernetes.change(&path(name), &json!({ "spec": spec }));
+    }
+    assert!(scene.reconcile().await);
+    assert_eq!(
+        (scene.policies(), scene.conditions("shop/leased")),
+        (limits(&[("shop/leased", 1)]), ENFORCED.to_owned())
+    );
+    for name in ["shop/month", "shop/suffix"] {
+        assert_eq!(scene.conditions(name), "Accepted=False Unsupported, Enforced=False Unsupported");
+        assert!(scene.message(name).contains("runs version 0.2.0"), "{}", scene.message(name));
+    }
+    scene.kubernetes.set_versions(["0.3.0"; 3]);
+    assert!(scene.reconcile().await);
+    assert_eq!([scene.conditions("shop/month"), scene.conditions("shop/suffix")], [ENFORCED; 2]);
 }

@@ -1,0 +1,291 @@
+//! Reconciles the overrides of one cluster, after its policies. It handles only those that have changed, whose policy has
+//! changed, or that are pending.
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use k8s_openapi::jiff::Timestamp;
+use quorate_crds::cluster_status::OverridesStatus;
+use quorate_crds::{RateLimitCluster, Reason};
+use quorate_limits::PolicyName;
+use tokio::task::coop::consume_budget;
+use tokio::time::Instant;
+
+use super::drift::{NodeCalls, refresh};
+use super::parent::Parent;
+use super::plan::{OverrideDecision, OverrideWrite, decide};
+use super::push::{OverridePusher, OverrideRefusals};
+use super::retained::{RetainedOverrides, recorded};
+use super::status::{OverrideState, changed_override_status};
+use super::stored::{StoredOverride, StoredOverrides};
+use crate::context::Context;
+use crate::heartbeat::Heartbeat;
+use crate::limiter::Failure;
+use crate::names::ClusterKey;
+use crate::policy::admission::Rejection;
+use crate::policy::cache::ObjectCache;
+use crate::policy::cluster_view::ClusterView;
+use crate::policy::fair_queue::FairQueue;
+use crate::policy::inbox::Inbox;
+use crate::policy::index::Lookup;
+use crate::policy::override_summary::OverrideSummary;
+use crate::policy::plan::Planner;
+use crate::policy::status_writer::{StatusWriter, Write};
+
+/// The interval at which stray and refused overrides are checked. It is shorter than that of idle reconciliations.
+pub const RECHECK: Duration = Duration::from_secs(4);
+
+/// The cluster and the state of its policies.
+pub struct Surroundings<'a> {
+    pub key: &'a ClusterKey,
+    pub cluster: &'a RateLimitCluster,
+    pub context: &'a Context,
+    pub cache: &'a ObjectCache,
+    pub heartbeat: &'a Heartbeat,
+    pub policies: Planner<'a>,
+}
+
+impl Surroundings<'_> {
+    fn parent(&self, policy: &PolicyName) -> Parent {
+        let resource = self.cache.policies().find(policy);
+        Parent::of(self.key, policy, &resource, &self.policies)
+    }
+}
+
+/// All that the operator remembers about the overrides of one cluster.
+#[derive(Debug, Default)]
+pub struct OverrideReconciler {
+    /// `None` until they were read completely.
+    stored: Option<StoredOverrides>,
+    retained: RetainedOverrides,
+    refusals: OverrideRefusals,
+    /// The revision of the cluster's overrides at which refused ones were last sent again.
+    retried_at: u64,
+    /// Why the cluster takes no overrides at all.
+    unsupported: Option<Rejection>,
+    /// The policies as the last decisions about their overrides have seen them.
+    parents: HashMap<PolicyName, Parent>,
+    /// The overrides that have changed, or that the cluster does not have as it should.
+    pending: BTreeSet<PolicyName>,
+    is_all_pending: bool,
+    /// Stored overrides of whose changes this task may not be notified, such as those without a policy.
+    strays: BTreeSet<PolicyName>,
+    rechecked: Option<Instant>,
+    /// The overrides whose status may be outdated.
+    unreported: FairQueue,
+}
+
+impl OverrideReconciler {
+    pub fn add_pending(&mut self, mut names: BTreeSet<PolicyName>, is_all: bool) {
+        // Even if its resource was deleted again, it has been seen.
+        for name in &names {
+            self.retained.release(name);
+        }
+        self.pending.append(&mut names);
+        self.is_all_pending |= is_all;
+    }
+
+    /// Makes the cluster's overrides match the pending ones, and those of the `policies` that may have changed. `view` is
+    /// `None` if the cluster or its policies could not be read.
+    pub async fn push(
+        &mut self,
+        around: &Surroundings<'_>,
+        policies: &BTreeSet<PolicyName>,
+        view: Option<&ClusterView>,
+    ) {
+        if !around.cache.overrides().is_listed_anywhere() {
+            return;
+        }
+        self.policies_changed(around, policies);
+        self.recheck(around);
+        let Some(view) = view else { return };
+        let unsupported = match view.version_without_client_quotas() {
+            Some(version) => Some(unsupported(around.key, &format!("a member runs version {version}"))),
+            None => self.send(around, view).await.unwrap_or_else(|problem| {
+                tracing::info!(cluster = %around.key, "the overrides may not match their resources yet: {problem}");
+                None
+            }),
+        };
+        if self.unsupported != unsupported {
+            self.unsupported = unsupported;
+            self.add_all(around);
+        }
+    }
+
+    /// Checks the overrides that may have a new state, and writes their statuses. Returns whether nothing is left to do.
+    pub async fn report(&mut self, around: &Surroundings<'_>, inbox: &Inbox) -> bool {
+        let mut unreported = std::mem::take(&mut self.unreported);
+        for name in std::mem::take(&mut self.pending) {
+            if self.check(around, &name).is_some() {
+                unreported.push(name);
+            }
+            consume_budget().await;
+        }
+        let writer = StatusWriter { context: around.context, cache: around.cache, heartbeat: around.heartbeat };
+        writer.write(&mut unreported, inbox, |name| self.check(around, name)).await;
+        self.unreported = unreported;
+        self.pending.is_empty() && self.unreported.is_empty()
+    }
+
+    /// For `status.policies.overrides`. While they are unknown, it keeps its value.
+    pub fn status(&self, cluster: &RateLimitCluster) -> Option<OverridesStatus> {
+        let Some(stored) = self.stored.as_ref().filter(|stored| self.retained.is_about(cluster, stored)) else {
+            return recorded(cluster).cloned();
+        };
+        let [count, retained_count] =
+            [stored.count(), self.retained.count()].map(|it| i64::try_from(it).unwrap_or(i64::MAX));
+        Some(OverridesStatus { cluster_id: stored.cluster_id.clone(), count, retained_count })
+    }
+
+    fn policies_changed(&mut self, around: &Surroundings<'_>, policies: &BTreeSet<PolicyName>) {
+        let mut changed = BTreeSet::new();
+        for policy in policies {
+            if let Some(before) = self.parents.get(policy) {
+                if *before == around.parent(policy) {
+                    continue;
+                }
+                self.parents.remove(policy);
+                changed.insert(policy.clone());
+            }
+            self.pending.extend(around.cache.overrides().names(policy).cloned());
+        }
+        // Resources that were deleted together with their policy are no longer in the cache.
+        self.pending.extend(self.stored.iter().flat_map(|stored| stored.names_of(&changed)));
+    }
+
+    fn recheck(&mut self, around: &Surroundings<'_>) {
+        if std::mem::take(&mut self.is_all_pending) {
+            self.add_all(around);
+        }
+        if self.rechecked.is_some_and(|at| at.elapsed() < RECHECK) {
+            return;
+        }
+        self.rechecked = Some(Instant::now());
+        self.parents.retain(|_, parent| parent.is_here());
+        self.pending.append(&mut self.strays);
+        // Only a change of the cluster's overrides ends the cause of a refusal.
+        let revision = self.stored.as_ref().map_or(0, |stored| stored.revision);
+        if std::mem::replace(&mut self.retried_at, revision) != revision {
+            self.retry_refused();
+        }
+    }
+
+    fn retry_refused(&mut self) {
+        for (name, refusal) in &mut self.refusals {
+            refusal.is_due = true;
+            self.pending.insert(name.clone());
+        }
+    }
+
+    fn add_all(&mut self, around: &Surroundings<'_>) {
+        self.parents.clear();
+        let overrides = around.cache.overrides();
+        let policies = around.cache.policies();
+        self.pending.extend(policies.names(around.key).flat_map(|policy| overrides.names(policy)).cloned());
+        self.pending.extend(self.stored.iter().flat_map(StoredOverrides::names));
+        self.retry_refused();
+    }
+
+    /// Returns the rejection of all overrides if the cluster's feature level is too low.
+    async fn send(&mut self, around: &Surroundings<'_>, view: &ClusterView) -> Result<Option<Rejection>, String> {
+        let node = &NodeCalls { context: around.context, heartbeat: around.heartbeat, target: &view.newest };
+        self.read(around, node, &view.cluster_id).await?;
+        let mut writes = Vec::new();
+        let pending = std::mem::take(&mut self.pending);
+        for name in &pending {
+            writes.extend(self.decide(around, name).1.write.map(|write| (name.clone(), write)));
+            consume_budget().await;
+        }
+        self.pending = pending;
+        let Some(stored) = self.stored.as_mut().filter(|_| !writes.is_empty() && !around.cluster.spec.paused) else {
+            return Ok(None);
+        };
+        if let Err(error) = (OverridePusher { node, stored, refusals: &mut self.refusals }).send(writes).await {
+            return match &error.failure {
+                // A member that is down reports no version, so only this text says that it is too old.
+                Failure::Refused { message, .. } if message.contains("upgrade all members first") => {
+                    Ok(Some(unsupported(around.key, "a member runs an older version, or has just joined")))
+                }
+                _ => Err(error.to_string()),
+            };
+        }
+        // One that has expired already is never reported as enforced.
+        self.read(around, node, &view.cluster_id).await.map(|()| None)
+    }
+
+    async fn read(&mut self, around: &Surroundings<'_>, node: &NodeCalls<'_>, cluster_id: &str) -> Result<(), String> {
+        if let Some(stored) = self.stored.as_mut().filter(|stored| stored.cluster_id == cluster_id) {
+            refresh(node, stored, &mut self.pending).await?;
+        } else {
+            self.stored = None;
+            let mut stored = StoredOverrides::new(cluster_id);
+            refresh(node, &mut stored, &mut BTreeSet::new()).await?;
+            self.retried_at = stored.revision;
+            self.stored = Some(stored);
+            self.add_all(around);
+        }
+        if let Some(stored) = &self.stored {
+            self.pending.append(&mut self.retained.update(around.cluster, stored));
+        }
+        Ok(())
+    }
+
+    /// Also returns the override's resource, if it exists.
+    fn decide(
+        &mut self,
+        around: &Surroundings<'_>,
+        name: &PolicyName,
+    ) -> (Option<Arc<OverrideSummary>>, OverrideDecision) {
+        let resource = around.cache.overrides().find(name);
+        let stored = self.stored.as_ref().and_then(|stored| stored.get(name));
+        if stored.is_none() || matches!(resource, Lookup::Present(_)) {
+            self.retained.release(name);
+        }
+        let Lookup::Present(summary) = resource else {
+            let is_deleted = matches!(resource, Lookup::Absent) && !self.retained.contains(name);
+            let write = stored.filter(|_| is_deleted).map(|_| OverrideWrite::Delete);
+            return (None, OverrideDecision { write, state: None });
+        };
+        let parent = summary.policy.as_ref().map_or(&Parent::Unknown, |policy| {
+            self.parents.entry(policy.clone()).or_insert_with(|| around.parent(policy))
+        });
+        let mut decision = decide(&summary, parent, stored, self.refusals.get(name));
+        if self.stored.is_none() {
+            // All are decided again once the cluster's overrides were read.
+            decision.write = None;
+        }
+        if let (Some(OverrideState::NotSent), Some(rejection)) = (&decision.state, &self.unsupported) {
+            decision.state = Some(OverrideState::Rejected { rejection: rejection.clone(), has_previous: false });
+        }
+        (Some(summary), decision)
+    }
+
+    /// Remembers when the override has to be decided again. Returns its new status, if that differs.
+    fn check(&mut self, around: &Surroundings<'_>, name: &PolicyName) -> Option<Write> {
+        let (summary, OverrideDecision { write, state }) = self.decide(around, name);
+        if write.is_some() {
+            self.pending.insert(name.clone());
+        }
+        let stored = self.stored.as_ref().and_then(|stored| stored.get(name));
+        let policy = summary.as_ref().and_then(|summary| summary.policy.as_ref());
+        let is_followed =
+            |stored: &StoredOverride| state.is_some() && policy.is_some_and(|it| it.name == *stored.policy);
+        if stored.is_some_and(|stored| !is_followed(stored)) {
+            self.strays.insert(name.clone());
+        } else if state.is_none() {
+            self.refusals.remove(name);
+        }
+        let summary = summary?;
+        let status = changed_override_status(&summary, &state?, Timestamp::now())?;
+        Some(Write::Override(summary, status))
+    }
+}
+
+fn unsupported(cluster: &ClusterKey, why: &str) -> Rejection {
+    let message = format!(
+        "RateLimitCluster {cluster} takes no overrides: {why}, and they need 0.3 on every member; raise the cluster's \
+         spec.version"
+    );
+    Rejection::new(Reason::Unsupported, message)
+}
