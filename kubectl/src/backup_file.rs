@@ -45,7 +45,11 @@ pub fn verify(kubectl: &Kubectl, pod: &str, path: &Path) -> Result<Verified, Str
     let facts: Value = serde_json::from_str(&text).map_err(|error| format!("{pod} did not print JSON: {error}"))?;
     let [cluster, time] = ["cluster", "createdAt"].map(|field| facts[field].as_str().unwrap_or_default());
     let [policies, counters, locks] = ["policies", "counters", "locks"].map(|field| &facts[field]);
-    let summary = format!("cluster {cluster} at {time}; policies: {policies}, counters: {counters}, locks: {locks}");
+    // Nodes before 0.3 have none.
+    let overrides = facts["overrides"].as_u64().filter(|count| *count > 0);
+    let overrides = overrides.map(|count| format!(", overrides: {count}")).unwrap_or_default();
+    let summary =
+        format!("cluster {cluster} at {time}; policies: {policies}{overrides}, counters: {counters}, locks: {locks}");
     Ok(Verified { fingerprint, summary: printable(&summary) })
 }
 

@@ -37,7 +37,7 @@ struct Cli {
 
 #[derive(clap::Subcommand, Clone, Debug)]
 enum Command {
-    /// Find what is wrong with the installation, its clusters and policies, and how to fix it
+    /// Find what is wrong with the installation, its clusters, policies and overrides, and how to fix it
     Check {
         /// Before the installation: only check whether this Kubernetes cluster is suitable
         #[arg(long)]
@@ -203,7 +203,7 @@ fn status(cluster: &Value) -> String {
         let message = message.trim_start_matches(&format!("{name}: "));
         // They repeat others, for tools.
         if !matches!(type_, "Reconciling" | "Stalled") {
-            lines.push(format!("  {type_:13} {value:7} {reason}: {message}"));
+            lines.push(format!("  {type_:18} {value:7} {reason}: {message}"));
         }
     }
     if let Some(operation) = status["operation"]["kind"].as_str() {
@@ -212,6 +212,11 @@ fn status(cluster: &Value) -> String {
     }
     let steps = status["nextSteps"].as_array().into_iter().flatten().filter_map(Value::as_str);
     lines.extend(steps.map(|step| format!("  next: {step}")));
+    if let Some(count) = status["policies"]["overrides"]["count"].as_u64().filter(|count| *count > 0) {
+        let retained = status["policies"]["overrides"]["retainedCount"].as_u64().filter(|count| *count > 0);
+        let retained = retained.map(|count| format!(", of which {count} have no resource yet"));
+        lines.push(format!("  overrides: {count}{}", retained.unwrap_or_default()));
+    }
     let backup = |field: &str| status["backup"][field].as_str();
     if status["backup"].is_object() {
         lines.push(format!("  last backup: {}", backup("lastSuccessTime").unwrap_or("none")));
@@ -263,11 +268,13 @@ mod tests {
                 "conditions": [condition("Progressing"), condition("Reconciling")],
                 "operation": {"kind": "ScaleUp", "waitsFor": "pod edge-3"},
                 "nextSteps": ["replace pod edge-0"],
+                "policies": {"overrides": {"count": 7, "retainedCount": 2}},
                 "backup": {"lastFailureTime": "then", "lastFailure": "S3\u{1b}"},
             },
         });
-        let expected = "RateLimitCluster edge\n  Progressing   True    ScalingUp: m\n  operation: ScaleUp, waits for pod \
-                        edge-3\n  next: replace pod edge-0\n  last backup: none\n  last failed backup: then: S3\u{fffd}\n";
+        let expected = "RateLimitCluster edge\n  Progressing        True    ScalingUp: m\n  operation: ScaleUp, waits \
+                        for pod edge-3\n  next: replace pod edge-0\n  overrides: 7, of which 2 have no resource \
+                        yet\n  last backup: none\n  last failed backup: then: S3\u{fffd}\n";
         assert_eq!(status(&cluster), expected);
     }
 }

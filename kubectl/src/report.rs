@@ -10,15 +10,18 @@ use quorate_crds::cluster::ANY_CLUSTER;
 use serde_json::Value;
 
 use crate::check;
-use crate::kubectl::{Kubectl, OPERATORS};
+use crate::kubectl::{Kubectl, OPERATORS, has_condition};
 
 /// Lines of each pod's log.
 const LOG_TAIL: &str = "--tail=2000";
+/// Maximum number of overrides in a report.
+const OVERRIDES_MAX: usize = 100;
 
 /// The objects in the report, by kind and labels.
-const OBJECTS: [(&str, &str); 9] = [
+const OBJECTS: [(&str, &str); 10] = [
     ("ratelimitclusters", ""),
     ("quotapolicies", ""),
+    ("quotaoverrides", ""),
     ("deployments", OPERATORS),
     ("pods", OPERATORS),
     ("pods", ANY_CLUSTER),
@@ -49,13 +52,14 @@ pub fn write(kubectl: &Kubectl, output: &Path) -> Result<(), String> {
     let scope = |selector| if selector == OPERATORS { &anywhere } else { kubectl };
     let mut namespaces = BTreeSet::new();
     for (kind, selector) in OBJECTS {
-        let objects = scope(selector).list(kind, selector).map(|objects| {
+        let objects = scope(selector).list(kind, selector).map(|mut objects| {
+            let left_out = (kind == "quotaoverrides").then(|| shorten(&mut objects)).flatten();
             let objects = objects.into_iter().map(|mut object| {
                 namespaces.extend(object["metadata"]["namespace"].as_str().map(str::to_owned));
                 redact(&mut object);
                 serde_json::to_string_pretty(&object).unwrap_or_default()
             });
-            objects.collect::<Vec<_>>().join("\n")
+            objects.chain(left_out).collect::<Vec<_>>().join("\n")
         });
         section(&format!("{kind} {selector}"), objects)?;
     }
@@ -82,6 +86,14 @@ pub fn write(kubectl: &Kubectl, output: &Path) -> Result<(), String> {
     }
     println!("wrote {}; read it before you share it, because it contains names and log lines", output.display());
     Ok(())
+}
+
+/// Keeps [`OVERRIDES_MAX`] overrides, preferably those that are not enforced. Returns a line about the others.
+fn shorten(overrides: &mut Vec<Value>) -> Option<String> {
+    let left_out = overrides.len().checked_sub(OVERRIDES_MAX).filter(|count| *count > 0)?;
+    overrides.sort_by_key(|object| has_condition(object, "Enforced", "True"));
+    overrides.truncate(OVERRIDES_MAX);
+    Some(format!("{left_out} more are left out"))
 }
 
 /// Removes the values of variables, and annotations that repeat the whole object.
@@ -111,6 +123,16 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn report_of_many_overrides_keeps_those_that_are_not_enforced() {
+        let with = |status: &str| json!({"status": {"conditions": [{"type": "Enforced", "status": status}]}});
+        let mut overrides = vec![with("True"); 150];
+        overrides.push(with("False"));
+        assert_eq!(shorten(&mut overrides).unwrap(), "51 more are left out");
+        assert_eq!((overrides.len(), &overrides[0]), (OVERRIDES_MAX, &with("False")));
+        assert_eq!(shorten(&mut overrides), None);
+    }
 
     #[test]
     fn values_of_variables_are_left_out() {

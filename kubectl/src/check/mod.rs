@@ -45,6 +45,7 @@ pub fn findings(kubectl: &Kubectl, is_before_installation: bool) -> Vec<Finding>
     snapshot.operators = list(&kubectl.anywhere(), "deployments", OPERATORS);
     snapshot.clusters = list(kubectl, "ratelimitclusters", "");
     snapshot.policies = list(kubectl, "quotapolicies", "");
+    snapshot.overrides = list(kubectl, "quotaoverrides", "");
     snapshot.pods = list(kubectl, "pods", ANY_CLUSTER);
     snapshot.claims = list(kubectl, "persistentvolumeclaims", ANY_CLUSTER);
     if snapshot.claims.iter().flatten().any(rules::is_pending) {

@@ -4,15 +4,18 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use kube::CustomResourceExt as _;
-use quorate_crds::{QuotaPolicy, RateLimitCluster, Reason};
+use quorate_crds::{QuotaOverride, QuotaPolicy, RateLimitCluster, Reason};
 use serde_json::Value;
 
-use crate::kubectl::{condition, has_condition};
+use crate::kubectl::{condition, has_condition, printable};
 
 /// The first minor version whose API server evaluates all rules of the resource definitions.
 const MINOR_MIN: u32 = 31;
 /// The kinds that are read only in the user's namespace, if the user names one.
-const NAMESPACED: [&str; 4] = ["ratelimitclusters", "quotapolicies", "pods", "persistentvolumeclaims"];
+const NAMESPACED: [&str; 5] =
+    ["ratelimitclusters", "quotapolicies", "quotaoverrides", "pods", "persistentvolumeclaims"];
+/// How many overrides are named for each reason: one missing policy may affect thousands.
+const OVERRIDES_NAMED_MAX: usize = 5;
 
 /// Objects of a Kubernetes cluster; `None` for kinds that were not read.
 #[derive(Clone, Default)]
@@ -26,6 +29,7 @@ pub struct Snapshot {
     pub operators: Option<Vec<Value>>,
     pub clusters: Option<Vec<Value>>,
     pub policies: Option<Vec<Value>>,
+    pub overrides: Option<Vec<Value>>,
     pub pods: Option<Vec<Value>>,
     pub claims: Option<Vec<Value>>,
     /// The kinds that could not be read, each with the error of `kubectl`.
@@ -105,7 +109,7 @@ pub fn before_installation(snapshot: &Snapshot) -> Vec<Finding> {
 pub fn installation(snapshot: &Snapshot) -> Vec<Finding> {
     let mut findings = vec![version(&snapshot.version)];
     if let Some(installed) = &snapshot.definitions {
-        for definition in [RateLimitCluster::crd(), QuotaPolicy::crd()] {
+        for definition in [RateLimitCluster::crd(), QuotaPolicy::crd(), QuotaOverride::crd()] {
             let definition = serde_json::to_value(definition).unwrap_or_default();
             findings.push(resource_definition(&definition, installed));
         }
@@ -120,11 +124,13 @@ pub fn installation(snapshot: &Snapshot) -> Vec<Finding> {
     let pending = snapshot.claims.iter().flatten().filter(|claim| is_pending(claim));
     findings.extend(pending.map(|claim| pending_claim(claim, snapshot.storage_classes.as_deref())));
     let policies = snapshot.policies.as_deref().unwrap_or_default();
-    let problems: Vec<_> = policies.iter().filter_map(policy).collect();
+    let problems: Vec<_> = policies.iter().filter_map(|policy| Some(not_in_force("QuotaPolicy", policy)?.1)).collect();
     if problems.is_empty() && !policies.is_empty() {
         findings.push(Finding::fine(format!("QuotaPolicies in force: {}", policies.len())));
     }
     findings.extend(problems);
+    findings.extend(policies.iter().filter_map(policy_warning));
+    findings.extend(overrides(snapshot.overrides.as_deref().unwrap_or_default()));
     findings.extend(unreadable(snapshot));
     findings
 }
@@ -287,6 +293,11 @@ fn cluster(cluster: &Value) -> Vec<Finding> {
     }
     let no_certificate = condition(cluster, "Encrypted").filter(|it| it["reason"] == Reason::NoCertificate.as_str());
     findings.extend(no_certificate.map(|condition| message(kind, cluster, condition)));
+    if let Some(clocks) = has_problem("ClocksSynchronized", "False") {
+        // One wrong clock changes no decision.
+        let level = if clocks["reason"] == Reason::ClockDiffers.as_str() { Level::Advice } else { Level::Problem };
+        findings.push(Finding { level, ..message(kind, cluster, clocks) });
+    }
     if cluster["spec"]["paused"] == true {
         let what = format!("{kind} {} is paused, so changes and repairs wait", name(cluster));
         findings.push(Finding::advice(what, "set spec.paused to false"));
@@ -298,15 +309,51 @@ fn cluster(cluster: &Value) -> Vec<Finding> {
     findings
 }
 
-fn policy(policy: &Value) -> Option<Finding> {
-    let kind = "QuotaPolicy";
-    if !is_current(policy) {
-        return Some(unmanaged(kind, policy));
+/// Why a policy or an override is not in force although it should be: the reason of its condition, and the finding.
+fn not_in_force<'a>(kind: &str, object: &'a Value) -> Option<(&'a str, Finding)> {
+    if !is_current(object) {
+        return Some(("", unmanaged(kind, object)));
     }
-    let is_disabled = |condition: &&Value| condition["reason"] == "Disabled";
-    let accepted = condition(policy, "Accepted").filter(|condition| condition["status"] != "True");
-    let enforced = condition(policy, "Enforced").filter(|condition| condition["status"] != "True");
-    Some(message(kind, policy, accepted.or(enforced.filter(|condition| !is_disabled(condition)))?))
+    let is_intended = |condition: &&Value| Reason::INTENDED.iter().any(|reason| condition["reason"] == reason.as_str());
+    let accepted = condition(object, "Accepted").filter(|condition| condition["status"] != "True");
+    let enforced = condition(object, "Enforced").filter(|condition| condition["status"] != "True");
+    let cause = accepted.or(enforced.filter(|condition| !is_intended(condition)))?;
+    Some((cause["reason"].as_str().unwrap_or_default(), message(kind, object, cause)))
+}
+
+/// The first likely mistake that the operator has found in an accepted policy, such as a limit that cannot be reached.
+fn policy_warning(policy: &Value) -> Option<Finding> {
+    let accepted = condition(policy, "Accepted").filter(|_| is_current(policy))?;
+    let warning = accepted["message"].as_str()?.split(". Warning: ").nth(1)?;
+    let (what, remedy) = warning.rsplit_once("; ").unwrap_or((warning, "correct the policy"));
+    Some(Finding::advice(printable(&format!("QuotaPolicy {}: {what}", name(policy))), printable(remedy)))
+}
+
+fn overrides(overrides: &[Value]) -> Vec<Finding> {
+    let mut by_reason: BTreeMap<&str, Vec<Finding>> = BTreeMap::new();
+    for (reason, finding) in overrides.iter().filter_map(|object| not_in_force("QuotaOverride", object)) {
+        by_reason.entry(reason).or_default().push(finding);
+    }
+    let count = |reason: Reason| {
+        let enforced =
+            overrides.iter().filter(|object| is_current(object)).filter_map(|object| condition(object, "Enforced"));
+        enforced.filter(|condition| condition["reason"] == reason.as_str()).count()
+    };
+    let (in_force, expired) = (count(Reason::OnEveryMember), count(Reason::Expired));
+    let see = "see: kubectl get quotaoverrides --all-namespaces";
+    let mut findings = Vec::new();
+    findings.extend((in_force > 0).then(|| Finding::fine(format!("QuotaOverrides in force: {in_force}"))));
+    let delete = format!("delete them, because they use the cluster's capacity; {see}");
+    findings
+        .extend((expired > 0).then(|| Finding::advice(format!("QuotaOverrides that have expired: {expired}"), delete)));
+    for problems in by_reason.into_values() {
+        let more = problems.len().saturating_sub(OVERRIDES_NAMED_MAX);
+        findings.extend(problems.into_iter().take(OVERRIDES_NAMED_MAX));
+        findings.extend(
+            (more > 0).then(|| Finding::problem(format!("further QuotaOverrides with this problem: {more}"), see)),
+        );
+    }
+    findings
 }
 
 fn pod(pod: &Value) -> Option<Finding> {

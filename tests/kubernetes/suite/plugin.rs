@@ -53,7 +53,7 @@ pub async fn kubectl_plugin_finds_mistakes_explains_and_operates(lab: &Lab) {
     for _ in 0..6 {
         client.increment("p-acme").await;
     }
-    expect("status edge", &["Ready         True    Serving", "edge-0", "Leader"]);
+    expect("status edge", &["Ready              True    Serving", "edge-0", "Leader"]);
     let search = format!("{}/search", namespace.name());
     expect("policies edge", &[&search, "client_id=p-acme", "from 3 of 3 members"]);
     expect("explain edge p-acme", &["Denied: the limit", "0 of 5 left", "exceeded, retry in", "quorate/default"]);

@@ -12,14 +12,19 @@ fn metadata(name: &str) -> Value {
     json!({"namespace": "shop", "name": name, "generation": 1, "labels": {"app.kubernetes.io/instance": "edge"}})
 }
 
+fn quota_override(status: &str, reason: &str) -> Value {
+    let conditions = [condition_of("Enforced", status, reason)];
+    json!({"metadata": metadata("acme"), "status": {"observedGeneration": 1, "conditions": conditions}})
+}
+
 fn healthy() -> Snapshot {
     let definition = |definition: Value| {
         let mut definition = definition;
         definition["status"] = json!({"conditions": [condition_of("Established", "True", "")]});
         definition
     };
-    let definitions =
-        [RateLimitCluster::crd(), QuotaPolicy::crd()].map(|crd| definition(serde_json::to_value(crd).unwrap()));
+    let definitions = [RateLimitCluster::crd(), QuotaPolicy::crd(), QuotaOverride::crd()]
+        .map(|crd| definition(serde_json::to_value(crd).unwrap()));
     let pod = |number: u8| {
         json!({
             "metadata": metadata(&format!("edge-{number}")),
@@ -51,6 +56,7 @@ fn healthy() -> Snapshot {
                 "conditions": [condition_of("Accepted", "True", "Valid"), condition_of("Enforced", "True", "OnEveryMember")],
             },
         })]),
+        overrides: Some(vec![quota_override("True", "OnEveryMember")]),
         pods: Some((0..3).map(pod).collect()),
         claims: Some(vec![json!({"metadata": metadata("data-edge-0"), "status": {"phase": "Bound"}})]),
         unreadable: Vec::new(),
@@ -107,7 +113,7 @@ fn name_and_remedy_in_the_message_of_a_condition_are_printed_once() {
 type Change = fn(&mut Snapshot);
 
 /// A change, and what is found: how bad it is, a part of the text, and a part of the remedy.
-const MISTAKES: [(Change, Level, &str, &str); 22] = [
+const MISTAKES: [(Change, Level, &str, &str); 27] = [
     (|s| s.version["serverVersion"]["minor"] = "27+".into(), Level::Problem, "is too old", "upgrade it"),
     (|s| s.can_install = false, Level::Problem, "may not create", "administrator"),
     (|s| s.nodes.as_mut().unwrap().truncate(2), Level::Advice, "only 2 of the nodes", "3 nodes"),
@@ -119,7 +125,7 @@ const MISTAKES: [(Change, Level, &str, &str); 22] = [
     ),
     (|s| s.storage_classes = Some(vec![]), Level::Problem, "no StorageClass", "provisioner"),
     (
-        |s| s.definitions.as_mut().unwrap().truncate(1),
+        |s| drop(s.definitions.as_mut().unwrap().remove(1)),
         Level::Problem,
         "quotapolicies.quorate.dev is not installed",
         "install",
@@ -210,6 +216,45 @@ const MISTAKES: [(Change, Level, &str, &str); 22] = [
         "because of NoCertificate",
         "use the issuer",
     ),
+    (
+        |s| {
+            first(&mut s.clusters)["status"]["conditions"][1] =
+                condition_of("ClocksSynchronized", "False", "ClockDiffers");
+        },
+        Level::Advice,
+        "because of ClockDiffers",
+        "NTP",
+    ),
+    (
+        |s| {
+            first(&mut s.clusters)["status"]["conditions"][1] =
+                condition_of("ClocksSynchronized", "False", "ClocksDisagree");
+        },
+        Level::Problem,
+        "because of ClocksDisagree",
+        "NTP",
+    ),
+    (
+        |s| {
+            first(&mut s.policies)["status"]["conditions"][0]["message"] =
+                "ok. Warning: never reached; override it".into();
+        },
+        Level::Advice,
+        "QuotaPolicy shop/search: never reached",
+        "override it",
+    ),
+    (
+        |s| *first(&mut s.overrides) = quota_override("False", "Expired"),
+        Level::Advice,
+        "have expired: 1",
+        "delete them",
+    ),
+    (
+        |s| *first(&mut s.overrides) = quota_override("False", "LimitNotFound"),
+        Level::Problem,
+        "QuotaOverride shop/acme",
+        "spec.limits",
+    ),
 ];
 
 #[test]
@@ -220,4 +265,16 @@ fn every_mistake_is_found_and_its_remedy_named() {
         let (text_what, text_remedy) = text.split_once(" -> ").unwrap();
         assert!(*found_level == level && text_what.contains(what) && text_remedy.contains(remedy), "{found:?}");
     }
+}
+
+#[test]
+fn many_overrides_with_one_problem_are_counted_and_hide_no_other() {
+    let mut overrides = vec![quota_override("False", "PolicyNotFound"); 100];
+    overrides.push(quota_override("False", "TooMany"));
+    let found = found(|s| s.overrides = Some(overrides));
+    assert_eq!(found.len(), OVERRIDES_NAMED_MAX + 2);
+    assert!(
+        found[OVERRIDES_NAMED_MAX].1.contains("this problem: 95") && found.last().unwrap().1.contains("TooMany"),
+        "{found:?}"
+    );
 }
