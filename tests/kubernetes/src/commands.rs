@@ -109,3 +109,10 @@ fn run(command: &mut Command, input: &str) -> Result<String, String> {
     let [text, errors] = [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
     if output.status.success() { Ok(text) } else { Err(format!("{command:?} failed: {text}{errors}")) }
 }
+
+/// The sum of the operator's series whose name and labels begin with this text.
+pub fn operator_metric(name: &str) -> u64 {
+    let text = kubectl("get --raw /api/v1/namespaces/quorate-system/services/quorate-operator:http/proxy/metrics");
+    let values = text.lines().filter(|line| line.starts_with(name)).filter_map(|line| line.rsplit(' ').next());
+    values.map(|value| value.parse::<u64>().expect("a count")).sum()
+}

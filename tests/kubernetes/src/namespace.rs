@@ -44,13 +44,13 @@ impl<'a> TestNamespace<'a> {
         Api::namespaced(self.client.clone(), self.name)
     }
 
-    /// The API of `RateLimitCluster` or `QuotaPolicy` in this namespace.
+    /// The API of a resource of Quorate in this namespace.
     pub fn resources(&self, kind: &str) -> Api<DynamicObject> {
         let resource = ApiResource::from_gvk(&GroupVersionKind::gvk("quorate.dev", "v1alpha1", kind));
         Api::namespaced_with(self.client.clone(), self.name, &resource)
     }
 
-    /// Applies a `RateLimitCluster` or a `QuotaPolicy`, as `kubectl apply --server-side` does.
+    /// Applies a resource of Quorate, as `kubectl apply --server-side` does.
     pub async fn try_apply(&self, object: &Value) -> Result<(), String> {
         let [kind, name] = [&object["kind"], &object["metadata"]["name"]].map(|text| text.as_str().expect("a text"));
         let parameters = PatchParams::apply("quorate-tests").force();
@@ -76,13 +76,13 @@ impl<'a> TestNamespace<'a> {
         patched.unwrap_or_else(|error| panic!("{fields}: {error}"));
     }
 
-    /// Deletes a `RateLimitCluster` or a `QuotaPolicy`, without waiting for its removal.
+    /// Deletes a resource of Quorate, without waiting for its removal.
     pub async fn delete(&self, kind: &str, name: &str) {
         let deleted = self.resources(kind).delete(name, &DeleteParams::default()).await;
         deleted.unwrap_or_else(|error| panic!("{kind} {name}: {error}"));
     }
 
-    /// A `RateLimitCluster` or a `QuotaPolicy` as JSON; `None` if it does not exist.
+    /// A resource of Quorate as JSON; `None` if it does not exist.
     pub async fn get(&self, kind: &str, name: &str) -> Option<Value> {
         let object = self.resources(kind).get_opt(name).await.unwrap_or_else(|error| panic!("{kind} {name}: {error}"));
         object.map(|object| serde_json::to_value(object).expect("JSON"))

@@ -58,6 +58,20 @@ pub fn policy(name: &str, cluster: &str, prefix: &str, limit: u64, window: &str)
     })
 }
 
+/// A `QuotaOverride` that gives the client whose id is its name another limit in such a [`policy`].
+pub fn quota_override(name: &str, policy: &str, limit: u64) -> Value {
+    json!({
+        "apiVersion": API_VERSION,
+        "kind": "QuotaOverride",
+        "metadata": {"name": name},
+        "spec": {
+            "policyRef": {"name": policy},
+            "match": [{"key": "client_id", "exact": name}],
+            "limits": [{"name": "only", "limit": limit}],
+        },
+    })
+}
+
 /// `status.voters` of a cluster with this number of voters, all of them healthy.
 pub fn healthy_voters(count: usize) -> Value {
     json!({"desired": count, "current": count, "healthy": count})

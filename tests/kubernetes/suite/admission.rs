@@ -21,7 +21,11 @@ pub async fn specs_are_accepted_or_refused_as_the_tables_say(lab: &Lab) {
     lab.install_operator().await;
     let namespace = lab.create_namespace("admission").await;
     let (mut accepted, mut refused, mut mismatches) = (0, 0, vec![]);
-    for (kind, plural) in [("QuotaPolicy", "quotapolicies"), ("RateLimitCluster", "ratelimitclusters")] {
+    for (kind, plural) in [
+        ("QuotaPolicy", "quotapolicies"),
+        ("QuotaOverride", "quotaoverrides"),
+        ("RateLimitCluster", "ratelimitclusters"),
+    ] {
         let table = repository_text(&format!("crds/tests/admission/{plural}.yaml"));
         for case in &Case::all(&table) {
             let result = validate(&namespace, kind, plural, case).await;

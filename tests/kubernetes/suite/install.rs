@@ -45,7 +45,7 @@ pub async fn readme_commands_start_a_cluster_that_serves_requests(lab: &Lab) {
     let took = first_decision.expect("a decision after a cluster was applied");
     documented_duration("README commands, from apply to the first decision", took, FIRST_DECISION_WITHIN);
     kubectl("delete pod client --wait=false");
-    kubectl("delete quotapolicies,ratelimitclusters,persistentvolumeclaims --all --wait=false");
+    kubectl("delete quotaoverrides,quotapolicies,ratelimitclusters,persistentvolumeclaims --all --wait=false");
 }
 
 pub async fn all_manifests_pass_the_server_side_dry_run(lab: &Lab) {
@@ -102,6 +102,8 @@ pub async fn namespace_editors_may_write_policies_but_no_clusters(lab: &Lab) {
     })
     .await;
     assert!(may("view", "list", "quotapolicies") && !may("view", "create", "quotapolicies"));
+    assert!(may("view", "list", "quotaoverrides") && !may("view", "create", "quotaoverrides"));
+    assert!(may("edit", "create", "quotaoverrides"));
     assert!(may("edit", "create", "quotapolicies") && !may("edit", "create", "ratelimitclusters"));
     assert!(may("admin", "create", "quotapolicies") && may("admin", "list", "ratelimitclusters"));
 }
@@ -163,7 +165,7 @@ pub async fn operator_upgraded_and_reinstalled_restarts_no_limiter(lab: &Lab) {
 
     lab.run_revoking_permissions("helm uninstall quorate --namespace quorate-system --wait").await;
     let kept = kubectl("get crds --output name");
-    for definition in ["ratelimitclusters.quorate.dev", "quotapolicies.quorate.dev"] {
+    for definition in ["ratelimitclusters.quorate.dev", "quotapolicies.quorate.dev", "quotaoverrides.quorate.dev"] {
         assert!(kept.contains(definition), "helm uninstall deleted {definition}: {kept}");
     }
     assert!(namespace.get("RateLimitCluster", "edge").await.is_some(), "helm uninstall deleted the cluster");

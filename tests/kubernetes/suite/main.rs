@@ -26,6 +26,7 @@ mod foreign_objects;
 mod install;
 mod losses;
 mod metrics;
+mod overrides;
 mod permissions;
 mod plugin;
 mod policies;
@@ -79,6 +80,7 @@ const SIDE_BY_SIDE: &[Scenario] = &scenarios![
     at_rest::cluster_at_rest_is_not_written_and_changes_are_reverted needs "the audit log of the API server",
     scale::manually_scaled_statefulset_is_restored,
     policies::policy_created_changed_and_deleted_is_in_force_within_a_second,
+    overrides::override_raises_a_limit_expires_and_follows_its_policy,
     policies::policies_of_other_namespaces_need_permission_of_the_cluster,
     policies::counters_survive_a_lost_label_and_a_late_policy,
     policies::policies_changed_through_the_admin_api_are_restored,
@@ -109,6 +111,7 @@ const ALONE: &[Scenario] = &scenarios![
     metrics::service_monitor_selects_the_service_with_operator_metrics,
     delete::namespace_is_deleted_within_a_minute_without_the_operator,
     policies::two_thousand_policies_on_one_cluster_are_enforced needs "the audit log of the API server",
+    overrides::nightly_twenty_thousand_overrides_fit_the_default_memory_limit needs "the processes of its nodes",
     // Must be last: it reports every permission that no other scenario has used.
     permissions::operator_has_no_unused_permissions needs "the audit log of the API server",
 ];

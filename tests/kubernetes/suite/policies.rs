@@ -8,7 +8,7 @@ use quorate_api::http::{Owner, PolicySet};
 use quorate_harness::client::{Client, Outcome};
 use quorate_harness::cluster::{documented_duration, figure, pause};
 use quorate_kubernetes_tests::admin::administrator;
-use quorate_kubernetes_tests::commands::{kubectl, wait_for_operator};
+use quorate_kubernetes_tests::commands::{kubectl, operator_metric, wait_for_operator};
 use quorate_kubernetes_tests::eventually;
 use quorate_kubernetes_tests::lab::{Lab, TIMEOUT};
 use quorate_kubernetes_tests::namespace::TestNamespace;
@@ -306,11 +306,4 @@ async fn wait_until_rejected(namespace: &TestNamespace<'_>, name: &str, reason: 
 async fn versions(namespace: &TestNamespace<'_>) -> Vec<(String, Option<String>)> {
     let listed = namespace.resources("QuotaPolicy").list(&ListParams::default()).await.unwrap();
     listed.items.into_iter().map(|one| (one.metadata.name.unwrap(), one.metadata.resource_version)).collect()
-}
-
-/// The sum of one of the operator's metrics over its labels.
-fn operator_metric(name: &str) -> u64 {
-    let text = kubectl("get --raw /api/v1/namespaces/quorate-system/services/quorate-operator:http/proxy/metrics");
-    let values = text.lines().filter(|line| line.starts_with(name)).filter_map(|line| line.rsplit(' ').next());
-    values.map(|value| value.parse::<u64>().expect("a count")).sum()
 }
