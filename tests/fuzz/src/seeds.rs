@@ -97,8 +97,8 @@ fn client_quotas() -> (Batch, StateMachine) {
     let stamp = ClusterTime(1);
     let parts = vec![
         Part::Bootstrap { settings: Settings { secret: [3; 16], counters_max: 1000 }, policies: vec![] },
-        Part::RaiseFeatureLevel(CLIENT_QUOTAS),
         Part::OpenSession { node: 4, run: RUN, session: SESSION },
+        Part::RaiseFeatureLevel(CLIENT_QUOTAS),
         Part::SetDate(Some(date.offset_from(stamp))),
         commands(1, changes),
     ];
@@ -131,7 +131,7 @@ fn main() {
     let snapshot = state.freeze().encode();
     corpora.write("snapshot", "state", &snapshot);
     corpora.write("snapshot", "slots", &slots().freeze().encode());
-    let (entry, mut quotas) = client_quotas();
+    let (entry, quotas) = client_quotas();
     corpora.write("batch", "client-quotas", &entry.encode());
     corpora.write("snapshot", "client-quotas", &quotas.freeze().encode());
     corpora.write("snapshot", "empty", &StateMachine::default().freeze().encode());

@@ -143,10 +143,7 @@ async fn explain_status_and_inspect_show_overrides_and_the_date() {
         &[&format!("49  50  resets at {}; override default/acme: client_id", day.reset_at())],
     );
     assert_prints(explain("own"), &["  exempt; override default/own: client_id"]);
-    assert_prints(
-        explain("more"),
-        &["\nwarning: default/more: spec.limits[0]: the limit only (1000 per month) can never"],
-    );
+    assert_prints(explain("more"), &["\nwarning: default/more: the limit only (1000 per month) can never"]);
     let (is_shown, text) = run_command(&["status", "--server", &server]);
     assert!(is_shown && text.contains("\ndate: 2") && !text.contains("clock"), "{text}");
 
