@@ -9,7 +9,8 @@ FIRST ?= 0
 # The benchmark: rounds over all its rows, and seconds of each row in each round.
 RUNS ?= 5
 SECONDS ?= 4
-# Other sizes for its parts backup and operator, such as "--counters 100000" or "--clusters 10 --policies 500".
+# Other sizes for its parts overrides, backup and operator, such as "--overrides 1000", "--counters 100000" or
+# "--clusters 10 --policies 500".
 SIZES ?=
 
 # How long each parser is fuzzed, and which; all of them unless named.
@@ -105,7 +106,7 @@ smoke-kubernetes: build ## Test the test cluster itself: start it, cause every n
 chaos-operator: ## On the running test cluster, stop the operator before and after each of its writes
 	STOP_AT=all tests/kubernetes/scenarios stops::
 
-bench: ## Measure the performance in about 35 minutes; an estimate: RUNS=1 SECONDS=3; a part: ONLY=decisions, scrapes, neighbours, peers, locks, backup, operator
+bench: ## Measure the performance in about 40 minutes; an estimate: RUNS=1 SECONDS=3; a part: ONLY=decisions, scrapes, neighbours, peers, locks, overrides, backup, operator
 	@for program in wrk:wrk $(if $(filter locks operator,$(or $(ONLY),locks)),etcd:etcd-server) \
 	$(if $(filter peers,$(or $(ONLY),peers)),h2load:nghttp2-client redis-server:redis-server protoc:protobuf-compiler); do \
 	command -v "$${program%:*}" >/dev/null || { echo "== installing $${program#*:}"; \

@@ -104,7 +104,8 @@ pub fn measure_policies() -> Result<(f64, usize), String> {
 }
 
 fn policy(algorithm: Algorithm, name: usize) -> Policy {
-    let limit = |name| Limit { name: format!("l{name}"), algorithm, limit: 3, window_ns: HOUR_NS, burst: 3 };
+    let limit =
+        |name| Limit { name: format!("l{name}"), algorithm, limit: 3, window_ns: HOUR_NS, burst: 3, calendar: None };
     Policy {
         name: PolicyName { namespace: "bench".to_owned(), name: format!("p{name}") },
         domain: "default".to_owned(),

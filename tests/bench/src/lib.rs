@@ -40,11 +40,13 @@ use quorate_harness::cluster::pause;
 use quorate_harness::files::{repository_path, target_folder};
 
 mod apply;
+mod background_load;
 mod backup;
 mod locks;
 mod memory;
 mod neighbours;
 mod operator;
+mod overrides;
 mod paced;
 mod peers;
 mod plot;
@@ -57,6 +59,7 @@ mod wrk;
 
 pub use self::backup::BackupSizes;
 pub use self::operator::OperatorSizes;
+pub use self::overrides::OverrideSizes;
 
 /// Fewer or shorter runs do not change the figures in the documentation.
 const RUNS_PUBLISHED: u32 = 5;
@@ -173,6 +176,12 @@ pub async fn operator_alone(sizes: OperatorSizes) -> Result<(), String> {
 /// Measures only the memory, disk, backup and restore of two sizes of state, and prints the results.
 pub async fn backup_alone(options: Options, sizes: BackupSizes) -> Result<(), String> {
     println!("\n{}", report::table(&backup::measure(options, sizes).await?));
+    Ok(())
+}
+
+/// Measures only decisions, writes, memory and an import with many overrides, and prints the results.
+pub async fn overrides_alone(options: Options, sizes: OverrideSizes) -> Result<(), String> {
+    println!("\n{}", report::table(&overrides::measure(options, sizes).await?));
     Ok(())
 }
 

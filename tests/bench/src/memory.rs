@@ -106,7 +106,7 @@ fn written(cluster: &Cluster) -> Result<u64, String> {
 }
 
 /// The memory of each node, once it has settled.
-async fn settled_memory(cluster: &Cluster) -> Result<Vec<u64>, String> {
+pub async fn settled_memory(cluster: &Cluster) -> Result<Vec<u64>, String> {
     let read_memory = || processes(cluster).map(Process::memory).collect::<Result<Vec<_>, _>>();
     let mut last = read_memory()?;
     loop {

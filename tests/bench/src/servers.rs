@@ -20,7 +20,7 @@ use quorate_harness::certificates::{accept_plain, build_encrypted};
 use quorate_harness::cluster::{Cluster, ClusterBuilder, pause};
 
 /// More hits than any benchmark sends.
-const HUGE_LIMIT: u64 = 1_000_000_000_000;
+pub const HUGE_LIMIT: u64 = 1_000_000_000_000;
 
 /// A second domain with the same policy, for clients that must not be part of the measurement.
 pub const WARM_UP_DOMAIN: &str = "warm-up";
@@ -232,8 +232,15 @@ impl Servers {
         if target == Target::BareServer {
             return Ok(Usage { cpu: self.bare.process().cpu()?, ..Usage::default() });
         }
-        let mut usage = Usage::default();
-        for node in self.nodes(target).nodes() {
+        Usage::of(self.nodes(target)).await
+    }
+}
+
+impl Usage {
+    /// Reads the metrics and the processes of all nodes.
+    pub async fn of(cluster: &Cluster) -> Result<Self, String> {
+        let mut usage = Self::default();
+        for node in cluster.nodes() {
             let response = node.client().get("/metrics").await.map_err(|error| error.to_string())?;
             usage.add(&response.expect_status(200).text())?;
             let process = Process(node.pid());
@@ -242,9 +249,7 @@ impl Servers {
         }
         Ok(usage)
     }
-}
 
-impl Usage {
     fn add(&mut self, metrics: &str) -> Result<(), String> {
         for line in metrics.lines().filter(|line| line.starts_with("quorate_decisions_total{")) {
             let verdict = line.split("verdict=\"").nth(1).and_then(|rest| rest.split('"').next());

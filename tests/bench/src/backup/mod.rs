@@ -1,7 +1,6 @@
 //! Measures two sizes of state, one ten times the other: a node's memory and disk, a backup under load, and a restore.
 
 mod command;
-mod load;
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -11,13 +10,14 @@ use quorate_harness::cluster::{Cluster, TIMEOUT, eventually, pause};
 use serde_json::{Value, json};
 
 use self::command::Finished;
-use self::load::Load;
+use crate::background_load::{Load, WARM_UP};
 use crate::process::Process;
 use crate::report::{Figure, format_count};
+use crate::rows::PREFIX;
 use crate::{Options, memory, servers};
 
-/// The load opens its connections in this time, which does not count.
-const WARM_UP: Duration = Duration::from_secs(1);
+/// Requests per second during a backup.
+const RATE: u32 = 5000;
 const DISK_POLL: Duration = Duration::from_millis(50);
 
 #[derive(Clone, Copy, Debug, clap::Args)]
@@ -123,7 +123,7 @@ impl Run {
         let leader = cluster.node(cluster.leader().await).admin().to_string();
         let nodes: Vec<_> = memory::processes(cluster).collect();
 
-        let load = Load::start(&cluster.addresses(), counters);
+        let load = Load::start(&cluster.addresses(), PREFIX, counters, RATE);
         pause(WARM_UP).await;
         let warm = Instant::now();
         pause(before).await;
@@ -145,8 +145,8 @@ impl Run {
             file_bytes: disk_usage(Path::new(&file)),
             node_rise: peaks.iter().zip(resident).map(|(peak, was)| peak.saturating_sub(was)).max().unwrap_or(0),
             failed: responses.failed(),
-            p99_before: responses.p99(&(warm..began)),
-            p99_during: responses.p99(&(began..ended)),
+            p99_before: responses.percentile(0.99, &(warm..began)),
+            p99_during: responses.percentile(0.99, &(began..ended)),
         })
     }
 }

@@ -4,13 +4,13 @@ use std::process::ExitCode;
 
 use clap::{Parser, ValueEnum};
 use quorate_bench::{
-    BackupSizes, OperatorSizes, Options, apply_alone, backup_alone, locks_alone, memory_alone, neighbours_alone,
-    operator_alone, peers_alone, run, scrapes_alone, times_alone,
+    BackupSizes, OperatorSizes, Options, OverrideSizes, apply_alone, backup_alone, locks_alone, memory_alone,
+    neighbours_alone, operator_alone, overrides_alone, peers_alone, run, scrapes_alone, times_alone,
 };
 
 /// Measures three nodes of the built program and a bare server, in turns.
 ///
-/// The full benchmark takes about 35 minutes and needs an otherwise idle host. With --runs 1 --seconds 3 it takes about
+/// The full benchmark takes about 40 minutes and needs an otherwise idle host. With --runs 1 --seconds 3 it takes about
 /// half as long, but its results are not precise. The variables `RATELIMITER_BIN` and `OPERATOR_BIN` name the programs;
 /// `make bench` builds them and sets the variables. Data is stored below `TMPDIR`, which must be on a disk.
 #[derive(Parser)]
@@ -28,6 +28,8 @@ struct Arguments {
     backup: BackupSizes,
     #[command(flatten)]
     operator: OperatorSizes,
+    #[command(flatten)]
+    overrides: OverrideSizes,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
@@ -46,6 +48,8 @@ enum Part {
     Neighbours,
     /// The operator with many clusters and many policies; etcd and kube-apiserver must be installed.
     Operator,
+    /// Decisions, writes and memory with many overrides, and their import under load.
+    Overrides,
     /// Other rate limiters, which must be installed.
     Peers,
     /// The size and the cost of scrapes.
@@ -56,7 +60,7 @@ enum Part {
 
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
 async fn main() -> ExitCode {
-    let Arguments { runs, seconds, only, backup, operator } = Arguments::parse();
+    let Arguments { runs, seconds, only, backup, operator, overrides } = Arguments::parse();
     let measured = match only {
         Some(Part::Apply) => apply_alone(),
         Some(Part::Backup) => backup_alone(Options { runs, seconds }, backup).await,
@@ -64,11 +68,12 @@ async fn main() -> ExitCode {
         Some(Part::Memory) => memory_alone().await,
         Some(Part::Neighbours) => neighbours_alone(Options { runs, seconds }).await,
         Some(Part::Operator) => operator_alone(operator).await,
+        Some(Part::Overrides) => overrides_alone(Options { runs, seconds }, overrides).await,
         Some(Part::Peers) => peers_alone(Options { runs, seconds }).await,
         Some(Part::Scrapes) => scrapes_alone(Options { runs, seconds }).await,
         Some(Part::Times) => times_alone(Options { runs, seconds }).await,
         Some(Part::Decisions) => run(Options { runs, seconds }).await,
-        None => everything(Options { runs, seconds }, backup, operator).await,
+        None => everything(Options { runs, seconds }, backup, operator, overrides).await,
     };
     match measured {
         Ok(()) => ExitCode::SUCCESS,
@@ -79,12 +84,18 @@ async fn main() -> ExitCode {
     }
 }
 
-async fn everything(options: Options, backup: BackupSizes, operator: OperatorSizes) -> Result<(), String> {
+async fn everything(
+    options: Options,
+    backup: BackupSizes,
+    operator: OperatorSizes,
+    overrides: OverrideSizes,
+) -> Result<(), String> {
     run(options).await?;
     scrapes_alone(options).await?;
     neighbours_alone(options).await?;
     peers_alone(options).await?;
     locks_alone(options).await?;
+    overrides_alone(options, overrides).await?;
     backup_alone(options, backup).await?;
     operator_alone(operator).await
 }

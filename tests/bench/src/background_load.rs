@@ -11,10 +11,9 @@ use quorate_harness::cluster::{TIMEOUT, pause};
 use tokio::task::JoinSet;
 
 use crate::report::percentile;
-use crate::rows::PREFIX;
 
-/// 5,000 requests per second.
-const INTERVAL: Duration = Duration::from_micros(200);
+/// The load opens its connections in this time, which should not count.
+pub const WARM_UP: Duration = Duration::from_secs(1);
 const CONNECTIONS: usize = 192;
 
 struct Response {
@@ -31,26 +30,28 @@ impl Responses {
         self.0.iter().filter(|response| !response.is_admitted).count()
     }
 
-    /// In milliseconds, of the requests that were due within `span`.
-    pub fn p99(&self, span: &Range<Instant>) -> f64 {
+    /// The response time in milliseconds, of the requests that were due within `span`.
+    pub fn percentile(&self, share: f64, span: &Range<Instant>) -> f64 {
         let within = self.0.iter().filter(|response| span.contains(&response.due));
         let mut times: Vec<_> = within.map(|response| response.took.as_secs_f64() * 1000.0).collect();
         times.sort_by(f64::total_cmp);
-        percentile(&times, 0.99)
+        percentile(&times, share)
     }
 }
 
 /// A load in progress. It ends when this is dropped.
 pub struct Load {
     began: Instant,
+    interval: Duration,
     /// The number of the first request that is not sent.
     end: Arc<AtomicU32>,
     connections: JoinSet<Vec<Response>>,
 }
 
 impl Load {
-    /// Sends increments for the first `clients` clients in turn, without retries.
-    pub fn start(targets: &[SocketAddr], clients: u32) -> Self {
+    /// Sends `rate` increments per second for the first `clients` clients with this prefix in turn, without retries.
+    pub fn start(targets: &[SocketAddr], prefix: &'static str, clients: u32, rate: u32) -> Self {
+        let interval = Duration::from_secs(1) / rate;
         let (began, next, end) = (Instant::now(), Arc::new(AtomicU32::new(0)), Arc::new(AtomicU32::new(u32::MAX)));
         let connections = targets.iter().cycle().take(CONNECTIONS).map(|target| {
             let mut client = Client::new(*target).without_retries(TIMEOUT);
@@ -62,19 +63,19 @@ impl Load {
                     if number >= end.load(Ordering::Relaxed) {
                         return responses;
                     }
-                    let due = began + INTERVAL * number;
+                    let due = began + interval * number;
                     pause(due.saturating_duration_since(Instant::now())).await;
-                    let outcome = client.increment(&format!("{PREFIX}{}", number % clients)).await;
+                    let outcome = client.increment(&format!("{prefix}{}", number % clients)).await;
                     responses.push(Response { due, took: due.elapsed(), is_admitted: outcome == Outcome::Admitted });
                 }
             }
         });
-        Self { connections: connections.collect(), began, end }
+        Self { connections: connections.collect(), began, interval, end }
     }
 
     /// Sends the requests that are overdue, and waits for all responses.
     pub async fn stop(self) -> Responses {
-        self.end.store(self.began.elapsed().div_duration_f64(INTERVAL) as u32 + 1, Ordering::Relaxed);
+        self.end.store(self.began.elapsed().div_duration_f64(self.interval) as u32 + 1, Ordering::Relaxed);
         Responses(self.connections.join_all().await.into_iter().flatten().collect())
     }
 }
@@ -90,8 +91,8 @@ mod tests {
         let listener = tokio::net::TcpListener::bind(target).await.unwrap();
         let refuse = axum::Router::new().fallback(async || hyper::StatusCode::SERVICE_UNAVAILABLE);
         tokio::spawn(async { axum::serve(listener, refuse).await });
-        let load = Load::start(&[target], 10);
-        pause(INTERVAL * 500).await;
+        let load = Load::start(&[target], "client-", 10, 5000);
+        pause(Duration::from_millis(100)).await;
         let responses = load.stop().await;
         assert!(responses.failed() >= 500 && responses.failed() == responses.0.len(), "{}", responses.failed());
     }
