@@ -35,6 +35,7 @@ mod override_files;
 mod overrides;
 mod paused_node;
 mod policies;
+mod price_list;
 mod rate_api;
 mod readme;
 mod released_data;

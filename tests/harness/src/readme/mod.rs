@@ -4,7 +4,7 @@ use std::path::Path;
 
 mod requests;
 
-pub use requests::send_requests;
+pub use requests::{run_curl, send_requests};
 
 /// The heading of the section in which users start a cluster and send their first requests.
 pub const TRY_IT: &str = "## Try it";

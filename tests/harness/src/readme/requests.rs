@@ -44,6 +44,12 @@ pub async fn send_requests(page: &Path, heading: &str, address_of: impl Fn(u16) 
     paths
 }
 
+/// Sends the request of a `curl` command, and returns what `curl` would print.
+pub async fn run_curl(words: &[String], address_of: impl Fn(u16) -> SocketAddr) -> String {
+    let request = CurlRequest::parse(words);
+    request.curl_output(&request.send(address_of(request.port)).await)
+}
+
 /// A request that a `curl` command of the README sends.
 struct CurlRequest {
     method: Method,
