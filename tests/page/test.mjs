@@ -352,7 +352,10 @@ test("a policy shows its calendar, its conditions and its QuotaOverrides page by
   assert.match((await rowOf(page, "overrides", "customer-11"))[3], /^Expired/);
   assert.match((await rowOf(page, "overrides", "customer-12"))[3], /^LimitNotFound\n.*daily/);
   await assertAccessible(page);
-  if (shots) await dialog.screenshot({ path: join(shots, "page-overrides.png") });
+  if (shots) {
+    await page.setViewportSize({ width: 1100, height: 1300 });
+    await dialog.screenshot({ path: join(shots, "page-overrides.png") });
+  }
   await dialog.getByRole("button", { name: "Next" }).click();
   await dialog.getByText("Page 2").waitFor();
   await refreshes(page, 1);
@@ -370,6 +373,22 @@ test("a policy shows its calendar, its conditions and its QuotaOverrides page by
   await openDialog("default/plain");
   await refreshes(page, 1);
   assert.ok(await dialog.getByText("QuotaOverrides").isHidden());
+});
+
+test("members whose clocks differ are named", async (context) => {
+  const page = await openLoaded(context, 1);
+  assert.doesNotMatch(await page.locator("#autopilot").innerText(), /clock/);
+  await page.route("**/v1/cluster", async (route) => {
+    const json = await (await route.fetch()).json();
+    for (const member of json.members) member.clockSkewSeconds = { "node-1": 2, "node-2": 3600, "node-3": -5 }[member.name];
+    await route.fulfill({ json: { ...json, clocksAgree: false } });
+  });
+  await page.getByText("The clocks of the voters disagree").waitFor();
+  assert.deepEqual((await page.getByText("The clock of").allInnerTexts()).sort(), [
+    "The clock of node-2 is 3,600\u00a0s ahead of the date of the cluster.",
+    "The clock of node-3 is 5\u00a0s behind the date of the cluster.",
+  ]);
+  await page.unrouteAll({ behavior: "wait" });
 });
 
 test("Explain finds the denial of a client in any domain and with any name", async (context) => {

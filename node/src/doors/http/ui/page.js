@@ -13,6 +13,8 @@ const INTERVAL = 2000;
 const ROWS_FIRST = 10;
 const ROWS_MAX = 100;
 const LOCKS_MAX = 50;
+// As in `ratelimiter status`.
+const SKEW_SECONDS_MIN = 3;
 
 const byName = new Intl.Collator("en", { numeric: true }).compare;
 let revision = -1;
@@ -22,7 +24,7 @@ let usage = { policies: [] };
 let showsMore = false;
 
 function clockNotes({ clocksAgree, members }) {
-  const skewed = members.filter(({ clockSkewSeconds = 0 }) => Math.abs(clockSkewSeconds) > 1);
+  const skewed = members.filter(({ clockSkewSeconds = 0 }) => Math.abs(clockSkewSeconds) >= SKEW_SECONDS_MIN);
   const notes = skewed.map(({ name, clockSkewSeconds: skew }) =>
     `The clock of ${name} is ${number(Math.abs(skew))}\u00a0s ${skew > 0 ? "ahead of" : "behind"} the date of the cluster.`);
   return clocksAgree === false ? ["The clocks of the voters disagree, so the date may be wrong.", ...notes] : notes;
