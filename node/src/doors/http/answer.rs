@@ -167,6 +167,7 @@ mod tests {
             (too_large, 413),
             (UnavailableReason::Deadline, 503),
             (UnavailableReason::Overloaded, 503),
+            (UnavailableReason::NoDate, 503),
         ] {
             assert_eq!(status_without_decision(reason), status, "{reason:?}");
         }

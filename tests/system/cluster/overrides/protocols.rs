@@ -77,7 +77,11 @@ async fn overridden_calendar_limit_is_shared_and_reported_by_all_protocols() {
         assert_eq!(answer.pointer(pointer).unwrap()["resetAt"], general.reset_at(), "{answer}");
     }
     node.client().post("/rate/reset?client_id=acme", &Value::Null).await.unwrap().expect_status(200);
-    assert_eq!(node.client().check("acme").await.unwrap().remaining_quota, Some(5));
+    assert_eq!(
+        node.client().check("acme").await.unwrap().remaining_quota,
+        Some(4),
+        "the open reservation still counts"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
