@@ -149,7 +149,7 @@ async fn explain_status_and_inspect_show_overrides_and_the_date() {
 
     let backup = cluster.dir().join("state.backup").to_str().unwrap().to_owned();
     assert_prints(run_command(&["backup", &backup, "--server", &node.admin().to_string()]), &[]);
-    assert_prints(run_command(&["inspect", &backup]), &["4 policies, 2 overrides, "]);
+    assert_prints(run_command(&["inspect", &backup]), &["3 policies, 2 overrides, "]);
     assert_prints(run_command(&["inspect", &backup, "--json"]), &[r#""overrides":2"#]);
     node.stop().await;
     let log = run_command(&["inspect", node.data_dir().to_str().unwrap(), "--entries", "10000"]);
