@@ -53,7 +53,7 @@ impl Run {
     async fn measure(clients: u32, before: Duration) -> Result<Self, String> {
         let cluster = setup::cluster(ClusterBuilder::new(3).exclusive(), HUGE_LIMIT).await?;
         // Creating them during the import would take processor time from the load.
-        let batches = Overrides::ByClient(clients).batches();
+        let batches = Overrides::ByClient(clients).batches(0);
         let [same, other] =
             [PREFIX, OTHER_PREFIX].map(|prefix| Load::start(&cluster.addresses(), prefix, clients, RATE));
         pause(WARM_UP).await;

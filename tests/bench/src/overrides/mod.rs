@@ -40,7 +40,7 @@ async fn compare(options: Options, clients: u32) -> Result<Vec<Figure>, String> 
     let few = setup::cluster(ClusterBuilder::new(3).exclusive(), 0).await?;
     let many = setup::cluster(ClusterBuilder::new(3).with_lock_of(&few), 0).await?;
     let sides = [(&few, Overrides::ByPrefix), (&many, Overrides::ByClient(clients))];
-    setup::import(&few, Overrides::ByPrefix.batches()).await?;
+    setup::import(&few, Overrides::ByPrefix.batches(0)).await?;
     let memory = memory(&many, clients).await?;
 
     let mut figures = vec![];
@@ -88,16 +88,20 @@ async fn in_turns(
 
 /// Imports an override for each client into a cluster that has none. Resident memory has one value for each node.
 async fn memory(cluster: &Cluster, clients: u32) -> Result<[Figure; 2], String> {
+    // The first batches also grow what does not depend on the number of overrides, such as buffers for parsing.
+    let first = clients / 10;
+    setup::import(cluster, Overrides::ByClient(first).batches(0)).await?;
+    setup::wait_for_overrides(cluster, first).await;
     let before = settled_memory(cluster).await?;
-    setup::import(cluster, Overrides::ByClient(clients).batches()).await?;
+    setup::import(cluster, Overrides::ByClient(clients).batches(first)).await?;
     setup::wait_for_overrides(cluster, clients).await;
     let after = settled_memory(cluster).await?;
-    let encoded = cluster.node(0).client().metric("quorate_overrides_bytes").await?;
-    let each = |bytes: u64| bytes as f64 / f64::from(clients);
+    let reported = cluster.node(0).client().metric("quorate_overrides_bytes").await?;
+    let each = |bytes: u64| bytes as f64 / f64::from(clients - first);
     let growth = after.iter().zip(before).map(|(after, before)| each(after.saturating_sub(before)));
     Ok([
         Figure::new("resident memory of a node per override", "bytes", growth.collect()),
-        Figure::new("encoded size per override", "bytes", vec![each(encoded)]),
+        Figure::new("quorate_overrides_bytes per override", "bytes", vec![reported as f64 / f64::from(clients)]),
     ])
 }
 

@@ -55,14 +55,14 @@ impl Overrides {
         })
     }
 
-    /// The bodies that create all of them.
-    pub fn batches(self) -> Vec<Bytes> {
+    /// The bodies that create them, from the one with the number `from` on.
+    pub fn batches(self, from: u32) -> Vec<Bytes> {
         let batch = |first: u32| {
             let put: Vec<_> =
                 (first..self.count().min(first + BATCH)).map(|at| self.document(at, HUGE_LIMIT)).collect();
             json!({"put": put}).to_string().into()
         };
-        (0..self.count()).step_by(BATCH as usize).map(batch).collect()
+        (from..self.count()).step_by(BATCH as usize).map(batch).collect()
     }
 }
 
