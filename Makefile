@@ -21,7 +21,7 @@ TARGET = $(abspath $(or $(CARGO_TARGET_DIR),target))
 
 .PHONY: help build run dist images test test-faults test-doors test-python test-first-run test-dist fuzz simulate bench \
 	bench-durations generate kubernetes-up kubernetes-down test-alerts test-page test-upgrade test-kubernetes \
-	smoke-kubernetes chaos-operator docs check verify advisories instructions fix
+	smoke-kubernetes chaos-operator test-periods docs check verify advisories instructions fix
 
 help: ## List all targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
@@ -52,6 +52,9 @@ fuzz: ## Fuzz every parser for ten minutes each; for less: make fuzz PARSERS="fr
 
 test-faults: ## Test failures of clocks, networks, disks and connections; needs root and installs Debian packages
 	CARGO="$(CARGO)" tests/faults.sh
+
+test-periods: ## Compare the periods of calendar limits with Python's zoneinfo
+	CARGO="$(CARGO)" tests/periods.sh
 
 test-doors: ## Test the APIs behind a real Envoy, nginx, Traefik and k6, which it downloads
 	CARGO="$(CARGO)" tests/doors.sh
