@@ -1,15 +1,12 @@
 //! Wall clocks that are wrong, or jump while a node runs, do not end a window early or late.
-//!
-//! libfaketime replaces the C library's clock functions for a node. By default it shifts `CLOCK_MONOTONIC` too, which a
-//! change of a real wall clock never does. One test does this nevertheless, because only the clock's differences may
-//! count.
 
-use std::path::PathBuf;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use quorate_harness::client::{Outcome, policy};
-use quorate_harness::cluster::{Cluster, ClusterBuilder, TIMEOUT, documented_duration, eventually, figure};
+use quorate_harness::cluster::{Cluster, TIMEOUT, documented_duration, eventually, figure};
 use serde_json::{Value, json};
+
+use crate::wall_clocks::{self, DAY_SECONDS, set_clock, transfer_leadership};
 
 const WINDOW: Duration = Duration::from_secs(5);
 /// The offset of a wrong clock, in both directions.
@@ -17,48 +14,20 @@ const CLOCK_OFFSET_SECONDS: i64 = 600;
 /// How long an election may take. Until it is over, no node can report that a window has ended.
 const ELECTION_MAX: Duration = Duration::from_secs(3);
 
-const DAY_SECONDS: i64 = 86_400;
-
 /// Policies with a limit of one hit, whose quota is available again one window later.
 fn policies() -> Vec<Value> {
     let limit = |algorithm: &str| json!([{"name": "only", "algorithm": algorithm, "limit": 1, "window": "5s"}]);
     vec![policy("fixed", "fixed-", &limit("FixedWindow")), policy("bucket", "bucket-", &limit("TokenBucket"))]
 }
 
-fn libfaketime() -> PathBuf {
-    let mut folders = std::fs::read_dir("/usr/lib").unwrap().flatten().map(|entry| entry.path());
-    let library = folders.find_map(|dir| Some(dir.join("faketime/libfaketimeMT.so.1")).filter(|path| path.exists()));
-    library.expect("libfaketime must be installed: run `make test-faults`")
-}
-
-/// Three nodes whose wall clocks are changed by [`set_clock`].
+/// Three nodes with the [`policies`]. If their monotonic clocks are shifted too, those of the first node are ahead.
 async fn start(fakes_monotonic: bool) -> Cluster {
-    let cluster = ClusterBuilder::new(3).set("LD_PRELOAD", libfaketime().display().to_string()).build().await;
-    for (index, node) in cluster.nodes().iter().enumerate() {
-        node.set("FAKETIME_TIMESTAMP_FILE", clock_file(&cluster, index).display().to_string());
-        node.set("FAKETIME_NO_CACHE", "1");
-        node.set("FAKETIME_DONT_FAKE_MONOTONIC", if fakes_monotonic { "0" } else { "1" });
-        set_clock(&cluster, index, if fakes_monotonic && index == 0 { CLOCK_OFFSET_SECONDS } else { 0 });
-        node.start();
-    }
-    cluster.wait_until_ready().await;
+    let cluster =
+        wall_clocks::start([if fakes_monotonic { CLOCK_OFFSET_SECONDS } else { 0 }, 0, 0], fakes_monotonic).await;
     for policy in policies() {
         cluster.node(0).admin_client().put_policy(&policy).await.unwrap();
     }
     cluster
-}
-
-fn clock_file(cluster: &Cluster, node: usize) -> PathBuf {
-    cluster.dir().join(format!("clock-{node}"))
-}
-
-/// Sets the offset of the node's wall clock.
-fn set_clock(cluster: &Cluster, node: usize, seconds: i64) {
-    let file = clock_file(cluster, node);
-    // Replaced atomically, because a node that reads a partial file would stop.
-    let new = file.with_extension("new");
-    std::fs::write(&new, format!("{seconds:+}s")).unwrap();
-    std::fs::rename(new, file).unwrap();
 }
 
 /// The offset of the wall clock in seconds when the node wrote the last line of its log.
@@ -69,24 +38,6 @@ fn clock_in_log(cluster: &Cluster, node: usize) -> i64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs().cast_signed() % DAY_SECONDS;
     let offset = (seconds_of_day - now).rem_euclid(DAY_SECONDS);
     if offset > DAY_SECONDS / 2 { offset - DAY_SECONDS } else { offset }
-}
-
-/// Makes `node` the leader.
-async fn transfer_leadership(cluster: &Cluster, node: usize) {
-    eventually(TIMEOUT, "the node is the leader", async || {
-        let leader = cluster.leader().await;
-        if leader == node {
-            return Ok(());
-        }
-        let status = cluster.node(leader).client().cluster_status().await?;
-        let name = cluster.node(node).name();
-        let target =
-            status.members.iter().find(|member| member.name == name).ok_or("the node is not a member")?.id.clone();
-        let mut admin = cluster.node(leader).admin_client();
-        let response = admin.post("/v1/cluster/transfer-leader", &json!({"to": target})).await;
-        Err(response.map_or_else(|error| error.to_string(), |response| response.text()))
-    })
-    .await;
 }
 
 /// Uses up the quota of `id` in both policies.
