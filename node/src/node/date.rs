@@ -96,16 +96,27 @@ impl<P: Platform> Node<P> {
     /// `None` if no majority has answered.
     async fn hear_clocks(&self) -> Option<Agreement> {
         let membership = self.consensus.view().membership;
-        let mut asked: FuturesUnordered<_> = membership.voters().into_iter().map(|id| self.offset_of(id)).collect();
+        // Three members have one voter while one of them is replaced. Its clock alone must not end any period.
+        let (voters, witnesses) = (membership.voters(), membership.members.len().min(2));
+        let ids = if voters.len() < witnesses { membership.members.keys().copied().collect() } else { voters };
+        let mut asked: FuturesUnordered<_> = ids.into_iter().map(|id| self.offset_of(id)).collect();
         let mut offsets = BTreeMap::new();
         while let Some(heard) = asked.next().await {
             offsets.extend(heard);
             // A new leader must not wait for the node that has failed.
-            if let Some(offset_ns) = agreed_offset(&offsets, |ids| membership.is_majority(ids)) {
+            if let Some(offset_ns) =
+                agreed_offset(&offsets, |ids| ids.len() >= witnesses && membership.is_majority(ids))
+            {
                 return Some(Agreement::On(offset_ns));
             }
         }
-        membership.is_majority(&offsets.into_keys().collect()).then_some(Agreement::Missing)
+        // Without a learner's clock, the only voter can still confirm the date that the log has.
+        let logged = self.rules().cluster_date().offset_ns;
+        let confirmed = agreed_offset(&offsets, |ids| membership.is_majority(ids))
+            .filter(|heard| logged.is_some_and(|it| it.abs_diff(*heard) <= TOLERANCE_NS));
+        membership
+            .is_majority(&offsets.into_keys().collect())
+            .then(|| confirmed.map_or(Agreement::Missing, Agreement::On))
     }
 
     /// A voter's wall clock minus cluster time. The latter is read last, so a delay never makes the date too late.
