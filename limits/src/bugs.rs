@@ -24,6 +24,8 @@ thread_local! {
     pub static LAST_WAITER_FIRST: Cell<bool> = const { Cell::new(false) };
     /// Unused hits are given back although their window has ended.
     pub static REFUND_INTO_NEXT_WINDOW: Cell<bool> = const { Cell::new(false) };
+    /// A new leader goes on with the date of the one before it.
+    pub static DATE_OF_EARLIER_LEADER: Cell<bool> = const { Cell::new(false) };
     /// A request for slots passes those that wait.
     pub static SLOT_QUEUE_IGNORED: Cell<bool> = const { Cell::new(false) };
 }

@@ -44,6 +44,16 @@ pub enum Bug {
     SlotQueueIgnored,
     /// Unused hits are given back although their window has ended.
     RefundIntoNextWindow,
+    /// The leader takes the date from its own wall clock.
+    LeaderTrustsItsClock,
+    /// A new leader goes on with the date of the one before it, without waiting for the clocks of a majority.
+    DateOfEarlierLeader,
+    /// A leader sets the date once, and lets it drift from then on.
+    DateNeverCorrected,
+    /// A request is decided although the overrides have changed since it was matched.
+    StaleOverrideMatch,
+    /// A write of overrides is answered while other nodes still use leases from before it.
+    OverrideAnsweredEarly,
 }
 
 thread_local! {
@@ -64,6 +74,7 @@ pub fn set(bug: Option<Bug>) {
     quorate_limits::bugs::GRANT_AFTER_WAIT.set(bug == Some(Bug::GrantAfterWait));
     quorate_limits::bugs::LAST_WAITER_FIRST.set(bug == Some(Bug::LastWaiterFirst));
     quorate_limits::bugs::REFUND_INTO_NEXT_WINDOW.set(bug == Some(Bug::RefundIntoNextWindow));
+    quorate_limits::bugs::DATE_OF_EARLIER_LEADER.set(bug == Some(Bug::DateOfEarlierLeader));
 }
 
 pub fn active(bug: Bug) -> bool {

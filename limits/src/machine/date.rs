@@ -14,6 +14,10 @@ impl StateMachine {
 
     /// Applies the first entry of a new leader. Cluster time may have stood still before it, and the date with it.
     pub fn begin_term(&mut self) {
+        #[cfg(feature = "testing")]
+        if crate::bugs::DATE_OF_EARLIER_LEADER.get() {
+            return;
+        }
         self.state.date.is_confirmed = false;
         self.update_rules(&BTreeSet::new());
     }

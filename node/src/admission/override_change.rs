@@ -75,6 +75,8 @@ impl<P: Platform> Limiter<P> {
         deadline: Duration,
     ) -> Result<OverrideOutcome, UnavailableReason> {
         let is_leased = long_work(|| concerns_leases(rules, &change));
+        #[cfg(feature = "testing")]
+        let is_leased = is_leased && !crate::bugs::active(crate::bugs::Bug::OverrideAnsweredEarly);
         let pieces = match long_work(|| self.pieces(rules, change)) {
             Ok(pieces) => pieces,
             Err(refused) => return Ok(refused),

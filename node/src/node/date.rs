@@ -95,6 +95,10 @@ impl<P: Platform> Node<P> {
 
     /// `None` if no majority has answered.
     async fn hear_clocks(&self) -> Option<Agreement> {
+        #[cfg(feature = "testing")]
+        if crate::bugs::active(crate::bugs::Bug::LeaderTrustsItsClock) {
+            return Some(Agreement::On(P::wall_clock().offset_from(self.consensus.clock().now())));
+        }
         let membership = self.consensus.view().membership;
         // Three members have one voter while one of them is replaced. Its clock alone must not end any period.
         let (voters, witnesses) = (membership.voters(), membership.members.len().min(2));
@@ -154,6 +158,8 @@ fn correction(date: &ClusterDate, agreed: Agreement) -> Option<Part> {
         Agreement::Missing => None,
     };
     let is_logged = date.is_confirmed && offset_ns == date.offset_ns.filter(|_| date.clocks_agree);
+    #[cfg(feature = "testing")]
+    let is_logged = is_logged || (date.is_confirmed && crate::bugs::active(crate::bugs::Bug::DateNeverCorrected));
     (!is_logged).then_some(Part::SetDate(offset_ns))
 }
 

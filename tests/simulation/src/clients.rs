@@ -9,10 +9,12 @@ use quorate_limits::{
 use quorate_node::admission::{AttemptOptions, AttemptVerdict, Consistency, Reservation, Unavailable, Verdict};
 use quorate_node::platform::Platform as _;
 
+use super::calendar_clients::use_calendar;
 use super::hold_clients::{use_lock, use_slots};
 use super::option_clients::use_options;
 use super::oracles::names;
 use super::oracles::witness::{Baseline, CounterStatus};
+use super::override_clients::use_overrides;
 use super::run::Run;
 use super::workload::{self, Key, Kind};
 use super::world::RunningNode;
@@ -77,6 +79,29 @@ pub async fn client(run: Arc<Run>) {
     }
 }
 
+/// Uses calendar limits and overrides until the run stops its clients.
+pub async fn plan_client(run: Arc<Run>) {
+    while run.clients_should_run() {
+        Sim::sleep(chance::millis(1, 100)).await;
+        match any_running(&run).filter(|_| run.is_upgraded()) {
+            Some(running) if chance::happens(500) => use_calendar(&run, &running).await,
+            Some(running) => use_overrides(&run, &running).await,
+            None => {}
+        }
+    }
+}
+
+/// Returns whether the node knows these policies, and creates them if not. Old builds could not bootstrap with them.
+pub(super) async fn ensure_policies(run: &Run, running: &RunningNode, policies: Vec<Policy>) -> bool {
+    if running.node.rules().find(&policies[0].name).is_some() {
+        return true;
+    }
+    let what = format!("create the policies of {}", policies[0].domain);
+    let call = running.node.limiter().change_policies(PolicyChange::Put(Owner::Api, policies), LARGE_DEADLINE);
+    send(run, running, &what, LARGE_DEADLINE, call, |outcome| format!("{outcome:?}")).await;
+    false
+}
+
 impl SentRequest {
     pub(super) fn new(run: &Run, running: &RunningNode, keys: Vec<Key>, hits: i64) -> Self {
         let request = workload::request(&keys, hits);
@@ -127,7 +152,7 @@ fn matched_counters(running: &RunningNode, request: &Request) -> Vec<CounterId> 
     matched.charges.into_iter().flat_map(|charge| charge.counters).collect()
 }
 
-fn any_deadline() -> Duration {
+pub(super) fn any_deadline() -> Duration {
     DEADLINES[chance::index(DEADLINES.len())]
 }
 
@@ -173,7 +198,7 @@ fn record<T>(
     run.world().history().record(format_args!("{what} on {host}: {response}"));
 }
 
-fn describe(verdict: &Verdict) -> String {
+pub(super) fn describe(verdict: &Verdict) -> String {
     let remaining: Vec<u64> = verdict.limits().map(|limit| limit.remaining).collect();
     let decision = if verdict.admitted { "admitted" } else { "denied" };
     format!("{decision} by revision {}, remaining {remaining:?}", verdict.revision)

@@ -1,4 +1,4 @@
-//! A simulated host. Its clock may be fast or slow, and its processes can be paused.
+//! A simulated host. Its monotonic clock may be fast or slow, its wall clock wrong, and its processes can be paused.
 //!
 //! [`HostRuntime`] is the simulator's runtime with the clock of a host. A task belongs to the same host as the task
 //! that spawned it; [`Host::run`] runs the first one. Network, clients, nemesis and oracles belong to no host. They use
@@ -20,6 +20,8 @@ use openraft_rt::{AsyncRuntime, Instant};
 use openraft_rt_sim::{Elapsed, SimInstant, SimJoinError, SimJoinHandle, SimRuntime, SimSleep, SimTimeout};
 use parking_lot::Mutex;
 
+use super::wall_clock::WallClock;
+
 /// The rate of an accurate clock, in thousandths.
 pub const TRUE_RATE: u64 = 1000;
 /// Clocks start at 24 hours, so that code can subtract from the first instants.
@@ -32,13 +34,14 @@ thread_local! {
 /// One run of a host. Its tasks make progress unless it is paused.
 pub struct Host {
     rate: u64,
+    wall_clock: Arc<WallClock>,
     paused: Mutex<Option<Vec<Waker>>>,
 }
 
 impl Host {
-    /// A host whose clock advances by `rate` while true time advances by 1000.
-    pub fn new(rate: u64) -> Arc<Self> {
-        Arc::new(Self { rate, paused: Mutex::default() })
+    /// A host whose monotonic clock advances by `rate` while true time advances by 1000.
+    pub fn new(rate: u64, wall_clock: Arc<WallClock>) -> Arc<Self> {
+        Arc::new(Self { rate, wall_clock, paused: Mutex::default() })
     }
 
     /// Pauses its processes, as SIGSTOP does. Its tasks do not run, while time and network continue.
@@ -96,6 +99,11 @@ fn with_current_host<T>(host: Option<Arc<Host>>, what: impl FnOnce() -> T) -> T 
 
 fn current() -> Option<Arc<Host>> {
     CURRENT.with_borrow(Clone::clone)
+}
+
+/// What the current host's wall clock shows.
+pub fn wall_clock() -> u64 {
+    current().expect("only a host has a wall clock").wall_clock.now()
 }
 
 fn rate() -> u64 {
@@ -272,7 +280,7 @@ mod tests {
     #[test]
     fn clock_and_timers_run_at_the_rate_of_their_host() {
         SimRuntime::with_seed(0).block_on(async {
-            let host = Host::new(1100);
+            let host = Host::new(1100, Arc::default());
             let started = SimInstant::now();
             let shown = host.run(async {
                 let before = HostInstant::now();
@@ -295,13 +303,13 @@ mod tests {
             cx.waker().wake_by_ref();
             Poll::<()>::Pending
         });
-        SimRuntime::with_seed(0).block_on(Host::new(TRUE_RATE).run(busy));
+        SimRuntime::with_seed(0).block_on(Host::new(TRUE_RATE, Arc::default()).run(busy));
     }
 
     #[test]
     fn tasks_of_a_paused_host_continue_later_with_the_current_time() {
         SimRuntime::with_seed(0).block_on(async {
-            let host = Host::new(TRUE_RATE);
+            let host = Host::new(TRUE_RATE, Arc::default());
             // A task that is spawned by code on a host belongs to that host.
             let task = host.run_now(|| {
                 HostRuntime::spawn(async {

@@ -18,6 +18,7 @@
     reason = "only the tests of this repository use this crate"
 )]
 
+mod calendar_clients;
 pub mod campaign;
 pub mod chance;
 pub mod clients;
@@ -29,6 +30,7 @@ pub mod nemesis;
 pub mod network;
 pub mod option_clients;
 pub mod oracles;
+mod override_clients;
 mod panics;
 mod platform;
 pub mod run;
@@ -38,6 +40,7 @@ mod storage_suite;
 #[cfg(test)]
 mod tests;
 pub mod totals;
+pub mod wall_clock;
 mod without_traffic;
 pub mod workload;
 pub mod world;

@@ -3,11 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_limits::DecommissionOutcome;
+use quorate_limits::{DecommissionOutcome, Period};
 use quorate_node::bugs::{self, Bug};
 use quorate_node::platform::Platform as _;
 
 use super::disk::SimDisk;
+use super::hold_clients::nanos;
+use super::oracles::calendar;
+use super::oracles::date::RIGHT_CLOCK_ERROR_MAX;
 use super::run::Run;
 use super::world::World;
 use super::{Sim, chance};
@@ -35,13 +38,27 @@ pub struct FaultCounts {
     pub pauses: u64,
     /// Hosts that restarted with another address.
     pub address_changes: u64,
+    /// Wall clocks that jumped by seconds, and by years.
+    pub small_clock_jumps: u64,
+    pub large_clock_jumps: u64,
+    /// Outages of all hosts across the end of a calendar period.
+    pub outages: u64,
 }
 
 /// Injects random faults for `span`.
 pub async fn inject_faults(run: &Arc<Run>, span: Duration) {
-    let until = Sim::now() + span;
+    let mut until = Sim::now() + span;
+    let unreliable_clocks = UnreliableClocks::choose(run);
+    let mut wants_outage = chance::happens(450);
     while Sim::now() < until && run.is_passing() {
         Sim::sleep(chance::millis(50, 700)).await;
+        if chance::happens(250) {
+            unreliable_clocks.jump(run);
+        }
+        if wants_outage && run.is_upgraded() && chance::happens(150) {
+            wants_outage = false;
+            until += outage_across_the_end_of_a_period(run).await;
+        }
         match chance::below(100) {
             0..13 => crash_one(run),
             13..19 => change_address(run),
@@ -79,6 +96,70 @@ pub async fn change_members(run: &Arc<Run>, span: Duration) {
             _ => heal(run),
         }
     }
+}
+
+/// The hosts whose wall clocks go wrong. No majority of the voters ever agrees on a wrong date: of five hosts there are
+/// two, but one is only ahead and the other only behind, because a membership change may leave three voters.
+struct UnreliableClocks(Vec<(usize, &'static [i64])>);
+
+impl UnreliableClocks {
+    /// Also gives all clocks the small errors that NTP leaves.
+    fn choose(run: &Run) -> Self {
+        let hosts = run.world().config().hosts();
+        for host in 0..hosts {
+            run.set_wall_clock(host, small_clock_error());
+        }
+        let first = random_host(run);
+        Self(match chance::below(4) {
+            0 => Vec::new(),
+            _ if hosts < 5 => vec![(first, &[-1, 1])],
+            _ => vec![(first, &[1]), ((first + 1) % hosts, &[-1])],
+        })
+    }
+
+    /// Makes one of them jump by seconds, by years, or back to the true date.
+    fn jump(&self, run: &Run) {
+        let Some((host, signs)) = self.0.get(chance::index(self.0.len().max(1))) else { return };
+        let size = match chance::below(5) {
+            0 => return run.set_wall_clock(*host, small_clock_error()),
+            1 | 2 => {
+                run.count(|counts| counts.small_clock_jumps += 1);
+                chance::millis(700, if chance::happens(500) { 3000 } else { 90_000 })
+            }
+            _ => {
+                run.count(|counts| counts.large_clock_jumps += 1);
+                // Also back to 1970.
+                Duration::from_hours(24 * (365 + chance::below(100 * 365)))
+            }
+        };
+        run.set_wall_clock(*host, nanos(size).cast_signed() * signs[chance::index(signs.len())]);
+    }
+}
+
+fn small_clock_error() -> i64 {
+    chance::below(2 * RIGHT_CLOCK_ERROR_MAX).cast_signed() - RIGHT_CLOCK_ERROR_MAX.cast_signed()
+}
+
+/// Keeps all hosts down until a few seconds after the end of this minute, which is the first time also that of a day and a
+/// month. Returns how long that took.
+async fn outage_across_the_end_of_a_period(run: &Arc<Run>) -> Duration {
+    let (world, started) = (run.world_handle(), Sim::now());
+    let until = calendar::window(Period::Minute, world.date()).1 + nanos(chance::millis(100, 6000));
+    world.history().record(format_args!("outage of all hosts until {until}"));
+    run.count(|counts| counts.outages += 1);
+    while world.date() < until {
+        // Earlier faults still restart their hosts.
+        world.stop_all();
+        Sim::sleep(Duration::from_millis(100)).await;
+    }
+    for host in 0..world.config().hosts() {
+        let world = Arc::clone(&world);
+        Sim::spawn(async move {
+            Sim::sleep(chance::millis(0, 1000)).await;
+            world.start(host).await;
+        });
+    }
+    Sim::now() - started
 }
 
 /// A random host; in half of the cases the leader's.

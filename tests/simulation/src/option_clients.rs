@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_limits::{LockCommand, Owner, PolicyChange, Request, ReservationCommand};
+use quorate_limits::{Date, LockCommand, OverrideChange, Owner, PolicyChange, Request, ReservationCommand};
 use quorate_model::Generator;
 use quorate_node::admission::{AttemptOptions, AttemptVerdict, Reservation, Unavailable};
 use quorate_node::consensus::FEATURE_LEVEL;
@@ -23,7 +23,7 @@ pub async fn use_options(run: &Run) {
         let Some(running) = any_running(run) else { return };
         let (limiter, rules) = (running.node.limiter(), running.node.rules());
         let has_policies = rules.policies().any(|(.., policy)| policy.domain == DOMAIN);
-        match if has_policies { generator.below(20) } else { 0 } {
+        match if has_policies { generator.below(23) } else { 0 } {
             0 | 1 => {
                 let name = generator.policy_name();
                 let change = match rules.find(&name) {
@@ -40,6 +40,13 @@ pub async fn use_options(run: &Run) {
                 for _ in 0..generator.one_of(&[1, 1, 6]) {
                     call(run, &running, "check", limiter.decide(&request, LARGE_DEADLINE)).await;
                 }
+            }
+            20.. => {
+                let policy = rules.find(&generator.policy_name()).filter(|_| generator.happens(80));
+                let put = policy.map(|(.., policy)| generator.quota_override(policy, Date(run.world().date())));
+                let delete = put.is_none().then(|| generator.override_name()).into_iter().collect();
+                let change = OverrideChange { owner: Owner::Direct, put: put.into_iter().collect(), delete };
+                call(run, &running, "change overrides", limiter.change_overrides(change, LARGE_DEADLINE)).await;
             }
             _ => attempt(run, &mut generator).await,
         }

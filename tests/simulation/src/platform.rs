@@ -1,8 +1,9 @@
 //! The simulator's platform.
 
+use quorate_limits::Date;
 use quorate_node::platform::Platform;
 
-use super::host::HostRuntime;
+use super::host::{self, HostRuntime};
 
 /// Runs tasks in a fixed order, with the virtual time of their host's clock and seeded randomness.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -10,4 +11,8 @@ pub struct Sim;
 
 impl Platform for Sim {
     type Rt = HostRuntime;
+
+    fn wall_clock() -> Date {
+        Date(host::wall_clock())
+    }
 }

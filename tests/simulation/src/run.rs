@@ -17,12 +17,15 @@ use quorate_node::platform::Platform as _;
 use quorate_node::probe;
 
 use super::history::History;
+use super::hold_clients::nanos;
 use super::host::{HostInstant, TRUE_RATE};
 use super::nemesis::{self, FaultCounts};
 use super::network::NetworkCounts;
+use super::oracles::date;
 use super::oracles::ledger::Ledger;
 use super::oracles::witness::Witness;
 use super::totals::Totals;
+use super::wall_clock::{MIDNIGHT, SECOND};
 use super::workload::{self, Key, Kind};
 use super::world::{World, WorldConfig};
 use super::{Sim, chance, clients, panics, without_traffic};
@@ -41,8 +44,9 @@ const TAIL_LEN: usize = 120;
 const LARGE_PERMILLE: u64 = 50;
 /// How many of a thousand worlds begin with builds of an older feature level.
 const OLD_BUILDS_PERMILLE: u64 = 300;
-/// The number of concurrent clients.
+/// The number of concurrent clients, and of those that use only calendar limits and overrides.
 const CLIENTS: u64 = 5;
+const PLAN_CLIENTS: u64 = 2;
 
 /// The result of a seed.
 #[derive(Clone, Debug)]
@@ -166,7 +170,7 @@ impl Run {
         counts: Arc<Mutex<FaultCounts>>,
     ) -> Arc<Self> {
         let world = World::new(config, history);
-        ledger.lock().set_clock_rates(&world.config().clock_rates);
+        ledger.lock().set_clocks(&world.config().clock_rates, world.config().first_date);
         Arc::new(Self {
             world,
             ledger,
@@ -200,6 +204,30 @@ impl Run {
         let result = check(&mut self.witness(), &self.ledger());
         if let Err(what) = result {
             self.world.history().record_violation(format_args!("{what}"));
+        }
+    }
+
+    /// Sets how far a host's wall clock is ahead of the true date, in nanoseconds.
+    pub fn set_wall_clock(&self, host: usize, error: i64) {
+        self.world.history().record(format_args!("the wall clock of {host} is {} ms ahead", error / 1_000_000));
+        self.world.wall_clock(host).set_error(error);
+        self.ledger().dates_mut().clock_set(
+            host,
+            error.unsigned_abs() > date::RIGHT_CLOCK_ERROR_MAX,
+            self.world.date(),
+        );
+    }
+
+    /// Records a violation unless every running node has the true date, give or take 2 s, before `timeout` ends.
+    pub async fn check_dates(&self, timeout: Duration) {
+        let wrong = |world: &World| {
+            let is_right = |shown: u64| shown.abs_diff(world.date()) <= 2 * SECOND;
+            world.all_running().into_iter().find(|running| !running.date().is_some_and(is_right))
+        };
+        self.world.eventually(timeout, |world| wrong(world).is_none().then_some(())).await.ok();
+        if let Some(running) = wrong(&self.world).filter(|_| self.is_passing()) {
+            let (host, shown, now) = (running.incarnation.host, running.date(), self.world.date());
+            self.world.history().record_violation(format_args!("node {host} has the date {shown:?} at {now}"));
         }
     }
 
@@ -261,7 +289,8 @@ impl Run {
     /// Bootstraps the cluster, waits for `events` while clients send requests, and then checks the final state.
     pub async fn with_clients(self: &Arc<Self>, events: impl Future<Output = ()>) {
         self.bootstrap();
-        let clients: Vec<_> = (0..CLIENTS).map(|_| SimRuntime::spawn(clients::client(Arc::clone(self)))).collect();
+        let mut clients: Vec<_> = (0..CLIENTS).map(|_| SimRuntime::spawn(clients::client(Arc::clone(self)))).collect();
+        clients.extend((0..PLAN_CLIENTS).map(|_| SimRuntime::spawn(clients::plan_client(Arc::clone(self)))));
         events.await;
         *self.has_clients.lock() = false;
         for client in clients {
@@ -385,6 +414,10 @@ impl Run {
             let what = format_args!("{host:?} never applied entry {target}: {status:?}");
             self.world.history().record_violation(what);
         }
+        if self.is_passing() && self.is_upgraded() {
+            // Wrong wall clocks are not repaired.
+            self.check_dates(RECOVERY_TIMEOUT).await;
+        }
         if self.is_passing() {
             self.verify(|witness, ledger| witness.check_final_state(ledger));
         }
@@ -451,6 +484,7 @@ fn random_config(is_large: bool) -> WorldConfig {
         bootstrap_hosts,
         later_hosts,
         clock_rates,
+        first_date: MIDNIGHT - nanos(chance::millis(3000, 12_000)),
         policies,
         tuning,
         replacing,

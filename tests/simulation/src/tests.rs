@@ -202,3 +202,55 @@ fn lease_measured_with_a_wall_clock_is_caught() {
 fn bucket_that_refills_during_a_lease_uncounted_is_caught() {
     assert_caught(Bug::RefillNotCounted);
 }
+
+#[test]
+fn leader_that_trusts_its_own_wall_clock_is_caught() {
+    assert_caught(Bug::LeaderTrustsItsClock);
+}
+
+#[test]
+fn new_leader_that_does_not_wait_for_the_clocks_is_caught() {
+    assert_caught(Bug::DateOfEarlierLeader);
+}
+
+#[test]
+fn date_that_drifts_uncorrected_is_caught() {
+    assert_caught(Bug::DateNeverCorrected);
+}
+
+#[test]
+fn request_decided_by_a_stale_match_of_overrides_is_caught() {
+    assert_caught(Bug::StaleOverrideMatch);
+}
+
+#[test]
+fn write_of_overrides_answered_before_leases_end_is_caught() {
+    assert_caught(Bug::OverrideAnsweredEarly);
+}
+
+#[track_caller]
+fn assert_passes(scenario: scenarios::Scenario) {
+    for report in scenario_seeds().map(|seed| scenario(seed, None)) {
+        assert!(report.violation.is_none(), "{report}");
+    }
+}
+
+#[test]
+fn only_voter_of_two_members_has_a_wrong_clock_nothing_resets() {
+    assert_passes(scenarios::dates::only_voters_clock_jumps_a_year);
+}
+
+#[test]
+fn reservations_and_leases_give_nothing_back_into_the_next_day() {
+    assert_passes(scenarios::dates::reservations_and_leases_at_midnight);
+}
+
+#[test]
+fn override_that_expires_during_an_outage_has_no_effect_afterwards() {
+    assert_passes(scenarios::overrides::override_expires_during_an_outage);
+}
+
+#[test]
+fn leader_crashes_during_an_import_all_overrides_take_effect() {
+    assert_passes(scenarios::overrides::leader_crashes_during_an_import);
+}

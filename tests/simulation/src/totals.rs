@@ -11,7 +11,7 @@ use super::oracles::ledger::LogCounts;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Totals([(&'static str, u64); EVENTS]);
 
-const EVENTS: usize = 40;
+const EVENTS: usize = 52;
 
 impl Default for Totals {
     fn default() -> Self {
@@ -36,6 +36,11 @@ impl Totals {
             ("removed members", log.removed_members),
             ("paused nodes", faults.pauses),
             ("changed addresses", faults.address_changes),
+            ("wall clocks off by seconds", faults.small_clock_jumps),
+            ("wall clocks off by years", faults.large_clock_jumps),
+            ("outages across the end of a period", faults.outages),
+            ("confirmed dates", log.dates),
+            ("disagreements of clocks", log.disagreements),
             ("elections", log.terms),
             ("seeds with drifting clocks", log.drifting),
             ("installed snapshots", log.installed),
@@ -59,6 +64,13 @@ impl Totals {
             ("repeated requests", log.repeated_requests),
             ("commands with any options", log.modelled),
             ("rematches", log.rematches),
+            ("requests for another period", log.other_dates),
+            ("leases of calendar limits", log.calendar_leases),
+            ("override changes", log.override_changes),
+            ("imports", log.imports),
+            ("expired overrides", log.expired_overrides),
+            ("leases under overrides", log.override_leases),
+            ("requests matched before an override changed", log.override_rematches),
             ("pieces of policy sets", log.staged_pieces),
             ("large entries", log.large_entries),
             ("upgraded clusters", log.upgraded),

@@ -75,7 +75,7 @@ impl Kind {
             domain: "default".to_owned(),
             matches: vec![KeyMatch { key: "kind".to_owned(), value: ValueMatch::Exact(self.name().to_owned()) }],
             count_by: vec!["client_id".to_owned()],
-            limits: vec![Limit { name: "main".to_owned(), algorithm, limit, window_ns, burst }],
+            limits: vec![Limit { name: "main".to_owned(), algorithm, limit, window_ns, burst, calendar: None }],
             overrides: Vec::new(),
             enforcement: Enforcement::Enforce,
             on_unavailable: OnUnavailable::Deny,
@@ -136,6 +136,18 @@ pub fn leased_policy(name: &str, limit: u64) -> Policy {
         limits: vec![Limit { algorithm, window_ns, burst: limit, ..policy.limits[0].clone() }],
         options: PolicyOptions { consistency: Consistency::Leased, ..PolicyOptions::default() },
         ..policy
+    }
+}
+
+/// A policy with one limit, for the requests of this kind in a domain. The domain is also its namespace.
+pub fn policy_in(domain: &str, kind: &str, limit: Limit, consistency: Consistency) -> Policy {
+    Policy {
+        name: PolicyName { namespace: domain.to_owned(), name: kind.to_owned() },
+        domain: domain.to_owned(),
+        matches: vec![KeyMatch { key: "kind".to_owned(), value: ValueMatch::Exact(kind.to_owned()) }],
+        limits: vec![limit],
+        options: PolicyOptions { consistency, ..PolicyOptions::default() },
+        ..Kind::Long.policy(0)
     }
 }
 

@@ -18,6 +18,7 @@ use super::disk::{DiskCopy, FLUSH_FAILED, FlushTime, SimDisk};
 use super::history::History;
 use super::host::Host;
 use super::network::{Incarnation, Network, SimContacts, SimDatagrams, SimTransport};
+use super::wall_clock::{WallClock, true_date};
 use super::{Sim, chance};
 
 /// The disk space that a node keeps in reserve. A simulated disk has twice as much free, or nothing.
@@ -36,6 +37,8 @@ pub struct WorldConfig {
     pub later_hosts: usize,
     /// The rate of each host's clock, in thousandths.
     pub clock_rates: Vec<u64>,
+    /// The true date at the start, in nanoseconds since 1970.
+    pub first_date: u64,
     /// The policies with which the cluster is bootstrapped.
     pub policies: Vec<Policy>,
     /// Timing and sizes for consensus.
@@ -71,6 +74,11 @@ impl RunningNode {
         self.host.run_now(|| self.node.status())
     }
 
+    /// The node's estimate of the cluster's date.
+    pub fn date(&self) -> Option<u64> {
+        self.host.run_now(|| self.node.date()).map(|date| date.0)
+    }
+
     pub fn is_ready(&self) -> bool {
         self.host.run_now(|| self.node.ready().is_ok())
     }
@@ -96,6 +104,7 @@ impl Sim {
 
 struct HostState {
     disk: SimDisk,
+    wall_clock: Arc<WallClock>,
     /// The node, and the sender whose drop notifies its clients of a crash.
     running: Option<(RunningNode, oneshot::Sender<()>)>,
     /// Whether the node is starting and not running yet.
@@ -126,6 +135,7 @@ impl World {
         let disk = || SimDisk::new(flush_time(chance::happens(config.slow_disks_permille)));
         let host = |_| HostState {
             disk: disk(),
+            wall_clock: Arc::new(WallClock::new(config.first_date)),
             running: None,
             starting: false,
             expected_stop: None,
@@ -146,6 +156,15 @@ impl World {
 
     pub fn history(&self) -> MutexGuard<'_, History> {
         self.history.lock()
+    }
+
+    /// The true date.
+    pub fn date(&self) -> u64 {
+        true_date(self.config.first_date)
+    }
+
+    pub fn wall_clock(&self, host: usize) -> Arc<WallClock> {
+        Arc::clone(&self.hosts()[host].wall_clock)
     }
 
     fn hosts(&self) -> MutexGuard<'_, Vec<HostState>> {
@@ -226,7 +245,7 @@ impl World {
             }
             hosts[host].disk.open()
         };
-        let process = Host::new(self.config.clock_rates[host]);
+        let process = Host::new(self.config.clock_rates[host], self.wall_clock(host));
         let incarnation = self.network.start(host, Arc::clone(&process));
         self.history().record(format_args!("start {host} at {}", self.network.raft_address(host)));
         let transport = Arc::new(SimTransport::new(Arc::clone(&self.network), incarnation));

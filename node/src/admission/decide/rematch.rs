@@ -46,7 +46,10 @@ impl<P: Platform> Limiter<P> {
         {
             rules.resolve_periods(&mut matched, date);
         }
-        if corrections.overrides.is_some() {
+        let is_recent_enough = corrections.overrides.is_some();
+        #[cfg(feature = "testing")]
+        let is_recent_enough = is_recent_enough || crate::bugs::active(crate::bugs::Bug::StaleOverrideMatch);
+        if is_recent_enough {
             matched.charges.iter_mut().for_each(|charge| charge.resolved.overrides_revision = Resolved::RECENT_ENOUGH);
         }
         matched

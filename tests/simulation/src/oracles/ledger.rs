@@ -9,24 +9,27 @@ use std::sync::Arc;
 use quorate_limits::encoded::{BATCH_BYTES_MAX, BATCH_BYTES_TARGET};
 use quorate_limits::feature_level::SLIDING_BINS;
 use quorate_limits::{
-    Batch, Charge, Command, CounterId, Decision, Limit, LockOutcome, Outcome, Owner, Part, PartOutcome, Policy,
-    PolicyChange, PolicyConflict, PolicyId, PolicyOutcome, ReservationId, Sequence, SessionId, SetId, StagedOutcome,
-    StagingCommand, StateMachine,
+    Batch, Charge, Command, CounterId, Decision, Limit, LockOutcome, Outcome, Overridden, Owner, Part, PartOutcome,
+    Policy, PolicyChange, PolicyConflict, PolicyId, PolicyOutcome, ReservationId, Sequence, SessionId, SetId,
+    StagedOutcome, StagingCommand, StateMachine,
 };
 use quorate_node::probe::Step;
 use quorate_node::storage::LogId;
 
 pub use self::counts::LogCounts;
 use self::holds::Reserved;
+use super::date::DateCheck;
 use super::leases::{self, LeaseLedger};
 use super::locks::LockQueues;
 use super::model::ModelCheck;
 use super::names::RegisteredNames;
+use super::overrides::{IMPORT_DOMAIN, OverrideVersions};
 use super::reference;
 use super::slots::SlotLedger;
 use super::time::ClusterTimeCheck;
 
 mod counts;
+mod dates;
 mod holds;
 
 /// The largest size of an entry's data before its parts.
@@ -59,6 +62,10 @@ pub struct Ledger {
     /// The stamp of the current entry.
     stamp: u64,
     time: ClusterTimeCheck,
+    dates: DateCheck,
+    /// The revision at which the overrides were last compared with the model's.
+    overrides_revision: u64,
+    override_versions: OverrideVersions,
     first_outcomes: BTreeMap<(SessionId, Sequence), Arc<Vec<Outcome>>>,
     policies: BTreeMap<PolicyId, (Owner, Policy)>,
     /// The highest id of any policy so far.
@@ -105,6 +112,18 @@ impl Ledger {
 
     pub fn leases(&self) -> &LeaseLedger {
         &self.leases
+    }
+
+    pub fn dates(&self) -> &DateCheck {
+        &self.dates
+    }
+
+    pub fn dates_mut(&mut self) -> &mut DateCheck {
+        &mut self.dates
+    }
+
+    pub fn overrides(&self) -> &OverrideVersions {
+        &self.override_versions
     }
 
     /// Checks what nodes have admitted by themselves, at the end of a run.
@@ -162,8 +181,9 @@ impl Ledger {
         self.entries.is_empty()
     }
 
-    /// Sets the rates of the hosts' clocks, in thousandths.
-    pub fn set_clock_rates(&mut self, rates: &[u64]) {
+    /// Sets the rates of the hosts' clocks, in thousandths, and the true date at the start.
+    pub fn set_clocks(&mut self, rates: &[u64], first_date: u64) {
+        self.dates = DateCheck::new(first_date, rates);
         self.counts.drifting = u64::from(rates.iter().any(|rate| *rate != rates[0]));
         self.time = ClusterTimeCheck::with_clock_rates(rates);
     }
@@ -203,6 +223,9 @@ impl Ledger {
                 let term = self.entries.last().map_or(0, |entry| entry.at.term);
                 ensure(term <= at.term, || format!("entry {at} follows one of term {term}"))?;
                 self.counts.terms += u64::from(term < at.term);
+                if term < at.term {
+                    self.model.begin_term();
+                }
                 let (payload, outcomes) = (payload.clone(), outcomes.to_vec());
                 if payload.starts_with(&PROPOSAL) {
                     let bytes = payload.len() - PROPOSAL.len();
@@ -219,6 +242,7 @@ impl Ledger {
                 ensure(state.now().0 == self.now, || {
                     format!("entry {at}: cluster time went to {} ns instead of {} ns", state.now().0, self.now)
                 })?;
+                self.check_date_and_overrides(state).map_err(|what| format!("entry {at}: {what}"))?;
                 self.in_memory = state.locks() + state.reservations();
                 self.lock_queues.check(state).map_err(|what| format!("entry {at}: {what}"))?;
                 Ok(Some(state_hash))
@@ -262,6 +286,10 @@ impl Ledger {
             (Part::RaiseFeatureLevel(level), PartOutcome::Done) => {
                 self.counts.upgraded += u64::from(self.level < *level && self.level > 0);
                 self.level = self.level.max(*level);
+                Ok(())
+            }
+            (Part::SetDate(offset), _) => {
+                self.set_date(*offset);
                 Ok(())
             }
             (Part::Commands { session, sequence, commands }, PartOutcome::Applied(outcomes)) => {
@@ -332,11 +360,18 @@ impl Ledger {
     }
 
     fn command(&mut self, command: &Command, outcome: &Outcome) -> CheckResult {
+        self.follow_dates_and_overrides(command, outcome);
         if let Some(checked) = self.model.apply(command, outcome) {
             self.counts.modelled += 1;
             return checked;
         }
         match (command, outcome) {
+            // The witness checks by which limit these are decided.
+            (Command::Decide { charges, .. }, Outcome::Decided(_) | Outcome::OverridesChanged { .. })
+                if self.is_in(IMPORT_DOMAIN, charges) =>
+            {
+                Ok(())
+            }
             (Command::Decide { charges, .. }, Outcome::Decided(decision)) if self.is_leased(charges) => {
                 self.decided_beside_leases(charges, decision)
             }
@@ -391,8 +426,12 @@ impl Ledger {
     }
 
     fn is_leased(&self, charges: &[Charge]) -> bool {
+        self.is_in(leases::DOMAIN, charges)
+    }
+
+    fn is_in(&self, domain: &str, charges: &[Charge]) -> bool {
         let policy = charges.first().and_then(|charge| self.policies.get(&charge.policy));
-        policy.is_some_and(|(_, policy)| policy.domain == leases::DOMAIN)
+        policy.is_some_and(|(_, policy)| policy.domain == domain)
     }
 
     /// A decision of the cluster, for counters of which nodes may hold leases.
@@ -414,7 +453,9 @@ impl Ledger {
         for charge in charges {
             let (_, policy) =
                 self.policies.get(&charge.policy).ok_or("a request matches a policy that does not exist")?;
-            ensure(charge.overridden.is_none(), || "a request matches an override that does not exist".to_owned())?;
+            ensure(charge.resolved.overridden == Overridden::None, || {
+                "a request matches an override that does not exist".to_owned()
+            })?;
             ensure(policy.limits.len() == charge.counters.len(), || {
                 "the number of counters differs from the number of limits".to_owned()
             })?;

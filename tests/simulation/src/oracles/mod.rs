@@ -4,13 +4,17 @@
 //! implementation of the counters, and cluster [`time`] with true time. The [`witness`] compares the responses that
 //! clients received with the ledger. [`names`] does the same for names of buckets, and
 //! [`locks`] checks that a lock never has two holders, and [`slots`] the same for limits on slots. [`leases`] checks what
-//! nodes admit by themselves. [`model`] follows the clients that combine all options.
+//! nodes admit by themselves. [`model`] follows the clients that combine all options. [`date`] and [`calendar`]
+//! compare the cluster's date and its calendar windows with the true date, and [`overrides`] checks which limit decides.
 
+pub mod calendar;
+pub mod date;
 pub mod leases;
 pub mod ledger;
 pub mod locks;
 pub mod model;
 pub mod names;
+pub mod overrides;
 pub mod reference;
 pub mod slots;
 pub mod time;

@@ -1,19 +1,23 @@
-//! Shows the commands of one domain to the reference model. Its clients use every option; see
-//! [`option_clients`](crate::option_clients).
+//! Shows the commands of some domains to the reference model: that of the [`option_clients`](crate::option_clients), which use
+//! every option, and those of the oracles for the [`calendar`] and for [`overrides`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_limits::{
-    Charge, Command, LockCommand, Outcome, Owner, Policy, PolicyId, ReservationCommand, ReservationId,
+    Charge, Command, LockCommand, Outcome, OverrideId, Owner, Policy, PolicyId, QuotaOverride, ReservationCommand,
+    ReservationId,
 };
 use quorate_model::Model;
 
+use super::{calendar, overrides};
+
 pub const DOMAIN: &str = "options";
+const DOMAINS: [&str; 3] = [DOMAIN, calendar::DOMAIN, overrides::DOMAIN];
 
 #[derive(Default)]
 pub struct ModelCheck {
     model: Model,
-    /// The policies that the domain has or had, and its reservations and leases.
+    /// The policies that the domains have or had, and their reservations and leases.
     policies: BTreeSet<PolicyId>,
     reservations: BTreeSet<ReservationId>,
 }
@@ -24,16 +28,28 @@ impl ModelCheck {
     }
 
     pub fn set_policies(&mut self, all: &BTreeMap<PolicyId, (Owner, Policy)>) {
-        let own = all.iter().filter(|(_, (_, policy))| policy.domain == DOMAIN);
+        let own = all.iter().filter(|(_, (_, policy))| DOMAINS.contains(&policy.domain.as_str()));
         self.policies.extend(own.clone().map(|(id, _)| *id));
         self.model.set_policies(own.map(|(id, (_, policy))| (*id, policy.clone())).collect());
+    }
+
+    pub fn check_overrides(&self, in_force: &BTreeMap<OverrideId, QuotaOverride>) -> Result<(), String> {
+        self.model.check_overrides(in_force).map_err(|violation| violation.to_string())
+    }
+
+    pub fn set_date(&mut self, offset: Option<i64>) {
+        self.model.set_date(offset);
+    }
+
+    pub fn begin_term(&mut self) {
+        self.model.begin_term();
     }
 
     pub fn has_lease(&self, id: ReservationId) -> bool {
         self.reservations.contains(&id)
     }
 
-    /// Checks a command, unless it belongs to another domain. Only in this one do requests match no policy.
+    /// Checks a command, unless it belongs to another domain. Only in [`DOMAIN`] do requests match no policy.
     pub fn apply(&mut self, command: &Command, outcome: &Outcome) -> Option<Result<(), String>> {
         let is_own = |charges: &[Charge]| charges.first().is_none_or(|charge| self.policies.contains(&charge.policy));
         let (is_own, made) = match command {
@@ -51,6 +67,7 @@ impl ModelCheck {
                 | ReservationCommand::Find(reservation),
             ) => (self.reservations.contains(reservation), None),
             Command::Lock(LockCommand::RenewOwner { domain, .. }) => (**domain == *DOMAIN, None),
+            Command::ChangeOverrides(_) => (true, None),
             Command::Lock(_)
             | Command::ChangePolicies(_)
             | Command::Staging(_)

@@ -71,7 +71,7 @@ impl Charges {
                 let units = counted.saturating_sub(u128::from(kept) * window).min(used);
                 self.change_bucket(limit, level, now, -units.cast_signed());
             }
-            Algorithm::Concurrency => {}
+            Algorithm::Concurrency | Algorithm::CalendarWindow => {}
         }
     }
 
@@ -80,7 +80,9 @@ impl Charges {
         match limit.algorithm {
             Algorithm::FixedWindow => fixed_window(limit.window_ns, &self.all(), now).0,
             Algorithm::TokenBucket => (now + 1).saturating_sub((limit.burst * limit.window_ns).div_ceil(limit.limit)),
-            Algorithm::SlidingWindow | Algorithm::Concurrency => (now + 1).saturating_sub(limit.window_ns),
+            Algorithm::SlidingWindow | Algorithm::Concurrency | Algorithm::CalendarWindow => {
+                (now + 1).saturating_sub(limit.window_ns)
+            }
         }
     }
 
@@ -107,7 +109,7 @@ impl Charges {
                 }
                 u64::try_from(units.div_ceil(window)).unwrap()
             }
-            Algorithm::SlidingWindow | Algorithm::Concurrency => 0,
+            Algorithm::SlidingWindow | Algorithm::Concurrency | Algorithm::CalendarWindow => 0,
         }
     }
 
@@ -150,8 +152,8 @@ impl Charges {
                 let used = self.bucket_use(limit, level, now).div_ceil(limit.window_ns.into());
                 limit.burst.saturating_sub(used.try_into().unwrap())
             }
-            // See the oracle for slots.
-            Algorithm::Concurrency => limit.limit,
+            // See the oracles for slots and for the calendar.
+            Algorithm::Concurrency | Algorithm::CalendarWindow => limit.limit,
         }
     }
 }
@@ -221,7 +223,7 @@ mod tests {
     use super::*;
 
     fn limit(algorithm: Algorithm) -> Limit {
-        Limit { name: String::new(), algorithm, limit: 10, window_ns: 100, burst: 20 }
+        Limit { name: String::new(), algorithm, limit: 10, window_ns: 100, burst: 20, calendar: None }
     }
 
     fn remaining(limit: &Limit, charges: &[Charge], now: u64) -> u64 {

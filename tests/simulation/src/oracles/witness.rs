@@ -5,10 +5,12 @@ use std::collections::BTreeMap;
 use quorate_limits::CounterId;
 
 use super::super::workload::{Key, Kind};
+use super::calendar::ObservedWindows;
 use super::leases::ObservedLeases;
 use super::ledger::Ledger;
 use super::locks::ObservedLocks;
 use super::names::ObservedNames;
+use super::overrides::ObservedOverrides;
 use super::slots::ObservedSlots;
 
 /// What all clients know together from their responses.
@@ -21,6 +23,8 @@ pub struct Witness {
     pub locks: ObservedLocks,
     pub slots: ObservedSlots,
     pub leases: ObservedLeases,
+    pub windows: ObservedWindows,
+    pub overrides: ObservedOverrides,
 }
 
 #[derive(Default)]

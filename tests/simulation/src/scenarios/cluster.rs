@@ -15,6 +15,7 @@ use crate::Sim;
 use crate::clients::{self, SentRequest};
 use crate::host::TRUE_RATE;
 use crate::run::{Report, Run, run_scenario};
+use crate::wall_clock::{MIDNIGHT, SECOND};
 use crate::workload::{self, Key};
 use crate::world::{RunningNode, World, WorldConfig};
 
@@ -37,6 +38,7 @@ pub fn config() -> WorldConfig {
         bootstrap_hosts: HOSTS.len(),
         later_hosts: 0,
         clock_rates: vec![TRUE_RATE; HOSTS.len()],
+        first_date: MIDNIGHT - 20 * SECOND,
         policies: workload::first_policies(false),
         tuning: Tuning::default(),
         replacing: ReplacementRules { lost_after: Duration::from_secs(1), interval: Duration::from_millis(500) },

@@ -6,10 +6,12 @@
 
 pub mod clocks;
 pub mod cluster;
+pub mod dates;
 pub mod disks;
 pub mod leases;
 pub mod locks;
 pub mod openraft_issues;
+pub mod overrides;
 pub mod requests;
 pub mod restores;
 pub mod slots;
@@ -45,5 +47,10 @@ pub fn revealing(bug: Bug) -> (Scenario, &'static str) {
         Bug::LeaseOfOlderPolicies => (leases::policy_change_during_a_lease, "a lease of revision"),
         Bug::LeasesNotCounted => (leases::whole_limit_one_window_after_a_lease, "a SlidingWindow of 100 hits admitted"),
         Bug::RefillNotCounted => (leases::burst_at_the_end_of_a_lease, "a TokenBucket of 1000 hits admitted"),
+        Bug::LeaderTrustsItsClock => (dates::leaders_clock_jumps_a_year, "the cluster's date is ahead"),
+        Bug::DateOfEarlierLeader => (dates::outage_across_midnight, "the cluster's date is behind"),
+        Bug::DateNeverCorrected => (dates::cluster_time_drifts, "has the date"),
+        Bug::StaleOverrideMatch => (overrides::request_through_a_node_that_lags, "decided by the limit Some(6)"),
+        Bug::OverrideAnsweredEarly => (overrides::override_changes_during_a_lease, "decided by the limit Some(1000)"),
     }
 }

@@ -37,6 +37,20 @@ pub struct LogCounts {
     pub repeated_requests: u64,
     /// Commands that the reference model has checked.
     pub modelled: u64,
+    /// Offsets of the date, and entries that say that the clocks disagree.
+    pub dates: u64,
+    pub disagreements: u64,
+    /// Requests whose period did not contain the date of their entry.
+    pub other_dates: u64,
+    pub calendar_leases: u64,
+    /// Changes of overrides that took effect, and those of them that belong to an import.
+    pub override_changes: u64,
+    pub imports: u64,
+    /// The most that were expired at the same time.
+    pub expired_overrides: u64,
+    pub override_leases: u64,
+    /// Requests that had to be matched again because overrides had changed.
+    pub override_rematches: u64,
     /// Staged pieces of policy sets that are too large for one command.
     pub staged_pieces: u64,
     /// Entries so large that only a single command can be the reason.
