@@ -203,7 +203,8 @@ def test_nodes(cleanup, folder, program):
 def test_operator(cleanup, folder, address, command):
     start_prometheus(cleanup, folder, [address])
     expect_panels(lambda: subprocess.run(["bash", "-c", command], check=True, stdout=subprocess.DEVNULL), of_operator=True)
-    until("the operator's alerts fire", lambda: firing() ^ {"QuorateClusterNotReady", "QuoratePoliciesNotEnforced"})
+    expected = {"QuorateClusterNotReady", "QuoratePoliciesNotEnforced", "QuorateOverridesNotEnforced"}
+    until("the operator's alerts fire", lambda: firing() ^ expected)
 
 
 def main():

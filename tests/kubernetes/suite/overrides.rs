@@ -63,14 +63,16 @@ pub async fn override_raises_a_limit_expires_and_follows_its_policy(lab: &Lab) {
     for (object, words) in [
         (acme("limits", json!([{"name": "only", "startsOn": 32}])), "spec.limits[0].startsOn"),
         (acme("match", json!([{"key": "remote_address", "cidr": ["10.0.0.0/33"]}])), "cidr"),
+        (acme("limits", json!([{"name": "only", "timeZone": "Europe/Atlantis"}])), "is not a known time zone"),
         (acme("exempt", json!(true)), "exempt"),
     ] {
         let refusal = namespace.try_apply(&object).await.unwrap_err();
         assert!(refusal.contains(words), "{refusal}");
     }
-    let unknown_zone = acme("limits", json!([{"name": "only", "timeZone": "Europe/Atlantis"}]));
-    let message = apply_until(&namespace, &unknown_zone, ("False", "Invalid")).await;
-    assert!(message.contains("Europe/Atlantis") && message.contains("previous version stays"), "{message}");
+    // The API server accepts a network with host bits.
+    let host_bits = acme("match", json!([{"key": "remote_address", "cidr": ["10.0.0.1/8"]}]));
+    let message = apply_until(&namespace, &host_bits, ("False", "Invalid")).await;
+    assert!(message.contains("10.0.0.1/8") && message.contains("previous version stays"), "{message}");
     let message = apply_until(&namespace, &quota_override("late-acme", "late", 30), ("False", "PolicyNotFound")).await;
     assert!(message.contains("QuotaPolicy overrides/late does not exist"), "{message}");
     assert_eq!(remaining("api-acme").await, 98);

@@ -14,7 +14,7 @@ use quorate_harness::files::target_folder;
 use quorate_kubernetes_tests::commands::{kubectl, run_shell, try_run_shell};
 use quorate_kubernetes_tests::lab::{Lab, TIMEOUT};
 use quorate_kubernetes_tests::namespace::TestNamespace;
-use quorate_kubernetes_tests::objects::{cluster, next_version, policy};
+use quorate_kubernetes_tests::objects::{cluster, next_version, policy, quota_override};
 use serde_json::json;
 
 /// Secrets shorter than this would occur by chance.
@@ -57,6 +57,10 @@ pub async fn kubectl_plugin_finds_mistakes_explains_and_operates(lab: &Lab) {
     let search = format!("{}/search", namespace.name());
     expect("policies edge", &[&search, "client_id=p-acme", "from 3 of 3 members"]);
     expect("explain edge p-acme", &["Denied: the limit", "0 of 5 left", "exceeded, retry in", "quorate/default"]);
+    namespace.apply(&quota_override("p-gold", "search", 50)).await;
+    namespace.wait_for_condition(TIMEOUT, ("QuotaOverride", "p-gold"), "Enforced", "True").await;
+    expect("explain edge p-gold", &[&format!("{}/p-gold", namespace.name()), "of 50 left"]);
+    expect("check", &["QuotaOverrides in force: 1"]);
     expect("logs edge --tail 5", &["edge-0"]);
     expect("completion", &["__complete"]);
     let complete = |words: &str| quorate(&format!("__complete -- {words}")).expect("candidates");
@@ -78,6 +82,10 @@ pub async fn kubectl_plugin_finds_mistakes_explains_and_operates(lab: &Lab) {
     health::assert_mistakes_are_reported(&namespace).await;
     namespace.patch_spec("edge", &json!({"paused": false})).await;
 
+    namespace.apply(&quota_override("orphan", "none", 1)).await;
+    namespace.wait_for_condition(TIMEOUT, ("QuotaOverride", "orphan"), "Enforced", "False").await;
+    let found = quorate(&format!("--namespace {} check", namespace.name())).expect_err("there are problems");
+    assert!(found.contains("QuotaOverride plugin/orphan: QuotaPolicy plugin/none does not exist"));
     assert_prometheus_sees_the_mistakes(&namespace);
 
     let folder = tempfile::tempdir().expect("a folder");
