@@ -30,9 +30,7 @@ impl StateMachine {
     }
 
     pub(super) fn expire_overrides(&mut self) {
-        if !self.state.overrides.is_empty() {
-            let (overrides, moment) = self.state.overrides_now();
-            overrides.expire(moment);
-        }
+        let (overrides, moment) = self.state.overrides_now();
+        overrides.expire(moment);
     }
 }

@@ -193,7 +193,9 @@ impl Model {
         let own = open.iter().filter(|charge| window.reservations.contains(&charge.id));
         let kept = (own.map(|charge| charge.hits.0).sum::<u64>(), open.iter().map(|charge| charge.hits.1).sum());
         let left = |used: u64, kept: u64| used.saturating_sub(hits).max(used.min(kept));
-        window.used = (left(window.used.0, kept.0), left(window.used.1, kept.1));
+        // A window that has ended gets nothing back, and a date that goes back may open it again.
+        let most = if today < earliest { left(window.used.1, kept.1) } else { window.used.1 };
+        window.used = (left(window.used.0, kept.0), most);
         if is_reset && kept.0 == 0 {
             window.become_unsure(0);
         }

@@ -178,6 +178,13 @@ impl Counter {
         if last.is_bucket() && may_overdraw && !self.is_exact() { 0 } else { added }
     }
 
+    /// Raises only the upper bound.
+    pub fn may_charge(&mut self, now: u64, views: &[View], hits: u64) {
+        let (slowest, charged) = (self.touch(now, views), u128::from(hits) * HIT);
+        self.note_sharing(views);
+        self.most.add(slowest, Entry { at: now, since: (now, now), charged, units: 0, reservation: None });
+    }
+
     /// Whether an overdraft by these terms may be counted by those of a larger bucket.
     pub fn may_hide_use(&self, terms: Terms) -> bool {
         !self.is_exact() || self.seen.iter().any(|seen| seen.burst > terms.burst)

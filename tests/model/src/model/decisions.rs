@@ -94,6 +94,16 @@ impl Model {
 
     fn charge(&mut self, lines: &[Line], request: Option<SlotRequest>) -> Result<u64, Violation> {
         let (first, hits) = (&lines[0], lines.iter().map(|line| line.charge.hits).sum::<i64>());
+        // Private terms count their own hits, although the request takes them back under other terms.
+        let is_mixed = lines.iter().any(|line| line.view.terms != first.view.terms);
+        if is_mixed && lines.iter().any(|line| line.view.is_private) && lines.iter().any(|line| line.charge.hits < 0) {
+            let views: Vec<View> = lines.iter().map(|line| line.view).collect();
+            let charged = lines.iter().map(|line| line.charge.hits.max(0).unsigned_abs()).sum();
+            self.counters
+                .entry(first.key)
+                .or_insert_with(|| Counter::new(&first.name))
+                .may_charge(self.now, &views, charged);
+        }
         if hits == 0 || first.view.terms.algorithm == Algorithm::Concurrency {
             return Ok(0);
         }

@@ -52,7 +52,9 @@ impl Model {
     }
 
     fn remove_object(&mut self, name: &PolicyName) -> Option<Object> {
-        self.change_objects_of(&self.objects.get(name)?.definition.policy_name());
+        if let Some(object) = self.objects.get(name).filter(|object| !object.is_expired) {
+            self.change_objects_of(&object.definition.policy_name());
+        }
         self.objects.remove(name)
     }
 
