@@ -8,7 +8,8 @@ use openraft_rt::Instant as _;
 use quorate_limits::feature_level::CLIENT_QUOTAS;
 use quorate_limits::leases::LEASE_NS_MAX;
 use quorate_limits::{
-    Command, EncodedCommands, OverrideChange, OverrideFilter, OverrideOutcome, Owner, QuotaOverride, Rules,
+    Command, EncodedCommands, OverrideChange, OverrideFilter, OverrideOutcome, OverrideRefusal, Owner, QuotaOverride,
+    Rules,
 };
 
 use super::known_denials::FORGOTTEN;
@@ -79,7 +80,7 @@ impl<P: Platform> Limiter<P> {
         let is_leased = is_leased && !crate::bugs::active(crate::bugs::Bug::OverrideAnsweredEarly);
         let pieces = match long_work(|| self.pieces(rules, change)) {
             Ok(pieces) => pieces,
-            Err(refused) => return Ok(refused),
+            Err(refused) => return Ok(OverrideOutcome::Refused(refused)),
         };
         let mut revision = rules.overrides().revision();
         for piece in pieces {
@@ -94,22 +95,22 @@ impl<P: Platform> Limiter<P> {
         let left = forgotten.saturating_duration_since(P::now());
         // A change that keeps an override's id does not end this node's own leases either.
         if is_leased {
-            P::sleep(left).await
+            P::sleep(left).await;
         } else {
-            self.others_forget(left).await
+            self.others_forget(left).await;
         }
         Ok(OverrideOutcome::Applied { revision })
     }
 
     /// The commands for a change. The error is the refusal that it would get as a whole.
-    fn pieces(&self, rules: &Rules, change: OverrideChange) -> Result<Vec<OverrideChange>, OverrideOutcome> {
+    fn pieces(&self, rules: &Rules, change: OverrideChange) -> Result<Vec<OverrideChange>, OverrideRefusal> {
         let bytes = || change.put.iter().map(QuotaOverride::encoded_bytes).sum::<usize>();
         if change.put.len() + change.delete.len() <= WHOLE_MAX && bytes() <= REQUEST_BYTES_MAX {
             return Ok(vec![change]);
         }
         match rules.evaluate_overrides(&change, self.consensus.clock().now()) {
             OverrideOutcome::Applied { .. } => Ok(split(change)),
-            refused @ OverrideOutcome::Refused(_) => Err(refused),
+            OverrideOutcome::Refused(refusal) => Err(refusal),
         }
     }
 
@@ -148,12 +149,13 @@ fn split(OverrideChange { owner, put, delete }: OverrideChange) -> Vec<OverrideC
     let mut bytes = PIECE_BYTES_MAX;
     for definition in put {
         let size = definition.encoded_bytes();
-        match pieces.last_mut().filter(|last| bytes + size <= PIECE_BYTES_MAX && last.put.len() < PIECE_MAX) {
-            Some(last) => last.put.push(definition),
-            None => {
-                bytes = 0;
-                pieces.push(piece(vec![definition], Vec::new()));
-            }
+        if let Some(last) =
+            pieces.last_mut().filter(|last| bytes + size <= PIECE_BYTES_MAX && last.put.len() < PIECE_MAX)
+        {
+            last.put.push(definition);
+        } else {
+            bytes = 0;
+            pieces.push(piece(vec![definition], Vec::new()));
         }
         bytes += size;
     }

@@ -123,7 +123,9 @@ impl<P: Platform> Limiter<P> {
             for (at, matched) in std::mem::take(&mut open).into_iter().zip(matched) {
                 let outcomes = outcomes.as_mut().map_err(|reason| *reason);
                 let outcome = outcomes.and_then(|outcomes| outcomes.next().ok_or(UnavailableReason::Internal));
-                outcome.iter().for_each(|outcome| corrections.note(outcome));
+                if let Ok(outcome) = &outcome {
+                    corrections.note(outcome);
+                }
                 match self.conclude(action, &rules, matched, outcome, began + deadline / 2) {
                     Some(evaluation) => evaluations[at] = evaluation,
                     None => open.push(at),
