@@ -421,7 +421,7 @@ async fn decide_large_batch(run: &Run, running: &RunningNode) {
 }
 
 /// Replaces all policies of one owner.
-async fn replace_policies(run: &Run, running: &RunningNode) {
+pub(super) async fn replace_policies(run: &Run, running: &RunningNode) {
     let policies = workload::large_set();
     let (count, bytes) = (policies.len(), policies.iter().map(Policy::encoded_bytes).sum::<usize>());
     let change = PolicyChange::ReplaceAll(Owner::Files, policies);

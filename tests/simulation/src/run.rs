@@ -436,6 +436,10 @@ async fn with_random_faults(run: Arc<Run>) {
         nemesis::inject_faults(&run, FAULTS_DURATION).await;
         run.repair().await;
         run.upgrade().await;
+        // Among the faults, few large sets get through.
+        if let Some(running) = clients::any_running(&run).filter(|_| run.world.config().is_large) {
+            clients::replace_policies(&run, &running).await;
+        }
         if chance::happens(400) && run.is_passing() {
             nemesis::restart_on_stale_disk(&run).await;
             run.repair().await;

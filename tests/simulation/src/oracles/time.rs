@@ -40,6 +40,11 @@ impl ClusterTimeCheck {
         self.made.get(&stamp).map_or(0, |(_, last)| *last)
     }
 
+    /// The first such time. A leader repeats a stamp from before an outage if it has applied it at the same instant.
+    pub fn first_made_at(&self, stamp: u64) -> u64 {
+        self.made.get(&stamp).map_or(0, |(first, _)| *first)
+    }
+
     /// The rate of the fastest clock, in thousandths.
     pub fn fastest(&self) -> u64 {
         u64::try_from(self.rates.1).unwrap()

@@ -40,7 +40,10 @@ impl Ledger {
 
     /// Checks the state after a new entry.
     pub(super) fn check_date_and_overrides(&mut self, state: &StateMachine) -> CheckResult {
-        state.date().map_or(Ok(()), |date| self.dates.entered(date.0, self.stamped_at()))?;
+        if let Some(date) = state.date() {
+            let first = self.dates.date_at(self.time.first_made_at(self.stamp));
+            self.dates.entered(date.0, first).or_else(|_| self.dates.entered(date.0, self.stamped_at()))?;
+        }
         let rules = state.rules();
         let overrides = rules.overrides();
         // Decoding all of them after every entry would take most of a run's time.
