@@ -19,8 +19,8 @@ use crate::client_names::ClientNames;
 use crate::decide::Writes;
 use crate::locks::{Acquired, LockCommand, LockEvent, LockName, LockOutcome, LockQuery, LockStatus};
 use crate::log::command::{
-    Batch, Command, CounterId, Part, PolicyChange, RequestKey, ReservationCommand, ReservationId, Run, Sequence,
-    SessionId,
+    Batch, Charge, Command, CounterId, Part, PolicyChange, RequestKey, ReservationCommand, ReservationId, Run,
+    Sequence, SessionId,
 };
 use crate::log::outcome::{CountersMax, Outcome, PartOutcome, PolicyConflict, PolicyOutcome, ReservationOutcome};
 use crate::log::overrides::{OverrideOutcome, OverrideRefusal};
@@ -392,7 +392,11 @@ impl StateMachine {
         }
         let mut outcomes = Vec::with_capacity(commands.len());
         for stretch in commands.chunks(WARMED) {
-            self.state.counters.warm(stretch.iter().flat_map(counters_of));
+            let charges = || stretch.iter().flat_map(charges_of);
+            self.state.counters.warm(charges().flat_map(|charge| charge.counters.iter().copied()));
+            if !self.state.overrides.is_empty() {
+                self.state.overrides.warm(charges().map(|charge| charge.resolved.overridden));
+            }
             outcomes.extend(stretch.iter().map(|command| self.apply_command(node, command, touched)));
         }
         let outcomes = Arc::new(outcomes);
@@ -522,8 +526,8 @@ impl StateMachine {
     }
 }
 
-fn counters_of(command: &Command) -> impl Iterator<Item = CounterId> {
-    let charges = match command {
+fn charges_of(command: &Command) -> &[Charge] {
+    match command {
         Command::Decide { charges, .. } => charges.as_slice(),
         Command::Reservation(ReservationCommand::Attempt(attempt)) => attempt.charges.as_slice(),
         Command::Reservation(ReservationCommand::Lease(lease)) => lease.charges.as_slice(),
@@ -535,8 +539,7 @@ fn counters_of(command: &Command) -> impl Iterator<Item = CounterId> {
         | Command::Lock(_)
         | Command::Reservation(_)
         | Command::SetCountersMax(_) => &[],
-    };
-    charges.iter().flat_map(|charge| charge.counters.iter().copied())
+    }
 }
 
 #[cfg(test)]

@@ -261,7 +261,7 @@ fn gauges(figures: &Figures) -> prometheus::Result<Vec<MetricFamily>> {
         ),
         ("policy_revision", status.revision, "Revision of the policies that this node has applied."),
         ("overrides", figures.rules.overrides().len() as u64, "QuotaOverrides in the cluster, including expired ones."),
-        ("overrides_bytes", figures.rules.overrides().bytes(), "Size of all QuotaOverrides, as encoded."),
+        ("overrides_bytes", figures.rules.overrides().bytes(), "Estimated memory of all QuotaOverrides."),
         ("raft_term", status.term, "Raft term."),
         ("raft_is_leader", (status.leader == Some(status.id)).into(), "1 if this node is the leader."),
         ("raft_has_leader", status.leader.is_some().into(), "1 if this node knows the leader."),

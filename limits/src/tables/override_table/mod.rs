@@ -105,6 +105,14 @@ impl OverrideTable {
         best.map(|(rank, id, definition)| (rank, id, definition.is_exempt()))
     }
 
+    /// Loads overrides that are about to be used into the processor's cache, like [`Counters::warm`](super::counters::Counters::warm).
+    pub(crate) fn warm(&self, overridden: impl Iterator<Item = Overridden>) {
+        let entries =
+            overridden.filter_map(|it| if let Overridden::Object(id) = it { self.entries.get(&id) } else { None });
+        let entries: Vec<_> = entries.collect();
+        std::hint::black_box(entries.iter().filter_map(|entry| entry.encoded.first()).max());
+    }
+
     pub(crate) fn definition(&self, id: OverrideId) -> Option<QuotaOverride> {
         self.entries.get(&id)?.definition()
     }
