@@ -83,9 +83,12 @@ impl<P: Platform> Limiter<P> {
             Err(refused) => return Ok(OverrideOutcome::Refused(refused)),
         };
         let mut revision = rules.overrides().revision();
-        for piece in pieces {
+        for (written, piece) in pieces.into_iter().enumerate() {
             let command = Command::ChangeOverrides(piece);
-            match self.one(&self.commits, "to change overrides", command, P::now() + deadline).await? {
+            let outcome = self.one(&self.commits, "to change overrides", command, P::now() + deadline).await;
+            // Some reasons say that nothing was changed.
+            let is_true = |reason: UnavailableReason| written == 0 || reason.may_have_taken_effect();
+            match outcome.map_err(|reason| if is_true(reason) { reason } else { UnavailableReason::Interrupted })? {
                 OverrideOutcome::Applied { revision: applied } => revision = applied,
                 refused @ OverrideOutcome::Refused(_) => return Ok(refused),
             }

@@ -243,6 +243,8 @@ pub enum UnavailableReason {
     OlderMembers,
     #[error("the outcome is unknown: this node's session with its cluster ended in the meantime")]
     OutcomeLost,
+    #[error("the cluster stopped accepting a large change after a part of it")]
+    Interrupted,
     /// The answer does not match the request.
     #[error("this node got an unexpected answer from its cluster; this is a bug, see the node's log")]
     Internal,
@@ -252,7 +254,7 @@ impl UnavailableReason {
     pub fn may_have_taken_effect(self) -> bool {
         // Exhaustive, so that a new reason needs a decision.
         match self {
-            Self::Deadline | Self::OutcomeLost | Self::Internal => true,
+            Self::Deadline | Self::OutcomeLost | Self::Interrupted | Self::Internal => true,
             Self::NotJoined
             | Self::Removed
             | Self::AwaitsPolicies

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, Response, StatusCode};
 use quorate_api::http::{
     BootstrapAnswer, BootstrapBody, DecommissionAnswer, DecommissionState, HexId, PolicyChanged, TransferAnswer,
@@ -13,12 +12,12 @@ use quorate_api::http::{
 use quorate_api::{ParsedSet, SET_BYTES_MAX, SetError, parse_policy, parse_policy_set};
 use quorate_limits::{DecommissionOutcome, Owner, Policy, PolicyChange, PolicyConflict, PolicyName, PolicyOutcome};
 
-use super::answer::{BadRequest, HandlerResult, PathParts, Whole, bad_body, bad_request};
+use super::admin_requests::{check_same_name, in_turn, is_yaml, other_cluster, unknown};
+use super::answer::{HandlerResult, PathParts, Whole, bad_body, bad_request};
 use super::overrides::changes::apply_set;
 use super::{CHANGE_DEADLINE, Doors, SharedDoors, answer};
 use crate::admission::UnavailableReason;
 use crate::membership::bootstrap::NODES_MAX;
-use crate::platform::long_work;
 
 /// `PUT /v1/policies/{ns}/{name}`: creates or replaces one policy of owner `api`.
 pub(super) async fn put_policy(
@@ -33,14 +32,6 @@ pub(super) async fn put_policy(
     let policy = parsed.map_err(bad_body)?;
     check_same_name(&policy.name, &PolicyName { namespace, name })?;
     Ok(change(&doors, PolicyChange::Put(Owner::Api, vec![policy])).await)
-}
-
-pub(super) fn check_same_name(in_body: &PolicyName, in_path: &PolicyName) -> Result<(), BadRequest> {
-    if in_body == in_path {
-        return Ok(());
-    }
-    let (body, path) = (policy_ref(in_body), policy_ref(in_path));
-    Err(bad_request(format!("metadata: names {body}, but the path names {path}; use the same name in both")))
 }
 
 /// `DELETE /v1/policies/{ns}/{name}`: succeeds too if the policy does not exist.
@@ -78,21 +69,6 @@ pub(super) async fn apply_policies(State(doors): SharedDoors, Whole(body): Whole
     })
 }
 
-/// The response to a `body` that names another cluster than this node's.
-pub(super) fn other_cluster(doors: &Doors, body: &str, named: Option<&str>) -> Option<Response<Body>> {
-    let own = doors.cluster_id();
-    let named: String = named.filter(|named| *named != own)?.chars().take(64).collect();
-    let text = format!("the {body} is for cluster {named:?}, but this node belongs to {own:?}; nothing was changed");
-    Some(answer::error(StatusCode::CONFLICT, text))
-}
-
-/// Parses policies, one body at a time: the largest take a core for a second, and many times their size in memory.
-/// `None` if too many others came first.
-pub(super) async fn in_turn<T>(doors: &Doors, parse: impl FnOnce() -> T) -> Option<T> {
-    let _turn = tokio::time::timeout(CHANGE_DEADLINE, doors.parsing.lock()).await.ok()?;
-    Some(long_work(parse))
-}
-
 /// `PUT /v1/cluster/members/{id}/decommission`: records that the member is leaving; autopilot removes it. Idempotent.
 pub(super) async fn decommission(State(doors): SharedDoors, PathParts(id): PathParts<String>) -> HandlerResult {
     let id: HexId = id.parse().map_err(bad_request)?;
@@ -109,20 +85,6 @@ pub(super) async fn decommission(State(doors): SharedDoors, PathParts(id): PathP
         }
         Err(unavailable) => unknown(unavailable.reason),
     })
-}
-
-/// The response when it is unknown whether a change was made, or when it can never be made.
-pub(super) fn unknown(reason: UnavailableReason) -> Response<Body> {
-    answer::error(answer::status_without_decision(reason), unknown_text(reason))
-}
-
-pub(super) fn unknown_text(reason: UnavailableReason) -> String {
-    let effect = match reason {
-        UnavailableReason::TooLarge(_) => "nothing was changed",
-        _ if reason.may_have_taken_effect() => "the change may have been made: send it again",
-        _ => "the change was not made: send it again",
-    };
-    format!("{reason}; {effect}")
 }
 
 /// `POST /v1/cluster/transfer-leader`, with `{"to":ID}` or without a body. Only the leader can do this.
@@ -202,35 +164,9 @@ pub(crate) fn conflict_text(conflict: &PolicyConflict) -> String {
     }
 }
 
-/// Any body without a JSON content type is parsed as YAML, of which JSON is a subset: curl sends files with another
-/// type.
-pub(super) fn is_yaml(headers: &HeaderMap) -> bool {
-    let kind = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
-    let kind = kind.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
-    kind != "application/json" && !kind.ends_with("+json")
-}
-
 #[cfg(test)]
 mod tests {
-    use axum::http::HeaderValue;
-
     use super::*;
-
-    #[test]
-    fn body_is_yaml_unless_its_content_type_is_json() {
-        for (kind, yaml) in [
-            ("application/json", false),
-            ("Application/JSON; charset=utf-8", false),
-            ("application/merge-patch+json", false),
-            ("application/yaml", true),
-            ("text/yaml", true),
-            ("application/x-www-form-urlencoded", true),
-        ] {
-            let headers = HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static(kind))]);
-            assert_eq!(is_yaml(&headers), yaml, "{kind}");
-        }
-        assert!(is_yaml(&HeaderMap::new()));
-    }
 
     #[test]
     fn change_returns_its_revision_or_the_conflict() {

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::answer::{HandlerResult, PathParts, Whole, bad_request};
-use super::{BODY_BYTES_MAX, CHANGE_DEADLINE, DECISION_DEADLINE, SharedDoors, admin, answer};
+use super::{BODY_BYTES_MAX, CHANGE_DEADLINE, DECISION_DEADLINE, SharedDoors, admin_requests, answer};
 use crate::admission::{Unavailable, Verdict};
 use crate::built_in_policies::{BUCKET_DOMAIN, BUCKET_KEY};
 use crate::doors::headers;
@@ -137,7 +137,7 @@ pub(super) async fn list(State(doors): SharedDoors) -> Response<Body> {
 pub(super) async fn delete(State(doors): SharedDoors, PathParts(name): PathParts<String>) -> Response<Body> {
     match doors.node.limiter().delete_bucket(name.clone(), CHANGE_DEADLINE).await {
         Ok(()) => answer::json(StatusCode::OK, &json!({ "name": name })),
-        Err(unavailable) => admin::unknown(unavailable.reason),
+        Err(unavailable) => admin_requests::unknown(unavailable.reason),
     }
 }
 

@@ -24,6 +24,7 @@ use crate::platform::Tokio;
 use crate::security::Role;
 
 mod admin;
+mod admin_requests;
 mod answer;
 mod audit;
 mod authorize;

@@ -8,7 +8,7 @@ use quorate_limits::Settings;
 use serde::{Deserialize, Serialize};
 
 use super::answer::{HandlerResult, Whole, bad_request};
-use super::{BODY_BYTES_MAX, CHANGE_DEADLINE, SharedDoors, admin, answer};
+use super::{BODY_BYTES_MAX, CHANGE_DEADLINE, SharedDoors, admin_requests, answer};
 use crate::admission::UnavailableReason;
 
 #[derive(Serialize, Deserialize)]
@@ -38,6 +38,6 @@ pub(super) async fn put(State(doors): SharedDoors, Whole(body): Whole<BODY_BYTES
             StatusCode::SERVICE_UNAVAILABLE,
             "countersMax was not changed, because a member runs a release before 0.3 or has just joined; upgrade all members first",
         ),
-        Err(reason) => admin::unknown(reason),
+        Err(reason) => admin_requests::unknown(reason),
     })
 }

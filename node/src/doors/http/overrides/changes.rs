@@ -8,7 +8,7 @@ use quorate_api::{ParsedBatch, SET_BYTES_MAX, parse_override, parse_override_bat
 use quorate_limits::{OverrideChange, OverrideOutcome, OverrideRefusal, Owner, PolicyName, QuotaOverride};
 
 use crate::admission::{Unavailable, UnavailableReason};
-use crate::doors::http::admin::{check_same_name, in_turn, is_yaml, other_cluster, unknown, unknown_text};
+use crate::doors::http::admin_requests::{check_same_name, in_turn, is_yaml, other_cluster, unknown, unknown_text};
 use crate::doors::http::answer::{self, HandlerResult, PathParts, Whole, bad_body};
 use crate::doors::http::{CHANGE_DEADLINE, Doors, SharedDoors};
 

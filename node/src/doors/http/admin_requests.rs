@@ -1,0 +1,80 @@
+//! What requests that change policies, overrides or settings have in common: how their bodies are read, and how they fail.
+
+use axum::body::Body;
+use axum::http::header::CONTENT_TYPE;
+use axum::http::{HeaderMap, Response, StatusCode};
+use quorate_api::http::policy_ref;
+use quorate_limits::PolicyName;
+
+use super::answer::{BadRequest, bad_request};
+use super::{CHANGE_DEADLINE, Doors, answer};
+use crate::admission::UnavailableReason;
+use crate::platform::long_work;
+
+pub(super) fn check_same_name(in_body: &PolicyName, in_path: &PolicyName) -> Result<(), BadRequest> {
+    if in_body == in_path {
+        return Ok(());
+    }
+    let (body, path) = (policy_ref(in_body), policy_ref(in_path));
+    Err(bad_request(format!("metadata: names {body}, but the path names {path}; use the same name in both")))
+}
+
+/// The response to a `body` that names another cluster than this node's.
+pub(super) fn other_cluster(doors: &Doors, body: &str, named: Option<&str>) -> Option<Response<Body>> {
+    let own = doors.cluster_id();
+    let named: String = named.filter(|named| *named != own)?.chars().take(64).collect();
+    let text = format!("the {body} is for cluster {named:?}, but this node belongs to {own:?}; nothing was changed");
+    Some(answer::error(StatusCode::CONFLICT, text))
+}
+
+/// Parses policies, one body at a time: the largest take a core for a second, and many times their size in memory.
+/// `None` if too many others came first.
+pub(super) async fn in_turn<T>(doors: &Doors, parse: impl FnOnce() -> T) -> Option<T> {
+    let _turn = tokio::time::timeout(CHANGE_DEADLINE, doors.parsing.lock()).await.ok()?;
+    Some(long_work(parse))
+}
+
+/// The response when it is unknown whether a change was made, or when it can never be made.
+pub(super) fn unknown(reason: UnavailableReason) -> Response<Body> {
+    answer::error(answer::status_without_decision(reason), unknown_text(reason))
+}
+
+pub(super) fn unknown_text(reason: UnavailableReason) -> String {
+    let effect = match reason {
+        UnavailableReason::TooLarge(_) => "nothing was changed",
+        _ if reason.may_have_taken_effect() => "the change may have been made: send it again",
+        _ => "the change was not made: send it again",
+    };
+    format!("{reason}; {effect}")
+}
+
+/// Any body without a JSON content type is parsed as YAML, of which JSON is a subset: curl sends files with another
+/// type.
+pub(super) fn is_yaml(headers: &HeaderMap) -> bool {
+    let kind = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    let kind = kind.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
+    kind != "application/json" && !kind.ends_with("+json")
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::http::HeaderValue;
+
+    use super::*;
+
+    #[test]
+    fn body_is_yaml_unless_its_content_type_is_json() {
+        for (kind, yaml) in [
+            ("application/json", false),
+            ("Application/JSON; charset=utf-8", false),
+            ("application/merge-patch+json", false),
+            ("application/yaml", true),
+            ("text/yaml", true),
+            ("application/x-www-form-urlencoded", true),
+        ] {
+            let headers = HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static(kind))]);
+            assert_eq!(is_yaml(&headers), yaml, "{kind}");
+        }
+        assert!(is_yaml(&HeaderMap::new()));
+    }
+}
