@@ -1,8 +1,9 @@
 """Prints when calendar periods begin, according to Python's zoneinfo.
 
-Usage: starts.py FIRST_YEAR [ZONE…]; without zones, all of them. Each line has a zone, a period, its `startsOn`, and the
-seconds since 1970 at which it begins, for ten years. The script calculates no boundary: it reads the local clock every 15
-minutes and notes what has changed. That is exact for zones whose offsets and transitions are multiples of 15 minutes.
+Usage: starts.py FIRST_YEAR [ZONE…]; without zones, all of them. Each line has a zone, a period, its `startsOn`, and
+the seconds since 1970 at which it begins, for ten years. The script calculates no boundary: it reads the local clock
+every 15 minutes and notes what has changed. That is exact for zones whose offsets and transitions are multiples of 15
+minutes.
 """
 
 import calendar
