@@ -201,6 +201,7 @@ fn policy_set_of_a_client_is_parsed_by_the_node() {
         policies: vec![policy],
         overrides: None,
         prune: true,
+        has_only_overrides: false,
     };
     assert_eq!(crate::parse_policy_set(&body), Ok(read));
 }

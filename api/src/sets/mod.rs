@@ -31,6 +31,8 @@ pub struct ParsedSet {
     pub overrides: Option<Vec<QuotaOverride>>,
     /// Whether the owner's other objects are deleted. Defaults to true.
     pub prune: bool,
+    /// Whether the set has overrides, and neither a policy nor an empty list of them. The owner's policies stay then.
+    pub has_only_overrides: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,8 +59,8 @@ pub fn parse_policy_set(body: &[u8]) -> Result<ParsedSet, SetError> {
     struct Set<'a> {
         owner: Option<Owner>,
         cluster_id: Option<String>,
-        #[serde(borrow, deserialize_with = "policy_list")]
-        policies: Vec<&'a RawValue>,
+        #[serde(borrow, default, deserialize_with = "given_policy_list")]
+        policies: Option<Vec<&'a RawValue>>,
         #[serde(borrow, default, deserialize_with = "override_list")]
         overrides: Option<Vec<&'a RawValue>>,
         prune: Option<bool>,
@@ -70,6 +72,9 @@ pub fn parse_policy_set(body: &[u8]) -> Result<ParsedSet, SetError> {
     let set: Set<'_> = envelope(&text).map_err(|error| {
         if error.message.starts_with(TOO_MANY_POLICIES) { SetError::TooMany } else { SetError::Invalid(vec![error]) }
     })?;
+    if set.policies.is_none() && set.overrides.is_none() {
+        return Err(SetError::Invalid(vec![FieldError::new("", "missing field `policies`")]));
+    }
     let mut read = Objects::default();
     let reserved = match set.owner {
         Some(Owner::Builtin) => Some("builtin is reserved for the limiter"),
@@ -78,7 +83,7 @@ pub fn parse_policy_set(body: &[u8]) -> Result<ParsedSet, SetError> {
     };
     read.errors.extend(reserved.map(|why| FieldError::new("owner", format!("{why}; use api, files or operator"))));
     let (mut bytes, max) = (0, usize::try_from(Policy::TABLE_BYTES_MAX).unwrap_or(usize::MAX));
-    for (path, value) in entries("policies", &set.policies) {
+    for (path, value) in entries("policies", set.policies.as_deref().unwrap_or_default()) {
         match value {
             _ if read.is_full() => break,
             Ok(value) if is_override(&value) => read.add_override(&path, Ok(value)),
@@ -96,6 +101,7 @@ pub fn parse_policy_set(body: &[u8]) -> Result<ParsedSet, SetError> {
     Ok(ParsedSet {
         owner: set.owner.unwrap_or(Owner::Api),
         cluster_id: set.cluster_id,
+        has_only_overrides: read.policies.is_empty() && set.policies.is_none_or(|list| !list.is_empty()),
         policies: read.policies,
         overrides: Some(read.overrides).filter(|found| set.overrides.is_some() || !found.is_empty()),
         prune: set.prune.unwrap_or(true),
@@ -189,6 +195,10 @@ fn list<'de, D: Deserializer<'de>>(
     }
     let bounded = BoundedList { max, expected: "a list", too_long, item: PhantomData };
     serde_json::Deserializer::from_str(json).deserialize_seq(bounded).map(Some).map_err(serde::de::Error::custom)
+}
+
+fn given_policy_list<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<&'de RawValue>>, D::Error> {
+    policy_list(deserializer).map(Some)
 }
 
 type Entry = Result<Value, FieldError>;

@@ -21,6 +21,12 @@ pub struct OverrideChange {
     pub delete: Vec<PolicyName>,
 }
 
+impl OverrideChange {
+    pub fn is_empty(&self) -> bool {
+        self.put.is_empty() && self.delete.is_empty()
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OverrideOutcome {
     /// In effect from this revision of the overrides. Applying the same change again keeps the revision.
@@ -41,7 +47,7 @@ pub enum OverrideRefusal {
     NamespaceFull { namespace: String, count: u64, count_max: u64, bytes: u64, bytes_max: u64 },
     #[error(
         "override {}/{} matches the same values as {ALIKE_MAX} others of its policy; give it a condition that tells them \
-         apart, or delete some",
+         apart, and write that before its other lists; or delete some",
         .0.namespace, .0.name
     )]
     TooManyAlike(PolicyName),

@@ -50,10 +50,33 @@ impl<P: Platform> Limiter<P> {
     ) -> Result<OverrideOutcome, Unavailable> {
         let rules = self.current_rules(deadline).await?;
         let change = long_work(|| differences(&rules, owner, wanted, prune));
-        if change.put.is_empty() && change.delete.is_empty() {
+        if change.is_empty() {
             return Ok(OverrideOutcome::Applied { revision: rules.overrides().revision() });
         }
         Ok(self.write_overrides(&rules, change, deadline).await?)
+    }
+
+    /// The change that [`replace_overrides`](Self::replace_overrides) would make, or the refusal that it would get.
+    ///
+    /// # Errors
+    /// When the overrides in force are not known within `deadline`, or a member runs an older release.
+    pub async fn plan_overrides(
+        &self,
+        owner: Owner,
+        wanted: Vec<QuotaOverride>,
+        prune: bool,
+        deadline: Duration,
+    ) -> Result<Result<OverrideChange, OverrideRefusal>, Unavailable> {
+        let rules = self.current_rules(deadline).await?;
+        let change = long_work(|| differences(&rules, owner, wanted, prune));
+        Ok(long_work(|| self.check_overrides(&rules, &change)).map(|()| change))
+    }
+
+    fn check_overrides(&self, rules: &Rules, change: &OverrideChange) -> Result<(), OverrideRefusal> {
+        match rules.evaluate_overrides(change, self.consensus.clock().now()) {
+            OverrideOutcome::Applied { .. } => Ok(()),
+            OverrideOutcome::Refused(refusal) => Err(refusal),
+        }
     }
 
     /// Rules that contain every change that was acknowledged before, of a cluster that has overrides.
@@ -111,10 +134,7 @@ impl<P: Platform> Limiter<P> {
         if change.put.len() + change.delete.len() <= WHOLE_MAX && bytes() <= REQUEST_BYTES_MAX {
             return Ok(vec![change]);
         }
-        match rules.evaluate_overrides(&change, self.consensus.clock().now()) {
-            OverrideOutcome::Applied { .. } => Ok(split(change)),
-            OverrideOutcome::Refused(refusal) => Err(refusal),
-        }
+        self.check_overrides(rules, &change).map(|()| split(change))
     }
 
     /// Waits until this node has applied a revision of the overrides.

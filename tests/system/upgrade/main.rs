@@ -289,7 +289,7 @@ async fn overrides_calendars_and_new_conditions_wait_for_all_members() {
 
     apply_set(new, &json!({"policies": [plain], "overrides": []})).await.expect_status(200);
     let set = apply_set(new, &json!({"policies": [plain, raised]})).await;
-    assert!(set.text().contains("the policies of the set are in force"), "{set:?}");
+    assert!(!set.text().contains("the policies of the set are in force"), "{set:?}");
     let batch = send_batch(new, &json!({"put": [raised]})).await;
     for refused in [set, batch, try_put_override(new, &raised).await, delete_override(new, "acme").await] {
         assert!(refused.status == 503 && refused.text().contains("older release"), "{refused:?}");

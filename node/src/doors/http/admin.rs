@@ -14,7 +14,7 @@ use quorate_limits::{DecommissionOutcome, Owner, Policy, PolicyChange, PolicyCon
 
 use super::admin_requests::{check_same_name, in_turn, is_yaml, other_cluster, unknown};
 use super::answer::{HandlerResult, PathParts, Whole, bad_body, bad_request};
-use super::overrides::changes::apply_set;
+use super::overrides::changes::{apply_set, plan_set};
 use super::{CHANGE_DEADLINE, Doors, SharedDoors, answer};
 use crate::admission::UnavailableReason;
 use crate::membership::bootstrap::NODES_MAX;
@@ -48,7 +48,7 @@ pub(super) async fn apply_policies(State(doors): SharedDoors, Whole(body): Whole
     let Some(parsed) = in_turn(&doors, || parse_policy_set(&body)).await else {
         return Ok(unknown(UnavailableReason::Overloaded));
     };
-    let ParsedSet { owner, cluster_id, policies, overrides, prune } = match parsed {
+    let ParsedSet { owner, cluster_id, policies, overrides, prune, has_only_overrides } = match parsed {
         Ok(set) => set,
         Err(SetError::Invalid(errors)) => return Err(bad_body(errors)),
         Err(SetError::TooLarge(size)) => return Ok(unknown(UnavailableReason::TooLarge(size))),
@@ -59,11 +59,13 @@ pub(super) async fn apply_policies(State(doors): SharedDoors, Whole(body): Whole
     if let Some(conflict) = other_cluster(&doors, "set", cluster_id.as_deref()) {
         return Ok(conflict);
     }
-    let wanted = if prune { PolicyChange::ReplaceAll } else { PolicyChange::Put };
+    let overrides = match plan_set(&doors, owner, overrides, prune).await {
+        Ok(change) => change,
+        Err(refusal) => return Ok(*refusal),
+    };
+    let wanted = if prune && !has_only_overrides { PolicyChange::ReplaceAll } else { PolicyChange::Put };
     Ok(match (doors.node.limiter().change_policies(wanted(owner, policies), CHANGE_DEADLINE).await, overrides) {
-        (Ok(PolicyOutcome::Applied { revision }), Some(overrides)) => {
-            apply_set(&doors, owner, overrides, prune, revision).await
-        }
+        (Ok(PolicyOutcome::Applied { revision }), Some(overrides)) => apply_set(&doors, overrides, revision).await,
         (Ok(outcome), _) => to_response(&outcome),
         (Err(unavailable), _) => unknown(unavailable.reason),
     })

@@ -58,8 +58,12 @@ async fn each_owner_changes_only_its_own_overrides() {
     }
     let elsewhere = send_batch(node, &json!({"clusterId": "0123", "put": [exemption("p", "new")]})).await;
     assert_refused(&elsewhere, 409, "the batch is for cluster");
-    let taken = apply(json!({"policies": [ten_a_day(), exemption("p", "billed")]})).await;
-    assert_refused(&taken, 409, "the policies of the set are in force at revision");
+    let taken = apply(json!({"policies": [], "overrides": [exemption("p", "billed")]})).await;
+    assert_refused(&taken, 409, "nothing was changed");
+    // A set with only overrides deletes no policy, which the quotas below show.
+    let own = [with_limit("p", "a", 30), exemption("p", "b")];
+    apply(json!({"policies": own})).await.expect_status(200);
+    apply(json!({"overrides": own})).await.expect_status(200);
     assert_eq!(names().await, ["a", "b", "billed"]);
     assert_eq!((quota(node, "a").await, quota(node, "billed").await), (Some((30, 30)), Some((20, 20))));
 

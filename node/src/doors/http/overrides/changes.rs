@@ -57,19 +57,29 @@ pub(in crate::doors::http) async fn batch(
     Ok(respond(send(&doors, change).await, path_of))
 }
 
-/// The second half of `POST /v1/policies:apply`, whose policies are in force from `revision` on.
-pub(in crate::doors::http) async fn apply_set(
+/// What `POST /v1/policies:apply` must change of the owner's overrides. The error is the response if that would be refused, so
+/// that the set's policies are not written either.
+pub(in crate::doors::http) async fn plan_set(
     doors: &Doors,
     owner: Owner,
-    overrides: Vec<QuotaOverride>,
+    overrides: Option<Vec<QuotaOverride>>,
     prune: bool,
-    revision: u64,
-) -> Response<Body> {
-    let (is_empty, applied) = (overrides.is_empty(), || answer::json(StatusCode::OK, &PolicyChanged { revision }));
-    let (status, why) = match doors.node.limiter().replace_overrides(owner, overrides, prune, CHANGE_DEADLINE).await {
-        Ok(OverrideOutcome::Applied { .. }) => return applied(),
+) -> Result<Option<OverrideChange>, Box<Response<Body>>> {
+    let Some(overrides) = overrides else { return Ok(None) };
+    let is_empty = overrides.is_empty();
+    match doors.node.limiter().plan_overrides(owner, overrides, prune, CHANGE_DEADLINE).await {
+        Ok(Ok(change)) => Ok(Some(change).filter(|change| !change.is_empty())),
+        Ok(Err(refusal)) => Err(answer::error(status_of(&refusal), format!("{refusal}; nothing was changed")).into()),
         // Such a cluster has no overrides to delete.
-        Err(Unavailable { reason: UnavailableReason::OlderMembers, .. }) if is_empty => return applied(),
+        Err(Unavailable { reason: UnavailableReason::OlderMembers, .. }) if is_empty => Ok(None),
+        Err(unavailable) => Err(unknown(unavailable.reason).into()),
+    }
+}
+
+/// The second half of `POST /v1/policies:apply`, whose policies are in force from `revision` on.
+pub(in crate::doors::http) async fn apply_set(doors: &Doors, change: OverrideChange, revision: u64) -> Response<Body> {
+    let (status, why) = match send(doors, change).await {
+        Ok(OverrideOutcome::Applied { .. }) => return answer::json(StatusCode::OK, &PolicyChanged { revision }),
         Ok(OverrideOutcome::Refused(refusal)) => (status_of(&refusal), refusal.to_string()),
         Err(Unavailable { reason, .. }) => (answer::status_without_decision(reason), unknown_text(reason)),
     };
