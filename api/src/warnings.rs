@@ -123,6 +123,8 @@ fn odd_value(text: &str) -> Option<String> {
         "begins or ends with a space, which requests must have too; remove it"
     } else if text.starts_with(['*', '^']) || text.ends_with('*') {
         "is not a pattern and matches only this very text; a condition can have a prefix, a suffix, or any: true"
+    } else if text.contains('/') && text.parse::<quorate_limits::Network>().is_ok() {
+        "is compared as text, and matches no address; for a network write a condition with cidr"
     } else {
         return None;
     };

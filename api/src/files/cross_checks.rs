@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::collections::BTreeMap;
 
-use quorate_limits::{Policy, PolicyName, QuotaOverride};
+use quorate_limits::{Override, Policy, PolicyName, QuotaOverride};
 
 use crate::conditions::may_overlap;
 use crate::error::FieldError;
@@ -40,6 +40,30 @@ pub(super) fn unreachable(
             return;
         }
     }
+}
+
+/// The first override of each policy with a limit that another policy makes unreachable.
+pub(super) fn unreachable_overrides<'a>(
+    policies: &[Policy],
+    overrides: &ByPolicy<'a>,
+) -> Vec<(&'a QuotaOverride, FieldError)> {
+    let (index, compared) = (PolicyIndex::new(policies.iter()), Cell::new(0));
+    let is_affordable = || compared.replace(compared.get() + 1) <= COMPARISONS_MAX;
+    let first_of = |policy: &Policy| {
+        let (objects, mut with_one) = (overrides.get(&policy.name)?, policy.clone());
+        objects.iter().take_while(|_| is_affordable()).find_map(|object| {
+            with_one.overrides =
+                vec![Override { matches: object.matches.clone(), limits: object.limits_in(policy).ok()? }];
+            let may_apply = |other: &&QuotaOverride| !is_affordable() || may_overlap(&other.matches, &object.matches);
+            let raises = |general: &Policy| overrides.get(&general.name).is_some_and(|all| all.iter().any(may_apply));
+            let others = index.candidates(policy).take_while(|_| is_affordable());
+            let own = unreachable_limits(&with_one, others, raises)
+                .into_iter()
+                .find(|it| it.path.starts_with("spec.overrides"));
+            Some((*object, FieldError::new("spec.limits", own?.message)))
+        })
+    };
+    policies.iter().filter_map(first_of).collect()
 }
 
 /// The overrides of a policy that have no effect: the first one for each cause.

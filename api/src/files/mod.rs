@@ -372,6 +372,9 @@ impl Set {
                 missing_policies.extend(warning.map(|warning| (name.clone(), warning)));
             }
         }
+        let unreachable = cross_checks::unreachable_overrides(policies, &by_policy).into_iter();
+        let placed = unreachable.filter_map(|(object, warning)| self.overrides.of(&object.name, warning));
+        warnings.extend(placed.take(ERRORS_MAX.saturating_sub(warnings.len())));
         cross_checks::unreachable(policies, &by_policy, |policy, warning| {
             warnings.extend(self.policies.of(&policy.name, warning));
             warnings.len() < ERRORS_MAX

@@ -376,6 +376,20 @@ fn unreachable_limit_is_a_warning_until_an_override_raises_the_other() {
 }
 
 #[test]
+fn override_beyond_the_limit_of_another_policy_is_a_warning() {
+    let files = read_text(&format!("{POLICY}---\n{}---\n{OVERRIDE}", named("other"))).unwrap();
+    let (found, start) =
+        (words(&files.warnings), "a.yaml: document 3: spec.limits: the limit daily (1000 per 24h) can never");
+    assert!(found.len() == 1 && found[0].starts_with(start) && found[0].contains("shop/other"), "{found:?}");
+}
+
+#[test]
+fn network_as_an_exact_value_is_a_warning() {
+    let files = read_text(&format!("{POLICY}---\n{}", OVERRIDE.replace("exact: acme", "exact: 10.0.0.0/8"))).unwrap();
+    assert!(words(&files.warnings).concat().contains("write a condition with cidr"), "{:?}", files.warnings);
+}
+
+#[test]
 fn overrides_in_json_are_read_and_those_of_skipped_files_are_named() {
     let folder = folder_with(&[("a.json", &as_json(OVERRIDE)), ("team/b.yaml", &OVERRIDE.replace("acme", "b"))]);
     let files = read_policies(&[folder.path()], false).unwrap();

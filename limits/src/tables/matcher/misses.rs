@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::Rules;
 use crate::policy::conditions::value_of;
+use crate::policy::quota_override::QuotaOverride;
 use crate::policy::request::{Descriptor, Request};
 use crate::policy::{Enforcement, KeyMatch, Policy, PolicyId};
 
@@ -20,6 +21,12 @@ pub enum Miss<'a> {
 }
 
 impl Rules {
+    /// The `QuotaOverride`s of a policy whose conditions hold for a descriptor, in no particular order. Some may repeat.
+    pub fn matching_overrides(&self, policy: &Policy, descriptor: &Descriptor) -> impl Iterator<Item = QuotaOverride> {
+        let row = self.table.find(&policy.name).into_iter();
+        row.flat_map(|(_, row)| self.overrides.matching(row, &descriptor.entries)).map(|(.., definition)| definition)
+    }
+
     /// The policies of the request's domain that do not apply to it, in the order of their ids.
     pub fn unmatched<'a>(&'a self, request: &Request) -> impl Iterator<Item = &'a Policy> {
         let charges = self.match_request(request).charges;

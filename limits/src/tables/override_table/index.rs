@@ -18,7 +18,7 @@ use crate::policy::addresses::{Network, address_in};
 use crate::policy::conditions::{KeyMatch, ValueMatch, value_of};
 use crate::policy::quota_override::{OverrideId, QuotaOverride};
 
-/// Under how many hashes one override is stored at most: the product of the lengths of its lists. Further lists are only verified.
+/// Under how many hashes one override is stored at most: the product of the lengths of its lists. Later lists are only verified.
 const HASHES_MAX: usize = 256;
 /// The memory of a hash in the index, of a shape, and of a part of a shape without its key.
 const HASH_BYTES: u64 = 32;
@@ -108,12 +108,10 @@ type Part<'a> = (&'a str, Cut, Vec<u8>);
 
 /// Each way in which the indexed conditions can hold, as parts in order.
 fn combinations(conditions: &[KeyMatch]) -> Vec<Vec<Part<'_>>> {
-    let mut lists: Vec<_> = conditions.iter().filter_map(alternatives).collect();
-    lists.sort_by_key(Vec::len);
     let mut all = vec![Vec::new()];
-    for list in lists {
-        if all.len() > 1 && all.len() * list.len() > HASHES_MAX {
-            break;
+    for list in conditions.iter().filter_map(alternatives) {
+        if all.len() > 1 && list.len() > 1 && all.len() * list.len() > HASHES_MAX {
+            continue;
         }
         let longer = |parts: &Vec<_>, part: &_| [parts.as_slice(), std::slice::from_ref(part)].concat();
         all = all.iter().flat_map(|parts| list.iter().map(|part| longer(parts, part))).collect();

@@ -94,15 +94,24 @@ impl OverrideTable {
         row: &PolicyRow,
         entries: &[(String, String)],
     ) -> Option<(Specificity, OverrideId, bool)> {
-        let matching = self.index.candidates(row.key, entries).filter_map(|id| {
-            let definition = self.definition(id).filter(|it| !self.is_expiring(it.expires_at))?;
-            let rank = Specificity::of(&definition.matches, entries)?;
-            let is_own =
-                definition.name.namespace == row.policy.name.namespace && definition.policy == row.policy.name.name;
-            (is_own && quota_override::check(&definition.limits, &row.policy).is_ok()).then_some((rank, id, definition))
-        });
+        let matching =
+            self.matching(row, entries).filter(|(.., it)| quota_override::check(&it.limits, &row.policy).is_ok());
         let best = matching.max_by(|one, other| one.0.cmp(&other.0).then_with(|| other.2.name.cmp(&one.2.name)));
         best.map(|(rank, id, definition)| (rank, id, definition.is_exempt()))
+    }
+
+    /// The overrides of a policy that match and have not expired, whether they fit it or not. Some may repeat.
+    pub(crate) fn matching(
+        &self,
+        row: &PolicyRow,
+        entries: &[(String, String)],
+    ) -> impl Iterator<Item = (Specificity, OverrideId, QuotaOverride)> {
+        self.index.candidates(row.key, entries).filter_map(move |id| {
+            let definition = self.definition(id).filter(|it| !self.is_expiring(it.expires_at))?;
+            let (rank, policy) = (Specificity::of(&definition.matches, entries)?, &row.policy.name);
+            (definition.name.namespace == policy.namespace && definition.policy == policy.name)
+                .then_some((rank, id, definition))
+        })
     }
 
     /// Loads overrides that are about to be used into the processor's cache, like [`Counters::warm`](super::counters::Counters::warm).

@@ -184,6 +184,22 @@ fn overrides_that_no_index_tells_apart_are_bounded() {
 }
 
 #[test]
+fn overrides_with_long_lists_are_told_apart_by_the_first() {
+    let list = |key: &str, own: usize, count: usize| KeyMatch {
+        key: key.to_owned(),
+        value: ValueMatch::In((0..count).map(|it| format!("{own}-{it}")).collect()),
+    };
+    let listed = |it: usize| QuotaOverride {
+        matches: vec![list("client_id", it, 20), list("path", 0, 15)],
+        ..quota_override(&it.to_string(), "p", 99)
+    };
+    let mut world = world(Algorithm::FixedWindow);
+    world.put_overrides((0..=ALIKE_MAX).map(listed).collect());
+    let admits = |world: &mut World, path| world.admits(&request(11, &[&[("client_id", "256-19"), ("path", path)]]));
+    assert!(admits(&mut world, "0-14") && !admits(&mut world, "0-15"));
+}
+
+#[test]
 fn older_cluster_and_other_owner_are_refused() {
     let mut older = World::new(Vec::new());
     older.raise(RESERVATIONS);

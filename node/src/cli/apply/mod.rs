@@ -3,12 +3,13 @@
 
 #![allow(clippy::doc_markdown, reason = "these docs are the texts of --help")]
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use quorate_api::document::Page;
 use quorate_api::http::{Owner, PolicyChanged, PolicyList, PolicySet, PolicyView, policy_ref};
-use quorate_api::{OverrideDocument, PolicyDocument, PolicyFiles, SET_BYTES_MAX};
+use quorate_api::{FileError, OverrideDocument, PolicyDocument, PolicyFiles, SET_BYTES_MAX};
+use quorate_limits::{Policy, PolicyName};
 use serde::Serialize;
 
 use self::diff::Changes;
@@ -130,14 +131,20 @@ async fn in_force(server: &Server) -> Result<Vec<PolicyView>, Failure> {
     Ok(list.policies)
 }
 
-/// Warnings for overrides whose policy the cluster will not have either.
+/// Warnings for overrides whose policy is in none of the files: the cluster will not have it either, or they do not fit it.
 fn missing_policies(files: &PolicyFiles, before: &[PolicyView], changes: &Changes<'_, PolicyDocument>) -> Vec<String> {
-    let mut staying: BTreeSet<_> = before.iter().map(|view| object_name(&view.policy.metadata)).collect();
+    let mut staying: BTreeMap<_, _> = before.iter().map(|view| (object_name(&view.policy.metadata), view)).collect();
     for name in changes.deleted() {
         staying.remove(name);
     }
-    let missing = files.missing_policies.iter().filter(|(policy, _)| !staying.contains(&policy_ref(policy)));
-    missing.map(|(_, warning)| warning.to_string()).collect()
+    let warning = |(name, missing): (&PolicyName, &FileError)| {
+        let Some(view) = staying.get(&policy_ref(name)) else { return Some(missing.to_string()) };
+        let policy = Policy::try_from(&view.policy).ok()?;
+        let mut own = files.overrides.iter().filter(|it| it.policy == name.name && it.name.namespace == name.namespace);
+        let (object, misfit) = own.find_map(|it| Some((it, it.limits_in(&policy).err()?)))?;
+        Some(format!("override {} has no effect on {}: {misfit}", policy_ref(&object.name), policy_ref(name)))
+    };
+    files.missing_policies.iter().filter_map(warning).collect()
 }
 
 async fn dry_run(

@@ -127,6 +127,9 @@ fn applied_policies(request: &Request, verdict: &Verdict) -> Vec<AppliedPolicy> 
     let policies = verdict.policies().map(|(policy, descriptor, overridden)| {
         let exempt = overridden.as_ref().is_some_and(AppliedOverride::is_exempt);
         let own_limits = limits.by_ref().take(if exempt { 0 } else { policy.limits.len() });
+        let mut warnings = warnings.next().unwrap_or_default();
+        let matching = verdict.rules().matching_overrides(policy, &request.descriptors[descriptor]);
+        warnings.extend(hints::about_unused_overrides(policy, overridden.as_ref(), matching));
         AppliedPolicy {
             policy: policy_ref(&policy.name),
             client: client(policy, &request.descriptors[descriptor]),
@@ -137,7 +140,7 @@ fn applied_policies(request: &Request, verdict: &Verdict) -> Vec<AppliedPolicy> 
                 _ => None,
             },
             exempt,
-            warnings: warnings.next().unwrap_or_default(),
+            warnings,
             limits: own_limits.zip(&policy.limits).map(|(report, limit)| explained(&report, limit)).collect(),
         }
     });

@@ -156,6 +156,12 @@ async fn explain_shows_networks_exemptions_misses_and_unreachable_limits() {
     put_override(node, &with_limit("p", "acme", 1000)).await;
     assert_eq!(warnings().await, "null", "the remedy works");
 
+    let mut later = with_limit("p", "acme", 2000);
+    later["metadata"]["name"] = json!("later");
+    put_override(node, &later).await;
+    let answer = explain("client_id=acme").await.to_string();
+    assert!(answer.contains("the override default/later matches too, but does not apply"), "{answer}");
+
     put_override(node, &exemption("p", "own")).await;
     let answer = explain("client_id=own").await;
     assert_eq!(answer["summary"], "Admitted: the client is exempt from default/p.");
