@@ -17,7 +17,7 @@ use super::{Limiter, REQUEST_BYTES_MAX, Unavailable, UnavailableReason};
 use crate::platform::{Platform, long_work};
 
 /// A change of at most so many overrides, and [`REQUEST_BYTES_MAX`], takes effect as a whole.
-const WHOLE_MAX: usize = 1000;
+const WHOLE_MAX: usize = 100;
 /// A larger one is sent in pieces of at most this size. No decision is applied during a piece, which takes about a millisecond.
 const PIECE_MAX: usize = 64;
 const PIECE_BYTES_MAX: usize = 16 << 10;

@@ -1,9 +1,8 @@
 //! Writes, deletes and expires overrides.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
-use super::entry::{Entry, Named};
+use super::entry::{Entry, Metadata, Named};
 use super::{OverrideTable, Size};
 use crate::base::codec;
 use crate::base::date::Date;
@@ -18,7 +17,7 @@ use crate::tables::policy_table::{PolicyRow, PolicyTable};
 /// How many overrides are marked as expired while one log entry is applied. The others have no effect either.
 const EXPIRED_MAX: usize = 128;
 /// The memory of an entry in addition to its encoding, and that of its expiry.
-const ENTRY_BYTES: u64 = 144;
+const ENTRY_BYTES: u64 = 88;
 const EXPIRY_BYTES: u64 = 32;
 
 /// The circumstances of a change.
@@ -49,16 +48,18 @@ impl OverrideTable {
         let deletions = delete.iter().map(|name| (name, None));
         for (name, definition) in deletions.chain(put.iter().map(|it| (&it.name, Some(it)))) {
             step_count::add();
-            let before = self.names.get(&Named::key(name)).map(|named| Arc::clone(&named.0));
-            if let Some(other) = before.as_ref().map(|entry| entry.owner).filter(|other| other != owner) {
+            let before =
+                self.names.get(&Named::key(name)).and_then(|named| Some((named.0.clone(), named.0.metadata()?)));
+            if let Some(other) = before.as_ref().map(|(_, metadata)| metadata.owner).filter(|other| other != owner) {
                 return Err(OverrideRefusal::OwnedBy(name.clone(), other));
             }
             let encoded = definition.map(codec::encode);
-            if encoded.as_deref() == before.as_ref().map(|entry| &*entry.encoded) {
+            if encoded.as_deref() == before.as_ref().map(|(entry, _)| entry.encoded()) {
                 continue;
             }
             sizes_before.entry(&name.namespace).or_insert_with(|| self.size_of(&name.namespace));
-            let before = before.and_then(|entry| Some((entry.id, self.remove(&entry, moment)?)));
+            let before =
+                before.and_then(|(entry, metadata)| Some((metadata.id, self.remove((&entry, metadata), moment)?)));
             if let Some((definition, encoded)) = definition.zip(encoded) {
                 let same = before.filter(|(_, it)| it.policy == definition.policy && it.matches == definition.matches);
                 self.put((definition, encoded), same.map(|(id, _)| id), *owner, moment)?;
@@ -78,19 +79,18 @@ impl OverrideTable {
         self.last_id += u64::from(id.is_none());
         let (id, revision) = (id.unwrap_or(OverrideId(self.last_id)), self.revision);
         let is_expired = definition.expires_at.is_some_and(|at| Some(at) <= moment.date);
-        // A copy has no spare capacity; shrinking in place would leave holes in the heap.
-        let entry = Arc::new(Entry { id, revision, owner, is_expired, encoded: encoded.as_slice().into() });
-        let result = self.index(&entry, definition, true);
+        let metadata = Metadata { id, revision, owner, is_expired };
+        let result = self.index((&Entry::new(&encoded, metadata), metadata), definition, true);
         self.note_terms(definition, moment);
         result
     }
 
-    fn remove(&mut self, entry: &Arc<Entry>, moment: Moment<'_>) -> Option<QuotaOverride> {
+    fn remove(&mut self, (entry, metadata): (&Entry, Metadata), moment: Moment<'_>) -> Option<QuotaOverride> {
         let definition = entry.definition()?;
-        if !entry.is_expired {
+        if !metadata.is_expired {
             self.note_terms(&definition, moment);
         }
-        self.index(entry, &definition, false).ok()?;
+        self.index((entry, metadata), &definition, false).ok()?;
         Some(definition)
     }
 
@@ -113,28 +113,28 @@ impl OverrideTable {
     /// Adds an entry to the table and all of its indexes, or removes it. See [`MatchIndex::index`](super::MatchIndex::index).
     pub(super) fn index(
         &mut self,
-        entry: &Arc<Entry>,
+        (entry, metadata): (&Entry, Metadata),
         definition: &QuotaOverride,
         is_added: bool,
     ) -> Result<(), OverrideRefusal> {
-        let (PolicyName { namespace, .. }, id) = (&definition.name, entry.id);
+        let (PolicyName { namespace, .. }, id) = (&definition.name, metadata.id);
         let policy = PolicyKey::of(namespace, &definition.policy);
         let change = |sum: &mut u64, by: u64| *sum = if is_added { sum.wrapping_add(by) } else { sum.wrapping_sub(by) };
-        _ = if is_added { self.entries.insert(id, Arc::clone(entry)) } else { self.entries.remove(&id) };
-        set_member(&mut self.names, Named(Arc::clone(entry)), is_added);
+        self.entries.set(id, is_added.then_some(entry));
+        set_member(&mut self.names, Named(entry.clone()), is_added);
 
         let (mut result, indexed_before) = (Ok(()), self.index.bytes() + self.facts.bytes());
-        if !entry.is_expired {
+        if !metadata.is_expired {
             result = self.index.index((policy, id), definition, is_added);
             self.facts.index(policy, definition, is_added);
             definition.expires_at.into_iter().for_each(|at| set_member(&mut self.expiries, (at, id), is_added));
         }
         let bytes = indexed_before.abs_diff(self.index.bytes() + self.facts.bytes())
             + ENTRY_BYTES
-            + entry.encoded.len() as u64
+            + entry.encoded().len() as u64
             + definition.expires_at.map_or(0, |_| EXPIRY_BYTES);
-        let (own, revision) = (digest(&entry.encoded), self.revision);
-        change(&mut self.sum, digest(&codec::encode(&(id, entry.revision, entry.owner, entry.is_expired, own))));
+        let (own, revision) = (digest(entry.encoded()), self.revision);
+        change(&mut self.sum, digest(&codec::encode(&(metadata, own))));
         change(&mut self.size.count, 1);
         change(&mut self.size.bytes, bytes);
         update(&mut self.namespaces, namespace.clone(), |size| {
@@ -142,9 +142,9 @@ impl OverrideTable {
             change(&mut size.bytes, bytes);
             size.count
         });
-        update(&mut self.digests, (entry.owner, namespace.clone()), |digest| {
+        update(&mut self.digests, (metadata.owner, namespace.clone()), |digest| {
             change(&mut digest.count, 1);
-            change(&mut digest.expired, entry.is_expired.into());
+            change(&mut digest.expired, metadata.is_expired.into());
             change(&mut digest.sum, own);
             digest.count
         });
@@ -191,10 +191,12 @@ impl OverrideTable {
         self.revision += 1;
         for _ in 0..EXPIRED_MAX {
             let next = self.expiries.get_min().filter(|_| is_due(self));
-            let Some(entry) = next.and_then(|(_, id)| self.entries.get(id)).map(Arc::clone) else { break };
-            let Some(definition) = self.remove(&entry, moment) else { break };
+            let Some(entry) = next.and_then(|(_, id)| self.entries.get(*id)).cloned() else { break };
+            let Some(metadata) = entry.metadata() else { break };
+            let Some(definition) = self.remove((&entry, metadata), moment) else { break };
+            let expired = Metadata { is_expired: true, ..metadata };
             // An expired entry is in no index that has a bound.
-            _ = self.index(&Arc::new(Entry { is_expired: true, ..Entry::clone(&entry) }), &definition, true);
+            _ = self.index((&Entry::new(entry.encoded(), expired), expired), &definition, true);
         }
         self.expiring_until = until.filter(|_| is_due(self));
     }

@@ -10,14 +10,17 @@ use crate::base::date::Date;
 use crate::policy::quota_override::{LimitValues, OverrideId, QuotaOverride};
 use crate::policy::{Owner, PolicyName};
 
+/// The encoded override, its encoded [`Metadata`], and the length of that in one byte. One allocation is one cache miss.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Entry {
+pub(super) struct Entry(Arc<[u8]>);
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) struct Metadata {
     pub id: OverrideId,
     /// The table's revision at which it was last written.
     pub revision: u64,
     pub owner: Owner,
     pub is_expired: bool,
-    pub encoded: Box<[u8]>,
 }
 
 /// The fields of a [`QuotaOverride`] in front of its conditions.
@@ -31,34 +34,58 @@ pub(crate) struct Head<'a> {
 }
 
 impl Entry {
+    pub fn new(encoded: &[u8], metadata: Metadata) -> Self {
+        let mut bytes = codec::append(encoded.to_vec(), &metadata);
+        bytes.push(u8::try_from(bytes.len() - encoded.len()).unwrap_or(u8::MAX));
+        Self(bytes.into())
+    }
+
+    pub fn bytes(&self) -> &[u8] {
+        &self.0
+    }
+
+    /// The encoded override and the encoded metadata.
+    fn halves(&self) -> Option<(&[u8], &[u8])> {
+        let (length, both) = self.0.split_last()?;
+        both.split_at_checked(both.len().checked_sub(usize::from(*length))?)
+    }
+
+    pub fn encoded(&self) -> &[u8] {
+        self.halves().unwrap_or_default().0
+    }
+
     /// `None` only for an entry from damaged bytes, which never enters a table.
+    pub fn metadata(&self) -> Option<Metadata> {
+        codec::decode(self.halves()?.1, "metadata of an override").ok()
+    }
+
+    /// `None` as for [`metadata`](Self::metadata).
     pub fn definition(&self) -> Option<QuotaOverride> {
-        codec::decode(&self.encoded, "override").ok()
+        codec::decode(self.encoded(), "override").ok()
     }
 
     pub fn head(&self) -> Head<'_> {
-        postcard::from_bytes(&self.encoded).unwrap_or_default()
+        postcard::from_bytes(&self.0).unwrap_or_default()
     }
 
     /// Namespace and name, in the order of [`PolicyName`].
     pub fn name(&self) -> (&[u8], &[u8]) {
-        postcard::from_bytes(&self.encoded).unwrap_or_default()
+        postcard::from_bytes(&self.0).unwrap_or_default()
     }
 
     pub fn policy(&self) -> &[u8] {
-        postcard::from_bytes::<[&[u8]; 3]>(&self.encoded).map_or(&[], |[.., policy]| policy)
+        postcard::from_bytes::<[&[u8]; 3]>(&self.0).map_or(&[], |[.., policy]| policy)
     }
 }
 
 /// An entry that is ordered by its name.
 #[derive(Clone, Debug)]
-pub(super) struct Named(pub Arc<Entry>);
+pub(super) struct Named(pub Entry);
 
 impl Named {
     /// A key to search for. It has nothing but the name.
     pub fn key(name: &PolicyName) -> Self {
-        let (id, encoded) = (OverrideId(0), codec::encode(name).into());
-        Self(Arc::new(Entry { id, revision: 0, owner: Owner::Direct, is_expired: false, encoded }))
+        Self(Entry(codec::encode(name).into()))
     }
 }
 

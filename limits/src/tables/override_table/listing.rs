@@ -3,7 +3,7 @@
 use std::ops::Bound;
 
 use super::OverrideTable;
-use super::entry::{Entry, Named};
+use super::entry::{Entry, Metadata, Named};
 use crate::policy::quota_override::{OverrideId, QuotaOverride};
 use crate::policy::{Owner, PolicyKey, PolicyName};
 
@@ -56,14 +56,14 @@ impl OverrideTable {
         };
         (self.names.range((start, Bound::Unbounded)).map(|named| &named.0))
             .take_while(move |entry| namespace.is_none_or(|namespace| entry.name().0 == namespace.as_bytes()))
-            .filter(move |entry| owner.is_none_or(|owner| entry.owner == owner))
+            .filter(move |entry| owner.is_none_or(|owner| entry.metadata().is_some_and(|it| it.owner == owner)))
             .filter(move |entry| policy.is_none_or(|policy| entry.policy() == policy.as_bytes()))
             .filter_map(|entry| self.stored(entry))
     }
 
     /// The overrides that have not expired, whether they fit their policy or not.
     pub fn in_force(&self) -> impl Iterator<Item = (OverrideId, QuotaOverride)> {
-        let all = self.entries.iter().filter_map(|(id, entry)| Some((*id, self.stored(entry)?)));
+        let all = self.entries.iter().filter_map(|entry| Some((entry.metadata()?.id, self.stored(entry)?)));
         all.filter(|(_, stored)| !stored.is_expired).map(|(id, stored)| (id, stored.definition))
     }
 
@@ -74,8 +74,8 @@ impl OverrideTable {
     }
 
     fn stored(&self, entry: &Entry) -> Option<StoredOverride> {
-        let definition = entry.definition()?;
-        let is_expired = entry.is_expired || self.is_expiring(definition.expires_at);
-        Some(StoredOverride { definition, owner: entry.owner, revision: entry.revision, is_expired })
+        let (definition, Metadata { owner, revision, is_expired, .. }) = (entry.definition()?, entry.metadata()?);
+        let is_expired = is_expired || self.is_expiring(definition.expires_at);
+        Some(StoredOverride { definition, owner, revision, is_expired })
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! They name their policy and do not depend on it: one that does not [fit](quota_override::check) is skipped when it is read.
 
+mod by_id;
 mod change;
 mod entry;
 mod facts;
@@ -10,12 +11,12 @@ mod listing;
 mod stored;
 
 use std::borrow::Cow;
-use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
 
+use self::by_id::EntriesById;
 pub(crate) use self::change::Moment;
-use self::entry::{Entry, Head, Named};
+use self::entry::{Head, Named};
 use self::facts::Facts;
 use self::index::MatchIndex;
 pub use self::listing::{Digest, OverrideFilter, StoredOverride};
@@ -32,7 +33,7 @@ use crate::tables::policy_table::PolicyRow;
 pub struct OverrideTable {
     revision: u64,
     last_id: u64,
-    entries: OrdMap<OverrideId, Arc<Entry>>,
+    entries: EntriesById,
     names: OrdSet<Named>,
     policies: OrdMap<PolicyKey, OfPolicy>,
     /// When the terms by which a client of each policy counts may have last changed because of these overrides.
@@ -71,11 +72,11 @@ impl OverrideTable {
 
     /// Includes expired overrides, like [`bytes`](Self::bytes).
     pub fn len(&self) -> usize {
-        self.entries.len()
+        self.names.len()
     }
 
     pub fn is_empty(&self) -> bool {
-        self.entries.is_empty()
+        self.names.is_empty()
     }
 
     /// About their memory, as it counts against [`QuotaOverride::TABLE_BYTES_MAX`].
@@ -117,18 +118,21 @@ impl OverrideTable {
     /// Loads overrides that are about to be used into the processor's cache, like [`Counters::warm`](super::counters::Counters::warm).
     pub(crate) fn warm(&self, overridden: impl Iterator<Item = Overridden>) {
         let entries =
-            overridden.filter_map(|it| if let Overridden::Object(id) = it { self.entries.get(&id) } else { None });
+            overridden.filter_map(|it| if let Overridden::Object(id) = it { self.entries.get(id) } else { None });
         let entries: Vec<_> = entries.collect();
-        std::hint::black_box(entries.iter().filter_map(|entry| entry.encoded.first()).max());
+        std::hint::black_box(entries.iter().filter_map(|entry| entry.bytes().last()).max());
     }
 
     pub(crate) fn definition(&self, id: OverrideId) -> Option<QuotaOverride> {
-        self.entries.get(&id)?.definition()
+        self.entries.get(id)?.definition()
     }
 
     /// An override that has an effect on this policy.
     pub(crate) fn in_force_for(&self, row: &PolicyRow, id: OverrideId) -> Option<Head<'_>> {
-        let (head, policy) = (self.entries.get(&id).filter(|entry| !entry.is_expired)?.head(), &row.policy);
+        let (head, policy) = (
+            self.entries.get(id).filter(|entry| entry.metadata().is_some_and(|it| !it.is_expired))?.head(),
+            &row.policy,
+        );
         let is_own = head.namespace == policy.name.namespace && head.policy == policy.name.name;
         (is_own && !self.is_expiring(head.expires_at) && quota_override::check(&head.limits, policy).is_ok())
             .then_some(head)

@@ -1,7 +1,6 @@
 //! The overrides in a snapshot and in the state's hash.
 
 use std::hash::Hasher;
-use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use siphasher::sip128::SipHasher13;
@@ -16,7 +15,7 @@ use crate::policy::{PolicyId, PolicyKey};
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct StoredOverrides {
     rest: Rest,
-    entries: Vec<Arc<Entry>>,
+    entries: Vec<Entry>,
 }
 
 /// Everything that does not follow from the entries.
@@ -46,7 +45,7 @@ impl OverrideTable {
     }
 
     pub(crate) fn to_stored(&self) -> StoredOverrides {
-        StoredOverrides { rest: self.rest(), entries: self.entries.values().cloned().collect() }
+        StoredOverrides { rest: self.rest(), entries: self.entries.iter().cloned().collect() }
     }
 
     /// The error says what is inconsistent.
@@ -55,9 +54,11 @@ impl OverrideTable {
         let terms_changed = terms_changed.into_iter().collect();
         let mut table = Self { revision, last_id, terms_changed, expiring_until, ..Self::default() };
         for (before, entry) in entries.iter().enumerate() {
-            let definition = entry.definition().ok_or("an override cannot be read")?;
-            table.index(entry, &definition, true).map_err(|_| "too many similar overrides")?;
-            if entry.id.0 > last_id || table.entries.len().min(table.names.len()) == before {
+            let (definition, metadata) =
+                entry.definition().zip(entry.metadata()).ok_or("an override cannot be read")?;
+            let is_new = metadata.id.0 <= last_id && table.entries.get(metadata.id).is_none();
+            table.index((entry, metadata), &definition, true).map_err(|_| "too many similar overrides")?;
+            if !is_new || table.names.len() == before {
                 return Err("two overrides with the same id or name");
             }
         }
