@@ -1,4 +1,4 @@
-//! Sends changes of overrides in batches. A cluster takes a batch as a whole or not at all, so each has overrides of one
+//! Sends changes of overrides in batches. A cluster accepts or refuses a batch as a whole, so each has overrides of one
 //! namespace, and one that is refused is left out of the next.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
@@ -22,7 +22,7 @@ use crate::policy::admission::Rejection;
 use crate::policy::override_summary::{Content, OverrideSummary, convert};
 use crate::policy::watched::bounded;
 
-/// A batch within these bounds is one log entry.
+/// A cluster checks a batch as a whole, so these bound the work that one refused override wastes.
 const BATCH_ENTRIES_MAX: usize = 1000;
 const BATCH_BYTES_MAX: usize = 512 << 10;
 /// After this many refused batches a namespace waits for the next reconciliation, so that it delays no other.
