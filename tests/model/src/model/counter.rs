@@ -178,10 +178,12 @@ impl Counter {
         if last.is_bucket() && may_overdraw && !self.is_exact() { 0 } else { added }
     }
 
-    /// Raises only the upper bound.
+    /// Raises only the upper bound. The counter may not be written, so nothing refills for certain.
     pub fn may_charge(&mut self, now: u64, views: &[View], hits: u64) {
-        let (slowest, charged) = (self.touch(now, views), u128::from(hits) * HIT);
+        self.see(views);
         self.note_sharing(views);
+        self.most.skip_refill(now);
+        let (slowest, charged) = (self.seen.iter().copied().reduce(Terms::slowest).unwrap(), u128::from(hits) * HIT);
         self.most.add(slowest, Entry { at: now, since: (now, now), charged, units: 0, reservation: None });
     }
 
