@@ -10,7 +10,7 @@ use crate::cli::Failure;
 use crate::cli::admin_client::{Server, read, value};
 use crate::cli::progress::Progress;
 
-/// Maximum number of overrides in one request: what a node writes as one log entry, and returns as one page.
+/// Maximum number of overrides in one request: what a node returns as one page.
 pub(super) const BATCH_MAX: usize = 1000;
 
 /// The overrides of a node that is ready: those of owner `api`, or all.
