@@ -1,6 +1,6 @@
 //! Compares the cluster's date with the true date, while a majority of the wall clocks is right.
 //!
-//! The date may be off by [`AHEAD_MAX`] or [`BEHIND_MAX`], and by what cluster time has drifted since the last offset. It may
+//! The date may be off by `AHEAD_MAX` or `BEHIND_MAX`, and by what cluster time has drifted since the last offset. It may
 //! be further behind only while the log says that the clocks disagree, and only if one of them really was wrong or
 //! a member has left.
 
