@@ -119,6 +119,21 @@ impl Lab {
         wait_for_operator();
     }
 
+    /// Waits until the operator has exactly one pod, whose status reports a ready container, and returns it. A rollout
+    /// counts as complete while the old pod is still terminating.
+    pub async fn operator_pod(&self) -> Value {
+        let pods = Api::<Pod>::namespaced(self.client.clone(), NAMESPACE);
+        let selector = ListParams::default().labels(&format!("app.kubernetes.io/name={OPERATOR}"));
+        eventually(TIMEOUT, "the operator has one pod, which is ready", async || {
+            let found = pods.list(&selector).await.map_err(|error| error.to_string())?.items;
+            let [pod] = &found[..] else { return Err(format!("{} pods", found.len())) };
+            let pod = serde_json::to_value(pod).expect("JSON");
+            let is_ready = pod["status"]["containerStatuses"][0]["ready"] == true;
+            if is_ready && pod["metadata"]["deletionTimestamp"].is_null() { Ok(pod) } else { Err(pod.to_string()) }
+        })
+        .await
+    }
+
     /// Provides free volumes on each node before a scenario. Does nothing on other clusters, which provision volumes
     /// themselves.
     pub async fn provide_volumes(&self) {

@@ -235,6 +235,8 @@ const TAKEOVER_MAX: Duration = Duration::from_secs(30);
 
 pub async fn second_operator_takes_over_when_the_first_is_deleted_or_killed(lab: &Lab) {
     lab.install_operator().await;
+    // Otherwise a terminating pod of an earlier scenario could hold the lease.
+    lab.operator_pod().await;
     let namespace = lab.create_namespace("two").await;
     namespace.create_cluster(TIMEOUT, 1).await;
     let before = namespace.pod_uids("edge").await;

@@ -110,7 +110,7 @@ pub async fn nightly_twenty_thousand_overrides_fit_the_default_memory_limit(lab:
         started.elapsed().as_secs(),
         operator_metric(BATCHES),
         operator_metric(STATUS_WRITES),
-        operator_peak_mib(),
+        operator_peak_mib(&lab.operator_pod().await),
     ));
     let mut client = Client::new(namespace.service("edge").await);
     for number in (0..MANY).step_by(1999) {
@@ -131,7 +131,7 @@ pub async fn nightly_twenty_thousand_overrides_fit_the_default_memory_limit(lab:
     assert_eq!([STATUS_WRITES, BATCHES].map(operator_metric), [0, 1], "a restarted operator sends only the deletion");
     figure(&format!(
         "operator restarted with {MANY} QuotaOverrides: acts after {took} s; peak memory {} MiB",
-        operator_peak_mib()
+        operator_peak_mib(&lab.operator_pod().await)
     ));
 
     // A request that deletes a collection ends after a minute.
@@ -158,12 +158,7 @@ async fn wait_for_count(namespace: &TestNamespace<'_>, count: u64) {
 }
 
 /// The most memory that the operator's process has had. Asserts that it has never restarted, and is within its limit.
-fn operator_peak_mib() -> u64 {
-    let pods =
-        kubectl("--namespace quorate-system get pods --selector app.kubernetes.io/name=quorate-operator --output json");
-    let pods: Value = serde_json::from_str(&pods).unwrap();
-    let pod =
-        pods["items"].as_array().unwrap().iter().find(|pod| pod["metadata"]["deletionTimestamp"].is_null()).unwrap();
+fn operator_peak_mib(pod: &Value) -> u64 {
     let container = &pod["status"]["containerStatuses"][0];
     assert_eq!(container["restartCount"], 0, "{container}");
     let id = container["containerID"].as_str().and_then(|id| id.rsplit('/').next()).unwrap();

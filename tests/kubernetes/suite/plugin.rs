@@ -11,11 +11,11 @@ use kube::Api;
 use kube::api::ListParams;
 use quorate_harness::client::Client;
 use quorate_harness::files::target_folder;
-use quorate_kubernetes_tests::commands::{kubectl, run_shell, try_run_shell};
+use quorate_kubernetes_tests::commands::{run_shell, try_run_shell};
 use quorate_kubernetes_tests::lab::{Lab, TIMEOUT};
 use quorate_kubernetes_tests::namespace::TestNamespace;
 use quorate_kubernetes_tests::objects::{cluster, next_version, policy, quota_override};
-use serde_json::json;
+use serde_json::{Value, json};
 
 /// Secrets shorter than this would occur by chance.
 const SECRET_BYTES_MIN: usize = 12;
@@ -86,7 +86,7 @@ pub async fn kubectl_plugin_finds_mistakes_explains_and_operates(lab: &Lab) {
     namespace.wait_for_condition(TIMEOUT, ("QuotaOverride", "orphan"), "Enforced", "False").await;
     let found = quorate(&format!("--namespace {} check", namespace.name())).expect_err("there are problems");
     assert!(found.contains("QuotaOverride plugin/orphan: QuotaPolicy plugin/none does not exist"));
-    assert_prometheus_sees_the_mistakes(&namespace);
+    assert_prometheus_sees_the_mistakes(&namespace, &lab.operator_pod().await);
 
     let folder = tempfile::tempdir().expect("a folder");
     let report = folder.path().join("report.txt");
@@ -109,11 +109,8 @@ pub async fn kubectl_plugin_finds_mistakes_explains_and_operates(lab: &Lab) {
 }
 
 /// Runs the queries of the operator's dashboard and alerts, while the policy `search` keeps changing.
-fn assert_prometheus_sees_the_mistakes(namespace: &TestNamespace<'_>) {
-    let pods = "--namespace quorate-system get pods --selector app.kubernetes.io/name=quorate-operator";
-    let address = kubectl(&format!(
-        "{pods} --field-selector status.phase=Running --output jsonpath={{.items[0].status.podIP}}:8080"
-    ));
+fn assert_prometheus_sees_the_mistakes(namespace: &TestNamespace<'_>, operator: &Value) {
+    let address = format!("{}:8080", operator["status"]["podIP"].as_str().unwrap());
     let patch = "[{op: replace, path: /spec/limits/0/limit, value: 1$RANDOM}]";
     let change =
         format!(r#"kubectl --namespace {} patch quotapolicy search --type json --patch "{patch}""#, namespace.name());

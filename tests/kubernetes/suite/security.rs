@@ -11,7 +11,7 @@ use quorate_certificates::{Authority, LEAF_VALID};
 use quorate_harness::client::Client;
 use quorate_harness::cluster::figure;
 use quorate_kubernetes_tests::admin::stored_keys;
-use quorate_kubernetes_tests::commands::{apply, curl_in_pod, kubectl, run_shell, run_tool, try_run_shell};
+use quorate_kubernetes_tests::commands::{apply, curl_in_pod, run_shell, run_tool, try_run_shell};
 use quorate_kubernetes_tests::eventually;
 use quorate_kubernetes_tests::lab::{HELM_UPGRADE, Lab, TIMEOUT};
 use quorate_kubernetes_tests::namespace::TestNamespace;
@@ -74,14 +74,15 @@ pub async fn network_policy_admits_only_the_operator_to_the_admin_port(lab: &Lab
     };
     let policies = format!("https://{pod}:8180/v1/policies");
     assert_eq!(request(policies.clone()).await.as_deref(), Ok("401"));
+    // The rules contain the address of the operator's pod.
+    let operator = lab.operator_pod().await;
     let enforced = enforce(&namespace, "edge").await;
     let refused = request(policies).await.unwrap_err();
     assert!(refused.contains("Failed to connect"), "{refused}");
     assert_eq!(request(format!("http://{pod}:8080/health")).await.as_deref(), Ok("200"));
 
     // New processes need new connections, to each other and from the operator.
-    let operator = kubectl("get pods --namespace quorate-system --output name").trim().replace("pod/", "");
-    run_tool(&format!("kill-pod quorate-system {operator}"));
+    run_tool(&format!("kill-pod quorate-system {}", operator["metadata"]["name"].as_str().unwrap()));
     run_tool(&format!("kill-pod {} edge-0", namespace.name()));
     namespace.apply(&policy("kept", "edge", "kept", 7, "24h")).await;
     namespace.wait_until_enforced(TIMEOUT, "kept").await;
