@@ -15,6 +15,7 @@ mod base;
 pub mod bugs;
 mod client_names;
 mod decide;
+mod keys;
 mod locks;
 mod log;
 mod machine;
@@ -44,6 +45,7 @@ pub use log::command::{
     ReservationId, Reserve, Run, Sequence, SessionId,
 };
 pub use log::encoded::{EncodedBatch, EncodedCommands, EncodedPart, PartPacker, decode_outcomes, encode_outcomes};
+pub use log::keys::{ExpiryChange, ExpiryCondition, KEY_OPERATIONS_MAX, KeyCommand, KeyOperation, KeyReply, Throttled};
 pub use log::outcome::{
     Attempted, CountersMax, Decision, Leased, LimitLabel, LimitState, Outcome, PartOutcome, PolicyConflict,
     PolicyOutcome, Repeated, ReservationOutcome, Settled,
@@ -66,6 +68,7 @@ pub use policy::{
 };
 pub use policy::{calendar, leases};
 pub use smallvec::SmallVec;
+pub use tables::keyspaces::{KEYSPACES_MAX, Keyspace};
 pub use tables::matcher::{AppliedOverride, Matched, Miss, Rules};
 pub use tables::override_table::{Digest, OverrideFilter, OverrideTable, StoredOverride};
 pub use tables::reservation_table::{LiveReservation, RESERVATIONS_BYTES_MAX};

@@ -20,6 +20,7 @@ use crate::members::Members;
 use crate::policy::Policy;
 use crate::policy::staging::Staging;
 use crate::tables::counters::Counters;
+use crate::tables::keyspaces::{Keyspace, KeyspaceTable};
 use crate::tables::override_table::{Moment, OverrideTable};
 use crate::tables::policy_table::PolicyTable;
 use crate::tables::reservation_table::{ReservationTable, legacy};
@@ -44,6 +45,7 @@ pub(crate) struct ReplicatedState {
     pub reservations: ReservationTable,
     pub slot_queues: SlotQueues,
     pub counters: Counters,
+    pub keyspaces: Arc<KeyspaceTable>,
     pub origin: Option<Origin>,
 }
 
@@ -75,10 +77,15 @@ impl ReplicatedState {
         }
     }
 
-    /// Must follow every change of the policies.
+    /// Must follow every change of the policies, and every batch that changes the keyspaces.
     pub fn index_domains(&mut self) {
-        let domains = self.table.domains().filter_map(|name| self.table.domain(name));
-        self.counters.weights.set_domains(domains.map(|(_, rows)| rows.map(|(id, _)| id)));
+        let (table, keyspaces) = (&self.table, &self.keyspaces);
+        let domains = table.domains().filter_map(|name| {
+            let has_keys = !keyspaces.ids().is_empty();
+            let keys = has_keys.then(|| keyspaces.id_of(Keyspace::new(&self.settings, name).domain())).flatten();
+            Some(table.domain(name)?.1.map(|(id, _)| id).chain(keys))
+        });
+        self.counters.weights.set_domains(domains);
     }
 
     /// The overrides, and what they need to know when they change.
@@ -138,7 +145,7 @@ impl ReplicatedState {
         }
         if self.reaches(EXACT_COMBINATIONS) {
             hasher.write(&codec::encode(&(self.table.traceable_since(), self.reservations.additions())));
-            hasher.write(&codec::encode(&(self.locks.pause(), self.origin, self.date)));
+            hasher.write(&codec::encode(&(self.locks.pause(), self.origin, self.date, &self.keyspaces)));
             self.overrides.hash(&mut hasher);
         }
         hasher.write_u64(self.counters.len());

@@ -35,5 +35,8 @@ pub const RESTORES: u32 = 3;
 /// windows, further conditions, and addresses that are counted by network.
 pub const CLIENT_QUOTAS: u32 = 3;
 
+/// Counters that the caller defines ([`crate::Command::Key`]).
+pub const KEYSPACES: u32 = 3;
+
 /// The highest level that this release can apply.
 pub const LATEST: u32 = EXACT_COMBINATIONS;

@@ -14,6 +14,7 @@ use crate::base::small_vec;
 use crate::base::time::ClusterTime;
 use crate::client_names::ClientNameCommand;
 use crate::locks::LockCommand;
+use crate::log::keys::KeyCommand;
 use crate::log::overrides::OverrideChange;
 use crate::log::resolved::Resolved;
 use crate::policy::request::GivenLimit;
@@ -160,6 +161,8 @@ pub enum Command {
     SetCountersMax(u64),
     /// Needs [`CLIENT_QUOTAS`](crate::base::feature_level::CLIENT_QUOTAS).
     ChangeOverrides(OverrideChange),
+    /// Needs [`KEYSPACES`](crate::base::feature_level::KEYSPACES).
+    Key(KeyCommand),
 }
 
 /// The id of a reservation: random, made by the node that received the request.

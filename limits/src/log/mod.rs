@@ -2,6 +2,7 @@
 
 pub mod command;
 pub mod encoded;
+pub mod keys;
 pub mod outcome;
 pub mod overrides;
 pub mod resolved;

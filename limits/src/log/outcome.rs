@@ -10,6 +10,7 @@ use crate::base::small_vec;
 use crate::client_names::ClientNameOutcome;
 use crate::locks::LockOutcome;
 use crate::log::command::{ReservationId, Run};
+use crate::log::keys::KeyReply;
 use crate::log::overrides::OverrideOutcome;
 use crate::members::DecommissionOutcome;
 use crate::policy::staging::StagedOutcome;
@@ -59,6 +60,7 @@ pub enum Outcome {
     },
     /// The request's periods do not contain this date, or the cluster has no confirmed date. Nothing was charged.
     OtherDate(Option<Date>),
+    Key(KeyReply),
 }
 
 /// The maximum number of counters after a command that sets it.
@@ -85,7 +87,8 @@ try_from_outcome!(
     Lock(LockOutcome),
     Reservation(ReservationOutcome),
     CountersMax(CountersMax),
-    Overrides(OverrideOutcome)
+    Overrides(OverrideOutcome),
+    Key(KeyReply)
 );
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

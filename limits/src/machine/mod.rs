@@ -11,17 +11,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::base::feature_level::{
-    CLIENT_QUOTAS, ELASTIC_SHARES, EXACT_COMBINATIONS, NUMBERED_SESSIONS, RESERVATIONS, STAGED_POLICIES,
+    CLIENT_QUOTAS, ELASTIC_SHARES, EXACT_COMBINATIONS, KEYSPACES, NUMBERED_SESSIONS, RESERVATIONS, STAGED_POLICIES,
 };
 use crate::base::settings::Settings;
 use crate::base::time::ClusterTime;
 use crate::client_names::ClientNames;
 use crate::decide::Writes;
+use crate::keys;
 use crate::locks::{Acquired, LockCommand, LockEvent, LockName, LockOutcome, LockQuery, LockStatus};
 use crate::log::command::{
     Batch, Charge, Command, CounterId, Part, PolicyChange, RequestKey, ReservationCommand, ReservationId, Run,
     Sequence, SessionId,
 };
+use crate::log::keys::KeyReply;
 use crate::log::outcome::{CountersMax, Outcome, PartOutcome, PolicyConflict, PolicyOutcome, ReservationOutcome};
 use crate::log::overrides::{OverrideOutcome, OverrideRefusal};
 use crate::members::Members;
@@ -90,10 +92,14 @@ impl StateMachine {
         self.ledger().expire();
         // Also ends waits whose time is over, which must not block the requests of this batch.
         self.called_waiters = if self.state.reaches(EXACT_COMBINATIONS) { self.call_waiters() } else { Vec::new() };
-        let counters_before = self.state.counters.len();
+        let (counters_before, keyspaces_before) = (self.state.counters.len(), self.state.keyspaces.version());
         let mut touched = BTreeSet::new();
         let outcomes = batch.parts.iter().map(|part| self.apply_part(part, &mut touched)).collect();
         self.update_rules(&touched);
+        // Once for each batch, because it visits all policies.
+        if self.state.keyspaces.version() != keyspaces_before {
+            self.state.index_domains();
+        }
         self.state.reservations.apply_renewals(RENEWED_MAX);
         let called = self.call_waiters();
         self.called_waiters.extend(called);
@@ -151,6 +157,7 @@ impl StateMachine {
             | Command::Staging(_)
             | Command::Lock(_)
             | Command::Reservation(_)
+            | Command::Key(_)
             | Command::SetCountersMax(_) => Outcome::Rematch,
         }
     }
@@ -310,14 +317,21 @@ impl StateMachine {
         usize::try_from(self.state.counters.weight()).unwrap_or(usize::MAX)
     }
 
-    /// How much of its share of the counters the fullest policy uses, in millionths. Its new clients are refused from a million on.
+    /// Number of keys in memory. They are part of the [`counters`](Self::counters).
+    pub fn keys(&self) -> u64 {
+        self.state.keyspaces.ids().iter().map(|id| self.state.counters.weights.of(*id).own).sum()
+    }
+
+    /// How much of its share of the counters the fullest policy or keyspace uses, in millionths. Its new clients or keys are refused
+    /// from a million on.
     pub fn fullest_share_ppm(&self) -> u64 {
         let context = self.state.decision_context(self.state.now);
-        let used = |(policy, _)| {
+        let used = |policy| {
             let own = self.state.counters.weights.of(policy).own;
             own.saturating_mul(1_000_000) / (own + context.room(policy)).max(1)
         };
-        self.state.table.rows().map(used).max().unwrap_or(0)
+        let policies = self.state.table.rows().map(|(id, _)| id);
+        policies.chain(self.state.keyspaces.ids().iter().copied()).map(used).max().unwrap_or(0)
     }
 
     /// A hash of the whole state, the same on all nodes that applied the same batches. It detects corruption and bugs,
@@ -394,6 +408,10 @@ impl StateMachine {
         for stretch in commands.chunks(WARMED) {
             let charges = || stretch.iter().flat_map(charges_of);
             self.state.counters.warm(charges().flat_map(|charge| charge.counters.iter().copied()));
+            if let Some(Command::Key(_)) = stretch.first() {
+                let key = |command: &Command| if let Command::Key(it) = command { it.operation.key() } else { None };
+                self.state.counters.warm(stretch.iter().filter_map(key));
+            }
             if !self.state.overrides.is_empty() {
                 self.state.overrides.warm(charges().map(|charge| charge.resolved.overridden));
             }
@@ -432,6 +450,8 @@ impl StateMachine {
                 let (overrides, moment) = self.state.overrides_now();
                 Outcome::Overrides(overrides.change(change, moment))
             }
+            Command::Key(_) if !self.state.reaches(KEYSPACES) => Outcome::Key(KeyReply::NotYet),
+            Command::Key(command) => Outcome::Key(keys::apply(&mut self.state, command)),
             Command::SetCountersMax(max) => {
                 if self.state.reaches(ELASTIC_SHARES) && Settings::COUNTERS_MAX_RANGE.contains(max) {
                     self.state.settings.counters_max = *max;
@@ -538,6 +558,7 @@ fn charges_of(command: &Command) -> &[Charge] {
         | Command::Staging(_)
         | Command::Lock(_)
         | Command::Reservation(_)
+        | Command::Key(_)
         | Command::SetCountersMax(_) => &[],
     }
 }

@@ -32,6 +32,7 @@ use crate::policy::{Algorithm, PolicyId};
 use crate::state::{HashOfRest, Origin, ReplicatedState};
 use crate::tables::algorithm::{CounterLayout, CounterValue, CounterWords, sliding_bins};
 use crate::tables::counters::{self, Counter, CounterKind, CounterShard, Counters};
+use crate::tables::keyspaces::KeyspaceTable;
 use crate::tables::override_table::{OverrideTable, StoredOverrides};
 use crate::tables::policy_table::{PolicyTable, StoredTable};
 use crate::tables::reservation_table::{ReservationAdditions, ReservationTable, StoredReservations};
@@ -93,6 +94,7 @@ struct ExactAdditions {
     origin: Option<Origin>,
     date: ClusterDate,
     overrides: StoredOverrides,
+    keyspaces: Arc<KeyspaceTable>,
 }
 
 impl Header {
@@ -131,6 +133,7 @@ impl Header {
             reservations: ReservationTable::from_stored(added.reservations, added.exact.reservations)?,
             slot_queues: SlotQueues::from_stored(added.slot_queues)?,
             counters,
+            keyspaces: added.exact.keyspaces,
             origin: added.exact.origin,
         })
     }
@@ -196,9 +199,10 @@ impl Frozen {
             let (traceable_since, reservations) = (state.table.traceable_since(), state.reservations.additions());
             let (pause, origin, date, overrides) =
                 (state.locks.pause(), state.origin, state.date, state.overrides.to_stored());
+            let keyspaces = Arc::clone(&state.keyspaces);
             header = codec::append(
                 header,
-                &ExactAdditions { traceable_since, reservations, pause, origin, date, overrides },
+                &ExactAdditions { traceable_since, reservations, pause, origin, date, overrides, keyspaces },
             );
         }
         let mut piece = vec![version];
@@ -266,7 +270,7 @@ fn encode_counter(counter: &Counter, value: &CounterValue, out: &mut Vec<u8>) {
     out.extend(counter.words().0.into_iter().flat_map(u64::to_le_bytes));
     out.extend(counter.policy().0.to_le_bytes());
     match &value.layout {
-        CounterLayout::Words => out.push(counter.algorithm() as u8),
+        CounterLayout::Words => out.push(counter.code()),
         CounterLayout::Bins(older) => {
             let older = older.as_deref().unwrap_or(&[]);
             out.push(BINNED);
@@ -447,6 +451,7 @@ fn decode_counter(bytes: &[u8], version: u8) -> Result<Counter, SnapshotError> {
         1 => CounterKind::Words(Algorithm::SlidingWindow),
         2 => CounterKind::Words(Algorithm::TokenBucket),
         4 if version > VERSIONS[1] => CounterKind::Words(Algorithm::CalendarWindow),
+        Counter::KEY_CODE if version > VERSIONS[1] => CounterKind::Key,
         _ => return Err(SnapshotError::Content("an unknown algorithm")),
     };
     let words = CounterWords([number(&bytes[16..24]), number(&bytes[24..32]), number(&bytes[32..40])]);

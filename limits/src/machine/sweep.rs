@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::StateMachine;
 use crate::base::feature_level::EXACT_COMBINATIONS;
+use crate::keys::KeyEntry;
 use crate::policy::Algorithm;
 use crate::state::ReplicatedState;
 use crate::tables::algorithm::calendar_window;
@@ -31,9 +32,13 @@ impl StateMachine {
         state.fast_sweep_steps -= fast_steps;
         let steps = if tick { SWEEP_TICK } else { SWEEP_BATCH } + created.saturating_mul(SWEEP_CREATED) + fast_steps;
         let has_debts = state.reaches(EXACT_COMBINATIONS);
-        let ReplicatedState { now, date, table, overrides, counters, .. } = state;
+        let ReplicatedState { now, date, table, overrides, counters, keyspaces, .. } = state;
         counters.sweep(*now, steps, |policy, counter| {
-            let (row, algorithm) = (table.row(policy)?, counter.algorithm());
+            let Some(algorithm) = counter.algorithm() else {
+                let is_kept = !KeyEntry::from(counter.words()).has_ended(*now) && keyspaces.ids().contains(&policy);
+                return is_kept.then_some(u64::MAX);
+            };
+            let row = table.row(policy)?;
             if algorithm == Algorithm::CalendarWindow {
                 let has_expired = calendar_window::has_expired(counter.words(), row.longest_period()?, *now, date);
                 return (!has_expired).then_some(u64::MAX);

@@ -21,6 +21,7 @@ use crate::policy::conditions::{Specificity, all_hold, value_of};
 use crate::policy::quota_override::{Overridden, QuotaOverride};
 use crate::policy::request::{Descriptor, Request};
 use crate::policy::{Enforcement, KeyMatch, Limit, Override, Owner, Policy, PolicyId, PolicyName};
+use crate::tables::keyspaces::Keyspace;
 use crate::tables::override_table::{Moment, OverrideTable};
 use crate::tables::policy_table::PolicyTable;
 use crate::tables::reservation_table::OwnerKey;
@@ -224,6 +225,10 @@ impl Rules {
         let mut hasher = self.keyed_hasher();
         absorb(&mut hasher, domain);
         u128::from(hasher.finish128().h1) << 64 | u128::from(low)
+    }
+
+    pub fn keyspace(&self, domain: &str) -> Keyspace {
+        Keyspace::new(&self.settings, domain)
     }
 
     /// The key by which the reservations of an owner are found.

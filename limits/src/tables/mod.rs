@@ -2,6 +2,7 @@
 
 pub mod algorithm;
 pub mod counters;
+pub mod keyspaces;
 pub mod matcher;
 pub mod override_table;
 pub mod policy_table;

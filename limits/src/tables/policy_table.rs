@@ -172,7 +172,7 @@ impl PolicyRow {
     }
 
     pub fn may_be_in_debt(&self, counter: &Counter) -> bool {
-        counter.algorithm() == Algorithm::TokenBucket && counter.words().0[1] > self.smallest_burst
+        counter.algorithm() == Some(Algorithm::TokenBucket) && counter.words().0[1] > self.smallest_burst
     }
 }
 

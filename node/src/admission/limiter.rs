@@ -10,6 +10,7 @@ use quorate_limits::{
     Command, CountersMax, DecommissionOutcome, EncodedCommands, Outcome, PolicyName, Rules, StateMachine,
 };
 
+use super::keys::KeyQueue;
 use super::known_denials::{Freshness, RecentDenials};
 use super::leases::Leases;
 use super::pipeline::{Outbox, Outcomes, Purpose};
@@ -30,6 +31,7 @@ pub struct Limiter<P: Platform> {
     pub courier: Arc<Courier<P>>,
     pub(super) commits: Arc<Outbox<P>>,
     pub(super) reads: Arc<Outbox<P>>,
+    pub(super) keys: KeyQueue<P>,
     pub(super) waiters: Arc<Waiters>,
     pub(super) turns: Arc<Turns>,
     pub(super) leases: Arc<Leases<P>>,
@@ -43,6 +45,7 @@ impl<P: Platform> Limiter<P> {
     pub fn new(consensus: Consensus<P>, courier: Arc<Courier<P>>) -> Self {
         let commits = Arc::new(Outbox::new(Purpose::Commit, Arc::clone(&courier)));
         let reads = Arc::new(Outbox::new(Purpose::Read, Arc::clone(&courier)));
+        let keys = KeyQueue::new(Arc::clone(&courier));
         let waiters = Arc::new(Waiters::default());
         let leases = Arc::new(Leases::new(Arc::clone(&commits)));
         let observer = Observer { waiters: Arc::clone(&waiters), leases: Arc::clone(&leases) };
@@ -54,6 +57,7 @@ impl<P: Platform> Limiter<P> {
             courier,
             commits,
             reads,
+            keys,
             waiters,
             turns,
             leases,
@@ -130,7 +134,7 @@ impl<P: Platform> Limiter<P> {
     }
 
     pub fn waiting(&self) -> usize {
-        self.commits.waiting() + self.reads.waiting()
+        self.commits.waiting() + self.reads.waiting() + self.keys.outbox.waiting()
     }
 
     /// Waits until other nodes no longer decide by themselves as they did before a change. Afterwards no client sees the

@@ -6,6 +6,7 @@
 
 mod buckets;
 mod decide;
+mod keys;
 mod known_denials;
 mod leases;
 mod limiter;

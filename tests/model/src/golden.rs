@@ -24,13 +24,15 @@ fn hash(machine: &StateMachine) -> Vec<u8> {
 fn record(seed: u64, level: u32, entries: usize) -> Vec<u8> {
     let (mut history, mut machine) = (History::new(seed, level), StateMachine::default());
     history.is_checked = false;
-    (1..entries).for_each(|_| history.step().unwrap());
+    while history.log.len() < entries {
+        history.step().unwrap();
+    }
     let record = |batch: &Batch| {
         let bytes = batch.encode();
         machine.apply(batch);
         [u32::try_from(bytes.len()).unwrap().to_le_bytes().to_vec(), bytes, hash(&machine)].concat()
     };
-    history.log.iter().flat_map(record).collect()
+    history.log.iter().take(entries).flat_map(record).collect()
 }
 
 /// Replays a log, with a restart from a snapshot now and then. Returns the number of entries.

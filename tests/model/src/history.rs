@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quorate_limits::feature_level::{CLIENT_QUOTAS, ELASTIC_SHARES, RESTORES};
+use quorate_limits::feature_level::{CLIENT_QUOTAS, ELASTIC_SHARES, KEYSPACES, RESTORES};
 use quorate_limits::{
     Attempt, Batch, ClusterTime, Command, Date, Descriptor, Lease, LockCommand, LockName, LockOutcome, Matched,
     Outcome, OverrideChange, Owner, Part, PartOutcome, PolicyChange, Request, RequestKey, ReservationCommand,
@@ -84,12 +84,25 @@ impl History {
         }
         let (name, checked) = if self.changes_date() {
             ("a date", self.change_date())
+        } else if self.machine.feature_level() >= KEYSPACES && self.generator.happens(4) {
+            ("operations on keys", self.use_keys())
         } else {
             let (name, command) = self.command();
             (name, self.apply(command))
         };
         let checked = checked.and_then(|()| self.read());
         checked.map_err(|Violation { class, detail }| Violation { class: format!("{class}, at {name}"), detail })
+    }
+
+    /// Several in a row, so that they meet before their keys expire.
+    fn use_keys(&mut self) -> Checked {
+        let keyspace = self.machine.rules().keyspace(self.generator.one_of(&[DOMAIN, DOMAIN, "redis"]));
+        for _ in 0..8 {
+            self.now += self.generator.one_of(&[0, 0, 0, 1, 999_999, 1_000_000, 2 * crate::SECOND]);
+            let operation = self.generator.key_operation(&keyspace);
+            self.apply(Some(Command::Key(keyspace.command(operation))))?;
+        }
+        Ok(())
     }
 
     fn changes_date(&mut self) -> bool {

@@ -24,9 +24,14 @@ pub(crate) enum CounterKind {
     Words(Algorithm),
     /// As [`CounterLayout::Bins`]. Only a sliding window has them.
     Bins,
+    /// As a key of the Redis protocol. Its `policy` is the id of a keyspace.
+    Key,
 }
 
 impl Counter {
+    /// Leaves the lower numbers to further algorithms.
+    pub const KEY_CODE: u8 = 64;
+
     pub fn new(id: CounterId, words: CounterWords, policy: PolicyId, kind: CounterKind) -> Self {
         Self { id, words, policy, kind }
     }
@@ -39,11 +44,18 @@ impl Counter {
         self.policy
     }
 
-    pub fn algorithm(&self) -> Algorithm {
+    /// `None` for a key.
+    pub fn algorithm(&self) -> Option<Algorithm> {
         match self.kind {
-            CounterKind::Words(algorithm) => algorithm,
-            CounterKind::Bins => Algorithm::SlidingWindow,
+            CounterKind::Words(algorithm) => Some(algorithm),
+            CounterKind::Bins => Some(Algorithm::SlidingWindow),
+            CounterKind::Key => None,
         }
+    }
+
+    /// The number of its algorithm in snapshots and hashes, or [`Self::KEY_CODE`].
+    pub fn code(&self) -> u8 {
+        self.algorithm().map_or(Self::KEY_CODE, |algorithm| algorithm as u8)
     }
 
     pub fn has_bins(&self) -> bool {
@@ -111,13 +123,9 @@ impl CounterShard {
         &mut self,
         id: CounterId,
         policy: PolicyId,
-        algorithm: Algorithm,
+        kind: CounterKind,
         value: CounterValue,
     ) -> Option<(Counter, CounterValue)> {
-        let kind = match value.layout {
-            CounterLayout::Words => CounterKind::Words(algorithm),
-            CounterLayout::Bins(_) => CounterKind::Bins,
-        };
         let before = self.counters.put(Counter::new(id, value.words, policy, kind));
         let had_older = before.is_some_and(|before| before.has_older());
         let older = match value.layout {

@@ -20,7 +20,7 @@ use self::weights::Weights;
 use crate::base::time::ClusterTime;
 use crate::log::command::CounterId;
 use crate::policy::{Algorithm, PolicyId};
-use crate::tables::algorithm::{CounterLayout, CounterValue};
+use crate::tables::algorithm::{CounterLayout, CounterValue, CounterWords};
 
 /// Number of shards, one for each first byte of an id.
 const SHARDS: usize = 256;
@@ -80,8 +80,20 @@ impl Counters {
     }
 
     pub fn put(&mut self, id: CounterId, policy: PolicyId, algorithm: Algorithm, value: CounterValue) {
+        let kind = match value.layout {
+            CounterLayout::Words => CounterKind::Words(algorithm),
+            CounterLayout::Bins(_) => CounterKind::Bins,
+        };
+        self.put_of_kind(id, policy, kind, value);
+    }
+
+    pub fn put_key(&mut self, id: CounterId, keyspace: PolicyId, words: CounterWords) {
+        self.put_of_kind(id, keyspace, CounterKind::Key, CounterValue { words, layout: CounterLayout::Words });
+    }
+
+    fn put_of_kind(&mut self, id: CounterId, policy: PolicyId, kind: CounterKind, value: CounterValue) {
         let weight = value.weight();
-        if let Some((before, value)) = Arc::make_mut(&mut self.shards[shard_of(id)]).put(id, policy, algorithm, value) {
+        if let Some((before, value)) = Arc::make_mut(&mut self.shards[shard_of(id)]).put(id, policy, kind, value) {
             if before.policy() == policy && value.weight() == weight {
                 return;
             }
@@ -167,7 +179,7 @@ pub(crate) fn hash(counter: &Counter, value: &CounterValue) -> u128 {
     let mut hasher = SipHasher13::new();
     hasher.write(&counter.id.0);
     value.words.0.iter().for_each(|word| hasher.write_u64(*word));
-    let kind = u64::from(counter.policy().0) << 8 | counter.algorithm() as u64;
+    let kind = u64::from(counter.policy().0) << 8 | u64::from(counter.code());
     match &value.layout {
         CounterLayout::Words => hasher.write_u64(kind),
         CounterLayout::Bins(older) => {

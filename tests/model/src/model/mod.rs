@@ -3,6 +3,7 @@
 mod calendar;
 mod counter;
 mod decisions;
+mod keys;
 mod locks;
 mod overrides;
 mod reservations;
@@ -17,6 +18,7 @@ use quorate_limits::{Command, CounterId, LockEvent, Outcome, Policy, PolicyId, P
 
 use self::calendar::Window;
 use self::counter::Counter;
+use self::keys::Keys;
 use self::locks::Holder;
 use self::overrides::Object;
 use self::reservations::{FirstAnswer, Reservation};
@@ -62,6 +64,7 @@ pub struct Model {
     counters: BTreeMap<CounterKey, Counter>,
     /// The counters of calendar limits.
     windows: BTreeMap<CounterKey, Window>,
+    keys: Keys,
     reservations: BTreeMap<ReservationId, Reservation>,
     answers: BTreeMap<u128, FirstAnswer>,
     waiters: Vec<Waiter>,
@@ -149,6 +152,7 @@ impl Model {
             }
             (Command::Reset { charges, .. }, Outcome::Reset) => self.reset(charges),
             (Command::Reservation(command), _) => self.apply_to_reservations(command, outcome),
+            (Command::Key(command), Outcome::Key(reply)) => self.keys.apply(self.now, command, *reply),
             (Command::Lock(command), Outcome::Lock(outcome)) => self.apply_to_locks(command, outcome),
             // The caller follows these with `set_policies`. Client names have no effect on quotas, nor has a maximum of
             // counters that is not reached.
@@ -160,7 +164,7 @@ impl Model {
             (Command::Decide { charges, .. } | Command::Reset { charges, .. }, _) => {
                 self.check_outdated(charges, outcome)
             }
-            (Command::Lock(_) | Command::ChangeOverrides(_), _) => unexpected(command, outcome),
+            (Command::Lock(_) | Command::ChangeOverrides(_) | Command::Key(_), _) => unexpected(command, outcome),
         }
     }
 

@@ -3,6 +3,8 @@
 //! Each struct is built with all of its fields, and each choice lists all variants of its enum. So a new field or variant
 //! does not compile until it is generated. There are few names and values, so that requests meet.
 
+mod keys;
+
 use std::sync::Arc;
 
 use quorate_limits::feature_level::{CLIENT_QUOTAS, RESERVATIONS};

@@ -1,0 +1,115 @@
+//! What the reference model does not cover: memory, shares, and the largest numbers.
+
+use crate::base::feature_level::{KEYSPACES, RESERVATIONS};
+use crate::tables::keyspaces::KEYSPACES_MAX;
+use crate::testing::{SECOND, World, client, policy, settings};
+use crate::{Command, CounterId, ExpiryCondition, KeyOperation, KeyReply, Outcome, Settings, StateMachine, Throttled};
+
+const DAY: u64 = 86_400 * SECOND;
+
+fn world_with(counters_max: u64) -> World {
+    let mut world = World::with(Settings { counters_max, ..settings() }, vec![policy("p")]);
+    world.raise(KEYSPACES);
+    world
+}
+
+fn apply(world: &mut World, domain: &str, name: &str, operation: impl Fn(CounterId) -> KeyOperation) -> KeyReply {
+    let keyspace = world.machine.rules().keyspace(domain);
+    let command = keyspace.command(operation(keyspace.key(name.as_bytes())));
+    world.send(vec![Command::Key(command)]).remove(0).try_into().unwrap()
+}
+
+fn increment(key: CounterId) -> KeyOperation {
+    KeyOperation::Add { key, by: 1 }
+}
+
+fn expire(ttl_ms: i64) -> impl Fn(CounterId) -> KeyOperation {
+    move |key| KeyOperation::Expire { key, ttl_ms, only: ExpiryCondition::default() }
+}
+
+/// The number of keys that a domain gets until its share is full.
+fn fill(world: &mut World, domain: &str) -> usize {
+    (0..5000).take_while(|name| apply(world, domain, &name.to_string(), increment) != KeyReply::Full).count()
+}
+
+fn sweep(world: &mut World) {
+    (0..3).for_each(|_| world.tick());
+}
+
+#[test]
+fn full_share_refuses_new_keys_but_no_old_key_policy_or_other_domain() {
+    let mut world = world_with(1024);
+    assert_eq!((fill(&mut world, "redis"), world.machine.fullest_share_ppm()), (512, 1_000_000));
+    assert_eq!(apply(&mut world, "redis", "0", increment), KeyReply::Value(2));
+    let set = |key| KeyOperation::Set { key, value: 1, only_new: false, ttl_ms: None };
+    let throttle = |key| KeyOperation::Throttle { key, limit: 1, interval_ns: SECOND, quantity: 1 };
+    assert_eq!(apply(&mut world, "redis", "new", set), KeyReply::Full);
+    assert_eq!(apply(&mut world, "redis", "new", throttle), KeyReply::Full);
+    assert_eq!(apply(&mut world, "redis", "new", KeyOperation::Get), KeyReply::Missing);
+    assert_eq!(fill(&mut world, "other"), 256);
+    assert!(world.admits(&client("a", 1)));
+    assert_eq!((world.machine.keys(), world.machine.counters()), (768, 769));
+}
+
+#[test]
+fn keys_and_policies_of_one_domain_leave_counters_for_other_domains() {
+    let clients = |domain| {
+        let mut world = world_with(1024);
+        fill(&mut world, domain);
+        assert_eq!(world.machine.stale_index(&StateMachine::decode(&world.bytes()).unwrap()), None);
+        let first = (0..5000).take_while(|id| matches!(world.decide(&client(&id.to_string(), 1)), Outcome::Decided(_)));
+        assert_eq!(first.count(), 256);
+        let second = crate::Policy { count_by: vec!["other".to_owned()], ..policy("q") };
+        world.put(second);
+        let request = |id: usize| crate::testing::request(1, &[&[("other", &id.to_string())]]);
+        (0..5000).take_while(|id| matches!(world.decide(&request(*id)), Outcome::Decided(_))).count()
+    };
+    assert_eq!((clients("default"), clients("redis")), (96, 128));
+}
+
+#[test]
+fn expired_and_flushed_keys_leave_memory_and_others_stay() {
+    let mut world = world_with(1024);
+    for (domain, name) in [("a", "brief"), ("a", "kept"), ("b", "flushed")] {
+        apply(&mut world, domain, name, increment);
+    }
+    apply(&mut world, "a", "brief", expire(1000));
+    apply(&mut world, "b", "", |_| KeyOperation::Flush);
+    sweep(world.pass(SECOND - 1));
+    assert_eq!(world.machine.counters(), 2);
+    sweep(world.pass(1));
+    assert_eq!((world.machine.counters(), world.machine.keys()), (1, 1));
+    sweep(world.pass(366 * DAY - SECOND - 1));
+    assert_eq!(apply(&mut world, "a", "kept", KeyOperation::Get), KeyReply::Value(1));
+    sweep(world.pass(1));
+    assert_eq!(world.machine.counters(), 0);
+}
+
+#[test]
+fn number_of_domains_is_bounded_and_an_empty_one_makes_room() {
+    let mut world = world_with(100_000);
+    let fits = |world: &mut World, domain: usize| apply(world, &domain.to_string(), "k", increment) != KeyReply::Full;
+    assert_eq!((0..5000).take_while(|domain| fits(&mut world, *domain)).count(), KEYSPACES_MAX);
+    apply(&mut world, "7", "k", KeyOperation::Delete);
+    assert!(fits(&mut world, 5000) && !fits(&mut world, 5001));
+}
+
+#[test]
+fn largest_numbers_neither_wrap_nor_admit_too_much() {
+    let mut world = world_with(1024);
+    apply(&mut world, "a", "k", increment);
+    apply(&mut world, "a", "k", expire(i64::MAX));
+    assert_eq!(apply(&mut world, "a", "k", KeyOperation::Ttl), KeyReply::Value(i64::MAX));
+    for quantity in [i64::MAX, 1] {
+        let throttle = |key| KeyOperation::Throttle { key, limit: u64::MAX, interval_ns: u64::MAX, quantity };
+        let reply = apply(&mut world, "a", "t", throttle);
+        assert!(matches!(reply, KeyReply::Throttled(Throttled { is_limited: true, retry_ns: None, .. })), "{reply:?}");
+    }
+}
+
+#[test]
+fn keys_need_their_feature_level() {
+    let mut world = World::new(Vec::new());
+    world.raise(RESERVATIONS);
+    assert_eq!((apply(&mut world, "a", "k", increment), world.machine.counters()), (KeyReply::NotYet, 0));
+}
