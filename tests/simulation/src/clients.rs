@@ -11,6 +11,7 @@ use quorate_node::platform::Platform as _;
 
 use super::calendar_clients::use_calendar;
 use super::hold_clients::{use_lock, use_slots};
+use super::key_clients::use_keys;
 use super::option_clients::use_options;
 use super::oracles::names;
 use super::oracles::witness::{Baseline, CounterStatus};
@@ -63,7 +64,8 @@ pub async fn client(run: Arc<Run>) {
             continue;
         }
         match chance::below(100) {
-            0..64 => decide(&run, running).await,
+            0..58 => decide(&run, running).await,
+            58..64 => use_keys(&run).await,
             64..67 => use_options(&run).await,
             67..70 => use_leases(&run, running).await,
             70..82 => check(&run, running, Consistency::Linearizable).await,

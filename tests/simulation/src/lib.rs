@@ -26,6 +26,7 @@ pub mod disk;
 pub mod history;
 mod hold_clients;
 pub mod host;
+mod key_clients;
 pub mod nemesis;
 pub mod network;
 pub mod option_clients;

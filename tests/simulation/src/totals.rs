@@ -11,7 +11,7 @@ use super::oracles::ledger::LogCounts;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Totals([(&'static str, u64); EVENTS]);
 
-const EVENTS: usize = 52;
+const EVENTS: usize = 53;
 
 impl Default for Totals {
     fn default() -> Self {
@@ -63,6 +63,7 @@ impl Totals {
             ("recalled leases", log.recalled_leases),
             ("repeated requests", log.repeated_requests),
             ("commands with any options", log.modelled),
+            ("operations on keys", log.key_operations),
             ("rematches", log.rematches),
             ("requests for another period", log.other_dates),
             ("leases of calendar limits", log.calendar_leases),

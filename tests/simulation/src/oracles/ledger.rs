@@ -363,6 +363,7 @@ impl Ledger {
         self.follow_dates_and_overrides(command, outcome);
         if let Some(checked) = self.model.apply(command, outcome) {
             self.counts.modelled += 1;
+            self.counts.key_operations += u64::from(matches!(command, Command::Key(_)));
             return checked;
         }
         match (command, outcome) {

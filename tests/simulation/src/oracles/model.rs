@@ -67,7 +67,7 @@ impl ModelCheck {
                 | ReservationCommand::Find(reservation),
             ) => (self.reservations.contains(reservation), None),
             Command::Lock(LockCommand::RenewOwner { domain, .. }) => (**domain == *DOMAIN, None),
-            Command::ChangeOverrides(_) => (true, None),
+            Command::ChangeOverrides(_) | Command::Key(_) => (true, None),
             Command::Lock(_)
             | Command::ChangePolicies(_)
             | Command::Staging(_)

@@ -6,6 +6,7 @@ use quorate_limits::CounterId;
 
 use super::super::workload::{Key, Kind};
 use super::calendar::ObservedWindows;
+use super::increments::Increments;
 use super::leases::ObservedLeases;
 use super::ledger::Ledger;
 use super::locks::ObservedLocks;
@@ -25,6 +26,7 @@ pub struct Witness {
     pub leases: ObservedLeases,
     pub windows: ObservedWindows,
     pub overrides: ObservedOverrides,
+    pub increments: Increments,
 }
 
 #[derive(Default)]
