@@ -1,5 +1,6 @@
 //! The ledger's checks of reservations, slots and leases.
 
+use quorate_limits::feature_level::EXACT_COMBINATIONS;
 use quorate_limits::{
     Algorithm, Charge, CounterId, Limit, ReservationCommand, ReservationId, ReservationOutcome, Settled,
 };
@@ -15,6 +16,7 @@ pub(super) struct Reserved {
     charge: Charge,
     /// The limit then.
     limit: Limit,
+    level: u32,
     charged_at: u64,
     end: u64,
     settled: Option<Settled>,
@@ -43,7 +45,8 @@ impl Ledger {
                     self.counts.reservations += 1;
                     let (charge, end) = (attempt.charges[0].clone(), self.now + left_ns);
                     let limit = self.matched_limits(&attempt.charges)?.remove(0).0;
-                    self.holds.insert(id, Reserved { charge, limit, charged_at: self.now, end, settled: None });
+                    let (level, charged_at) = (self.level, self.now);
+                    self.holds.insert(id, Reserved { charge, limit, level, charged_at, end, settled: None });
                 }
                 Ok(())
             }
@@ -89,13 +92,18 @@ impl Ledger {
                 format!("{reservation:?} was settled as {first:?}, and then as {settled:?}")
             });
         }
-        let Reserved { charge, limit: limit_then, charged_at, .. } = reserved.clone();
+        let Reserved { charge, limit: limit_then, level, charged_at, .. } = reserved.clone();
+        // Below this level the state does not record what a change of the policy was, so the upgrade cannot know it.
+        let is_upgraded_since = level < EXACT_COMBINATIONS && self.level >= EXACT_COMBINATIONS;
         let (limit, counter, hits) = self.matched_limits(&[charge])?.remove(0);
         let (charges, more) = (self.charges.entry(counter).or_default(), used.cast_signed() - hits);
         let refunded = if more > 0 {
             charges.add(&limit, self.level, (self.now, more));
             0
-        } else if limit.algorithm == Algorithm::TokenBucket && limit != limit_then && settled.refunded == 0 {
+        } else if (limit.algorithm == Algorithm::TokenBucket || is_upgraded_since)
+            && limit != limit_then
+            && settled.refunded == 0
+        {
             // After several changes, the product does not know whether the bucket was slower in between.
             0
         } else {
