@@ -9,14 +9,29 @@ use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
 
-use super::{RaftOf, Tuning};
+use super::{RaftOf, Tuning, View};
 use crate::platform::Platform;
-use crate::storage::LogStore;
+use crate::storage::{LogStore, RECORD_BYTES};
 
 /// The interval between two checks of how much was written and whether there is a new snapshot.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// A follower that has been silent for this long is down, and no log is kept for it.
+const SILENCE_MAX: Duration = Duration::from_secs(2);
+
+/// A position in the log, and the bytes that this process had written by then.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Mark {
+    index: u64,
+    written: u64,
+}
 
 impl Tuning {
+    /// Whether the log between two positions may stay. It is then no larger than it may be between two snapshots.
+    fn has_room_for(&self, from: Mark, to: Mark) -> bool {
+        let entries = to.index.saturating_sub(from.index);
+        entries < self.keep_for_follower && to.written - from.written + entries * RECORD_BYTES < self.snapshot_bytes
+    }
+
     /// Lowers the limits of the log for a small disk: an eighth of its size between snapshots, a sixteenth after one.
     /// `disk` is its size in bytes, if known.
     pub(super) fn for_disk(&self, disk: Option<u64>) -> Self {
@@ -37,35 +52,49 @@ pub async fn keep_bounds<P: Platform>(
     written: Arc<AtomicU64>,
     tuning: Tuning,
 ) {
-    let mut purged_behind = None;
+    let (mut newest, mut purged_behind, mut requested_at) = (None::<Mark>, None::<Mark>, 0);
     loop {
         P::sleep(POLL_INTERVAL).await;
-        let snapshot = {
+        let view = {
             let metrics = raft.metrics();
             let metrics = metrics.borrow_watched();
             if metrics.running_state.is_err() {
                 return;
             }
-            metrics.snapshot.map(|id| id.index())
+            View::of::<P>(&metrics)
         };
-        if let Some(snapshot) = snapshot
-            && purged_behind < Some(snapshot)
+        let written = written.load(Ordering::Relaxed);
+        if view.snapshot.map(|id| id.index) > newest.map(|mark| mark.index) {
+            newest = view.snapshot.map(|id| Mark { index: id.index, written });
+        }
+        let now = Mark { index: view.last.unwrap_or(0), written };
+        let has_room = purged_behind.is_some_and(|mark| tuning.has_room_for(mark, now));
+        if let Some(snapshot) = newest
+            && purged_behind != newest
+            && !(has_room && is_catching_up(&view, snapshot.index.saturating_sub(tuning.keep_behind_snapshot)))
         {
-            match log.first_kept(snapshot, tuning.keep_behind_snapshot, tuning.keep_bytes_behind_snapshot) {
+            match log.first_kept(snapshot.index, tuning.keep_behind_snapshot, tuning.keep_bytes_behind_snapshot) {
                 // openraft purges it once it no longer sends any of it to a follower. Purging it twice changes nothing.
                 Ok(first) if first > 0 => drop(raft.trigger().purge_log(first - 1).await),
                 Ok(_) => {}
                 Err(error) => tracing::warn!("cannot purge the log entries that the snapshot covers: {error}"),
             }
-            purged_behind = Some(snapshot);
+            purged_behind = newest;
         }
-        if written.load(Ordering::Relaxed) >= tuning.snapshot_bytes {
-            written.store(0, Ordering::Relaxed);
+        if written - requested_at >= tuning.snapshot_bytes {
+            requested_at = written;
             if raft.trigger().snapshot().await.is_err() {
                 return;
             }
         }
     }
+}
+
+/// Whether a follower that answers lacks entries before `index`. It needs all entries since the snapshot that it is receiving.
+/// Without them it would need the next snapshot, and so on for as long as the load lasts.
+fn is_catching_up(view: &View, index: u64) -> bool {
+    let answering = view.followers.values().filter(|it| it.acknowledged.is_some_and(|silence| silence < SILENCE_MAX));
+    answering.map(|follower| follower.matched.unwrap_or(0)).any(|matched| matched < index)
 }
 
 #[cfg(test)]

@@ -84,6 +84,8 @@ pub struct Tuning {
     pub keep_behind_snapshot: u64,
     /// Bytes of such entries to keep. The smaller limit counts.
     pub keep_bytes_behind_snapshot: u64,
+    /// Log entries to keep at most while a follower catches up. Each takes memory in the log's index.
+    pub keep_for_follower: u64,
     /// The size of the pieces in which a snapshot is written, read and sent, in bytes.
     pub snapshot_piece_bytes: usize,
     /// The feature level that this node reports as supported. Less than [`FEATURE_LEVEL`] only to simulate an older
@@ -101,6 +103,7 @@ impl Default for Tuning {
             snapshot_bytes: 256 << 20,
             keep_behind_snapshot: 5_000,
             keep_bytes_behind_snapshot: 64 << 20,
+            keep_for_follower: 400_000,
             snapshot_piece_bytes: 1 << 20,
             feature_level: FEATURE_LEVEL,
         }

@@ -105,7 +105,7 @@ pub type FlushDone = Box<dyn FnOnce(io::Result<()>) + Send>;
 /// How many records are measured at a time, since all of them are in memory meanwhile.
 const MEASURED_AT_ONCE: u64 = 8;
 /// The disk space that a record takes in addition to its payload, at most.
-const RECORD_BYTES: u64 = 64;
+pub const RECORD_BYTES: u64 = 64;
 
 /// A Raft log on disk. Changes are only queued; nothing is durable until a later [`flush`](LogStore::flush) reports it.
 /// The order is kept: votes and entries become durable in the order in which they were written.

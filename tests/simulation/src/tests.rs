@@ -78,6 +78,15 @@ fn cluster_restored_from_a_survivor_has_all_that_was_acknowledged() {
     }
 }
 
+#[test]
+fn follower_catches_up_although_a_snapshot_takes_longer_than_the_next_one() {
+    for report in load_seeds().map(scenarios::snapshots::slow_transfer) {
+        assert!(report.violation.is_none(), "{report}");
+    }
+    let report = scenarios::snapshots::slow_transfer_without_log(0);
+    assert!(report.violation.as_ref().is_some_and(|violation| violation.contains("does not catch up")), "{report}");
+}
+
 /// The scenario of a bug must violate the expected guarantee on every seed, and must pass without the bug.
 #[track_caller]
 fn assert_caught(bug: Bug) {

@@ -15,6 +15,7 @@ pub mod overrides;
 pub mod requests;
 pub mod restores;
 pub mod slots;
+pub mod snapshots;
 pub mod under_load;
 
 use quorate_node::bugs::Bug;
