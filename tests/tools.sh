@@ -6,7 +6,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 tools=$(realpath -m "${CARGO_TARGET_DIR:-target}")/tools
 mkdir -p "$tools/bin"
-groups=(helm kubernetes seaweedfs lint instructions faults doors python periods page alerts)
+groups=(helm kubernetes seaweedfs lint instructions faults doors python periods page alerts ratelimit)
 
 fail() {
   echo "tests/tools.sh: $*" >&2
@@ -113,6 +113,18 @@ typescript() {
   ln -sf "$folder/node_modules/.bin/tsc" "$tools/bin/"
 }
 
+# envoyproxy/ratelimit, as `service_cmd`. It has no releases; this is the commit that Envoy Gateway 1.9 runs.
+ratelimit() {
+  local version=v1.4.1-0.20260122083618-3fb702589d36
+  local folder=$tools/ratelimit-$version
+  if [[ ! -x $folder/service_cmd ]]; then
+    type -P go >/dev/null || fail "install Go, which builds envoyproxy/ratelimit"
+    echo "== building envoyproxy/ratelimit $version"
+    GOBIN=$folder go install "github.com/envoyproxy/ratelimit/src/service_cmd@$version"
+  fi
+  ln -sf "$folder/service_cmd" "$tools/bin/"
+}
+
 install_group() {
   # The newest that runs on both versions of cgroups and on Debian's containerd 1.6.
   local kubernetes=1.34.3
@@ -142,6 +154,7 @@ install_group() {
     unpack nginx usr/sbin/nginx
     conda doors traefik=3.7.1 k6=1.2.3 -- traefik k6
     ;;
+  ratelimit) ratelimit ;;
   python)
     debian curl=curl
     python3 -c 'import ensurepip, venv' 2>/dev/null || debian '/usr/lib/python3*/ensurepip=python3-venv'
