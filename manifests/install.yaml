@@ -1280,7 +1280,7 @@ spec:
                       type: string
                       x-kubernetes-validations:
                       - message: this setting has a field of its own; set the field that docs/reference/settings.md names
-                        rule: '!(self in [''ADMIN_TLS_DIR'', ''AUTHORIZE_DESCRIPTORS'', ''CONNECTIONS_MAX'', ''COUNTERS_MAX'', ''DEFAULT_LIMIT'', ''DISK_RESERVE'', ''DRAIN_DELAY'', ''GOSSIP_KEYS_FILE'', ''LOG'', ''LOG_FORMAT'', ''OTEL_EXPORTER_OTLP_ENDPOINT'', ''PEER_TLS_DIR'', ''RATE_RESET'', ''REPLACE_LOST_DISK_AFTER'', ''REPLACE_LOST_DISK_INTERVAL'', ''SERVER_TLS_DIR'', ''TOKENS_FILE'', ''TRACE_ONE_IN'', ''UI''])'
+                        rule: '!(self in [''ADMIN_TLS_DIR'', ''AUTHORIZE_DESCRIPTORS'', ''CONNECTIONS_MAX'', ''COUNTERS_MAX'', ''DEFAULT_LIMIT'', ''DISK_RESERVE'', ''DRAIN_DELAY'', ''GOSSIP_KEYS_FILE'', ''LOG'', ''LOG_FORMAT'', ''OTEL_EXPORTER_OTLP_ENDPOINT'', ''PEER_TLS_DIR'', ''RATE_RESET'', ''REPLACE_LOST_DISK_AFTER'', ''REPLACE_LOST_DISK_INTERVAL'', ''RESP_PORT'', ''SERVER_TLS_DIR'', ''TOKENS_FILE'', ''TRACE_ONE_IN'', ''UI''])'
                       - message: the operator depends on this variable; remove it
                         rule: '!(self in [''ADMIN_HOST'', ''ADMIN_OPEN'', ''ADMIN_PORT'', ''ADVERTISE_HOST'', ''BIND_HOST'', ''BOOTSTRAP_EXPECT'', ''CLUSTERS'', ''DATA_DIR'', ''DISCOVERY_PORT'', ''GRPC_PORT'', ''HEALTH_PORT'', ''HOSTNAME'', ''KUBERNETES_SERVICE_HOST'', ''NODE_ID'', ''POD_IP'', ''POLICIES'', ''QUORATE_SERVER'', ''RAFT_PORT'', ''RAFT_VOL_DIR'', ''SERVER_PORT'', ''STOP_WITH_STDIN''])'
                     value:
@@ -1425,7 +1425,7 @@ spec:
                 nullable: true
                 properties:
                   clientsFrom:
-                    description: 'Who may use the ports for HTTP and gRPC: peers of a `NetworkPolicy`. Absent: anyone.'
+                    description: 'Who may use the ports for HTTP, gRPC and the Redis protocol: peers of a `NetworkPolicy`. Absent: anyone.'
                     items:
                       properties:
                         ipBlock:
@@ -2561,6 +2561,12 @@ spec:
                     - message: is out of bounds; give 10s to 24h
                       rule: 'self.matches(''^[0-9]+w$'') ? int(self.replace(''w'', '''')) >= 1 && int(self.replace(''w'', '''')) <= 0 : self.matches(''^[0-9]+d$'') ? int(self.replace(''d'', '''')) >= 1 && int(self.replace(''d'', '''')) <= 1 : self.matches(''[dw]'') ? false : duration(self) >= duration(''10s'') && duration(self) <= duration(''24h'')'
                 type: object
+              redisProtocol:
+                description: |-
+                  Whether the pods and the Services for clients serve the Redis protocol, on the port `redis` (6379). Every client can
+                  then change all keys, unless `clients` asks for tokens. A change replaces the pods. Absent: false.
+                nullable: true
+                type: boolean
               replicas:
                 default: 3
                 description: |-
@@ -3348,6 +3354,8 @@ spec:
           rule: (!has(self.spec.clients) && (!has(self.spec.tls) || self.spec.tls.mode == 'Plain') && (!has(self.spec.ui) || !self.spec.ui) && !has(self.spec.traces)) || (!self.spec.version.matches('^0*0[.]0*[01][.]') && (!has(self.spec.podTemplate) || !has(self.spec.podTemplate.generation) || self.spec.podTemplate.generation != 1))
         - message: spec.countersMax requires version 0.3 or later
           rule: '!has(self.spec.countersMax) || !self.spec.version.matches(''^0*0[.]0*[012][.]'')'
+        - message: spec.redisProtocol requires version 0.3 or later
+          rule: '!has(self.spec.redisProtocol) || !self.spec.redisProtocol || !self.spec.version.matches(''^0*0[.]0*[012][.]'')'
         - message: 'spec.storage.size: volumes cannot shrink; give at least status.capacity.storage'
           rule: '(self.spec.storage.size == string(self.spec.storage.size) ? quantity(self.spec.storage.size) : quantity(''0'').add(int(self.spec.storage.size))).compareTo((oldSelf.spec.storage.size == string(oldSelf.spec.storage.size) ? quantity(oldSelf.spec.storage.size) : quantity(''0'').add(int(oldSelf.spec.storage.size)))) >= 0 || (has(oldSelf.status) && has(oldSelf.status.capacity) && has(oldSelf.status.capacity.storage) && (self.spec.storage.size == string(self.spec.storage.size) ? quantity(self.spec.storage.size) : quantity(''0'').add(int(self.spec.storage.size))).compareTo((oldSelf.status.capacity.storage == string(oldSelf.status.capacity.storage) ? quantity(oldSelf.status.capacity.storage) : quantity(''0'').add(int(oldSelf.status.capacity.storage)))) >= 0)'
         - message: 'spec.diskReserve: is too large; give at most half of spec.storage.size'

@@ -78,6 +78,10 @@ pub const ALL_NAMESPACES: &str = "*";
                   template"),
     validation = Rule::new("!has(self.spec.countersMax) || !self.spec.version.matches('^0*0[.]0*[012][.]')")
         .message("spec.countersMax requires version 0.3 or later"),
+    validation = Rule::new(
+        "!has(self.spec.redisProtocol) || !self.spec.redisProtocol || !self.spec.version.matches('^0*0[.]0*[012][.]')"
+    )
+        .message("spec.redisProtocol requires version 0.3 or later"),
     validation = size_does_not_shrink(),
     validation = reserve_fits_the_volume(),
     validation = Rule::new(
@@ -196,6 +200,10 @@ pub struct RateLimitClusterSpec {
     /// Absent: false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rate_reset: Option<bool>,
+    /// Whether the pods and the Services for clients serve the Redis protocol, on the port `redis` (6379). Every client can
+    /// then change all keys, unless `clients` asks for tokens. A change replaces the pods. Absent: false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub redis_protocol: Option<bool>,
     /// More environment variables of the limiter, as in a pod. Settings that have a field, or on which the operator depends,
     /// are refused.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -213,6 +221,12 @@ pub struct RateLimitClusterSpec {
     /// Whether the operator stops changing this cluster. It still updates the status.
     #[serde(default)]
     pub paused: bool,
+}
+
+impl RateLimitClusterSpec {
+    pub fn serves_redis_protocol(&self) -> bool {
+        self.redis_protocol == Some(true)
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]

@@ -83,7 +83,8 @@ fn issuer_group() -> String {
     "cert-manager.io".to_owned()
 }
 
-/// How clients prove who they are, on the ports for HTTP and gRPC. Absent: anyone who reaches a port may use it.
+/// How clients prove who they are, on the ports for HTTP, gRPC and the Redis protocol. Absent: anyone who reaches a port
+/// may use it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[x_kube(validation = Rule::new("has(self.tlsSecretName) || has(self.tokensSecretName)")
@@ -103,7 +104,7 @@ pub struct Clients {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Network {
-    /// Who may use the ports for HTTP and gRPC: peers of a `NetworkPolicy`. Absent: anyone.
+    /// Who may use the ports for HTTP, gRPC and the Redis protocol: peers of a `NetworkPolicy`. Absent: anyone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "pod_schemas::peers")]
     pub clients_from: Option<Vec<NetworkPolicyPeer>>,

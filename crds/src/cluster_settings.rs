@@ -59,6 +59,7 @@ pub const VARIABLES: &[(&str, Source)] = &[
     ("RATE_RESET", Source::Field("rateReset")),
     ("REPLACE_LOST_DISK_AFTER", Source::Field("recovery.replaceLostDiskAfter")),
     ("REPLACE_LOST_DISK_INTERVAL", Source::Field("recovery.replaceLostDiskInterval")),
+    ("RESP_PORT", Source::Field("redisProtocol")),
     ("SERVER_PORT", PORTS),
     ("SERVER_TLS_DIR", Source::Field("clients.tlsSecretName")),
     ("STOP_WITH_STDIN", Source::Operator("a pod has no standard input, so the node would stop immediately")),

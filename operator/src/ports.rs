@@ -4,6 +4,8 @@
 pub const HTTP_PORT: u16 = 8080;
 /// For Envoy.
 pub const GRPC_PORT: u16 = 8081;
+/// For clients of the Redis protocol, if the spec asks for it.
+pub const REDIS_PORT: u16 = 6379;
 /// For changes by the operator.
 pub const ADMIN_PORT: u16 = 8180;
 /// For probes and Prometheus, from the second generation of the pod template on.

@@ -75,7 +75,7 @@ fn with_options() -> DesiredCluster {
     let more = json!({
         "version": "0.3.0", "ui": true, "traces": {"endpoint": "http://collector:4318"}, "drainDelay": "5s",
         "authorize": {"descriptors": [{"key": "user", "header": "X-User"}, {"key": "path", "uri": true}]},
-        "connectionsMax": 5000, "diskReserve": "0.25Gi", "rateReset": true,
+        "connectionsMax": 5000, "diskReserve": "0.25Gi", "rateReset": true, "redisProtocol": true,
         "log": {"filter": "warn,openraft=info", "format": "text"},
         "recovery": {"replaceLostDiskInterval": "10m"},
         "env": [{"name": "OTEL_SERVICE_NAME", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}],
@@ -232,6 +232,7 @@ fn pod_template_contains_only_what_a_running_pod_needs() {
         json!({"version": "0.1.0", "rollout": {"strategy": "Manual", "progressDeadline": "1h"}}),
         json!({"version": "0.1.0", "storage": {"retention": {"onDelete": "Delete"}}}),
         json!({"version": "0.1.0", "storage": {"size": "9Gi"}, "countersMax": 1000}),
+        json!({"version": "0.1.0", "redisProtocol": false}),
         json!({"version": "0.1.0", "service": {"type": "NodePort", "headless": true}}),
         json!({"version": "0.1.0", "log": {"format": "json"}, "rateReset": false, "placement": {"affinity": {}}}),
     ] {

@@ -386,6 +386,17 @@
 - name: counters_max_for_0_2
   spec: {version: 0.2.0, countersMax: 8000000}
   refused: 'requires version 0.3'
+- name: redis_protocol_is_turned_on
+  spec: {version: 0.3.0, redisProtocol: true}
+  old: {version: 0.3.0}
+- name: redis_protocol_for_0_2
+  spec: {version: 0.2.0, redisProtocol: true}
+  refused: 'spec.redisProtocol requires version 0.3'
+- name: redis_protocol_off_for_0_2
+  spec: {version: 0.2.0, redisProtocol: false}
+- name: redis_protocol_by_its_variable
+  spec: {version: 0.3.0, env: [{name: RESP_PORT, value: '6379'}]}
+  refused: 'has a field of its own'
 - name: disk_reserve_none
   spec: {version: 0.3.0, diskReserve: 0}
 - name: disk_reserve_too_large

@@ -53,7 +53,9 @@ fn rendered_manifest_contains_the_generated_crds_and_keeps_them() {
 fn all_installation_files_have_the_same_version() {
     let chart = &documents("helm/quorate/Chart.yaml")[0];
     assert_eq!((&chart["version"], &chart["appVersion"]), (&VERSION.into(), &VERSION.into()));
-    assert_eq!(documents("manifests/samples/kubernetes/cluster.yaml")[0]["spec"]["version"], VERSION);
+    for sample in ["kubernetes", "envoy-gateway"] {
+        assert_eq!(documents(&format!("manifests/samples/{sample}/cluster.yaml"))[0]["spec"]["version"], VERSION);
+    }
     let dockerfile = repository_text("Dockerfile");
     assert_eq!(dockerfile.matches(&format!("image.version=\"{VERSION}\"")).count(), 2);
     for image in ["quorate/ratelimiter", "quorate/operator"] {

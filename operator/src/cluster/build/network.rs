@@ -21,7 +21,9 @@ use crate::template_generation::Generation;
 pub(super) fn policy(desired: &DesiredCluster, operator: Option<&str>) -> NetworkPolicy {
     let network = desired.spec.network.clone().unwrap_or_default();
     let own = NetworkPolicyPeer { pod_selector: Some(pods(desired)), ..NetworkPolicyPeer::default() };
-    let mut rules = vec![rule(network.clients_from, &[("http", "TCP"), ("grpc", "TCP")])];
+    let mut client_ports = vec![("http", "TCP"), ("grpc", "TCP")];
+    client_ports.extend(desired.spec.serves_redis_protocol().then_some(("redis", "TCP")));
+    let mut rules = vec![rule(network.clients_from, &client_ports)];
     if desired.template_generation != Generation::One {
         rules.push(rule(network.metrics_from, &[("health", "TCP")]));
     }

@@ -7,7 +7,7 @@ use quorate_crds::cluster::READY_SUFFIX;
 
 use super::{owned, some_map};
 use crate::cluster::validate::DesiredCluster;
-use crate::ports::{ADMIN_PORT, GOSSIP_PORT, GRPC_PORT, HTTP_PORT, RAFT_PORT};
+use crate::ports::{ADMIN_PORT, GOSSIP_PORT, GRPC_PORT, HTTP_PORT, RAFT_PORT, REDIS_PORT};
 
 /// The annotation of the Service for clients with the name of the headless Service of ready pods. It is set before that
 /// Service is created and removed after it is deleted, so a cluster without it needs no request to find out.
@@ -65,7 +65,10 @@ fn client_ports(desired: &DesiredCluster) -> Vec<ServicePort> {
     let mut grpc = port("grpc", "TCP", GRPC_PORT);
     let is_encrypted = desired.spec.clients.as_ref().is_some_and(|clients| clients.tls_secret_name.is_some());
     grpc.app_protocol = Some(if is_encrypted { "https" } else { "kubernetes.io/h2c" }.to_owned());
-    vec![port("http", "TCP", HTTP_PORT), grpc]
+    let mut ports = vec![port("http", "TCP", HTTP_PORT), grpc];
+    // Its target is a name, so while the pods are replaced, only those that already have the port get connections.
+    ports.extend(desired.spec.serves_redis_protocol().then(|| port("redis", "TCP", REDIS_PORT)));
+    ports
 }
 
 /// The headless Service. It contains every pod, because nodes must find each other before any of them is ready.

@@ -29,6 +29,10 @@ spec:
     port: 8081
     protocol: TCP
     targetPort: grpc
+  - name: redis
+    port: 6379
+    protocol: TCP
+    targetPort: redis
   selector:
     app.kubernetes.io/component: limiter
     app.kubernetes.io/instance: edge
@@ -103,6 +107,8 @@ spec:
       protocol: TCP
     - port: grpc
       protocol: TCP
+    - port: redis
+      protocol: TCP
   - from:
     - podSelector:
         matchLabels:
@@ -168,6 +174,10 @@ spec:
     port: 8081
     protocol: TCP
     targetPort: grpc
+  - name: redis
+    port: 6379
+    protocol: TCP
+    targetPort: redis
   selector:
     app.kubernetes.io/component: limiter
     app.kubernetes.io/instance: edge
@@ -233,7 +243,7 @@ spec:
   template:
     metadata:
       annotations:
-        quorate.dev/template: 5117a35acd23bc9b
+        quorate.dev/template: 1c775492030458dd
         quorate.dev/template-generation: '2'
       labels:
         app.kubernetes.io/component: limiter
@@ -336,6 +346,8 @@ spec:
           value: warn,openraft=info
         - name: REPLACE_LOST_DISK_INTERVAL
           value: 10m
+        - name: RESP_PORT
+          value: '6379'
         - name: OTEL_SERVICE_NAME
           valueFrom:
             fieldRef:
@@ -368,6 +380,9 @@ spec:
           protocol: UDP
         - containerPort: 8380
           name: health
+          protocol: TCP
+        - containerPort: 6379
+          name: redis
           protocol: TCP
         readinessProbe:
           failureThreshold: 1

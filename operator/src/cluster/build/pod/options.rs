@@ -1,12 +1,14 @@
-//! Optional fields of the spec. Limiters of every version support them and an absent one changes no byte, so they belong
-//! to no generation.
+//! Optional fields of the spec. An absent one changes no byte, and the definition refuses one that the limiter's version
+//! does not support, so they belong to no generation.
 
 use k8s_openapi::api::core::v1::{Affinity, EnvVar, PodSpec};
 use quorate_crds::RateLimitClusterSpec;
 use quorate_crds::cluster_settings::{Authorize, LogFormat, is_reserved};
 
+use super::generation_1::port;
 use crate::cluster::build::pods;
 use crate::cluster::validate::DesiredCluster;
+use crate::ports::REDIS_PORT;
 
 /// The time that a node gets after its drain delay, for its last requests. Pods with the default delay get the same.
 const GRACE_AFTER_DRAIN_SECONDS: i64 = 20;
@@ -19,6 +21,9 @@ pub(super) fn add(desired: &DesiredCluster, pod: &mut PodSpec) {
     }
     for container in &mut pod.containers {
         add_variables(spec, container.env.get_or_insert_default());
+        if spec.serves_redis_protocol() {
+            container.ports.get_or_insert_default().push(port("redis", "TCP", REDIS_PORT));
+        }
     }
     pod.service_account_name.clone_from(&spec.pod_template.service_account_name);
     if let Some(given) = spec.placement.affinity.clone() {
@@ -46,6 +51,7 @@ fn add_variables(spec: &RateLimitClusterSpec, variables: &mut Vec<EnvVar>) {
         ("LOG_FORMAT", format.map(ToOwned::to_owned)),
         ("RATE_RESET", spec.rate_reset.map(|is_enabled| is_enabled.to_string())),
         ("REPLACE_LOST_DISK_INTERVAL", spec.recovery.replace_lost_disk_interval.map(|time| time.to_string())),
+        ("RESP_PORT", spec.serves_redis_protocol().then(|| REDIS_PORT.to_string())),
     ];
     for (name, value) in settings.into_iter().filter(|(_, value)| value.is_some()) {
         match variables.iter_mut().find(|variable| variable.name == name) {
