@@ -306,7 +306,25 @@ fn cluster(cluster: &Value) -> Vec<Finding> {
         let what = format!("{kind} {} has fewer than 3 pods, so it stops deciding when one is lost", name(cluster));
         findings.push(Finding::advice(what, "set spec.replicas to 3"));
     }
+    findings.extend(open_redis_port(cluster));
     findings
+}
+
+/// Port scanners search for Redis without a password, and flush what they find.
+fn open_redis_port(cluster: &Value) -> Option<Finding> {
+    let spec = &cluster["spec"];
+    let service = spec["service"]["type"].as_str().filter(|service| ["NodePort", "LoadBalancer"].contains(service))?;
+    let is_restricted = spec["clients"]["tokensSecretName"].is_string() || spec["network"]["clientsFrom"].is_array();
+    (spec["redisProtocol"] == true && !is_restricted).then(|| {
+        Finding::advice(
+            format!(
+                "RateLimitCluster {} serves the Redis protocol on a {service} Service without tokens, so anyone who \
+                 reaches it can change or delete its keys",
+                name(cluster)
+            ),
+            "set spec.clients.tokensSecretName or spec.network.clientsFrom",
+        )
+    })
 }
 
 /// Why a policy or an override is not in force although it should be: the reason of its condition, and the finding.

@@ -83,6 +83,23 @@ fn healthy_installation_has_no_findings() {
 }
 
 #[test]
+fn redis_port_outside_of_kubernetes_needs_tokens_or_a_network_policy() {
+    let open = json!({"redisProtocol": true, "service": {"type": "LoadBalancer"}});
+    let advice = found(|s| first(&mut s.clusters)["spec"] = open.clone());
+    assert!(matches!(&advice[..], [(Level::Advice, text)] if text.contains("without tokens")), "{advice:?}");
+    for (field, value) in [
+        ("redisProtocol", json!(false)),
+        ("service", json!({"type": "ClusterIP"})),
+        ("clients", json!({"tokensSecretName": "tokens"})),
+        ("network", json!({"clientsFrom": [{"ipBlock": {"cidr": "10.0.0.0/8"}}]})),
+    ] {
+        let mut spec = open.clone();
+        spec[field] = value;
+        assert_eq!(found(|s| first(&mut s.clusters)["spec"] = spec), [], "{field}");
+    }
+}
+
+#[test]
 fn kind_that_cannot_be_read_is_reported_and_fails_the_check() {
     let forbidden = "Error from server (Forbidden): User \"eve\" cannot list it at the cluster scope";
     for (kind, error, remedy) in [
