@@ -40,7 +40,11 @@ impl Ledger<'_> {
         let (now, row) = (self.state.now, self.state.table.row(charge.policy)?);
         let before = self.state.counters.get(charge.counter, charge.policy);
         let possible = self.possible_limits(reservation, charge, before.as_ref())?;
-        let limit = views::slowest(&possible.iter().collect())?;
+        let mut limit = views::slowest(&possible.iter().collect())?;
+        if charge.algorithm == Algorithm::SlidingWindow {
+            // The limit sets the precision, and that of the client's override may be far below the policy's.
+            limit.limit = limit.limit.min(charge.capacity);
+        }
         let window = self.open_window(&limit, before.as_ref());
         let (counter, limit) = window.as_ref().map_or((&before, &limit), |window| (&window.counter, &window.limit));
         let used = algorithm::used(counter.as_ref(), now, limit);

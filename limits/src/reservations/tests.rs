@@ -11,7 +11,7 @@ use crate::machine::StateMachine;
 use crate::policy::Algorithm;
 use crate::policy::request::Request;
 use crate::policy::{KeyMatch, OnExpiry, Overdraft, Override, Owner, Policy, PolicyOptions, ValueMatch};
-use crate::testing::{ALGORITHMS, SECOND, World, client, limit, policy, request, settings};
+use crate::testing::{ALGORITHMS, SECOND, World, client, limit, policy, quota_override, request, settings};
 
 const LIMIT: u64 = 1000;
 
@@ -94,6 +94,17 @@ fn reservation_is_settled_with_fewer_or_more_hits() {
         assert_eq!(world.settle(3, 1000), Settled { charged: 1000, refunded: 0, overdrawn: 100 });
         assert_eq!(world.remaining("a"), 0, "{algorithm:?}");
     }
+}
+
+#[test]
+fn further_hits_are_as_precise_as_a_small_override_asks_for() {
+    let limits = vec![limit("minute", Algorithm::SlidingWindow, LIMIT, 60 * SECOND)];
+    let mut world = World::new(vec![Policy { limits, ..policy("p") }]);
+    world.raise(LATEST);
+    world.put_overrides(vec![quota_override("a", "p", 3)]);
+    assert!(world.reserve(1, "a", 2));
+    world.pass(5 * SECOND).settle(1, 3);
+    assert_eq!(world.pass(55 * SECOND).remaining("a"), 2);
 }
 
 #[test]
