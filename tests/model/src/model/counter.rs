@@ -178,10 +178,14 @@ impl Counter {
         if last.is_bucket() && may_overdraw && !self.is_exact() { 0 } else { added }
     }
 
-    /// Raises only the upper bound. The counter may not be written, so nothing refills for certain.
+    /// Widens the bounds for a request with hits and refunds, of which private terms see only their own. The counter may not
+    /// be written, so nothing refills for certain.
     pub fn may_charge(&mut self, now: u64, views: &[View], hits: u64) {
         self.see(views);
         self.note_sharing(views);
+        for view in views.iter().filter(|view| view.is_private) {
+            self.by_terms.insert(view.terms, Tally::new(Bound::Least));
+        }
         self.most.skip_refill(now);
         let (slowest, charged) = (self.seen.iter().copied().reduce(Terms::slowest).unwrap(), u128::from(hits) * HIT);
         self.most.add(slowest, Entry { at: now, since: (now, now), charged, units: 0, reservation: None });
@@ -269,6 +273,10 @@ impl Counter {
         self.note_sharing(views);
         if open.iter().any(|charge| self.reopened_at.is_some_and(|at| charge.at <= at)) {
             self.by_terms.values_mut().chain([&mut self.shared]).for_each(|tally| tally.entries.clear());
+        }
+        if self.is_changed && self.shared.exceeds_debt_max(last) {
+            // A settlement after the change may have forgiven what the present terms cannot owe.
+            self.shared.age(now, last);
         }
         let own = self.by_terms.iter_mut().map(|(terms, tally)| (*terms, tally));
         for (terms, tally) in own.chain([(last, &mut self.shared)]) {
