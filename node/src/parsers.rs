@@ -14,7 +14,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::backup_file;
-use crate::doors::{check_bounds, http, rls};
+use crate::doors::{check_bounds, http, resp, rls};
 use crate::gossip::parse_packet;
 use crate::peers::bootstrap::{PromiseAnswer, PromiseRequest};
 use crate::peers::forward::{ForwardAnswer, ReadAnswer, split_traced, with_trace};
@@ -28,12 +28,13 @@ use crate::transport::parse_stream;
 /// Parses bytes, and panics if the result violates an invariant.
 pub type Parser = fn(&[u8]);
 
-pub const ALL: [(&str, Parser); 17] = [
+pub const ALL: [(&str, Parser); 18] = [
     ("check", check),
     ("bucket", bucket),
     ("query", query),
     ("authorize", authorize),
     ("rls", rls::parse_message),
+    ("resp", resp::fuzz::parse_connection),
     ("headers", headers),
     ("policy", policy),
     ("policies", policies),

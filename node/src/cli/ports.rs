@@ -21,6 +21,7 @@ pub(super) struct Ports {
     pub raft: TcpListener,
     pub grpc: TcpListener,
     pub health: TcpListener,
+    pub resp: Option<TcpListener>,
     pub discovery: UdpDatagrams,
 }
 
@@ -40,6 +41,7 @@ impl Ports {
             raft: tcp(listen.raft, "RAFT_PORT")?,
             grpc: tcp(listen.grpc, "GRPC_PORT")?,
             health: tcp(listen.health, "HEALTH_PORT")?,
+            resp: listen.resp.map(|address| tcp(address, "RESP_PORT")).transpose()?,
             discovery: UdpDatagrams::bind(listen.discovery).await.map_err(|error| PortError {
                 address: listen.discovery,
                 protocol: "UDP",
@@ -70,6 +72,10 @@ impl PortError {
     /// The port, if it is in use, as in `TCP port 20001 of 127.0.0.1`.
     pub(super) fn port_in_use(&self) -> Option<String> {
         (self.error.kind() == io::ErrorKind::AddrInUse).then(|| self.port())
+    }
+
+    pub(super) fn is_of_redis_protocol(&self) -> bool {
+        self.setting == "RESP_PORT"
     }
 
     fn port(&self) -> String {
@@ -116,6 +122,7 @@ mod tests {
             discovery: free,
             grpc: free,
             health: free,
+            resp: None,
         }
     }
 

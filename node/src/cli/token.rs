@@ -12,9 +12,9 @@ use crate::security::{Roles, Tokens};
 pub struct TokenArgs {
     /// The client's name, which appears in logs
     pub name: String,
-    /// What it may do: decide, read, hold, reset, policy, member; separated by commas
+    /// What it may do: decide, count, read, hold, reset, policy, member; separated by commas
     pub roles: String,
-    /// The domains that it may use [default: all]
+    /// The domains that it may use [default: all]. The role count allows only one [default: redis]
     pub domains: Vec<String>,
 }
 

@@ -27,6 +27,9 @@ pub struct ServeArgs {
     /// TCP port of /health, /ready and /metrics, with its own connection limit [default: SERVER_PORT + 300]
     #[arg(long, env = "HEALTH_PORT", value_name = "PORT", hide_env_values = true)]
     pub health_port: Option<String>,
+    /// TCP port of the Redis protocol, for programs that count with INCR and EXPIRE; Redis uses 6379 [default: off]
+    #[arg(long, env = "RESP_PORT", value_name = "PORT", hide_env_values = true)]
+    pub resp_port: Option<String>,
     /// The address on which all ports except the admin port listen [default: all addresses, IPv4 and IPv6]
     #[arg(long, env = "BIND_HOST", value_name = "ADDRESS", hide_env_values = true)]
     pub bind_host: Option<String>,
@@ -72,7 +75,7 @@ pub struct ServeArgs {
     /// [default: client_id=header:X-Client-Id]
     #[arg(long, env = "AUTHORIZE_DESCRIPTORS", value_name = "KEY=SOURCE,...", hide_env_values = true)]
     pub authorize_descriptors: Option<String>,
-    /// The maximum number of connections to the data port; further ones are refused [default: 20000]
+    /// The maximum number of connections to the data port and RESP_PORT together; further ones are refused [default: 20000]
     #[arg(long, env = "CONNECTIONS_MAX", value_name = "NUMBER", hide_env_values = true)]
     pub connections_max: Option<String>,
     /// The maximum number of counters, set when the cluster is bootstrapped; PUT /v1/settings changes it later
@@ -83,7 +86,7 @@ pub struct ServeArgs {
     /// [default: not encrypted]
     #[arg(long, env = "PEER_TLS_DIR", value_name = "DIR", hide_env_values = true)]
     pub peer_tls_dir: Option<String>,
-    /// The same for clients, HTTP and gRPC; ca.crt is only needed for certificates of clients
+    /// The same for clients: HTTP, gRPC and the Redis protocol; ca.crt is only needed for certificates of clients
     /// [default: not encrypted]
     #[arg(long, env = "SERVER_TLS_DIR", value_name = "DIR", hide_env_values = true)]
     pub server_tls_dir: Option<String>,

@@ -60,6 +60,8 @@ pub struct Listen {
     pub discovery: SocketAddr,
     pub grpc: SocketAddr,
     pub health: SocketAddr,
+    /// The Redis protocol, if it is turned on.
+    pub resp: Option<SocketAddr>,
 }
 
 /// Where certificates, keys and tokens are. They are read again when they change.
@@ -220,6 +222,7 @@ fn read_listen(args: &ServeArgs, machine: &Host, is_alone: bool, reader: &mut Re
     let admin = reader.derived_port("ADMIN_PORT", args.admin_port.as_deref(), server, 100);
     let grpc = reader.derived_port("GRPC_PORT", args.grpc_port.as_deref(), server, 200);
     let health = reader.derived_port("HEALTH_PORT", args.health_port.as_deref(), server, 300);
+    let resp = reader::given(args.resp_port.as_deref()).map(|port| reader.port("RESP_PORT", Some(port), 6379));
     // Gossip is UDP, which shares no ports with TCP.
     reader.refuse_equal_ports(&[
         ("SERVER_PORT", server),
@@ -227,6 +230,7 @@ fn read_listen(args: &ServeArgs, machine: &Host, is_alone: bool, reader: &mut Re
         ("ADMIN_PORT", admin),
         ("GRPC_PORT", grpc),
         ("HEALTH_PORT", health),
+        ("RESP_PORT", resp.unwrap_or(0)),
     ]);
     Listen {
         server: (bind, server).into(),
@@ -235,6 +239,7 @@ fn read_listen(args: &ServeArgs, machine: &Host, is_alone: bool, reader: &mut Re
         discovery: (peers, discovery).into(),
         grpc: (bind, grpc).into(),
         health: (bind, health).into(),
+        resp: resp.map(|port| (bind, port).into()),
     }
 }
 

@@ -43,6 +43,7 @@ fn unset_settings_have_their_defaults() {
             discovery: "127.0.0.1:50011".parse().unwrap(),
             grpc: "[::]:20201".parse().unwrap(),
             health: "[::]:20301".parse().unwrap(),
+            resp: None,
         },
         advertise_host: None,
         contacts: ContactList::default(),
@@ -124,6 +125,17 @@ fn equal_tcp_ports_are_refused_but_udp_may_share_a_number() {
         "HEALTH_PORT (--health-port): 20201 is already the port of GRPC_PORT; use another port"
     );
     assert!(read(|args| args.discovery_port = text("50001")).is_ok());
+}
+
+#[test]
+fn redis_protocol_listens_on_its_own_port_of_the_bind_host() {
+    assert_eq!(read(|args| args.resp_port = text("6379")).unwrap().listen.resp, "[::]:6379".parse().ok());
+    assert_eq!(read(|args| args.resp_port = text("")).unwrap().listen.resp, None);
+    assert_eq!(
+        refusal(|args| args.resp_port = text("20001")),
+        "RESP_PORT (--resp-port): 20001 is already the port of SERVER_PORT; use another port"
+    );
+    assert!(refusal(|args| args.resp_port = text("true")).ends_with("use 1 to 65535, as in RESP_PORT=6379"));
 }
 
 #[test]

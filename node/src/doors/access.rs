@@ -8,6 +8,7 @@ use std::sync::Arc;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use axum::http::{Extensions, HeaderValue};
+use futures::stream::{Stream, unfold};
 use prometheus::IntCounterVec;
 use quorate_certificates::{Identity, Part};
 use tokio::sync::watch;
@@ -61,6 +62,17 @@ pub enum Denied {
     Forbidden(String),
 }
 
+impl Denied {
+    pub(super) const UNKNOWN_TOKEN: Self = Self::Unknown("the token is unknown");
+
+    pub(super) fn unless_role(client: &Client, role: Role) -> Result<(), Self> {
+        if client.roles.contains(role) {
+            return Ok(());
+        }
+        Err(Self::Forbidden(format!("{} lacks the role {role}", client.name)))
+    }
+}
+
 impl Access {
     /// With `is_required`, clients must show a token or a certificate.
     pub fn new(tokens: Option<watch::Receiver<Arc<Tokens>>>, is_required: bool) -> Self {
@@ -87,47 +99,59 @@ impl Access {
             return Ok(Sender(None));
         }
         let client = self.client(token, origin.and_then(|origin| origin.certificate.as_ref()));
-        let sender = client.and_then(|client| {
-            if client.roles.contains(role) {
-                Ok(Sender(Some(client)))
-            } else {
-                Err(Denied::Forbidden(format!("{} lacks the role {role}", client.name)))
-            }
-        });
-        if let (Err(denied), Some(refused)) = (&sender, &self.refused) {
+        let sender = client.and_then(|client| Denied::unless_role(&client, role).map(|()| Sender(Some(client))));
+        sender.inspect_err(|denied| self.count_refusal(denied))
+    }
+
+    pub(super) fn count_refusal(&self, denied: &Denied) {
+        if let Some(refused) = &self.refused {
             let reason = if matches!(denied, Denied::Unknown(_)) { "token" } else { "role" };
             refused.with_label_values(&[reason]).inc();
         }
-        sender
+    }
+
+    /// Has an item whenever `TOKENS_FILE` has been loaded again.
+    pub(super) fn token_changes(&self) -> impl Stream<Item = ()> + use<> {
+        let mut tokens = self.tokens.clone();
+        if let Some(tokens) = &mut tokens {
+            tokens.mark_unchanged();
+        }
+        unfold(tokens, async |mut tokens| tokens.as_mut()?.changed().await.ok().map(|()| ((), tokens)))
     }
 
     fn client(&self, token: Option<&HeaderValue>, certificate: Option<&Identity>) -> Result<Arc<Client>, Denied> {
-        let tokens = self.tokens.as_ref().map(|tokens| Arc::clone(&tokens.borrow()));
-        let unknown = Denied::Unknown;
-        if let Some(token) = token {
-            // The scheme may be left out in a header that contains nothing but a token.
-            let token = token.to_str().map(|text| match text.split_once(' ') {
-                Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => token.trim_start(),
-                _ => text,
-            });
-            let known = token.ok().and_then(|token| tokens.as_ref()?.of_token(token).cloned());
-            return known.ok_or(unknown("the token is unknown"));
-        }
+        let Some(token) = token else { return self.of_certificate(certificate) };
+        let text = token.to_str().map_err(|_| Denied::UNKNOWN_TOKEN)?;
+        // The scheme may be left out in a header that contains nothing but a token.
+        self.of_token(match text.split_once(' ') {
+            Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => token.trim_start(),
+            _ => text,
+        })
+    }
+
+    pub(super) fn of_token(&self, token: &str) -> Result<Arc<Client>, Denied> {
+        self.tokens().and_then(|tokens| tokens.of_token(token).cloned()).ok_or(Denied::UNKNOWN_TOKEN)
+    }
+
+    pub(super) fn of_certificate(&self, certificate: Option<&Identity>) -> Result<Arc<Client>, Denied> {
         match certificate.map(|certificate| &certificate.part) {
             Some(Part::Operator) => Ok(Arc::new(Client {
                 name: "operator".to_owned(),
                 roles: [Role::Read, Role::Policy, Role::Member].into_iter().collect(),
                 domains: Vec::new(),
             })),
-            Some(Part::Client(name)) => tokens
-                .as_ref()
-                .and_then(|tokens| tokens.of_certificate(name))
-                .cloned()
-                .ok_or(unknown("the client of this certificate is not in TOKENS_FILE")),
+            Some(Part::Client(name)) => self
+                .tokens()
+                .and_then(|tokens| tokens.of_certificate(name).cloned())
+                .ok_or(Denied::Unknown("the client of this certificate is not in TOKENS_FILE")),
             Some(Part::Node) | None => {
-                Err(unknown("send a token, or connect with a certificate that this port accepts"))
+                Err(Denied::Unknown("send a token, or connect with a certificate that this port accepts"))
             }
         }
+    }
+
+    fn tokens(&self) -> Option<Arc<Tokens>> {
+        self.tokens.as_ref().map(|tokens| Arc::clone(&tokens.borrow()))
     }
 }
 

@@ -1,12 +1,7 @@
-//! Serves HTTP connections: accepts and bounds them, and closes them in order when the node drains.
-//!
-//! A drain has two steps. After [`leave`](Server::leave) the port still accepts, because clients and load balancers may
-//! not have noticed yet that the node is draining. Each response asks them to use another connection
-//! (`Connection: close`, GOAWAY). [`close`](Server::close) then stops accepting, lets requests finish, and closes idle
-//! connections last: if they were closed earlier, a request could already be on its way.
+//! Serves HTTP connections, and bounds their time and memory. While the node drains, each response asks the client to use
+//! another connection (`Connection: close`, GOAWAY).
 
 use std::convert::Infallible;
-use std::net::Ipv4Addr;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -26,7 +21,6 @@ use hyper_util::server::conn::auto::Builder;
 use hyper_util::service::TowerToHyperService;
 use prometheus::IntCounter;
 use tokio::sync::{Notify, Semaphore, watch};
-use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, Sleep};
 
 use super::access::Origin;
@@ -36,7 +30,7 @@ use super::listener::{Accepted, Listener};
 use super::request_body::{BodyBudget, HeldBytes, RequestBody, free_body_bytes};
 use super::response_body::{ResponseBody, ResponseBudget, Unread};
 use super::rls::{RateLimits, is_unauthenticated};
-use crate::platform::{Platform as _, Tokio};
+use super::server::{DrainPhase, Server};
 use crate::security::{Places, Refused};
 use crate::traces::{Span, in_span};
 
@@ -92,6 +86,10 @@ impl Bounds {
     pub fn of(connections_max: usize, body_bytes_max: usize) -> Self {
         Self { connections_max, body_bytes_max, ..Self::default() }
     }
+
+    pub fn places(&self) -> Arc<Places> {
+        Places::new(self.connections_max, self.address_connections_max)
+    }
 }
 
 impl Default for Bounds {
@@ -117,22 +115,10 @@ const HEAD_BYTES_MAX: u32 = 24 * 1024;
 const STREAMS_MAX: u32 = 200;
 const PING_INTERVAL: Duration = Duration::from_secs(30);
 const PING_TIMEOUT: Duration = Duration::from_secs(20);
-/// Minimum interval between two warnings about refused connections.
-const REFUSAL_PERIOD: Duration = Duration::from_secs(10);
 const REFUSAL: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\ncontent-type: application/json\r\ncontent-length: 54\r\n\
     connection: close\r\nretry-after: 1\r\n\r\n{\"error\":\"this node has reached its connection limit\"}";
 /// How long a connection stays open after the certificates have changed, unless a request comes first.
 const EXPIRED_GRACE: Duration = Duration::from_secs(10);
-/// Pause before the next attempt to accept, after an error such as too many open files.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-
-/// Steps of the drain, in order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum DrainPhase {
-    Serving,
-    Leaving,
-    Closing,
-}
 
 /// What a port serves.
 #[derive(Clone)]
@@ -150,110 +136,41 @@ impl From<Router> for Routes {
     }
 }
 
-/// Serves routes on one port, until [`Server::close`]. Dropping it cuts all connections.
-pub struct Server {
-    phase: watch::Sender<DrainPhase>,
-    accepting: JoinHandle<()>,
-}
-
-impl Server {
-    pub fn start(listener: Listener, routes: impl Into<Routes>, bounds: Bounds) -> Self {
-        let (phase, phases) = watch::channel(DrainPhase::Serving);
-        let accepting = tokio::spawn(accept(listener, routes.into(), bounds, phases));
-        Self { phase, accepting }
+impl Routes {
+    /// Serves the routes on a port.
+    pub fn start(self, listener: Listener, bounds: Bounds) -> Server {
+        self.start_with_places(listener, bounds, bounds.places())
     }
 
-    /// Still accepts connections, but asks every client to open another one from now on.
-    pub fn leave(&self) {
-        self.phase.send_replace(DrainPhase::Leaving);
-    }
-
-    /// Stops accepting, waits at most `grace` for running requests, and closes all connections.
-    pub async fn close(mut self, grace: Duration) {
-        self.phase.send_replace(DrainPhase::Closing);
-        if tokio::time::timeout(grace, &mut self.accepting).await.is_err() {
-            tracing::warn!("requests were still running after {grace:?}; closing their connections");
-        }
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        // This aborts the connections' tasks too.
-        self.accepting.abort();
-    }
-}
-
-async fn accept(listener: Listener, routes: Routes, bounds: Bounds, phases: watch::Receiver<DrainPhase>) {
-    let mut closing = phases.clone();
-    let places = Places::new(bounds.connections_max, bounds.address_connections_max);
-    let builder = Arc::new(builder());
-    let bodies = Arc::new(BodyBudget::of(bounds.bodies_bytes_max));
-    let responses = Arc::new(ResponseBudget::new(bounds.responses_bytes_max));
-    let mut connections = JoinSet::new();
-    let (mut refused, mut logged) = (0_u64, None);
-    loop {
-        tokio::select! {
-            biased;
-            () = until_closing(&mut closing) => break,
-            Some(_) = connections.join_next() => {}
-            accepted = listener.accept(bounds.unread) => match accepted {
-                Ok(accepted) => {
-                    let from = accepted.from().unwrap_or(Ipv4Addr::UNSPECIFIED.into());
-                    let Some(place) = places.take(from) else {
-                        refused += 1;
-                        if Tokio::is_due(&mut logged, REFUSAL_PERIOD) {
-                            log_refused(std::mem::take(&mut refused), bounds.connections_max);
-                        }
-                        accepted.refuse(REFUSAL);
-                        continue;
-                    };
-                    let (builder, phases, routes) = (Arc::clone(&builder), phases.clone(), routes.clone());
-                    let (bodies, responses) = (Arc::clone(&bodies), Arc::clone(&responses));
-                    let failed_handshakes = routes.failed_handshakes.clone();
-                    let watched = move |origin, stream| Watched {
-                        router: TowerToHyperService::new(routes.router),
-                        shortcut: routes.shortcut,
-                        rate_limits: routes.rate_limits,
-                        origin,
-                        stream,
-                        seen: Arc::default(),
-                        phases,
-                        bounds,
-                        bodies,
-                        responses,
-                        free_body_bytes: free_body_bytes(),
-                    };
-                    connections.spawn(async move {
-                        if let Err(refused) = serve(accepted, watched, &builder, bounds).await {
-                            tracing::debug!("a connection was refused: {refused}");
-                            failed_handshakes.inspect(IntCounter::inc);
-                        }
-                        drop(place);
-                    });
+    /// The same for a port that shares its connection limit with another one.
+    pub fn start_with_places(self, listener: Listener, bounds: Bounds, places: Arc<Places>) -> Server {
+        let builder = Arc::new(builder());
+        let bodies = Arc::new(BodyBudget::of(bounds.bodies_bytes_max));
+        let responses = Arc::new(ResponseBudget::new(bounds.responses_bytes_max));
+        Server::start(listener, places, bounds.unread, REFUSAL, move |accepted, phases| {
+            let Self { router, shortcut, rate_limits, failed_handshakes } = self.clone();
+            let (builder, bodies, responses) = (Arc::clone(&builder), Arc::clone(&bodies), Arc::clone(&responses));
+            let watched = move |origin, stream| Watched {
+                router: TowerToHyperService::new(router),
+                shortcut,
+                rate_limits,
+                origin,
+                stream,
+                seen: Arc::default(),
+                phases,
+                bounds,
+                bodies,
+                responses,
+                free_body_bytes: free_body_bytes(),
+            };
+            async move {
+                if let Err(refused) = serve(accepted, watched, &builder, bounds).await {
+                    tracing::debug!("a connection was refused: {refused}");
+                    failed_handshakes.inspect(IntCounter::inc);
                 }
-                Err(error) => {
-                    tracing::warn!("cannot accept a connection: {error}");
-                    tokio::time::sleep(ACCEPT_PAUSE).await;
-                }
-            },
-        }
+            }
+        })
     }
-    drop(listener);
-    while connections.join_next().await.is_some() {}
-}
-
-async fn until_closing(phases: &mut watch::Receiver<DrainPhase>) {
-    // An error means that the server is gone, which has the same effect.
-    let _ = phases.wait_for(|phase| *phase == DrainPhase::Closing).await;
-}
-
-fn log_refused(refused: u64, connections_max: usize) {
-    tracing::warn!(
-        refused,
-        "all {connections_max} connections are in use, further ones are refused; check whether clients leak \
-         connections, or raise CONNECTIONS_MAX and the limit of open files (ulimit -n)"
-    );
 }
 
 fn builder() -> Builder<TokioExecutor> {

@@ -5,8 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-#[cfg(target_os = "linux")]
-use socket2::SockRef;
+use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 
 use super::access::{Origin, Place};
@@ -15,6 +14,9 @@ use crate::security::{self, Connection, Stream, TlsSource, Trust};
 /// What the kernel keeps for a client that does not read. By default it copies up to 4 MiB for each connection.
 #[cfg(target_os = "linux")]
 const UNSENT_BYTES_MAX: u32 = 64 << 10;
+
+/// How long a connection is idle before the kernel checks whether its client still exists. Redis waits as long.
+const KEEPALIVE: Duration = Duration::from_mins(5);
 
 /// Where a server accepts connections.
 pub enum Listener {
@@ -54,6 +56,22 @@ impl Accepted {
         match self {
             Self::Tcp(_, from, _) => Some(from.ip().to_canonical()),
             Self::Unix(_) => None,
+        }
+    }
+
+    /// Lets the kernel close the connection if its client has vanished. For connections that may be idle forever.
+    pub(super) fn keep_alive(&self) {
+        if let Self::Tcp(stream, ..) = self {
+            // The connection works without it.
+            let _ = SockRef::from(stream).set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE));
+        }
+    }
+
+    /// Waits until the client has sent something, or the connection has ended.
+    pub(super) async fn readable(&self) {
+        if let Self::Tcp(stream, ..) = self {
+            // An error happens again when the connection is opened.
+            let _ = stream.peek(&mut [0]).await;
         }
     }
 

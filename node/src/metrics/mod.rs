@@ -21,8 +21,10 @@ use crate::node::Figures;
 
 mod by_client;
 mod by_policy;
+mod resp;
 
 pub use by_client::{LABELLED_CLIENTS_MAX, RequestsByClient};
+pub use resp::{CommandResult, OpenConnection, RespMetrics};
 
 /// The label of a decision in which no policy or no limit took part. It cannot be a policy's name, because those contain a slash.
 pub const NONE: &str = "none";
@@ -245,6 +247,7 @@ fn gauges(figures: &Figures) -> prometheus::Result<Vec<MetricFamily>> {
     for (name, value, help) in [
         ("counters", figures.counters as u64, "Counters in this node's memory."),
         ("counters_max", figures.counters_max, "Maximum number of counters in the cluster."),
+        ("keys", figures.keys, "Keys of the Redis protocol in this node's memory; they are among the counters."),
         ("holds", figures.holds as u64, "Reservations, and answers that are kept for repeated requests."),
         ("locks", figures.locks as u64, "Locks that are held or awaited."),
         ("leases_held", figures.leases as u64, "Leases from which this node admits requests by itself."),
@@ -282,7 +285,8 @@ fn gauges(figures: &Figures) -> prometheus::Result<Vec<MetricFamily>> {
         gauge.set(number(value));
         families.extend(gauge.collect());
     }
-    let help = "How much of its share of the counters the fullest policy uses. At 1 its new clients are refused.";
+    let help =
+        "How much of its share of the counters the fullest policy or domain of keys uses. At 1 it gets no new ones.";
     let share = prometheus::Gauge::new("quorate_counters_share_used_ratio", help)?;
     share.set(f64::from(u32::try_from(figures.fullest_share_ppm).unwrap_or(u32::MAX)) / 1e6);
     families.extend(share.collect());

@@ -42,6 +42,7 @@ fn figures() -> Figures {
         fullest_share_ppm: 250_000,
         ready: true,
         counters: 12,
+        keys: 5,
         leases: 0,
         leased_requests: 0,
         locks: 2,
@@ -145,6 +146,7 @@ fn scrape_shows_the_current_state_of_the_node() {
     for line in [
         concat!(r#"quorate_build_info{version=""#, env!("CARGO_PKG_VERSION"), r#""} 1"#),
         "quorate_counters 12",
+        "quorate_keys 5",
         "quorate_ready 1",
         "quorate_policy_revision 4",
         "quorate_overrides 0",
@@ -189,6 +191,7 @@ fn every_metric_is_documented() {
     metrics.by_policy.near_limit.with_label_values(&["p", "day"]);
     metrics.certificate_lifetime.with_label_values(&["peer"]);
     metrics.certificate_expires.with_label_values(&["peer"]);
+    RespMetrics::new(&metrics, &["incr"]).unwrap();
     let mut slots = policy("slots", &[("running", 1, 1000)]);
     slots.limits[0].algorithm = Algorithm::Concurrency;
     let rules = Arc::clone(verdict(vec![slots], vec![admits(0, 0)]).rules());

@@ -24,6 +24,7 @@ pub const STEPS: [(&str, &str); 4] = [
 pub struct Figures {
     pub ready: bool,
     pub counters: usize,
+    pub keys: u64,
     pub counters_max: u64,
     /// In millionths.
     pub fullest_share_ppm: u64,
@@ -62,6 +63,7 @@ impl<P: Platform> Node<P> {
             leased_requests,
             ready: self.ready().is_ok(),
             counters: self.consensus.state().read(StateMachine::counters),
+            keys: self.consensus.state().read(StateMachine::keys),
             counters_max: self.counters_max(),
             fullest_share_ppm: self.consensus.state().read(StateMachine::fullest_share_ppm),
             locks: self.consensus.state().read(StateMachine::locks),

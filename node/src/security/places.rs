@@ -29,6 +29,10 @@ impl Places {
         Arc::new(Self { total_max, address_max, taken: Mutex::default() })
     }
 
+    pub fn total_max(&self) -> usize {
+        self.total_max
+    }
+
     /// `None` if a maximum is reached.
     pub fn take(self: &Arc<Self>, from: IpAddr) -> Option<Place> {
         let mut taken = self.taken.lock();

@@ -29,16 +29,19 @@ pub enum Role {
     Policy,
     /// Change the members of the cluster.
     Member,
+    /// Use the keys of one domain, over the Redis protocol.
+    Count,
 }
 
 impl Role {
-    const ALL: [(Self, &str); 6] = [
+    const ALL: [(Self, &str); 7] = [
         (Self::Decide, "decide"),
         (Self::Read, "read"),
         (Self::Hold, "hold"),
         (Self::Reset, "reset"),
         (Self::Policy, "policy"),
         (Self::Member, "member"),
+        (Self::Count, "count"),
     ];
 }
 
@@ -72,7 +75,7 @@ impl FromStr for Roles {
             let found = Role::ALL.iter().find(|(_, known)| known.eq_ignore_ascii_case(name));
             // The word may be a secret in the wrong column.
             found.map(|(role, _)| *role).ok_or_else(|| {
-                "the second word must be roles: decide, read, hold, reset, policy or member, separated by commas"
+                "the second word must be roles: decide, count, read, hold, reset, policy or member, separated by commas"
                     .to_owned()
             })
         };
@@ -146,6 +149,9 @@ impl Tokens {
         let is_limited = [Role::Read, Role::Policy, Role::Member].iter().all(|role| !client.roles.contains(*role));
         if !client.domains.is_empty() && !is_limited {
             return Err("domains do not limit the roles read, policy and member; use another token for them".to_owned());
+        }
+        if client.roles.contains(Role::Count) && client.domains.len() > 1 {
+            return Err("the role count is for the keys of one domain; use a token for each domain".to_owned());
         }
         let is_new = if secret.eq_ignore_ascii_case("cert") {
             self.by_certificate.insert(name.to_owned(), client).is_none()
@@ -248,6 +254,7 @@ mod tests {
             ("shop decide".to_owned(), "expected NAME ROLES HASH"),
             (format!("shop decide,admin {hash}"), "the second word must be roles"),
             (format!("shop decide,policy {hash} shop"), "domains do not limit"),
+            (format!("shop count {hash} shop,web"), "the keys of one domain"),
             (format!("shop {hash} decide"), "the second word must be roles"),
             (format!("shop decide {}", &hash[1..]), "the third word must be"),
             (format!("shop decide {hash} shop# not web"), "put a space in front of a comment"),

@@ -18,6 +18,7 @@ pub fn inputs(parser: &str) -> Vec<Vec<u8>> {
     match parser {
         "check" => vec![checks()],
         "rls" => vec![envoy()],
+        "resp" => vec![redis_transaction()],
         "policy" => vec![policy_text(0).into()],
         "policies" => {
             vec![format!(r#"{{"owner":"api","policies":[{}]}}"#, list(64, &policy_text)).into()]
@@ -47,6 +48,12 @@ fn envoy() -> Vec<u8> {
     let text = "x".repeat(256);
     let entry = field(0x0a, &[field(0x0a, text.as_bytes()), field(0x12, text.as_bytes())].concat());
     [field(0x0a, b"default"), field(0x12, &entry.repeat(16)).repeat(16)].concat()
+}
+
+/// A transaction of the Redis protocol with 4096 commands, and nearly 1 MiB.
+fn redis_transaction() -> Vec<u8> {
+    let increment = format!("*2\r\n$4\r\nINCR\r\n$230\r\n{}\r\n", "k".repeat(230));
+    format!("MULTI\r\n{}EXEC\r\n", increment.repeat(4096)).into()
 }
 
 /// A policy with 16 limits and 256 overrides.

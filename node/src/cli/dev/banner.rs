@@ -15,7 +15,8 @@ pub(super) fn banner(members: &[LocalNode], policies: &[PolicyView], data: &Path
     let mut text = String::from("\nThe cluster is ready.\n\n");
     let scheme = if is_secure { "https" } else { "http" };
     for LocalNode { name, listen, .. } in members {
-        let _ = writeln!(text, "  {name}  {scheme}://{}", listen.server);
+        let redis = listen.resp.map(|address| format!("  redis{}://{address}", if is_secure { "s" } else { "" }));
+        let _ = writeln!(text, "  {name}  {scheme}://{}{}", listen.server, redis.unwrap_or_default());
     }
     let policies: Vec<_> = policies.iter().map(|view| format!("  {}", limits(&view.policy))).collect();
     if policies.is_empty() {
@@ -36,6 +37,11 @@ pub(super) fn banner(members: &[LocalNode], policies: &[PolicyView], data: &Path
         let server = members[node % members.len()].listen.server;
         let server = if is_secure { format!("https://{server}") } else { server.to_string() };
         let _ = writeln!(text, "  {curl} {method}'{server}{path}'");
+    }
+    if let Some(address) = members.first().and_then(|member| member.listen.resp) {
+        let tls = if is_secure { format!(" --tls --cacert {}", ca.display()) } else { String::new() };
+        let (host, port) = (address.ip(), address.port());
+        let _ = writeln!(text, "\nCount with a Redis client:\n\n  redis-cli -h {host} -p {port}{tls} INCR visits");
     }
     if let Some(member) = members.first().filter(|_| !is_secure) {
         let _ = writeln!(

@@ -41,6 +41,9 @@ pub struct DevArgs {
     /// The HTTP port of the first node; each further node adds one. Their other ports are up to 600 higher
     #[arg(long, default_value_t = SERVER_PORT, value_parser = clap::value_parser!(u16).range(1..=64_900))]
     pub port: u16,
+    /// Serve the Redis protocol: the port of the first node; each further node adds one. Redis uses 6379
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..=65_500))]
+    pub redis_port: Option<u16>,
     /// The folder for the nodes' data, with a subfolder for each
     #[arg(long, value_name = "DIR", default_value = "./data")]
     pub data: PathBuf,
@@ -70,6 +73,7 @@ pub(super) async fn run(args: &DevArgs) -> Result<(), Failure> {
         certs::create(&CertsArgs::local(data.join(CERTS))).map_err(Failure::of)?;
     }
     let members = members(args, loopback(), is_free);
+    check_redis_ports(&members)?;
     check_ports(&members).await?;
     let program = std::env::current_exe().map_err(Failure::of)?;
     let mut running = Vec::with_capacity(members.len());
@@ -108,6 +112,18 @@ fn check_data(data: &Path, nodes: u8) -> Result<(), Failure> {
     Err(Failure::Invalid(vec![text]))
 }
 
+/// Refuses a `--redis-port` that gives a node a port which the cluster uses for something else.
+fn check_redis_ports(members: &[LocalNode]) -> Result<(), Failure> {
+    let others = members
+        .iter()
+        .flat_map(|it| [it.listen.server, it.listen.admin, it.listen.raft, it.listen.grpc, it.listen.health]);
+    let mut taken = others.filter(|other| members.iter().any(|member| member.listen.resp == Some(*other)));
+    let Some(address) = taken.next() else { return Ok(()) };
+    let text =
+        format!("--redis-port: the nodes need port {} for something else; use another, such as 6379", address.port());
+    Err(Failure::Invalid(vec![text]))
+}
+
 /// Checks that the ports of all nodes are free. Otherwise each node would report its own, with settings that this
 /// command ignores.
 async fn check_ports(members: &[LocalNode]) -> Result<(), Failure> {
@@ -115,6 +131,10 @@ async fn check_ports(members: &[LocalNode]) -> Result<(), Failure> {
         // The ports are free again once this is dropped. The nodes report any other error.
         let Err(error) = Ports::bind(&member.listen).await else { continue };
         if let Some(port) = error.port_in_use() {
+            if error.is_of_redis_protocol() {
+                let text = format!("{port} is in use: Redis may be running; choose another port with --redis-port");
+                return Err(Failure::Failed(text));
+            }
             return Err(Failure::Failed(format!(
                 "{port} is in use: another `ratelimiter dev` may be running; stop it first, or choose other ports \
                  with --port"
@@ -167,6 +187,7 @@ mod tests {
         DevArgs {
             nodes,
             port: SERVER_PORT,
+            redis_port: None,
             data: "./data".into(),
             policies: None,
             secure: false,
@@ -177,7 +198,8 @@ mod tests {
     #[tokio::test]
     async fn port_in_use_is_reported_once_with_the_likely_cause() {
         let free = SocketAddr::new(loopback(), 0);
-        let listen = Listen { server: free, admin: free, raft: free, discovery: free, grpc: free, health: free };
+        let listen =
+            Listen { server: free, admin: free, raft: free, discovery: free, grpc: free, health: free, resp: None };
         let member = LocalNode { name: "node-1".to_owned(), data_dir: PathBuf::new(), listen, settings: Vec::new() };
         let mut members = [member.clone(), member];
         check_ports(&members).await.unwrap();
@@ -190,6 +212,15 @@ mod tests {
             error.contains("another `ratelimiter dev` may be running") && !error.contains("HEALTH_PORT"),
             "{error}"
         );
+    }
+
+    #[test]
+    fn redis_ports_that_overlap_other_ports_are_refused() {
+        let check =
+            |port| check_redis_ports(&members(&DevArgs { redis_port: Some(port), ..args(3) }, loopback(), |_| true));
+        assert_eq!((check(6379), check(20098)), (Ok(()), Ok(())));
+        let expected = "--redis-port: the nodes need port 20101 for something else; use another, such as 6379";
+        assert_eq!(check(20099), Err(Failure::Invalid(vec![expected.to_owned()])));
     }
 
     #[test]

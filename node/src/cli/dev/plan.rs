@@ -53,6 +53,7 @@ pub(super) fn members(args: &DevArgs, loopback: IpAddr, is_free: impl Fn(SocketA
             discovery: discovery[usize::from(i)],
             grpc: at(server + 200),
             health: at(server + 300),
+            resp: args.redis_port.map(|port| at(port + i)),
         };
         let data_dir = args.data.join(&name);
         let mut settings = vec![
@@ -67,6 +68,7 @@ pub(super) fn members(args: &DevArgs, loopback: IpAddr, is_free: impl Fn(SocketA
             ("STOP_WITH_STDIN", "true".to_owned()),
         ];
         settings.extend(args.policies.as_ref().map(|path| ("POLICIES", path.display().to_string())));
+        settings.extend(listen.resp.map(|address| ("RESP_PORT", address.port().to_string())));
         if args.secure {
             let certs = args.data.join(CERTS);
             let folder = certs.join("node").display().to_string();
@@ -139,7 +141,7 @@ mod tests {
     #[test]
     fn settings_of_every_member_are_valid() {
         for loopback in [ipv4(), Ipv6Addr::LOCALHOST.into()] {
-            for member in members(&args(9), loopback, |_| true) {
+            for member in members(&DevArgs { redis_port: Some(6379), ..args(9) }, loopback, |_| true) {
                 let flags = member.settings.iter().flat_map(|(setting, value)| {
                     [format!("--{}", setting.to_ascii_lowercase().replace('_', "-")), value.clone()]
                 });

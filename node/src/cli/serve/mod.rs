@@ -12,15 +12,15 @@ use std::time::Duration;
 use futures::future::join_all;
 use quorate_api::SET_BYTES_MAX;
 use rustix::process::{Resource, Rlimit, setrlimit};
+use tokio::net::TcpListener;
 
 use super::ports::Ports;
 use super::{Failure, texts};
 use crate::config::{Host, ServeArgs, Settings};
-use crate::doors::Listener;
-use crate::doors::connections::{Bounds, Routes, Server};
+use crate::doors::connections::{Bounds, Routes};
 use crate::doors::http::{CHECK_BODY_BYTES_MAX, Doors, Shortcut};
 use crate::doors::open_files::available_connections;
-use crate::doors::rls;
+use crate::doors::{Listener, Server, resp, rls};
 use crate::metrics::Metrics;
 use crate::node::{End, Node};
 use crate::peers::travel_time;
@@ -67,10 +67,11 @@ pub(super) async fn run(args: &ServeArgs) -> Result<(), Failure> {
         discovery = %settings.listen.discovery,
         grpc = %settings.listen.grpc,
         health = %settings.listen.health,
+        resp = settings.listen.resp.map(tracing::field::display),
         data_dir = %settings.data_dir.display(),
         "starting"
     );
-    let Ports { server, admin, raft, grpc, health, discovery } = ports;
+    let Ports { server, admin, raft, grpc, health, resp, discovery } = ports;
     let traces = Traces::start(&settings.traces, &settings.node_name);
     let panics = Panics::watch();
     let metrics = Arc::new(Metrics::new().map_err(Failure::of)?);
@@ -81,37 +82,8 @@ pub(super) async fn run(args: &ServeArgs) -> Result<(), Failure> {
     if let Some(policies) = policies {
         policy_files::await_in_force(node, policies);
     }
-    let rate_limits = Some(rls::RateLimits::new(node, &metrics, &security.clients));
-    let rls = Routes { rate_limits, ..rls::routes(node, &security.clients).map_err(Failure::of)?.into() };
-    let failed_handshakes = Some(metrics.refused_clients.with_label_values(&["handshake"]));
-    let doors = Doors::new(Arc::clone(node), metrics, settings.doors.clone(), security.loaded_keys());
-    let Security { server: server_tls, admin: admin_tls, clients, administrators, .. } = security;
-    let admin_routes = doors.admin_routes(&administrators);
-    let socket_routes = doors.socket_routes(&administrators);
     let on_client_threads = threads.handle.enter();
-    let mut servers = vec![
-        Server::start(
-            Listener::Tcp(server, server_tls.clone()),
-            Routes {
-                shortcut: Shortcut::new(&doors, &clients),
-                failed_handshakes: failed_handshakes.clone(),
-                ..doors.data_routes(&clients).into()
-            },
-            Bounds::of(available_connections(settings.connections_max), CHECK_BODY_BYTES_MAX),
-        ),
-        Server::start(
-            Listener::Tcp(admin, admin_tls),
-            Routes { failed_handshakes: failed_handshakes.clone(), ..admin_routes.into() },
-            admin_bounds(),
-        ),
-        Server::start(Listener::Tcp(grpc, server_tls), Routes { failed_handshakes, ..rls }, Bounds::grpc()),
-        Server::start(Listener::Tcp(health, None), doors.health_routes(), Bounds::internal(0)),
-    ];
-    match admin_socket::bind(&settings.data_dir) {
-        Ok(socket) => servers.push(Server::start(Listener::Unix(socket), socket_routes, admin_bounds())),
-        // It is only a second way to the admin API.
-        Err(error) => tracing::warn!("the admin API is not available through a Unix socket: {error}"),
-    }
+    let servers = start_servers(&settings, node, metrics, security, ClientPorts { server, admin, grpc, health, resp })?;
     drop(on_client_threads);
     let ended = serve_until_ended(node, &servers, settings.policies.as_deref(), &mut signals, &panics).await;
     let result = end(&settings, running, servers, signals, ended).await;
@@ -119,6 +91,55 @@ pub(super) async fn run(args: &ServeArgs) -> Result<(), Failure> {
         traces.stop().await;
     }
     result
+}
+
+/// The sockets that are not for other nodes.
+struct ClientPorts {
+    server: TcpListener,
+    admin: TcpListener,
+    grpc: TcpListener,
+    health: TcpListener,
+    resp: Option<TcpListener>,
+}
+
+fn start_servers(
+    settings: &Settings,
+    node: &Arc<Node<Tokio>>,
+    metrics: Arc<Metrics>,
+    security: Security,
+    ports: ClientPorts,
+) -> Result<Vec<Server>, Failure> {
+    let loaded_keys = security.loaded_keys();
+    let Security { server: server_tls, admin: admin_tls, clients, administrators, .. } = security;
+    let data_bounds = Bounds::of(available_connections(settings.connections_max), CHECK_BODY_BYTES_MAX);
+    let data_places = data_bounds.places();
+    let mut servers = Vec::new();
+    if let Some(port) = ports.resp {
+        let service = resp::Service::new(node, &metrics, &clients).map_err(Failure::of)?;
+        servers.push(service.start(Listener::Tcp(port, server_tls.clone()), Arc::clone(&data_places)));
+    }
+    let rate_limits = Some(rls::RateLimits::new(node, &metrics, &clients));
+    let rls = Routes { rate_limits, ..rls::routes(node, &clients).map_err(Failure::of)?.into() };
+    let failed_handshakes = Some(metrics.refused_clients.with_label_values(&["handshake"]));
+    let counted = |routes| Routes { failed_handshakes: failed_handshakes.clone(), ..routes };
+    let doors = Doors::new(Arc::clone(node), metrics, settings.doors.clone(), loaded_keys);
+    let data = counted(Routes { shortcut: Shortcut::new(&doors, &clients), ..doors.data_routes(&clients).into() });
+    servers.extend([
+        data.start_with_places(Listener::Tcp(ports.server, server_tls.clone()), data_bounds, data_places),
+        counted(doors.admin_routes(&administrators).into())
+            .start(Listener::Tcp(ports.admin, admin_tls), admin_bounds()),
+        counted(rls).start(Listener::Tcp(ports.grpc, server_tls), Bounds::grpc()),
+        Routes::from(doors.health_routes()).start(Listener::Tcp(ports.health, None), Bounds::internal(0)),
+    ]);
+    match admin_socket::bind(&settings.data_dir) {
+        Ok(socket) => {
+            servers
+                .push(Routes::from(doors.socket_routes(&administrators)).start(Listener::Unix(socket), admin_bounds()));
+        }
+        // It is only a second way to the admin API.
+        Err(error) => tracing::warn!("the admin API is not available through a Unix socket: {error}"),
+    }
+    Ok(servers)
 }
 
 /// The largest policy set may arrive over a slow link.

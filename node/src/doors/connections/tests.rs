@@ -7,6 +7,7 @@ use hyper::client::conn::{http1, http2};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinHandle;
 
 use super::*;
 
@@ -33,7 +34,7 @@ async fn started(bounds: Bounds) -> (Server, SocketAddr, Arc<Notify>) {
         .route("/post", post(|| async {}))
         .route("/hold", post(until_released))
         .route("/echo", post(|body: String| async { body }));
-    (Server::start(Listener::Tcp(listener, None), routes, bounds), address, release)
+    (Routes::from(routes).start(Listener::Tcp(listener, None), bounds), address, release)
 }
 
 type Sender1 = http1::SendRequest<Empty<bytes::Bytes>>;

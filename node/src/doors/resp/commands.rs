@@ -1,0 +1,173 @@
+//! The table of commands, and what a client is told about all others.
+
+use super::reply::{ErrorText, quoted};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Command {
+    /// In lower case, as in errors and metrics.
+    pub name: &'static str,
+    /// The number of words including the name. If negative, at least so many.
+    pub arity: i8,
+    pub kind: Kind,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    /// The cluster applies it.
+    Keys(KeyCommand),
+    /// The node answers it, and nothing changes.
+    Greeting(Greeting),
+    /// It reads or changes the state of the connection.
+    Session(SessionCommand),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum KeyCommand {
+    Incr,
+    IncrBy,
+    Decr,
+    DecrBy,
+    Get,
+    MGet,
+    Del,
+    Exists,
+    Expire(Unit),
+    Ttl(Unit),
+    Set,
+    SetEx(Unit),
+    SetNx,
+    Throttle,
+    DbSize,
+    FlushDb,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Unit {
+    Seconds,
+    Milliseconds,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Greeting {
+    Ping,
+    Echo,
+    Select,
+    Info,
+    Command,
+    Config,
+    Time,
+    Unwatch,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum SessionCommand {
+    Auth,
+    Hello,
+    Client,
+    Multi,
+    Exec,
+    Discard,
+    Reset,
+    Quit,
+}
+
+const fn keys(name: &'static str, arity: i8, command: KeyCommand) -> Command {
+    Command { name, arity, kind: Kind::Keys(command) }
+}
+
+const fn greeting(name: &'static str, arity: i8, command: Greeting) -> Command {
+    Command { name, arity, kind: Kind::Greeting(command) }
+}
+
+const fn session(name: &'static str, arity: i8, command: SessionCommand) -> Command {
+    Command { name, arity, kind: Kind::Session(command) }
+}
+
+/// Searched in order, so the most frequent come first.
+pub(super) const COMMANDS: [Command; 36] = [
+    keys("incrby", 3, KeyCommand::IncrBy),
+    keys("expire", -3, KeyCommand::Expire(Unit::Seconds)),
+    keys("incr", 2, KeyCommand::Incr),
+    keys("get", 2, KeyCommand::Get),
+    // As a module's command, it checks the number of its arguments itself.
+    keys("cl.throttle", -1, KeyCommand::Throttle),
+    session("multi", 1, SessionCommand::Multi),
+    session("exec", 1, SessionCommand::Exec),
+    keys("pexpire", -3, KeyCommand::Expire(Unit::Milliseconds)),
+    keys("ttl", 2, KeyCommand::Ttl(Unit::Seconds)),
+    keys("pttl", 2, KeyCommand::Ttl(Unit::Milliseconds)),
+    keys("set", -3, KeyCommand::Set),
+    keys("setex", 4, KeyCommand::SetEx(Unit::Seconds)),
+    keys("psetex", 4, KeyCommand::SetEx(Unit::Milliseconds)),
+    keys("setnx", 3, KeyCommand::SetNx),
+    keys("decr", 2, KeyCommand::Decr),
+    keys("decrby", 3, KeyCommand::DecrBy),
+    keys("mget", -2, KeyCommand::MGet),
+    keys("del", -2, KeyCommand::Del),
+    keys("unlink", -2, KeyCommand::Del),
+    keys("exists", -2, KeyCommand::Exists),
+    keys("dbsize", 1, KeyCommand::DbSize),
+    keys("flushdb", -1, KeyCommand::FlushDb),
+    greeting("ping", -1, Greeting::Ping),
+    greeting("echo", 2, Greeting::Echo),
+    greeting("select", 2, Greeting::Select),
+    greeting("info", -1, Greeting::Info),
+    greeting("command", -1, Greeting::Command),
+    greeting("config", -2, Greeting::Config),
+    greeting("time", 1, Greeting::Time),
+    greeting("unwatch", 1, Greeting::Unwatch),
+    session("auth", -2, SessionCommand::Auth),
+    session("hello", -1, SessionCommand::Hello),
+    session("client", -2, SessionCommand::Client),
+    session("discard", 1, SessionCommand::Discard),
+    session("reset", 1, SessionCommand::Reset),
+    session("quit", -1, SessionCommand::Quit),
+];
+
+/// A position in [`COMMANDS`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct CommandId(pub usize);
+
+impl CommandId {
+    pub fn of(name: &[u8]) -> Option<Self> {
+        COMMANDS.iter().position(|command| command.name.as_bytes().eq_ignore_ascii_case(name)).map(Self)
+    }
+
+    pub fn command(self) -> &'static Command {
+        &COMMANDS[self.0]
+    }
+}
+
+impl Command {
+    pub fn accepts(&self, words: usize) -> bool {
+        let arity = usize::from(self.arity.unsigned_abs());
+        if self.arity < 0 { words >= arity } else { words == arity }
+    }
+}
+
+/// The error for a command that is not in the table. Clients recognize it by its first words.
+pub(super) fn unknown(name: &[u8]) -> ErrorText {
+    let is_one_of = |names: &[&str]| names.iter().any(|known| known.as_bytes().eq_ignore_ascii_case(name));
+    let instead = if is_one_of(&["cluster", "readonly", "readwrite", "asking"]) {
+        return "ERR This instance has cluster support disabled".into();
+    } else if is_one_of(&["eval", "evalsha", "eval_ro", "evalsha_ro", "script", "function", "fcall", "fcall_ro"]) {
+        "Quorate runs no scripts; send INCRBY and EXPIRE between MULTI and EXEC, or use CL.THROTTLE"
+    } else if is_one_of(&["watch"]) {
+        "Quorate does not watch keys; use the value that INCRBY returns, or CL.THROTTLE"
+    } else if is_one_of(&["keys", "scan", "randomkey"]) {
+        "Quorate stores only hashes of keys and cannot list them; DBSIZE counts them, and FLUSHDB deletes them"
+    } else if is_one_of(&["flushall"]) {
+        "FLUSHDB deletes the keys of your domain"
+    } else if is_one_of(&["expireat", "pexpireat", "expiretime", "pexpiretime"]) {
+        "keys in Quorate expire after a duration, not at a date; use EXPIRE and TTL"
+    } else if is_one_of(&["sentinel"]) {
+        "Quorate needs no Sentinel; connect to any node as to a single Redis server"
+    } else {
+        "Quorate stores only counters; use INCRBY, EXPIRE, GET, DEL or CL.THROTTLE, or see COMMAND LIST"
+    };
+    format!("ERR unknown command '{}'; {instead}", quoted(name)).into()
+}
+
+pub(super) fn unknown_subcommand(name: &[u8], known: &str) -> ErrorText {
+    format!("ERR unknown subcommand '{}'; Quorate supports {known}", quoted(name)).into()
+}

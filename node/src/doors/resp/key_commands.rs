@@ -1,0 +1,192 @@
+//! Turns the commands for keys into operations of the cluster. Arguments are checked in the order in which Redis checks
+//! them, so that a command with two mistakes gets the same error.
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use quorate_limits::{CounterId, ExpiryChange, ExpiryCondition, KEY_OPERATIONS_MAX, KeyOperation, Keyspace};
+
+use super::commands::{KeyCommand, Unit};
+use super::reply::{ErrorText, NOT_AN_INTEGER, SYNTAX_ERROR, quoted};
+use super::request::{Words, integer};
+
+const KEY_BYTES_MAX: usize = 64 << 10;
+const NANOS_PER_SECOND: i128 = 1_000_000_000;
+
+/// Why a command is not executed.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Refusal {
+    /// Redis finds this when it executes the command, so the other commands of a transaction still run.
+    Invalid(ErrorText),
+    /// It is reported immediately, and its transaction is discarded. Everything that Redis would execute and Quorate
+    /// cannot is of this kind, so that a transaction is never applied in part because of a difference between the two.
+    Rejected(ErrorText),
+    /// The same, because this node belongs to no cluster.
+    Unavailable(ErrorText),
+}
+
+impl From<ErrorText> for Refusal {
+    fn from(text: ErrorText) -> Self {
+        Self::Invalid(text)
+    }
+}
+
+/// Appends the operations of the command `name`: one for each key, and none if it is refused.
+pub(super) fn parse(
+    command: KeyCommand,
+    name: &str,
+    words: Words<'_>,
+    keyspace: &Keyspace,
+    operations: &mut Vec<KeyOperation>,
+) -> Result<(), Refusal> {
+    let key = || check_key(words.get(1)).map(|()| keyspace.key(words.get(1)));
+    let mut for_each_key = |operation: fn(CounterId) -> KeyOperation| {
+        if words.len() - 1 > KEY_OPERATIONS_MAX {
+            let text =
+                format!("ERR '{name}' has {} keys; send at most {KEY_OPERATIONS_MAX} at a time", words.len() - 1);
+            return Err(Refusal::Rejected(text.into()));
+        }
+        words.starting_at(1).try_for_each(check_key)?;
+        operations.extend(words.starting_at(1).map(|key| operation(keyspace.key(key))));
+        Ok(())
+    };
+    let operation = match command {
+        KeyCommand::Get | KeyCommand::MGet => return for_each_key(KeyOperation::Get),
+        KeyCommand::Del => return for_each_key(KeyOperation::Delete),
+        KeyCommand::Exists | KeyCommand::Ttl(_) => return for_each_key(KeyOperation::Ttl),
+        KeyCommand::Incr => KeyOperation::Add { key: key()?, by: 1 },
+        KeyCommand::Decr => KeyOperation::Add { key: key()?, by: -1 },
+        KeyCommand::IncrBy => KeyOperation::Add { key: key()?, by: number(words.get(2))? },
+        KeyCommand::DecrBy => {
+            let by = number(words.get(2))?.checked_neg().ok_or(ErrorText::from("ERR decrement would overflow"))?;
+            KeyOperation::Add { key: key()?, by }
+        }
+        KeyCommand::Expire(unit) => {
+            let only = expiry_condition(words)?;
+            KeyOperation::Expire { key: key()?, ttl_ms: milliseconds(words.get(2), unit, name)?, only }
+        }
+        KeyCommand::Set => set(key()?, words)?,
+        KeyCommand::SetEx(unit) => {
+            let ttl_ms = Some(lifetime(words.get(2), unit, name)?);
+            KeyOperation::Set { key: key()?, value: value(words.get(3))?, only_new: false, ttl_ms }
+        }
+        KeyCommand::SetNx => {
+            KeyOperation::Set { key: key()?, value: value(words.get(2))?, only_new: true, ttl_ms: None }
+        }
+        KeyCommand::Throttle => throttle(key()?, words)?,
+        KeyCommand::DbSize => KeyOperation::Count,
+        KeyCommand::FlushDb if words.len() == 1 => KeyOperation::Flush,
+        KeyCommand::FlushDb if words.len() == 2 && (words.is(1, "sync") || words.is(1, "async")) => KeyOperation::Flush,
+        KeyCommand::FlushDb => return Err(SYNTAX_ERROR.into()),
+    };
+    operations.push(operation);
+    Ok(())
+}
+
+fn check_key(key: &[u8]) -> Result<(), Refusal> {
+    if key.len() <= KEY_BYTES_MAX {
+        return Ok(());
+    }
+    Err(Refusal::Rejected(format!("ERR a key has {} bytes; use at most {KEY_BYTES_MAX}", key.len()).into()))
+}
+
+fn number(word: &[u8]) -> Result<i64, ErrorText> {
+    integer(word).ok_or(NOT_AN_INTEGER)
+}
+
+fn value(word: &[u8]) -> Result<i64, Refusal> {
+    let refusal = || Refusal::Rejected(format!("{NOT_AN_INTEGER}; Quorate stores only 64-bit integers").into());
+    integer(word).ok_or_else(refusal)
+}
+
+fn invalid_expiry(command: &str) -> ErrorText {
+    format!("ERR invalid expire time in '{command}' command").into()
+}
+
+fn milliseconds(word: &[u8], unit: Unit, command: &str) -> Result<i64, ErrorText> {
+    // Redis refuses an end that does not fit into 64 bits as a date.
+    let fits = |ms: &i64| {
+        let now = || SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
+        *ms < i64::MAX / 2 || now() <= u128::from(i64::MAX.abs_diff(*ms))
+    };
+    let ms = number(word)?.checked_mul(if unit == Unit::Seconds { 1000 } else { 1 });
+    ms.filter(fits).ok_or_else(|| invalid_expiry(command))
+}
+
+/// The time to live of a key that is set, which must be positive.
+fn lifetime(word: &[u8], unit: Unit, command: &str) -> Result<u64, ErrorText> {
+    u64::try_from(milliseconds(word, unit, command)?).ok().filter(|ms| *ms > 0).ok_or_else(|| invalid_expiry(command))
+}
+
+fn expiry_condition(words: Words<'_>) -> Result<ExpiryCondition, ErrorText> {
+    let mut given = [false; 4];
+    for index in 3..words.len() {
+        let option = ["nx", "xx", "gt", "lt"].iter().position(|option| words.is(index, option));
+        given[option.ok_or_else(|| format!("ERR Unsupported option {}", quoted(words.get(index))))?] = true;
+    }
+    let [nx, xx, gt, lt] = given;
+    if nx && (xx || gt || lt) {
+        return Err("ERR NX and XX, GT or LT options at the same time are not compatible".into());
+    }
+    if gt && lt {
+        return Err("ERR GT and LT options at the same time are not compatible".into());
+    }
+    let change = if gt { ExpiryChange::Later } else { ExpiryChange::Earlier };
+    Ok(ExpiryCondition { has_expiry: (nx || xx).then_some(xx), change: (gt || lt).then_some(change) })
+}
+
+fn set(key: CounterId, words: Words<'_>) -> Result<KeyOperation, Refusal> {
+    // An option may be repeated, but excludes the others of its group.
+    let (mut condition, mut expiry, mut get, mut time) = (None, None, None, &[][..]);
+    let mut index = 3;
+    while index < words.len() {
+        let options = ["nx", "xx", "get", "keepttl", "ex", "px", "exat", "pxat"];
+        let option = options.into_iter().find(|option| words.is(index, option)).ok_or(SYNTAX_ERROR)?;
+        let group = match option {
+            "nx" | "xx" => &mut condition,
+            "get" => &mut get,
+            "keepttl" => &mut expiry,
+            _ => {
+                index += 1;
+                time = words.get(index);
+                &mut expiry
+            }
+        };
+        if index == words.len() || group.replace(option).is_some_and(|earlier| earlier != option) {
+            return Err(SYNTAX_ERROR.into());
+        }
+        index += 1;
+    }
+    let ttl_ms = match expiry {
+        Some("ex") => Some(lifetime(time, Unit::Seconds, "set")?),
+        Some("px") => Some(lifetime(time, Unit::Milliseconds, "set")?),
+        _ => None,
+    };
+    if let Some(option) = [condition, expiry, get].into_iter().flatten().find(|it| !["nx", "ex", "px"].contains(it)) {
+        let text = format!("ERR Quorate does not support SET with {}; use NX, EX or PX", option.to_uppercase());
+        return Err(Refusal::Rejected(text.into()));
+    }
+    Ok(KeyOperation::Set { key, value: value(words.get(2))?, only_new: condition.is_some(), ttl_ms })
+}
+
+fn throttle(key: CounterId, words: Words<'_>) -> Result<KeyOperation, ErrorText> {
+    if !(5..=6).contains(&words.len()) {
+        return Err("ERR Usage: CL.THROTTLE <key> <max_burst> <count per period> <period> [<quantity>]".into());
+    }
+    // Unlike Redis, redis-cell accepts a plus sign and leading zeros.
+    let argument = |index| {
+        let parsed = std::str::from_utf8(words.get(index)).ok().and_then(|text| text.parse::<i64>().ok());
+        parsed.ok_or_else(|| format!("ERR Couldn't parse as integer: {}", quoted(words.get(index))))
+    };
+    let (max_burst, count, period) = (argument(2)?, argument(3)?, argument(4)?);
+    let quantity = if words.len() == 6 { argument(5)? } else { 1 };
+    // A burst of -1 is how its users deny everything.
+    let Some(limit) = 1_u64.checked_add_signed(max_burst).filter(|_| count >= 0 && period >= 0) else {
+        return Err("ERR max_burst must be at least -1, and count and period must be positive".into());
+    };
+    let interval_ns = (i128::from(period) * NANOS_PER_SECOND).checked_div(count.into()).unwrap_or(0);
+    match u64::try_from(interval_ns) {
+        Ok(0) => Err("ERR Zero rates are not supported".into()),
+        Ok(interval_ns) => Ok(KeyOperation::Throttle { key, limit, interval_ns, quantity }),
+        Err(_) => Err("ERR period divided by count is more than 584 years; use a shorter period".into()),
+    }
+}

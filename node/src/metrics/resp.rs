@@ -1,0 +1,78 @@
+//! The metrics of the Redis protocol. All labels are looked up once, because a command takes less time than a lookup.
+
+use std::time::Duration;
+
+use prometheus::{Histogram, IntCounter, IntCounterVec, IntGauge, Opts};
+
+use super::{Metrics, add};
+
+const DOOR: &str = "resp";
+/// The label of all commands that are not supported. Their names would be labels without a bound.
+const UNKNOWN: &str = "unknown";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CommandResult {
+    Ok,
+    /// The client has made a mistake.
+    Error,
+    /// The cluster has not decided, or has no counter left.
+    Unavailable,
+}
+
+pub struct RespMetrics {
+    /// By command, and then by [`CommandResult`].
+    commands: Vec<[IntCounter; 3]>,
+    unknown: IntCounter,
+    connections: IntGauge,
+    seconds: Histogram,
+    undecided: IntCounter,
+}
+
+/// Counts a connection as open, until this is dropped.
+pub struct OpenConnection(IntGauge);
+
+impl RespMetrics {
+    /// # Errors
+    /// They exist already.
+    pub fn new(metrics: &Metrics, commands: &[&str]) -> prometheus::Result<Self> {
+        let help =
+            "Commands of the Redis protocol by result: ok, error, or unavailable (no decision, or a full share).";
+        let total = IntCounterVec::new(Opts::new("quorate_resp_commands_total", help), &["command", "result"])?;
+        let total = add(&metrics.registry, total)?;
+        let results =
+            |command| ["ok", "error", "unavailable"].map(|result| total.with_label_values(&[command, result]));
+        let connections = IntGauge::new("quorate_resp_connections", "Open connections of the Redis protocol.")?;
+        Ok(Self {
+            commands: commands.iter().copied().map(results).collect(),
+            unknown: total.with_label_values(&[UNKNOWN, "error"]),
+            connections: add(&metrics.registry, connections)?,
+            seconds: metrics.seconds.with_label_values(&[DOOR]),
+            undecided: metrics.unavailable.with_label_values(&["denied", DOOR]),
+        })
+    }
+
+    /// `command` is a position in the list that [`RespMetrics::new`] got.
+    pub fn count(&self, command: Option<usize>, result: CommandResult) {
+        let results = command.and_then(|command| self.commands.get(command));
+        results.map_or(&self.unknown, |results| &results[result as usize]).inc();
+    }
+
+    /// Counts the commands that were submitted together as one request, so that the alerts about requests cover them.
+    pub fn submitted(&self, elapsed: Duration, is_decided: bool) {
+        if !is_decided {
+            self.undecided.inc();
+        }
+        self.seconds.observe(elapsed.as_secs_f64());
+    }
+
+    pub fn connection(&self) -> OpenConnection {
+        self.connections.inc();
+        OpenConnection(self.connections.clone())
+    }
+}
+
+impl Drop for OpenConnection {
+    fn drop(&mut self) {
+        self.0.dec();
+    }
+}
