@@ -38,6 +38,7 @@ mod policies;
 mod price_list;
 mod rate_api;
 mod readme;
+mod redis;
 mod released_data;
 mod released_names;
 mod saved_files;

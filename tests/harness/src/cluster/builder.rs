@@ -92,6 +92,7 @@ pub struct ClusterBuilder {
     /// `None` for a second cluster in one test. Taking the lock again could deadlock with a test that waits for it.
     share: Option<Share>,
     on_ipv6: bool,
+    has_redis: bool,
     settings: Vec<(String, String)>,
 }
 
@@ -108,6 +109,7 @@ impl ClusterBuilder {
             contacts: None,
             share: Some(Share::Small),
             on_ipv6: false,
+            has_redis: false,
             settings,
         }
         .set("DEFAULT_LIMIT", "none")
@@ -138,6 +140,12 @@ impl ClusterBuilder {
     pub fn on_ipv6(mut self) -> Self {
         assert!(self.nodes <= PortRange::NODES, "::1 has ports for {} nodes", PortRange::NODES);
         self.on_ipv6 = true;
+        self
+    }
+
+    /// Turns the Redis protocol on, at [`Node::redis_address`].
+    pub fn redis(mut self) -> Self {
+        self.has_redis = true;
         self
     }
 
@@ -189,6 +197,9 @@ impl ClusterBuilder {
         for node in &nodes {
             node.set_program(self.program.as_deref());
             node.set("CLUSTERS", contacts.join(","));
+            if self.has_redis {
+                node.set("RESP_PORT", node.redis_address().port().to_string());
+            }
             for (name, value) in &self.settings {
                 node.set(name, value.replace("{dir}", &dir.path().display().to_string()));
             }

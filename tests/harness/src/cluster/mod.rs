@@ -32,6 +32,8 @@ pub const ADMIN_PORT: u16 = 20101;
 pub const GRPC_PORT: u16 = 20201;
 /// The port for probes and metrics: [`DATA_PORT`] + 300, the product's default.
 pub const HEALTH_PORT: u16 = 20301;
+/// The port for the Redis protocol, if [`ClusterBuilder::redis`] has turned it on.
+pub const REDIS_PORT: u16 = 20601;
 /// The port for connections between nodes.
 pub const RAFT_PORT: u16 = 21001;
 pub const GOSSIP_PORT: u16 = 21011;

@@ -10,8 +10,8 @@ use parking_lot::Mutex;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::{
-    ADMIN_PORT, DATA_PORT, GOSSIP_PORT, GRPC_PORT, HEALTH_PORT, LOG_TAIL_LINES, NodeLocation, RAFT_PORT, TIMEOUT,
-    binary, eventually, pause,
+    ADMIN_PORT, DATA_PORT, GOSSIP_PORT, GRPC_PORT, HEALTH_PORT, LOG_TAIL_LINES, NodeLocation, RAFT_PORT, REDIS_PORT,
+    TIMEOUT, binary, eventually, pause,
 };
 use crate::client::Client;
 
@@ -82,6 +82,11 @@ impl Node {
     /// The address for probes and metrics.
     pub fn health(&self) -> SocketAddr {
         self.at(HEALTH_PORT)
+    }
+
+    /// The address of the Redis protocol.
+    pub fn redis_address(&self) -> SocketAddr {
+        self.at(REDIS_PORT)
     }
 
     /// The address for other nodes.
