@@ -11,6 +11,7 @@ policies is not enforced. The command must change another policy each time.
 import contextlib
 import json
 import re
+import socket
 import subprocess
 import sys
 import tempfile
@@ -71,7 +72,7 @@ def start_node(program, folder, number):
         "GRPC_PORT": port(21200), "HEALTH_PORT": port(21300), "RAFT_PORT": port(22000), "DISCOVERY_PORT": port(23000),
         "CLUSTERS": ",".join(f"{HOST}:{23000 + other}" for other in (1, 2, 3)), "DATA_DIR": str(folder / port(0)),
         "POLICIES": str(folder / "policy.yaml"), "PEER_TLS_DIR": str(folder / "certs/node"),
-        "ADMIN_TLS_DIR": str(folder / "certs/node"), "LOG": "warn",
+        "ADMIN_TLS_DIR": str(folder / "certs/node"), "RESP_PORT": port(21400), "LOG": "warn",
     }
     return subprocess.Popen([program], env=env)
 
@@ -177,6 +178,9 @@ def test_nodes(cleanup, folder, program):
 
     def work():
         load([1, 2, 3], 60)
+        with socket.create_connection((HOST, 21401), timeout=10) as redis:
+            redis.sendall(b"PING\r\n")
+            redis.recv(16)
         # A client without a certificate.
         with contextlib.suppress(OSError):
             get(f"http://{HOST}:21101/health")
