@@ -5,23 +5,18 @@
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::time::Duration;
+use std::process::Command;
 
 use axum::Router;
 use axum::http::HeaderMap;
 use axum::response::AppendHeaders;
-use rustix::process::{Pid, Signal, kill_process};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
 use crate::client::Client;
 use crate::cluster::{Cluster, TIMEOUT, eventually};
-use crate::deadline::with_deadline;
 use crate::files::repository_text;
-
-/// How long a program may take to exit after SIGTERM.
-const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
+use crate::server::Server;
 
 /// The text of a recipe, as users copy it.
 pub fn recipe(name: &str) -> String {
@@ -101,8 +96,7 @@ impl Recipe {
 pub struct Gateway {
     /// The address for client requests.
     pub address: SocketAddr,
-    child: Child,
-    log: PathBuf,
+    server: Server,
 }
 
 impl Gateway {
@@ -214,19 +208,8 @@ impl Gateway {
         traefik
     }
 
-    async fn start(mut command: Command, address: SocketAddr, log: PathBuf) -> Self {
-        let out = std::fs::File::create(&log).expect("the log opens");
-        let child =
-            command.stdin(Stdio::null()).stdout(out.try_clone().expect("the log opens twice")).stderr(out).spawn();
-        let mut program = Self { address, child: child.expect("the program starts"), log };
-        eventually(TIMEOUT, "the program listens", async || {
-            if let Ok(Some(status)) = program.child.try_wait() {
-                panic!("the program exited with {status}:\n{}", program.log());
-            }
-            TcpStream::connect(address).await.map(drop).map_err(|error| error.to_string())
-        })
-        .await;
-        program
+    async fn start(command: Command, address: SocketAddr, log: PathBuf) -> Self {
+        Self { address, server: Server::start(command, address, log).await }
     }
 
     /// A new client that sends this id in `X-Client-Id`.
@@ -235,30 +218,8 @@ impl Gateway {
     }
 
     pub fn log(&self) -> String {
-        std::fs::read_to_string(&self.log).unwrap_or_default()
+        self.server.log()
     }
-}
-
-impl Drop for Gateway {
-    fn drop(&mut self) {
-        if matches!(self.child.try_wait(), Ok(None)) {
-            terminate(&mut self.child);
-        }
-        if std::thread::panicking() {
-            eprintln!("--- the log of the program at {}\n{}", self.address, self.log());
-        }
-    }
-}
-
-/// Sends SIGTERM and waits until the process has exited. After [`EXIT_TIMEOUT`] it is killed. On SIGTERM nginx also
-/// ends its workers; SIGKILL leaves them running.
-fn terminate(child: &mut Child) {
-    let pid = Pid::from_raw(child.id().cast_signed()).expect("a process has an id");
-    let _ = kill_process(pid, Signal::TERM);
-    let kill = || {
-        let _ = kill_process(pid, Signal::KILL);
-    };
-    let _ = with_deadline(EXIT_TIMEOUT, kill, || child.wait());
 }
 
 /// The program that an environment variable names.

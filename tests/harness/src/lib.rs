@@ -37,5 +37,6 @@ pub mod overrides;
 pub mod readme;
 pub mod redis;
 pub mod s3;
+pub mod server;
 pub mod steady_load;
 pub mod tls_relay;
