@@ -21,7 +21,7 @@ TARGET = $(abspath $(or $(CARGO_TARGET_DIR),target))
 
 .PHONY: help build run dist images test test-faults test-doors test-python test-first-run test-dist fuzz simulate bench \
 	bench-durations generate kubernetes-up kubernetes-down test-alerts test-page test-upgrade test-kubernetes \
-	smoke-kubernetes chaos-operator test-periods docs check verify advisories instructions fix
+	smoke-kubernetes chaos-operator test-periods test-redis docs check verify advisories instructions fix
 
 help: ## List all targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
@@ -58,6 +58,9 @@ test-periods: ## Compare the periods of calendar limits with Python's zoneinfo
 
 test-doors: ## Test the APIs behind a real Envoy, nginx, Traefik and k6, which it downloads
 	CARGO="$(CARGO)" tests/doors.sh
+
+test-redis: ## Test the Redis protocol next to a real Redis, with its clients and envoyproxy/ratelimit, which it installs
+	CARGO="$(CARGO)" tests/redis.sh
 
 test-alerts: ## Test alerts and dashboards with Prometheus and real nodes; needs Debian, or Prometheus
 	CARGO="$(CARGO)" tests/alerts/run

@@ -6,7 +6,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 tools=$(realpath -m "${CARGO_TARGET_DIR:-target}")/tools
 mkdir -p "$tools/bin"
-groups=(helm kubernetes seaweedfs lint instructions faults doors python periods page alerts ratelimit)
+groups=(helm kubernetes seaweedfs lint instructions faults doors python periods page alerts ratelimit redis)
 
 fail() {
   echo "tests/tools.sh: $*" >&2
@@ -125,6 +125,24 @@ ratelimit() {
   ln -sf "$folder/service_cmd" "$tools/bin/"
 }
 
+# The libraries for tests/system/redis/clients. What they send when they connect changes between releases, so the versions
+# are pinned, here and in go.mod there.
+redis_clients() {
+  local redis_py=8.2.1 ioredis=6.2.0
+  if [[ ! -d $tools/redis-py/redis-$redis_py.dist-info ]]; then
+    echo "== fetching redis-py $redis_py"
+    python3 -m pip --version >/dev/null 2>&1 || debian pip3=python3-pip
+    rm -rf "$tools/redis-py"
+    python3 -m pip install --quiet --target "$tools/redis-py" "redis==$redis_py"
+  fi
+  if ! grep -qs "\"version\": \"$ioredis\"" "$tools/ioredis/node_modules/ioredis/package.json"; then
+    echo "== fetching ioredis $ioredis"
+    debian node=nodejs npm=npm
+    npm install --silent --no-audit --no-fund --prefix "$tools/ioredis" "ioredis@$ioredis"
+  fi
+  go build -C tests/system/redis/clients -buildvcs=false -o "$tools/bin/go-redis" .
+}
+
 install_group() {
   # The newest that runs on both versions of cgroups and on Debian's containerd 1.6.
   local kubernetes=1.34.3
@@ -155,6 +173,10 @@ install_group() {
     conda doors traefik=3.7.1 k6=1.2.3 -- traefik k6
     ;;
   ratelimit) ratelimit ;;
+  redis)
+    debian redis-server=redis-server redis-cli=redis-tools
+    redis_clients
+    ;;
   python)
     debian curl=curl
     python3 -c 'import ensurepip, venv' 2>/dev/null || debian '/usr/lib/python3*/ensurepip=python3-venv'
