@@ -76,8 +76,9 @@ impl Buffer {
                 self.bytes.reserve_exact(grown - length);
             }
             match pin!(stream.read_buf(&mut self.bytes)).poll(context) {
-                // More may have arrived, and belongs to the same submission.
-                Poll::Ready(Ok(_)) if self.bytes.len() == self.bytes.capacity() => {}
+                // TLS returns one record at a time, and all of them belong to the same submission. After a short read
+                // of the socket, the runtime knows without a system call that nothing is left.
+                Poll::Ready(Ok(1..)) => {}
                 _ if self.bytes.len() > before => return Poll::Ready(Ok(self.bytes.len() - before)),
                 nothing => return nothing,
             }
@@ -97,5 +98,26 @@ impl Buffer {
             }
         }
         Pin::new(stream).poll_flush(context)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::poll_fn;
+    use std::io::Cursor;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn all_pieces_that_have_arrived_are_read_together_up_to_the_maximum() {
+        let piece = |bytes| Cursor::new(vec![b'x'; bytes]);
+        let pieces = piece(10).chain(piece(10)).chain(piece(30_000));
+        let mut stream: Box<dyn Stream> = Box::new(tokio::io::join(pieces, tokio::io::sink()));
+        let mut buffer = Buffer::default();
+        for expected in [16_384, 13_636, 0] {
+            let read = poll_fn(|context| buffer.poll_read(context, &mut stream, 16_384, |_| true)).await.unwrap();
+            assert_eq!((read, buffer.len()), (expected, expected));
+            buffer.consume(read);
+        }
     }
 }
