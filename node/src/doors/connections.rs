@@ -23,6 +23,7 @@ use prometheus::IntCounter;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::{Instant, Sleep};
 
+use super::accept::{DrainPhase, Server};
 use super::access::Origin;
 use super::half_close::SharedStream;
 use super::http::{self, BODY_BYTES_MAX, Shortcut, answer_check, too_long, too_many_unread, with_methods};
@@ -30,7 +31,6 @@ use super::listener::{Accepted, Listener};
 use super::request_body::{BodyBudget, HeldBytes, RequestBody, free_body_bytes};
 use super::response_body::{ResponseBody, ResponseBudget, Unread};
 use super::rls::{RateLimits, is_unauthenticated};
-use super::server::{DrainPhase, Server};
 use crate::security::{Places, Refused};
 use crate::traces::{Span, in_span};
 

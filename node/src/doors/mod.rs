@@ -5,6 +5,7 @@
 //! use them. Below them, a [`Server`] accepts and drains the connections of a port, and [`connections`] serves those that speak
 //! HTTP. [`open_files`] determines how many there can be.
 
+mod accept;
 pub mod access;
 mod caller;
 pub mod connections;
@@ -18,8 +19,7 @@ mod request_bounds;
 pub mod resp;
 mod response_body;
 pub mod rls;
-mod server;
 
+pub use accept::Server;
 pub use listener::Listener;
 pub use request_bounds::{DESCRIPTORS_MAX, check_bounds};
-pub use server::Server;

@@ -115,7 +115,7 @@ fn start_servers(
     let data_places = data_bounds.places();
     let mut servers = Vec::new();
     if let Some(port) = ports.resp {
-        let service = resp::Service::new(node, &metrics, &clients).map_err(Failure::of)?;
+        let service = resp::RespService::new(node, &metrics, &clients).map_err(Failure::of)?;
         servers.push(service.start(Listener::Tcp(port, server_tls.clone()), Arc::clone(&data_places)));
     }
     let rate_limits = Some(rls::RateLimits::new(node, &metrics, &clients));

@@ -3,16 +3,16 @@
 use super::reply::{ErrorText, quoted};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Command {
+pub(super) struct CommandSpec {
     /// In lower case, as in errors and metrics.
     pub name: &'static str,
     /// The number of words including the name. If negative, at least so many.
     pub arity: i8,
-    pub kind: Kind,
+    pub kind: CommandKind,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum CommandKind {
     /// The cluster applies it.
     Keys(KeyCommand),
     /// The node answers it, and nothing changes.
@@ -71,20 +71,20 @@ pub(super) enum SessionCommand {
     Quit,
 }
 
-const fn keys(name: &'static str, arity: i8, command: KeyCommand) -> Command {
-    Command { name, arity, kind: Kind::Keys(command) }
+const fn keys(name: &'static str, arity: i8, command: KeyCommand) -> CommandSpec {
+    CommandSpec { name, arity, kind: CommandKind::Keys(command) }
 }
 
-const fn greeting(name: &'static str, arity: i8, command: Greeting) -> Command {
-    Command { name, arity, kind: Kind::Greeting(command) }
+const fn greeting(name: &'static str, arity: i8, command: Greeting) -> CommandSpec {
+    CommandSpec { name, arity, kind: CommandKind::Greeting(command) }
 }
 
-const fn session(name: &'static str, arity: i8, command: SessionCommand) -> Command {
-    Command { name, arity, kind: Kind::Session(command) }
+const fn session(name: &'static str, arity: i8, command: SessionCommand) -> CommandSpec {
+    CommandSpec { name, arity, kind: CommandKind::Session(command) }
 }
 
 /// Searched in order, so the most frequent come first.
-pub(super) const COMMANDS: [Command; 36] = [
+pub(super) const COMMANDS: [CommandSpec; 36] = [
     keys("incrby", 3, KeyCommand::IncrBy),
     keys("expire", -3, KeyCommand::Expire(Unit::Seconds)),
     keys("incr", 2, KeyCommand::Incr),
@@ -133,12 +133,12 @@ impl CommandId {
         COMMANDS.iter().position(|command| command.name.as_bytes().eq_ignore_ascii_case(name)).map(Self)
     }
 
-    pub fn command(self) -> &'static Command {
+    pub fn command(self) -> &'static CommandSpec {
         &COMMANDS[self.0]
     }
 }
 
-impl Command {
+impl CommandSpec {
     pub fn accepts(&self, words: usize) -> bool {
         let arity = usize::from(self.arity.unsigned_abs());
         if self.arity < 0 { words >= arity } else { words == arity }

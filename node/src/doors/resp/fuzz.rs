@@ -1,4 +1,4 @@
-//! Runs a session against a state machine, without sockets or a cluster: for the fuzzer and for unit tests.
+//! Executes commands against a state machine, without sockets or a cluster: for the fuzzer and for unit tests.
 
 use std::sync::{Arc, LazyLock};
 
@@ -11,15 +11,15 @@ use redis_protocol::resp2::decode::decode;
 use redis_protocol::resp2::types::OwnedFrame;
 
 use super::command_metrics;
+use super::execute::{Executor, Next};
 use super::login::Login;
-use super::request::{CommandBounds, Parser, ProtocolError};
-use super::session::{Next, Session};
+use super::request::{CommandBounds, CommandParser, ProtocolError};
 use crate::admission::UnavailableReason;
 use crate::doors::access::Access;
 use crate::metrics::{Metrics, RespMetrics};
 
 const SESSION: SessionId = SessionId(1);
-/// Replies are taken out of the pipeline at this size, so that the fuzzer measures the session and not its output.
+/// Replies are taken out of the pipeline at this size, so that the fuzzer measures the executor and not its output.
 const TEXT_BYTES_MAX: usize = 64 << 10;
 
 #[expect(clippy::expect_used, reason = "only for tests")]
@@ -27,7 +27,7 @@ static METRICS: LazyLock<Arc<RespMetrics>> =
     LazyLock::new(|| Arc::new(Metrics::new().and_then(|metrics| command_metrics(&metrics)).expect("names are unique")));
 
 pub(super) struct OfflineClient {
-    pub session: Session,
+    pub executor: Executor,
     /// What the cluster answers instead of applying operations.
     pub failure: Option<UnavailableReason>,
     pub submissions: u64,
@@ -43,23 +43,23 @@ impl OfflineClient {
             Part::RaiseFeatureLevel(KEYSPACES),
         ];
         state.apply(&Batch { stamp: ClusterTime(1), parts });
-        let session = Session::new(7, Login::new(access, None), Arc::clone(&METRICS));
-        Self { session, failure: None, submissions: 0, state }
+        let executor = Executor::new(7, Login::new(access, None), Arc::clone(&METRICS));
+        Self { executor, failure: None, submissions: 0, state }
     }
 
     /// Executes all commands at the same time, and passes their replies to `read`. Returns what ended the input.
     pub fn send(&mut self, input: &[u8], mut read: impl FnMut(&[u8])) -> Next {
-        let (mut input, mut start, mut parser, mut next) = (input.to_vec(), 0, Parser::default(), Next::Command);
+        let (mut input, mut start, mut parser, mut next) = (input.to_vec(), 0, CommandParser::default(), Next::Command);
         let rules = self.state.rules();
         while matches!(next, Next::Command | Next::Submission)
             && let Ok(Some(words)) = parser.parse(&mut input[start..], CommandBounds::AUTHENTICATED)
         {
-            let is_full = !self.session.fits(words) || self.session.pipeline.text_bytes() > TEXT_BYTES_MAX;
+            let is_full = !self.executor.fits(words) || self.executor.pipeline.text_bytes() > TEXT_BYTES_MAX;
             if next == Next::Submission || is_full {
                 read(&self.submit());
             }
             if words.len() > 0 {
-                next = self.session.execute(words, &|domain| Ok(rules.keyspace(domain)));
+                next = self.executor.execute(words, &|domain| Ok(rules.keyspace(domain)));
             }
             start += parser.finish();
         }
@@ -70,9 +70,9 @@ impl OfflineClient {
     }
 
     fn submit(&mut self) -> Vec<u8> {
-        let (pipeline, mut replies) = (&mut self.session.pipeline, Vec::new());
+        let (pipeline, mut replies) = (&mut self.executor.pipeline, Vec::new());
         assert!(pipeline.operations.len() <= KEY_OPERATIONS_MAX, "a submission is bounded");
-        if let Some(keyspace) = self.session.keyspace.take().filter(|_| self.failure.is_none()) {
+        if let Some(keyspace) = self.executor.keyspace.take().filter(|_| self.failure.is_none()) {
             self.submissions += 1;
             let commands = pipeline.operations.iter().map(|operation| Command::Key(keyspace.command(*operation)));
             let part =
@@ -92,7 +92,7 @@ impl OfflineClient {
 
 /// The commands in `input` if it arrives in pieces of `step` bytes, and the error that ends them.
 pub(super) fn commands(input: &[u8], step: usize, bounds: CommandBounds) -> (Vec<Vec<Vec<u8>>>, Option<ProtocolError>) {
-    let (mut buffer, mut start, mut parser, mut commands) = (Vec::new(), 0, Parser::default(), Vec::new());
+    let (mut buffer, mut start, mut parser, mut commands) = (Vec::new(), 0, CommandParser::default(), Vec::new());
     for piece in input.chunks(step) {
         buffer.extend_from_slice(piece);
         loop {

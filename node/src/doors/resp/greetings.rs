@@ -3,15 +3,15 @@
 use std::fmt::Write as _;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use super::commands::{COMMANDS, Command, CommandId, Greeting, KeyCommand, Kind, unknown_subcommand};
-use super::reply::{ErrorText, NOT_AN_INTEGER, Writer, wrong_arity};
+use super::commands::{COMMANDS, CommandId, CommandKind, CommandSpec, Greeting, KeyCommand, unknown_subcommand};
+use super::reply::{ErrorText, NOT_AN_INTEGER, ReplyWriter, wrong_arity};
 use super::request::{Words, integer};
 
 /// The release of Redis whose replies these are. Clients choose commands and options by it.
 const REDIS_VERSION: &str = "7.0.0";
 
 /// Writes nothing if it returns an error.
-pub(super) fn answer(greeting: Greeting, words: Words<'_>, out: &mut Writer<'_>) -> Result<(), ErrorText> {
+pub(super) fn answer(greeting: Greeting, words: Words<'_>, out: &mut ReplyWriter<'_>) -> Result<(), ErrorText> {
     match greeting {
         Greeting::Ping if words.len() == 1 => out.status("PONG"),
         Greeting::Ping if words.len() > 2 => return Err(wrong_arity("ping")),
@@ -38,7 +38,7 @@ pub(super) fn answer(greeting: Greeting, words: Words<'_>, out: &mut Writer<'_>)
 }
 
 /// The reply to `HELLO`. Every node accepts writes, so each is what clients call a master.
-pub(super) fn hello(connection: u64, out: &mut Writer<'_>) {
+pub(super) fn hello(connection: u64, out: &mut ReplyWriter<'_>) {
     out.map(7);
     for word in ["server", "redis", "version", REDIS_VERSION, "proto"] {
         out.bulk(word);
@@ -77,7 +77,7 @@ fn info(words: Words<'_>) -> String {
     text
 }
 
-fn commands(words: Words<'_>, out: &mut Writer<'_>) -> Result<(), ErrorText> {
+fn commands(words: Words<'_>, out: &mut ReplyWriter<'_>) -> Result<(), ErrorText> {
     if words.len() == 1 || (words.len() == 2 && words.is(1, "info")) {
         out.array(COMMANDS.len());
         for command in &COMMANDS {
@@ -106,16 +106,16 @@ fn commands(words: Words<'_>, out: &mut Writer<'_>) -> Result<(), ErrorText> {
     Ok(())
 }
 
-fn describe(command: &Command, out: &mut Writer<'_>) {
+fn describe(command: &CommandSpec, out: &mut ReplyWriter<'_>) {
     // The first key, the last key, and the step between keys.
     let (flag, keys) = match command.kind {
-        Kind::Keys(KeyCommand::DbSize) => ("readonly", [0, 0, 0]),
-        Kind::Keys(KeyCommand::FlushDb) => ("write", [0, 0, 0]),
-        Kind::Keys(KeyCommand::Get | KeyCommand::Ttl(_)) => ("readonly", [1, 1, 1]),
-        Kind::Keys(KeyCommand::MGet | KeyCommand::Exists) => ("readonly", [1, -1, 1]),
-        Kind::Keys(KeyCommand::Del) => ("write", [1, -1, 1]),
-        Kind::Keys(_) => ("write", [1, 1, 1]),
-        Kind::Greeting(_) | Kind::Session(_) => ("fast", [0, 0, 0]),
+        CommandKind::Keys(KeyCommand::DbSize) => ("readonly", [0, 0, 0]),
+        CommandKind::Keys(KeyCommand::FlushDb) => ("write", [0, 0, 0]),
+        CommandKind::Keys(KeyCommand::Get | KeyCommand::Ttl(_)) => ("readonly", [1, 1, 1]),
+        CommandKind::Keys(KeyCommand::MGet | KeyCommand::Exists) => ("readonly", [1, -1, 1]),
+        CommandKind::Keys(KeyCommand::Del) => ("write", [1, -1, 1]),
+        CommandKind::Keys(_) => ("write", [1, 1, 1]),
+        CommandKind::Greeting(_) | CommandKind::Session(_) => ("fast", [0, 0, 0]),
     };
     out.array(10);
     out.bulk(command.name);

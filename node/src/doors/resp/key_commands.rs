@@ -14,7 +14,7 @@ const NANOS_PER_SECOND: i128 = 1_000_000_000;
 
 /// Why a command is not executed.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Refusal {
+pub(super) enum CommandError {
     /// Redis finds this when it executes the command, so the other commands of a transaction still run.
     Invalid(ErrorText),
     /// It is reported immediately, and its transaction is discarded. Everything that Redis would execute and Quorate
@@ -24,7 +24,7 @@ pub(super) enum Refusal {
     Unavailable(ErrorText),
 }
 
-impl From<ErrorText> for Refusal {
+impl From<ErrorText> for CommandError {
     fn from(text: ErrorText) -> Self {
         Self::Invalid(text)
     }
@@ -37,13 +37,13 @@ pub(super) fn parse(
     words: Words<'_>,
     keyspace: &Keyspace,
     operations: &mut Vec<KeyOperation>,
-) -> Result<(), Refusal> {
+) -> Result<(), CommandError> {
     let key = || check_key(words.get(1)).map(|()| keyspace.key(words.get(1)));
     let mut for_each_key = |operation: fn(CounterId) -> KeyOperation| {
         if words.len() - 1 > KEY_OPERATIONS_MAX {
             let text =
                 format!("ERR '{name}' has {} keys; send at most {KEY_OPERATIONS_MAX} at a time", words.len() - 1);
-            return Err(Refusal::Rejected(text.into()));
+            return Err(CommandError::Rejected(text.into()));
         }
         words.starting_at(1).try_for_each(check_key)?;
         operations.extend(words.starting_at(1).map(|key| operation(keyspace.key(key))));
@@ -82,19 +82,19 @@ pub(super) fn parse(
     Ok(())
 }
 
-fn check_key(key: &[u8]) -> Result<(), Refusal> {
+fn check_key(key: &[u8]) -> Result<(), CommandError> {
     if key.len() <= KEY_BYTES_MAX {
         return Ok(());
     }
-    Err(Refusal::Rejected(format!("ERR a key has {} bytes; use at most {KEY_BYTES_MAX}", key.len()).into()))
+    Err(CommandError::Rejected(format!("ERR a key has {} bytes; use at most {KEY_BYTES_MAX}", key.len()).into()))
 }
 
 fn number(word: &[u8]) -> Result<i64, ErrorText> {
     integer(word).ok_or(NOT_AN_INTEGER)
 }
 
-fn value(word: &[u8]) -> Result<i64, Refusal> {
-    let refusal = || Refusal::Rejected(format!("{NOT_AN_INTEGER}; Quorate stores only 64-bit integers").into());
+fn value(word: &[u8]) -> Result<i64, CommandError> {
+    let refusal = || CommandError::Rejected(format!("{NOT_AN_INTEGER}; Quorate stores only 64-bit integers").into());
     integer(word).ok_or_else(refusal)
 }
 
@@ -134,7 +134,7 @@ fn expiry_condition(words: Words<'_>) -> Result<ExpiryCondition, ErrorText> {
     Ok(ExpiryCondition { has_expiry: (nx || xx).then_some(xx), change: (gt || lt).then_some(change) })
 }
 
-fn set(key: CounterId, words: Words<'_>) -> Result<KeyOperation, Refusal> {
+fn set(key: CounterId, words: Words<'_>) -> Result<KeyOperation, CommandError> {
     // An option may be repeated, but excludes the others of its group.
     let (mut condition, mut expiry, mut get, mut time) = (None, None, None, &[][..]);
     let mut index = 3;
@@ -163,7 +163,7 @@ fn set(key: CounterId, words: Words<'_>) -> Result<KeyOperation, Refusal> {
     };
     if let Some(option) = [condition, expiry, get].into_iter().flatten().find(|it| !["nx", "ex", "px"].contains(it)) {
         let text = format!("ERR Quorate does not support SET with {}; use NX, EX or PX", option.to_uppercase());
-        return Err(Refusal::Rejected(text.into()));
+        return Err(CommandError::Rejected(text.into()));
     }
     Ok(KeyOperation::Set { key, value: value(words.get(2))?, only_new: condition.is_some(), ttl_ms })
 }

@@ -3,7 +3,7 @@
 use quorate_limits::{KeyReply, Throttled};
 
 use super::commands::{KeyCommand, Unit};
-use super::reply::Writer;
+use super::reply::ReplyWriter;
 use crate::admission::UnavailableReason;
 use crate::metrics::CommandResult;
 
@@ -14,7 +14,12 @@ const FULL: &str = "OOM the keys of this domain have used up their share of the 
                     one; let keys expire sooner, or raise countersMax";
 
 /// `limit` is that of a throttle.
-pub(super) fn render(command: KeyCommand, limit: u64, replies: &[KeyReply], out: &mut Writer<'_>) -> CommandResult {
+pub(super) fn render(
+    command: KeyCommand,
+    limit: u64,
+    replies: &[KeyReply],
+    out: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let count = |counts: fn(&KeyReply) -> bool| replies.iter().filter(|reply| counts(reply)).count();
     match (command, replies) {
         (KeyCommand::MGet, _) => {
@@ -45,12 +50,12 @@ pub(super) fn render(command: KeyCommand, limit: u64, replies: &[KeyReply], out:
     CommandResult::Ok
 }
 
-fn failed(text: &str, result: CommandResult, out: &mut Writer<'_>) -> CommandResult {
+fn failed(text: &str, result: CommandResult, out: &mut ReplyWriter<'_>) -> CommandResult {
     out.error(text);
     result
 }
 
-fn throttle(limit: u64, throttled: Throttled, out: &mut Writer<'_>) {
+fn throttle(limit: u64, throttled: Throttled, out: &mut ReplyWriter<'_>) {
     // redis-cell rounds up, but ignores what is less than a millisecond.
     let seconds = |ns: u64| (ns / 1_000_000).div_ceil(1000);
     out.array(5);

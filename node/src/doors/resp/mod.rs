@@ -1,7 +1,7 @@
 //! The Redis protocol, RESP2 and RESP3, for programs that count in Redis.
 //!
-//! `request` splits the input into commands, and `session` executes them: `greetings` are answered by this node, and
-//! `key_commands` become operations for the cluster. They wait in a `pipeline`, which `connection` submits as a whole.
+//! `request` splits the input into commands, and `execute` runs them: `greetings` are answered by this node, and
+//! `key_commands` become operations for the cluster. They wait in a `pipeline`, which `rounds` submits as a whole.
 //! `key_replies` renders the answer. `login` knows who the client is, and `memory` bounds all connections together.
 
 use std::sync::Arc;
@@ -14,14 +14,14 @@ use prometheus::IntCounter;
 use tokio::sync::watch;
 
 use self::commands::COMMANDS;
-use self::connection::Connection;
+use self::execute::Executor;
 use self::login::Login;
 use self::memory::MemoryBudget;
-use self::session::Session;
+use self::rounds::RespConnection;
+use super::accept::{DrainPhase, Server, until_closing};
 use super::access::Access;
 use super::connections::Bounds;
 use super::listener::{Accepted, Listener};
-use super::server::{DrainPhase, Server, until_closing};
 use crate::metrics::{Metrics, RespMetrics};
 use crate::node::Node;
 use crate::platform::Tokio;
@@ -29,7 +29,7 @@ use crate::security::{Places, Trust};
 
 mod buffers;
 mod commands;
-mod connection;
+mod execute;
 #[cfg(any(test, feature = "testing"))]
 pub(crate) mod fuzz;
 mod greetings;
@@ -40,7 +40,7 @@ mod memory;
 mod pipeline;
 mod reply;
 mod request;
-mod session;
+mod rounds;
 
 /// The memory that all connections share, in addition to a little for each.
 const MEMORY_BYTES_MAX: usize = 256 << 20;
@@ -48,7 +48,7 @@ const MEMORY_BYTES_MAX: usize = 256 << 20;
 const REFUSAL: &[u8] = b"-ERR max number of clients reached\r\n";
 
 /// What the connections of the port share.
-pub struct Service {
+pub struct RespService {
     node: Arc<Node<Tokio>>,
     access: Access,
     metrics: Arc<RespMetrics>,
@@ -74,7 +74,7 @@ enum Event {
     Ending,
 }
 
-impl Service {
+impl RespService {
     /// # Errors
     /// Its metrics exist already.
     pub fn new(node: &Arc<Node<Tokio>>, metrics: &Metrics, access: &Access) -> prometheus::Result<Self> {
@@ -119,9 +119,10 @@ impl Service {
         // Before the first lookup, so that no change is missed.
         let events = self.events(trust, phases);
         let login = Login::new(self.access.clone(), origin.certificate.clone());
-        let session = Session::new(self.last_id.fetch_add(1, Ordering::Relaxed) + 1, login, Arc::clone(&self.metrics));
+        let executor =
+            Executor::new(self.last_id.fetch_add(1, Ordering::Relaxed) + 1, login, Arc::clone(&self.metrics));
         // An error is the client's, and no client is left to notify.
-        let _ = Connection::new(self, stream, events, session).serve().await;
+        let _ = RespConnection::new(self, stream, events, executor).serve().await;
     }
 
     fn events(&self, mut trust: Trust, mut phases: watch::Receiver<DrainPhase>) -> BoxStream<'static, Event> {

@@ -5,7 +5,7 @@ use quorate_limits::{KeyOperation, KeyReply};
 
 use super::commands::{CommandId, KeyCommand};
 use super::key_replies;
-use super::reply::{Protocol, Writer};
+use super::reply::{Protocol, ReplyWriter};
 use crate::admission::UnavailableReason;
 use crate::metrics::{CommandResult, RespMetrics};
 
@@ -43,8 +43,8 @@ enum Content {
 
 impl Pipeline {
     /// Writes the next reply now.
-    pub fn writer(&mut self, protocol: Protocol) -> Writer<'_> {
-        Writer { bytes: &mut self.text, protocol }
+    pub fn writer(&mut self, protocol: Protocol) -> ReplyWriter<'_> {
+        ReplyWriter { bytes: &mut self.text, protocol }
     }
 
     /// The next reply is that of a command that has just added `operations`.
@@ -79,7 +79,7 @@ impl Pipeline {
         while let Some(reply) = pending.next() {
             output.extend_from_slice(&self.text[written..reply.position]);
             written = reply.position;
-            let mut out = Writer { bytes: output, protocol: reply.protocol };
+            let mut out = ReplyWriter { bytes: output, protocol: reply.protocol };
             let result = match (reply.content, &answer) {
                 (Content::Command { command, operations }, Ok(replies)) => {
                     let limit = match self.operations[answered] {

@@ -36,12 +36,12 @@ pub(super) enum Protocol {
 
 /// Appends replies to a buffer. The elements of an array, a set or a map follow its header, so no reply is built as a
 /// tree first.
-pub(super) struct Writer<'a> {
+pub(super) struct ReplyWriter<'a> {
     pub bytes: &'a mut Vec<u8>,
     pub protocol: Protocol,
 }
 
-impl Writer<'_> {
+impl ReplyWriter<'_> {
     pub fn ok(&mut self) {
         self.status("OK");
     }

@@ -136,7 +136,7 @@ fn error_inside_exec_spares_the_other_commands() {
 #[test]
 fn error_while_queuing_discards_the_transaction() {
     let mut client = open();
-    for command in ["INCR", "EVAL script 0", "SET b text", "AUTH token", "WATCH a"] {
+    for command in ["INCR", "EVAL script 0", "SET b text", "AUTH token", "WATCH a", "CONFIG SET a b"] {
         let replies = replies(&mut client, &format!("MULTI;INCR a;{command};INCR a;EXEC;GET a"));
         let is_aborted = replies.ends_with(&format!("+QUEUED {ABORTED} $-1"));
         assert!(replies.starts_with("+OK +QUEUED -ERR ") && is_aborted, "{replies}");
@@ -217,8 +217,8 @@ fn token_chooses_roles_and_domain_also_within_a_pipeline() {
             ("MGET a b", "*2 $1 5 _"),
         ],
     );
-    assert!(!client.session.login.refresh());
+    assert!(!client.executor.login.refresh());
     file.send_replace(tokens(&[("shop", "count", "web")]));
-    assert!(client.session.login.refresh());
+    assert!(client.executor.login.refresh());
     expect(&mut client, &[("GET a", "_")]);
 }

@@ -5,18 +5,19 @@ use std::sync::Arc;
 
 use quorate_limits::{KEY_OPERATIONS_MAX, Keyspace};
 
-use super::commands::{self, CommandId, Greeting, KeyCommand, Kind, SessionCommand, unknown_subcommand};
-use super::key_commands::{self, Refusal};
+use super::commands::{self, CommandId, CommandKind, Greeting, KeyCommand, SessionCommand};
+use super::key_commands::{self, CommandError};
 use super::login::Login;
 use super::pipeline::Pipeline;
-use super::reply::{ErrorText, Protocol, SYNTAX_ERROR, Writer, quoted, wrong_arity};
-use super::request::{Words, integer};
+use super::reply::{ErrorText, Protocol, ReplyWriter, wrong_arity};
+use super::request::Words;
 use super::{greetings, key_replies};
 use crate::admission::UnavailableReason;
 use crate::metrics::{CommandResult, RespMetrics};
 use crate::security::Role;
 
-const NAME_BYTES_MAX: usize = 1024;
+mod handshake;
+
 /// The total length of the commands in a transaction, and of the replies that they have before `EXEC`.
 const TRANSACTION_BYTES_MAX: usize = 1 << 20;
 
@@ -35,7 +36,7 @@ pub(super) enum Next {
     Abort,
 }
 
-pub(super) struct Session {
+pub(super) struct Executor {
     pub login: Login,
     pub pipeline: Pipeline,
     /// That of the operations in `pipeline`.
@@ -57,7 +58,7 @@ struct Transaction {
     failure: Option<ErrorText>,
 }
 
-impl Session {
+impl Executor {
     pub fn new(id: u64, login: Login, metrics: Arc<RespMetrics>) -> Self {
         let (pipeline, keyspace, protocol, name, transaction, queued) = Default::default();
         Self { login, pipeline, keyspace, id, protocol, name, transaction, queued, metrics }
@@ -84,31 +85,33 @@ impl Session {
             return Next::Command;
         }
         let result = match command.kind {
-            Kind::Session(command) => return self.execute_for_session(id, command, words, keyspaces),
-            Kind::Greeting(greeting) => {
+            CommandKind::Session(command) => return self.execute_for_session(id, command, words, keyspaces),
+            CommandKind::Greeting(greeting) => {
                 let protocol = self.protocol;
                 let answered = greetings::answer(greeting, words, &mut self.target().writer(protocol));
-                answered.map(|()| self.metrics.count(Some(id.0), CommandResult::Ok)).map_err(Refusal::Invalid)
+                // Redis checks a subcommand and its arity before it queues the command.
+                let error = if greeting == Greeting::Config { CommandError::Rejected } else { CommandError::Invalid };
+                answered.map(|()| self.metrics.count(Some(id.0), CommandResult::Ok)).map_err(error)
             }
-            Kind::Keys(command) => self.add_operations(id, command, words, keyspaces),
+            CommandKind::Keys(command) => self.add_operations(id, command, words, keyspaces),
         };
         match result {
             Ok(()) => self.acknowledge_if_queued(words),
-            Err(Refusal::Invalid(error)) => {
+            Err(CommandError::Invalid(error)) => {
                 let protocol = self.protocol;
                 self.target().writer(protocol).error(&error);
                 self.metrics.count(Some(id.0), CommandResult::Error);
                 self.acknowledge_if_queued(words);
             }
-            Err(Refusal::Rejected(error)) => self.reject(Some(id), &error, CommandResult::Error),
-            Err(Refusal::Unavailable(error)) => self.reject(Some(id), &error, CommandResult::Unavailable),
+            Err(CommandError::Rejected(error)) => self.reject(Some(id), &error, CommandResult::Error),
+            Err(CommandError::Unavailable(error)) => self.reject(Some(id), &error, CommandResult::Unavailable),
         }
         Next::Command
     }
 
     /// Answers a command with an error instead of executing or queuing it. This fails an open transaction.
     pub fn reject(&mut self, id: Option<CommandId>, error: &str, result: CommandResult) {
-        if id.is_some_and(|id| id.command().kind == Kind::Session(SessionCommand::Exec)) {
+        if id.is_some_and(|id| id.command().kind == CommandKind::Session(SessionCommand::Exec)) {
             self.end_transaction();
             self.out().error(&discarded(error));
         } else {
@@ -145,22 +148,24 @@ impl Session {
         if !command.accepts(words.len()) {
             return Err(wrong_arity(command.name));
         }
-        if !matches!(command.kind, Kind::Session(Auth | Hello | Reset | Quit)) {
+        if !matches!(command.kind, CommandKind::Session(Auth | Hello | Reset | Quit)) {
             self.login.check_authenticated()?;
         }
         match command.kind {
-            Kind::Keys(KeyCommand::FlushDb) => {
+            CommandKind::Keys(KeyCommand::FlushDb) => {
                 self.login.check_role(Role::Count).and(self.login.check_role(Role::Reset))
             }
-            Kind::Keys(_) => self.login.check_role(Role::Count),
-            Kind::Session(Auth | Hello | Client) | Kind::Greeting(Greeting::Command) if self.transaction.is_some() => {
+            CommandKind::Keys(_) => self.login.check_role(Role::Count),
+            CommandKind::Session(Auth | Hello | Client) | CommandKind::Greeting(Greeting::Command)
+                if self.transaction.is_some() =>
+            {
                 Err("ERR Command not allowed inside a transaction".into())
             }
             _ => Ok(()),
         }
     }
 
-    fn out(&mut self) -> Writer<'_> {
+    fn out(&mut self) -> ReplyWriter<'_> {
         self.pipeline.writer(self.protocol)
     }
 
@@ -183,9 +188,9 @@ impl Session {
         command: KeyCommand,
         words: Words<'_>,
         keyspaces: Keyspaces<'_>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), CommandError> {
         let protocol = self.protocol;
-        let (keyspace, target) = self.keyspace(keyspaces).map_err(Refusal::Unavailable)?;
+        let (keyspace, target) = self.keyspace(keyspaces).map_err(CommandError::Unavailable)?;
         let before = target.operations.len();
         key_commands::parse(command, id.command().name, words, keyspace, &mut target.operations)?;
         target.defer(id, command, target.operations.len() - before, protocol);
@@ -282,90 +287,10 @@ impl Session {
         self.queued.clear();
         failure.map_or(Ok(()), Err)
     }
-
-    fn auth(&mut self, words: Words<'_>) -> Result<(), ErrorText> {
-        match words.len() {
-            2 => self.login.authenticate(None, words.get(1))?,
-            3 => self.login.authenticate(Some(words.get(1)), words.get(2))?,
-            _ => return Err(SYNTAX_ERROR),
-        }
-        self.out().ok();
-        Ok(())
-    }
-
-    fn hello(&mut self, words: Words<'_>) -> Result<(), ErrorText> {
-        let protocol = match integer(words.get(1)) {
-            _ if words.len() == 1 => self.protocol,
-            Some(2) => Protocol::Resp2,
-            Some(3) => Protocol::Resp3,
-            Some(_) => return Err("NOPROTO unsupported protocol version".into()),
-            None => return Err("ERR Protocol version is not an integer or out of range".into()),
-        };
-        let (mut index, mut credentials, mut name) = (2, None, None);
-        while index < words.len() {
-            if words.is(index, "auth") && index + 2 < words.len() {
-                credentials = Some((words.get(index + 1), words.get(index + 2)));
-                index += 3;
-            } else if words.is(index, "setname") && index + 1 < words.len() {
-                name = Some(client_name(words.get(index + 1))?);
-                index += 2;
-            } else {
-                return Err(format!("ERR Syntax error in HELLO option '{}'", quoted(words.get(index))).into());
-            }
-        }
-        if let Some((user, token)) = credentials {
-            self.login.authenticate(Some(user), token)?;
-        }
-        if !self.login.is_authenticated() {
-            return Err(
-                "NOAUTH HELLO must be called with the client already authenticated; send AUTH first, or HELLO 3 \
-                        AUTH default TOKEN"
-                    .into(),
-            );
-        }
-        if let Some(name) = name {
-            self.name = name;
-        }
-        self.protocol = protocol;
-        greetings::hello(self.id, &mut self.out());
-        Ok(())
-    }
-
-    fn client(&mut self, words: Words<'_>) -> Result<(), ErrorText> {
-        let known = [("id", 2), ("getname", 2), ("setname", 3), ("setinfo", 4)];
-        let Some((subcommand, arity)) = known.into_iter().find(|(name, _)| words.is(1, name)) else {
-            return Err(unknown_subcommand(words.get(1), "CLIENT ID, GETNAME, SETNAME and SETINFO"));
-        };
-        if words.len() != arity {
-            return Err(wrong_arity(&format!("client|{subcommand}")));
-        }
-        let mut out = self.pipeline.writer(self.protocol);
-        match subcommand {
-            "id" => out.unsigned(self.id),
-            "getname" if self.name.is_empty() => out.null(),
-            "getname" => out.bulk(&self.name),
-            "setname" => {
-                self.name = client_name(words.get(2))?;
-                out.ok();
-            }
-            _ => out.ok(),
-        }
-        Ok(())
-    }
 }
 
 fn discarded(reason: &str) -> String {
     format!("EXECABORT Transaction discarded because of: {}", reason.strip_prefix("ERR ").unwrap_or(reason))
-}
-
-fn client_name(word: &[u8]) -> Result<Vec<u8>, ErrorText> {
-    if !word.iter().all(u8::is_ascii_graphic) {
-        return Err("ERR Client names cannot contain spaces, newlines or special characters.".into());
-    }
-    if word.len() > NAME_BYTES_MAX {
-        return Err(format!("ERR the client name has {} bytes; use at most {NAME_BYTES_MAX}", word.len()).into());
-    }
-    Ok(word.to_vec())
 }
 
 #[cfg(test)]

@@ -16,11 +16,11 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::buffers::Buffer;
 use super::commands::CommandId;
+use super::execute::{Executor, Next};
 use super::memory::{FREE_BYTES, ReservedMemory};
-use super::reply::{Protocol, Writer};
-use super::request::{CommandBounds, Parser, Words};
-use super::session::{Next, Session};
-use super::{Event, Service};
+use super::reply::{Protocol, ReplyWriter};
+use super::request::{CommandBounds, CommandParser, Words};
+use super::{Event, RespService};
 use crate::admission::UnavailableReason;
 use crate::doors::http::DECISION_DEADLINE;
 use crate::metrics::CommandResult;
@@ -40,13 +40,13 @@ const LINGER: Duration = Duration::from_millis(500);
 const NO_MEMORY: &str = "ERR other connections use this node's memory for large commands and transactions; try again, or send less at a time";
 const AFTER_UNKNOWN: &str = "ERR the command was not applied, because an earlier one got no decision; connect again";
 
-pub(super) struct Connection {
-    service: Arc<Service>,
+pub(super) struct RespConnection {
+    service: Arc<RespService>,
     stream: Box<dyn Stream>,
     /// Polled only when one of them happens, not with each command.
     events: SelectAll<BoxStream<'static, Event>>,
-    session: Session,
-    parser: Parser,
+    executor: Executor,
+    parser: CommandParser,
     input: Buffer,
     output: Buffer,
     memory: ReservedMemory,
@@ -80,20 +80,20 @@ enum Pause {
     NeedsReader,
 }
 
-impl Connection {
+impl RespConnection {
     pub fn new(
-        service: Arc<Service>,
+        service: Arc<RespService>,
         stream: Box<dyn Stream>,
         events: BoxStream<'static, Event>,
-        session: Session,
+        executor: Executor,
     ) -> Self {
         Self {
             memory: service.memory.reserve_nothing(),
             service,
             stream,
             events: [events].into_iter().collect(),
-            session,
-            parser: Parser::default(),
+            executor,
+            parser: CommandParser::default(),
             input: Buffer::default(),
             output: Buffer::default(),
             phase: Phase::Open,
@@ -135,15 +135,15 @@ impl Connection {
                 Ok(Some(words)) => words,
                 Ok(None) => return Pause::NeedsInput,
                 Err(error) => {
-                    self.session.pipeline.writer(Protocol::Resp2).error(&format!("ERR Protocol error: {error}"));
+                    self.executor.pipeline.writer(Protocol::Resp2).error(&format!("ERR Protocol error: {error}"));
                     self.phase = Phase::Closing;
                     return Pause::NextRound;
                 }
             };
-            let (session, needed) = (&mut self.session, needed_bytes(words));
-            let has_memory = self.output.len() + session.pipeline.text_bytes() < UNREAD_BYTES_MAX
-                && reserve(&mut self.memory, session, used + needed);
-            if !session.fits(words) || (!has_memory && executed > 0) {
+            let (executor, needed) = (&mut self.executor, needed_bytes(words));
+            let has_memory = self.output.len() + executor.pipeline.text_bytes() < UNREAD_BYTES_MAX
+                && reserve(&mut self.memory, executor, used + needed);
+            if !executor.fits(words) || (!has_memory && executed > 0) {
                 return Pause::NextRound;
             }
             if !has_memory && !self.output.is_empty() {
@@ -155,18 +155,18 @@ impl Connection {
             };
             let next = match refusal {
                 _ if words.len() == 0 => Next::Command,
-                None => session.execute(words, &keyspaces),
+                None => executor.execute(words, &keyspaces),
                 Some(error) => {
-                    session.reject(CommandId::of(words.get(0)), error, CommandResult::Unavailable);
+                    executor.reject(CommandId::of(words.get(0)), error, CommandResult::Unavailable);
                     Next::Command
                 }
             };
-            if !has_memory && session.has_queued_commands() {
-                session.fail_transaction(NO_MEMORY);
+            if !has_memory && executor.has_queued_commands() {
+                executor.fail_transaction(NO_MEMORY);
             }
             self.input.consume(self.parser.finish());
             self.incomplete_since = None;
-            self.large_transaction_since.take_if(|_| !session.has_queued_commands());
+            self.large_transaction_since.take_if(|_| !executor.has_queued_commands());
             // A pool would keep this connection, although its next one may reach a member.
             if is_removed.get() && self.phase == Phase::Open {
                 self.phase = Phase::Draining;
@@ -177,7 +177,7 @@ impl Connection {
                 Next::Close => self.phase = Phase::Closing,
                 Next::Abort => {
                     tracing::debug!("closing a connection that has sent an HTTP request to RESP_PORT");
-                    session.pipeline.clear();
+                    executor.pipeline.clear();
                     self.phase = Phase::Closing;
                 }
             }
@@ -188,9 +188,9 @@ impl Connection {
 
     /// Has the cluster apply the operations of the pipeline, and moves its replies to the output.
     async fn submit(&mut self) {
-        let Service { node, metrics, .. } = &*self.service;
-        let pipeline = &mut self.session.pipeline;
-        let answer = match self.session.keyspace.take() {
+        let RespService { node, metrics, .. } = &*self.service;
+        let pipeline = &mut self.executor.pipeline;
+        let answer = match self.executor.keyspace.take() {
             Some(keyspace) if !pipeline.operations.is_empty() => {
                 let since = Instant::now();
                 let answer = node.limiter().apply_to_keys(&keyspace, &pipeline.operations, DECISION_DEADLINE).await;
@@ -243,7 +243,7 @@ impl Connection {
             return Poll::Ready(Ok(()));
         }
         let (used, bytes_max) = (self.used_bytes(), self.command_bounds().bytes_max);
-        let may_grow = |more| reserve(&mut self.memory, &self.session, used + more);
+        let may_grow = |more| reserve(&mut self.memory, &self.executor, used + more);
         // Also when the node stops: what the client has sent until then is answered.
         let Poll::Ready(read) = self.input.poll_read(context, &mut self.stream, bytes_max, may_grow) else {
             return if has_event { Poll::Ready(Ok(())) } else { Poll::Pending };
@@ -281,9 +281,9 @@ impl Connection {
     fn poll_event(&mut self, context: &mut Context<'_>) -> bool {
         match self.events.poll_next_unpin(context) {
             Poll::Ready(Some(Event::TokensChanged)) => {
-                if self.session.login.refresh() {
-                    self.session.fail_transaction("the client's line in TOKENS_FILE has changed");
-                    if !self.session.login.is_authenticated() {
+                if self.executor.login.refresh() {
+                    self.executor.fail_transaction("the client's line in TOKENS_FILE has changed");
+                    if !self.executor.login.is_authenticated() {
                         self.close_with("NOAUTH the token or certificate of this connection is no longer valid");
                     }
                 }
@@ -298,8 +298,8 @@ impl Connection {
     /// pool has no deadline.
     fn deadline(&mut self) -> Option<(Instant, &'static str)> {
         let timeouts = self.service.timeouts;
-        let has_large_transaction = self.session.has_queued_commands() && !self.memory.is_empty();
-        let is_unauthenticated = !self.session.login.is_authenticated();
+        let has_large_transaction = self.executor.has_queued_commands() && !self.memory.is_empty();
+        let is_unauthenticated = !self.executor.login.is_authenticated();
         let waits = [
             (&mut self.unauthenticated_since, is_unauthenticated, "NOAUTH no valid token was sent in time; send AUTH"),
             (&mut self.incomplete_since, !self.input.is_empty(), "ERR the rest of a command did not arrive in time"),
@@ -314,13 +314,13 @@ impl Connection {
 
     fn close_with(&mut self, error: &str) {
         if self.phase != Phase::Closing {
-            Writer { bytes: &mut self.output.bytes, protocol: Protocol::Resp2 }.error(error);
+            ReplyWriter { bytes: &mut self.output.bytes, protocol: Protocol::Resp2 }.error(error);
             self.phase = Phase::Closing;
         }
     }
 
     fn command_bounds(&self) -> CommandBounds {
-        if self.session.login.is_authenticated() {
+        if self.executor.login.is_authenticated() {
             CommandBounds::AUTHENTICATED
         } else {
             CommandBounds::UNAUTHENTICATED
@@ -328,7 +328,7 @@ impl Connection {
     }
 
     fn used_bytes(&self) -> usize {
-        self.input.memory() + self.parser.memory() + self.session.memory() + self.output.memory()
+        self.input.memory() + self.parser.memory() + self.executor.memory() + self.output.memory()
     }
 
     /// Small buffers are kept, so that ordinary commands allocate nothing.
@@ -336,7 +336,7 @@ impl Connection {
         if self.used_bytes() > FREE_BYTES - SMALL_COMMAND_BYTES {
             self.input.shrink();
             self.parser.shrink();
-            self.session.shrink();
+            self.executor.shrink();
             self.output.shrink();
         }
         self.memory.shrink_to(self.used_bytes());
@@ -348,8 +348,8 @@ fn needed_bytes(words: Words<'_>) -> usize {
 }
 
 /// Clients without a token get nothing of the budget.
-fn reserve(memory: &mut ReservedMemory, session: &Session, bytes: usize) -> bool {
-    bytes <= FREE_BYTES || (session.login.is_authenticated() && memory.grow_to(bytes, session.login.domain()))
+fn reserve(memory: &mut ReservedMemory, executor: &Executor, bytes: usize) -> bool {
+    bytes <= FREE_BYTES || (executor.login.is_authenticated() && memory.grow_to(bytes, executor.login.domain()))
 }
 
 #[cfg(test)]

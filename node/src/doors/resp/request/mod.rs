@@ -80,16 +80,16 @@ impl<'a> Words<'a> {
 
 /// How much of the current command has been read. Positions count from its first byte.
 #[derive(Default)]
-pub(super) struct Parser {
+pub(super) struct CommandParser {
     position: usize,
     /// The number of words, once it is known.
     count: Option<usize>,
     ranges: Vec<Range<usize>>,
 }
 
-impl Parser {
+impl CommandParser {
     /// The command at the start of `input`, or `None` until all of it has arrived. It may have no words. Returns the same
-    /// command until [`Parser::finish`]. Quotes of an inline command are removed in `input`.
+    /// command until [`CommandParser::finish`]. Quotes of an inline command are removed in `input`.
     pub fn parse<'a>(
         &'a mut self,
         input: &'a mut [u8],

@@ -20,25 +20,25 @@ struct Port {
     _alone: Alone,
 }
 
-struct Client(BufReader<TcpStream>);
+struct TestClient(BufReader<TcpStream>);
 
 impl Port {
-    async fn start(alone: Alone, change: impl FnOnce(&mut Service)) -> Self {
-        let mut service = Service::new(&alone.node, &Metrics::new().unwrap(), &Access::default()).unwrap();
+    async fn start(alone: Alone, change: impl FnOnce(&mut RespService)) -> Self {
+        let mut service = RespService::new(&alone.node, &Metrics::new().unwrap(), &Access::default()).unwrap();
         change(&mut service);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         Self { address, _server: service.start(Listener::Tcp(listener, None), Places::new(9, 9)), _alone: alone }
     }
 
-    async fn send(&self, bytes: &str) -> Client {
-        let mut client = Client(BufReader::new(TcpStream::connect(self.address).await.unwrap()));
+    async fn send(&self, bytes: &str) -> TestClient {
+        let mut client = TestClient(BufReader::new(TcpStream::connect(self.address).await.unwrap()));
         client.send(bytes).await;
         client
     }
 }
 
-impl Client {
+impl TestClient {
     async fn send(&mut self, bytes: &str) {
         self.0.write_all(bytes.as_bytes()).await.unwrap();
     }
