@@ -112,13 +112,13 @@ smoke-kubernetes: build ## Test the test cluster itself: start it, cause every n
 chaos-operator: ## On the running test cluster, stop the operator before and after each of its writes
 	STOP_AT=all tests/kubernetes/scenarios stops::
 
-bench: ## Measure the performance in about 40 minutes; an estimate: RUNS=1 SECONDS=3; a part: ONLY=decisions, scrapes, neighbours, peers, locks, overrides, backup, operator
+bench: ## Measure the performance in about 45 minutes; an estimate: RUNS=1 SECONDS=3; a part: ONLY=decisions, scrapes, neighbours, peers, redis, locks, overrides, backup, operator
 	@for program in wrk:wrk $(if $(filter locks operator,$(or $(ONLY),locks)),etcd:etcd-server) \
-	$(if $(filter peers,$(or $(ONLY),peers)),h2load:nghttp2-client redis-server:redis-server protoc:protobuf-compiler); do \
+	$(if $(filter peers redis,$(or $(ONLY),peers)),h2load:nghttp2-client redis-server:redis-server protoc:protobuf-compiler); do \
 	command -v "$${program%:*}" >/dev/null || { echo "== installing $${program#*:}"; \
 	sudo=$$([ "$$(id -u)" = 0 ] || echo sudo); \
 	$$sudo apt-get update && $$sudo apt-get install --yes "$${program#*:}"; }; done
-	$(if $(filter peers,$(or $(ONLY),peers)),@tests/bench/peers.sh $(TARGET)/tools)
+	$(if $(filter peers redis,$(or $(ONLY),peers)),@tests/bench/peers.sh $(TARGET)/tools)
 	$(if $(filter operator,$(or $(ONLY),operator)),@test -x $(TARGET)/tools/bin/kube-apiserver || tests/tools.sh kubernetes)
 	@echo "== building the program, the bare server and the benchmark, optimised"
 	$(CARGO) build --locked --release --package quorate-node

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# peers.sh FOLDER: installs the rate limiters that `make bench ONLY=peers` measures, in FOLDER/bin.
+# peers.sh FOLDER: installs the rate limiters that `make bench ONLY=peers` and `ONLY=redis` measure, in FOLDER/bin.
 set -euo pipefail
 mkdir -p "$1"
 folder=$(realpath "$1")

@@ -140,6 +140,12 @@ pub async fn peers_alone(options: Options) -> Result<(), String> {
     Ok(())
 }
 
+/// Measures only the Redis protocol, next to throttlecrab-server and Redis, and prints the results.
+pub async fn redis_alone(options: Options) -> Result<(), String> {
+    println!("\n{}", report::table(&peers::redis_protocol::measure(options).await?));
+    Ok(())
+}
+
 /// Measures only response times, where half load is that of one run, and prints them.
 pub async fn times_alone(options: Options) -> Result<(), String> {
     let servers = Servers::start().await?;

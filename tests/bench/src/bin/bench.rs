@@ -5,12 +5,12 @@ use std::process::ExitCode;
 use clap::{Parser, ValueEnum};
 use quorate_bench::{
     BackupSizes, OperatorSizes, Options, OverrideSizes, apply_alone, backup_alone, locks_alone, memory_alone,
-    neighbours_alone, operator_alone, overrides_alone, peers_alone, run, scrapes_alone, times_alone,
+    neighbours_alone, operator_alone, overrides_alone, peers_alone, redis_alone, run, scrapes_alone, times_alone,
 };
 
 /// Measures three nodes of the built program and a bare server, in turns.
 ///
-/// The full benchmark takes about 40 minutes and needs an otherwise idle host. With --runs 1 --seconds 3 it takes about
+/// The full benchmark takes about 45 minutes and needs an otherwise idle host. With --runs 1 --seconds 3 it takes about
 /// half as long, but its results are not precise. The variables `RATELIMITER_BIN` and `OPERATOR_BIN` name the programs;
 /// `make bench` builds them and sets the variables. Data is stored below `TMPDIR`, which must be on a disk.
 #[derive(Parser)]
@@ -52,6 +52,8 @@ enum Part {
     Overrides,
     /// Other rate limiters, which must be installed.
     Peers,
+    /// The Redis protocol, next to throttlecrab-server and Redis, which must be installed.
+    Redis,
     /// The size and the cost of scrapes.
     Scrapes,
     /// Response times at half load.
@@ -70,6 +72,7 @@ async fn main() -> ExitCode {
         Some(Part::Operator) => operator_alone(operator).await,
         Some(Part::Overrides) => overrides_alone(Options { runs, seconds }, overrides).await,
         Some(Part::Peers) => peers_alone(Options { runs, seconds }).await,
+        Some(Part::Redis) => redis_alone(Options { runs, seconds }).await,
         Some(Part::Scrapes) => scrapes_alone(Options { runs, seconds }).await,
         Some(Part::Times) => times_alone(Options { runs, seconds }).await,
         Some(Part::Decisions) => run(Options { runs, seconds }).await,
@@ -94,6 +97,7 @@ async fn everything(
     scrapes_alone(options).await?;
     neighbours_alone(options).await?;
     peers_alone(options).await?;
+    redis_alone(options).await?;
     locks_alone(options).await?;
     overrides_alone(options, overrides).await?;
     backup_alone(options, backup).await?;

@@ -10,10 +10,15 @@ use prost::Message as _;
 
 use quorate_harness::grpc::{RateLimitRequest, SHOULD_RATE_LIMIT};
 
-/// Sends requests of Envoy's rate limit service with h2load, one process for each target and 32 requests at a time on each
-/// connection. Returns responses per second, and their number.
+/// Requests in flight on each connection.
+pub const STREAMS: u32 = 32;
+/// The `client_id` of all requests.
+pub const CLIENT: &str = "client-0";
+
+/// Sends requests of Envoy's rate limit service with h2load, one process for each target. Returns responses per second,
+/// and their number.
 pub fn load(targets: &[SocketAddr], connections: u32, span: Duration) -> Result<(f64, f64), String> {
-    let message = RateLimitRequest { hits_addend: 1, ..RateLimitRequest::of_client("client-0") }.encode_to_vec();
+    let message = RateLimitRequest { hits_addend: 1, ..RateLimitRequest::of_client(CLIENT) }.encode_to_vec();
     // Not compressed, and the length.
     let mut body = vec![0];
     body.put_u32(u32::try_from(message.len()).map_err(|error| error.to_string())?);
@@ -22,7 +27,8 @@ pub fn load(targets: &[SocketAddr], connections: u32, span: Duration) -> Result<
     write(file.path(), body).map_err(|error| error.to_string())?;
     let start = |target: &SocketAddr| {
         let mut command = Command::new("h2load");
-        command.args(["--clients", &connections.to_string(), "--max-concurrent-streams", "32", "--threads", "1"]);
+        command.args(["--clients", &connections.to_string(), "--threads", "1"]);
+        command.args(["--max-concurrent-streams", &STREAMS.to_string()]);
         command.args(["--duration", &span.as_secs().to_string(), "--data"]).arg(file.path());
         command.args(["--header", "content-type: application/grpc", "--header", "te: trailers"]);
         // With the default deadline a busy node answers some requests without a decision, and h2load would count them.

@@ -17,6 +17,8 @@ use quorate_harness::cluster::{Cluster, Node};
 mod admissions;
 mod h2load;
 mod redis;
+mod redis_benchmark;
+pub mod redis_protocol;
 mod servers;
 
 /// What receives the load.

@@ -4,6 +4,7 @@ use std::fs::{File, create_dir_all, write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::sync::atomic::{AtomicU16, Ordering};
 
 use tokio::net::TcpStream;
 
@@ -24,8 +25,12 @@ descriptors:
 pub enum Peer {
     /// `throttlecrab-server`: one process, counters in memory, lost when it ends.
     Throttlecrab,
+    /// The same over the Redis protocol instead of HTTP.
+    ThrottlecrabResp,
     /// A Redis that writes nothing to disk.
     Redis,
+    /// A Redis that flushes each write to its disk before it answers.
+    DurableRedis,
     /// `envoyproxy/ratelimit` with the Redis at this address.
     Ratelimit(SocketAddr),
 }
@@ -37,10 +42,12 @@ pub struct PeerServer {
 }
 
 impl PeerServer {
-    /// Starts a peer, with data and logs in `dir`, and waits until it accepts connections.
+    /// Starts a peer, with data and logs in a directory below `dir`, and waits until it accepts connections.
     pub async fn start(peer: Peer, dir: &Path) -> Result<Self, String> {
         let address = free_address()?;
-        let child = start(command(peer, address, dir)?, dir)?;
+        let dir = dir.join(format!("peer-{}", address.port()));
+        create_dir_all(&dir).map_err(|error| format!("{}: {error}", dir.display()))?;
+        let child = start(command(peer, address, &dir)?, &dir)?;
         let server = Self { child, address };
         accepts(address).await;
         Ok(server)
@@ -62,14 +69,18 @@ impl Drop for PeerServer {
 fn command(peer: Peer, address: SocketAddr, dir: &Path) -> Result<Command, String> {
     let port = address.port().to_string();
     Ok(match peer {
-        Peer::Throttlecrab => {
+        Peer::Throttlecrab | Peer::ThrottlecrabResp => {
+            let transport = if peer == Peer::Throttlecrab { "--http" } else { "--redis" };
             let mut command = Command::new(target_folder().join("tools/bin/throttlecrab-server"));
-            command.args(["--http", "--http-host", "127.0.0.1", "--http-port", &port, "--log-level", "error"]);
+            command.args([transport, &format!("{transport}-host"), "127.0.0.1", &format!("{transport}-port"), &port]);
+            command.args(["--log-level", "error"]);
             command
         }
-        Peer::Redis => {
+        Peer::Redis | Peer::DurableRedis => {
+            let append_only = if peer == Peer::Redis { "no" } else { "yes" };
             let mut command = Command::new("redis-server");
-            command.args(["--port", &port, "--bind", "127.0.0.1", "--save", "", "--appendonly", "no"]);
+            command.args(["--port", &port, "--bind", "127.0.0.1", "--save", ""]);
+            command.args(["--appendonly", append_only, "--appendfsync", "always"]);
             command
         }
         Peer::Ratelimit(redis) => {
@@ -80,6 +91,7 @@ fn command(peer: Peer, address: SocketAddr, dir: &Path) -> Result<Command, Strin
             command.env("RUNTIME_ROOT", dir.join("runtime")).env("RUNTIME_SUBDIRECTORY", "ratelimit");
             command.env("RUNTIME_WATCH_ROOT", "false").env("USE_STATSD", "false").env("LOG_LEVEL", "error");
             command.env("REDIS_SOCKET_TYPE", "tcp").env("REDIS_URL", redis.to_string()).env("GRPC_PORT", &port);
+            command.envs(["HOST", "GRPC_HOST", "DEBUG_HOST"].map(|name| (name, "127.0.0.1")));
             command.env("PORT", free_address()?.port().to_string());
             command.env("DEBUG_PORT", free_address()?.port().to_string());
             command
@@ -103,7 +115,10 @@ async fn accepts(address: SocketAddr) {
     .await;
 }
 
+/// A new address for each call. Its port is below the ephemeral ones, which an outgoing connection could take meanwhile.
 fn free_address() -> Result<SocketAddr, String> {
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).map_err(|error| error.to_string())?;
-    listener.local_addr().map_err(|error| error.to_string())
+    static NEXT: AtomicU16 = AtomicU16::new(26_000);
+    let mut addresses =
+        (0..1000).map(|_| SocketAddr::from((Ipv4Addr::LOCALHOST, NEXT.fetch_add(1, Ordering::Relaxed))));
+    addresses.find(|address| TcpListener::bind(address).is_ok()).ok_or_else(|| "no port above 26000 is free".to_owned())
 }
