@@ -118,7 +118,7 @@ bench: ## Measure the performance in about 45 minutes; an estimate: RUNS=1 SECON
 	command -v "$${program%:*}" >/dev/null || { echo "== installing $${program#*:}"; \
 	sudo=$$([ "$$(id -u)" = 0 ] || echo sudo); \
 	$$sudo apt-get update && $$sudo apt-get install --yes "$${program#*:}"; }; done
-	$(if $(filter peers redis,$(or $(ONLY),peers)),@tests/bench/peers.sh $(TARGET)/tools)
+	$(if $(filter peers redis,$(or $(ONLY),peers)),@tests/bench/peers.sh)
 	$(if $(filter operator,$(or $(ONLY),operator)),@test -x $(TARGET)/tools/bin/kube-apiserver || tests/tools.sh kubernetes)
 	@echo "== building the program, the bare server and the benchmark, optimised"
 	$(CARGO) build --locked --release --package quorate-node

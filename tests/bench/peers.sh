@@ -1,16 +1,12 @@
 #!/usr/bin/env bash
-# peers.sh FOLDER: installs the rate limiters that `make bench ONLY=peers` and `ONLY=redis` measure, in FOLDER/bin.
+# Installs the rate limiters that `make bench ONLY=peers` and `ONLY=redis` measure, in target/tools/bin.
 set -euo pipefail
-mkdir -p "$1"
-folder=$(realpath "$1")
+cd "$(dirname "$0")/../.."
+tools=$(realpath -m "${CARGO_TARGET_DIR:-target}")/tools
 
-[ -x "$folder/bin/throttlecrab-server" ] || {
+[ -x "$tools/bin/throttlecrab-server" ] || {
   echo "== installing throttlecrab-server"
-  "${CARGO:-cargo}" install throttlecrab-server@0.4.40 --locked --root "$folder"
+  # The version that docs/benchmarks.md has figures for.
+  "${CARGO:-cargo}" install throttlecrab-server@0.4.40 --locked --root "$tools"
 }
-[ -x "$folder/bin/service_cmd" ] || {
-  command -v go >/dev/null || { echo "install Go, which builds envoyproxy/ratelimit" >&2; exit 1; }
-  echo "== installing envoyproxy/ratelimit"
-  # It has no releases.
-  GOBIN=$folder/bin go install github.com/envoyproxy/ratelimit/src/service_cmd@latest
-}
+tests/tools.sh ratelimit
