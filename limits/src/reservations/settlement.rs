@@ -61,8 +61,9 @@ impl Ledger<'_> {
         if charge.algorithm == Algorithm::SlidingWindow {
             sliding_bins::squeeze(&mut after, before.map_or(0, |before| before.weight()) + room);
         }
-        // A bucket without a burst can owe nothing, and sees none of the stored use.
-        if added > 0 || used > 0 {
+        // A bucket without a burst can owe nothing, and sees none of the stored use. One that a larger view has filled takes
+        // no more hits, but must not look refilled to smaller views.
+        if added > 0 || used > 0 || (has_views && algorithm::used(Some(&after), now, limit) > 0) {
             state.counters.put(charge.counter, charge.policy, charge.algorithm, after);
         }
         Some(used.saturating_add(hits).saturating_sub(charge.capacity).min(hits))

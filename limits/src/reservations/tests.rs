@@ -10,7 +10,7 @@ use crate::log::outcome::{Attempted, Outcome, ReservationOutcome};
 use crate::machine::StateMachine;
 use crate::policy::Algorithm;
 use crate::policy::request::Request;
-use crate::policy::{KeyMatch, OnExpiry, Overdraft, Override, Owner, Policy, PolicyOptions, ValueMatch};
+use crate::policy::{KeyMatch, Limit, OnExpiry, Overdraft, Override, Owner, Policy, PolicyOptions, ValueMatch};
 use crate::testing::{ALGORITHMS, SECOND, World, client, limit, policy, quota_override, request, settings};
 
 const LIMIT: u64 = 1000;
@@ -105,6 +105,25 @@ fn further_hits_are_as_precise_as_a_small_override_asks_for() {
     assert!(world.reserve(1, "a", 2));
     world.pass(5 * SECOND).settle(1, 3);
     assert_eq!(world.pass(55 * SECOND).remaining("a"), 2);
+}
+
+#[test]
+fn further_hits_count_for_small_buckets_although_a_large_one_owes_its_burst() {
+    let bucket =
+        |rate, window, burst| vec![Limit { burst, ..limit("main", Algorithm::TokenBucket, rate, window * SECOND) }];
+    let of_plan = |plan: &str, limits| Override {
+        matches: vec![KeyMatch { key: "plan".to_owned(), value: ValueMatch::Exact(plan.to_owned()) }],
+        limits,
+    };
+    let overrides = vec![of_plan("large", bucket(10, 3600, 9)), of_plan("fast", bucket(10, 2, 2))];
+    let mut world = World::new(vec![Policy { limits: bucket(3, 2, 2), overrides, ..policy("p") }]);
+    world.raise(LATEST);
+    let with_plan = |plan| request(1, &[&[("client_id", "a"), ("plan", plan)]]);
+    assert!(world.reserve(1, "a", 1));
+    world.attempt(Attempt { reserve: Some(ten_seconds(2)), ..world.attempt_for(&with_plan("large")) });
+    world.settle(2, 100);
+    world.pass(30 * SECOND).settle(1, 100);
+    assert!(!world.admits(&with_plan("fast")));
 }
 
 #[test]
