@@ -105,6 +105,11 @@ impl Counter {
         self.seen.insert(terms);
     }
 
+    /// Allows for a settlement that has forgiven what these views cannot owe.
+    pub fn may_forgive(&mut self, views: &[View]) {
+        self.shared.forgive(views.iter().map(|view| view.terms).reduce(Terms::slowest).unwrap());
+    }
+
     /// Begins a charge by a request with these views. Returns the terms by which `most` has aged.
     fn touch(&mut self, now: u64, views: &[View]) -> Terms {
         let slowest = |seen: &BTreeSet<Terms>| seen.iter().copied().reduce(Terms::slowest).unwrap();
@@ -273,10 +278,6 @@ impl Counter {
         self.note_sharing(views);
         if open.iter().any(|charge| self.reopened_at.is_some_and(|at| charge.at <= at)) {
             self.by_terms.values_mut().chain([&mut self.shared]).for_each(|tally| tally.entries.clear());
-        }
-        if self.is_changed && self.shared.exceeds_debt_max(last) {
-            // A settlement after the change may have forgiven what the present terms cannot owe.
-            self.shared.age(now, last);
         }
         let own = self.by_terms.iter_mut().map(|(terms, tally)| (*terms, tally));
         for (terms, tally) in own.chain([(last, &mut self.shared)]) {

@@ -316,6 +316,9 @@ impl Model {
             None if is_unsure => [&all[..], &[line.view]].concat(),
             None => all.clone(),
         };
+        let objects = self.objects.values().map(|it| &it.definition).filter(|it| it.policy_name() == policy.name);
+        let mut values = objects.flat_map(|it| &it.limits).filter(|it| it.name == line.name);
+        let has_other_values = values.any(|it| it.limit.or(it.burst).is_some());
         let counter = self.counters.entry(line.key).or_insert_with(|| Counter::new(&line.name));
         if is_unsure {
             counter.change_terms(self.now, &all);
@@ -335,6 +338,9 @@ impl Model {
                 views.clone()
             };
             counter.charge_more(self.now, (&views, &others), is_changed, (used - hits) * times);
+            if is_unsure && line.view.terms.is_bucket() && !has_other_values {
+                counter.may_forgive(&all);
+            }
         }
     }
 

@@ -75,10 +75,15 @@ impl Tally {
             self.entries.retain(|entry| now - if is_least { entry.since.0 } else { entry.since.1 } < terms.window);
             return;
         }
-        let forgiven = self.units().saturating_sub(debt_max(terms));
-        self.take_oldest(forgiven + self.refill(now - self.refilled_at, terms), |_| true);
+        self.forgive(terms);
+        self.take_oldest(self.refill(now - self.refilled_at, terms), |_| true);
         self.entries.retain(|entry| entry.units > 0);
         self.refilled_at = now;
+    }
+
+    /// Removes what a bucket cannot owe.
+    pub fn forgive(&mut self, terms: Terms) {
+        self.take_oldest(self.units().saturating_sub(debt_max(terms)), |_| true);
     }
 
     pub fn skip_refill(&mut self, now: u64) {
