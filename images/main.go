@@ -2,7 +2,7 @@
 // because the image contains the shared libraries that it is linked with. Needs neither a daemon nor root.
 //
 //	image -name quorate/ratelimiter:0.3.0 -output limiter.tar [-user 65532] [-label name=value]… [-sbom file]
-//	      [-roots file] program [argument…]
+//	      [-roots file] [-path /bin/name] program [argument…]
 package main
 
 import (
@@ -35,6 +35,7 @@ func main() {
 	user := flag.String("user", "65532:65532", "the ids of user and group that the program runs as")
 	sbom := flag.String("sbom", "", "a CycloneDX bill of materials, which becomes /sbom.cdx.json")
 	roots := flag.String("roots", "", "CA certificates in PEM, which become "+rootsPath)
+	entry := flag.String("path", "", "the program's path in the image; by default its name, in /")
 	labels := map[string]string{}
 	flag.Func("label", "a label, as `name=value`; may be given several times", func(label string) error {
 		key, value, found := strings.Cut(label, "=")
@@ -49,18 +50,20 @@ func main() {
 		flag.Usage()
 		os.Exit(2)
 	}
-	if err := write(*tag, *output, *user, *sbom, *roots, labels, flag.Arg(0), flag.Args()[1:]); err != nil {
+	if err := write(*tag, *output, *user, *sbom, *roots, *entry, labels, flag.Arg(0), flag.Args()[1:]); err != nil {
 		fmt.Fprintf(os.Stderr, "image %s was not written: %v\n", *tag, err)
 		os.Exit(1)
 	}
 }
 
-func write(tag, output, user, sbom, roots string, labels map[string]string, program string, arguments []string) error {
+func write(tag, output, user, sbom, roots, entry string, labels map[string]string, program string, arguments []string) error {
 	reference, err := name.NewTag(tag)
 	if err != nil {
 		return err
 	}
-	entry := "/" + filepath.Base(program)
+	if entry == "" {
+		entry = "/" + filepath.Base(program)
+	}
 	files := map[string]string{entry: program}
 	order := []string{entry}
 	libraries, err := sharedLibraries(program)
