@@ -30,6 +30,7 @@ pub mod lab;
 pub mod namespace;
 pub mod network_policy;
 pub mod objects;
+pub mod redis;
 pub mod s3;
 pub mod service_clients;
 pub mod stop_at_write;

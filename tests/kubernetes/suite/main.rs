@@ -30,6 +30,7 @@ mod overrides;
 mod permissions;
 mod plugin;
 mod policies;
+mod redis_protocol;
 mod scale;
 mod security;
 mod stops;
@@ -58,6 +59,7 @@ const FIRST: &[Scenario] = &scenarios![install::readme_commands_start_a_cluster_
 const SIDE_BY_SIDE: &[Scenario] = &scenarios![
     plugin::kubectl_plugin_finds_mistakes_explains_and_operates needs "this repository's chart as release quorate",
     backups::deleted_namespace_is_restored_from_the_last_scheduled_backup needs "an S3 server on one of its nodes",
+    redis_protocol::nightly_port_is_opened_and_closed_under_load_no_request_fails,
     backups::nightly_backups_to_a_claim_are_pruned_and_restored needs "the disks of its nodes",
     backups::two_of_three_claims_deleted_one_command_recovers_the_counters,
     backups::nightly_recovery_killed_after_each_step_is_run_again,

@@ -13,13 +13,15 @@ use quorate_harness::cluster::figure;
 use quorate_kubernetes_tests::admin::stored_keys;
 use quorate_kubernetes_tests::commands::{apply, curl_in_pod, run_shell, run_tool, try_run_shell};
 use quorate_kubernetes_tests::eventually;
-use quorate_kubernetes_tests::lab::{HELM_UPGRADE, Lab, TIMEOUT};
+use quorate_kubernetes_tests::lab::{HELM_UPGRADE, Lab, NODES, TIMEOUT};
 use quorate_kubernetes_tests::namespace::TestNamespace;
 use quorate_kubernetes_tests::network_policy::enforce;
 use quorate_kubernetes_tests::objects::{cluster, cluster_for_clients, policy};
+use quorate_kubernetes_tests::redis;
 use quorate_kubernetes_tests::service_clients::ServiceClients;
 use quorate_operator::keys::Keys;
 use serde_json::{Value, json};
+use tokio::net::TcpStream;
 
 const QUOTA: u64 = 1_000_000_000;
 /// Three phases, and each waits until the kubelets have passed the files to all pods.
@@ -64,7 +66,9 @@ pub async fn stranger_changes_neither_policies_nor_members(lab: &Lab) {
 }
 
 pub async fn network_policy_admits_only_the_operator_to_the_admin_port(lab: &Lab) {
-    let namespace = lab.create_cluster("security-network", "kept", 3, TIMEOUT).await;
+    let mut edge = cluster("edge", 3);
+    edge["spec"]["redisProtocol"] = true.into();
+    let namespace = lab.create_cluster_from("security-network", &edge, "kept", 3, TIMEOUT).await;
     let stranger = lab.create_namespace("security-stranger").await;
     let pod = namespace.pods("edge").await.remove(0).status.and_then(|status| status.pod_ip).unwrap();
     let request = async |url: String| {
@@ -80,6 +84,7 @@ pub async fn network_policy_admits_only_the_operator_to_the_admin_port(lab: &Lab
     let refused = request(policies).await.unwrap_err();
     assert!(refused.contains("Failed to connect"), "{refused}");
     assert_eq!(request(format!("http://{pod}:8080/health")).await.as_deref(), Ok("200"));
+    assert_redis_protocol_is_reachable(&namespace).await;
 
     // New processes need new connections, to each other and from the operator.
     run_tool(&format!("kill-pod quorate-system {}", operator["metadata"]["name"].as_str().unwrap()));
@@ -88,6 +93,19 @@ pub async fn network_policy_admits_only_the_operator_to_the_admin_port(lab: &Lab
     namespace.wait_until_enforced(TIMEOUT, "kept").await;
     namespace.wait_until_reconciled(TIMEOUT, "edge").await;
     drop(enforced);
+}
+
+/// Counts through the Service, and on a pod behind the firewall of another node than the one that the scenarios run on.
+async fn assert_redis_protocol_is_reachable(namespace: &TestNamespace<'_>) {
+    let mut pods = namespace.pods("edge").await.into_iter();
+    let pod = pods.find(|pod| pod.spec.as_ref().is_some_and(|spec| spec.node_name.as_deref() != Some(NODES[0])));
+    let pod = pod.and_then(|pod| pod.status?.pod_ip).expect("a pod on another node").parse().unwrap();
+    assert!(TcpStream::connect((pod, 8180)).await.is_err(), "the policy must apply to these connections");
+    let service = namespace.service("edge").await.ip();
+    for (host, total) in [(service, ":1"), (pod, ":2")] {
+        redis::wait_for_port(TIMEOUT, host).await;
+        assert_eq!(redis::call(host, "INCR hits").await, total);
+    }
 }
 
 pub async fn plain_cluster_is_encrypted_and_rotated_under_load_no_request_fails(lab: &Lab) {
