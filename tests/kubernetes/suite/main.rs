@@ -22,6 +22,7 @@ mod at_rest;
 mod backups;
 mod capacity;
 mod delete;
+mod envoy_gateway;
 mod foreign_objects;
 mod install;
 mod losses;
@@ -114,6 +115,7 @@ const ALONE: &[Scenario] = &scenarios![
     delete::namespace_is_deleted_within_a_minute_without_the_operator,
     policies::two_thousand_policies_on_one_cluster_are_enforced needs "the audit log of the API server",
     overrides::nightly_twenty_thousand_overrides_fit_the_default_memory_limit needs "the processes of its nodes",
+    envoy_gateway::nightly_global_limit_is_enforced_without_redis_across_a_crash needs "killed processes",
     // Must be last: it reports every permission that no other scenario has used.
     permissions::operator_has_no_unused_permissions needs "the audit log of the API server",
 ];
