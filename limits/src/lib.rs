@@ -44,8 +44,10 @@ pub use log::command::{
     Attempt, Batch, Charge, Command, CounterId, Lease, Part, PolicyChange, RequestKey, ReservationCommand,
     ReservationId, Reserve, Run, Sequence, SessionId,
 };
-pub use log::encoded::{EncodedBatch, EncodedCommands, EncodedPart, PartPacker, decode_outcomes, encode_outcomes};
-pub use log::keys::{ExpiryChange, ExpiryCondition, KEY_OPERATIONS_MAX, KeyCommand, KeyOperation, KeyReply, Throttled};
+pub use log::encoded::{
+    EncodedBatch, EncodedCommands, EncodedPart, KEY_OPERATIONS_MAX, PartPacker, decode_outcomes, encode_outcomes,
+};
+pub use log::keys::{ExpiryChange, ExpiryCondition, KeyCommand, KeyOperation, KeyReply, Throttled};
 pub use log::outcome::{
     Attempted, CountersMax, Decision, Leased, LimitLabel, LimitState, Outcome, PartOutcome, PolicyConflict,
     PolicyOutcome, Repeated, ReservationOutcome, Settled,

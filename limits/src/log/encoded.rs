@@ -21,6 +21,8 @@ pub const BATCH_BYTES_MAX: usize = 4 << 20;
 pub const BATCH_BYTES_TARGET: usize = 256 << 10;
 /// Maximum number of commands in a part. A batch is closed at the same number.
 pub const PART_COMMANDS_MAX: usize = 4096;
+/// Maximum number of operations on keys that are applied together. Each is a command, and one part must hold them all.
+pub const KEY_OPERATIONS_MAX: usize = PART_COMMANDS_MAX;
 /// Maximum size of a part in bytes: it fits into a batch by itself.
 pub const PART_BYTES_MAX: usize = BATCH_BYTES_MAX - BATCH_HEAD_BYTES_MAX;
 /// Maximum size of a part's commands in bytes.

@@ -2,11 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::log::command::CounterId;
-use crate::log::encoded::PART_COMMANDS_MAX;
-
-/// The maximum number of operations that are applied together. Each is a command, and one part must hold them all.
-pub const KEY_OPERATIONS_MAX: usize = PART_COMMANDS_MAX;
+use crate::log::counter_id::CounterId;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyCommand {
