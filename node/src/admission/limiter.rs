@@ -10,10 +10,9 @@ use quorate_limits::{
     Command, CountersMax, DecommissionOutcome, EncodedCommands, Outcome, PolicyName, Rules, StateMachine,
 };
 
-use super::keys::KeyQueue;
 use super::known_denials::{Freshness, RecentDenials};
 use super::leases::Leases;
-use super::pipeline::{Outbox, Outcomes, Purpose};
+use super::pipeline::{KeyQueue, Outbox, Outcomes, Purpose};
 use super::usage::Usage;
 use super::wait::{self, Awaited, Turns, Waiters, WaitingClient};
 use super::{Courier, Unavailable, UnavailableReason};
@@ -134,7 +133,7 @@ impl<P: Platform> Limiter<P> {
     }
 
     pub fn waiting(&self) -> usize {
-        self.commits.waiting() + self.reads.waiting() + self.keys.outbox.waiting()
+        self.commits.waiting() + self.reads.waiting() + self.keys.waiting()
     }
 
     /// Waits until other nodes no longer decide by themselves as they did before a change. Afterwards no client sees the

@@ -87,6 +87,12 @@ fn follower_catches_up_although_a_snapshot_takes_longer_than_the_next_one() {
     assert!(report.violation.as_ref().is_some_and(|violation| violation.contains("does not catch up")), "{report}");
 }
 
+#[test]
+fn single_command_passes_long_pipelines_that_wait() {
+    let report = scenarios::keys::single_command_behind_long_pipelines(0);
+    assert!(report.violation.is_none(), "{report}");
+}
+
 /// The scenario of a bug must violate the expected guarantee on every seed, and must pass without the bug.
 #[track_caller]
 fn assert_caught(bug: Bug) {

@@ -2,9 +2,11 @@
 //! numbers each part within a session and sends it until it is answered.
 
 mod courier;
+mod key_queue;
 mod outbox;
 mod session;
 mod unexpected;
 
 pub use courier::Courier;
+pub use key_queue::KeyQueue;
 pub use outbox::{Outbox, Outcomes, Purpose};

@@ -8,6 +8,7 @@ pub mod clocks;
 pub mod cluster;
 pub mod dates;
 pub mod disks;
+pub mod keys;
 pub mod leases;
 pub mod locks;
 pub mod openraft_issues;
