@@ -210,7 +210,7 @@ impl Executor {
             return self.out().status("QUEUED");
         }
         let error = format!(
-            "ERR the transaction is too large; send at most {KEY_OPERATIONS_MAX} keys and {TRANSACTION_BYTES_MAX} bytes"
+            "ERR the transaction is too large; send at most {KEY_OPERATIONS_MAX} operations and {TRANSACTION_BYTES_MAX} bytes"
         );
         self.fail_transaction(&error);
         self.out().error(&error);

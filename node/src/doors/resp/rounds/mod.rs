@@ -1,10 +1,10 @@
 //! Serves one connection in rounds: execute the commands that have arrived, submit their operations, write the replies.
 //! One submission is in flight at a time, because the cluster does not order the submissions of a node.
 
-use std::cell::Cell;
 use std::future::poll_fn;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -33,6 +33,10 @@ const UNREAD_BYTES_MAX: usize = 8 << 20;
 const WORD_BYTES: usize = 192;
 /// A command that needs no more memory than this is executed even if the budget is used up, though one at a time.
 const SMALL_COMMAND_BYTES: usize = FREE_BYTES / 4;
+/// After so many commands, or bytes of replies that need no submission, a connection lets others use the thread. A request of
+/// another client waits for a turn of each busy connection several times.
+const TURN_COMMANDS: usize = 64;
+const TURN_TEXT_BYTES: usize = 2 << 10;
 /// How long input is discarded after the last reply. Closing a socket with unread input resets the connection, and the
 /// client could lose that reply.
 const LINGER: Duration = Duration::from_millis(500);
@@ -107,7 +111,7 @@ impl RespConnection {
     /// The connection is broken, or the client does not read its replies.
     pub async fn serve(mut self) -> io::Result<()> {
         while self.phase != Phase::Closing {
-            let pause = self.execute_commands();
+            let pause = self.execute_commands().await;
             self.submit().await;
             if pause == Pause::NeedsInput && self.phase != Phase::Open {
                 break;
@@ -123,13 +127,21 @@ impl RespConnection {
         Ok(())
     }
 
-    fn execute_commands(&mut self) -> Pause {
+    async fn execute_commands(&mut self) -> Pause {
         let limiter = self.service.node.limiter();
-        let is_removed = Cell::new(false);
+        let is_removed = AtomicBool::new(false);
         let keyspaces = |domain: &str| {
-            limiter.keyspace(domain).inspect_err(|why| is_removed.set(*why == UnavailableReason::Removed))
+            limiter
+                .keyspace(domain)
+                .inspect_err(|why| is_removed.store(*why == UnavailableReason::Removed, Ordering::Relaxed))
         };
+        let mut turn_began = (0, 0);
         for executed in 0..KEY_OPERATIONS_MAX {
+            let text_bytes = self.executor.pipeline.text_bytes();
+            if executed >= turn_began.0 + TURN_COMMANDS || text_bytes >= turn_began.1 + TURN_TEXT_BYTES {
+                turn_began = (executed, text_bytes);
+                tokio::task::yield_now().await;
+            }
             let (used, bounds) = (self.used_bytes(), self.command_bounds());
             let words = match self.parser.parse(self.input.rest(), bounds) {
                 Ok(Some(words)) => words,
@@ -168,7 +180,7 @@ impl RespConnection {
             self.incomplete_since = None;
             self.large_transaction_since.take_if(|_| !executor.has_queued_commands());
             // A pool would keep this connection, although its next one may reach a member.
-            if is_removed.get() && self.phase == Phase::Open {
+            if is_removed.load(Ordering::Relaxed) && self.phase == Phase::Open {
                 self.phase = Phase::Draining;
             }
             match next {

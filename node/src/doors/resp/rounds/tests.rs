@@ -124,3 +124,15 @@ async fn node_without_a_cluster_answers_errors_also_after_a_half_close() {
     let expected = "-ERR the command was not applied: this node has not joined a cluster yet\r\n+PONG\r\n";
     assert_eq!(client.rest().await, expected);
 }
+
+/// On one thread, so that both pipelines have arrived when the first one begins.
+#[tokio::test]
+async fn pipeline_of_local_commands_lets_other_connections_go_first() {
+    let port = Port::start(Alone::ready().await, |_| {}).await;
+    let (mut busy, mut other) = (port.send("DBSIZE\n").await, port.send("DBSIZE\n").await);
+    assert_eq!([busy.line().await, other.line().await], [":0", ":0"]);
+    busy.send(&format!("{}INCR a\nQUIT\n", "COMMAND\n".repeat(200))).await;
+    other.send("INCR a\n").await;
+    assert_eq!(other.line().await, ":1");
+    assert!(busy.rest().await.ends_with(":2\r\n+OK\r\n"));
+}
