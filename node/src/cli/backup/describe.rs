@@ -26,6 +26,7 @@ pub async fn inspect(path: &Path, is_json: bool) -> Result<(), Failure> {
         {
             fields[name] = json!(number);
         }
+        fields["keys"] = json!(state.keys());
         (fields["file"], fields["lockPauseSeconds"]) = (json!(file.to_string()), json!(pause));
         print_body(fields.to_string().as_bytes());
         return Ok(());
@@ -39,6 +40,9 @@ pub async fn inspect(path: &Path, is_json: bool) -> Result<(), Failure> {
         count(counters, "counter", "counters"),
         count(locks, "lock", "locks")
     );
+    if state.keys() > 0 {
+        println!("keys       {} of the counters", state.keys());
+    }
     println!("pause      a restore grants no lock or slot for {pause}s");
     Ok(())
 }

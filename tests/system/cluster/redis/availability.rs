@@ -47,6 +47,7 @@ async fn keys_are_shared_by_all_nodes_and_survive_a_crash_and_a_restore() {
 
     let file = cluster.dir().join("keys.backup").display().to_string();
     Invocation::of(&format!("backup {file} --server {}", node.admin())).text().await;
+    assert_eq!(Invocation::of(&format!("inspect {file} --json")).json().await["keys"], 3);
     for node in cluster.nodes() {
         node.kill();
         fs::remove_dir_all(node.data_dir()).unwrap();
