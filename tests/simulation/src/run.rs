@@ -366,12 +366,17 @@ impl Run {
             if !self.has_all_members() {
                 complete_since = Sim::now();
             }
-            if waited > REPLACEMENT_TIMEOUT || Sim::now() - complete_since > RECOVERY_TIMEOUT {
+            if waited > REPLACEMENT_TIMEOUT || Sim::now() - complete_since > self.recovery_timeout() {
                 let status = self.world.running(host).map(|running| running.status());
                 let what = format_args!("node {host} decides no request {waited:?} after the repair: {status:?}");
                 self.world.history().record_violation(what);
             }
         }
+    }
+
+    /// A host that crashed may have lost an append or a piece of a snapshot, whose sender waits for as long as so many bytes take.
+    fn recovery_timeout(&self) -> Duration {
+        RECOVERY_TIMEOUT + if self.world.config().is_large { LARGE_APPEND_TIMEOUT } else { Duration::ZERO }
     }
 
     async fn decides(&self, host: usize) -> bool {
@@ -404,9 +409,7 @@ impl Run {
             };
             (0..world.config().hosts()).find(behind)
         };
-        // A host that crashed may have lost an append, whose sender waits for as long as so many bytes take.
-        let timeout =
-            RECOVERY_TIMEOUT + if self.world.config().is_large { LARGE_APPEND_TIMEOUT } else { Duration::ZERO };
+        let timeout = self.recovery_timeout();
         let equal = self.world.eventually(timeout, |world| behind(world).is_none().then_some(())).await;
         if equal.is_err() && self.is_passing() {
             let host = behind(&self.world);
