@@ -11,7 +11,7 @@ use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
-use crate::cluster::{Node, TIMEOUT, eventually};
+use crate::cluster::{Cluster, ClusterBuilder, Node, TIMEOUT, eventually};
 
 trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
@@ -35,6 +35,15 @@ pub fn encode(words: &[&[u8]]) -> Vec<u8> {
 /// The same for words that are separated by spaces.
 pub fn encode_line(command: &str) -> Vec<u8> {
     encode(&command.split(' ').map(str::as_bytes).collect::<Vec<_>>())
+}
+
+/// Starts a cluster with the Redis protocol, and waits until it accepts keys.
+pub async fn start_cluster(builder: ClusterBuilder) -> Cluster {
+    let cluster = builder.redis().start().await;
+    for node in cluster.nodes() {
+        wait_for_keys(node).await;
+    }
+    cluster
 }
 
 /// Waits until the cluster has the feature level for keys, which it raises shortly after its nodes are ready.

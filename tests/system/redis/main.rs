@@ -15,22 +15,13 @@ use std::path::PathBuf;
 use quorate_harness::certificates::{create_certificates, new_token};
 use quorate_harness::cluster::{Cluster, ClusterBuilder, TIMEOUT, eventually};
 use quorate_harness::files::target_folder;
-use quorate_harness::redis::{Connection, wait_for_keys};
+use quorate_harness::redis::{Connection, start_cluster};
 
 /// Something that `tests/tools.sh` has installed.
 fn tool(path: &str) -> PathBuf {
     let path = target_folder().join("tools").join(path);
     assert!(path.exists(), "{} does not exist: run these tests with `make test-redis`", path.display());
     path
-}
-
-/// Starts a cluster with the Redis protocol, and waits until it accepts keys.
-async fn start_cluster(builder: ClusterBuilder) -> Cluster {
-    let cluster = builder.redis().start().await;
-    for node in cluster.nodes() {
-        wait_for_keys(node).await;
-    }
-    cluster
 }
 
 /// One node that requires TLS and a token.

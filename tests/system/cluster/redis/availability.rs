@@ -8,11 +8,11 @@ use quorate_harness::backups::{Invocation, charge, paid_cluster, set_counters_ma
 use quorate_harness::cluster::{ClusterBuilder, Node, TIMEOUT, documented_duration, eventually};
 use quorate_harness::redis::{encode_line, wait_for_keys};
 
-use super::{connect, start};
+use super::{connect, start_cluster};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn keys_are_shared_by_all_nodes_and_survive_a_crash_and_a_restore() {
-    let cluster = start(ClusterBuilder::new(3).on_ipv6()).await;
+    let cluster = start_cluster(ClusterBuilder::new(3).on_ipv6()).await;
     let increments = vec!["INCR shared"; 5000];
     let pipelines = cluster.nodes().iter().map(async |node| connect(node).await.pipeline(&increments).await);
     let mut all = Vec::new();
@@ -76,7 +76,7 @@ async fn share_is_full_new_keys_get_errors_and_policies_go_on() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_leader_pending_commands_get_errors_and_the_connection_closes() {
-    let cluster = start(ClusterBuilder::new(3)).await;
+    let cluster = start_cluster(ClusterBuilder::new(3)).await;
     let leader = cluster.leader().await;
     let survivor = cluster.node((leader + 1) % 3);
     let (mut client, mut idle) = (connect(survivor).await, connect(survivor).await);
@@ -102,7 +102,7 @@ async fn no_leader_pending_commands_get_errors_and_the_connection_closes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn draining_node_answers_all_that_it_applies_and_then_closes() {
-    let cluster = start(ClusterBuilder::new(3)).await;
+    let cluster = start_cluster(ClusterBuilder::new(3)).await;
     let leader = cluster.leader().await;
     let node = cluster.node((leader + 1) % 3);
     let (silent, mut idle) = (connect(node).await, connect(node).await);

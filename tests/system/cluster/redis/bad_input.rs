@@ -6,13 +6,13 @@ use quorate_harness::client::{Outcome, open_connection};
 use quorate_harness::cluster::{ClusterBuilder, TIMEOUT, eventually};
 use quorate_harness::redis::encode;
 
-use super::{connect, start};
+use super::{connect, start_cluster};
 
 const MIB: u64 = 1 << 20;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn malformed_input_gets_an_error_after_the_earlier_replies_and_a_close() {
-    let cluster = start(ClusterBuilder::new(1)).await;
+    let cluster = start_cluster(ClusterBuilder::new(1)).await;
     let node = cluster.node(0);
     let cases = [
         (format!("*2\r\n$3\r\nGET\r\n$1073741824\r\n{}", "x".repeat(100_000)), "invalid bulk length"),
@@ -44,7 +44,7 @@ async fn malformed_input_gets_an_error_after_the_earlier_replies_and_a_close() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn http_request_closes_the_connection_before_its_body_runs() {
-    let cluster = start(ClusterBuilder::new(1)).await;
+    let cluster = start_cluster(ClusterBuilder::new(1)).await;
     for head in ["POST / HTTP/1.1\r\nContent-Type: text/plain", "PUT / HTTP/1.1\r\nHost: node"] {
         let mut client = connect(cluster.node(0)).await;
         client.send(format!("{head}\r\n\r\nINCR a\r\n").as_bytes()).await.unwrap();
@@ -55,7 +55,7 @@ async fn http_request_closes_the_connection_before_its_body_runs() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn client_that_does_not_read_is_no_longer_read_and_others_go_on() {
-    let cluster = start(ClusterBuilder::new(1).set("DEFAULT_LIMIT", "10/1h")).await;
+    let cluster = start_cluster(ClusterBuilder::new(1).set("DEFAULT_LIMIT", "10/1h")).await;
     let node = cluster.node(0);
     let mut deaf = connect(node).await;
     let command = encode(&[b"ECHO", &vec![b'x'; 100_000]]);
@@ -77,7 +77,7 @@ async fn client_that_does_not_read_is_no_longer_read_and_others_go_on() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn connections_count_against_the_limit_of_the_data_port() {
-    let cluster = start(ClusterBuilder::new(1).set("CONNECTIONS_MAX", "4")).await;
+    let cluster = start_cluster(ClusterBuilder::new(1).set("CONNECTIONS_MAX", "4")).await;
     let node = cluster.node(0);
     let mut open = Vec::new();
     eventually(TIMEOUT, "all connections are in use", async || {

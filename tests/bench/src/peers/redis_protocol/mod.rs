@@ -14,7 +14,7 @@ use crate::Options;
 use crate::process::Process;
 use crate::report::{Figure, format_value};
 use quorate_harness::cluster::{Cluster, ClusterBuilder, Node};
-use quorate_harness::redis::wait_for_keys;
+use quorate_harness::redis::start_cluster;
 
 mod commands;
 mod totals;
@@ -91,10 +91,7 @@ struct Stores {
 
 impl Stores {
     async fn start() -> Result<Self, String> {
-        let cluster = ClusterBuilder::new(GENERATORS).redis().exclusive().start().await;
-        for node in cluster.nodes() {
-            wait_for_keys(node).await;
-        }
+        let cluster = start_cluster(ClusterBuilder::new(GENERATORS).exclusive()).await;
         let redis = PeerServer::start(Peer::Redis, cluster.dir()).await?;
         let mut stores = Self {
             ratelimits: vec![],
