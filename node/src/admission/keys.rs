@@ -1,5 +1,5 @@
-//! Sends operations on keys to the log. Reads take that way too: the next leader continues from the last entry's time, so a key
-//! that had expired only by a leader's clock could come back.
+//! Sends operations on keys to the log. Reads take that way too: the next leader's cluster time can be a little behind, so a
+//! key that had expired only by a leader's clock could come back.
 
 use std::time::Duration;
 

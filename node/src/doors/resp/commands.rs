@@ -1,4 +1,4 @@
-//! The table of commands, and what a client is told about all others.
+//! The table of commands, and the errors for all others.
 
 use super::reply::{ErrorText, quoted};
 

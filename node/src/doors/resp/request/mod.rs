@@ -72,7 +72,7 @@ impl<'a> Words<'a> {
         (index..self.len()).map(move |index| self.get(index))
     }
 
-    /// The length of the command as it was sent.
+    /// The length of the command on the wire.
     pub fn sent_bytes(self) -> usize {
         self.bytes.len()
     }
