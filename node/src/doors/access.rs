@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
-use axum::http::{Extensions, HeaderValue};
+use axum::http::{HeaderValue, Request};
 use futures::stream::{Stream, unfold};
 use prometheus::IntCounterVec;
 use quorate_certificates::{Identity, Part};
@@ -21,6 +21,13 @@ pub struct Origin {
     pub place: Place,
     /// The identity in the client's certificate.
     pub certificate: Option<Identity>,
+}
+
+impl Origin {
+    /// The origin of a request that has passed a router.
+    pub(super) fn of<B>(request: &Request<B>) -> Option<&Self> {
+        request.extensions().get::<Arc<Self>>().map(Arc::as_ref)
+    }
 }
 
 impl fmt::Display for Origin {
@@ -91,16 +98,24 @@ impl Access {
     pub(super) fn check(
         &self,
         token: Option<&HeaderValue>,
-        extensions: &Extensions,
+        origin: Option<&Origin>,
         role: Role,
     ) -> Result<Sender, Denied> {
-        let origin = extensions.get::<Arc<Origin>>();
+        self.sender(token, origin, role).inspect_err(|denied| self.count_refusal(denied))
+    }
+
+    /// The same without counting a refusal.
+    pub(super) fn sender(
+        &self,
+        token: Option<&HeaderValue>,
+        origin: Option<&Origin>,
+        role: Role,
+    ) -> Result<Sender, Denied> {
         if !self.is_required || origin.is_some_and(|origin| origin.place == Place::Socket) {
             return Ok(Sender(None));
         }
-        let client = self.client(token, origin.and_then(|origin| origin.certificate.as_ref()));
-        let sender = client.and_then(|client| Denied::unless_role(&client, role).map(|()| Sender(Some(client))));
-        sender.inspect_err(|denied| self.count_refusal(denied))
+        let client = self.client(token, origin.and_then(|origin| origin.certificate.as_ref()))?;
+        Denied::unless_role(&client, role).map(|()| Sender(Some(client)))
     }
 
     pub(super) fn count_refusal(&self, denied: &Denied) {
@@ -130,7 +145,7 @@ impl Access {
     }
 
     pub(super) fn of_token(&self, token: &str) -> Result<Arc<Client>, Denied> {
-        self.tokens().and_then(|tokens| tokens.of_token(token).cloned()).ok_or(Denied::UNKNOWN_TOKEN)
+        self.tokens.as_ref().and_then(|tokens| tokens.borrow().of_token(token).cloned()).ok_or(Denied::UNKNOWN_TOKEN)
     }
 
     pub(super) fn of_certificate(&self, certificate: Option<&Identity>) -> Result<Arc<Client>, Denied> {

@@ -31,6 +31,7 @@ use super::listener::{Accepted, Listener};
 use super::request_body::{BodyBudget, HeldBytes, RequestBody, free_body_bytes};
 use super::response_body::{ResponseBody, ResponseBudget, Unread};
 use super::rls::{RateLimits, is_unauthenticated};
+use super::write_together::write_together;
 use crate::security::{Places, Refused};
 use crate::traces::{Span, in_span};
 
@@ -180,6 +181,8 @@ fn builder() -> Builder<TokioExecutor> {
         // [`Watch`] closes idle connections, without a timer for each request.
         .header_read_timeout(None)
         .half_close(true)
+        // Most responses are small, and copying the body behind the head costs less than a vectored write.
+        .writev(false)
         .max_headers(HEADERS_MAX)
         .max_buf_size(HEAD_BYTES_MAX as usize);
     builder
@@ -229,7 +232,7 @@ async fn serve(
         }
     });
     let watch = Watch {
-        seen,
+        seen: Arc::clone(&seen),
         phases: watched.phases.clone(),
         phase: DrainPhase::Serving,
         last_request: LastRequest { requests: 0, noticed: Instant::now() },
@@ -251,7 +254,7 @@ async fn serve(
             biased;
             // An error here is the client's, such as an invalid head or a broken connection, and no client is left to
             // notify.
-            _ = connection.as_mut() => return Ok(()),
+            _ = write_together(connection.as_mut(), || seen.http2.load(Ordering::Relaxed)) => return Ok(()),
             end = ends.next() => match end {
                 Some(End::Graceful) => connection.as_mut().graceful_shutdown(),
                 Some(End::Immediate) | None => return Ok(()),
@@ -363,8 +366,7 @@ impl Watched {
             too_long(self.bounds.body_bytes_max)
         } else if self.seen.expired.load(Ordering::Relaxed) && self.origin.certificate.is_some() {
             http::error(StatusCode::UNAUTHORIZED, "the certificate is no longer valid; open another connection")
-        } else if let Some(answer) = self.shortcut.answer(&request).map(Box::pin) {
-            // Boxed, or every request copies the largest of these futures several times, also over gRPC.
+        } else if let Some(answer) = self.shortcut.answer(&request, &self.origin) {
             answer.await
         } else {
             self.route(request).await?
@@ -389,8 +391,8 @@ impl Watched {
         let held = HeldBytes::none_of(&self.bodies, &self.free_body_bytes);
         let only_reads = request.method().is_safe();
         let mut request = request.map(|body| RequestBody::new(body, self.bounds.body, Arc::clone(&held)));
-        let mut response = if let Some(doors) = self.shortcut.for_check(&request) {
-            Box::pin(answer_check(doors, request)).await
+        let mut response = if let Some((doors, sender)) = self.shortcut.for_check(&request, &self.origin) {
+            Box::pin(answer_check(doors, sender, request)).await
         } else if let Some(rate_limits) = self.rate_limits.as_ref().filter(|_| RateLimits::is_for(&request)) {
             rate_limits.answer(request, &self.origin).await?
         } else {

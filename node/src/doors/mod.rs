@@ -19,6 +19,7 @@ mod request_bounds;
 pub mod resp;
 mod response_body;
 pub mod rls;
+mod write_together;
 
 pub use accept::Server;
 pub use listener::Listener;

@@ -10,7 +10,7 @@ use axum::response::IntoResponse as _;
 use http_body_util::BodyExt as _;
 
 use super::answer::error;
-use crate::doors::access::{Access, Denied};
+use crate::doors::access::{Access, Denied, Origin, Sender};
 use crate::security::Role;
 
 /// The only header in which gateways send a token: they forward `Authorization` of their own clients.
@@ -29,6 +29,24 @@ pub(super) enum Callers {
     Gateways,
 }
 
+impl Callers {
+    /// The header in which they send their token.
+    pub fn header(self) -> HeaderName {
+        match self {
+            Self::Clients | Self::ClientsOf(_) => AUTHORIZATION,
+            Self::Gateways => GATEWAY_TOKEN,
+        }
+    }
+
+    /// Checks whether a sender is one of them.
+    pub fn check(self, sender: Sender) -> Result<Sender, Denied> {
+        match self {
+            Self::ClientsOf(domain) => sender.check_domain(domain).map(|()| sender),
+            Self::Clients | Self::Gateways => Ok(sender),
+        }
+    }
+}
+
 #[derive(Clone)]
 struct Guard {
     access: Access,
@@ -37,15 +55,9 @@ struct Guard {
 }
 
 async fn pass(State(guard): State<Guard>, mut request: Request, next: Next) -> Response<Body> {
-    let header = match guard.callers {
-        Callers::Clients | Callers::ClientsOf(_) => AUTHORIZATION,
-        Callers::Gateways => GATEWAY_TOKEN,
-    };
-    let sender = guard.access.check(request.headers().get(header), request.extensions(), guard.role);
-    let allowed = sender.and_then(|sender| match guard.callers {
-        Callers::ClientsOf(domain) => sender.check_domain(domain).map(|()| sender),
-        _ => Ok(sender),
-    });
+    let token = request.headers().get(guard.callers.header());
+    let sender = guard.access.check(token, Origin::of(&request), guard.role);
+    let allowed = sender.and_then(|sender| guard.callers.check(sender));
     match allowed {
         Ok(sender) => {
             request.extensions_mut().insert(sender);

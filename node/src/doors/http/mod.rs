@@ -68,7 +68,8 @@ pub use not_found::with_methods;
 #[cfg(feature = "testing")]
 pub(crate) use rate::parse_query;
 pub(crate) use restore::RestoreAnswer;
-pub use shortcut::{Shortcut, answer_check};
+pub use shortcut::Shortcut;
+pub(super) use shortcut::answer_check;
 
 /// The default deadline of a decision.
 pub const DECISION_DEADLINE: Duration = Duration::from_secs(3);

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::answer;
 use super::query::{BadEncoding, parameter};
-use super::{DECISION_DEADLINE, SharedDoors};
+use super::{DECISION_DEADLINE, Doors, SharedDoors};
 use crate::admission::{Consistency, Unavailable, Verdict};
 use crate::doors::headers;
 
@@ -18,7 +18,11 @@ const FALSE: &str = r#"{"result":false}"#;
 
 /// `POST /rate/increment?client_id=`, with `deny_status` for gateways that decide by the status.
 pub(super) async fn increment(State(doors): SharedDoors, uri: Uri) -> Response<Body> {
-    let (request, deny_status) = match (client(&uri), deny_status(&uri)) {
+    decide(&doors, &uri).await
+}
+
+pub(super) async fn decide(doors: &Doors, uri: &Uri) -> Response<Body> {
+    let (request, deny_status) = match (client(uri), deny_status(uri)) {
         (Ok(request), Ok(status)) => (request, status),
         (Err(error), _) | (_, Err(error)) => return refused(&error),
     };

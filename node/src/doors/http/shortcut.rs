@@ -1,9 +1,8 @@
 //! Answers the most frequent requests without the router.
 //!
-//! Routing costs as much as the decision: several boxed futures and bodies, and a map of extensions. It is only needed to
-//! check who sends a request.
+//! Routing costs as much as the decision: several boxed futures and bodies, and a map of extensions. A request whose sender may
+//! not ask is left to the router, which refuses it.
 
-use std::future::Future;
 use std::sync::Arc;
 
 use axum::BoxError;
@@ -11,64 +10,79 @@ use axum::body::{Body, Bytes, HttpBody};
 use axum::extract::State;
 use axum::http::{Method, Request, Response, Version};
 use axum::response::IntoResponse as _;
+use futures::future::BoxFuture;
+use quorate_api::spec::DEFAULT_DOMAIN;
 
 use super::answer::read;
+use super::guard::Callers;
 use super::idempotency_key::IdempotencyKey;
 use super::{Doors, authorize, check, rate};
-use crate::doors::access::{Access, Sender};
+use crate::doors::access::{Access, Origin, Sender};
+use crate::security::Role;
 
 /// The data port's shortcut. Empty for other ports.
 #[derive(Clone, Default)]
-pub struct Shortcut(Option<Arc<Doors>>);
-
-enum Frequent {
-    Increment,
-    Authorize,
-}
+pub struct Shortcut(Option<Arc<(Arc<Doors>, Access)>>);
 
 impl Shortcut {
-    /// Clients that must show who they are need the router's checks.
     pub fn new(doors: &Arc<Doors>, access: &Access) -> Self {
-        Self((!access.is_required).then(|| Arc::clone(doors)))
+        Self(Some(Arc::new((Arc::clone(doors), access.clone()))))
     }
 
     /// The response to `POST /rate/increment` or `/v1/authorize` over HTTP/1.1. It needs no bound on its memory, because it
     /// is small, and a connection has one at a time.
+    ///
+    /// Boxed, or every request would copy the largest of these futures several times, also over gRPC.
     pub fn answer<'a, B: HttpBody>(
         &'a self,
         request: &'a Request<B>,
-    ) -> Option<impl Future<Output = Response<Body>> + Send + use<'a, B>> {
-        let doors = self.0.as_ref()?;
-        let frequent = match request.uri().path() {
-            _ if request.version() != Version::HTTP_11 => return None,
-            "/rate/increment" if request.method() == Method::POST => Frequent::Increment,
-            "/v1/authorize" if request.body().is_end_stream() => Frequent::Authorize,
-            _ => return None,
-        };
+        origin: &Origin,
+    ) -> Option<BoxFuture<'a, Response<Body>>> {
         let (uri, headers) = (request.uri(), request.headers());
-        Some(async move {
-            match frequent {
-                Frequent::Increment => rate::increment(State(Arc::clone(doors)), uri.clone()).await,
-                Frequent::Authorize => authorize::decide(doors, &Sender::default(), uri, headers).await,
+        match uri.path() {
+            _ if request.version() != Version::HTTP_11 => None,
+            "/rate/increment" if request.method() == Method::POST => {
+                let (doors, _) = self.admit(Callers::ClientsOf(DEFAULT_DOMAIN), request, origin)?;
+                Some(Box::pin(rate::decide(doors, uri)))
             }
-        })
+            "/v1/authorize" if request.body().is_end_stream() => {
+                let (doors, sender) = self.admit(Callers::Gateways, request, origin)?;
+                Some(Box::pin(async move { authorize::decide(doors, &sender, uri, headers).await }))
+            }
+            _ => None,
+        }
     }
 
-    /// What answers `POST /v1/check`, if this is such a request.
-    pub fn for_check<B>(&self, request: &Request<B>) -> Option<&Arc<Doors>> {
-        self.0.as_ref().filter(|_| request.method() == Method::POST && request.uri().path() == "/v1/check")
+    /// What answers `POST /v1/check` and who sends it, if this is such a request.
+    pub(in crate::doors) fn for_check<B>(
+        &self,
+        request: &Request<B>,
+        origin: &Origin,
+    ) -> Option<(&Arc<Doors>, Sender)> {
+        let is_check = request.method() == Method::POST && request.uri().path() == "/v1/check";
+        is_check.then(|| self.admit(Callers::Clients, request, origin))?
+    }
+
+    fn admit<B>(&self, callers: Callers, request: &Request<B>, origin: &Origin) -> Option<(&Arc<Doors>, Sender)> {
+        let (doors, access) = self.0.as_deref()?;
+        let token = access.is_required.then(|| request.headers().get(callers.header())).flatten();
+        let sender = access.sender(token, Some(origin), Role::Decide).and_then(|sender| callers.check(sender));
+        Some((doors, sender.ok()?))
     }
 }
 
 /// The response to `POST /v1/check`.
-pub async fn answer_check<B>(doors: &Arc<Doors>, request: Request<B>) -> Response<Body>
+pub(in crate::doors) async fn answer_check<B>(doors: &Arc<Doors>, sender: Sender, request: Request<B>) -> Response<Body>
 where
     B: HttpBody<Data = Bytes> + Send,
     B::Error: Into<BoxError>,
 {
     let key = IdempotencyKey::of(request.headers());
     match read(request.into_body()).await {
-        Ok(body) => check::check(State(Arc::clone(doors)), Sender::default(), key, body).await.into_response(),
+        Ok(body) => check::check(State(Arc::clone(doors)), sender, key, body).await.into_response(),
         Err(refusal) => refusal,
     }
 }
+
+#[cfg(test)]
+mod tests;

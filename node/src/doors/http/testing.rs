@@ -92,6 +92,7 @@ pub(crate) struct Alone {
     pub data: Router,
     pub admin: Router,
     pub health: Router,
+    pub doors: Arc<Doors>,
     pub node: Arc<Node<Tokio>>,
     _lock: DirectoryLock,
     _dir: TempDir,
@@ -136,7 +137,7 @@ impl Alone {
         let doors = Doors::new(Arc::clone(&node), metrics, DoorSettings::default(), LoadedKeys::default());
         let access = Access::default();
         let (data, admin, health) = (doors.data_routes(&access), doors.admin_routes(&access), doors.health_routes());
-        Self { data, admin, health, node, _lock: lock, _dir: dir }
+        Self { data, admin, health, doors, node, _lock: lock, _dir: dir }
     }
 }
 

@@ -72,12 +72,11 @@ impl RateLimits {
     pub(super) fn answer<B: HttpBody<Data = Bytes, Error = BoxError> + Send + 'static>(
         &self,
         mut request: HttpRequest<B>,
-        origin: &Arc<Origin>,
+        origin: &Origin,
     ) -> impl Future<Output = Result<HttpResponse<Body>, Infallible>> + use<B> {
         if self.access.is_required {
-            request.extensions_mut().insert(Arc::clone(origin));
             // Before the body is read, or strangers could use up the memory for bodies.
-            match status::sender(&self.access, &request) {
+            match status::sender(&self.access, &request, Some(origin)) {
                 Ok(sender) => drop(request.extensions_mut().insert(sender)),
                 Err(status) => return Either::Left(ok(status.into_http())),
             }

@@ -49,7 +49,7 @@ pub fn routes(node: &Arc<Node<Tokio>>, access: &Access) -> Result<Router, Error>
 
 async fn bound(State((access, calls)): State<(Access, Arc<Places>)>, request: Request, next: Next) -> Response {
     let is_reflection = request.uri().path().starts_with("/grpc.reflection.");
-    if is_reflection && let Err(status) = status::sender(&access, &request) {
+    if is_reflection && let Err(status) = status::sender(&access, &request, Origin::of(&request)) {
         return status.into_http();
     }
     let from = match request.extensions().get::<Arc<Origin>>().map(|origin| origin.place) {

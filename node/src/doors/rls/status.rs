@@ -7,14 +7,14 @@ use axum::http::header::AUTHORIZATION;
 use axum::http::{Request, Response};
 use tonic::Status;
 
-use crate::doors::access::{Access, Denied, Sender};
+use crate::doors::access::{Access, Denied, Origin, Sender};
 use crate::doors::request_body::given_up;
 use crate::security::Role;
 
 /// Who sends a request, if that client may ask for decisions.
-pub(super) fn sender<B>(access: &Access, request: &Request<B>) -> Result<Sender, Status> {
+pub(super) fn sender<B>(access: &Access, request: &Request<B>, origin: Option<&Origin>) -> Result<Sender, Status> {
     let token = request.headers().get(AUTHORIZATION);
-    access.check(token, request.extensions(), Role::Decide).map_err(|denied| of_denied(&denied))
+    access.check(token, origin, Role::Decide).map_err(|denied| of_denied(&denied))
 }
 
 pub(super) fn of_denied(denied: &Denied) -> Status {
