@@ -2,6 +2,7 @@
 
 use std::fmt::Debug;
 use std::future::{Future, poll_fn};
+use std::sync::LazyLock;
 use std::task::Poll;
 use std::time::{Duration, SystemTime};
 
@@ -30,6 +31,11 @@ pub trait Platform: Copy + Debug + Default + Eq + Ord + Send + Sync + 'static {
 
     fn sleep(span: Duration) -> <Self::Rt as AsyncRuntime>::Sleep {
         Self::Rt::sleep(span)
+    }
+
+    /// Sleeps between two rounds of a task that polls, for at most `interval`.
+    fn next_round(interval: Duration) -> <Self::Rt as AsyncRuntime>::Sleep {
+        Self::sleep(interval)
     }
 
     fn now() -> Instant<Self> {
@@ -138,8 +144,37 @@ impl Platform for Tokio {
         Duration::from_nanos(u64::try_from(nanos).unwrap_or_default())
     }
 
+    /// Rounds begin at multiples of their interval, so that all tasks of an idle node share their wake-ups.
+    fn next_round(interval: Duration) -> <Self::Rt as AsyncRuntime>::Sleep {
+        static ORIGIN: LazyLock<std::time::Instant> = LazyLock::new(std::time::Instant::now);
+        let over = ORIGIN.elapsed().as_nanos() % interval.as_nanos().max(1);
+        Self::sleep(interval.saturating_sub(Duration::from_nanos_u128(over)))
+    }
+
     /// Also looks for new messages on all connections.
     fn yield_now() -> impl Future<Output = ()> + Send {
         tokio::task::yield_now()
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod testing {
+    use openraft_rt_sim::SimRuntime;
+
+    use super::*;
+
+    #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+    pub struct Virtual;
+
+    impl Platform for Virtual {
+        type Rt = SimRuntime;
+
+        fn wall_clock() -> Date {
+            Date::default()
+        }
+    }
+
+    pub fn in_virtual_time(test: impl Future<Output = ()>) {
+        SimRuntime::with_seed(0).block_on(test);
     }
 }

@@ -23,30 +23,22 @@ impl<P: Platform> LeaderContact<P> {
         }
     }
 
+    /// The time since the last append from the leader of that term, if there was one.
+    pub fn silence(&self, leader: u64, term: u64) -> Option<Duration> {
+        let (vote, at) = (*self.0.lock())?;
+        ((vote.node, vote.term) == (leader, term)).then(|| P::now().saturating_duration_since(at))
+    }
+
     /// Whether an append arrived from the leader of that term within the last `span`.
     pub fn within(&self, span: Duration, leader: u64, term: u64) -> bool {
-        let is_it = |vote: &Vote| (vote.node, vote.term) == (leader, term);
-        self.0.lock().is_some_and(|(vote, at)| is_it(&vote) && P::now().saturating_duration_since(at) <= span)
+        self.silence(leader, term).is_some_and(|silence| silence <= span)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use openraft_rt::AsyncRuntime as _;
-    use openraft_rt_sim::SimRuntime;
-
     use super::*;
-
-    #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-    struct Virtual;
-
-    impl Platform for Virtual {
-        type Rt = SimRuntime;
-
-        fn wall_clock() -> quorate_limits::Date {
-            quorate_limits::Date::default()
-        }
-    }
+    use crate::platform::testing::{Virtual, in_virtual_time};
 
     const TIMEOUT: Duration = Duration::from_millis(900);
 
@@ -56,7 +48,7 @@ mod tests {
 
     #[test]
     fn leader_falls_silent_contact_expires_after_the_timeout() {
-        SimRuntime::with_seed(0).block_on(async {
+        in_virtual_time(async {
             let contact = LeaderContact::<Virtual>::default();
             assert!(!contact.within(TIMEOUT, 2, 3), "the vote on the disk is no contact");
             contact.note(vote(3, 2));
@@ -69,7 +61,7 @@ mod tests {
 
     #[test]
     fn message_of_a_former_leader_does_not_replace_its_successor() {
-        SimRuntime::with_seed(0).block_on(async {
+        in_virtual_time(async {
             let contact = LeaderContact::<Virtual>::default();
             contact.note(vote(4, 1));
             contact.note(vote(3, 2));

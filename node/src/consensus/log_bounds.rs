@@ -54,7 +54,7 @@ pub async fn keep_bounds<P: Platform>(
 ) {
     let (mut newest, mut purged_behind, mut requested_at) = (None::<Mark>, None::<Mark>, 0);
     loop {
-        P::sleep(POLL_INTERVAL).await;
+        P::next_round(POLL_INTERVAL).await;
         let view = {
             let metrics = raft.metrics();
             let metrics = metrics.borrow_watched();

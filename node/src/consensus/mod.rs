@@ -21,6 +21,7 @@ mod raft_requests;
 mod receiver;
 mod state;
 mod stored;
+mod ticks;
 mod types;
 mod view;
 
@@ -200,7 +201,9 @@ impl<P: Platform> Consensus<P> {
         let receiver = Arc::new(Receiver::new(Arc::clone(&disk.snapshots), Arc::clone(&disk.volume), reserve));
         // Longer than a healthy leader is ever silent, and well below two election timeouts.
         let silence_max = tuning.election_max * 3 / 2;
-        Ok(Self { raft, state, clock, link, receiver, leader_contact: Arc::default(), silence_max })
+        let leader_contact = Arc::default();
+        P::spawn(ticks::keep_time(raft.clone(), Arc::clone(&leader_contact), tuning.clone()));
+        Ok(Self { raft, state, clock, link, receiver, leader_contact, silence_max })
     }
 
     pub fn state(&self) -> &Arc<State> {

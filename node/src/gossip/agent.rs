@@ -155,7 +155,7 @@ impl<P: Platform> Agent<P> {
     fn next_due(&self, resolving: bool) -> Instant<P> {
         // While contacts are being resolved, the next round must not wake the task. foca may have no timer either.
         let round = if resolving { P::now() + CONTACTS_PERIOD } else { self.round_due };
-        self.schedule.next_due().map_or(round, |due| due.min(round))
+        self.schedule.next_due(self.foca.updates_backlog() > 0).map_or(round, |due| due.min(round))
     }
 
     fn fire_due(&mut self) {

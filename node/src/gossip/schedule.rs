@@ -54,8 +54,9 @@ impl<I: Copy + Ord> Schedule<I> {
         }
     }
 
-    pub(super) fn next_due(&self) -> Option<I> {
-        self.slots.values().map(|(due, _)| *due).min()
+    /// When to wake. Without news there is nothing to gossip about, so that timer fires with the next other one.
+    pub(super) fn next_due(&self, has_news: bool) -> Option<I> {
+        self.slots.iter().filter(|(slot, _)| has_news || **slot != Slot::Gossip).map(|(_, (due, _))| *due).min()
     }
 
     /// Removes and returns the earliest timer that is due.

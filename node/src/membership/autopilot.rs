@@ -59,7 +59,7 @@ impl<P: Platform> Autopilot<P> {
     pub async fn run(self: Arc<Self>) {
         let (mut logged, mut heard) = (Vec::new(), BTreeMap::new());
         loop {
-            P::sleep(POLL_INTERVAL).await;
+            P::next_round(POLL_INTERVAL).await;
             if self.consensus.leadership().is_none() {
                 heard.clear();
                 *self.report.lock() = None;

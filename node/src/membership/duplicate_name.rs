@@ -30,7 +30,7 @@ pub async fn duplicate_name<P: Platform>(consensus: &Consensus<P>, transport: &d
                 ));
             }
         }
-        P::sleep(POLL_INTERVAL).await;
+        P::next_round(POLL_INTERVAL).await;
     }
     None
 }

@@ -24,7 +24,7 @@ pub async fn removed<P: Platform>(consensus: &Consensus<P>) -> bool {
     let link = consensus.link();
     let mut turn = 0;
     while consensus.is_running() && !link.was_removed() {
-        P::sleep(POLL_INTERVAL).await;
+        P::next_round(POLL_INTERVAL).await;
         if consensus.state().is_removed(link.me()) {
             link.note_removed();
         } else if !link.was_removed() && consensus.leadership().is_none() {

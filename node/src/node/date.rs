@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use openraft_rt::AsyncRuntime as _;
 use quorate_limits::feature_level::CLIENT_QUOTAS;
 use quorate_limits::{ClusterDate, Date, EncodedPart, Part, StateMachine};
 use tracing::{info, warn};
@@ -64,7 +65,7 @@ impl<P: Platform> Node<P> {
                     rules = state.rules_other_than(&rules).await;
                 }
             };
-            P::timeout(POLL_INTERVAL, next_term).await;
+            P::Rt::select2(Box::pin(next_term), Box::pin(P::next_round(POLL_INTERVAL))).await;
         }
     }
 

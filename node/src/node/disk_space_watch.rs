@@ -39,7 +39,7 @@ impl<P: Platform> Node<P> {
             if is_low && P::is_due(&mut freed_at, SNAPSHOT_INTERVAL) {
                 self.consensus.free_disk_space().await;
             }
-            P::sleep(POLL_INTERVAL).await;
+            P::next_round(POLL_INTERVAL).await;
         }
     }
 

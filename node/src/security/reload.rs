@@ -9,6 +9,8 @@ use std::time::Duration;
 use quorate_api::text::{FILE_BYTES_MAX, read_bounded};
 use tokio::sync::watch;
 
+use crate::platform::{Platform as _, Tokio};
+
 /// The interval at which the files are read.
 const PERIOD: Duration = Duration::from_secs(1);
 /// The link that Kubernetes replaces when it changes the files of a volume, all at once.
@@ -37,7 +39,7 @@ pub fn watch<T: Send + Sync + 'static>(
         loop {
             tokio::select! {
                 () = sender.closed() => return,
-                () = tokio::time::sleep(PERIOD) => {}
+                () = Tokio::next_round(PERIOD) => {}
             }
             let in_use = Arc::clone(&sender.borrow());
             // A slow disk must not delay requests.

@@ -6,14 +6,14 @@ use std::time::Duration;
 use tracing::{info, warn};
 
 use crate::node::{ClusterStatus, MemberStatus, Node};
-use crate::platform::Tokio;
+use crate::platform::{Platform as _, Tokio};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) async fn follow(node: &Node<Tokio>) -> Infallible {
     let mut before = None;
     loop {
-        tokio::time::sleep(POLL_INTERVAL).await;
+        Tokio::next_round(POLL_INTERVAL).await;
         // A node that starts or stops logs that instead.
         let now = node.ready().is_ok().then(|| node.status());
         if let Some(now) = &now {
