@@ -21,6 +21,7 @@ pub mod gossip;
 pub mod membership;
 pub mod metrics;
 pub mod node;
+mod pacer;
 #[cfg(feature = "testing")]
 pub mod parsers;
 pub mod peers;

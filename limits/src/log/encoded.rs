@@ -165,6 +165,10 @@ impl EncodedPart {
 pub struct EncodedBatch(Bytes);
 
 impl EncodedBatch {
+    pub fn bytes(&self) -> usize {
+        self.0.len()
+    }
+
     pub fn into_bytes(self) -> Bytes {
         self.0
     }

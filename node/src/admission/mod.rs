@@ -29,9 +29,8 @@ pub use verdict::{Consistency, LimitReport, Unavailable, UnavailableReason, Verd
 /// counters. A log entry holds four times as much, but this limits how long one request delays all others, and how long
 /// its answer is.
 pub const REQUEST_BYTES_MAX: usize = 1 << 20;
-/// The maximum number of parts of one node that are in flight. While there are two, the next one fills up: each part
-/// costs messages, a log entry and its share of flushes, whatever its size.
-pub const PARTS_IN_FLIGHT_MAX: usize = 2;
+/// The maximum number of large parts of one node that are in flight: one travels while the other is applied.
+pub const LARGE_PARTS_IN_FLIGHT_MAX: usize = 2;
 
 fn nanos(span: Duration) -> u64 {
     u64::try_from(span.as_nanos()).unwrap_or(u64::MAX)

@@ -11,7 +11,7 @@ use quorate_limits::{
 };
 
 use super::known_denials::FORGOTTEN;
-use super::{Limiter, PARTS_IN_FLIGHT_MAX, Unavailable, UnavailableReason};
+use super::{LARGE_PARTS_IN_FLIGHT_MAX, Limiter, Unavailable, UnavailableReason};
 use crate::peers::travel_time;
 use crate::platform::{Instant, Platform};
 
@@ -84,7 +84,7 @@ impl<P: Platform> Limiter<P> {
         let count = u32::try_from(pieces.len()).unwrap_or(u32::MAX);
         stream::iter((0..).zip(pieces))
             .map(|(piece, policies)| self.stage(StagingCommand::Stage { set, piece, policies }, until))
-            .buffer_unordered(PARTS_IN_FLIGHT_MAX)
+            .buffer_unordered(LARGE_PARTS_IN_FLIGHT_MAX)
             .try_collect::<()>()
             .await?;
         let replace = Command::Staging(StagingCommand::ReplaceAll { owner, set, pieces: count });

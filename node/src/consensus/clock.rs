@@ -18,7 +18,7 @@ use openraft_rt::Instant as _;
 use parking_lot::Mutex;
 use quorate_limits::ClusterTime;
 
-use super::ENTRIES_IN_FLIGHT_MAX;
+use crate::pacer::BATCHES_MAX;
 use crate::platform::{Instant, Platform};
 
 #[derive(Debug)]
@@ -61,7 +61,7 @@ impl<P: Platform> ClusterClock<P> {
     pub fn stamp(&self) -> ClusterTime {
         let mut state = self.state.lock();
         let stamp = state.now();
-        if state.made.len() == ENTRIES_IN_FLIGHT_MAX {
+        if state.made.len() == BATCHES_MAX {
             state.made.pop_front();
         }
         state.made.push_back(stamp);
@@ -98,27 +98,14 @@ impl<P: Platform> ClusterClock<P> {
 
 #[cfg(test)]
 mod tests {
-    use openraft_rt::AsyncRuntime as _;
-    use openraft_rt_sim::SimRuntime;
-
     use super::*;
+    use crate::platform::testing::{self, Virtual};
 
     const HOUR: ClusterTime = ClusterTime(3_600_000_000_000);
     const SECOND: Duration = Duration::from_secs(1);
 
-    #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-    struct Virtual;
-
-    impl Platform for Virtual {
-        type Rt = SimRuntime;
-
-        fn wall_clock() -> quorate_limits::Date {
-            quorate_limits::Date::default()
-        }
-    }
-
     fn in_virtual_time(test: impl AsyncFnOnce(ClusterClock<Virtual>)) {
-        SimRuntime::with_seed(0).block_on(async { test(ClusterClock::default()).await });
+        testing::in_virtual_time(async { test(ClusterClock::default()).await });
     }
 
     #[test]

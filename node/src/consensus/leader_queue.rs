@@ -1,7 +1,7 @@
 //! The leader's queue: packs parts of all nodes into log entries.
 //!
-//! There is no timer under load. While one entry is being replicated the next one fills up. So an idle cluster writes
-//! one command per entry, and a busy one writes large batches.
+//! While one entry is being replicated the next one fills up. So an idle cluster writes one command per entry, and a busy one
+//! writes large batches.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -12,10 +12,11 @@ use openraft_rt::{AsyncRuntime, Instant as _, Select2};
 use parking_lot::Mutex;
 use quorate_limits::encoded::PART_COMMANDS_MAX;
 use quorate_limits::{ClusterTime, EncodedPart, PartOutcome, PartPacker, StateMachine};
-use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::sync::{Notify, oneshot};
 
 use super::pauses::{Paused, Pauses};
-use super::{Consensus, ENTRIES_IN_FLIGHT_MAX, Leadership, NotLeader};
+use super::{Consensus, Leadership, NotLeader};
+use crate::pacer::{BATCHES_MAX, Pace, Pacer};
 use crate::platform::{Instant, Platform, others_first};
 use crate::step_times::StepTimes;
 use crate::traces::Span;
@@ -34,6 +35,8 @@ const QUIET_COUNTERS: usize = 200_000;
 const WAITING_COMMANDS_MAX: usize = 64 * PART_COMMANDS_MAX;
 /// The maximum size of the parts that wait, in bytes.
 const WAITING_BYTES_MAX: usize = 64 << 20;
+/// A third of the gap of parts, because an entry collects those of three nodes.
+const PACE: Pace = Pace { gap_per_kib: Duration::from_micros(700), large_max: BATCHES_MAX };
 
 /// A part was refused, or its entry was not applied under the leadership that proposed it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -93,7 +96,7 @@ pub struct LeaderQueue<P: Platform> {
     consensus: Consensus<P>,
     queue: Mutex<Queue<P>>,
     filled: Arc<Notify>,
-    slots: Arc<Semaphore>,
+    pacer: Arc<Pacer<P>>,
     pauses: Pauses,
     refusing: AtomicBool,
     entries: AtomicU64,
@@ -109,7 +112,7 @@ impl<P: Platform> LeaderQueue<P> {
             queue: Mutex::default(),
             pauses: Pauses::new(Arc::clone(&filled)),
             filled,
-            slots: Arc::new(Semaphore::new(ENTRIES_IN_FLIGHT_MAX)),
+            pacer: Pacer::new(PACE),
             refusing: AtomicBool::new(false),
             entries: AtomicU64::new(0),
             wait_times: StepTimes::default(),
@@ -139,9 +142,7 @@ impl<P: Platform> LeaderQueue<P> {
 
     /// Waits until no proposed entry is pending.
     pub async fn idle(&self) {
-        let all = u32::try_from(ENTRIES_IN_FLIGHT_MAX).unwrap_or(u32::MAX);
-        // Fails only when the semaphore is closed, which it never is.
-        drop(self.slots.acquire_many(all).await);
+        self.pacer.idle().await;
     }
 
     /// Proposes a part, and waits for its outcome.
@@ -167,6 +168,7 @@ impl<P: Platform> LeaderQueue<P> {
             queue.push(QueuedPart { part, reply, since: P::now(), span: Span::current() });
         }
         self.filled.notify_one();
+        self.pacer.arrived();
         answer.await.unwrap_or_else(|_| Err(self.consensus.not_leader().into()))
     }
 
@@ -183,7 +185,7 @@ impl<P: Platform> LeaderQueue<P> {
                 awaited.since(self.consensus.clock().now())
             };
             if self.queue.lock().parts.is_empty() || self.pauses.is_any() {
-                let sleep = P::sleep(until_awaited.min(TICK));
+                let sleep = if self.is_proposing() { P::sleep(until_awaited.min(TICK)) } else { P::next_round(TICK) };
                 let woken = P::Rt::select2(Box::pin(self.filled.notified()), Box::pin(sleep)).await;
                 if matches!(woken, Select2::First(())) && self.pauses.is_any() {
                     continue;
@@ -200,9 +202,13 @@ impl<P: Platform> LeaderQueue<P> {
                     if is_tick && !is_due() {
                         continue;
                     }
-                    let Ok(slot) = Arc::clone(&self.slots).acquire_owned().await else { return };
+                    self.pacer.turn().await;
                     others_first::<P>(|| self.queue.lock().parts.len()).await;
-                    self.propose(leadership, slot).await;
+                    if self.pauses.is_any() {
+                        // Whoever has begun the pause in the meantime may have found the queue idle.
+                        continue;
+                    }
+                    self.propose(leadership).await;
                     if is_tick {
                         ticked = P::now();
                     } else {
@@ -260,13 +266,15 @@ impl<P: Platform> LeaderQueue<P> {
         (packer, replies, traced)
     }
 
-    async fn propose(&self, leadership: Leadership, slot: OwnedSemaphorePermit) {
+    async fn propose(&self, leadership: Leadership) {
         let (packer, replies, traced) = self.take();
         let stamp = self.consensus.clock().stamp();
         #[cfg(feature = "testing")]
         self.consensus.state().read(|state| crate::probe::show(&crate::probe::Step::Stamped(stamp), state));
         self.entries.fetch_add(1, Ordering::Relaxed);
-        let outcome = self.consensus.propose(leadership, packer.seal(stamp), traced).await;
+        let batch = packer.seal(stamp);
+        let in_flight = self.pacer.send(batch.bytes());
+        let outcome = self.consensus.propose(leadership, batch, traced).await;
         let (state, filled) = (Arc::clone(self.consensus.state()), Arc::clone(&self.filled));
         // The task ends when the entry is applied or leadership is lost.
         P::spawn(async move {
@@ -274,7 +282,7 @@ impl<P: Platform> LeaderQueue<P> {
                 Ok(outcomes) => outcomes.into_iter().map(Ok).collect(),
                 Err(not_leader) => vec![Err(Refused::from(not_leader)); replies.len()],
             };
-            drop(slot);
+            drop(in_flight);
             if state.is_awaited() {
                 // The entry may have changed the time for which the queue should wake.
                 filled.notify_one();

@@ -67,8 +67,6 @@ use crate::platform::{Platform, long_work};
 use crate::storage::{Disk, LogId, invalid};
 use crate::traces::{Span, in_span};
 
-pub const ENTRIES_IN_FLIGHT_MAX: usize = 8;
-
 type RaftOf<P> = Raft<Types<P>, Machine<P>>;
 
 #[derive(Clone, Debug)]

@@ -8,11 +8,11 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::courier::Courier;
 use super::outbox::{Outbox, Outcomes, Purpose};
-use crate::admission::{PARTS_IN_FLIGHT_MAX, UnavailableReason};
+use crate::admission::{LARGE_PARTS_IN_FLIGHT_MAX, UnavailableReason};
 use crate::platform::{Instant, Platform};
 
 /// The operations of short submissions in the outbox, and those of long ones: enough for the parts in flight and the next.
-const OPERATIONS_MAX: usize = (PARTS_IN_FLIGHT_MAX + 1) * KEY_OPERATIONS_MAX;
+const OPERATIONS_MAX: usize = (LARGE_PARTS_IN_FLIGHT_MAX + 1) * KEY_OPERATIONS_MAX;
 /// A submission with more operations is long.
 const SHORT_MAX: usize = 64;
 

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
 use openraft_rt::Instant as _;
 use parking_lot::{Mutex, MutexGuard};
@@ -10,7 +11,8 @@ use quorate_limits::{EncodedCommands, Outcome, SmallVec};
 use tokio::sync::oneshot;
 
 use super::Courier;
-use crate::admission::{PARTS_IN_FLIGHT_MAX, UnavailableReason};
+use crate::admission::{LARGE_PARTS_IN_FLIGHT_MAX, UnavailableReason};
+use crate::pacer::{InFlight, Pace, Pacer};
 use crate::platform::{Instant, Platform, others_first};
 use crate::traces::{Span, in_span};
 
@@ -19,6 +21,8 @@ const WAITING_COMMANDS_MAX: usize = 65_536;
 /// The maximum size of these commands, in bytes. More would only wait past their deadlines. Each command also takes
 /// memory in other forms (as matched, and later as answered), which are about ten times as large.
 const WAITING_BYTES_MAX: usize = 8 << 20;
+/// A KiB has about 40 commands.
+const PACE: Pace = Pace { gap_per_kib: Duration::from_millis(2), large_max: LARGE_PARTS_IN_FLIGHT_MAX };
 
 /// One for each command. Most callers have a single one.
 pub type Outcomes = SmallVec<[Outcome; 1]>;
@@ -45,8 +49,6 @@ struct WaitingItems<I> {
     /// The number of commands in `items` and in flight.
     commands: usize,
     bytes: usize,
-    /// The parts that are being collected or are in flight. Each has a task.
-    parts: usize,
     /// Whether a part is being collected, so that it will take a new item.
     is_collecting: bool,
 }
@@ -56,6 +58,7 @@ struct WaitingItems<I> {
 pub struct Outbox<P: Platform> {
     purpose: Purpose,
     courier: Arc<Courier<P>>,
+    pacer: Arc<Pacer<P>>,
     waiting: Mutex<WaitingItems<Instant<P>>>,
 }
 
@@ -64,13 +67,8 @@ impl<P: Platform> Outbox<P> {
         Self {
             purpose,
             courier,
-            waiting: Mutex::new(WaitingItems {
-                items: VecDeque::new(),
-                commands: 0,
-                bytes: 0,
-                parts: 0,
-                is_collecting: false,
-            }),
+            pacer: Pacer::new(PACE),
+            waiting: Mutex::new(WaitingItems { items: VecDeque::new(), commands: 0, bytes: 0, is_collecting: false }),
         }
     }
 
@@ -99,6 +97,7 @@ impl<P: Platform> Outbox<P> {
             waiting.items.push_back(Item { commands, until, reply, span: Span::current() });
             self.begin_part(waiting);
         }
+        self.pacer.arrived();
         match P::timeout(until.saturating_duration_since(P::now()), outcomes).await {
             Some(Ok(outcomes)) => outcomes,
             // The node is shutting down, or the deadline has passed.
@@ -106,26 +105,25 @@ impl<P: Platform> Outbox<P> {
         }
     }
 
-    /// Begins the next part, if items wait and there is room for it.
+    /// Begins to collect the next part, if items wait.
     fn begin_part(self: &Arc<Self>, mut waiting: MutexGuard<'_, WaitingItems<Instant<P>>>) {
-        if waiting.items.is_empty() || waiting.is_collecting || waiting.parts == PARTS_IN_FLIGHT_MAX {
+        if waiting.items.is_empty() || waiting.is_collecting {
             return;
         }
-        (waiting.parts, waiting.is_collecting) = (waiting.parts + 1, true);
+        waiting.is_collecting = true;
         drop(waiting);
         let outbox = Arc::clone(self);
         // The task ends when the part is answered or the last deadline of its callers has passed.
         P::spawn(async move {
-            let in_flight = InFlight(&outbox.waiting);
+            outbox.pacer.turn().await;
             others_first::<P>(|| outbox.waiting.lock().items.len()).await;
-            outbox.send(outbox.take()).await;
-            drop(in_flight);
-            outbox.begin_part(outbox.waiting.lock());
+            let (items, _in_flight) = outbox.take();
+            outbox.send(items).await;
         });
     }
 
     /// As many items as fit into one part, and at least one if any waits.
-    fn take(self: &Arc<Self>) -> Vec<Item<Instant<P>>> {
+    fn take(self: &Arc<Self>) -> (Vec<Item<Instant<P>>>, InFlight<P>) {
         let mut waiting = self.waiting.lock();
         let (mut items, mut count, mut bytes) = (Vec::new(), 0, 0);
         while let Some(Item { commands, reply, .. }) = waiting.items.front() {
@@ -143,9 +141,10 @@ impl<P: Platform> Outbox<P> {
                 items.push(item);
             }
         }
+        let in_flight = self.pacer.send(bytes);
         waiting.is_collecting = false;
         self.begin_part(waiting);
-        items
+        (items, in_flight)
     }
 
     async fn send(&self, items: Vec<Item<Instant<P>>>) {
@@ -177,14 +176,5 @@ impl<I> WaitingItems<I> {
     fn leave(&mut self, commands: &EncodedCommands) {
         self.commands -= commands.count();
         self.bytes -= commands.bytes();
-    }
-}
-
-/// Makes room for another part, however the task of this one ends.
-struct InFlight<'a, I>(&'a Mutex<WaitingItems<I>>);
-
-impl<I> Drop for InFlight<'_, I> {
-    fn drop(&mut self) {
-        self.0.lock().parts -= 1;
     }
 }

@@ -28,13 +28,17 @@ impl Open {
 #[derive(Debug, Default)]
 pub struct Session {
     open: Mutex<Option<Open>>,
+    /// A session has begun or ended.
     changed: Notify,
+    /// A session has begun, or a number is no longer in use. Separate, so that a part does not wake the thread that waits for the session's end.
+    freed: Notify,
 }
 
 impl Session {
     pub fn begin(&self, id: SessionId) {
         *self.open.lock() = Some(Open { id, next: 1, in_flight: BTreeSet::new() });
         self.changed.notify_waiters();
+        self.freed.notify_waiters();
     }
 
     /// Ends the session `id`, if it is the one that is open. Returns whether it was.
@@ -49,16 +53,17 @@ impl Session {
     }
 
     pub async fn begun(&self) {
-        self.once(|open| open.is_some().then_some(())).await;
+        wait_until(&self.changed, || self.open.lock().is_some().then_some(())).await;
     }
 
     pub async fn ended(&self) {
-        self.once(|open| open.is_none().then_some(())).await;
+        wait_until(&self.changed, || self.open.lock().is_none().then_some(())).await;
     }
 
     /// Takes the next number. Waits for a session, and until the state can keep the result.
     pub async fn number(&self) -> Numbered<'_> {
-        self.once(|open| {
+        wait_until(&self.freed, || {
+            let mut open = self.open.lock();
             let open = open.as_mut().filter(|open| open.has_free_number())?;
             let sequence = open.next;
             open.next += 1;
@@ -66,10 +71,6 @@ impl Session {
             Some(Numbered { session: self, id: open.id, sequence })
         })
         .await
-    }
-
-    async fn once<T>(&self, mut take: impl FnMut(&mut Option<Open>) -> Option<T>) -> T {
-        wait_until(&self.changed, || take(&mut self.open.lock())).await
     }
 }
 
@@ -86,7 +87,7 @@ impl Drop for Numbered<'_> {
         let mut open = self.session.open.lock();
         if let Some(open) = open.as_mut().filter(|open| open.id == self.id) {
             open.in_flight.remove(&self.sequence);
-            self.session.changed.notify_waiters();
+            self.session.freed.notify_waiters();
         }
     }
 }
