@@ -18,7 +18,15 @@ pub(super) fn merge<P: Platform, A: Send>(
     stream::unfold((appends.fuse(), may_wait), |(mut appends, mut may_wait)| async move {
         let mut append = appends.next().await?;
         if may_wait(&append) {
-            append = P::timeout(DELAY, appends.next()).await.flatten().unwrap_or(append);
+            let replace = async {
+                while let Some(next) = appends.next().await {
+                    append = next;
+                    if !may_wait(&append) {
+                        break;
+                    }
+                }
+            };
+            P::timeout(DELAY, replace).await;
         }
         Some((append, (appends, may_wait)))
     })
@@ -31,7 +39,7 @@ mod tests {
 
     #[tokio::test]
     async fn notice_is_left_out_before_an_entry_and_sent_if_none_follows() {
-        let appends = stream::iter(["first", "notice", "second", "notice"]).chain(stream::pending());
+        let appends = stream::iter(["first", "notice", "notice", "second", "notice"]).chain(stream::pending());
         let sent: Vec<_> = merge::<Tokio, _>(appends, |append| *append == "notice").take(3).collect().await;
         assert_eq!(sent, ["first", "second", "notice"]);
     }

@@ -4,6 +4,7 @@
 //! policy is: it passes batches to `quorate_limits`.
 
 mod acknowledged;
+mod append_pipeline;
 mod clock;
 mod commit_notices;
 mod convert;

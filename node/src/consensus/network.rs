@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use futures::stream::{BoxStream, Stream, StreamExt as _};
+use futures::stream::{BoxStream, Stream, StreamExt as _, TryStreamExt as _};
 use openraft::OptionalSend;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
-use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential};
+use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderError,
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
@@ -19,13 +19,14 @@ use openraft_rt::{AsyncRuntime as _, Select2};
 use serde::de::DeserializeOwned;
 
 use super::acknowledged::Acknowledged;
+use super::append_pipeline::{self, Ahead};
 use super::commit_notices;
 use super::image::{read_piece, verify};
 use super::state::State;
 use super::types::{Member, RaftVote, Snapshot, Types};
 use crate::peers::raft::{Append, AppendAnswer, RequestVote, SnapshotAnswer, SnapshotPiece, Transfer, VoteAnswer};
 use crate::peers::stale_disk::StaleDisk;
-use crate::peers::{CallError, Kind, Link, decode, encode};
+use crate::peers::{CallError, Kind, Link, decode, encode, travel_time};
 use crate::platform::Platform;
 use crate::storage::Image;
 use crate::transport::Lane;
@@ -95,6 +96,24 @@ fn unreadable<P: Platform>(error: &io::Error) -> RPCError<Types<P>> {
     RPCError::Unreachable(Unreachable::new(error))
 }
 
+fn to_append<P: Platform>(request: &AppendEntriesRequest<Types<P>>) -> Append {
+    Append {
+        vote: request.vote.into(),
+        prev: request.prev_log_id.map(Into::into),
+        commit: request.leader_commit.map(Into::into),
+        records: request.entries.iter().map(Into::into).collect(),
+    }
+}
+
+fn to_response<P: Platform>(answer: AppendAnswer) -> AppendEntriesResponse<Types<P>> {
+    match answer {
+        AppendAnswer::Success => AppendEntriesResponse::Success,
+        AppendAnswer::Partial(id) => AppendEntriesResponse::PartialSuccess(id.map(Into::into)),
+        AppendAnswer::Conflict => AppendEntriesResponse::Conflict,
+        AppendAnswer::HigherVote(vote) => AppendEntriesResponse::HigherVote(vote.into()),
+    }
+}
+
 impl<P: Platform> RaftConnection<P> {
     async fn call<A: DeserializeOwned>(
         &self,
@@ -107,12 +126,27 @@ impl<P: Platform> RaftConnection<P> {
         decode(&answer).map_err(|error| unreadable(&error))
     }
 
+    async fn append(
+        &self,
+        append: Arc<Append>,
+        ahead: Ahead,
+        limit: Duration,
+    ) -> Result<AppendAnswer, RPCError<Types<P>>> {
+        let limit = limit.max(APPEND_TIMEOUT);
+        // The appends ahead of it use the link first, and their flush may have begun without it.
+        let limit = if ahead.appends == 0 { limit } else { 2 * limit + travel_time(ahead.bytes) };
+        let before = self.network.acknowledged.so_far(self.target, append.vote);
+        let answer = self.call(Kind::Append, self.lane, append.encode(), limit).await?;
+        self.watch(&append, &answer, before)?;
+        Ok(answer)
+    }
+
     /// Records what the follower acknowledges. `before` is what it had acknowledged when the append was sent. Fails
     /// when the follower lacks some of that. openraft must not see such an answer.
     fn watch(&self, append: &Append, answer: &AppendAnswer, before: Option<u64>) -> Result<(), CallError> {
         let prev = append.prev.map(|id| id.index);
         let has = match answer {
-            AppendAnswer::Success => append.records.last().map(|record| record.id.index).or(prev),
+            AppendAnswer::Success => append.last().map(|id| id.index),
             AppendAnswer::Partial(id) => id.map(|id| id.index),
             AppendAnswer::Conflict | AppendAnswer::HigherVote(_) => None,
         };
@@ -172,22 +206,7 @@ impl<P: Platform> RaftNetworkV2<Types<P>> for RaftConnection<P> {
         rpc: AppendEntriesRequest<Types<P>>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<Types<P>>, RPCError<Types<P>>> {
-        let append = Append {
-            vote: rpc.vote.into(),
-            prev: rpc.prev_log_id.map(Into::into),
-            commit: rpc.leader_commit.map(Into::into),
-            records: rpc.entries.iter().map(Into::into).collect(),
-        };
-        let limit = option.hard_ttl().max(APPEND_TIMEOUT);
-        let before = self.network.acknowledged.so_far(self.target, append.vote);
-        let answer = self.call(Kind::Append, self.lane, append.encode(), limit).await?;
-        self.watch(&append, &answer, before)?;
-        Ok(match answer {
-            AppendAnswer::Success => AppendEntriesResponse::Success,
-            AppendAnswer::Partial(id) => AppendEntriesResponse::PartialSuccess(id.map(Into::into)),
-            AppendAnswer::Conflict => AppendEntriesResponse::Conflict,
-            AppendAnswer::HigherVote(vote) => AppendEntriesResponse::HigherVote(vote.into()),
-        })
+        self.append(Arc::new(to_append(&rpc)), Ahead::default(), option.hard_ttl()).await.map(to_response)
     }
 
     fn stream_append<S>(
@@ -202,12 +221,18 @@ impl<P: Platform> RaftNetworkV2<Types<P>> for RaftConnection<P> {
         S: Stream<Item = AppendEntriesRequest<Types<P>>> + OptionalSend + Unpin + 'static,
     {
         let (state, is_log, mut was_awaited) = (Arc::clone(&self.network.state), self.lane == Lane::Log, false);
-        let may_wait = move |append: &AppendEntriesRequest<Types<P>>| {
+        let may_wait = move |append: &Append| {
             // A client in a queue gets its turn when its own node applies the entry, which may have emptied the queue.
             let is_urgent = std::mem::replace(&mut was_awaited, state.is_awaited()) || was_awaited;
-            is_log && append.entries.is_empty() && !is_urgent
+            is_log && append.records.is_empty() && !is_urgent
         };
-        stream_append_sequential(self, commit_notices::merge::<P, _>(appends, may_wait).boxed(), option)
+        let appends = commit_notices::merge::<P, _>(appends.map(|request| to_append(&request)), may_wait).boxed();
+        let (connection, limit) = (&*self, option.hard_ttl());
+        let answers = append_pipeline::send_all(appends, move |append, ahead| connection.append(append, ahead, limit));
+        let results = answers.map_ok(|(append, answer)| {
+            to_response(answer).into_stream_result(append.prev.map(Into::into), append.last().map(Into::into))
+        });
+        Box::pin(std::future::ready(Ok(results.boxed())))
     }
 
     async fn vote(

@@ -28,6 +28,11 @@ struct AppendHead {
 }
 
 impl Append {
+    /// The position up to which a follower's log matches once it has accepted this.
+    pub fn last(&self) -> Option<LogId> {
+        self.records.last().map(|record| record.id).or(self.prev)
+    }
+
     /// Encodes it: a head, then each record as term, index, length and payload.
     pub fn encode(&self) -> Bytes {
         let head = encode(&AppendHead {

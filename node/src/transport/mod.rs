@@ -55,6 +55,6 @@ pub trait Service: Send + Sync + 'static {
         false
     }
 
-    /// Called concurrently.
+    /// Called concurrently. The frames of a connection are first polled in order.
     fn handle(self: Arc<Self>, frame: Bytes) -> BoxFuture<'static, Option<Bytes>>;
 }

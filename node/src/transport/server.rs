@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::FutureExt as _;
 use prometheus::IntCounterVec;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, split};
 use tokio::net::{TcpListener, TcpStream};
@@ -157,11 +158,15 @@ async fn read(
     while let Some((call, frame)) = frames.next().await? {
         let permit = Arc::clone(&permits).acquire_owned().await.map_err(io::Error::other)?;
         let (service, answers) = (Arc::clone(&service), answers.clone());
-        tokio::spawn(async move {
+        let mut answering = Box::pin(async move {
             let answer = service.handle(frame).await;
             // The connection may be closed.
             let _ = answers.send((call, answer, permit)).await;
         });
+        // Begun here, so that appends reach consensus in order: the task that was spawned last runs first.
+        if (&mut answering).now_or_never().is_none() {
+            tokio::spawn(answering);
+        }
     }
     Ok(())
 }

@@ -3,6 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU8, Ordering};
 
 use bytes::{Buf, Bytes};
 use futures::future::{BoxFuture, FutureExt as _, join_all};
@@ -68,6 +69,27 @@ async fn accept_one() -> (String, impl Future<Output = TcpStream>) {
 }
 
 const LANES: [Lane; 4] = [Lane::Log, Lane::Control, Lane::Snapshot, Lane::Forward];
+
+/// Answers each frame with the number of those before it.
+#[derive(Default)]
+struct Numbering(AtomicU8);
+
+impl Service for Numbering {
+    fn handle(self: Arc<Self>, _: Bytes) -> BoxFuture<'static, Option<Bytes>> {
+        async move { Some(vec![self.0.fetch_add(1, Ordering::Relaxed)].into()) }.boxed()
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn frames_of_a_connection_are_begun_in_order() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    tokio::spawn(serve(listener, Arc::new(Numbering::default()), None, refusals(), std::future::pending()));
+    let transport = TcpTransport::new(None);
+    let answers = join_all((0..8).map(|_| transport.call(&address, Lane::Log, Bytes::new()))).await;
+    let numbers: Vec<_> = answers.into_iter().map(|answer| answer.unwrap()[0]).collect();
+    assert_eq!(numbers, [0, 1, 2, 3, 4, 5, 6, 7]);
+}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn concurrent_calls_each_get_their_own_response() {

@@ -47,6 +47,8 @@ pub struct NetworkCounts {
     pub forwarded: u64,
     /// The number of appends that conflicted with a follower's log.
     pub conflicts: u64,
+    /// The number of further ones that did so while another was on its way, which they may have overtaken.
+    pub overtaking: u64,
 }
 
 #[derive(Default)]
@@ -66,6 +68,8 @@ struct NetworkState {
     loss_permille: u64,
     /// A host whose forwarded parts are recorded, and these parts.
     recorded: Option<(usize, Vec<(Destination, Bytes)>)>,
+    /// The number of frames on their way through the log's lane of each link.
+    on_log_lane: BTreeMap<(usize, usize), u32>,
     counts: NetworkCounts,
 }
 
@@ -254,7 +258,12 @@ impl Network {
         let is_append = is_kind(Kind::Append, &frame);
         let response = process.run(service.handle(frame)).await;
         if is_append && response.as_ref().is_some_and(is_conflict) {
-            self.state().counts.conflicts += 1;
+            let mut state = self.state();
+            if state.on_log_lane.get(&(from.host, to.host)).is_some_and(|frames| *frames > 1) {
+                state.counts.overtaking += 1;
+            } else {
+                state.counts.conflicts += 1;
+            }
         }
         if !self.is_alive(receiver) {
             return None;
@@ -288,7 +297,7 @@ impl SimTransport {
 }
 
 impl Transport for SimTransport {
-    fn call(&self, address: &str, _lane: Lane, frame: Bytes) -> BoxFuture<'static, io::Result<Bytes>> {
+    fn call(&self, address: &str, lane: Lane, frame: Bytes) -> BoxFuture<'static, io::Result<Bytes>> {
         let (network, from, to) = (Arc::clone(&self.network), self.from, address.parse().ok().and_then(destination));
         async move {
             let to = to.ok_or(io::ErrorKind::AddrNotAvailable)?;
@@ -309,7 +318,11 @@ impl Transport for SimTransport {
             // A caller that stops waiting does not cancel its request, so a separate task delivers it.
             let (response, received) = oneshot::channel();
             let delivery = async move {
-                match network.deliver(from, to, frame).await {
+                let (link, frames) = ((from.host, to.host), u32::from(lane == Lane::Log));
+                *network.state().on_log_lane.entry(link).or_default() += frames;
+                let delivered = network.deliver(from, to, frame).await;
+                *network.state().on_log_lane.entry(link).or_default() -= frames;
+                match delivered {
                     Some(result) => drop(response.send(result)),
                     // Usually a lost frame causes no error, and the caller just gets no response.
                     None if chance::happens(700) => drop(response),

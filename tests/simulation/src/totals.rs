@@ -11,7 +11,7 @@ use super::oracles::ledger::LogCounts;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Totals([(&'static str, u64); EVENTS]);
 
-const EVENTS: usize = 53;
+const EVENTS: usize = 54;
 
 impl Default for Totals {
     fn default() -> Self {
@@ -48,6 +48,7 @@ impl Totals {
             ("lost frames", network.lost),
             ("repeated frames", network.repeated),
             ("log conflicts", network.conflicts),
+            ("overtaking appends", network.overtaking),
             ("resent parts", log.resent),
             ("admissions", log.admissions),
             ("denials", log.denials),
