@@ -8,8 +8,8 @@ SEEDS ?= 500
 FIRST ?= 0
 # The benchmark: rounds over all its rows, and seconds of each row in each round.
 RUNS ?= 5
-SECONDS ?= 4
-# Other sizes for its parts overrides, backup and operator, such as "--overrides 1000", "--counters 100000" or
+SECONDS ?= 3
+# Other sizes for its parts overrides, memory, backup and operator, such as "--overrides 1000", "--counters 100000" or
 # "--clusters 10 --policies 500".
 SIZES ?=
 
@@ -112,22 +112,22 @@ smoke-kubernetes: build ## Test the test cluster itself: start it, cause every n
 chaos-operator: ## On the running test cluster, stop the operator before and after each of its writes
 	STOP_AT=all tests/kubernetes/scenarios stops::
 
-bench: ## Measure the performance in about 45 minutes; an estimate: RUNS=1 SECONDS=3; a part: ONLY=decisions, scrapes, neighbours, peers, redis, locks, overrides, backup, operator
+bench: ## Measure the performance in about half an hour; an estimate: RUNS=1 SECONDS=1; parts, as in docs/benchmarks.md: ONLY="peers times"
 	@for program in wrk:wrk $(if $(filter locks operator,$(or $(ONLY),locks)),etcd:etcd-server) \
-	$(if $(filter peers redis,$(or $(ONLY),peers)),h2load:nghttp2-client redis-server:redis-server protoc:protobuf-compiler); do \
+	$(if $(filter peers features times redis,$(or $(ONLY),peers)),h2load:nghttp2-client redis-server:redis-server protoc:protobuf-compiler); do \
 	command -v "$${program%:*}" >/dev/null || { echo "== installing $${program#*:}"; \
 	sudo=$$([ "$$(id -u)" = 0 ] || echo sudo); \
 	$$sudo apt-get update && $$sudo apt-get install --yes "$${program#*:}"; }; done
-	$(if $(filter peers redis,$(or $(ONLY),peers)),@tests/bench/peers.sh)
+	$(if $(filter peers times redis,$(or $(ONLY),peers)),@tests/bench/peers.sh)
 	$(if $(filter operator,$(or $(ONLY),operator)),@test -x $(TARGET)/tools/bin/kube-apiserver || tests/tools.sh kubernetes)
-	@echo "== building the program, the bare server and the benchmark, optimised"
+	@echo "== building the program and the benchmark, optimised"
 	$(CARGO) build --locked --release --package quorate-node
 	$(if $(filter operator,$(or $(ONLY),operator)),$(CARGO) build --locked --release --package quorate-operator)
-	$(CARGO) build --locked --release --package quorate-bench --bin bare_server --bin bench
+	$(CARGO) build --locked --release --package quorate-bench --bins
 	@mkdir -p $(TARGET)/bench
 	ulimit -n "$$(ulimit -Hn)"; RATELIMITER_BIN=$(TARGET)/release/ratelimiter TMPDIR=$(TARGET)/bench \
 	OPERATOR_BIN=$(TARGET)/release/quorate-operator \
-	$(TARGET)/release/bench --runs $(RUNS) --seconds $(SECONDS) $(if $(ONLY),--only $(ONLY)) $(SIZES)
+	$(TARGET)/release/bench --runs $(RUNS) --seconds $(SECONDS) $(ONLY:%=--only %) $(SIZES)
 
 bench-durations: ## Check the documented durations, such as that of a failover, on an idle machine; needs root
 	CARGO="$(CARGO)" tests/bench/durations.sh

@@ -36,6 +36,15 @@ local make = {
   end,
 }
 
+-- Formats only one request for each length of key, because wrk.format is slow and every measurement waits for it.
+local templates = {}
+local function with_key(kind, key)
+  if not templates[#key] then
+    templates[#key] = { make[kind](function() return ("@"):rep(#key) end):match("^(.-)@+(.*)$") }
+  end
+  return templates[#key][1] .. key .. templates[#key][2]
+end
+
 function init(arguments)
   local kind, prefix, keys, first = arguments[1], arguments[2], tonumber(arguments[3]), tonumber(arguments[4])
   local key = first % keys
@@ -46,7 +55,7 @@ function init(arguments)
   -- Every key is used once before the first is used again.
   count = kind == "batch" and math.ceil(keys / PER_BATCH) or keys
   for i = 1, count do
-    requests[i] = make[kind](next_key)
+    requests[i] = kind == "batch" and make.batch(next_key) or with_key(kind, next_key())
   end
 end
 

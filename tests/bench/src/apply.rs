@@ -9,6 +9,8 @@ use quorate_limits::{
     Settings, StagingCommand, StateMachine, ValueMatch,
 };
 
+use crate::report::Figure;
+
 /// The largest size of the commands in one entry.
 const BATCH_BYTES: usize = 4 << 20;
 /// Each request matches 15 policies of 16 limits.
@@ -17,23 +19,29 @@ const LIMITS: usize = 16;
 const SESSION: SessionId = SessionId(7);
 const HOUR_NS: u64 = 3600 * 1_000_000_000;
 
-/// The longest time of an apply in milliseconds. It covers new counters, existing ones, and used-up ones, which deny
-/// the requests.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub struct ApplyTimes {
-    /// For a batch of many commands: the time, and the number of its counters.
-    pub batch: (f64, usize),
-    /// For a batch of one command: the time, and the number of its counters.
-    pub command: (f64, usize),
+pub fn figures() -> Result<Vec<Figure>, String> {
+    let mut figures = vec![];
+    for algorithm in [Algorithm::FixedWindow, Algorithm::SlidingWindow] {
+        for (entry, (ms, counters)) in ["batch", "command"].into_iter().zip(measure(algorithm)?) {
+            let name = format!("largest {entry}, {algorithm:?}");
+            figures.push(Figure::new(format!("{name}: counters"), "counters", vec![counters as f64]));
+            figures.push(Figure::new(format!("{name}: longest apply"), "ms", vec![ms]));
+        }
+    }
+    let (ms, bytes) = measure_policies()?;
+    figures.push(Figure::mebibytes("largest set of policies: size", &[bytes as u64]));
+    figures.push(Figure::new("largest set of policies: apply", "ms", vec![ms]));
+    Ok(figures)
 }
 
-/// Measures one algorithm on its own state machine.
-pub fn measure(algorithm: Algorithm) -> Result<ApplyTimes, String> {
+/// The longest time of an apply in milliseconds, and the number of its counters: for a batch of many commands, and for
+/// one of a single command. It covers new counters, existing ones, and used-up ones, which deny the requests.
+fn measure(algorithm: Algorithm) -> Result<[(f64, usize); 2], String> {
     let many = |state: &StateMachine, count: usize| -> Vec<Command> {
         (0..count).map(|client| command(state, client..client + 1)).collect()
     };
     let one = |state: &StateMachine, count: usize| vec![command(state, 0..count)];
-    Ok(ApplyTimes { batch: longest(algorithm, many)?, command: longest(algorithm, one)? })
+    Ok([longest(algorithm, many)?, longest(algorithm, one)?])
 }
 
 fn longest(algorithm: Algorithm, make: impl Fn(&StateMachine, usize) -> Vec<Command>) -> Result<(f64, usize), String> {
@@ -67,7 +75,7 @@ fn longest(algorithm: Algorithm, make: impl Fn(&StateMachine, usize) -> Vec<Comm
 
 /// Measures how many milliseconds it takes to apply the largest set of policies once all of its pieces are staged. Also
 /// returns the size of the set in bytes.
-pub fn measure_policies() -> Result<(f64, usize), String> {
+fn measure_policies() -> Result<(f64, usize), String> {
     let mut state = new_state_machine(Algorithm::FixedWindow);
     let matches = vec![KeyMatch { key: "client_id".to_owned(), value: ValueMatch::Exact(String::new()) }];
     let one = Override { matches, limits: policy(Algorithm::FixedWindow, 0).limits };

@@ -1,8 +1,7 @@
-//! Measures how much memory a counter costs, as the growth of real processes.
+//! Grows the state of real nodes, and reads their memory.
 //!
 //! First the nodes decide about a few clients, until everything has grown that does not depend on the number of
-//! counters: the log's cache, buffers, and the allocator's reserves. Then each new client gets one decision. Finally
-//! the nodes decide about the same clients until every node has taken a snapshot.
+//! counters: the log's cache, buffers, and the allocator's reserves. Then each new client gets one decision.
 
 use std::fmt::Write as _;
 use std::net::SocketAddr;
@@ -12,11 +11,12 @@ use bytes::Bytes;
 use hyper::Method;
 
 use super::process::Process;
-use super::servers::WARM_UP_DOMAIN;
+use super::servers::{self, WARM_UP_DOMAIN, processes};
+use quorate_harness::backups::set_counters_max;
 use quorate_harness::client::Client;
-use quorate_harness::cluster::{Cluster, eventually, pause};
+use quorate_harness::cluster::{Cluster, TIMEOUT, eventually, pause};
 
-/// The number of counters to create.
+/// The number of counters behind a scrape.
 pub const COUNTERS: u32 = 1_000_000;
 /// The number of clients in the first phase.
 const WARM_UP_CLIENTS: u32 = 1000;
@@ -28,33 +28,33 @@ pub const CHECKS: u32 = 1000;
 const CONNECTIONS: u32 = 8;
 /// A node's memory is settled when it changes by at most this many bytes within this time.
 const SETTLED: (u64, Duration) = (1 << 20, Duration::from_millis(500));
-/// How many rounds of at least [`COUNTERS`] decisions to make before giving up on a snapshot.
-const ROUNDS_MAX: u32 = 60;
 
-/// The results: the mean of all nodes, in bytes.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Memory {
-    /// Memory per counter.
-    pub per_counter: f64,
-    /// The peak per counter while snapshots were taken under load.
-    pub snapshot_peak: f64,
-    /// The memory of a whole node with all counters.
-    pub node: f64,
+#[derive(Clone, Copy, Debug, PartialEq, clap::Args)]
+#[command(next_help_heading = "Sizes of the parts `memory` and `backup`")]
+pub struct StateSize {
+    /// Counters of the larger state; the smaller one has a tenth of them.
+    #[arg(long, default_value_t = 4_000_000, value_parser = clap::value_parser!(u32).range(10_000..=50_000_000))]
+    counters: u32,
 }
 
-/// Measures on its own cluster.
-pub async fn measure() -> Result<Memory, String> {
-    let cluster = super::servers::cluster().await?;
-    let before = warm_up(&cluster).await?;
-    let full = fill(&cluster, COUNTERS).await?;
-    let peaks = snapshot_peaks(&cluster, COUNTERS).await?;
-    let mean = |of: &[u64]| of.iter().sum::<u64>() as f64 / of.len() as f64;
-    let growth_per_counter = |bytes: f64| (bytes - mean(&before)) / f64::from(COUNTERS);
-    Ok(Memory {
-        per_counter: growth_per_counter(mean(&full)),
-        snapshot_peak: growth_per_counter(mean(&peaks)),
-        node: mean(&full),
-    })
+impl StateSize {
+    /// The counters of the smaller and of the larger state.
+    pub fn steps(self) -> [u32; 2] {
+        [self.counters / 10, self.counters]
+    }
+
+    /// Starts three nodes that allow the larger state.
+    pub async fn cluster(self) -> Result<Cluster, String> {
+        let cluster = servers::cluster().await?;
+        // One policy of one domain gets only a share of the bound.
+        let bound = 4 * u64::from(self.counters);
+        // A new cluster refuses this until it has reached the feature level of its nodes.
+        eventually(TIMEOUT, "the cluster accepts a higher bound", async || {
+            set_counters_max(cluster.node(0), bound).await
+        })
+        .await;
+        Ok(cluster)
+    }
 }
 
 /// Fills the caches with decisions about a few clients. Returns the memory of each node in bytes.
@@ -66,11 +66,11 @@ pub async fn warm_up(cluster: &Cluster) -> Result<Vec<u64>, String> {
     settled_memory(cluster).await
 }
 
-/// After [`warm_up`], gives each of the first `clients` clients a counter. Returns the memory of each node in bytes.
+/// Gives each of the first `clients` clients a counter. Returns the memory of each node in bytes.
 pub async fn fill(cluster: &Cluster, clients: u32) -> Result<Vec<u64>, String> {
     check_clients(&cluster.addresses(), "default", clients, clients.div_ceil(CHECKS)).await?;
     for node in cluster.nodes() {
-        let expected = u64::from(clients + WARM_UP_CLIENTS);
+        let expected = u64::from(clients);
         eventually(Duration::from_secs(30), "every node has all counters", async || {
             let counters = node.client().metric("quorate_counters").await?;
             if counters >= expected { Ok(()) } else { Err(format!("{} has {counters}", node.name())) }
@@ -80,34 +80,13 @@ pub async fn fill(cluster: &Cluster, clients: u32) -> Result<Vec<u64>, String> {
     settled_memory(cluster).await
 }
 
-/// Decides about the same clients until every node has taken a snapshot. Returns each node's peak memory in bytes.
-pub async fn snapshot_peaks(cluster: &Cluster, clients: u32) -> Result<Vec<u64>, String> {
-    let before = snapshots(cluster).await?;
-    for process in processes(cluster) {
-        process.reset_memory_peak()?;
-    }
-    let (batches, mut rounds) = (clients.max(COUNTERS).div_ceil(CHECKS), 0);
-    while !snapshots(cluster).await?.iter().zip(&before).all(|(now, then)| now > then) {
-        check_clients(&cluster.addresses(), "default", clients, batches).await?;
-        rounds += 1;
-        if rounds > ROUNDS_MAX {
-            return Err(format!("not every node took a snapshot within {} decisions", rounds * batches * CHECKS));
-        }
-    }
-    processes(cluster).map(Process::memory_peak).collect()
-}
-
-pub fn processes(cluster: &Cluster) -> impl Iterator<Item = Process> {
-    cluster.nodes().iter().map(|node| Process(node.pid()))
-}
-
 fn written(cluster: &Cluster) -> Result<u64, String> {
-    processes(cluster).map(Process::written).sum()
+    processes(cluster).into_iter().map(Process::written).sum()
 }
 
 /// The memory of each node, once it has settled.
 pub async fn settled_memory(cluster: &Cluster) -> Result<Vec<u64>, String> {
-    let read_memory = || processes(cluster).map(Process::memory).collect::<Result<Vec<_>, _>>();
+    let read_memory = || processes(cluster).into_iter().map(Process::memory).collect::<Result<Vec<_>, _>>();
     let mut last = read_memory()?;
     loop {
         pause(SETTLED.1).await;
@@ -117,14 +96,6 @@ pub async fn settled_memory(cluster: &Cluster) -> Result<Vec<u64>, String> {
         }
         last = now;
     }
-}
-
-async fn snapshots(cluster: &Cluster) -> Result<Vec<u64>, String> {
-    let mut found = Vec::new();
-    for node in cluster.nodes() {
-        found.push(node.client().metric("quorate_raft_snapshot_index").await?);
-    }
-    Ok(found)
 }
 
 /// Sends batches of checks for all clients in turn, spread over the nodes. Fails if one is not admitted.

@@ -55,7 +55,9 @@ pub async fn measure(options: Options) -> Result<Vec<Figure>, String> {
             }
             figure.runs.push(percentile(&times.await.map_err(|error| error.to_string())??, 0.99));
         }
-        pause(SETTLE).await;
+        if run < options.runs {
+            pause(SETTLE).await;
+        }
     }
     Ok(figures.into())
 }

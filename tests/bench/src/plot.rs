@@ -1,4 +1,4 @@
-//! Draws the results as an SVG: decisions per second, and response times at half load, both on logarithmic scales.
+//! Draws decisions per second as an SVG, on a logarithmic scale.
 
 use std::fmt::Write as _;
 
@@ -10,14 +10,8 @@ const LEFT: f64 = 270.0;
 const RIGHT: f64 = 780.0;
 const ROW: f64 = 26.0;
 const INK: &str = "#24292f";
-const FAINT: &str = "#8c959f";
-const BAR: &str = "#2f6fb0";
-const BARE: &str = "#9aa4af";
-/// The colours of the median, the 99th and the 99.9th percentile.
-const DOTS: [&str; 3] = ["#2f6fb0", "#c0392b", "#7d3c98"];
-
-/// The response times of a row: its name, and three percentiles in milliseconds.
-pub type Times<'a> = (&'a str, [&'a Figure; 3]);
+const OURS: &str = "#2f6fb0";
+const OTHERS: &str = "#9aa4af";
 
 /// A logarithmic scale over whole powers of ten.
 struct Scale {
@@ -39,11 +33,10 @@ impl Scale {
 }
 
 /// Draws the picture as SVG.
-pub fn draw(rates: &[&Figure], times: &[Times<'_>]) -> String {
+pub fn draw(rates: &[&Figure]) -> String {
     let mut svg = String::new();
     let rates_top = 64.0;
-    let times_top = rates_top + ROW * rates.len() as f64 + 96.0;
-    let height = times_top + ROW * times.len() as f64 + 50.0;
+    let height = rates_top + ROW * rates.len() as f64 + 16.0;
     let mut out = |line: String| {
         svg.push_str(&line);
         svg.push('\n');
@@ -52,13 +45,13 @@ pub fn draw(rates: &[&Figure], times: &[Times<'_>]) -> String {
         r#"<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {height}" width="{WIDTH}" height="{height}" font-family="system-ui, sans-serif" font-size="13" fill="{INK}">"#
     ));
     out(format!(r##"<rect width="{WIDTH}" height="{height}" fill="#ffffff"/>"##));
-    out(text(16.0, 28.0, "start", 16, "Decisions per second, three nodes and the load on one host"));
+    out(text(16.0, 28.0, "start", 16, "Decisions per second, servers and load on one host"));
     let scale = Scale::of(rates.iter().flat_map(|figure| figure.runs.iter().copied()));
     out(axis(&scale, rates_top, ROW * rates.len() as f64));
     for (index, figure) in rates.iter().enumerate() {
         let top = rates_top + ROW * index as f64;
         let (middle, end) = (top + ROW / 2.0, scale.x(figure.median()));
-        let colour = if figure.name.starts_with("bare") { BARE } else { BAR };
+        let colour = if figure.name.starts_with("Quorate") { OURS } else { OTHERS };
         out(text(LEFT - 10.0, middle + 4.5, "end", 13, &figure.name));
         out(format!(
             r#"<rect x="{LEFT}" y="{:.1}" width="{:.1}" height="{:.1}" fill="{colour}"/>"#,
@@ -69,23 +62,6 @@ pub fn draw(rates: &[&Figure], times: &[Times<'_>]) -> String {
         let (min, max) = figure.spread();
         out(line(scale.x(min), middle, scale.x(max), middle, INK));
         out(text(scale.x(max).max(end) + 8.0, middle + 4.5, "start", 13, &format_value(figure.median())));
-    }
-    out(text(16.0, times_top - 36.0, "start", 16, "Response times in milliseconds at half of that load"));
-    let scale = Scale::of(times.iter().flat_map(|(_, figures)| figures.iter().map(|figure| figure.median())));
-    out(axis(&scale, times_top, ROW * times.len() as f64));
-    for (index, (name, figures)) in times.iter().enumerate() {
-        let middle = times_top + ROW * (index as f64 + 0.5);
-        out(text(LEFT - 10.0, middle + 4.5, "end", 13, name));
-        let ends = [scale.x(figures[0].median()), scale.x(figures[2].median())];
-        out(line(ends[0], middle, ends[1], middle, FAINT));
-        for (figure, colour) in figures.iter().zip(DOTS) {
-            out(format!(r#"<circle cx="{:.1}" cy="{middle:.1}" r="5" fill="{colour}"/>"#, scale.x(figure.median())));
-        }
-    }
-    for (index, (name, colour)) in ["median", "99 %", "99.9 %"].iter().zip(DOTS).enumerate() {
-        let x = LEFT + 90.0 * index as f64;
-        out(format!(r#"<circle cx="{x}" cy="{:.1}" r="5" fill="{colour}"/>"#, height - 18.0));
-        out(text(x + 10.0, height - 13.5, "start", 13, name));
     }
     out("</svg>".to_owned());
     svg
@@ -123,10 +99,9 @@ mod tests {
     fn every_row_is_drawn_in_the_chart() {
         let rates =
             [Figure::new("one", "decisions/s", vec![9000.0, 12_000.0]), Figure::new("two", "decisions/s", vec![3e5])];
-        let times = Figure::new("one", "ms", vec![0.4]);
-        let svg = draw(&[&rates[0], &rates[1]], &[("one", [&times, &times, &times])]);
+        let svg = draw(&[&rates[0], &rates[1]]);
         assert!(svg.starts_with("<svg ") && svg.ends_with("</svg>\n"));
-        for word in ["one", "two", "10,500", "300,000", "99.9 %"] {
+        for word in ["one", "two", "10,500", "300,000"] {
             assert!(svg.contains(word), "{word}");
         }
         assert!(!svg.contains("NaN") && !svg.contains("inf"), "{svg}");

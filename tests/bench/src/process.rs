@@ -1,7 +1,12 @@
-//! Reads what the kernel reports about a process: processor time, memory, bytes written.
+//! Reads what the kernel reports about a process: CPU time, memory, bytes written.
 
 use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+use std::sync::LazyLock;
 use std::time::Duration;
+
+use crate::cc;
 
 /// The id of a running process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -13,12 +18,13 @@ impl Process {
         fs::read_to_string(&path).map_err(|error| format!("{path}: {error}"))
     }
 
-    /// The user and system time of all its threads.
+    /// The user and system time of all its threads, including those that have ended.
     pub fn cpu(self) -> Result<Duration, String> {
-        let stat = self.file("stat")?;
-        ticks(&stat)
-            .map(|ticks| Duration::from_secs_f64(ticks as f64 / rustix::param::clock_ticks_per_second() as f64))
-            .ok_or_else(|| format!("/proc/{}/stat has an unexpected format: {stat}", self.0))
+        static PROGRAM: LazyLock<Result<PathBuf, String>> = LazyLock::new(cc::cpu_time_program);
+        let output = Command::new(PROGRAM.as_ref()?).arg(self.0.to_string()).output();
+        let output = output.map_err(|error| format!("cpu_time does not start: {error}"))?;
+        let nanoseconds = String::from_utf8_lossy(&output.stdout).parse();
+        nanoseconds.map(Duration::from_nanos).map_err(|_| format!("process {} has exited", self.0))
     }
 
     /// The number of bytes that it caused to be written to disk, in whole pages.
@@ -48,10 +54,8 @@ impl Process {
     }
 }
 
-/// The sum of utime and stime. The second field is the program's name in brackets, which may contain any character.
-fn ticks(stat: &str) -> Option<u64> {
-    let mut fields = stat.get(stat.rfind(')')? + 2..)?.split(' ').skip(11);
-    Some(fields.next()?.parse::<u64>().ok()? + fields.next()?.parse::<u64>().ok()?)
+pub fn total_cpu(processes: &[Process]) -> Result<Duration, String> {
+    processes.iter().map(|process| process.cpu()).sum()
 }
 
 fn figure(text: &str, name: &str) -> Option<u64> {
@@ -63,22 +67,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cpu_time_is_parsed_after_a_program_name_with_brackets() {
-        let stat = "7 (a ) b) S 1 7 7 0 -1 4194560 1 2 3 4 250 33 5 6 20 0 4 0 99";
-        assert_eq!(ticks(stat), Some(283));
-        assert_eq!(ticks("7 (a"), None);
-    }
-
-    #[test]
     fn cpu_time_and_memory_of_this_process_are_read() {
         let own = Process(std::process::id());
         assert!(own.memory().unwrap() > 1 << 20);
         assert!(own.memory_peak().unwrap() >= own.memory().unwrap() / 2);
-        own.cpu().unwrap();
+        let before = own.cpu().unwrap();
+        own.memory().unwrap();
+        assert!(own.cpu().unwrap() > before, "far less than a clock tick counts");
     }
 
     #[test]
     fn error_for_an_exited_process_names_its_file() {
-        assert!(Process(u32::MAX).cpu().unwrap_err().contains("/proc/4294967295/stat"));
+        assert!(Process(u32::MAX).memory().unwrap_err().contains("/proc/4294967295/status"));
     }
 }

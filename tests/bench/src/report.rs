@@ -1,8 +1,10 @@
-//! Formats the results: as a table, as `results.json`, and as the table in the documentation.
+//! Computes figures, and formats them: as a table for the terminal, and as `results.json`.
 
 use std::fmt::Write as _;
+use std::path::Path;
 
-use serde::Serialize;
+use quorate_harness::files::target_folder;
+use serde_json::{Value, json};
 
 /// A figure that was measured in one or more runs.
 #[derive(Clone, Debug, PartialEq)]
@@ -11,15 +13,6 @@ pub struct Figure {
     pub unit: &'static str,
     /// The value of each run.
     pub runs: Vec<f64>,
-}
-
-/// A figure in `results.json`.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct ResultEntry {
-    pub name: String,
-    /// The median of all runs.
-    pub value: f64,
-    pub unit: &'static str,
 }
 
 /// The median. For an even number of values it is the mean of the two in the middle; for none it is 0.
@@ -61,15 +54,48 @@ impl Figure {
         let min = self.runs.iter().copied().fold(f64::INFINITY, f64::min);
         (min, self.runs.iter().copied().fold(f64::NEG_INFINITY, f64::max))
     }
-
-    fn entry(&self) -> ResultEntry {
-        ResultEntry { name: self.name.clone(), value: self.median(), unit: self.unit }
-    }
 }
 
-/// The content of `results.json`.
-pub fn entries(figures: &[Figure]) -> Vec<ResultEntry> {
-    figures.iter().map(Figure::entry).collect()
+/// A new figure from two of `figures`. Each of its runs combines their runs of the same round.
+pub fn combine(
+    figures: &[Figure],
+    name: &str,
+    unit: &'static str,
+    of: [&str; 2],
+    how: impl Fn(f64, f64) -> f64,
+) -> Figure {
+    let [first, second] = of.map(|name| {
+        &figures.iter().find(|figure| figure.name == name).unwrap_or_else(|| panic!("no figure is named {name}")).runs
+    });
+    Figure::new(name, unit, first.iter().zip(second).map(|(first, second)| how(*first, *second)).collect())
+}
+
+/// The figure "OF / BY".
+pub fn ratio(figures: &[Figure], of: &str, by: &str) -> Figure {
+    combine(figures, &format!("{of} / {by}"), "ratio", [of, by], |of, by| of / by)
+}
+
+/// Replaces the figures of one part in `results.json`.
+pub fn write_results(part: &str, figures: &[Figure]) -> Result<(), String> {
+    let dir = target_folder().join("bench");
+    std::fs::create_dir_all(&dir).map_err(|error| format!("{}: {error}", dir.display()))?;
+    let path = dir.join("results.json");
+    let earlier = std::fs::read(&path).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
+    write(&path, &format!("{:#}\n", results(earlier.unwrap_or_default(), part, figures)))
+}
+
+fn results(mut entries: Vec<Value>, part: &str, figures: &[Figure]) -> Value {
+    entries.retain(|entry| entry["part"].as_str().is_some_and(|other| other != part));
+    entries.extend(figures.iter().map(|figure| {
+        json!({"part": part, "name": figure.name, "value": figure.median(), "unit": figure.unit, "runs": figure.runs})
+    }));
+    entries.into()
+}
+
+pub fn write(path: &Path, text: &str) -> Result<(), String> {
+    std::fs::write(path, text).map_err(|error| format!("{}: {error}", path.display()))?;
+    println!("written: {}", path.display());
+    Ok(())
 }
 
 /// A Markdown table with aligned columns, so that it is readable in a terminal too.
@@ -105,6 +131,7 @@ pub fn table(figures: &[Figure]) -> String {
 /// Formats a value with three significant digits, or with separated thousands.
 pub fn format_value(value: f64) -> String {
     match value.abs() {
+        _ if value < 0.0 => format!("-{}", format_value(-value)),
         size if size >= 1000.0 => {
             let digits = format!("{value:.0}");
             let groups = digits.as_bytes().rchunks(3).rev().map(|group| String::from_utf8_lossy(group).into_owned());
@@ -120,16 +147,6 @@ pub fn format_value(value: f64) -> String {
 /// Formats a whole number with separated thousands.
 pub fn format_count(count: u32) -> String {
     if count < 1000 { count.to_string() } else { format_value(count.into()) }
-}
-
-/// Replaces the text between the markers of a page with `figures`.
-pub fn replace_figures(page: &str, figures: &str) -> Result<String, String> {
-    const BEGIN: &str = "<!-- figures: `make bench` replaces the text between these two lines -->\n";
-    const END: &str = "<!-- end of figures -->";
-    let missing = || "docs/benchmark-figures.md lacks the markers of the figures".to_owned();
-    let (before, rest) = page.split_once(BEGIN).ok_or_else(missing)?;
-    let (_, after) = rest.split_once(END).ok_or_else(missing)?;
-    Ok(format!("{before}{BEGIN}{figures}{END}{after}"))
 }
 
 #[cfg(test)]
@@ -158,18 +175,18 @@ mod tests {
     }
 
     #[test]
-    fn new_figures_replace_the_old_ones_in_the_page() {
-        let page = "# A\n<!-- figures: `make bench` replaces the text between these two lines -->\nold\n<!-- end of figures -->\nB\n";
-        let page = replace_figures(page, "new\n").unwrap();
-        assert!(page.contains("-->\nnew\n<!-- end") && page.ends_with("\nB\n") && !page.contains("old"), "{page}");
-        assert!(replace_figures("# A\n", "new").is_err());
+    fn ratio_divides_runs_of_the_same_round() {
+        let figures = [Figure::new("a", "", vec![10.0, 30.0]), Figure::new("b", "", vec![5.0, 10.0])];
+        assert_eq!(ratio(&figures, "a", "b"), Figure::new("a / b", "ratio", vec![2.0, 3.0]));
     }
 
     #[test]
-    fn results_contain_the_median_of_each_figure() {
+    fn results_get_the_medians_of_a_part_and_keep_other_parts() {
         let figures = [Figure::new("bare axum", "decisions/s", vec![3.0, 1.0, 2.0])];
-        let json = serde_json::to_string(&entries(&figures)).unwrap();
-        assert_eq!(json, r#"[{"name":"bare axum","value":2.0,"unit":"decisions/s"}]"#);
+        let entry =
+            json!({"part": "peers", "name": "bare axum", "value": 2.0, "unit": "decisions/s", "runs": [3.0, 1.0, 2.0]});
+        let earlier = vec![json!({"part": "peers"}), json!({"part": "idle"})];
+        assert_eq!(results(earlier, "peers", &figures), json!([{"part": "idle"}, entry]));
         assert!(
             table(&figures).contains("| bare axum |   2.00 | decisions/s | 1.00 to 3.00  |"),
             "{}",

@@ -5,10 +5,10 @@ use std::net::SocketAddr;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use super::rows::{Row, Target};
+use super::rows::{Access, Row};
 use quorate_harness::files::repository_path;
 
-/// The sum over all wrk processes of a measurement.
+/// The sum over all load generators of a measurement.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Throughput {
     /// The number of responses.
@@ -18,8 +18,9 @@ pub struct Throughput {
 }
 
 /// Sends the load of a row to the targets for `span`.
-pub fn load(targets: &[SocketAddr], row: Row, span: Duration) -> Result<Throughput, String> {
-    let running: Vec<_> = targets.iter().zip(0..).map(|(target, index)| start(*target, index, row, span)).collect();
+pub fn load(targets: &[SocketAddr], row: Row, access: &Access, span: Duration) -> Result<Throughput, String> {
+    let running: Vec<_> =
+        targets.iter().zip(0..).map(|(target, index)| start(*target, index, row, access, span)).collect();
     let mut throughput = Throughput::default();
     for wrk in running {
         let output = wrk?.wait_with_output().map_err(|error| format!("wrk: {error}"))?;
@@ -33,13 +34,14 @@ pub fn load(targets: &[SocketAddr], row: Row, span: Duration) -> Result<Throughp
     Ok(throughput)
 }
 
-fn start(target: SocketAddr, index: u32, row: Row, span: Duration) -> Result<Child, String> {
+fn start(target: SocketAddr, index: u32, row: Row, access: &Access, span: Duration) -> Result<Child, String> {
     // Each process starts at a different key.
     let first = (row.keys / 3 * index).to_string();
-    let scheme = if row.target == Target::Encrypted { "https" } else { "http" };
+    let scheme = if access.is_encrypted { "https" } else { "http" };
     Command::new("wrk")
         .args(["--threads", "1", "--connections", &row.connections.to_string()])
         .args(["--duration", &format!("{}s", span.as_secs()), "--timeout", "10s"])
+        .args(access.arguments())
         .arg("--script")
         .arg(repository_path("tests/bench/load.lua"))
         .arg(format!("{scheme}://{target}"))

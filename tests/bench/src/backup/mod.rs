@@ -1,16 +1,17 @@
-//! Measures two sizes of state, one ten times the other: a node's memory and disk, a backup under load, and a restore.
+//! Measures two sizes of state, one ten times the other: a backup under load, and a restore.
 
 mod command;
 
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use hyper::Method;
-use quorate_harness::cluster::{Cluster, TIMEOUT, eventually, pause};
-use serde_json::{Value, json};
+use quorate_harness::cluster::{Cluster, pause};
+use serde_json::Value;
 
 use self::command::Finished;
 use crate::background_load::{Load, WARM_UP};
+use crate::capacity::disk_usage;
+use crate::memory::StateSize;
 use crate::process::Process;
 use crate::report::{Figure, format_count};
 use crate::rows::PREFIX;
@@ -18,35 +19,21 @@ use crate::{Options, memory, servers};
 
 /// Requests per second during a backup.
 const RATE: u32 = 5000;
-const DISK_POLL: Duration = Duration::from_millis(50);
 
-#[derive(Clone, Copy, Debug, clap::Args)]
-#[command(next_help_heading = "Sizes of the part `backup`")]
-pub struct BackupSizes {
-    /// Counters of the larger state; the smaller one has a tenth of them.
-    #[arg(long, default_value_t = 4_000_000, value_parser = clap::value_parser!(u32).range(10_000..=50_000_000))]
-    counters: u32,
-}
-
-pub async fn measure(options: Options, sizes: BackupSizes) -> Result<Vec<Figure>, String> {
-    println!("backup: filling the caches of three nodes");
-    let cluster = servers::cluster().await?;
-    // One policy of one domain gets only a share of the bound.
-    set_counters_max(&cluster, 4 * sizes.counters).await;
-    let warm = memory::warm_up(&cluster).await?;
-    let mut figures = vec![Figure::mebibytes("1,000 counters: memory of a node", &warm)];
+pub async fn measure(options: Options, size: StateSize) -> Result<Vec<Figure>, String> {
+    let (cluster, mut figures) = (size.cluster().await?, vec![]);
     let mut costs = vec![];
-    for counters in [sizes.counters / 10, sizes.counters] {
+    for counters in size.steps() {
         let named = |figure: &Figure| Figure {
             name: format!("{} counters: {}", format_count(counters), figure.name),
             ..figure.clone()
         };
-        println!("backup: creating {} counters, and waiting for snapshots", format_count(counters));
-        figures.extend(capacity(&cluster, counters).await?.iter().map(named));
+        println!("backup: creating {} counters", format_count(counters));
+        memory::fill(&cluster, counters).await?;
         let mut runs = vec![];
         for run in 1..=options.runs {
             println!("run {run} of {}: backup and restore of {} counters", options.runs, format_count(counters));
-            runs.push(Run::measure(&cluster, counters, Duration::from_secs(options.seconds)).await?);
+            runs.push(Run::measure(&cluster, counters, options.span()).await?);
         }
         let cost = cost_figures(&runs);
         figures.extend(load_figures(&runs).iter().chain(&cost).map(named));
@@ -58,48 +45,6 @@ pub async fn measure(options: Options, sizes: BackupSizes) -> Result<Vec<Figure>
         Figure::new(format!("ten times the counters: {}", small.name), "ratio", vec![large.median() / small.median()])
     }));
     Ok(figures)
-}
-
-/// A new cluster refuses this until it has reached the feature level of its nodes.
-async fn set_counters_max(cluster: &Cluster, counters: u32) {
-    let (mut admin, settings) = (cluster.node(0).admin_client(), json!({"countersMax": counters}).to_string());
-    eventually(TIMEOUT, "the cluster accepts a higher bound of counters", async || {
-        let response = admin.send(Method::PUT, "/v1/settings", settings.clone().into()).await;
-        let response = response.map_err(|error| error.to_string())?;
-        if response.status == 200 { Ok(()) } else { Err(format!("{}: {}", response.status, response.text())) }
-    })
-    .await;
-}
-
-/// Grows the state to `counters`. Each figure has one value for each node.
-async fn capacity(cluster: &Cluster, counters: u32) -> Result<[Figure; 3], String> {
-    let settled = memory::fill(cluster, counters).await?;
-    // The disk is fullest when a snapshot of this state replaces another one.
-    memory::snapshot_peaks(cluster, counters).await?;
-    let mut disk = vec![0; cluster.nodes().len()];
-    let mut peaks = std::pin::pin!(memory::snapshot_peaks(cluster, counters));
-    let peaks = loop {
-        for (node, most) in cluster.nodes().iter().zip(&mut disk) {
-            *most = disk_usage(node.data_dir()).max(*most);
-        }
-        tokio::select! {
-            peaks = &mut peaks => break peaks?,
-            () = pause(DISK_POLL) => {}
-        }
-    };
-    Ok([
-        Figure::mebibytes("memory of a node", &settled),
-        Figure::mebibytes("memory of a node, peak under load with snapshots", &peaks),
-        Figure::mebibytes("disk of a node, peak under load with snapshots", &disk),
-    ])
-}
-
-/// The bytes of all files below `path`. A file that the node deletes meanwhile counts as empty.
-fn disk_usage(path: &Path) -> u64 {
-    match std::fs::read_dir(path) {
-        Ok(entries) => entries.flatten().map(|entry| disk_usage(&entry.path())).sum(),
-        Err(_) => path.metadata().map_or(0, |file| file.len()),
-    }
 }
 
 /// One backup from the leader under load, and one restore of its file.
@@ -121,7 +66,7 @@ impl Run {
         let dir = tempfile::tempdir_in(cluster.dir()).map_err(|error| error.to_string())?;
         let [file, restored] = ["state.backup", "restored"].map(|name| dir.path().join(name).display().to_string());
         let leader = cluster.node(cluster.leader().await).admin().to_string();
-        let nodes: Vec<_> = memory::processes(cluster).collect();
+        let nodes = servers::processes(cluster);
 
         let load = Load::start(&cluster.addresses(), PREFIX, counters, RATE);
         pause(WARM_UP).await;

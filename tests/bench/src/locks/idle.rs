@@ -8,7 +8,7 @@ use futures::future::{Either, select, try_join_all};
 
 use super::http::HttpOwner;
 use crate::process::Process;
-use crate::rows::{RequestKind, Row, Target};
+use crate::rows::{Access, BATCHES, Row};
 use crate::{servers, wrk};
 use quorate_harness::cluster::{Cluster, pause};
 
@@ -24,7 +24,8 @@ const RENEWED_EVERY: Duration = Duration::from_secs(10);
 /// How long to wait before the measurement. Then every lock has outlived the time for which it was acquired, and lasts
 /// only because its owner was renewed.
 const SETTLING: Duration = Duration::from_secs(30);
-const MEASURED: Duration = Duration::from_secs(30);
+/// Each owner renews once in this time.
+const MEASURED: Duration = RENEWED_EVERY;
 /// The number of bytes that each node writes first: more than its log caches, so that these do not count as memory of
 /// the locks.
 const WARM_UP_BYTES: u64 = 192 << 20;
@@ -77,11 +78,13 @@ pub async fn measure() -> Result<IdleLocks, String> {
 }
 
 async fn fill_caches(cluster: &Cluster) -> Result<(), String> {
-    let row = Row { name: "", kind: RequestKind::Batch, target: Target::All, keys: 3000, connections: 8 };
+    let row = Row { keys: 3000, connections: 8, ..BATCHES };
     for node in cluster.nodes() {
         while Process(node.pid()).written()? < WARM_UP_BYTES {
             let targets = cluster.addresses();
-            let load = tokio::task::spawn_blocking(move || wrk::load(&targets, row, Duration::from_secs(2)));
+            let load = tokio::task::spawn_blocking(move || {
+                wrk::load(&targets, row, &Access::default(), Duration::from_secs(2))
+            });
             load.await.map_err(|error| error.to_string())??;
         }
     }

@@ -31,7 +31,7 @@ const QUIET: Duration = Duration::from_secs(3);
 /// An operator that keeps writing is measured nevertheless after this many times [`QUIET`].
 const QUIET_TRIES: u32 = 5;
 
-#[derive(Clone, Copy, Debug, clap::Args)]
+#[derive(Clone, Copy, Debug, PartialEq, clap::Args)]
 #[command(next_help_heading = "Sizes of the part `operator`")]
 pub struct OperatorSizes {
     /// Clusters at rest.

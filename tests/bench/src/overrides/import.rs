@@ -16,24 +16,14 @@ const RATE: u32 = 1000;
 const PERCENTILES: [(&str, f64); 2] = [("p50", 0.5), ("p99", 0.99)];
 
 pub async fn measure(options: Options, clients: u32) -> Result<Vec<Figure>, String> {
-    let mut runs = vec![];
-    for run in 1..=options.runs {
-        println!("run {run} of {}: import of {} overrides under load", options.runs, format_count(clients));
-        runs.push(Run::measure(clients, Duration::from_secs(options.seconds)).await?);
-    }
-    let each = |value: &dyn Fn(&Run) -> f64| runs.iter().map(value).collect::<Vec<_>>();
-    let mut figures = vec![Figure::new("import: time", "s", each(&|run| run.seconds))];
-    for (at, policy) in ["the same policy", "another policy"].into_iter().enumerate() {
-        let failed = each(&|run| run.failed[at] as f64).iter().sum();
-        figures.push(Figure::new(format!("import: failed requests of {policy} in all runs"), "requests", vec![failed]));
-    }
+    println!("import of {} overrides under load", format_count(clients));
+    let run = Run::measure(clients, options.span()).await?;
+    let figure = |name: &str, unit, value| Figure::new(format!("import: {name}"), unit, vec![value]);
+    let failed = run.failed.iter().sum::<usize>() as f64;
+    let mut figures = vec![figure("time", "s", run.seconds), figure("failed requests", "requests", failed)];
     for (at, (name, _)) in PERCENTILES.into_iter().enumerate() {
-        let name = |when| format!("import: {name} of another policy, {when}");
-        figures.extend([
-            Figure::new(name("before"), "ms", each(&|run| run.before[at])),
-            Figure::new(name("during"), "ms", each(&|run| run.during[at])),
-            Figure::new(name("during / before"), "ratio", each(&|run| run.during[at] / run.before[at])),
-        ]);
+        figures.push(figure(&format!("{name} of another policy, before"), "ms", run.before[at]));
+        figures.push(figure(&format!("{name} of another policy, during"), "ms", run.during[at]));
     }
     Ok(figures)
 }

@@ -9,18 +9,19 @@ use hyper::Method;
 use quorate_harness::cluster::{Cluster, ClusterBuilder};
 
 use self::setup::{Overrides, PREFIXES};
+use crate::Options;
 use crate::memory::settled_memory;
 use crate::report::{Figure, format_count, median};
-use crate::rows::{ROWS, Row};
-use crate::servers::{HUGE_LIMIT, Usage};
-use crate::{Options, WARM_UP, check, wrk};
+use crate::rows::{BATCHES, Row, SINGLES};
+use crate::servers::HUGE_LIMIT;
+use crate::throughput::{Target, checked_sample};
 
 /// HTTP takes most of the time of single requests. Batches show the cost of matching.
-const COMPARED_ROWS: [&str; 2] = ["exact single", "exact batch 100"];
+const COMPARED_ROWS: [Row; 2] = [SINGLES, BATCHES];
 /// Writes of each kind in one run.
 const WRITES: u32 = 11;
 
-#[derive(Clone, Copy, Debug, clap::Args)]
+#[derive(Clone, Copy, Debug, PartialEq, clap::Args)]
 #[command(next_help_heading = "Sizes of the part `overrides`")]
 pub struct OverrideSizes {
     /// Overrides and clients. A namespace may have no more than the default.
@@ -44,12 +45,11 @@ async fn compare(options: Options, clients: u32) -> Result<Vec<Figure>, String> 
     let memory = memory(&many, clients).await?;
 
     let mut figures = vec![];
-    let rows = ROWS.into_iter().filter(|row| COMPARED_ROWS.contains(&row.name));
-    for row in rows.map(|row| Row { keys: clients, ..row }) {
+    for row in COMPARED_ROWS.map(|row| Row { keys: clients, ..row }) {
         for (cluster, _) in sides {
-            decisions_per_second(cluster, row, WARM_UP).await?;
+            decisions_per_second(cluster, row, options.span()).await?;
         }
-        let span = Duration::from_secs(options.seconds);
+        let span = options.span();
         let rate = async |cluster: &Cluster, _| decisions_per_second(cluster, row, span).await;
         figures.extend(in_turns(options, sides, row.name, "decisions/s", rate).await?);
     }
@@ -106,11 +106,7 @@ async fn memory(cluster: &Cluster, clients: u32) -> Result<[Figure; 2], String> 
 }
 
 async fn decisions_per_second(cluster: &Cluster, row: Row, span: Duration) -> Result<f64, String> {
-    let (before, targets) = (Usage::of(cluster).await?, cluster.addresses());
-    let load = tokio::task::spawn_blocking(move || wrk::load(&targets, row, span));
-    let throughput = load.await.map_err(|error| error.to_string())??;
-    check(row, throughput, &Usage::of(cluster).await?.since(&before))?;
-    Ok(throughput.rate * row.kind.decisions() as f64)
+    Ok(checked_sample(row, &Target::plain(cluster), span).await?.rate)
 }
 
 #[derive(Clone, Copy)]

@@ -2,9 +2,8 @@
 
 use std::net::SocketAddr;
 use std::process::Command;
-use std::time::Duration;
 
-use super::redis_benchmark::{CommandLoad, RANDOM_KEY};
+use super::redis_benchmark::CommandLoad;
 
 const SCRIPT: &str = "local n = redis.call('INCR', KEYS[1]) \
     if n == 1 then redis.call('EXPIRE', KEYS[1], 86400) end \
@@ -14,19 +13,6 @@ const SCRIPT: &str = "local n = redis.call('INCR', KEYS[1]) \
 
 /// A limit for the script that no load reaches.
 pub const UNREACHED_LIMIT: &str = "4000000000";
-
-/// Runs the script from one redis-benchmark. Returns commands per second, and their number.
-pub fn load(
-    target: SocketAddr,
-    connections: u32,
-    pipelined: u32,
-    keys: u32,
-    span: Duration,
-) -> Result<(f64, f64), String> {
-    let commands = span.as_secs() * if pipelined == 1 { 50_000 } else { 200_000 };
-    let words = ["EVAL", SCRIPT, "1", &format!("client-{RANDOM_KEY}"), UNREACHED_LIMIT];
-    Ok((CommandLoad { connections, pipelined, keys, commands }.run(&[target], &words)?, commands as f64))
-}
 
 /// Runs this many commands on one key with a limit of 1000, from 64 connections. Returns how many were admitted.
 pub fn admitted(target: SocketAddr, commands: u64) -> Result<u64, String> {

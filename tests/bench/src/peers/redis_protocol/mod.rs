@@ -7,12 +7,13 @@ use std::net::SocketAddr;
 use std::time::{Duration, SystemTime};
 
 use self::commands::Counting;
+use super::redis;
 use super::redis_benchmark::{CommandLoad, RANDOM_KEY};
 use super::servers::{Peer, PeerServer};
-use super::{MANY, cpu, h2load, redis};
-use crate::Options;
-use crate::process::Process;
+use crate::process::{Process, total_cpu};
 use crate::report::{Figure, format_value};
+use crate::rows::{Access, MANY};
+use crate::{Options, h2load};
 use quorate_harness::cluster::{Cluster, ClusterBuilder, Node};
 use quorate_harness::redis::start_cluster;
 
@@ -146,7 +147,7 @@ impl Stores {
     /// Puts load on a row for about `span`, if its rate stays near `expected_rate`.
     fn measure(&self, row: StoreRow, span: Duration, expected_rate: f64) -> Result<RowSample, String> {
         let processes = self.processes(row);
-        let before = cpu(&processes)?;
+        let before = total_cpu(&processes)?;
         let (rate, decisions) = match row.workload {
             Workload::Commands(counting, pipelined) => {
                 // Each write is one pipeline. A connection makes at least a few.
@@ -159,11 +160,11 @@ impl Stores {
             }
             Workload::Ratelimit => {
                 let targets: Vec<_> = self.ratelimits(row.store).map(|ratelimit| ratelimit.address).collect();
-                let (rate, responses) = h2load::load(&targets, GRPC_CONNECTIONS, span)?;
-                (rate, responses as u64)
+                let load = h2load::load(&targets, GRPC_CONNECTIONS, &Access::default(), span)?;
+                (load.rate, load.requests)
             }
         };
-        Ok(RowSample { rate, decisions, cpu: cpu(&processes)?.saturating_sub(before) })
+        Ok(RowSample { rate, decisions, cpu: total_cpu(&processes)?.saturating_sub(before) })
     }
 
     /// Fails unless the row's counters contain the decisions of all its `samples`.

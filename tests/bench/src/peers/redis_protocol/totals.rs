@@ -5,8 +5,9 @@ use std::net::SocketAddr;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use super::commands::Counting;
+use crate::h2load;
 use crate::peers::redis_benchmark::key_suffix;
-use crate::peers::{MANY, h2load};
+use crate::rows::MANY;
 use quorate_harness::redis::Connection;
 
 /// The sum over all keys of a row of redis-benchmark.

@@ -10,14 +10,16 @@ use prost::Message as _;
 
 use quorate_harness::grpc::{RateLimitRequest, SHOULD_RATE_LIMIT};
 
+use crate::rows::Access;
+use crate::wrk::Throughput;
+
 /// Requests in flight on each connection.
 pub const STREAMS: u32 = 32;
 /// The `client_id` of all requests.
 pub const CLIENT: &str = "client-0";
 
-/// Sends requests of Envoy's rate limit service with h2load, one process for each target. Returns responses per second,
-/// and their number.
-pub fn load(targets: &[SocketAddr], connections: u32, span: Duration) -> Result<(f64, f64), String> {
+/// Sends requests of Envoy's rate limit service with h2load, one process for each target.
+pub fn load(targets: &[SocketAddr], connections: u32, access: &Access, span: Duration) -> Result<Throughput, String> {
     let message = RateLimitRequest { hits_addend: 1, ..RateLimitRequest::of_client(CLIENT) }.encode_to_vec();
     // Not compressed, and the length.
     let mut body = vec![0];
@@ -32,7 +34,7 @@ pub fn load(targets: &[SocketAddr], connections: u32, span: Duration) -> Result<
         command.args(["--duration", &span.as_secs().to_string(), "--data"]).arg(file.path());
         command.args(["--header", "content-type: application/grpc", "--header", "te: trailers"]);
         // With the default deadline a busy node answers some requests without a decision, and h2load would count them.
-        command.args(["--header", "grpc-timeout: 3S"]);
+        command.args(["--header", "grpc-timeout: 3S"]).args(access.arguments());
         command.arg(format!("http://{target}{SHOULD_RATE_LIMIT}")).stdin(Stdio::null()).stdout(Stdio::piped());
         command.spawn().map_err(|error| format!("h2load does not start ({error}); install nghttp2-client"))
     };
@@ -43,7 +45,7 @@ pub fn load(targets: &[SocketAddr], connections: u32, span: Duration) -> Result<
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         requests += succeeded(&text).ok_or(text)?;
     }
-    Ok((requests / span.as_secs_f64(), requests))
+    Ok(Throughput { requests: requests as u64, rate: requests / span.as_secs_f64() })
 }
 
 /// The number of successful requests in h2load's output; `None` if any failed.
