@@ -181,8 +181,6 @@ fn builder() -> Builder<TokioExecutor> {
         // [`Watch`] closes idle connections, without a timer for each request.
         .header_read_timeout(None)
         .half_close(true)
-        // Most responses are small, and copying the body behind the head costs less than a vectored write.
-        .writev(false)
         .max_headers(HEADERS_MAX)
         .max_buf_size(HEAD_BYTES_MAX as usize);
     builder
