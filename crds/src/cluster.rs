@@ -76,6 +76,8 @@ pub const ALL_NAMESPACES: &str = "*";
     )
         .message("spec.tls, spec.clients, spec.ui and spec.traces require version 0.2 or later, and generation 2 of the pod \
                   template"),
+    validation = Rule::new("!has(self.spec.clientThreads) || !self.spec.version.matches('^0*0[.]0*[012][.]')")
+        .message("spec.clientThreads requires version 0.3 or later"),
     validation = Rule::new("!has(self.spec.countersMax) || !self.spec.version.matches('^0*0[.]0*[012][.]')")
         .message("spec.countersMax requires version 0.3 or later"),
     validation = Rule::new(
@@ -181,6 +183,10 @@ pub struct RateLimitClusterSpec {
     /// What `/v1/authorize` counts requests by. Absent: `client_id`, from the header `X-Client-Id`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub authorize: Option<Authorize>,
+    /// The number of threads that serve clients in each pod. Absent: the CPU limit minus one, and at most 4 without a limit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 1024))]
+    pub client_threads: Option<u32>,
     /// The maximum number of connections to the data port of each pod. Absent: 20000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1_000_000))]

@@ -32,6 +32,7 @@ pub const VARIABLES: &[(&str, Source)] = &[
     ("AUTHORIZE_DESCRIPTORS", Source::Field("authorize.descriptors")),
     ("BIND_HOST", PORTS),
     ("BOOTSTRAP_EXPECT", Source::Operator("only the operator may bootstrap the cluster")),
+    ("CLIENT_THREADS", Source::Field("clientThreads")),
     ("CLUSTERS", Source::Operator("nodes find each other through their Service")),
     ("CONNECTIONS_MAX", Source::Field("connectionsMax")),
     ("COUNTERS_MAX", Source::Field("countersMax")),

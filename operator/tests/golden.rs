@@ -75,7 +75,7 @@ fn with_options() -> DesiredCluster {
     let more = json!({
         "version": "0.3.0", "ui": true, "traces": {"endpoint": "http://collector:4318"}, "drainDelay": "5s",
         "authorize": {"descriptors": [{"key": "user", "header": "X-User"}, {"key": "path", "uri": true}]},
-        "connectionsMax": 5000, "diskReserve": "0.25Gi", "rateReset": true, "redisProtocol": true,
+        "clientThreads": 3, "connectionsMax": 5000, "diskReserve": "0.25Gi", "rateReset": true, "redisProtocol": true,
         "log": {"filter": "warn,openraft=info", "format": "text"},
         "recovery": {"replaceLostDiskInterval": "10m"},
         "env": [{"name": "OTEL_SERVICE_NAME", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}],

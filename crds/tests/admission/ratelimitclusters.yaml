@@ -386,6 +386,17 @@
 - name: counters_max_for_0_2
   spec: {version: 0.2.0, countersMax: 8000000}
   refused: 'requires version 0.3'
+- name: client_threads_are_set
+  spec: {version: 0.3.0, clientThreads: 8}
+  old: {version: 0.3.0}
+- name: client_threads_none
+  spec: {version: 0.3.0, clientThreads: 0}
+  refused: 'spec.clientThreads'
+- name: client_threads_for_0_2
+  spec: {version: 0.2.0, clientThreads: 8}
+  refused: 'spec.clientThreads requires version 0.3'
+- name: variable_of_tokio_for_0_2
+  spec: {version: 0.2.0, env: [{name: TOKIO_WORKER_THREADS, value: '2'}]}
 - name: redis_protocol_is_turned_on
   spec: {version: 0.3.0, redisProtocol: true}
   old: {version: 0.3.0}

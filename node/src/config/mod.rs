@@ -1,6 +1,7 @@
 //! The node's settings: read from flags and environment variables, checked once, then trusted.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -8,9 +9,11 @@ use quorate_limits::Settings as ClusterSettings;
 use quorate_membership::ReplacementRules;
 
 mod args;
+mod cpus;
 mod reader;
 
 pub use args::ServeArgs;
+pub use cpus::{Cpus, ThreadCount};
 
 use reader::Reader;
 
@@ -40,6 +43,7 @@ pub struct Settings {
     pub default_limit: Option<DefaultLimit>,
     pub doors: DoorSettings,
     pub connections_max: usize,
+    pub client_threads: ThreadCount,
     pub counters_max: u64,
     pub log: LogSettings,
     pub traces: TraceSettings,
@@ -93,6 +97,9 @@ pub struct Host {
     pub has_ipv6: bool,
     pub loopback: IpAddr,
     pub is_pod: bool,
+    pub cpus: Cpus,
+    /// `TOKIO_WORKER_THREADS`, by which releases before 0.3 size the client threads.
+    pub tokio_worker_threads: Option<NonZeroUsize>,
 }
 
 #[cfg(test)]
@@ -104,6 +111,8 @@ impl Default for Host {
             has_ipv6: false,
             loopback: Ipv4Addr::LOCALHOST.into(),
             is_pod: false,
+            cpus: Cpus::Cores(2),
+            tokio_worker_threads: None,
         }
     }
 }
@@ -118,6 +127,8 @@ impl Host {
             loopback: loopback(),
             // Set in every container of a pod.
             is_pod: std::env::var_os("KUBERNETES_SERVICE_HOST").is_some(),
+            cpus: Cpus::find(),
+            tokio_worker_threads: std::env::var("TOKIO_WORKER_THREADS").ok().and_then(|text| text.parse().ok()),
         }
     }
 }
@@ -170,6 +181,7 @@ impl Settings {
                 1..=1_000_000,
                 Bounds::CONNECTIONS_MAX_DEFAULT,
             ),
+            client_threads: read_client_threads(args, machine, &mut reader),
             counters_max: reader.number(
                 "COUNTERS_MAX",
                 args.counters_max.as_deref(),
@@ -187,6 +199,17 @@ impl Settings {
             stop_with_stdin: reader.switch("STOP_WITH_STDIN", args.stop_with_stdin.as_deref(), false),
         };
         reader.finish(settings)
+    }
+}
+
+fn read_client_threads(args: &ServeArgs, machine: &Host, reader: &mut Reader) -> ThreadCount {
+    match (reader::given(args.client_threads.as_deref()), machine.tokio_worker_threads) {
+        (Some(text), _) => {
+            let variable = "CLIENT_THREADS";
+            ThreadCount::Set { variable, threads: reader.number(variable, Some(text), 1..=1024, 4) }
+        }
+        (None, Some(threads)) => ThreadCount::Set { variable: "TOKIO_WORKER_THREADS", threads: threads.get() },
+        (None, None) => ThreadCount::Derived(machine.cpus),
     }
 }
 

@@ -53,6 +53,7 @@ fn unset_settings_have_their_defaults() {
         default_limit: Some(DefaultLimit { limit: 10, window: Duration::from_mins(1) }),
         doors: DoorSettings::default(),
         connections_max: 20_000,
+        client_threads: ThreadCount::Derived(Cpus::Cores(2)),
         counters_max: 4_000_000,
         log: LogSettings { filter: "info".to_owned(), format: LogFormat::Text },
         traces: TraceSettings { endpoint: None, one_in: 100 },
@@ -410,6 +411,10 @@ fn number_out_of_bounds_is_refused_with_the_bounds() {
             )
         );
     }
+    assert_eq!(
+        refusal(|args| args.client_threads = text("0")),
+        "CLIENT_THREADS (--client-threads): \"0\" is not a valid number; use 1 to 1024, as in CLIENT_THREADS=4"
+    );
     assert_eq!(read(|args| args.counters_max = text("4")).unwrap().counters_max, 4);
     assert_eq!(
         refusal(|args| args.counters_max = text("3")),

@@ -50,6 +50,7 @@ pub struct Metrics {
     pub certificate_expires: IntGaugeVec,
     /// How long each certificate is valid in total, in seconds, by port.
     pub certificate_lifetime: IntGaugeVec,
+    pub client_threads: IntGauge,
 }
 
 impl Metrics {
@@ -108,6 +109,7 @@ impl Metrics {
             refused_peers: add(&registry, IntCounterVec::new(refused_peers, &["reason"])?)?,
             certificate_expires: add(&registry, IntGaugeVec::new(certificate_expires, &["port"])?)?,
             certificate_lifetime: add(&registry, IntGaugeVec::new(certificate_lifetime, &["port"])?)?,
+            client_threads: add(&registry, IntGauge::new("quorate_client_threads", "Threads that serve clients.")?)?,
             registry,
         })
     }

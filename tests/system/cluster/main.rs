@@ -11,6 +11,7 @@ mod bad_settings;
 mod bootstrap;
 mod bucket_api;
 mod capacity;
+mod client_threads;
 mod commands;
 mod concurrency;
 mod connection_limit;

@@ -76,7 +76,9 @@ pub(super) async fn run(args: &ServeArgs) -> Result<(), Failure> {
     let panics = Panics::watch();
     let metrics = Arc::new(Metrics::new().map_err(Failure::of)?);
     let security = Security::load(&settings.security, &metrics).map_err(|error| Failure::Invalid(vec![error]))?;
-    let threads = ClientThreads::start().map_err(|error| Failure::Failed(format!("cannot start threads: {error}")))?;
+    let threads = ClientThreads::start(settings.client_threads)
+        .map_err(|error| Failure::Failed(format!("cannot start threads: {error}")))?;
+    metrics.client_threads.set(threads.handle.metrics().num_workers().try_into().unwrap_or(i64::MAX));
     let running = RunningNode::start(&settings, &security, raft, discovery).await.map_err(Failure::Failed)?;
     let node = &running.node;
     if let Some(policies) = policies {

@@ -45,6 +45,7 @@ fn add_variables(spec: &RateLimitClusterSpec, variables: &mut Vec<EnvVar>) {
     let settings = [
         ("DRAIN_DELAY", spec.drain_delay.map(|delay| delay.to_string())),
         ("AUTHORIZE_DESCRIPTORS", spec.authorize.as_ref().map(descriptors)),
+        ("CLIENT_THREADS", spec.client_threads.map(|count| count.to_string())),
         ("CONNECTIONS_MAX", spec.connections_max.map(|count| count.to_string())),
         ("DISK_RESERVE", spec.disk_reserve.as_ref().map(|size| format!("{}KiB", size.value().div_ceil(1024)))),
         ("LOG", log.and_then(|log| log.filter.clone())),

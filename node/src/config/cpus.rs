@@ -1,0 +1,104 @@
+//! The CPUs that this process may use, and how many client threads follow from them; see
+//! docs/decisions/0022-clients-have-their-own-threads.md.
+
+use std::collections::BTreeSet;
+use std::{fmt, fs, thread};
+
+/// The most client threads without a CPU quota. Others may use the cores too, so their number says little.
+const THREADS_WITHOUT_QUOTA_MAX: usize = 4;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cpus {
+    /// The cgroup's CPU quota, rounded down but at least 1. It is below the number of cores.
+    Quota(usize),
+    /// The cores in the process's affinity mask.
+    Cores(usize),
+}
+
+impl Cpus {
+    pub(super) fn find() -> Self {
+        // The smaller of affinity and quota (cgroup v1 or v2). It does not report which of them that is.
+        let available = thread::available_parallelism().map_or(1, usize::from);
+        let read = |path| fs::read_to_string(path).unwrap_or_default();
+        Self::of(available, &read("/proc/self/status"), &read("/sys/devices/system/cpu/online"))
+    }
+
+    fn of(available: usize, process_status: &str, online: &str) -> Self {
+        let allowed = process_status.lines().find_map(|line| line.strip_prefix("Cpus_allowed_list:"));
+        // The allowed CPUs of a virtual machine include those that could be plugged in later.
+        let cores = parse_cpu_list(allowed.unwrap_or_default()).intersection(&parse_cpu_list(online)).count();
+        if available < cores { Self::Quota(available) } else { Self::Cores(available) }
+    }
+}
+
+/// Parses a list of the kernel such as `0-3,8`, and skips what is invalid.
+fn parse_cpu_list(list: &str) -> BTreeSet<u16> {
+    let range = |item: &str| {
+        let (first, last) = item.split_once('-').unwrap_or((item, item));
+        Some(first.parse::<u16>().ok()?..=last.parse().ok()?)
+    };
+    list.trim().split(',').filter_map(range).flatten().collect()
+}
+
+/// What determines the number of client threads. It is displayed as the reason for that number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ThreadCount {
+    Set { variable: &'static str, threads: usize },
+    Derived(Cpus),
+}
+
+impl ThreadCount {
+    /// At least 1.
+    pub fn get(self) -> usize {
+        // Consensus gets one CPU.
+        let rest = |cpus: usize| cpus.saturating_sub(1).max(1);
+        match self {
+            Self::Set { threads, .. } => threads,
+            Self::Derived(Cpus::Quota(cpus)) => rest(cpus),
+            Self::Derived(Cpus::Cores(cores)) => rest(cores).min(THREADS_WITHOUT_QUOTA_MAX),
+        }
+    }
+}
+
+impl fmt::Display for ThreadCount {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Set { variable, .. } => write!(f, "{variable} is set"),
+            Self::Derived(Cpus::Quota(cpus)) => write!(f, "the CPU quota is {cpus}, and consensus gets one CPU"),
+            Self::Derived(Cpus::Cores(cores)) if cores.saturating_sub(1) > THREADS_WITHOUT_QUOTA_MAX => {
+                write!(f, "no CPU quota is below the {cores} cores, which may be shared; set CLIENT_THREADS for more")
+            }
+            Self::Derived(Cpus::Cores(cores)) => {
+                write!(f, "the number of available cores is {cores}, and consensus gets one")
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fewer_cpus_than_allowed_online_cores_mean_a_quota() {
+        let status = |allowed| format!("Cpus_allowed:\tff\nCpus_allowed_list:\t{allowed}\nMems_allowed_list:\t0\n");
+        for (available, allowed, online, expected) in [
+            (64, "0-63", "0-63\n", Cpus::Cores(64)),
+            (8, "0-63", "0-63\n", Cpus::Quota(8)),
+            (5, "0-3,8", "0-63\n", Cpus::Cores(5)),
+            (4, "0-3,8", "0-63\n", Cpus::Quota(4)),
+            (64, "0-239", "0-63\n", Cpus::Cores(64)),
+            (8, "0-63", "", Cpus::Cores(8)),
+            (8, "x-", "0-63\n", Cpus::Cores(8)),
+        ] {
+            assert_eq!(Cpus::of(available, &status(allowed), online), expected, "{allowed} of {online}");
+        }
+    }
+
+    #[test]
+    fn threads_leave_a_cpu_to_consensus_and_are_few_without_a_quota() {
+        let threads = |cpus| ThreadCount::Derived(cpus).get();
+        assert_eq!([1, 2, 3, 5, 6, 64].map(Cpus::Quota).map(threads), [1, 1, 2, 4, 5, 63]);
+        assert_eq!([1, 2, 3, 5, 6, 64].map(Cpus::Cores).map(threads), [1, 1, 2, 4, 4, 4]);
+    }
+}
