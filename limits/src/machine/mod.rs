@@ -129,7 +129,11 @@ impl StateMachine {
     }
 
     /// The outcome that a command would have at `now`, or at the machine's own time if that is later. Changes nothing.
+    /// It is [`Outcome::Rematch`] for a command that cannot be evaluated, as for all once the counters are released.
     pub fn evaluate(&self, now: ClusterTime, command: &Command) -> Outcome {
+        if !self.has_counters() {
+            return Outcome::Rematch;
+        }
         let context = self.state.decision_context(now.max(self.state.now));
         match command {
             Command::Decide { revision, charges } => {

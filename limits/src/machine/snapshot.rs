@@ -153,7 +153,22 @@ impl StateMachine {
     /// A copy of the state that later batches do not change, to be encoded elsewhere. Costs 256 reference counts and
     /// those of the kept results. Counters are copied later, a shard at a time, when batches change them.
     pub fn freeze(&self) -> Frozen {
+        debug_assert!(self.has_counters(), "the counters were released");
         Frozen(self.state.clone())
+    }
+
+    /// Gives up the counters, so that a snapshot that will replace this machine can be decoded into their memory. Dropping
+    /// the result frees them, which takes long.
+    ///
+    /// The machine evaluates no command afterwards, and must not apply, freeze or hash. Everything else still describes the last applied
+    /// state, including the numbers of counters and keys.
+    pub fn release_counters(&mut self) -> impl Send + use<> {
+        self.state.counters.take_shards()
+    }
+
+    /// False after [`Self::release_counters`].
+    pub fn has_counters(&self) -> bool {
+        self.state.counters.has_shards()
     }
 
     /// Restores the state machine from an encoded [`Frozen`]; [`Decoder`] does so piece by piece.

@@ -72,9 +72,14 @@ impl<P: Platform> Machine<P> {
     }
 
     /// Installs the state of an image, after reading all of it and making it the stored snapshot.
+    ///
+    /// The old counters are freed first, because two sets would double the memory that a node needs. So the state stays
+    /// incomplete after an error. openraft stops the node then, and the next start reads the stored snapshot and the log.
     async fn install(&mut self, image: &Arc<dyn Image>) -> io::Result<()> {
         let (head, offset) = Head::read(image).await?;
         let meta = head.meta()?;
+        let released = self.state.lock().release_counters();
+        long_work(|| drop(released));
         let machine = image::read_state(image, offset, self.snapshots.piece_bytes).await?;
         self.snapshots.keep(image, head.last).await?;
         self.clock.installed(machine.now());

@@ -310,8 +310,10 @@ impl<P: Platform> Consensus<P> {
         let index = self.barrier().await?;
         let now = self.clock.now();
         let evaluate =
-            || self.state.read(|state| commands.iter().map(|command| state.evaluate(now, command)).collect());
-        Ok((if is_long_read(commands) { long_work(evaluate) } else { evaluate() }, index))
+            || self.state.read_complete(|state| commands.iter().map(|command| state.evaluate(now, command)).collect());
+        let outcomes = if is_long_read(commands) { long_work(evaluate) } else { evaluate() };
+        // Only a follower installs a snapshot.
+        Ok((outcomes.ok_or_else(|| self.not_leader())?, index))
     }
 
     /// Confirms with a majority that this node still leads, and waits until it has applied everything that was

@@ -50,7 +50,7 @@ pub struct State {
     feature_level: AtomicU32,
     /// The number of members that are leaving.
     leaving: AtomicUsize,
-    /// The rules, the feature level or the leaving members changed.
+    /// The rules, the feature level or the leaving members changed, or a snapshot was installed.
     changed: Notify,
     observer: OnceLock<Arc<dyn StateObserver>>,
     /// The cluster time of the last policy change, and the one after which no node uses a lease by earlier policies.
@@ -120,14 +120,25 @@ impl State {
         wait_until(&self.changed, || leaves().then_some(())).await;
     }
 
-    /// Reads the state. Keep it short: no entry is applied in the meantime.
+    /// Reads the state. Keep it short: no entry is applied in the meantime. While a snapshot is installed, the state has no
+    /// counters and evaluates no commands; see [`Self::read_complete`].
     pub fn read<T>(&self, look: impl FnOnce(&StateMachine) -> T) -> T {
         look(&self.lock())
     }
 
-    /// A copy of the state, and the last log entry that has changed it.
-    pub fn freeze(&self) -> (Option<LogId>, Frozen) {
-        self.read(|machine| (*self.changed_by.lock(), machine.freeze()))
+    /// Reads the state with its counters. `None` while a snapshot is installed.
+    pub fn read_complete<T>(&self, look: impl FnOnce(&StateMachine) -> T) -> Option<T> {
+        self.read(|machine| machine.has_counters().then(|| look(machine)))
+    }
+
+    /// The same, but waits until the snapshot is installed.
+    pub async fn read_when_complete<T>(&self, look: impl Fn(&StateMachine) -> T) -> T {
+        wait_until(&self.changed, || self.read_complete(&look)).await
+    }
+
+    /// A copy of the state, and the last log entry that has changed it. `None` while a snapshot is installed.
+    pub fn freeze(&self) -> Option<(Option<LogId>, Frozen)> {
+        self.read_complete(|machine| (*self.changed_by.lock(), machine.freeze()))
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, StateMachine> {

@@ -15,6 +15,7 @@ use crate::storage::{ClusterId, LogId, is_full};
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(4);
 const NO_STATE: &str =
     "this node has no state: it has not joined a cluster, or has not received its data yet; ask another node";
+const INSTALLING: &str = "this node is installing a snapshot; try again, or ask another node";
 
 pub struct Backup {
     pub cluster: ClusterId,
@@ -56,7 +57,7 @@ impl<P: Platform> Node<P> {
         if !self.rules().is_bootstrapped() {
             return Err(NO_STATE.to_owned());
         }
-        let (last, state) = self.consensus.state().freeze();
+        let (last, state) = self.consensus.state().freeze().ok_or(INSTALLING)?;
         Ok(Backup { cluster, last: last.unwrap_or_default(), age: Duration::ZERO, state })
     }
 
@@ -64,10 +65,10 @@ impl<P: Platform> Node<P> {
     /// have acknowledged it before this node learned that it was committed.
     ///
     /// # Errors
-    /// The node has no state, or its log cannot be read.
+    /// The node has no state, is installing a snapshot, or its log cannot be read.
     pub fn stale_backup(&self) -> Result<Backup, String> {
         let cluster = self.consensus.link().cluster().ok_or(NO_STATE)?;
-        let (applied, state) = self.consensus.state().freeze();
+        let (applied, state) = self.consensus.state().freeze().ok_or(INSTALLING)?;
         let (log, end) = (&*self.disk.log, self.disk.log.state().last.max(applied).ok_or(NO_STATE)?);
         let (last, state) = long_work(|| {
             let mut state = state.thaw();
@@ -117,7 +118,8 @@ impl<P: Platform> Node<P> {
             return Ok(());
         }
         if state.read(|state| state.members().present().is_empty()) {
-            return self.restore(state.freeze().1.thaw()).await.map(drop).map_err(io::Error::other);
+            let (_, frozen) = state.freeze().ok_or_else(|| io::Error::other(INSTALLING))?;
+            return self.restore(frozen.thaw()).await.map(drop).map_err(io::Error::other);
         }
         self.bootstrap.end_restore().map(drop)
     }

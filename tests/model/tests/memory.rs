@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use quorate_limits::feature_level::LATEST;
 use quorate_limits::{
-    Acquire, Algorithm, Attempt, Batch, ClusterTime, Command, Date, Enforcement, KeyMatch, Limit, LimitValues,
-    LockCommand, LockName, Matched, OnExpiry, OnUnavailable, OverrideChange, Owner, Part, Policy, PolicyName,
+    Acquire, Algorithm, Attempt, Batch, ClusterTime, Command, Date, Decoder, Enforcement, KeyMatch, Limit, LimitValues,
+    LockCommand, LockName, Matched, OnExpiry, OnUnavailable, Outcome, OverrideChange, Owner, Part, Policy, PolicyName,
     PolicyOptions, QuotaOverride, Request, RequestKey, ReservationCommand, ReservationId, Reserve, Run, SessionId,
     Settings, StateMachine, ValueMatch, Wait,
 };
@@ -77,8 +77,7 @@ impl Node {
     /// The bytes in use, after the session has dropped its results.
     fn allocated(&mut self) -> usize {
         (0..64).for_each(|_| self.send(Vec::new()));
-        let stats = ALLOCATOR.stats();
-        stats.bytes_allocated - stats.bytes_deallocated
+        allocated()
     }
 
     fn attempt(&self, number: u64, has_key: bool, reserves: bool, owner: Option<String>) -> Command {
@@ -162,6 +161,36 @@ fn counted_bytes_cover_real_bytes_and_are_less_than_three_times_as_many() {
     assert!(wrong.is_empty(), "{wrong:?}");
     // In the same test, because the allocator counts for all threads.
     overrides_take_at_most_300_bytes_and_count_about_as_many();
+    snapshot_is_decoded_into_the_memory_of_released_counters();
+}
+
+fn allocated() -> usize {
+    let stats = ALLOCATOR.stats();
+    stats.bytes_allocated - stats.bytes_deallocated
+}
+
+fn snapshot_is_decoded_into_the_memory_of_released_counters() {
+    let mut node = Node::new(Algorithm::FixedWindow, 16);
+    let Matched { revision, charges, .. } = node.matched(0);
+    let decide = Command::Decide { revision, charges };
+    node.allocated();
+    let (bytes, hash) = (node.machine.freeze().encode(), node.machine.state_hash());
+    let (counters, before) = (node.machine.counters(), allocated());
+    assert!(matches!(node.machine.evaluate(ClusterTime(0), &decide), Outcome::Decided(_)));
+
+    drop(node.machine.release_counters());
+    assert_eq!(node.machine.evaluate(ClusterTime(0), &decide), Outcome::Rematch, "a freed counter is not unused quota");
+    assert_eq!(node.machine.counters(), counters);
+    let (mut decoder, mut peak) = (Decoder::default(), 0);
+    for piece in bytes.chunks(4096) {
+        decoder.push(piece).unwrap();
+        peak = peak.max(allocated());
+    }
+    let installed = decoder.finish().unwrap();
+    let growth = peak.max(allocated()).saturating_sub(before);
+    println!("figure: installing {counters} counters: {growth} bytes more");
+    assert!(growth < bytes.len() / 4, "{growth} bytes more for a snapshot of {}", bytes.len());
+    assert_eq!(installed.state_hash(), hash);
 }
 
 fn overrides_take_at_most_300_bytes_and_count_about_as_many() {

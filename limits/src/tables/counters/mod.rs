@@ -164,6 +164,16 @@ impl Counters {
         }
     }
 
+    /// Takes the shards and keeps the sums, which are all that may be read afterwards.
+    pub fn take_shards(&mut self) -> Vec<Arc<CounterShard>> {
+        std::mem::take(&mut self.shards)
+    }
+
+    /// False after [`Self::take_shards`].
+    pub fn has_shards(&self) -> bool {
+        !self.shards.is_empty()
+    }
+
     /// The shards. In order they contain all counters, sorted by id.
     pub fn into_shards(self) -> Vec<Arc<CounterShard>> {
         self.shards

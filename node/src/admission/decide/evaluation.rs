@@ -219,9 +219,10 @@ impl<P: Platform> Limiter<P> {
         match action {
             Action::Check(Consistency::Local) => {
                 let (now, state) = (self.consensus.clock().now(), self.consensus.state());
-                Ok(state.read(|state| {
+                let read = state.read_when_complete(|state| {
                     matched.iter().map(|matched| state.evaluate(now, &command(action, matched))).collect()
-                }))
+                });
+                P::timeout(until.saturating_duration_since(P::now()), read).await.ok_or(UnavailableReason::Deadline)
             }
             Action::Check(Consistency::Linearizable) => self.reads.submit(commands, until).await,
             Action::Decide if charges_nothing => self.reads.submit(commands, until).await,

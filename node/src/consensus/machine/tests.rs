@@ -1,3 +1,7 @@
+use std::time::Duration;
+
+use futures::FutureExt as _;
+
 use super::*;
 use crate::platform::Tokio;
 use crate::storage::FileSnapshotStore;
@@ -59,7 +63,7 @@ async fn newer_snapshot_arrives_while_one_is_built_the_newer_one_stays() {
 }
 
 #[tokio::test]
-async fn unreadable_image_changes_neither_state_nor_snapshot() {
+async fn unreadable_image_changes_neither_position_nor_snapshot() {
     let folder = tempfile::tempdir().unwrap();
     let mut machine = open(folder.path()).await;
     builder(&machine, 4).build_snapshot().await.unwrap();
@@ -76,6 +80,33 @@ async fn unreadable_image_changes_neither_state_nor_snapshot() {
         machine.install_snapshot(&current_snapshot.meta, cut).await.unwrap_err();
     }
     assert_eq!((machine.last, current(&mut machine).await), (None, at(4)));
+    assert!(machine.state.freeze().is_none(), "the state without its counters is not offered");
+    let restarted = open(folder.path()).await;
+    assert_eq!(restarted.state.freeze().map(|(last, _)| last), Some(at(4).map(Into::into)));
+}
+
+#[tokio::test]
+async fn readers_of_counters_wait_while_a_snapshot_is_installed() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut machine = open(folder.path()).await;
+    let built = builder(&machine, 4).build_snapshot().await.unwrap();
+    let (state, kept) = (Arc::clone(&machine.state), Arc::clone(&machine.snapshots.kept));
+    // The installation cannot end while this is locked.
+    let kept = kept.lock().await;
+    let installing = tokio::spawn(async move { machine.install_snapshot(&built.meta, built.snapshot).await });
+    let released = async {
+        while state.read(StateMachine::has_counters) {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(30), released).await.expect("the old counters are freed first");
+    assert!(state.freeze().is_none() && state.read_complete(|_| ()).is_none());
+    let mut reader = std::pin::pin!(state.read_when_complete(|_| *state.changed_by.lock()));
+    assert!(reader.as_mut().now_or_never().is_none());
+
+    drop(kept);
+    assert_eq!(reader.await, at(4).map(Into::into));
+    installing.await.unwrap().unwrap();
 }
 
 #[tokio::test(start_paused = true)]
