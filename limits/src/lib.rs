@@ -70,7 +70,7 @@ pub use policy::{
 };
 pub use policy::{calendar, leases};
 pub use smallvec::SmallVec;
-pub use tables::keyspaces::{KEYSPACES_MAX, Keyspace};
+pub use tables::keyspaces::Keyspace;
 pub use tables::matcher::{AppliedOverride, Matched, Miss, Rules};
 pub use tables::override_table::{Digest, OverrideFilter, OverrideTable, StoredOverride};
 pub use tables::reservation_table::{LiveReservation, RESERVATIONS_BYTES_MAX};

@@ -14,7 +14,7 @@ use crate::log::keys::{KeyCommand, KeyOperation};
 use crate::policy::PolicyId;
 
 /// The maximum number of domains that have keys at the same time. Only an administrator's token can name a domain.
-pub const KEYSPACES_MAX: usize = 4096;
+pub(crate) const KEYSPACES_MAX: usize = 4096;
 /// The ids of keyspaces have this bit. Those of policies count up from 1.
 const KEYSPACE_BIT: u32 = 1 << 31;
 
