@@ -175,6 +175,13 @@ spec:
                 x-kubernetes-validations:
                 - message: give either s3 or claimName
                   rule: has(self.s3) != has(self.claimName)
+              clientThreads:
+                description: 'The number of threads that serve clients in each pod. Absent: the CPU limit minus one, and at most 4 without a limit.'
+                format: uint32
+                maximum: 1024.0
+                minimum: 1.0
+                nullable: true
+                type: integer
               clients:
                 description: 'How clients prove who they are. Absent: they need not.'
                 nullable: true
@@ -256,7 +263,7 @@ spec:
                       type: string
                       x-kubernetes-validations:
                       - message: this setting has a field of its own; set the field that docs/reference/settings.md names
-                        rule: '!(self in [''ADMIN_TLS_DIR'', ''AUTHORIZE_DESCRIPTORS'', ''CONNECTIONS_MAX'', ''COUNTERS_MAX'', ''DEFAULT_LIMIT'', ''DISK_RESERVE'', ''DRAIN_DELAY'', ''GOSSIP_KEYS_FILE'', ''LOG'', ''LOG_FORMAT'', ''OTEL_EXPORTER_OTLP_ENDPOINT'', ''PEER_TLS_DIR'', ''RATE_RESET'', ''REPLACE_LOST_DISK_AFTER'', ''REPLACE_LOST_DISK_INTERVAL'', ''RESP_PORT'', ''SERVER_TLS_DIR'', ''TOKENS_FILE'', ''TRACE_ONE_IN'', ''UI''])'
+                        rule: '!(self in [''ADMIN_TLS_DIR'', ''AUTHORIZE_DESCRIPTORS'', ''CLIENT_THREADS'', ''CONNECTIONS_MAX'', ''COUNTERS_MAX'', ''DEFAULT_LIMIT'', ''DISK_RESERVE'', ''DRAIN_DELAY'', ''GOSSIP_KEYS_FILE'', ''LOG'', ''LOG_FORMAT'', ''OTEL_EXPORTER_OTLP_ENDPOINT'', ''PEER_TLS_DIR'', ''RATE_RESET'', ''REPLACE_LOST_DISK_AFTER'', ''REPLACE_LOST_DISK_INTERVAL'', ''RESP_PORT'', ''SERVER_TLS_DIR'', ''TOKENS_FILE'', ''TRACE_ONE_IN'', ''UI''])'
                       - message: the operator depends on this variable; remove it
                         rule: '!(self in [''ADMIN_HOST'', ''ADMIN_OPEN'', ''ADMIN_PORT'', ''ADVERTISE_HOST'', ''BIND_HOST'', ''BOOTSTRAP_EXPECT'', ''CLUSTERS'', ''DATA_DIR'', ''DISCOVERY_PORT'', ''GRPC_PORT'', ''HEALTH_PORT'', ''HOSTNAME'', ''KUBERNETES_SERVICE_HOST'', ''NODE_ID'', ''POD_IP'', ''POLICIES'', ''QUORATE_SERVER'', ''RAFT_PORT'', ''RAFT_VOL_DIR'', ''SERVER_PORT'', ''STOP_WITH_STDIN''])'
                     value:
@@ -2328,6 +2335,8 @@ spec:
           rule: '!has(self.spec.podTemplate) || !has(self.spec.podTemplate.generation) || self.spec.podTemplate.generation == 1 || !self.spec.version.matches(''^0*0[.]0*[01][.]'')'
         - message: spec.tls, spec.clients, spec.ui and spec.traces require version 0.2 or later, and generation 2 of the pod template
           rule: (!has(self.spec.clients) && (!has(self.spec.tls) || self.spec.tls.mode == 'Plain') && (!has(self.spec.ui) || !self.spec.ui) && !has(self.spec.traces)) || (!self.spec.version.matches('^0*0[.]0*[01][.]') && (!has(self.spec.podTemplate) || !has(self.spec.podTemplate.generation) || self.spec.podTemplate.generation != 1))
+        - message: spec.clientThreads requires version 0.3 or later
+          rule: '!has(self.spec.clientThreads) || !self.spec.version.matches(''^0*0[.]0*[012][.]'')'
         - message: spec.countersMax requires version 0.3 or later
           rule: '!has(self.spec.countersMax) || !self.spec.version.matches(''^0*0[.]0*[012][.]'')'
         - message: spec.redisProtocol requires version 0.3 or later

@@ -243,7 +243,7 @@ spec:
   template:
     metadata:
       annotations:
-        quorate.dev/template: 1c775492030458dd
+        quorate.dev/template: 5c1eaf7e36cc448e
         quorate.dev/template-generation: '2'
       labels:
         app.kubernetes.io/component: limiter
@@ -338,6 +338,8 @@ spec:
           value: 5s
         - name: AUTHORIZE_DESCRIPTORS
           value: user=header:X-User,path=uri
+        - name: CLIENT_THREADS
+          value: '3'
         - name: CONNECTIONS_MAX
           value: '5000'
         - name: DISK_RESERVE
