@@ -20,7 +20,8 @@ use crate::members::Members;
 use crate::policy::Policy;
 use crate::policy::staging::Staging;
 use crate::tables::counters::Counters;
-use crate::tables::keyspaces::{Keyspace, KeyspaceTable};
+use crate::tables::keyspaces::KeyspaceTable;
+use crate::tables::matcher::domain_hash;
 use crate::tables::override_table::{Moment, OverrideTable};
 use crate::tables::policy_table::PolicyTable;
 use crate::tables::reservation_table::{ReservationTable, legacy};
@@ -82,7 +83,7 @@ impl ReplicatedState {
         let (table, keyspaces) = (&self.table, &self.keyspaces);
         let domains = table.domains().filter_map(|name| {
             let has_keys = !keyspaces.ids().is_empty();
-            let keys = has_keys.then(|| keyspaces.id_of(Keyspace::new(&self.settings, name).domain())).flatten();
+            let keys = has_keys.then(|| keyspaces.id_of(domain_hash(&self.settings, name))).flatten();
             Some(table.domain(name)?.1.map(|(id, _)| id).chain(keys))
         });
         self.counters.weights.set_domains(domains);

@@ -12,6 +12,7 @@ use crate::base::settings::Settings;
 use crate::log::command::CounterId;
 use crate::log::keys::{KeyCommand, KeyOperation};
 use crate::policy::PolicyId;
+use crate::tables::matcher::{absorb, domain_hash};
 
 /// The maximum number of domains that have keys at the same time. Only an administrator's token can name a domain.
 pub(crate) const KEYSPACES_MAX: usize = 4096;
@@ -31,9 +32,8 @@ impl Keyspace {
         let mut hasher = SipHasher13::new_with_key(&settings.secret);
         // The identity of a policy's counter begins with the length of a namespace, which is never this.
         hasher.write_u64(u64::MAX);
-        hasher.write_u64(domain.len() as u64);
-        hasher.write(domain.as_bytes());
-        Self { hasher, domain: hasher.finish128().h1 }
+        absorb(&mut hasher, domain);
+        Self { hasher, domain: domain_hash(settings, domain) }
     }
 
     pub fn key(&self, name: &[u8]) -> CounterId {
@@ -45,10 +45,6 @@ impl Keyspace {
 
     pub fn command(&self, operation: KeyOperation) -> KeyCommand {
         KeyCommand { domain: self.domain, operation }
-    }
-
-    pub(crate) fn domain(&self) -> u64 {
-        self.domain
     }
 }
 

@@ -222,9 +222,7 @@ impl Rules {
 
     /// An id in a domain. Its upper half is a keyed hash of the domain.
     pub fn id_in(&self, domain: &str, low: u64) -> u128 {
-        let mut hasher = self.keyed_hasher();
-        absorb(&mut hasher, domain);
-        u128::from(hasher.finish128().h1) << 64 | u128::from(low)
+        u128::from(domain_hash(&self.settings, domain)) << 64 | u128::from(low)
     }
 
     pub fn keyspace(&self, domain: &str) -> Keyspace {
@@ -410,7 +408,14 @@ fn identity(secret: &[u8; 16], policy: &Policy, limit: &Limit) -> SipHasher13 {
     hasher
 }
 
-fn absorb(hasher: &mut SipHasher13, text: &str) {
+/// Stands for a domain in ids and in commands about keys.
+pub(crate) fn domain_hash(settings: &Settings, domain: &str) -> u64 {
+    let mut hasher = SipHasher13::new_with_key(&settings.secret);
+    absorb(&mut hasher, domain);
+    hasher.finish128().h1
+}
+
+pub(super) fn absorb(hasher: &mut SipHasher13, text: &str) {
     hasher.write_u64(text.len() as u64);
     hasher.write(text.as_bytes());
 }
