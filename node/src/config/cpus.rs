@@ -34,8 +34,8 @@ impl Cpus {
 /// Parses a list of the kernel such as `0-3,8`, and skips what is invalid.
 fn parse_cpu_list(list: &str) -> BTreeSet<u16> {
     let range = |item: &str| {
-        let (first, last) = item.split_once('-').unwrap_or((item, item));
-        Some(first.parse::<u16>().ok()?..=last.parse().ok()?)
+        let (low, high) = item.split_once('-').unwrap_or((item, item));
+        Some(low.parse::<u16>().ok()?..=high.parse().ok()?)
     };
     list.trim().split(',').filter_map(range).flatten().collect()
 }

@@ -15,7 +15,7 @@ const POLL: Duration = Duration::from_millis(50);
 const BEYOND_KEPT_LOG: u32 = 4000;
 /// A leader purges its log within this time after a snapshot. No metric shows it.
 const PURGE: Duration = Duration::from_secs(2);
-const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(120);
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_mins(2);
 
 pub async fn measure(options: Options, size: StateSize) -> Result<Vec<Figure>, String> {
     println!("memory: filling the caches of three nodes");
