@@ -65,7 +65,7 @@ pub async fn with_slow_links(options: Options) -> Result<Vec<Figure>, String> {
         cluster.start_nodes(..).await;
         servers::put_policies(cluster.node(0).admin_client()).await?;
     }
-    let paces = &[BUSY, Pace::OneClient][..];
+    let paces = &[LIGHT, BUSY, Pace::OneClient][..];
     let rows = [("no delay", Service::Quorate(&near), paces), ("slow links", Service::Quorate(&far), paces)];
     let mut figures = measure(options, &rows).await?;
     let [busy, alone] = rises(&figures, ["slow links", "no delay"], 2 * LINK_DELAY);
