@@ -196,10 +196,11 @@ impl<P: Platform> LeaderQueue<P> {
                 Some(_) if self.refusing.load(Ordering::SeqCst) => self.refuse_all(&Refused::DiskFull),
                 Some(_) if self.pauses.is_any() => {}
                 Some(leadership) => {
-                    let is_due =
-                        || until_awaited.is_zero() || P::now().saturating_duration_since(ticked) >= self.tick(used);
                     let is_tick = self.queue.lock().parts.is_empty();
-                    if is_tick && !is_due() {
+                    let is_quiet = is_tick && self.is_quiet(used);
+                    self.consensus.is_quiet.store(is_quiet, Ordering::Relaxed);
+                    let tick = if is_quiet { QUIET_TICK } else { TICK };
+                    if is_tick && !until_awaited.is_zero() && P::now().saturating_duration_since(ticked) < tick {
                         continue;
                     }
                     self.pacer.turn().await;
@@ -226,14 +227,14 @@ impl<P: Platform> LeaderQueue<P> {
         self.consensus.leadership().is_some() && !self.refusing.load(Ordering::SeqCst) && !self.pauses.is_any()
     }
 
-    /// The interval of empty entries, when the last other one was proposed at `used`.
-    fn tick(&self, used: Instant<P>) -> Duration {
+    /// Whether fewer empty entries and heartbeats are enough, when the last other entry was proposed at `used`.
+    fn is_quiet(&self, used: Instant<P>) -> bool {
         if P::now().saturating_duration_since(used) < QUIET_AFTER {
-            return TICK;
+            return false;
         }
-        let is_quiet = |machine: &StateMachine| machine.reservations() == 0 && machine.counters() <= QUIET_COUNTERS;
+        let has_little = |machine: &StateMachine| machine.reservations() == 0 && machine.counters() <= QUIET_COUNTERS;
         // A large entry is applied for a second. This must not wait for it.
-        if self.consensus.state().try_read(is_quiet).unwrap_or(true) { QUIET_TICK } else { TICK }
+        self.consensus.state().try_read(has_little).unwrap_or(true)
     }
 
     fn refuse_all(&self, why: &Refused) {

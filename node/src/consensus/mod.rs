@@ -29,7 +29,7 @@ mod view;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 pub use clock::ClusterClock;
@@ -164,6 +164,8 @@ pub struct Consensus<P: Platform> {
     link: Arc<Link<P>>,
     receiver: Arc<Receiver<P>>,
     leader_contact: Arc<LeaderContact<P>>,
+    /// Whether the leader's queue has had no request for a long time, and has little to drop.
+    is_quiet: Arc<AtomicBool>,
     /// After this long without a message from the leader, this node reports that there is no leader.
     silence_max: Duration,
 }
@@ -200,9 +202,9 @@ impl<P: Platform> Consensus<P> {
         let receiver = Arc::new(Receiver::new(Arc::clone(&disk.snapshots), Arc::clone(&disk.volume), reserve));
         // Longer than a healthy leader is ever silent, and well below two election timeouts.
         let silence_max = tuning.election_max * 3 / 2;
-        let leader_contact = Arc::default();
-        P::spawn(ticks::keep_time(raft.clone(), Arc::clone(&leader_contact), tuning.clone()));
-        Ok(Self { raft, state, clock, link, receiver, leader_contact, silence_max })
+        let (leader_contact, is_quiet) = (Arc::default(), Arc::default());
+        P::spawn(ticks::keep_time(raft.clone(), Arc::clone(&leader_contact), Arc::clone(&is_quiet), tuning.clone()));
+        Ok(Self { raft, state, clock, link, receiver, leader_contact, is_quiet, silence_max })
     }
 
     pub fn state(&self) -> &Arc<State> {

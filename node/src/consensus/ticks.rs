@@ -5,6 +5,7 @@
 //! which it never does within the lease of a leader from which it has heard.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver as _;
@@ -16,7 +17,12 @@ use crate::platform::Platform;
 use crate::storage::Vote;
 
 /// Ends with consensus.
-pub async fn keep_time<P: Platform>(raft: RaftOf<P>, contact: Arc<LeaderContact<P>>, tuning: Tuning) {
+pub async fn keep_time<P: Platform>(
+    raft: RaftOf<P>,
+    contact: Arc<LeaderContact<P>>,
+    is_quiet: Arc<AtomicBool>,
+    tuning: Tuning,
+) {
     let mut server = raft.server_metrics();
     loop {
         let (leads, vote) = {
@@ -29,8 +35,9 @@ pub async fn keep_time<P: Platform>(raft: RaftOf<P>, contact: Arc<LeaderContact<
         if leads && raft.trigger().heartbeat().await.is_err() {
             return;
         }
-        let pause =
-            if leads { P::next_round(tuning.heartbeat) } else { P::sleep(lease_left.unwrap_or(tuning.election_max)) };
+        // In a quiet cluster no load delays a heartbeat, so half of them are enough.
+        let heartbeat = if is_quiet.load(Ordering::Relaxed) { 2 * tuning.heartbeat } else { tuning.heartbeat };
+        let pause = if leads { P::next_round(heartbeat) } else { P::sleep(lease_left.unwrap_or(tuning.election_max)) };
         if matches!(P::Rt::select2(Box::pin(server.changed()), Box::pin(pause)).await, Select2::First(Err(_))) {
             return;
         }

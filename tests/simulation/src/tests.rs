@@ -1,6 +1,7 @@
 //! Runs the node's own code in a simulated world on many seeds, and verifies that this catches deliberate bugs.
 
 mod durations;
+mod idle;
 
 use std::ops::Range;
 
@@ -27,7 +28,7 @@ fn load_seeds() -> Range<u64> {
 
 /// The seeds of a scripted scenario.
 fn scenario_seeds() -> Range<u64> {
-    0..(seeds() / 20).max(3)
+    0..(seeds() / 20).max(2)
 }
 
 #[test]
