@@ -171,7 +171,7 @@ impl Network {
         self.state().hosts.get(&incarnation.host).is_some_and(|host| host.incarnation == incarnation)
     }
 
-    /// Cuts a link in one direction.
+    /// Cuts a link in one direction. Requests that are on their way through it are lost too.
     pub fn cut(&self, from: usize, to: usize) {
         self.state().cut.insert((from, to));
     }
@@ -246,6 +246,10 @@ impl Network {
     /// Delivers a request and returns the response; `None` if one of them is lost.
     async fn deliver(&self, from: Incarnation, to: Destination, frame: Bytes) -> Option<io::Result<Bytes>> {
         Sim::sleep(self.delay(from.host, to.host)?).await;
+        if self.state().cut.contains(&(from.host, to.host)) {
+            self.state().counts.lost += 1;
+            return None;
+        }
         let Some((receiver, process, service)) = self.receiver_at(to) else {
             self.state().counts.lost += 1;
             Sim::sleep(self.delay(to.host, from.host)?).await;
