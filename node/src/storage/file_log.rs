@@ -23,12 +23,12 @@ use super::{Change, FlushDone, LogState, LogStore, Record};
 use crate::step_times::StepTimes;
 
 /// The size at which a chunk file is closed, in bytes. A chunk is deleted only when all of it was purged, so chunks are
-/// smaller on a small disk: a 32nd of its size, but at least 1 MiB.
-const CHUNK_BYTES_MAX: usize = 64 << 20;
+/// smaller on a small disk: a 32nd of its size, but at least 1 MiB. The open chunk is also in memory.
+const CHUNK_BYTES_MAX: usize = 16 << 20;
 
-/// Payload bytes cached in memory, in addition to the open chunk, which is always cached. So replication does not read
-/// the disk.
-const CACHE_BYTES_MAX: usize = 64 << 20;
+/// Payload bytes cached in memory, unless the open chunk has more. So replication reads the disk only for a follower that
+/// is far behind.
+const CACHE_BYTES_MAX: usize = 16 << 20;
 
 /// Entries cached in memory, in addition to the open chunk's.
 const CACHE_ENTRIES_MAX: usize = 1 << 20;

@@ -14,13 +14,13 @@ use crate::limiter::{Limiters, Target};
 use crate::version::numbers;
 
 const MIB: u64 = 1 << 20;
-/// The memory of a node without counters, once its caches are full; see docs/guides/capacity.md.
+/// The memory of a node without counters, under load; see docs/guides/capacity.md.
 const MEMORY_BASE: u64 = 256 * MIB;
-/// The memory of a counter at the peak, while a snapshot is installed.
+/// The memory of a counter at the peak, while a snapshot is written.
 const COUNTER_MEMORY: u64 = 190;
 /// The disk space of a counter in two snapshots: the current one, and the next while it is written.
 const COUNTER_DISK: u64 = 2 * 46;
-/// The log takes a quarter of the volume, but no more than this; see "Plan disk space" in docs/guides/nodes.md.
+/// The log takes a quarter of the volume, but in no release more than this; see "Plan disk space" in docs/guides/nodes.md.
 const LOG_MAX: u64 = 452 * MIB;
 const DISK_RESERVE_DEFAULT: u64 = 64 * MIB;
 
