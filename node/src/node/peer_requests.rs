@@ -12,7 +12,7 @@ use crate::consensus::Refused;
 use crate::peers::bootstrap::PromiseRequest;
 use crate::peers::forward::{ForwardAnswer, ReadAnswer, split_traced};
 use crate::peers::{Answer, Envelope, Kind, Refusal, decode, encode, encode_answer};
-use crate::platform::Platform;
+use crate::platform::{Platform, long_work};
 use crate::traces::{Span, in_span};
 use crate::transport::Service;
 
@@ -71,7 +71,7 @@ impl<P: Platform> Node<P> {
             Kind::Clock => Ok(encode(&P::wall_clock())),
             Kind::Usage => {
                 let policy: Option<PolicyName> = decode(&body).map_err(Refusal::malformed)?;
-                Ok(encode(&self.limiter.usage(policy.as_ref())))
+                Ok(long_work(|| encode(&self.limiter.usage(policy.as_ref()))))
             }
             Kind::StaleDisk => {
                 let why = decode(&body).map_err(Refusal::malformed)?;

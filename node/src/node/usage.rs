@@ -7,7 +7,7 @@ use quorate_limits::feature_level::RESERVATIONS;
 use super::Node;
 use super::status::SURVEY_TIMEOUT;
 use crate::peers::usage::{RETURNED_CLIENTS, UsageAnswer};
-use crate::platform::Platform;
+use crate::platform::{Platform, long_work};
 
 /// What the members have counted together.
 #[derive(Clone, Debug, Default)]
@@ -29,11 +29,11 @@ impl<P: Platform> Node<P> {
         // Older nodes do not know the request.
         let knows = self.consensus.state().has_reached(RESERVATIONS);
         let asked = others.filter(|_| knows).map(|id| link.usage_of(*id, policy, SURVEY_TIMEOUT));
-        let mut usage = self.limiter.usage(policy);
+        let mut usage = long_work(|| self.limiter.usage(policy));
         let mut spans = vec![usage.span];
         for answer in join_all(asked).await.into_iter().flatten() {
             spans.push(answer.span);
-            usage.add(answer);
+            long_work(|| usage.add(answer));
         }
         // Others have counted for one to two periods.
         let restarted = spans.iter().filter(|span| **span < usage.span / 2).count();

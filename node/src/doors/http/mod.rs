@@ -113,7 +113,7 @@ pub struct Doors {
     upload: restore::Upload,
     scrapes: Scrapes,
     /// The last answer about the use of all policies.
-    recent_usage: tokio::sync::Mutex<Option<(Instant, ClusterUsage)>>,
+    recent_usage: tokio::sync::Mutex<Option<(Instant, Arc<ClusterUsage>)>>,
     settings: DoorSettings,
     keys: LoadedKeys,
 }

@@ -23,6 +23,7 @@ use crate::built_in_policies::shown_value;
 use crate::doors::access::Sender;
 use crate::node::ClusterUsage;
 use crate::peers::usage;
+use crate::platform::long_work;
 
 /// All members are asked at most this often, however many clients ask.
 const RECENT: Duration = Duration::from_secs(1);
@@ -39,11 +40,12 @@ async fn usage(State(doors): SharedDoors, sender: Sender, RawQuery(query): RawQu
     let format = Format::of(query.as_deref()).map_err(bad_request)?;
     let mut recent = doors.recent_usage.lock().await;
     let usage = match &*recent {
-        Some((at, usage)) if at.elapsed() < RECENT => usage.clone(),
-        _ => recent.insert((Instant::now(), doors.node.usage(None).await)).1.clone(),
+        Some((at, usage)) if at.elapsed() < RECENT => Arc::clone(usage),
+        _ => Arc::clone(&recent.insert((Instant::now(), Arc::new(doors.node.usage(None).await))).1),
     };
     drop(recent);
-    Ok(format.answer(&to_answer(usage, &doors.node.rules(), &sender)))
+    // With thousands of policies this takes a tenth of a second.
+    Ok(long_work(|| format.answer(&to_answer(Arc::unwrap_or_clone(usage), &doors.node.rules(), &sender))))
 }
 
 /// `GET /v1/usage/{namespace}/{name}`: the heaviest clients of one policy.
