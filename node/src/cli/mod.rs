@@ -55,7 +55,8 @@ pub struct Cli {
 /// What to do instead of serving a node.
 #[derive(clap::Subcommand, Clone, Debug)]
 pub enum Command {
-    /// Run a cluster of processes on this machine, on ports 20001…, with data under ./data
+    /// Run a cluster of processes on this machine, on ports 20001…, with data under ./data; they ignore the settings of
+    /// a single node
     Dev(dev::DevArgs),
     /// Check files of policies and overrides, without a cluster
     Validate(validate::ValidateArgs),

@@ -78,8 +78,8 @@ pub struct ServeArgs {
     /// The maximum number of connections to the data port and RESP_PORT together; further ones are refused [default: 20000]
     #[arg(long, env = "CONNECTIONS_MAX", value_name = "NUMBER", hide_env_values = true)]
     pub connections_max: Option<String>,
-    /// The number of threads that serve clients; consensus has one more [default: the available CPUs minus one, and at
-    /// most 4 without a CPU quota]
+    /// The number of threads that serve clients; consensus has one more [default: the available CPUs minus one; at
+    /// least 1, and at most 4 without a CPU quota]
     #[arg(long, env = "CLIENT_THREADS", value_name = "NUMBER", hide_env_values = true)]
     pub client_threads: Option<String>,
     /// The maximum number of counters, set when the cluster is bootstrapped; PUT /v1/settings changes it later

@@ -64,7 +64,9 @@ impl fmt::Display for ThreadCount {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Set { variable, .. } => write!(f, "{variable} is set"),
-            Self::Derived(Cpus::Quota(cpus)) => write!(f, "the CPU quota is {cpus}, and consensus gets one CPU"),
+            Self::Derived(Cpus::Quota(cpus)) => {
+                write!(f, "the CPU quota is below {}, and consensus gets one CPU", cpus + 1)
+            }
             Self::Derived(Cpus::Cores(cores)) if cores.saturating_sub(1) > THREADS_WITHOUT_QUOTA_MAX => {
                 write!(f, "no CPU quota is below the {cores} cores, which may be shared; set CLIENT_THREADS for more")
             }

@@ -26,6 +26,7 @@ use crate::traces::TraceSettings;
 
 /// The default of `DISK_RESERVE`, in bytes.
 pub const DISK_RESERVE_DEFAULT: u64 = 64 << 20;
+const CLIENT_THREADS_MAX: usize = 1024;
 
 /// All settings of a node, each of them valid. [`ServeArgs`] explains them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -206,9 +207,11 @@ fn read_client_threads(args: &ServeArgs, machine: &Host, reader: &mut Reader) ->
     match (reader::given(args.client_threads.as_deref()), machine.tokio_worker_threads) {
         (Some(text), _) => {
             let variable = "CLIENT_THREADS";
-            ThreadCount::Set { variable, threads: reader.number(variable, Some(text), 1..=1024, 4) }
+            ThreadCount::Set { variable, threads: reader.number(variable, Some(text), 1..=CLIENT_THREADS_MAX, 4) }
         }
-        (None, Some(threads)) => ThreadCount::Set { variable: "TOKIO_WORKER_THREADS", threads: threads.get() },
+        (None, Some(threads)) => {
+            ThreadCount::Set { variable: "TOKIO_WORKER_THREADS", threads: threads.get().min(CLIENT_THREADS_MAX) }
+        }
         (None, None) => ThreadCount::Derived(machine.cpus),
     }
 }
