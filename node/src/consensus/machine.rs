@@ -214,6 +214,7 @@ impl<P: Platform> RaftStateMachine<Types<P>> for Machine<P> {
     }
 
     async fn install_snapshot(&mut self, _meta: &SnapshotMeta, image: Arc<dyn Image>) -> io::Result<()> {
+        tracing::info!(bytes = image.length(), "installing a snapshot; local checks wait, and backups are refused");
         self.install(&image).await
     }
 
