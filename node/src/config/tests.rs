@@ -351,6 +351,12 @@ fn remaining_settings_are_parsed() {
 }
 
 #[test]
+fn variable_of_tokio_has_the_bound_of_client_threads() {
+    let host = Host { tokio_worker_threads: NonZeroUsize::new(5000), ..machine() };
+    assert_eq!(Settings::read(&ServeArgs::default(), &host).unwrap().client_threads.get(), 1024);
+}
+
+#[test]
 fn sizes_without_a_valid_unit_are_refused() {
     for (given, bytes) in [("0", 0), ("0MiB", 0), ("3KiB", 3 << 10), ("64 MiB", 64 << 20), ("2GiB", 2 << 30)] {
         assert_eq!(read(|args| args.disk_reserve = text(given)).unwrap().disk_reserve, bytes, "{given}");
