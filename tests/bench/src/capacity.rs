@@ -33,7 +33,9 @@ pub async fn measure(options: Options, size: StateSize) -> Result<Vec<Figure>, S
     let mut runs = vec![];
     for run in 1..=options.runs {
         println!("run {run} of {}: a follower falls behind and installs a snapshot", options.runs);
-        runs.push(Peaks::measure(&cluster, counters).await?);
+        let peaks = Peaks::measure(&cluster, counters).await?;
+        println!("its memory peaked at {} MiB", peaks.installing >> 20);
+        runs.push(peaks);
     }
     let figure = |what, peak: fn(&Peaks) -> u64| {
         let name = format!("{} counters: {what}", format_count(counters));
@@ -84,6 +86,8 @@ impl Peaks {
         pause(PURGE).await;
 
         let applied = index(leader, "applied").await?;
+        let installations = || follower.log().matches("installing a snapshot").count();
+        let installed_before = installations();
         Process(follower.pid()).reset_memory_peak()?;
         follower.signal(Signal::CONT);
         poll_every(POLL, SNAPSHOT_TIMEOUT, "the follower catches up", async || {
@@ -91,8 +95,7 @@ impl Peaks {
         })
         .await;
         memory::settled_memory(cluster).await?;
-        // A follower that replayed the log would have taken its own snapshot, at another entry.
-        if index(follower, "snapshot").await? != index(leader, "snapshot").await? {
+        if installations() == installed_before {
             return Err("not reported, because the follower caught up without the leader's snapshot".to_owned());
         }
         Ok(Self { under_load, disk, installing: Process(follower.pid()).memory_peak()? })
