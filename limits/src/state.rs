@@ -21,11 +21,11 @@ use crate::policy::Policy;
 use crate::policy::staging::Staging;
 use crate::tables::counters::Counters;
 use crate::tables::keyspaces::KeyspaceTable;
-use crate::tables::matcher::domain_hash;
 use crate::tables::override_table::{Moment, OverrideTable};
 use crate::tables::policy_table::PolicyTable;
 use crate::tables::reservation_table::{ReservationTable, legacy};
 use crate::tables::slot_queues::SlotQueues;
+use crate::tables::text_hash::domain_hash;
 
 /// The whole replicated state; by default that before the bootstrap. Clones share everything large.
 #[derive(Clone, Debug, Default)]

@@ -12,7 +12,7 @@ use crate::base::settings::Settings;
 use crate::log::command::CounterId;
 use crate::log::keys::{KeyCommand, KeyOperation};
 use crate::policy::PolicyId;
-use crate::tables::matcher::{absorb, domain_hash};
+use crate::tables::text_hash::{absorb, domain_hash};
 
 /// The maximum number of domains that have keys at the same time. Only an administrator's token can name a domain.
 pub(crate) const KEYSPACES_MAX: usize = 4096;

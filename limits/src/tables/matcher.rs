@@ -25,6 +25,7 @@ use crate::tables::keyspaces::Keyspace;
 use crate::tables::override_table::{Moment, OverrideTable};
 use crate::tables::policy_table::PolicyTable;
 use crate::tables::reservation_table::OwnerKey;
+use crate::tables::text_hash::{absorb, domain_hash};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Matched {
@@ -406,18 +407,6 @@ fn identity(secret: &[u8; 16], policy: &Policy, limit: &Limit) -> SipHasher13 {
         absorb(&mut hasher, key);
     }
     hasher
-}
-
-/// Stands for a domain in ids and in commands about keys.
-pub(crate) fn domain_hash(settings: &Settings, domain: &str) -> u64 {
-    let mut hasher = SipHasher13::new_with_key(&settings.secret);
-    absorb(&mut hasher, domain);
-    hasher.finish128().h1
-}
-
-pub(super) fn absorb(hasher: &mut SipHasher13, text: &str) {
-    hasher.write_u64(text.len() as u64);
-    hasher.write(text.as_bytes());
 }
 
 mod misses;

@@ -8,4 +8,5 @@ pub mod override_table;
 pub mod policy_table;
 pub mod reservation_table;
 pub mod slot_queues;
+pub mod text_hash;
 pub mod views;
