@@ -42,9 +42,10 @@ pub fn restart_with_an_uncommitted_stamp(seed: u64, bug: Option<Bug>) -> Report 
         until("the election", DELAY_MIN, || cluster.node(LEADER).status().role == Role::Leader).await;
 
         // It stamps the opening of its session before it can commit and apply the entry.
-        cluster.world().cut_off(LEADER);
-        sleep_ms(50).await;
-        cluster.world().network().heal();
+        cluster.world().disk(FOLLOWER).stall_flushes();
+        sleep_ms(150).await;
+        cluster.world().lose_power(FOLLOWER);
+        cluster.start(&[FOLLOWER]).await;
         cluster.admit(LEADER, COUNTER, 1).await;
     })
 }
