@@ -12,7 +12,8 @@ use crate::rows::{Access, BATCHES, Row};
 use crate::{servers, wrk};
 use quorate_harness::cluster::{Cluster, pause};
 
-const OWNERS: u32 = 1000;
+/// The locks of one domain may take 64 MiB, which is about 80,000 of these.
+const OWNERS: u32 = 500;
 const LOCKS_PER_OWNER: u32 = 100;
 pub const LOCKS: u32 = OWNERS * LOCKS_PER_OWNER;
 /// The number of connections that acquire the locks.

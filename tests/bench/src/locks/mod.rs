@@ -46,8 +46,8 @@ pub async fn measure(options: Options) -> Result<Vec<Figure>, String> {
     println!("idle locks: a separate cluster, {} locks", format_value(f64::from(idle::LOCKS)));
     let IdleLocks { leader, busiest, bytes } = idle::measure().await?;
     let mut figures = figures(&samples);
-    figures.push(Figure::new("100,000 idle locks, leader", "% of a core", vec![100.0 * leader]));
-    figures.push(Figure::new("100,000 idle locks, busiest node", "% of a core", vec![100.0 * busiest]));
+    figures.push(Figure::new("50,000 idle locks, leader", "% of a core", vec![100.0 * leader]));
+    figures.push(Figure::new("50,000 idle locks, busiest node", "% of a core", vec![100.0 * busiest]));
     figures.push(Figure::new("memory per idle lock", "bytes", vec![bytes]));
     Ok(figures)
 }
