@@ -13,8 +13,9 @@ use crate::report::{Figure, format_count};
 const POLL: Duration = Duration::from_millis(50);
 /// Batches whose log is longer than the 64 MiB that a leader keeps behind a snapshot.
 const BEYOND_KEPT_LOG: u32 = 4000;
-/// A leader purges its log within this time after a snapshot. No metric shows it.
-const PURGE: Duration = Duration::from_secs(2);
+/// A leader usually purges its log within this time after a snapshot, once its appends to the paused follower have timed
+/// out. No metric shows it.
+const PURGE: Duration = Duration::from_secs(6);
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_mins(2);
 
 pub async fn measure(options: Options, size: StateSize) -> Result<Vec<Figure>, String> {
@@ -31,11 +32,18 @@ pub async fn measure(options: Options, size: StateSize) -> Result<Vec<Figure>, S
     let growth = settled.iter().zip(warm).map(|(full, warm)| full.saturating_sub(warm) as f64 / f64::from(counters));
     figures.push(Figure::new("memory per counter", "bytes", growth.collect()));
     let mut runs = vec![];
-    for run in 1..=options.runs {
-        println!("run {run} of {}: a follower falls behind and installs a snapshot", options.runs);
-        let peaks = Peaks::measure(&cluster, counters).await?;
-        println!("its memory peaked at {} MiB", peaks.installing >> 20);
-        runs.push(peaks);
+    let mut missed = 0;
+    while runs.len() < options.runs as usize {
+        println!("run {} of {}: a follower falls behind and installs a snapshot", runs.len() + 1, options.runs);
+        if let Some(peaks) = Peaks::measure(&cluster, counters).await? {
+            println!("its memory peaked at {} MiB", peaks.installing >> 20);
+            runs.push(peaks);
+        } else if missed < options.runs {
+            println!("it caught up from the log, so this run does not count");
+            missed += 1;
+        } else {
+            return Err("not reported, because the follower kept catching up without a snapshot".to_owned());
+        }
     }
     let figure = |what, peak: fn(&Peaks) -> u64| {
         let name = format!("{} counters: {what}", format_count(counters));
@@ -69,7 +77,8 @@ struct Peaks {
 
 impl Peaks {
     /// Pauses a follower, which keeps its state in memory, until the leader has purged the entries that it lacks.
-    async fn measure(cluster: &Cluster, counters: u32) -> Result<Self, String> {
+    /// `None` if the leader still had them.
+    async fn measure(cluster: &Cluster, counters: u32) -> Result<Option<Self>, String> {
         let leader = cluster.leader().await;
         let [leader, follower] = [leader, (leader + 1) % 3].map(|index| cluster.node(index));
         follower.signal(Signal::STOP);
@@ -95,10 +104,8 @@ impl Peaks {
         })
         .await;
         memory::settled_memory(cluster).await?;
-        if installations() == installed_before {
-            return Err("not reported, because the follower caught up without the leader's snapshot".to_owned());
-        }
-        Ok(Self { under_load, disk, installing: Process(follower.pid()).memory_peak()? })
+        let installing = Process(follower.pid()).memory_peak()?;
+        Ok((installations() > installed_before).then_some(Self { under_load, disk, installing }))
     }
 }
 
