@@ -7,7 +7,9 @@
 pub mod capacity_status;
 pub mod cluster;
 pub mod cluster_backup;
+pub mod cluster_pods;
 pub mod cluster_security;
+pub mod cluster_service;
 pub mod cluster_settings;
 pub mod cluster_status;
 pub mod conditions;

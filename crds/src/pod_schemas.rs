@@ -279,3 +279,8 @@ pub(crate) fn variables(name_rules: &[Value]) -> Schema {
         }
     })
 }
+
+pub(crate) fn foreign_keys() -> kube::core::Rule {
+    kube::core::Rule::new("self.all(key, !key.startsWith('app.kubernetes.io/') && !key.startsWith('quorate.dev/'))")
+        .message("the prefixes app.kubernetes.io/ and quorate.dev/ are reserved for the operator; use another prefix")
+}

@@ -10,7 +10,7 @@ use k8s_openapi::api::core::v1::{
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use quorate_crds::cluster::{PodUser, Spread};
+use quorate_crds::cluster_pods::{PodUser, Spread};
 use quorate_crds::quantity;
 
 use crate::cluster::build::{pods, some_map};
