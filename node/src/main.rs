@@ -6,11 +6,23 @@ use clap::Parser as _;
 use mimalloc::MiMalloc;
 use quorate_node::cli::Cli;
 
-/// A request allocates many short-lived strings and lists on one thread and frees them on another; see
-/// docs/benchmarks.md.
+/// A request allocates many short-lived strings and lists on one thread and frees them on another.
+/// `.cargo/config.toml` has an option for its build.
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 
 fn main() -> ExitCode {
     quorate_node::cli::run(Cli::parse())
+}
+
+#[cfg(test)]
+mod tests {
+    /// mimalloc ignores an option that it no longer knows. Blocks in a shared page follow each other without a gap, and
+    /// those with pages of their own begin at multiples of 64 KiB.
+    #[test]
+    fn large_buffers_share_no_page_of_the_allocator() {
+        let buffers = [(); 8].map(|()| Vec::<u8>::with_capacity(100 << 10));
+        let offsets = buffers.each_ref().map(|buffer| buffer.as_ptr().addr() % (64 << 10));
+        assert_eq!(offsets, [offsets[0]; 8], "mimalloc was built without the option in .cargo/config.toml");
+    }
 }
