@@ -12,6 +12,7 @@ use serde_json::Value;
 pub const NAMESPACES: &str = "/api/v1/namespaces";
 pub const CLUSTERS: Resource = Resource("/apis/quorate.dev/v1alpha1", "ratelimitclusters");
 pub const POLICIES: Resource = Resource("/apis/quorate.dev/v1alpha1", "quotapolicies");
+pub const OVERRIDES: Resource = Resource("/apis/quorate.dev/v1alpha1", "quotaoverrides");
 pub const STATEFUL_SETS: Resource = Resource("/apis/apps/v1", "statefulsets");
 pub const PODS: Resource = Resource("/api/v1", "pods");
 pub const CLAIMS: Resource = Resource("/api/v1", "persistentvolumeclaims");

@@ -11,7 +11,7 @@ use quorate_harness::cluster::{Cluster, poll_every};
 use quorate_harness::files::{repository_text, target_folder};
 use serde_json::json;
 
-use super::api::{Api, CLUSTERS, POLICIES, POLL};
+use super::api::{Api, CLUSTERS, OVERRIDES, POLICIES, POLL};
 use super::audit::{self, Requests};
 use super::daemon::Daemon;
 
@@ -63,10 +63,10 @@ impl ControlPlane {
             api.get("/api/v1/namespaces/default").await
         })
         .await;
-        for name in ["ratelimitclusters", "quotapolicies"] {
+        for name in ["ratelimitclusters", "quotapolicies", "quotaoverrides"] {
             api.create(DEFINITIONS, repository_text(&format!("manifests/crds/{name}.yaml"))).await?;
         }
-        for collection in [CLUSTERS.of("default"), POLICIES.of("default")] {
+        for collection in [CLUSTERS, POLICIES, OVERRIDES].map(|resource| resource.of("default")) {
             poll_every(POLL, STARTS_WITHIN, "the API server serves the resources", async || api.get(&collection).await)
                 .await;
         }
