@@ -2,6 +2,7 @@
 //! everything else that the node opens. The data port gets only what the log, the other nodes, the admin port and the
 //! health port do not need.
 
+use rustix::io::fcntl_dupfd_cloexec;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use super::connections::Bounds;
@@ -22,10 +23,19 @@ fn raise() -> usize {
     getrlimit(Resource::Nofile).current.map_or(usize::MAX, |files| usize::try_from(files).unwrap_or(usize::MAX))
 }
 
-/// The number of connections, at most `wanted`, that the data port can accept once the limit of open files is raised.
-pub fn available_connections(wanted: usize) -> usize {
+/// Makes the kernel's table of file descriptors large enough for `files`. Linux otherwise doubles it when it is full, and
+/// `accept` then blocks a client thread for an RCU grace period, about as long as Envoy waits for an answer.
+fn grow_descriptor_table(files: usize) {
+    let highest = i32::try_from(files.saturating_sub(1)).unwrap_or(i32::MAX);
+    // The table never shrinks. After an error it still grows on demand.
+    drop(fcntl_dupfd_cloexec(std::io::stderr(), highest));
+}
+
+/// Prepares the process for at most `wanted` connections to the data port, and returns how many it can accept.
+pub fn reserve_connections(wanted: usize) -> usize {
     let files = raise();
     let available = connections_for(files, wanted);
+    grow_descriptor_table(files.min(available.saturating_add(RESERVED)));
     if needs_warning(available, wanted) {
         tracing::warn!(
             "this process may open {files} files, so the data port accepts {available} connections instead of the \
@@ -56,6 +66,15 @@ mod tests {
         for (files, wanted, available) in cases {
             assert_eq!(connections_for(files, wanted), available, "{files} files, {wanted} wanted");
         }
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn descriptor_table_holds_all_connections_before_the_first_is_accepted() {
+        let available = reserve_connections(10_000);
+        let status = std::fs::read_to_string("/proc/self/status").unwrap();
+        let size: usize = status.lines().find_map(|line| line.strip_prefix("FDSize:")).unwrap().trim().parse().unwrap();
+        assert!(size > available, "{size} descriptors for {available} connections");
     }
 
     #[test]

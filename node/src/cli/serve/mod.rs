@@ -19,7 +19,7 @@ use super::{Failure, texts};
 use crate::config::{Host, ServeArgs, Settings};
 use crate::doors::connections::{Bounds, Routes};
 use crate::doors::http::{CHECK_BODY_BYTES_MAX, Doors, Shortcut};
-use crate::doors::open_files::available_connections;
+use crate::doors::open_files::reserve_connections;
 use crate::doors::{Listener, Server, resp, rls};
 use crate::metrics::Metrics;
 use crate::node::{End, Node};
@@ -113,7 +113,7 @@ fn start_servers(
 ) -> Result<Vec<Server>, Failure> {
     let loaded_keys = security.loaded_keys();
     let Security { server: server_tls, admin: admin_tls, clients, administrators, .. } = security;
-    let data_bounds = Bounds::of(available_connections(settings.connections_max), CHECK_BODY_BYTES_MAX);
+    let data_bounds = Bounds::of(reserve_connections(settings.connections_max), CHECK_BODY_BYTES_MAX);
     let data_places = data_bounds.places();
     let mut servers = Vec::new();
     if let Some(port) = ports.resp {
