@@ -15,7 +15,7 @@ pub fn nodes(count: u8) -> ClusterBuilder {
     ClusterBuilder::new(count)
         .set("ADMIN_PORT", "8180")
         .set("BOOTSTRAP_EXPECT", "0")
-        // With huge pages an idle node takes several times as much memory, and hundreds of them run here.
+        // With huge pages an idle node takes more memory, and hundreds of them run here.
         .set("MIMALLOC_ALLOW_THP", "0")
         .set("PEER_TLS_DIR", "{dir}/keys")
         .set("ADMIN_TLS_DIR", "{dir}/keys")
