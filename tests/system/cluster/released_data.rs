@@ -2,15 +2,23 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use bytes::Bytes;
-use quorate_harness::cluster::{ClusterBuilder, Node, TIMEOUT, eventually};
+use quorate_harness::backups::Invocation;
+use quorate_harness::cluster::{Cluster, ClusterBuilder, Node, TIMEOUT, eventually};
 use quorate_harness::files::{copy_folder, repository_path};
+use quorate_harness::overrides::date;
+use quorate_harness::redis::Connection;
 use serde_json::{Value, json};
 
-/// How far a field that counts down may be from its recorded value. Windows and ttls in the fixtures last at least a
-/// day, and cluster time advances only while the node runs.
+/// How far a field that counts down may be from its recorded value. Windows and ttls in the fixtures last for hours,
+/// and cluster time advances only while the node runs.
 const SECONDS_TOLERANCE: f64 = 1800.0;
+
+/// `DATE` and `LATER_DATE` of `record_data.py`, in seconds since 1970: 10 and 20 June 2026, at 10:00 UTC.
+const DATE: u64 = 1_781_085_600;
+const LATER_DATE: u64 = DATE + 10 * 86_400;
 
 /// The directories of all recorded releases.
 pub fn releases() -> Vec<PathBuf> {
@@ -18,8 +26,13 @@ pub fn releases() -> Vec<PathBuf> {
     let is_version = |entry: &fs::DirEntry| entry.file_name().as_encoded_bytes()[0].is_ascii_digit();
     let mut releases: Vec<_> = entries.filter(is_version).map(|entry| entry.path()).collect();
     releases.sort();
-    assert!(releases.len() >= 2, "0.1.0 and 0.2.0 are released, but tests/releases has only {releases:?}");
+    assert!(releases.len() >= 3, "0.1.0 to 0.3.0 are released, but tests/releases has only {releases:?}");
     releases
+}
+
+/// The releases that have a date and write backups.
+fn releases_since_0_3() -> impl Iterator<Item = PathBuf> {
+    releases().into_iter().filter(|release| !release.ends_with("0.1.0") && !release.ends_with("0.2.0"))
 }
 
 /// Whether an answer has every recorded field with its value. It may have additional fields.
@@ -38,15 +51,38 @@ fn agrees(recorded: &Value, actual: &Value) -> bool {
     }
 }
 
-/// Sends the recorded requests of one phase, and compares the answers. `when` is for the message of a failure.
+/// Whether a reply of the Redis protocol is the recorded one. Only the seconds of `TTL` and `CL.THROTTLE` may differ;
+/// all other integers in the replies to these commands are below the tolerance.
+fn reply_agrees(command: &str, recorded: &str, actual: &str) -> bool {
+    let counts_down = command.starts_with("TTL ") || command.starts_with("CL.THROTTLE ");
+    let seconds = |word: &str| word.strip_prefix(':')?.parse::<f64>().ok().filter(|number| *number > SECONDS_TOLERANCE);
+    let word_agrees = |(then, now): (&str, &str)| match (seconds(then), seconds(now)) {
+        (Some(then), Some(now)) if counts_down => (then - now).abs() <= SECONDS_TOLERANCE,
+        _ => then == now,
+    };
+    let (recorded, actual) = (recorded.split(' '), actual.split(' '));
+    recorded.clone().count() == actual.clone().count() && recorded.zip(actual).all(word_agrees)
+}
+
+/// Sends the recorded requests of one phase, and compares the answers. `when` is for the message of a failure. A command
+/// of the Redis protocol has the empty path.
 pub async fn replay(node: &Node, release: &Path, phase: &str, when: &str, has_path: fn(&str) -> bool) {
     let file = release.join("answers.jsonl");
     let lines = fs::read_to_string(&file).unwrap();
     let steps = lines.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()).zip(1..);
     let steps: Vec<_> =
-        steps.filter(|(step, _)| step["phase"] == phase && has_path(step["path"].as_str().unwrap())).collect();
+        steps.filter(|(step, _)| step["phase"] == phase && has_path(step["path"].as_str().unwrap_or(""))).collect();
     assert!(!steps.is_empty(), "{} has no phase {phase}", file.display());
     for (step, line) in steps {
+        if let (Some(command), Some(recorded)) = (step["command"].as_str(), step["reply"].as_str()) {
+            let reply = Connection::open(node.redis_address()).await.call(command).await;
+            assert!(
+                reply_agrees(command, recorded, &reply),
+                "{}:{line}: {command} has another reply {when}\nrecorded: {recorded}\n     now: {reply}",
+                file.display(),
+            );
+            continue;
+        }
         let mut client = if step["port"] == "admin" { node.admin_client() } else { node.client() };
         if let Some(id) = step["headers"]["X-Api-Id"].as_str() {
             client = client.header("x-api-id", id.as_bytes());
@@ -66,11 +102,34 @@ pub async fn replay(node: &Node, release: &Path, phase: &str, when: &str, has_pa
     }
 }
 
+/// The variables that make the wall clock of a process begin at `date`.
+fn clock(cluster: &Cluster, date: u64) -> [(&'static str, String); 2] {
+    [("LD_PRELOAD", cluster.dir().join("wall_clock.so").display().to_string()), ("WALL_CLOCK_START", date.to_string())]
+}
+
+/// One node that has not started yet. Its wall clock shows `date` at each start, whichever day it really is.
+async fn cluster_at(date: u64) -> Cluster {
+    let cluster = ClusterBuilder::new(1).redis().build().await;
+    let (source, library) = (repository_path("tests/releases/wall_clock.c"), cluster.dir().join("wall_clock.so"));
+    let compiled = Command::new("cc").args(["-shared", "-fPIC", "-o"]).args([library, source]).arg("-ldl").status();
+    assert!(compiled.unwrap().success());
+    for (name, value) in clock(&cluster, date) {
+        cluster.node(0).set(name, value);
+    }
+    cluster
+}
+
 /// Starts the node, and waits until it has applied its whole log.
 async fn start(node: &Node) {
     node.start();
     node.wait_until_ready().await;
     eventually(TIMEOUT, "the node leads", async || node.client().check("nobody").await).await;
+}
+
+/// The same for data with calendar windows and expiries, whose answers need the date.
+async fn start_with_date(node: &Node) {
+    start(node).await;
+    date(node).await;
 }
 
 async fn log_index(node: &Node, name: &str) -> Result<u64, String> {
@@ -94,9 +153,12 @@ async fn write_snapshot(node: &Node, applied: u64) {
 }
 
 async fn open_write_and_restart(release: &Path) {
-    let cluster = ClusterBuilder::new(1).build().await;
+    let cluster = cluster_at(DATE).await;
     let node = cluster.node(0);
     copy_folder(&release.join("data"), node.data_dir());
+    // Older data gets a date only with a higher feature level, and must give its answers before that too.
+    let has_date = releases_since_0_3().any(|dated| dated == release);
+    let start = async |node| if has_date { start_with_date(node).await } else { start(node).await };
     start(node).await;
     replay(node, release, "opened", "after the first start", |_| true).await;
     replay(node, release, "write", "after the first start", |_| true).await;
@@ -124,6 +186,46 @@ async fn open_write_and_restart(release: &Path) {
 async fn data_of_each_release_gives_its_answers_and_accepts_writes() {
     for release in releases() {
         open_write_and_restart(&release).await;
+    }
+}
+
+#[tokio::test]
+async fn data_opened_ten_days_later_loses_only_what_ended_by_then() {
+    for release in releases_since_0_3() {
+        let cluster = cluster_at(LATER_DATE).await;
+        let node = cluster.node(0);
+        copy_folder(&release.join("data"), node.data_dir());
+        start_with_date(node).await;
+        replay(node, &release, "later", "ten days later", |_| true).await;
+    }
+}
+
+#[tokio::test]
+async fn backup_of_each_release_is_restored_and_gives_its_answers() {
+    for release in releases_since_0_3() {
+        let cluster = cluster_at(DATE).await;
+        let node = cluster.node(0);
+        let restore = Invocation::of(&format!("restore - --members 1 --data-dir {}", node.data_dir().display()));
+        let file = fs::read(release.join("state.backup")).unwrap();
+        // A restore ends the locks and reservations whose time has passed since the backup.
+        restore.variables(&clock(&cluster, DATE)).input(&file).text().await;
+        start_with_date(node).await;
+        replay(node, &release, "restored", "after a restore", |_| true).await;
+    }
+}
+
+#[test]
+fn reply_may_count_down_but_not_change_otherwise() {
+    assert!(reply_agrees("TTL a", ":86400", ":86390"));
+    assert!(reply_agrees("CL.THROTTLE a 9 1 86400", "*5 :0 :10 :9 :-1 :86400", "*5 :0 :10 :9 :-1 :86390"));
+    for (command, recorded, actual) in [
+        ("TTL a", ":86400", ":60000"),
+        ("TTL a", ":-1", ":-2"),
+        ("INCR a", ":86400", ":86390"),
+        ("GET a", "$2 42", "$2"),
+        ("CL.THROTTLE a 9 1 86400", "*5 :0 :10 :9 :-1 :86400", "*5 :0 :10 :8 :-1 :86400"),
+    ] {
+        assert!(!reply_agrees(command, recorded, actual), "{command}: {actual}");
     }
 }
 

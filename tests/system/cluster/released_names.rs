@@ -10,9 +10,13 @@ use std::process::Command;
 
 use quorate_harness::cluster::{ClusterBuilder, binary};
 use quorate_harness::files::{repository_path, target_folder};
+use quorate_harness::redis::{Connection, start_cluster};
 use serde_json::{Map, Value, json};
 
 use crate::released_data::releases;
+
+/// The section with the paths of the modules that log.
+const LOG_TARGETS: &str = "log targets";
 
 /// Names by section, such as `--bind-host` in `command ratelimiter`.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -151,9 +155,13 @@ fn add_scrape(names: &mut BTreeSet<String>, scrape: &str) {
     }
 }
 
-/// Adds what a running node reports about itself: its routes, and its metrics after a request of each HTTP API.
+/// Adds what a running node reports about itself: its routes, its Redis commands, and its metrics after some requests.
 async fn add_node(names: &mut Names, program: &Path) {
-    let cluster = ClusterBuilder::new(1).program(program).set("DEFAULT_LIMIT", "1/24h").start().await;
+    let cluster = start_cluster(ClusterBuilder::new(1).program(program).set("DEFAULT_LIMIT", "1/24h")).await;
+    let commands = Connection::open(cluster.node(0).redis_address()).await.call("COMMAND LIST").await;
+    assert!(commands.starts_with('*'), "{commands}");
+    let commands = commands.split(' ').filter(|word| !word.starts_with(['*', '$']));
+    names.section("Redis commands").extend(commands.map(str::to_uppercase));
     let mut client = cluster.node(0).client();
     add_routes(names, &client.get("/openapi.json").await.unwrap().json());
     client.expect_admitted("a").await.unwrap();
@@ -351,6 +359,40 @@ fn add_rust_client(names: &mut Names, source: &Path) {
     }
 }
 
+/// Adds the targets of the tracing macros in a source file, or in all below a directory. `module` is its module path.
+fn add_log_targets_of(names: &mut Names, path: &Path, module: &str) {
+    if path.is_dir() {
+        for path in fs::read_dir(path).unwrap().map(|entry| entry.unwrap().path()) {
+            match path.file_stem().unwrap().to_str().unwrap() {
+                "tests" | "testing" => {}
+                "lib" | "mod" => add_log_targets_of(names, &path, module),
+                name => add_log_targets_of(names, &path, &format!("{module}::{name}")),
+            }
+        }
+    } else if path.extension().is_some_and(|extension| extension == "rs") {
+        let text = read(path);
+        let code = text.split("\nmod tests {").next().unwrap();
+        let calls = ["trace!(", "debug!(", "info!(", "warn!(", "error!(", "event!(", "span!("];
+        for arguments in calls.into_iter().flat_map(|call| code.split(call).skip(1)) {
+            match arguments.trim_start().strip_prefix("target: \"") {
+                Some(rest) => names.section("named log targets").insert(rest.split('"').next().unwrap().to_owned()),
+                None => names.section(LOG_TARGETS).insert(module.to_owned()),
+            };
+        }
+    }
+}
+
+/// Adds the targets that a log filter can name, from the operator, the node, and the crates in the node's directory.
+fn add_log_targets(names: &mut Names, source: &Path) {
+    let inner = fs::read_dir(source.join("node")).unwrap().map(|entry| entry.unwrap().path());
+    let directories = inner.chain([source.join("node"), source.join("operator")]);
+    for directory in directories.filter(|directory| directory.join("src").is_dir()) {
+        let manifest = read(&directory.join("Cargo.toml"));
+        let package = manifest.lines().find_map(|line| line.strip_prefix("name = ")).unwrap();
+        add_log_targets_of(names, &directory.join("src"), &package.trim_matches('"').replace('-', "_"));
+    }
+}
+
 /// The names in a source tree and in the programs that were built from it, the node first.
 async fn offered(source: &Path, programs: &[(&str, PathBuf)]) -> Names {
     let mut names = Names::default();
@@ -364,6 +406,7 @@ async fn offered(source: &Path, programs: &[(&str, PathBuf)]) -> Names {
     add_make_targets(&mut names, source);
     add_python_client(&mut names, source);
     add_rust_client(&mut names, source);
+    add_log_targets(&mut names, source);
     names
 }
 
@@ -376,8 +419,10 @@ async fn every_name_of_each_release_still_exists() {
     let mut today = offered(&repository_path(""), &programs).await;
     let mut missing = Vec::new();
     for release in releases() {
-        let released = Names::parse(&read(&release.join("names.txt")));
+        let mut released = Names::parse(&read(&release.join("names.txt")));
         assert!(released.0.contains_key("command ratelimiter"), "{}: names.txt is incomplete", release.display());
+        // The node translates filters for modules that have moved, so the tests of its `telemetry` check its targets.
+        released.section(LOG_TARGETS).retain(|target| target.starts_with("quorate_operator"));
         add_hidden_flags(&mut today, &released, &programs);
         let version = release.file_name().unwrap().display();
         missing.extend(released.missing_in(&today).iter().map(|name| format!("{version}, {name}")));
@@ -396,6 +441,26 @@ async fn record_names() {
     let file = repository_path("tests/releases").join(version).join("names.txt");
     assert!(!file.exists(), "{} exists already, and the names of a release never change", file.display());
     fs::write(file, offered(&variable("RELEASE_SOURCE"), &built).await.text()).unwrap();
+}
+
+#[test]
+fn log_targets_are_found_in_the_node_and_in_its_inner_crates() {
+    let source = tempfile::tempdir().unwrap();
+    for (path, text) in [
+        ("node/Cargo.toml", "name = \"quorate-node\""),
+        ("node/src/cli/mod.rs", "info!(\"a\");"),
+        ("node/src/cli/audit.rs", "info!(\n    target: \"audit\", \"a\");"),
+        ("node/src/cli/silent.rs", "#[cfg(test)]\nmod tests { info!(\"a\"); }"),
+        ("node/disk/Cargo.toml", "name = \"quorate-disk\""),
+        ("node/disk/src/log/tail.rs", "tracing::warn!(\"a\");"),
+    ] {
+        let path = source.path().join(path);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, text).unwrap();
+    }
+    let mut names = Names::default();
+    add_log_targets(&mut names, source.path());
+    assert_eq!(names.text(), "# log targets\nquorate_disk::log::tail\nquorate_node::cli\n# named log targets\naudit\n");
 }
 
 #[test]
