@@ -1,6 +1,7 @@
 //! Generations of the pod template. The template changes only with the limiter's version or when the user asks for it,
 //! never because of another version of the operator. Once pods were created from a generation it never changes, and
-//! anything that a newer limiter needs becomes a new generation.
+//! anything that a newer limiter needs becomes a new generation. Both generations are released, with the optional fields
+//! of 0.3.0; `tests/golden.rs` has the names of their templates.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
@@ -61,7 +62,7 @@ mod tests {
         for version in ["0.1.0", "0.1.99", "0.0.7", "0.1.0-rc.1", "main", "latest", "v0.2.0", "0.2", "sha256:1f", ""] {
             assert_eq!(Generation::of_version(version), Generation::One, "{version}");
         }
-        for version in ["0.2.0", "0.2.0-rc.1", "0.10.0", "1.0.0", "1.1.0-a.b", "0.2.1+build"] {
+        for version in ["0.2.0", "0.2.0-rc.1", "0.3.0", "0.10.0", "1.0.0", "1.1.0-a.b", "0.2.1+build"] {
             assert_eq!(Generation::of_version(version), Generation::Two, "{version}");
         }
     }

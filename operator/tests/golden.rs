@@ -1,6 +1,6 @@
 //! Compares the built objects byte by byte. Any change of a pod template replaces running pods, so a change of these
 //! files restarts clusters and must be intended. `UPDATE_GOLDEN=1 cargo test -p quorate-operator --test golden` writes
-//! them.
+//! them, but cannot change the pod template of a release: a test has the names of those templates.
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test may")]
 
 use std::fs::{read_to_string, write};
@@ -167,6 +167,22 @@ fn full_cluster_of_generation_2_matches_its_golden_file() {
 fn cluster_with_all_options_matches_its_golden_file() {
     let objects = build(&with_options(), Size { pods: 5, voters: 5, voting_pods: 5, lost_voters: 0 }, OPERATOR);
     check("generation_2/options.yaml", &rendered(&objects));
+}
+
+/// The name of a template is its hash. An operator that computes another one replaces the pods of existing clusters, so
+/// these never change. A release adds the templates that it is the first to build.
+#[test]
+fn pod_templates_of_each_release_keep_their_names() {
+    for (release, cluster, name) in [
+        ("0.1.0", shortest(), "48d2d0a9543b7723"),
+        ("0.2.0", full(1), "7acefb05619d5f6e"),
+        ("0.2.0", desired(&json!({"version": "0.2.0"})), "ae747e55a81a1f88"),
+        ("0.2.0", secured(), "68500962b1ee37c4"),
+        ("0.3.0", with_options(), "5c1eaf7e36cc448e"),
+        ("0.3.0", desired(&json!({"version": "0.3.0"})), "57d65f7e516f1020"),
+    ] {
+        assert_eq!(template_name(&cluster), name, "a template of {release} has changed; add a generation instead");
+    }
 }
 
 #[test]

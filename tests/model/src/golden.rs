@@ -13,8 +13,25 @@ use crate::History;
 
 const ENTRIES: usize = 3000;
 
+/// The checksums of the logs of the released levels, from level 1. Those of levels 1 and 2 have the hashes that version
+/// 0.2.0 computes, and that of level 3 those of 0.3.0. A release appends its level; no entry ever changes.
+const RELEASED: [u64; 3] = [0x3d95_e3c5_212e_20e1, 0x0c3b_738e_1de0_38b4, 0x6875_6765_5d2d_887e];
+
 fn path(level: u32) -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(format!("golden/level-{level}.log"))
+}
+
+/// The file to which the log of a level may be written.
+fn path_to_record(level: u32) -> Result<PathBuf, String> {
+    if level as usize <= RELEASED.len() {
+        return Err(format!("feature level {level} is released, so its log never changes; add a new level"));
+    }
+    Ok(path(level))
+}
+
+/// FNV-1a.
+fn checksum(bytes: &[u8]) -> u64 {
+    bytes.iter().fold(0xcbf2_9ce4_8422_2325, |sum, byte| (sum ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3))
 }
 
 fn hash(machine: &StateMachine) -> Vec<u8> {
@@ -54,7 +71,6 @@ fn replay(mut log: &[u8]) -> Result<usize, String> {
     Ok(entries)
 }
 
-/// The logs of levels 1 and 2 have the hashes that version 0.2.0 computes. They never change.
 #[test]
 fn log_of_each_feature_level_leads_to_the_recorded_states() {
     for level in 1..=LATEST {
@@ -63,7 +79,16 @@ fn log_of_each_feature_level_leads_to_the_recorded_states() {
 }
 
 #[test]
+fn log_of_a_released_level_is_unchanged_and_cannot_be_recorded() {
+    for (level, released) in (1..).zip(RELEASED) {
+        assert_eq!(checksum(&fs::read(path(level)).unwrap()), released, "restore the log of level {level}");
+        assert!(path_to_record(level).is_err(), "level {level}");
+    }
+    assert!(path_to_record(u32::try_from(RELEASED.len()).unwrap() + 1).is_ok());
+}
+
+#[test]
 #[ignore = "writes a file; run it after a deliberate change of the level that is not released yet"]
 fn record_the_log_of_the_latest_level() {
-    fs::write(path(LATEST), record(1, LATEST, ENTRIES)).unwrap();
+    fs::write(path_to_record(LATEST).unwrap(), record(1, LATEST, ENTRIES)).unwrap();
 }
