@@ -4,11 +4,12 @@
 # shellcheck source=common.sh
 source "$(dirname "$0")/common.sh"
 
-version=${PREVIOUS:-0.2.0}
+version=${PREVIOUS:-0.3.0}
 case $version in
 0.1.0) commit=f76de2e3172a5a518b114c58348744bc09105efb ;;
 0.2.0) commit=66ecf3f90ed46bdf9f18994290aa571964881231 ;;
-*) echo "PREVIOUS: $version is not a release; use 0.1.0 or 0.2.0" >&2 && exit 1 ;;
+0.3.0) commit=c09aee456be746939a98837d2402dd9e00fc4942 ;;
+*) echo "PREVIOUS: $version is not a release; use 0.1.0, 0.2.0 or 0.3.0" >&2 && exit 1 ;;
 esac
 output=$target/releases/$version
 echo "$output"

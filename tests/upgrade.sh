@@ -1,11 +1,14 @@
 #!/usr/bin/env bash
-# Replaces nodes of the previous release by those of this one, under load. With PREVIOUS=0.1.0 it starts from that one.
+# Replaces nodes of the previous release by those of this one, under load. PREVIOUS=0.1.0 or 0.2.0 selects an older
+# one. A test named from_… needs exactly that release, and one named since_… that release or a later one.
 # shellcheck source=common.sh
 source "$(dirname "$0")/common.sh"
 
 previous=$(tests/previous-release.sh)
 tests=$(test_program upgrade)
-if [[ ${PREVIOUS:-} == 0.1.0 ]]; then
-  RELEASE_0_1=$previous/ratelimiter exec "$tests" from_0_1_ "$@"
-fi
-RELEASE_BEFORE=$previous/ratelimiter exec "$tests" --skip from_0_1_ "$@"
+export RELEASE_BEFORE=$previous/ratelimiter
+case ${PREVIOUS:-} in
+0.1.0) exec "$tests" from_0_1_ "$@" ;;
+0.2.0) exec "$tests" --skip from_0_1_ --skip since_0_3_ "$@" ;;
+*) exec "$tests" --skip from_0_ "$@" ;;
+esac

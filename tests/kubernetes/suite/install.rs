@@ -77,7 +77,9 @@ pub async fn all_manifests_pass_the_server_side_dry_run(lab: &Lab) {
     }
     // A parent chart passes the value of its condition on.
     run_shell("helm template quorate helm/quorate --set enabled=true");
-    let older = "helm template quorate \"$QUORATE_PREVIOUS_CHART\" --show-only templates/crds.yaml";
+    // An older definition is refused only if it differs, and that of the previous release may not.
+    let older = "helm template quorate \"$QUORATE_PREVIOUS_CHART\" --show-only templates/crds.yaml \
+                 | sed 's/^    served: true$/&\\n    deprecated: true/'";
     let error = try_run_shell(&format!("{older} | kubectl replace --dry-run=server -f -")).unwrap_err();
     assert!(error.contains("this definition is older than the installed one"), "{error}");
     let error = try_run_shell("helm template quorate helm/quorate --set replica=3").unwrap_err();

@@ -10,8 +10,9 @@ use quorate_harness::client::{Client, Outcome, limit, policy};
 use quorate_harness::cluster::{Cluster, ClusterBuilder, Node, TIMEOUT, eventually, figure, pause, run_command};
 use quorate_harness::load::{Load, RunningLoad};
 use quorate_harness::overrides::{
-    BillingDay, apply_set, date, delete_override, send_batch, try_put_override, with_limit,
+    BillingDay, apply_set, date, delete_override, put_override, send_batch, try_put_override, with_limit,
 };
+use quorate_harness::redis::{Connection, start_cluster};
 use serde_json::{Value, json};
 
 const LIMIT: u64 = 10_000_000;
@@ -70,10 +71,10 @@ async fn apply_large_policy_set(cluster: &Cluster) {
     .await;
 }
 
-/// Starts three nodes of the release whose program this variable names.
-async fn cluster_of(variable: &str) -> Cluster {
-    let program = std::env::var_os(variable).unwrap_or_else(|| panic!("{variable} is not set; see tests/upgrade.sh"));
-    ClusterBuilder::new(3).exclusive().program(Path::new(&program)).start().await
+/// Three nodes of the release from which the test upgrades.
+fn old_nodes() -> ClusterBuilder {
+    let program = std::env::var_os("RELEASE_BEFORE").expect("tests/upgrade.sh sets RELEASE_BEFORE");
+    ClusterBuilder::new(3).exclusive().program(Path::new(&program))
 }
 
 /// Creates a policy for each algorithm, and starts to send requests for each to all nodes.
@@ -212,7 +213,7 @@ async fn admit_from_leases(node: &Node) -> u64 {
 /// Locks, reservations, idempotency keys and leases work on old and new members at each step, and survive.
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_upgraded_one_by_one_under_load_count_every_hit_once() {
-    let cluster = cluster_of("RELEASE_BEFORE").await;
+    let cluster = old_nodes().start().await;
     let mut admin = cluster.node(0).admin_client();
     admin.put_policy(&policy("claims", "claims", &json!([limit("FixedWindow", LIMIT, "24h")]))).await.unwrap();
     eventually(TIMEOUT, "the feature level allows leases", async || admin.put_policy(&leased_policy()).await).await;
@@ -275,9 +276,49 @@ fn level_3_policies() -> [Value; 7] {
     })
 }
 
+/// Overrides, calendar windows, the conditions of level 3 and keys work on old and new members at each step, and survive.
 #[tokio::test(flavor = "multi_thread")]
-async fn overrides_calendars_and_new_conditions_wait_for_all_members() {
-    let cluster = cluster_of("RELEASE_BEFORE").await;
+async fn since_0_3_overrides_calendars_and_keys_work_at_each_step() {
+    let cluster = start_cluster(old_nodes()).await;
+    let billing_day = BillingDay::in_days(14);
+    let monthly = policy("monthly", "acme", &json!([billing_day.limit(10)]));
+    cluster.node(0).admin_client().put_policy(&monthly).await.unwrap();
+    assert_eq!(Connection::open(cluster.node(0).redis_address()).await.call("SET expiring 0 EX 86400").await, "+OK");
+    let mut hits = 0;
+    for (index, upgraded) in cluster.nodes().iter().enumerate() {
+        let limit = 100 + index as u64;
+        let mut raised = with_limit("monthly", "acme", limit);
+        raised["spec"]["expiresAt"] = json!("2500-01-01T00:00:00Z");
+        put_override(upgraded, &raised).await;
+        if index > 0 {
+            write_snapshot(upgraded).await;
+        }
+        upgrade(upgraded).await;
+        cluster.leader().await;
+        for node in cluster.nodes() {
+            date(node).await;
+            hits += 1;
+            let descriptors = json!([[{"key": "client_id", "value": "acme"}]]);
+            let answer = post(node, "/v1/check", &json!({"descriptors": descriptors, "id": format!("{hits}")})).await;
+            assert_eq!(answer["limits"][0]["remaining"], limit - hits, "{answer}");
+            assert_eq!(answer["limits"][0]["resetAt"], billing_day.reset_at(), "{answer}");
+
+            let commands = ["INCR plain", "INCR expiring", "TTL plain", "TTL expiring"];
+            let replies = Connection::open(node.redis_address()).await.pipeline(&commands).await;
+            assert_eq!(replies[..3], [format!(":{hits}"), format!(":{hits}"), ":-1".to_owned()]);
+            assert!((80_000..=86_400).contains(&replies[3][1..].parse::<i64>().unwrap()), "{replies:?}");
+        }
+        for policy in level_3_policies() {
+            upgraded.admin_client().put_policy(&policy).await.unwrap();
+        }
+    }
+    assert_equal_states(&cluster).await;
+}
+
+/// What needs feature level 3 is refused while a member has version 0.2.0, and works afterwards.
+#[tokio::test(flavor = "multi_thread")]
+async fn from_0_2_overrides_calendars_and_conditions_wait_for_all_members() {
+    let cluster = old_nodes().start().await;
     let (new, old) = (cluster.node(0), cluster.node(2));
     let plain = policy("p", "acme", &json!([limit("FixedWindow", 10, "24h")]));
     let raised = with_limit("p", "acme", 100);
@@ -313,7 +354,7 @@ async fn overrides_calendars_and_new_conditions_wait_for_all_members() {
 /// What needs feature level 2 is refused while a member has version 0.1.0, and works afterwards.
 #[tokio::test(flavor = "multi_thread")]
 async fn from_0_1_new_features_wait_for_all_members_and_hits_count_once() {
-    let cluster = cluster_of("RELEASE_0_1").await;
+    let cluster = old_nodes().start().await;
     let loads = start_loads(&cluster).await;
     for node in cluster.nodes() {
         pause(Duration::from_secs(1)).await;
