@@ -3,8 +3,8 @@ name: quorate
 description: The operator of Quorate, a distributed rate limiter that needs no Redis, and its resources RateLimitCluster, QuotaPolicy and QuotaOverride.
 type: application
 # The chart, the operator and the limiter are released together, under one version.
-version: 0.3.0
-appVersion: 0.3.0
+version: 0.4.0
+appVersion: 0.4.0
 kubeVersion: ">= 1.31.0-0"
 keywords: [rate-limiting, quota, raft]
 annotations:
