@@ -8,7 +8,7 @@ use siphasher::sip128::{Hasher128, SipHasher13};
 
 use crate::base::codec;
 use crate::base::date::ClusterDate;
-use crate::base::feature_level::{EXACT_COMBINATIONS, RESERVATIONS, STAGED_POLICIES};
+use crate::base::level::{EXACT_COMBINATIONS, RESERVATIONS, STAGED_POLICIES};
 use crate::base::settings::Settings;
 use crate::base::time::ClusterTime;
 use crate::client_names::ClientNames;
@@ -59,7 +59,7 @@ pub(crate) struct Origin {
 }
 
 impl ReplicatedState {
-    /// Whether the cluster has reached this [feature level](crate::base::feature_level).
+    /// Whether the cluster has reached this [feature level](crate::base::level).
     pub fn reaches(&self, level: u32) -> bool {
         self.feature_level >= level
     }

@@ -3,9 +3,9 @@
 pub mod codec;
 pub mod date;
 pub mod domain_memory;
-pub mod feature_level;
 pub mod indexes;
 pub mod key_positions;
+pub mod level;
 pub mod settings;
 pub mod small_vec;
 pub mod step_count;

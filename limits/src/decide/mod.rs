@@ -14,7 +14,7 @@ use smallvec::SmallVec;
 
 pub(crate) use self::writes::Writes;
 use crate::base::date::ClusterDate;
-use crate::base::feature_level::{EXACT_COMBINATIONS, LIMIT_STATES_AFTER_REQUEST};
+use crate::base::level::{EXACT_COMBINATIONS, LIMIT_STATES_AFTER_REQUEST};
 use crate::base::step_count;
 use crate::base::time::ClusterTime;
 use crate::locks::Locks;

@@ -6,8 +6,8 @@ use smallvec::SmallVec;
 
 use super::DecisionContext;
 use super::writes::Writes;
-use crate::base::feature_level::ELASTIC_SHARES;
 use crate::base::key_positions::KeyPositions;
+use crate::base::level::ELASTIC_SHARES;
 use crate::policy::{Enforcement, PolicyId};
 use crate::tables::algorithm::CounterValue;
 use crate::tables::counters::PolicyWeight;

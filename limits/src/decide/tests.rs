@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 
-use crate::base::feature_level::{LIMIT_STATES_AFTER_REQUEST, SLIDING_BINS};
+use crate::base::level::{LIMIT_STATES_AFTER_REQUEST, SLIDING_BINS};
 use crate::base::settings::Settings;
 use crate::base::time::ClusterTime;
 use crate::log::command::{Charge, Command, PolicyChange};

@@ -1,6 +1,6 @@
 //! What the reference model does not cover: memory, shares, and the largest numbers.
 
-use crate::base::feature_level::{KEYSPACES, RESERVATIONS};
+use crate::base::level::{KEYSPACES, RESERVATIONS};
 use crate::tables::keyspaces::KEYSPACES_MAX;
 use crate::testing::{SECOND, World, client, policy, settings};
 use crate::{Command, CounterId, ExpiryCondition, KeyOperation, KeyReply, Outcome, Settings, StateMachine, Throttled};

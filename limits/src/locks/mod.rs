@@ -29,8 +29,8 @@ use self::owner::Owner;
 pub(crate) use self::pause::Pause;
 pub(crate) use self::stored::StoredLocks;
 use crate::base::domain_memory::DomainMemory;
-use crate::base::feature_level::EXACT_COMBINATIONS;
 use crate::base::indexes::set_member;
+use crate::base::level::EXACT_COMBINATIONS;
 use crate::base::time::ClusterTime;
 
 /// Maximum memory of all locks, in bytes. One domain may have half of it.

@@ -2,7 +2,7 @@ mod properties;
 mod views;
 
 use super::*;
-use crate::base::feature_level::LATEST;
+use crate::base::level::LATEST;
 use crate::log::command::Command;
 use crate::log::outcome::Outcome;
 use crate::machine::StateMachine;

@@ -72,7 +72,7 @@ pub struct Batch {
 pub enum Part {
     /// Opens a session under a random id and ends any earlier session of the node. Refused when `run` is
     /// [older](Run::is_older_than) than the latest known run. From
-    /// [`NUMBERED_SESSIONS`](crate::base::feature_level::NUMBERED_SESSIONS) on it opens nothing, because a late copy could
+    /// [`NUMBERED_SESSIONS`](crate::base::level::NUMBERED_SESSIONS) on it opens nothing, because a late copy could
     /// reopen a session that has ended and whose results are forgotten.
     OpenSession { node: u64, run: Run, session: SessionId },
     /// Commands that are applied once, however often the part is sent.
@@ -91,7 +91,7 @@ pub enum Part {
     Decommission { node: u64 },
     /// Opens the session [`SessionId::of`] these three, and ends any earlier session of the node. Refused when `run` is
     /// older than the latest known run, and when this run has already used `number` or a higher one. Needs
-    /// [`NUMBERED_SESSIONS`](crate::base::feature_level::NUMBERED_SESSIONS).
+    /// [`NUMBERED_SESSIONS`](crate::base::level::NUMBERED_SESSIONS).
     OpenNumberedSession {
         node: u64,
         run: Run,
@@ -99,7 +99,7 @@ pub enum Part {
         number: u64,
     },
     /// The leader has heard the wall clocks of a majority of the voters. Contains the date minus cluster time in nanoseconds,
-    /// or `None` if they disagree: the date then stays. Needs [`CLIENT_QUOTAS`](crate::base::feature_level::CLIENT_QUOTAS).
+    /// or `None` if they disagree: the date then stays. Needs [`CLIENT_QUOTAS`](crate::base::level::CLIENT_QUOTAS).
     SetDate(Option<i64>),
 }
 
@@ -124,17 +124,17 @@ pub enum Command {
     ChangePolicies(PolicyChange),
     ClientName(ClientNameCommand),
     /// Replace an owner's policies with a set that is too large for one command. Needs
-    /// [`STAGED_POLICIES`](crate::base::feature_level::STAGED_POLICIES).
+    /// [`STAGED_POLICIES`](crate::base::level::STAGED_POLICIES).
     Staging(StagingCommand),
-    /// Needs [`RESERVATIONS`](crate::base::feature_level::RESERVATIONS), like the next.
+    /// Needs [`RESERVATIONS`](crate::base::level::RESERVATIONS), like the next.
     Lock(LockCommand),
     Reservation(ReservationCommand),
     /// Changes [`Settings::counters_max`]. A lower number evicts nothing. Needs
-    /// [`ELASTIC_SHARES`](crate::base::feature_level::ELASTIC_SHARES).
+    /// [`ELASTIC_SHARES`](crate::base::level::ELASTIC_SHARES).
     SetCountersMax(u64),
-    /// Needs [`CLIENT_QUOTAS`](crate::base::feature_level::CLIENT_QUOTAS).
+    /// Needs [`CLIENT_QUOTAS`](crate::base::level::CLIENT_QUOTAS).
     ChangeOverrides(OverrideChange),
-    /// Needs [`KEYSPACES`](crate::base::feature_level::KEYSPACES).
+    /// Needs [`KEYSPACES`](crate::base::level::KEYSPACES).
     Key(KeyCommand),
 }
 

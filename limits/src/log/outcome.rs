@@ -128,7 +128,7 @@ pub enum ReservationOutcome {
     NotYet,
     Leased(Leased),
     /// The answer to a request whose idempotency key was admitted before. Needs
-    /// [`EXACT_COMBINATIONS`](crate::feature_level::EXACT_COMBINATIONS).
+    /// [`EXACT_COMBINATIONS`](crate::base::level::EXACT_COMBINATIONS).
     Repeated(Box<Repeated>),
 }
 

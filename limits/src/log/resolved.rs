@@ -21,7 +21,7 @@ impl Resolved {
     pub const RECENT_ENOUGH: u64 = u64::MAX;
 }
 
-/// The first two variants are the `Option<u16>` of releases before [`CLIENT_QUOTAS`](crate::feature_level::CLIENT_QUOTAS).
+/// The first two variants are the `Option<u16>` of releases before [`CLIENT_QUOTAS`](crate::base::level::CLIENT_QUOTAS).
 #[derive(Serialize, Deserialize)]
 enum Stored<Periods> {
     Plain,

@@ -1,7 +1,7 @@
 //! Lets tests check the indexes and the accounting of memory. Built only with the feature `testing`.
 
 use super::StateMachine;
-use crate::base::feature_level::EXACT_COMBINATIONS;
+use crate::base::level::EXACT_COMBINATIONS;
 
 impl StateMachine {
     /// The first table whose indexes differ from those of `rebuilt`, which was restored from a snapshot of this state.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::StateMachine;
 use crate::base::date::Date;
-use crate::base::feature_level::CLIENT_QUOTAS;
+use crate::base::level::CLIENT_QUOTAS;
 
 impl StateMachine {
     /// The date of the last batch. `None` until the present leader has heard the clocks of a majority, and they have agreed once.

@@ -10,7 +10,7 @@ mod sweep;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::base::feature_level::{
+use crate::base::level::{
     CLIENT_QUOTAS, ELASTIC_SHARES, EXACT_COMBINATIONS, KEYSPACES, NUMBERED_SESSIONS, RESERVATIONS, STAGED_POLICIES,
 };
 use crate::base::settings::Settings;

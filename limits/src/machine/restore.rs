@@ -3,7 +3,7 @@
 
 use super::StateMachine;
 use super::snapshot::SnapshotError;
-use crate::base::feature_level::{LATEST, RESTORES};
+use crate::base::level::{LATEST, RESTORES};
 use crate::locks::{LockCommand, LockOutcome};
 use crate::log::command::ReservationCommand;
 use crate::log::outcome::{Attempted, Outcome, ReservationOutcome};

@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::codec;
 use crate::base::date::ClusterDate;
-use crate::base::feature_level::{EXACT_COMBINATIONS, SLIDING_BINS};
+use crate::base::level::{EXACT_COMBINATIONS, SLIDING_BINS};
 use crate::base::settings::Settings;
 use crate::base::time::ClusterTime;
 use crate::client_names::{ClientNames, StoredClientNames};

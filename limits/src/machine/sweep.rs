@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::StateMachine;
-use crate::base::feature_level::EXACT_COMBINATIONS;
+use crate::base::level::EXACT_COMBINATIONS;
 use crate::keys::KeyEntry;
 use crate::policy::Algorithm;
 use crate::state::ReplicatedState;

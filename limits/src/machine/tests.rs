@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 
 use super::*;
-use crate::base::feature_level::LIMIT_STATES_AFTER_REQUEST;
+use crate::base::level::LIMIT_STATES_AFTER_REQUEST;
 use crate::log::command::{Charge, Run, SessionId};
 use crate::log::outcome::{Decision, LimitState, PolicyOutcome};
 use crate::machine::snapshot::Frozen;

@@ -4,7 +4,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::policy::addresses::{Network, address_in};
 
-/// All but the first three need [`CLIENT_QUOTAS`](crate::feature_level::CLIENT_QUOTAS).
+/// All but the first three need [`CLIENT_QUOTAS`](crate::base::level::CLIENT_QUOTAS).
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum ValueMatch {
     Exact(String),
@@ -68,7 +68,7 @@ impl KeyMatch {
         self.value.holds(value)
     }
 
-    /// Whether a member below [`CLIENT_QUOTAS`](crate::feature_level::CLIENT_QUOTAS) can read it.
+    /// Whether a member below [`CLIENT_QUOTAS`](crate::base::level::CLIENT_QUOTAS) can read it.
     pub(crate) fn is_basic(&self) -> bool {
         matches!(self.value, ValueMatch::Exact(_) | ValueMatch::Prefix(_) | ValueMatch::Any)
     }

@@ -19,7 +19,7 @@ use self::calendar::Calendar;
 pub use self::conditions::{KeyMatch, ValueMatch};
 use self::stored::StoredLimit;
 use crate::base::codec;
-use crate::base::feature_level::{CLIENT_QUOTAS, RESERVATIONS};
+use crate::base::level::{CLIENT_QUOTAS, RESERVATIONS};
 
 /// The name of a policy or of an override: a namespace and a name, both DNS labels or subdomains of at most 253 bytes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -77,7 +77,7 @@ pub enum Algorithm {
     SlidingWindow,
     /// A bucket that refills steadily, with the semantics of GCRA.
     TokenBucket,
-    /// The slots that reservations take as long as they are in force. Needs [`RESERVATIONS`](crate::base::feature_level::RESERVATIONS).
+    /// The slots that reservations take as long as they are in force. Needs [`RESERVATIONS`](crate::base::level::RESERVATIONS).
     Concurrency,
     /// A window that ends with a period of the calendar. Needs [`CLIENT_QUOTAS`].
     CalendarWindow,

@@ -1,5 +1,5 @@
 //! An override that is an object of its own, in validated form. It stores only what it changes, so it exists independently
-//! of its policy. Everything here needs [`CLIENT_QUOTAS`](crate::feature_level::CLIENT_QUOTAS).
+//! of its policy. Everything here needs [`CLIENT_QUOTAS`](crate::base::level::CLIENT_QUOTAS).
 
 use std::hash::Hasher;
 use std::sync::Arc;

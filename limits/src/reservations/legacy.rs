@@ -1,4 +1,4 @@
-//! Settlements and renewals below [`EXACT_COMBINATIONS`](crate::feature_level::EXACT_COMBINATIONS). Only for replaying such
+//! Settlements and renewals below [`EXACT_COMBINATIONS`](crate::base::level::EXACT_COMBINATIONS). Only for replaying such
 //! logs.
 
 use crate::log::command::ReservationId;

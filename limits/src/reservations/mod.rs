@@ -9,7 +9,7 @@ mod settlement;
 #[cfg(test)]
 pub mod tests;
 
-use crate::base::feature_level::EXACT_COMBINATIONS;
+use crate::base::level::EXACT_COMBINATIONS;
 use crate::decide::Writes;
 use crate::log::command::CounterId;
 use crate::log::outcome::ReservationOutcome;

@@ -1,6 +1,6 @@
 use proptest::prelude::*;
 
-use crate::base::feature_level::LATEST;
+use crate::base::level::LATEST;
 use crate::base::settings::Settings;
 use crate::base::step_count;
 use crate::log::command::{Attempt, ReservationId, Reserve};

@@ -12,7 +12,7 @@ use siphasher::sip128::SipHasher13;
 
 use crate::base::codec;
 use crate::base::domain_memory::{DomainMemory, domain_of};
-use crate::base::feature_level::EXACT_COMBINATIONS;
+use crate::base::level::EXACT_COMBINATIONS;
 use crate::base::time::ClusterTime;
 use crate::log::command::{CounterId, ReservationId};
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::combinations::{DAY, of, world};
 use super::{SECOND, World, client, limit, policy, request, settings};
-use crate::base::feature_level::LATEST;
+use crate::base::level::LATEST;
 use crate::base::settings::Settings;
 use crate::base::step_count;
 use crate::base::time::ClusterTime;

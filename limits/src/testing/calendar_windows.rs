@@ -1,7 +1,7 @@
 //! Calendar windows at the end of their period, and while the date is wrong.
 
 use super::{SECOND, World, client, decision, limit, policy, quota_override};
-use crate::feature_level::LATEST;
+use crate::base::level::LATEST;
 use crate::{Algorithm, Calendar, Date, Limit, Outcome, Part, Period, Policy};
 
 const DAY: u64 = 86_400 * SECOND;

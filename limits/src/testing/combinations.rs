@@ -1,7 +1,7 @@
 //! Combinations of options, each with its right result. The reference model in `tests/model` covers the classes.
 
 use super::{ALGORITHMS, SECOND, World, client, limit, policy, request};
-use crate::base::feature_level::LATEST;
+use crate::base::level::LATEST;
 use crate::log::command::{Attempt, Command, RequestKey, ReservationCommand, ReservationId, Reserve};
 use crate::log::outcome::{Outcome, ReservationOutcome, Settled};
 use crate::policy::request::{GivenLimit, Request};
@@ -333,7 +333,7 @@ fn reservations_of_level_2_are_settled_renewed_and_freed_at_level_3() {
     let limits =
         vec![limit("hits", Algorithm::TokenBucket, 100, DAY), limit("slots", Algorithm::Concurrency, 2, 20 * SECOND)];
     let mut world = World::new(vec![Policy { limits, ..policy("p") }]);
-    world.raise(crate::feature_level::RESERVATIONS);
+    world.raise(crate::base::level::RESERVATIONS);
     assert!(world.reserve(1, "a", 40) && world.reserve(2, "a", 40));
     world.raise(LATEST);
     world.machine = crate::StateMachine::decode(&world.bytes()).unwrap();

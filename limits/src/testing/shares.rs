@@ -1,7 +1,7 @@
 //! The shares of the counters, and changes of their maximum.
 
 use super::{World, descriptor, policy, settings};
-use crate::base::feature_level::{ELASTIC_SHARES, RESERVATIONS};
+use crate::base::level::{ELASTIC_SHARES, RESERVATIONS};
 use crate::{Command, CountersMax, Outcome, Policy, Request, Settings, StateMachine};
 
 /// Policy number `n` counts by the key `kn`.

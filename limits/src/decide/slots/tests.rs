@@ -4,7 +4,7 @@ use std::sync::Arc;
 use proptest::prelude::*;
 
 use super::*;
-use crate::base::feature_level::LATEST;
+use crate::base::level::LATEST;
 use crate::locks::{LockCommand, LockOutcome, OwnerStatus};
 use crate::log::command::{Attempt, Command, Part, RequestKey, ReservationCommand, ReservationId, Run, SessionId};
 use crate::log::outcome::{Attempted, Outcome, ReservationOutcome};

@@ -1,7 +1,7 @@
 //! Tests of policy sets in pieces.
 
 use super::*;
-use crate::base::feature_level::STAGED_POLICIES;
+use crate::base::level::STAGED_POLICIES;
 use crate::log::command::{Command, Part, PolicyChange};
 use crate::log::outcome::{Outcome, PolicyConflict, PolicyOutcome};
 use crate::machine::StateMachine;

@@ -15,7 +15,7 @@ fn leased(algorithm: Algorithm, hits: u64, window_ns: u64) -> Policy {
 
 fn world(policy: Policy) -> World {
     let mut world = World::new(vec![]);
-    world.raise(crate::base::feature_level::LATEST);
+    world.raise(crate::base::level::LATEST);
     world.put(policy);
     world
 }

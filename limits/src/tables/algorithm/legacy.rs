@@ -1,10 +1,10 @@
-//! How counters change below [`EXACT_COMBINATIONS`](crate::feature_level::EXACT_COMBINATIONS). Only for replaying such logs.
+//! How counters change below [`EXACT_COMBINATIONS`](crate::base::level::EXACT_COMBINATIONS). Only for replaying such logs.
 //!
 //! A bucket forgets all use beyond its burst whenever it is read, and every change writes that back.
 
 use super::token_bucket::{self, Bucket};
 use super::{CounterValue, CounterWords, Evaluation, two_windows};
-use crate::base::feature_level::SLIDING_BINS;
+use crate::base::level::SLIDING_BINS;
 use crate::base::time::ClusterTime;
 use crate::policy::{Algorithm, Limit};
 

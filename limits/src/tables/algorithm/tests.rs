@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::base::feature_level::{LATEST, SLIDING_BINS};
+use crate::base::level::{LATEST, SLIDING_BINS};
 use crate::testing::{SECOND, limit};
 
 /// Each algorithm, with a feature level at which it has its own rules.

@@ -182,7 +182,7 @@ proptest! {
         requests in prop::collection::vec(requests(), 1..20),
     ) {
         let mut world = World::new(policies);
-        world.raise(crate::feature_level::LATEST);
+        world.raise(crate::base::level::LATEST);
         world.put_overrides(objects);
         for change in [None, Some(PolicyChange::ReplaceAll(Owner::Api, later))] {
             change.map(|change| world.change(change));

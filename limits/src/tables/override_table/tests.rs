@@ -1,4 +1,4 @@
-use crate::feature_level::{LATEST, RESERVATIONS};
+use crate::base::level::{LATEST, RESERVATIONS};
 use crate::log::overrides::{ALIKE_MAX, SHAPES_MAX};
 use crate::testing::{SECOND, World, client, limit, policy, policy_name, quota_override, request};
 use crate::{

@@ -13,7 +13,7 @@ pub(crate) struct IdempotencyRecord {
     pub attempted: Attempted,
     pub until: ClusterTime,
     /// One for each limit in `attempted`. `None` for a record from below
-    /// [`EXACT_COMBINATIONS`](crate::feature_level::EXACT_COMBINATIONS). Snapshots store it separately.
+    /// [`EXACT_COMBINATIONS`](crate::base::level::EXACT_COMBINATIONS). Snapshots store it separately.
     #[serde(skip)]
     pub labels: Option<Arc<[LimitLabel]>>,
 }

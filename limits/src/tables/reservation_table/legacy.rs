@@ -1,4 +1,4 @@
-//! Reservations below [`EXACT_COMBINATIONS`](crate::feature_level::EXACT_COMBINATIONS). Only for replaying such logs.
+//! Reservations below [`EXACT_COMBINATIONS`](crate::base::level::EXACT_COMBINATIONS). Only for replaying such logs.
 //!
 //! Each slot is indexed by the time at which it becomes free, so a renewal changes every charge.
 

@@ -31,7 +31,7 @@ pub(crate) struct Reservation {
     pub owner: Option<Arc<str>>,
     /// Whether a node admits requests from it. See [`leases`](crate::leases).
     pub is_lease: bool,
-    /// `None` below [`EXACT_COMBINATIONS`](crate::feature_level::EXACT_COMBINATIONS). Snapshots store it separately.
+    /// `None` below [`EXACT_COMBINATIONS`](crate::base::level::EXACT_COMBINATIONS). Snapshots store it separately.
     #[serde(skip)]
     pub summary: Option<Summary>,
 }

@@ -75,7 +75,7 @@ mod tests {
     #[test]
     fn record_that_is_stored_twice_is_refused() {
         let mut world = World::new(vec![policy("p")]);
-        world.raise(crate::base::feature_level::LATEST);
+        world.raise(crate::base::level::LATEST);
         let key = Some(RequestKey { id: 1, fingerprint: 0 });
         world.attempt(Attempt { key, reserve: Some(ten_seconds(1)), ..world.attempt_of("a", 1) });
         let table = &world.machine.state.reservations;

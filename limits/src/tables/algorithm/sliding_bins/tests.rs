@@ -4,7 +4,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::base::feature_level::SLIDING_BINS;
+use crate::base::level::SLIDING_BINS;
 use crate::base::time::ClusterTime;
 use crate::policy::Algorithm;
 use crate::testing::{SECOND, limit};
