@@ -29,7 +29,7 @@ mod testing;
 
 pub use base::codec::{CodecError, TooLarge};
 pub use base::date::{ClusterDate, Date};
-pub use base::level as feature_level;
+pub use base::level::{self as feature_level, Level};
 pub use base::settings::Settings;
 pub use base::time::ClusterTime;
 pub use client_names::{

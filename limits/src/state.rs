@@ -8,7 +8,7 @@ use siphasher::sip128::{Hasher128, SipHasher13};
 
 use crate::base::codec;
 use crate::base::date::ClusterDate;
-use crate::base::level::{EXACT_COMBINATIONS, RESERVATIONS, STAGED_POLICIES};
+use crate::base::level::Level;
 use crate::base::settings::Settings;
 use crate::base::time::ClusterTime;
 use crate::client_names::ClientNames;
@@ -32,7 +32,7 @@ use crate::tables::text_hash::domain_hash;
 pub(crate) struct ReplicatedState {
     pub settings: Settings,
     pub now: ClusterTime,
-    pub feature_level: u32,
+    pub level: Level,
     /// Remaining steps of a faster sweep, which starts when a counter does not fit.
     pub fast_sweep_steps: u64,
     pub date: ClusterDate,
@@ -59,19 +59,16 @@ pub(crate) struct Origin {
 }
 
 impl ReplicatedState {
-    /// Whether the cluster has reached this [feature level](crate::base::level).
-    pub fn reaches(&self, level: u32) -> bool {
-        self.feature_level >= level
-    }
-
     /// Raises the feature level, and converts what the new one keeps differently.
-    pub fn raise(&mut self, level: u32) {
-        if !self.reaches(EXACT_COMBINATIONS) && level >= EXACT_COMBINATIONS {
+    pub fn raise(&mut self, level: Level) {
+        if !self.level.traces_refunds() && level.traces_refunds() {
             Arc::make_mut(&mut self.table).set_traceable_since(&[]);
+        }
+        if !self.level.has_reservation_summaries() && level.has_reservation_summaries() {
             legacy::upgrade(&mut self.reservations, self.now);
         }
-        if level > self.feature_level {
-            self.feature_level = level;
+        if level > self.level {
+            self.level = level;
             if let Ok(locks) = Locks::from_stored(self.locks.to_stored(), level, self.locks.pause()) {
                 self.locks = locks;
             }
@@ -96,16 +93,16 @@ impl ReplicatedState {
 
     /// Maximum size of all policies in bytes; older releases have no maximum.
     pub fn table_bytes_max(&self) -> u64 {
-        if self.reaches(STAGED_POLICIES) { Policy::TABLE_BYTES_MAX } else { u64::MAX }
+        if self.level.bounds_policy_bytes() { Policy::TABLE_BYTES_MAX } else { u64::MAX }
     }
 
     pub fn decision_context(&self, now: ClusterTime) -> DecisionContext<'_> {
-        let (feature_level, counters_max) = (self.feature_level, self.settings.counters_max);
+        let (level, counters_max) = (self.level, self.settings.counters_max);
         let (table, counters, reservations) = (&*self.table, &self.counters, &self.reservations);
         let (queues, locks, reserve, place) = (&self.slot_queues, &self.locks, None, None);
         DecisionContext {
             now,
-            feature_level,
+            level,
             date: &self.date,
             table,
             overrides: &self.overrides,
@@ -130,21 +127,21 @@ impl ReplicatedState {
         hasher.write(&self.settings.secret);
         hasher.write_u64(self.settings.counters_max);
         hasher.write_u64(self.now.0);
-        hasher.write_u32(self.feature_level);
+        hasher.write_u32(self.level.0);
         hasher.write_u64(self.fast_sweep_steps);
         self.table.hash(&mut hasher);
         self.sessions.hash(&mut hasher);
         self.members.hash(&mut hasher);
         self.client_names.hash(&mut hasher);
-        if self.reaches(STAGED_POLICIES) {
+        if self.level.stages_policies() {
             self.staging.hash(&mut hasher);
         }
-        if self.reaches(RESERVATIONS) {
+        if self.level.has_reservations() {
             self.locks.hash(&mut hasher);
             hasher.write(&codec::encode(&self.reservations.to_stored()));
             self.slot_queues.hash(&mut hasher);
         }
-        if self.reaches(EXACT_COMBINATIONS) {
+        if self.level.has_snapshot_version_3() {
             hasher.write(&codec::encode(&(self.table.traceable_since(), self.reservations.additions())));
             hasher.write(&codec::encode(&(self.locks.pause(), self.origin, self.date, &self.keyspaces)));
             self.overrides.hash(&mut hasher);

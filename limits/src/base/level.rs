@@ -1,6 +1,10 @@
 //! The rules of apply that depend on the cluster's feature level. All members apply the same log, so a rule must change
 //! for all of them at the same entry: the one that raises the level. The leader writes it only when every member
 //! supports the level.
+//!
+//! The methods of [`Level`] list what each level has changed. Apply calls them and compares no numbers; the constants are
+//! for those who raise a level, wait for one, or state which one a policy needs. A released rule never changes, because old
+//! logs must replay to the same state. For a new level, add its constant and a method for each rule, and raise [`LATEST`].
 
 /// The process that opens a session numbers it ([`crate::Part::OpenNumberedSession`]), and snapshots have version 2.
 pub const NUMBERED_SESSIONS: u32 = 2;
@@ -20,8 +24,7 @@ pub const SLIDING_BINS: u32 = 2;
 pub const RESERVATIONS: u32 = 2;
 
 /// Stored use changes only by charges, refunds and time, whichever options are combined; a renewal has a constant cost; and
-/// only what is in force counts against a bound. Snapshots have version 3. What differs below this level is in the modules
-/// named `legacy`.
+/// only what is in force counts against a bound. Snapshots have version 3.
 pub const EXACT_COMBINATIONS: u32 = 3;
 
 /// The maximum number of counters can change ([`crate::Command::SetCountersMax`]), and shares of it depend on what others
@@ -40,3 +43,256 @@ pub const KEYSPACES: u32 = 3;
 
 /// The highest level that this release can apply.
 pub const LATEST: u32 = EXACT_COMBINATIONS;
+
+/// The feature level of a cluster; 0 at the bootstrap. Each method says whether one rule is in force. Where an older rule
+/// needs more than a line, its code is in a module named `legacy`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Level(pub u32);
+
+/// Level 2.
+impl Level {
+    /// The process that opens a session numbers it. Before, a session had a random id.
+    #[inline]
+    pub const fn numbers_sessions(self) -> bool {
+        self.0 >= NUMBERED_SESSIONS
+    }
+
+    /// A policy set can arrive in pieces, which are part of the state.
+    #[inline]
+    pub const fn stages_policies(self) -> bool {
+        self.0 >= STAGED_POLICIES
+    }
+
+    /// The size of all policies is bounded. Before, it had no maximum.
+    #[inline]
+    pub const fn bounds_policy_bytes(self) -> bool {
+        self.0 >= STAGED_POLICIES
+    }
+
+    /// Each limit state in a decision is that after the whole request. Before, it was that after the charges up to its
+    /// own.
+    #[inline]
+    pub const fn reports_limits_after_request(self) -> bool {
+        self.0 >= LIMIT_STATES_AFTER_REQUEST
+    }
+
+    /// Sliding windows count hits in bins. Before, they counted in two windows, which is less exact.
+    #[inline]
+    pub const fn has_sliding_bins(self) -> bool {
+        self.0 >= SLIDING_BINS
+    }
+
+    /// Locks, reservations and queues for slots exist.
+    #[inline]
+    pub const fn has_reservations(self) -> bool {
+        self.0 >= RESERVATIONS
+    }
+
+    /// Snapshots have at least version 2.
+    #[inline]
+    pub const fn has_snapshot_version_2(self) -> bool {
+        self.0 >= SLIDING_BINS
+    }
+}
+
+/// Level 3: counters.
+impl Level {
+    /// A token bucket keeps use beyond its burst as a debt, so its counter and its reservations can count for longer.
+    /// Before, every read dropped that use.
+    #[inline]
+    pub const fn keeps_use_beyond_burst(self) -> bool {
+        self.0 >= EXACT_COMBINATIONS
+    }
+
+    /// An overdraft adds only the hits that a token bucket can owe. Before, it added all of them.
+    #[inline]
+    pub const fn bounds_overdraft(self) -> bool {
+        self.0 >= EXACT_COMBINATIONS
+    }
+
+    /// A refund or a reset leaves all hits that reservations hold. Before, a partly refilled hit could take a token
+    /// bucket below them.
+    #[inline]
+    pub const fn refunds_keep_reserved_hits(self) -> bool {
+        self.0 >= EXACT_COMBINATIONS
+    }
+
+    /// Each view of a limit has its own counter next to the shared one. Before, there was only the shared one.
+    #[inline]
+    pub const fn has_view_counters(self) -> bool {
+        self.0 >= EXACT_COMBINATIONS
+    }
+
+    /// A limit that comes with a request is compared with the window that the policy states. Before, it was compared
+    /// with the counted window, which differs for a leased policy.
+    #[inline]
+    pub const fn matches_given_limit_as_stated(self) -> bool {
+        self.0 >= EXACT_COMBINATIONS
+    }
+
+    /// A policy's share of the counters depends on what others leave free. Before, it was 25 % of the maximum.
+    #[inline]
+    pub const fn has_elastic_shares(self) -> bool {
+        self.0 >= ELASTIC_SHARES
+    }
+
+    /// The maximum number of counters can change after the bootstrap.
+    #[inline]
+    pub const fn can_set_counters_max(self) -> bool {
+        self.0 >= ELASTIC_SHARES
+    }
+}
+
+/// Level 3: reservations and leases.
+impl Level {
+    /// A `partial` request gets at most what is left, even if its policy allows an overdraft.
+    #[inline]
+    pub const fn partial_forgoes_overdraft(self) -> bool {
+        self.0 >= EXACT_COMBINATIONS
+    }
+
+    /// A denied `partial` request reports when one hit fits. Before, it reported when all of its hits fit.
+    #[inline]
+    pub const fn partial_retries_for_one_hit(self) -> bool {
+        self.0 >= EXACT_COMBINATIONS
+    }
+
+    /// A reservation has a summary, from which expiry frees its slots, a bounded number in each entry. Before, each
+    /// slot was indexed by the time at which it became free.
+    #[inline]
+    pub const fn has_reservation_summaries(self) -> bool {
+        self.0 >= EXACT_COMBINATIONS
+    }
+
+    /// A renewal moves one time, for a reservation or for all of an owner. Before, it changed every charge.
+    #[inline]
+    pub const fn renews_in_constant_time(self) -> bool {
+        self.0 >= EXACT_COMBINATIONS
+    }
+
+    /// Further hits of a settlement count by every override that may apply. Before, they were not charged if the
+    /// override was unknown.
+    #[inline]
+    pub const fn settles_by_any_override(self) -> bool {
+        self.0 >= EXACT_COMBINATIONS
+    }
+
+    /// Each policy records since which revision its charges can be given back. Before, a refund was withheld only from
+    /// a token bucket that may have become smaller or slower.
+    #[inline]
+    pub const fn traces_refunds(self) -> bool {
+        self.0 >= EXACT_COMBINATIONS
+    }
+
+    /// A lease does not count a partly refilled hit as used for certain.
+    #[inline]
+    pub const fn discounts_refilling_hit(self) -> bool {
+        self.0 >= EXACT_COMBINATIONS
+    }
+
+    /// Reservations and idempotency records may take 256 MiB. Before, they had 128 MiB.
+    #[inline]
+    pub const fn has_larger_reservation_memory(self) -> bool {
+        self.0 >= EXACT_COMBINATIONS
+    }
+
+    /// Records of requests that use no quota may take only half of that memory. Before, they could fill it.
+    #[inline]
+    pub const fn limits_records_without_quota(self) -> bool {
+        self.0 >= EXACT_COMBINATIONS
+    }
+
+    /// A request that changes nothing needs no idempotency record, so it is not refused for lack of memory.
+    #[inline]
+    pub const fn skips_records_of_reads(self) -> bool {
+        self.0 >= EXACT_COMBINATIONS
+    }
+
+    /// An idempotency record stores the answer as its client sees it, with the names of the limits, and only if a
+    /// repetition needs it. Before, it stored every admitted decision unchanged.
+    #[inline]
+    pub const fn labels_stored_answers(self) -> bool {
+        self.0 >= EXACT_COMBINATIONS
+    }
+}
+
+/// Level 3: locks and queues for slots.
+impl Level {
+    /// The slots that a denied descriptor wants count for later descriptors of the request. Before, a request that
+    /// could never fit could get a place in the queue.
+    #[inline]
+    pub const fn sums_slots_after_denial(self) -> bool {
+        self.0 >= EXACT_COMBINATIONS
+    }
+
+    /// Queues for slots advance before the commands of a batch too, so expired waits do not block them.
+    #[inline]
+    pub const fn calls_waiters_before_batch(self) -> bool {
+        self.0 >= EXACT_COMBINATIONS
+    }
+
+    /// A queue for slots is due immediately whenever a request joins it. Before, only a new queue was.
+    #[inline]
+    pub const fn checks_queue_on_join(self) -> bool {
+        self.0 >= EXACT_COMBINATIONS
+    }
+
+    /// A place that is only kept for a client that no longer waits gives way in a full queue, and does not count
+    /// against its owner's maximum of locks.
+    #[inline]
+    pub const fn kept_places_give_way(self) -> bool {
+        self.0 >= EXACT_COMBINATIONS
+    }
+
+    /// Requests for a lock with the same owner and id get the fewest `permits` and the longest `lockDelay` among them,
+    /// and one whose `permits` contradict the others is refused. Before, the first one set both.
+    #[inline]
+    pub const fn merges_repeated_acquires(self) -> bool {
+        self.0 >= EXACT_COMBINATIONS
+    }
+
+    /// An owner's record of lost locks expires and counts as memory even while it has other locks.
+    #[inline]
+    pub const fn expires_losses_of_active_owners(self) -> bool {
+        self.0 >= EXACT_COMBINATIONS
+    }
+
+    /// The entries in an owner's lists of places and lost locks count against the memory of locks.
+    #[inline]
+    pub const fn counts_memory_of_owner_lists(self) -> bool {
+        self.0 >= EXACT_COMBINATIONS
+    }
+}
+
+/// Level 3: new commands and formats.
+impl Level {
+    /// Overrides can be written as objects of their own.
+    #[inline]
+    pub const fn has_override_objects(self) -> bool {
+        self.0 >= CLIENT_QUOTAS
+    }
+
+    /// The state has a date, which the leader sets.
+    #[inline]
+    pub const fn has_date(self) -> bool {
+        self.0 >= CLIENT_QUOTAS
+    }
+
+    /// Callers can define counters by key.
+    #[inline]
+    pub const fn has_keyspaces(self) -> bool {
+        self.0 >= KEYSPACES
+    }
+
+    /// The state records the longest grant of a lock or slot, from which a restore computes its pause.
+    #[inline]
+    pub const fn records_longest_grants(self) -> bool {
+        self.0 >= RESTORES
+    }
+
+    /// Snapshots have version 3, and the state hash includes what that version adds.
+    #[inline]
+    pub const fn has_snapshot_version_3(self) -> bool {
+        self.0 >= EXACT_COMBINATIONS
+    }
+}

@@ -24,7 +24,7 @@ enum Admission {
 impl DecisionContext<'_> {
     /// The views that have counters of their own, for a request that has this limit.
     pub fn views<'a>(&self, row: &'a PolicyRow, limit: &Limit) -> Cow<'a, [Limit]> {
-        if self.is_legacy() {
+        if !self.level.has_view_counters() {
             return Cow::default();
         }
         if !self.overrides.shares_counters(row, limit) {
@@ -138,7 +138,7 @@ impl DecisionContext<'_> {
         if let Some(value) = value.filter(|_| hits < 0) {
             let kept = self.reservations.charges.kept(id, algorithm::counts_since(value, now, limit));
             if kept > 0 {
-                let refund = if self.is_legacy() { legacy::refund } else { algorithm::refund };
+                let refund = if self.level.refunds_keep_reserved_hits() { algorithm::refund } else { legacy::refund };
                 return (written(refund(value, now, limit, size, kept)), 0);
             }
         }
@@ -157,17 +157,17 @@ impl DecisionContext<'_> {
         if !exact.limit_state.exceeded {
             return (exact, 0);
         }
-        let (charged, added) = if self.is_legacy() {
-            (legacy::overdraw(value, now, limit, size), size)
-        } else {
+        let (charged, added) = if self.level.bounds_overdraft() {
             views::overdraw(value, now, (limit, sharing), size)
+        } else {
+            (legacy::overdraw(value, now, limit, size), size)
         };
         (written(charged), size - added)
     }
 
     fn evaluate_plain(&self, value: Option<&CounterValue>, limit: &Limit, hits: i64) -> Evaluation {
-        if self.is_legacy() {
-            return legacy::evaluate(value, self.now, limit, hits, self.feature_level);
+        if !self.level.keeps_use_beyond_burst() {
+            return legacy::evaluate(value, self.now, limit, hits, self.level);
         }
         algorithm::evaluate(value, self.now, limit, hits)
     }

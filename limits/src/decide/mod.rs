@@ -14,7 +14,7 @@ use smallvec::SmallVec;
 
 pub(crate) use self::writes::Writes;
 use crate::base::date::ClusterDate;
-use crate::base::level::{EXACT_COMBINATIONS, LIMIT_STATES_AFTER_REQUEST};
+use crate::base::level::Level;
 use crate::base::step_count;
 use crate::base::time::ClusterTime;
 use crate::locks::Locks;
@@ -30,7 +30,7 @@ use crate::tables::slot_queues::SlotQueues;
 #[derive(Clone, Copy)]
 pub(crate) struct DecisionContext<'a> {
     pub now: ClusterTime,
-    pub feature_level: u32,
+    pub level: Level,
     pub date: &'a ClusterDate,
     pub table: &'a PolicyTable,
     pub overrides: &'a OverrideTable,
@@ -93,14 +93,10 @@ impl DecisionContext<'_> {
             writes.drop_policies(&uncharged);
             self.restate_uncharged(charges, &mut limits, |policy| uncharged.contains(&policy));
         }
-        if self.feature_level >= LIMIT_STATES_AFTER_REQUEST && writes.list.iter().any(|write| write.repeated) {
+        if self.level.reports_limits_after_request() && writes.list.iter().any(|write| write.repeated) {
             self.restate_repeated(charges, &mut limits, writes, &uncharged);
         }
         Outcome::Decided(Decision { admitted: true, limits })
-    }
-
-    pub fn is_legacy(&self) -> bool {
-        self.feature_level < EXACT_COMBINATIONS
     }
 
     /// The limits that apply to a charge, as they are counted, each with its counter.
@@ -111,7 +107,11 @@ impl DecisionContext<'_> {
     ) -> impl Iterator<Item = (Cow<'a, Limit>, CounterId)> + use<'a> {
         let inline = charge.resolved.overridden.inline();
         let counted = row.limits(inline).unwrap_or_default();
-        let stated = if self.is_legacy() { counted } else { row.stated_limits(inline).unwrap_or_default() };
+        let stated = if self.level.matches_given_limit_as_stated() {
+            row.stated_limits(inline).unwrap_or_default()
+        } else {
+            counted
+        };
         let of_object = self.overrides.limits(row, charge.resolved.overridden).unwrap_or_default();
         charge.counters.iter().zip(stated.iter().zip(counted)).enumerate().map(move |(at, (id, (stated, counted)))| {
             let limit = match of_object.get(at) {

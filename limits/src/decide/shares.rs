@@ -7,7 +7,6 @@ use smallvec::SmallVec;
 use super::DecisionContext;
 use super::writes::Writes;
 use crate::base::key_positions::KeyPositions;
-use crate::base::level::ELASTIC_SHARES;
 use crate::policy::{Enforcement, PolicyId};
 use crate::tables::algorithm::CounterValue;
 use crate::tables::counters::PolicyWeight;
@@ -65,7 +64,7 @@ impl DecisionContext<'_> {
     /// With enough policies one domain could take everything that way. So a domain leaves an eighth of what the other domains
     /// leave free, and each of its policies leaves a quarter of the rest to the next.
     fn share(&self, PolicyWeight { own, domain }: PolicyWeight) -> u64 {
-        if self.feature_level < ELASTIC_SHARES {
+        if !self.level.has_elastic_shares() {
             return (self.counters_max / 4).max(1);
         }
         let free_of = |weight: u64| self.counters_max.saturating_sub(self.counters.weight() - weight);

@@ -36,7 +36,7 @@ impl DecisionContext<'_> {
         } else {
             let retry_ns = if wanted > limit.limit { u64::MAX } else { RETRY_NS.max(pause_ns) };
             // A later descriptor adds to what this one wants, or a request that can never fit would get a place in the queue.
-            let taken = if self.is_legacy() { earlier } else { taken };
+            let taken = if self.level.sums_slots_after_denial() { taken } else { earlier };
             (LimitState { retry_ns, exceeded: true, ..self.slots_state(id, limit, 0) }, taken)
         };
         let (policy, algorithm, hits) = (charge.policy, limit.algorithm, taken.cast_signed());

@@ -213,7 +213,7 @@ impl Change<'_> {
             if lock.queue[at].is_asking(self.now) {
                 self.notify(name, &lock.queue[at], holder.token, holder.until);
                 holder.ask = None;
-                if !self.tables.is_legacy() {
+                if self.tables.level.merges_repeated_acquires() {
                     holder.delay_ns = holder.delay_ns.max(lock.queue[at].delay_ns);
                 }
             }
@@ -263,17 +263,15 @@ impl Change<'_> {
         let Acquire { lock: name, owner, id, ttl_ns, permits, delay_ns, wait } = acquire;
         let until = self.after(*ttl_ns);
         let place = self.place(lock, acquire);
-        if !self.tables.is_legacy() {
-            if lock.contradicts(acquire, place, self.now) {
-                return LockOutcome::Held(self.tables.status_of(name, lock, self.now));
-            }
-            if place.is_none() {
-                self.drop_kept_place(name, lock);
-            }
+        if self.tables.level.merges_repeated_acquires() && lock.contradicts(acquire, place, self.now) {
+            return LockOutcome::Held(self.tables.status_of(name, lock, self.now));
+        }
+        if self.tables.level.kept_places_give_way() && place.is_none() {
+            self.drop_kept_place(name, lock);
         }
         if let Some(at) = lock.repeated(acquire) {
             let holder = &mut lock.holders[at];
-            if !self.tables.is_legacy() {
+            if self.tables.level.merges_repeated_acquires() {
                 (holder.permits, holder.delay_ns) = (holder.permits.min(*permits), holder.delay_ns.max(*delay_ns));
             }
             // Its client may know of the lock through either request, so none of them can give it up alone.
@@ -343,7 +341,7 @@ impl Change<'_> {
             let waiters = others.chain([lock]).flat_map(|lock| &lock.queue);
             let kept = waiters.filter(|waiter| waiter.owner == *owner && !waiter.is_asking(self.now));
             known.places >= OWNER_LOCKS_MAX
-                && (self.tables.is_legacy()
+                && (!self.tables.level.kept_places_give_way()
                     || known.held >= OWNER_LOCKS_MAX as u64
                     || known.places - kept.count() >= OWNER_LOCKS_MAX)
         };

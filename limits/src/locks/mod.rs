@@ -30,7 +30,7 @@ pub(crate) use self::pause::Pause;
 pub(crate) use self::stored::StoredLocks;
 use crate::base::domain_memory::DomainMemory;
 use crate::base::indexes::set_member;
-use crate::base::level::EXACT_COMBINATIONS;
+use crate::base::level::Level;
 use crate::base::time::ClusterTime;
 
 /// Maximum memory of all locks, in bytes. One domain may have half of it.
@@ -62,7 +62,7 @@ type OwnerName = (Arc<str>, Arc<str>);
 
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Tables {
-    feature_level: u32,
+    level: Level,
     locks: OrdMap<LockName, Arc<Lock>>,
     owners: OrdMap<OwnerName, Arc<Owner>>,
     /// What to check when, without a request.
@@ -185,10 +185,6 @@ impl Tables {
         lock.free_at.max(self.pause.until)
     }
 
-    fn is_legacy(&self) -> bool {
-        self.feature_level < EXACT_COMBINATIONS
-    }
-
     /// Changes an owner, which exists as long as it has locks, places in queues or losses.
     fn change_owner(&mut self, name: &OwnerName, change: impl FnOnce(&mut Owner)) {
         let known = self.owners.remove(name);
@@ -205,11 +201,11 @@ impl Tables {
 
     fn index_owner(&mut self, name: &OwnerName, owner: &Owner, is_added: bool) {
         let mut bytes = name.1.len() as u64 + OWNER_BYTES;
-        if !owner.losses.is_empty() && (owner.locks.is_empty() || !self.is_legacy()) {
+        if !owner.losses.is_empty() && (owner.locks.is_empty() || self.level.expires_losses_of_active_owners()) {
             bytes += owner.losses.bytes();
             set_member(&mut self.due, (owner.losses.forgotten_at(), Subject::Owner(name.clone())), is_added);
         }
-        if !self.is_legacy() {
+        if self.level.counts_memory_of_owner_lists() {
             bytes += PLACE_BYTES * owner.places as u64 + LOSS_BYTES * owner.losses.names.len() as u64;
         }
         let (before, after) = if is_added { (0, bytes) } else { (bytes, 0) };

@@ -45,7 +45,7 @@ impl Locks {
         }
         stored.heard.clear();
         stored.last_token = stored.last_token.max(last_token);
-        *self = Self::from_stored(stored, tables.feature_level, Pause { until: paused_until, ..tables.pause })?;
+        *self = Self::from_stored(stored, tables.level, Pause { until: paused_until, ..tables.pause })?;
         Ok(())
     }
 

@@ -11,6 +11,7 @@ use super::lock::Lock;
 use super::owner::Losses;
 use super::{Locks, Pause, Subject, Tables};
 use crate::base::codec;
+use crate::base::level::Level;
 use crate::base::time::ClusterTime;
 
 #[derive(Default, Serialize, Deserialize)]
@@ -59,9 +60,9 @@ impl Locks {
     }
 
     /// The error says what is inconsistent.
-    pub fn from_stored(stored: StoredLocks, feature_level: u32, pause: Pause) -> Result<Self, &'static str> {
+    pub fn from_stored(stored: StoredLocks, level: Level, pause: Pause) -> Result<Self, &'static str> {
         let StoredLocks { last_token, heard, locks, owners } = stored;
-        let mut tables = Tables { feature_level, heard, last_token, pause, ..Tables::default() };
+        let mut tables = Tables { level, heard, last_token, pause, ..Tables::default() };
         for (name, mut lock) in locks {
             if tables.locks.get_max().is_some_and(|(last, _)| *last >= name) {
                 return Err("locks out of order");

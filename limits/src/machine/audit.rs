@@ -1,14 +1,13 @@
 //! Lets tests check the indexes and the accounting of memory. Built only with the feature `testing`.
 
 use super::StateMachine;
-use crate::base::level::EXACT_COMBINATIONS;
 
 impl StateMachine {
     /// The first table whose indexes differ from those of `rebuilt`, which was restored from a snapshot of this state.
     pub fn stale_index(&self, rebuilt: &Self) -> Option<&'static str> {
         let (own, other) = (&self.state, &rebuilt.state);
         let tables = [
-            ("policies", own.table == other.table || !own.reaches(EXACT_COMBINATIONS)),
+            ("policies", own.table == other.table || !own.level.traces_refunds()),
             ("overrides", own.overrides == other.overrides),
             ("counters", own.counters.weighs_like(&other.counters)),
             ("reservations", own.reservations == other.reservations),

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use super::StateMachine;
 use crate::base::date::Date;
-use crate::base::level::CLIENT_QUOTAS;
 
 impl StateMachine {
     /// The date of the last batch. `None` until the present leader has heard the clocks of a majority, and they have agreed once.
@@ -23,7 +22,7 @@ impl StateMachine {
     }
 
     pub(super) fn set_date(&mut self, offset_ns: Option<i64>) {
-        if self.state.reaches(CLIENT_QUOTAS) {
+        if self.state.level.has_date() {
             self.state.date.set(offset_ns, self.state.now);
             self.expire_overrides();
         }

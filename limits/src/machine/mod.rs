@@ -10,9 +10,7 @@ mod sweep;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::base::level::{
-    CLIENT_QUOTAS, ELASTIC_SHARES, EXACT_COMBINATIONS, KEYSPACES, NUMBERED_SESSIONS, RESERVATIONS, STAGED_POLICIES,
-};
+use crate::base::level::Level;
 use crate::base::settings::Settings;
 use crate::base::time::ClusterTime;
 use crate::client_names::ClientNames;
@@ -91,7 +89,8 @@ impl StateMachine {
         self.expire_overrides();
         self.ledger().expire();
         // Also ends waits whose time is over, which must not block the requests of this batch.
-        self.called_waiters = if self.state.reaches(EXACT_COMBINATIONS) { self.call_waiters() } else { Vec::new() };
+        self.called_waiters =
+            if self.state.level.calls_waiters_before_batch() { self.call_waiters() } else { Vec::new() };
         let (counters_before, keyspaces_before) = (self.state.counters.len(), self.state.keyspaces.version());
         let mut touched = BTreeSet::new();
         let outcomes = batch.parts.iter().map(|part| self.apply_part(part, &mut touched)).collect();
@@ -304,7 +303,7 @@ impl StateMachine {
 
     /// The cluster's feature level; 0 at the bootstrap.
     pub fn feature_level(&self) -> u32 {
-        self.state.feature_level
+        self.state.level.0
     }
 
     pub fn revision(&self) -> u64 {
@@ -352,11 +351,11 @@ impl StateMachine {
             {
                 PartOutcome::UnknownSession
             }
-            Part::OpenSession { node, run, session } if !self.state.reaches(NUMBERED_SESSIONS) => {
+            Part::OpenSession { node, run, session } if !self.state.level.numbers_sessions() => {
                 self.state.sessions.open(*node, *run, *session)
             }
             Part::OpenSession { node, session, .. } => self.state.sessions.refuse_unnumbered(*node, *session),
-            Part::OpenNumberedSession { node, run, number } if self.state.reaches(NUMBERED_SESSIONS) => {
+            Part::OpenNumberedSession { node, run, number } if self.state.level.numbers_sessions() => {
                 let before = self.state.sessions.runs().get(node).copied();
                 let outcome = self.state.sessions.open_numbered(*node, *run, *number);
                 if outcome == PartOutcome::Done && before.is_some_and(|before| before != *run) {
@@ -380,7 +379,7 @@ impl StateMachine {
                 PartOutcome::Done
             }
             Part::RaiseFeatureLevel(level) => {
-                self.state.raise(*level);
+                self.state.raise(Level(*level));
                 PartOutcome::Done
             }
             Part::SetDate(offset_ns) => {
@@ -433,8 +432,8 @@ impl StateMachine {
             Command::ChangePolicies(change) => Outcome::Policies(self.change_policies(change, touched)),
             Command::ClientName(command) => Outcome::ClientName(self.state.client_names.apply(command)),
             Command::Staging(command) => self.stage(command, touched),
-            Command::Lock(_) if !self.state.reaches(RESERVATIONS) => Outcome::Lock(LockOutcome::NotYet),
-            Command::Reservation(_) if !self.state.reaches(RESERVATIONS) => {
+            Command::Lock(_) if !self.state.level.has_reservations() => Outcome::Lock(LockOutcome::NotYet),
+            Command::Reservation(_) if !self.state.level.has_reservations() => {
                 Outcome::Reservation(ReservationOutcome::NotYet)
             }
             Command::Reservation(command) => {
@@ -447,17 +446,17 @@ impl StateMachine {
                 self.note_lock_grant(command, &outcome);
                 Outcome::Lock(outcome)
             }
-            Command::ChangeOverrides(_) if !self.state.reaches(CLIENT_QUOTAS) => {
+            Command::ChangeOverrides(_) if !self.state.level.has_override_objects() => {
                 Outcome::Overrides(OverrideOutcome::Refused(OverrideRefusal::NotYet))
             }
             Command::ChangeOverrides(change) => {
                 let (overrides, moment) = self.state.overrides_now();
                 Outcome::Overrides(overrides.change(change, moment))
             }
-            Command::Key(_) if !self.state.reaches(KEYSPACES) => Outcome::Key(KeyReply::NotYet),
+            Command::Key(_) if !self.state.level.has_keyspaces() => Outcome::Key(KeyReply::NotYet),
             Command::Key(command) => Outcome::Key(keys::apply(&mut self.state, command)),
             Command::SetCountersMax(max) => {
-                if self.state.reaches(ELASTIC_SHARES) && Settings::COUNTERS_MAX_RANGE.contains(max) {
+                if self.state.level.can_set_counters_max() && Settings::COUNTERS_MAX_RANGE.contains(max) {
                     self.state.settings.counters_max = *max;
                 }
                 Outcome::CountersMax(CountersMax(self.state.settings.counters_max))
@@ -533,7 +532,7 @@ impl StateMachine {
     }
 
     fn stage(&mut self, command: &StagingCommand, touched: &mut BTreeSet<String>) -> Outcome {
-        let (now, is_reached) = (self.state.now, self.state.reaches(STAGED_POLICIES));
+        let (now, is_reached) = (self.state.now, self.state.level.stages_policies());
         let staging = Arc::make_mut(&mut self.state.staging);
         match command {
             StagingCommand::Stage { .. } if !is_reached => Outcome::Staged(StagedOutcome::NotYet),

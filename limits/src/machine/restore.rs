@@ -3,7 +3,7 @@
 
 use super::StateMachine;
 use super::snapshot::SnapshotError;
-use crate::base::level::{LATEST, RESTORES};
+use crate::base::level::{LATEST, Level};
 use crate::locks::{LockCommand, LockOutcome};
 use crate::log::command::ReservationCommand;
 use crate::log::outcome::{Attempted, Outcome, ReservationOutcome};
@@ -38,7 +38,7 @@ impl StateMachine {
         if !old.settings.is_bootstrapped() {
             return Err(SnapshotError::Content("the state before a bootstrap"));
         }
-        old.raise(LATEST);
+        old.raise(Level(LATEST));
         old.date.is_confirmed = false;
         let ended = old.now.after(restore.age_ns);
         // The first term is the higher one if an earlier restore had a clock that was ahead.
@@ -51,7 +51,8 @@ impl StateMachine {
     }
 
     /// How long a cluster that is restored from this state must grant no lock or slot, so that all have ended which the old
-    /// cluster granted later. This assumes that those were not longer than all before. `PAUSE_MIN_NS` below [`RESTORES`].
+    /// cluster granted later. This assumes that those were not longer than all before. `PAUSE_MIN_NS` without
+    /// [`Level::records_longest_grants`].
     pub fn safe_pause_ns(&self) -> u64 {
         let pause = self.state.locks.pause();
         let longest_ns = pause.longest_ttl_ns.saturating_add(pause.longest_delay_ns);
@@ -84,7 +85,7 @@ impl StateMachine {
             (LockCommand::RenewOwner { ttl_ns, .. }, LockOutcome::Owner(owner)) if owner.held > 0 => (*ttl_ns, 0),
             _ => return,
         };
-        if self.state.reaches(RESTORES) {
+        if self.state.level.records_longest_grants() {
             self.state.locks.note_grant(ttl_ns, delay_ns);
         }
     }

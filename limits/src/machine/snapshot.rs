@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::codec;
 use crate::base::date::ClusterDate;
-use crate::base::level::{EXACT_COMBINATIONS, SLIDING_BINS};
+use crate::base::level::Level;
 use crate::base::settings::Settings;
 use crate::base::time::ClusterTime;
 use crate::client_names::{ClientNames, StoredClientNames};
@@ -38,8 +38,8 @@ use crate::tables::policy_table::{PolicyTable, StoredTable};
 use crate::tables::reservation_table::{ReservationAdditions, ReservationTable, StoredReservations};
 use crate::tables::slot_queues::{SlotQueues, StoredSlotQueues};
 
-/// The versions of a snapshot: the second from the feature level [`SLIDING_BINS`] on, the third from
-/// [`EXACT_COMBINATIONS`]. All can be read.
+/// The versions of a snapshot: the second with [`Level::has_snapshot_version_2`], the third with
+/// [`Level::has_snapshot_version_3`]. All can be read.
 pub const VERSIONS: [u8; 3] = [1, 2, 3];
 
 /// One counter: id, three words, policy, algorithm.
@@ -102,7 +102,7 @@ impl Header {
         Self {
             settings: state.settings.clone(),
             now: state.now,
-            feature_level: state.feature_level,
+            feature_level: state.level.0,
             fast_sweep_steps: state.fast_sweep_steps,
             cursor: state.counters.cursor,
             table: state.table.to_stored(),
@@ -120,7 +120,7 @@ impl Header {
         Ok(ReplicatedState {
             settings: self.settings,
             now: self.now,
-            feature_level: self.feature_level,
+            level: Level(self.feature_level),
             fast_sweep_steps: self.fast_sweep_steps,
             date: added.exact.date,
             table: Arc::new(table),
@@ -129,7 +129,7 @@ impl Header {
             members: Members::from_stored(self.members)?,
             client_names: ClientNames::from_stored(self.client_names)?,
             staging: Arc::new(Staging::from_stored(Arc::unwrap_or_clone(added.staging))?),
-            locks: Locks::from_stored(added.locks, self.feature_level, added.exact.pause)?,
+            locks: Locks::from_stored(added.locks, Level(self.feature_level), added.exact.pause)?,
             reservations: ReservationTable::from_stored(added.reservations, added.exact.reservations)?,
             slot_queues: SlotQueues::from_stored(added.slot_queues)?,
             counters,
@@ -141,7 +141,7 @@ impl Header {
 
 /// The version of a state's snapshot.
 fn version_of(state: &ReplicatedState) -> u8 {
-    VERSIONS[usize::from(state.reaches(SLIDING_BINS)) + usize::from(state.reaches(EXACT_COMBINATIONS))]
+    VERSIONS[usize::from(state.level.has_snapshot_version_2()) + usize::from(state.level.has_snapshot_version_3())]
 }
 
 /// The state at one instant, independent of the running machine. Keeps the counters of that instant in memory until it
@@ -229,7 +229,7 @@ impl Frozen {
     }
 
     pub fn feature_level(&self) -> u32 {
-        self.0.feature_level
+        self.0.level.0
     }
 
     /// The hash of this state, as [`StateMachine::state_hash`] gave it then.
@@ -435,7 +435,7 @@ impl Decoder {
             return Err(SnapshotError::Truncated(self.length));
         };
         let state = header.into_state(added, self.counters).map_err(SnapshotError::Content)?;
-        if version_of(&state) < self.version || (state.reaches(EXACT_COMBINATIONS) && self.version < VERSIONS[2]) {
+        if version_of(&state) < self.version || (state.level.has_snapshot_version_3() && self.version < VERSIONS[2]) {
             return Err(SnapshotError::Content("a version that does not fit its feature level"));
         }
         if state.hash_of_rest().with(self.sum) == self.hash {

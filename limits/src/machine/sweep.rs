@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use super::StateMachine;
-use crate::base::level::EXACT_COMBINATIONS;
 use crate::keys::KeyEntry;
 use crate::policy::Algorithm;
 use crate::state::ReplicatedState;
@@ -31,7 +30,7 @@ impl StateMachine {
         let fast_steps = state.fast_sweep_steps.min(SWEEP_FAST);
         state.fast_sweep_steps -= fast_steps;
         let steps = if tick { SWEEP_TICK } else { SWEEP_BATCH } + created.saturating_mul(SWEEP_CREATED) + fast_steps;
-        let has_debts = state.reaches(EXACT_COMBINATIONS);
+        let has_debts = state.level.keeps_use_beyond_burst();
         let ReplicatedState { now, date, table, overrides, counters, keyspaces, .. } = state;
         counters.sweep(*now, steps, |policy, counter| {
             let Some(algorithm) = counter.algorithm() else {

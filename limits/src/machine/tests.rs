@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 
 use super::*;
-use crate::base::level::LIMIT_STATES_AFTER_REQUEST;
+use crate::base::level::{LIMIT_STATES_AFTER_REQUEST, Level};
 use crate::log::command::{Charge, Run, SessionId};
 use crate::log::outcome::{Decision, LimitState, PolicyOutcome};
 use crate::machine::snapshot::Frozen;
@@ -57,7 +57,7 @@ impl Model {
             for (index, id) in charge.counters.iter().enumerate() {
                 let limit = &rules.limits(charge)[index];
                 let evaluation =
-                    algorithm::legacy::evaluate(self.counters.get(id), now, limit, charge.hits, self.level);
+                    algorithm::legacy::evaluate(self.counters.get(id), now, limit, charge.hits, Level(self.level));
                 if let Some(state) = evaluation.charged {
                     self.counters.insert(*id, state);
                 }

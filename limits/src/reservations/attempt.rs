@@ -35,7 +35,8 @@ impl Ledger<'_> {
         let timeout_ns = self.timeout_ns(charges);
         let reserve = reserve.map(|reserve| Reserve { ttl_ns: reserve.ttl_ns.min(timeout_ns), ..reserve });
         let place = reserve.map(|reserve| key.map_or(reserve.reservation.0, |key| key.id));
-        let forgoes_overdraft = *partial && charges.iter().any(|charge| charge.hits > 0) && !self.is_legacy();
+        let forgoes_overdraft =
+            *partial && charges.iter().any(|charge| charge.hits > 0) && self.state.level.partial_forgoes_overdraft();
         let context = DecisionContext { reserve, place, forgoes_overdraft, ..self.state.decision_context(now) };
         let mut charges = Cow::Borrowed(charges);
         let mut outcome = context.decide_or_recall(*revision, &charges, self.writes, self.recalled);
@@ -51,7 +52,8 @@ impl Ledger<'_> {
         let reserved = reserve.map_or_else(Vec::new, |reserve| self.reserved_charges(&charges, reserve));
         self.charge(&charges, &outcome);
         let Outcome::Decided(decision) = outcome else { return outcome };
-        if let Some(place) = place.filter(|_| decision.admitted && !uses_quota && !self.is_legacy())
+        if let Some(place) =
+            place.filter(|_| decision.admitted && !uses_quota && self.state.level.limits_records_without_quota())
             && let Some(full) = self.full(place, false)
         {
             return Outcome::Reservation(full);
@@ -78,8 +80,9 @@ impl Ledger<'_> {
         let id = key.map(|key| key.id).or(reserve.map(|reserve| reserve.reservation.0))?;
         let hits = charges.first().map_or(0, |charge| charge.hits);
         // A request that changes nothing can do without a record. A refund cannot, or a repetition would refund again.
-        let needs_record = self.is_legacy() || reserve.is_some() || hits != 0;
-        let full = self.full(id, hits >= 0 || self.is_legacy()).filter(|_| needs_record);
+        let needs_record = !self.state.level.skips_records_of_reads() || reserve.is_some() || hits != 0;
+        let full =
+            self.full(id, hits >= 0 || !self.state.level.limits_records_without_quota()).filter(|_| needs_record);
         let owner =
             reserve.zip(owner.as_ref()).map(|(reserve, owner)| (domain_of(reserve.reservation.0), Arc::clone(owner)));
         let has_too_many = owner.is_some_and(|owner| self.state.reservations.owners.is_full(&owner));
@@ -98,7 +101,7 @@ impl Ledger<'_> {
     /// nothing gets one only while there is plenty of memory.
     fn keep_answer(&mut self, key: RequestKey, charges: &[Charge], attempted: &Attempted, uses_quota: bool) {
         let now = self.state.now;
-        if self.is_legacy() {
+        if !self.state.level.labels_stored_answers() {
             return self.state.reservations.keep_answer(key, attempted.clone(), None, now);
         }
         let is_needed = uses_quota || attempted.hits < 0 || attempted.reservation.is_some();
@@ -163,7 +166,7 @@ impl Ledger<'_> {
         self.state.locks.heard(node, self.state.now);
         let until = self.state.now.after(reserve.wait_ns);
         let waiter = Waiter { place, reservation: reserve.reservation, slots, limit, node, until, is_asking: true };
-        self.state.slot_queues.join(counter, waiter, self.state.now, self.state.feature_level)
+        self.state.slot_queues.join(counter, waiter, self.state.now, self.state.level)
     }
 }
 
@@ -201,7 +204,7 @@ fn decide_part<'a>(
         return (Cow::Owned(with(fits)), outcome);
     }
     // It can be sent again as soon as one hit fits.
-    let is_for_several = !context.is_legacy() && charges.iter().any(|charge| charge.hits > 1);
+    let is_for_several = context.level.partial_retries_for_one_hit() && charges.iter().any(|charge| charge.hits > 1);
     match is_for_several.then(|| context.decide(revision, &with(1), writes)) {
         Some(outcome @ Outcome::Decided(_)) => (Cow::Owned(with(1)), outcome),
         _ => (Cow::Owned(charges.clone()), denied),

@@ -66,8 +66,8 @@ impl Ledger<'_> {
         let Some(value) = value else { return self.state.counters.remove(id, policy) };
         let rest = match self.state.reservations.charges.kept(id, algorithm::counts_since(value, now, limit)) {
             0 => return self.state.counters.remove(id, policy),
-            kept if self.is_legacy() => algorithm::legacy::refund(value, now, limit, u64::MAX, kept),
-            kept => algorithm::reset(value, now, limit, kept),
+            kept if self.state.level.refunds_keep_reserved_hits() => algorithm::reset(value, now, limit, kept),
+            kept => algorithm::legacy::refund(value, now, limit, u64::MAX, kept),
         };
         let rest = window.map(|window| window.stored(&rest)).unwrap_or(rest);
         self.state.counters.put(id, policy, algorithm, rest);
@@ -120,10 +120,12 @@ impl Ledger<'_> {
     fn kept_at(&self, limit: &Limit, hits: u64, ttl_ns: u64) -> ClusterTime {
         let now = self.state.now;
         let at = match limit.algorithm {
-            Algorithm::Concurrency if self.is_legacy() => return legacy::slots_free_at(now, now.after(ttl_ns)),
-            Algorithm::Concurrency => return ClusterTime::NEVER,
+            Algorithm::Concurrency if self.state.level.has_reservation_summaries() => return ClusterTime::NEVER,
+            Algorithm::Concurrency => return legacy::slots_free_at(now, now.after(ttl_ns)),
             // More than the burst takes longer to refill than other charges count.
-            Algorithm::TokenBucket if hits > limit.burst && !self.is_legacy() => now.after(algorithm::life_ns(limit)),
+            Algorithm::TokenBucket if hits > limit.burst && self.state.level.keeps_use_beyond_burst() => {
+                now.after(algorithm::life_ns(limit))
+            }
             _ => now,
         };
         ClusterTime(at.0.checked_next_multiple_of((limit.window_ns / KEPT_SLICES).max(1)).unwrap_or(u64::MAX))
@@ -138,7 +140,11 @@ impl Ledger<'_> {
         timeout_ns: u64,
     ) -> Reservation {
         let now = self.state.now;
-        let summary = (!self.is_legacy()).then(|| Summary::of(&charges, hits.unsigned_abs(), now, timeout_ns));
+        let summary = self
+            .state
+            .level
+            .has_reservation_summaries()
+            .then(|| Summary::of(&charges, hits.unsigned_abs(), now, timeout_ns));
         #[cfg(feature = "testing")]
         let summary = summary.map(|summary| match summary.slots_ns {
             Some(_) if crate::bugs::SLOTS_FREED_EARLY.get() => Summary { slots_ns: Some(ttl_ns / 2), ..summary },

@@ -66,11 +66,11 @@ impl Ledger<'_> {
         let (now, limit) = (self.state.now, charge.limit_in(&self.state.table, &self.state.overrides)?);
         let (mut value, index) =
             (self.state.counters.get(charge.counter, charge.policy)?, &self.state.reservations.charges);
-        if self.is_legacy() {
+        if !self.state.level.keeps_use_beyond_burst() {
             value = algorithm::legacy::viewed(&value, now, &limit);
         }
         let open = index.leased(charge.counter) + index.kept(charge.counter, ClusterTime(0));
-        let refilling = !self.is_legacy() && algorithm::is_refilling(&value, now, &limit);
+        let refilling = self.state.level.discounts_refilling_hit() && algorithm::is_refilling(&value, now, &limit);
         Some(algorithm::used(Some(&value), now, &limit).saturating_sub(open + u64::from(refilling)))
     }
 

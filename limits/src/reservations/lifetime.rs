@@ -14,7 +14,7 @@ const EXPIRED_MAX: usize = 2048;
 impl Ledger<'_> {
     pub fn renew(&mut self, id: ReservationId, ttl_ns: u64) -> ReservationOutcome {
         let now = self.state.now;
-        if self.is_legacy() {
+        if !self.state.level.renews_in_constant_time() {
             legacy::renew(self.state, id, ttl_ns);
         } else if self.is_live(id) && self.state.reservations.get(id).is_some_and(|it| !it.is_lease) {
             self.state.reservations.renew(id, now, ttl_ns);
@@ -27,7 +27,7 @@ impl Ledger<'_> {
     }
 
     pub fn renew_owned(&mut self, owner: OwnerKey, ttl_ns: u64) {
-        if self.is_legacy() {
+        if !self.state.level.renews_in_constant_time() {
             return self.owned(&owner).into_iter().for_each(|id| legacy::renew(self.state, id, ttl_ns));
         }
         self.state.reservations.owners.renew(owner, self.state.now, self.state.now.after(ttl_ns));
@@ -95,7 +95,7 @@ impl Ledger<'_> {
                 }
             }
         });
-        if !uses_quota && !self.is_legacy() && self.full(id.0, false).is_some() {
+        if !uses_quota && self.state.level.limits_records_without_quota() && self.full(id.0, false).is_some() {
             self.state.reservations.forget(id);
             request.and_then(|request| self.state.reservations.remove_record(request));
         }
@@ -104,7 +104,7 @@ impl Ledger<'_> {
     /// Frees the slots of reservations whose time has ended, gives their hits back where policies say so, and forgets old ones.
     pub fn expire(&mut self) {
         let (now, mut budget) = (self.state.now, EXPIRED_MAX);
-        if self.is_legacy() {
+        if !self.state.level.has_reservation_summaries() {
             let expired = reservation_table::legacy::advance(&mut self.state.reservations, now);
             return expired.into_iter().for_each(|id| self.expire_one(id));
         }

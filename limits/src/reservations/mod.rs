@@ -9,7 +9,6 @@ mod settlement;
 #[cfg(test)]
 pub mod tests;
 
-use crate::base::level::EXACT_COMBINATIONS;
 use crate::decide::Writes;
 use crate::log::command::CounterId;
 use crate::log::outcome::ReservationOutcome;
@@ -26,14 +25,14 @@ pub(crate) struct Ledger<'a> {
 }
 
 impl Ledger<'_> {
-    fn is_legacy(&self) -> bool {
-        !self.state.reaches(EXACT_COMBINATIONS)
-    }
-
     /// The refusal of a record with this id for which there is no memory. What `uses_quota` may take all of it, anything else
     /// only half: no client can fill it for the others without using its own quota.
     fn full(&self, id: u128, uses_quota: bool) -> Option<ReservationOutcome> {
-        let bytes_max = if self.is_legacy() { reservation_table::legacy::BYTES_MAX } else { RESERVATIONS_BYTES_MAX };
+        let bytes_max = if self.state.level.has_larger_reservation_memory() {
+            RESERVATIONS_BYTES_MAX
+        } else {
+            reservation_table::legacy::BYTES_MAX
+        };
         self.state.reservations.full(id, if uses_quota { bytes_max } else { bytes_max / 2 })
     }
 }

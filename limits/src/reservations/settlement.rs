@@ -34,7 +34,7 @@ impl Ledger<'_> {
 
     /// Charges more hits to a counter, and returns how many of them are beyond its limit. `None` if the limit is gone.
     fn overdraw(&mut self, reservation: &Reservation, charge: &ReservedCharge, hits: u64) -> Option<u64> {
-        if self.is_legacy() {
+        if !self.state.level.settles_by_any_override() {
             return legacy::overdraw(self.state, charge, hits);
         }
         let (now, row) = (self.state.now, self.state.table.row(charge.policy)?);
@@ -115,9 +115,7 @@ impl Ledger<'_> {
         let (now, charged_at) = (self.state.now, reservation.charged_at);
         let limit = charge.limit_in(&self.state.table, &self.state.overrides)?;
         let mut before = self.state.counters.get(charge.counter, charge.policy)?;
-        if self.is_legacy() {
-            before = legacy::refundable(self.state, charge, &limit, &before)?;
-        } else {
+        if self.state.level.traces_refunds() {
             // The window may have grown since, but the shorter one has dropped the hits by now.
             let is_dropped = charge.algorithm == Algorithm::SlidingWindow && now >= charged_at.after(charge.window_ns);
             // A faster bucket may have refilled the hits, and later ones have taken their place.
@@ -126,6 +124,8 @@ impl Ledger<'_> {
             if is_dropped || charge.revision < self.state.table.row(charge.policy)?.traceable_since || is_untraceable {
                 return None;
             }
+        } else {
+            before = legacy::refundable(self.state, charge, &limit, &before)?;
         }
         let others = if reservation.is_lease { charge.used_before.saturating_add(charge.total(used)) } else { 0 };
         let give_back = |counter: &CounterValue, limit: &Limit| {

@@ -12,7 +12,7 @@ use siphasher::sip128::SipHasher13;
 
 use crate::base::codec;
 use crate::base::domain_memory::{DomainMemory, domain_of};
-use crate::base::level::EXACT_COMBINATIONS;
+use crate::base::level::Level;
 use crate::base::time::ClusterTime;
 use crate::log::command::{CounterId, ReservationId};
 
@@ -112,21 +112,18 @@ impl SlotQueues {
 
     /// Gives a request a place in a queue. One that has it already keeps it, and loses any in other queues. Returns
     /// whether there was room.
-    pub fn join(&mut self, counter: CounterId, waiter: Waiter, now: ClusterTime, feature_level: u32) -> bool {
+    pub fn join(&mut self, counter: CounterId, waiter: Waiter, now: ClusterTime, level: Level) -> bool {
         if self.places.get(&waiter.place).is_some_and(|other| *other != counter) {
             self.leave(waiter.place, now);
         }
         let domain = domain_of(waiter.place);
-        if feature_level >= EXACT_COMBINATIONS && !self.places.contains_key(&waiter.place) {
+        if level.kept_places_give_way() && !self.places.contains_key(&waiter.place) {
             self.drop_kept_places(counter, domain, now);
         }
         let is_full = self.by_domain.full(&domain, ALL_PLACES_MAX).is_some();
         let queue = self.queues.entry(counter).or_default();
-        let due = if queue.waiters.is_empty() || feature_level >= EXACT_COMBINATIONS {
-            now
-        } else {
-            queue.due.min(waiter.until)
-        };
+        let due =
+            if queue.waiters.is_empty() || level.checks_queue_on_join() { now } else { queue.due.min(waiter.until) };
         let has_place = |known: &Waiter| known.place == waiter.place;
         let is_over =
             |known: &Waiter| has_place(known) && (known.reservation == waiter.reservation || !known.is_asking);
@@ -324,6 +321,7 @@ pub(crate) struct StoredSlotQueues(Vec<(CounterId, Queue)>);
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::level::EXACT_COMBINATIONS;
 
     const COUNTER: CounterId = CounterId([1; 16]);
 
@@ -337,7 +335,7 @@ mod tests {
     fn join(queues: &mut SlotQueues, place: u128, node: u64, now: u64) -> bool {
         let (reservation, until) = (ReservationId(place), ClusterTime(now + 10));
         let waiter = Waiter { place, reservation, slots: 1, limit: 1, node, until, is_asking: true };
-        queues.join(COUNTER, waiter, ClusterTime(now), EXACT_COMBINATIONS)
+        queues.join(COUNTER, waiter, ClusterTime(now), Level(EXACT_COMBINATIONS))
     }
 
     #[test]

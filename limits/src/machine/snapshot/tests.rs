@@ -3,6 +3,7 @@
 use proptest::prelude::*;
 
 use super::*;
+use crate::base::level::{EXACT_COMBINATIONS, SLIDING_BINS};
 use crate::machine::StateMachine;
 use crate::policy::Policy;
 use crate::testing::{SECOND, World, client, limit, policy};

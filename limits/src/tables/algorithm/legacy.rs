@@ -4,7 +4,7 @@
 
 use super::token_bucket::{self, Bucket};
 use super::{CounterValue, CounterWords, Evaluation, two_windows};
-use crate::base::level::SLIDING_BINS;
+use crate::base::level::Level;
 use crate::base::time::ClusterTime;
 use crate::policy::{Algorithm, Limit};
 
@@ -16,8 +16,14 @@ pub fn viewed(counter: &CounterValue, now: ClusterTime, limit: &Limit) -> Counte
     }
 }
 
-pub fn evaluate(counter: Option<&CounterValue>, now: ClusterTime, limit: &Limit, hits: i64, level: u32) -> Evaluation {
-    if limit.algorithm == Algorithm::SlidingWindow && level < SLIDING_BINS {
+pub fn evaluate(
+    counter: Option<&CounterValue>,
+    now: ClusterTime,
+    limit: &Limit,
+    hits: i64,
+    level: Level,
+) -> Evaluation {
+    if limit.algorithm == Algorithm::SlidingWindow && !level.has_sliding_bins() {
         return two_windows::evaluate(counter.map(|value| value.words), now.0, limit, hits);
     }
     super::evaluate(counter.map(|value| viewed(value, now, limit)).as_ref(), now, limit, hits)

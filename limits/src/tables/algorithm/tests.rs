@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::base::level::{LATEST, SLIDING_BINS};
+use crate::base::level::{LATEST, Level, SLIDING_BINS};
 use crate::testing::{SECOND, limit};
 
 /// Each algorithm, with a feature level at which it has its own rules.
@@ -17,7 +17,7 @@ const RULES: [(Algorithm, u32); 5] = [
 
 fn evaluate(counter: Option<&CounterValue>, now: ClusterTime, limit: &Limit, hits: i64, level: u32) -> Evaluation {
     if level < LATEST {
-        legacy::evaluate(counter, now, limit, hits, level)
+        legacy::evaluate(counter, now, limit, hits, Level(level))
     } else {
         super::evaluate(counter, now, limit, hits)
     }

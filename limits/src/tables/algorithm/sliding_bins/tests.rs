@@ -4,7 +4,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::base::level::SLIDING_BINS;
+use crate::base::level::{Level, SLIDING_BINS};
 use crate::base::time::ClusterTime;
 use crate::policy::Algorithm;
 use crate::testing::{SECOND, limit};
@@ -222,7 +222,8 @@ fn client_within_its_limit_is_never_denied() {
             let mut value = None;
             let admitted = (0..requests).filter(|number| {
                 let now = ClusterTime(17 + number * pause * millisecond);
-                let evaluation = crate::tables::algorithm::legacy::evaluate(value.as_ref(), now, &limit, 1, level);
+                let evaluation =
+                    crate::tables::algorithm::legacy::evaluate(value.as_ref(), now, &limit, 1, Level(level));
                 value = evaluation.charged.or(value.take());
                 !evaluation.limit_state.exceeded
             });
