@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use quorate_limits::encoded::{BATCH_BYTES_TARGET, COMMANDS_BYTES_MAX};
-use quorate_limits::feature_level::STAGED_POLICIES;
+use quorate_limits::feature_level::Level;
 use quorate_limits::{
     Command, Owner, Policy, PolicyChange, PolicyConflict, PolicyOutcome, SetId, StagedOutcome, StagingCommand,
     StateMachine, TooLarge,
@@ -62,7 +62,7 @@ impl<P: Platform> Limiter<P> {
         if bytes > max {
             return Err(UnavailableReason::TooLarge(TooLarge { bytes, max }));
         }
-        let accepts_pieces = self.consensus.state().read(StateMachine::feature_level) >= STAGED_POLICIES;
+        let accepts_pieces = Level(self.consensus.state().read(StateMachine::feature_level)).stages_policies();
         if bytes > BATCH_BYTES_TARGET && accepts_pieces {
             return self.replace_in_pieces(owner, policies, until + travel_time(bytes)).await;
         }

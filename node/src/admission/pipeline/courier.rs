@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use openraft_rt::{AsyncRuntime, Instant as _, Select2};
-use quorate_limits::feature_level::{NUMBERED_SESSIONS, RESERVATIONS};
+use quorate_limits::feature_level::{Level, RESERVATIONS};
 use quorate_limits::{
     DecommissionOutcome, EncodedCommands, EncodedPart, Outcome, Part, PartOutcome, SessionId, StateMachine,
     decode_outcomes,
@@ -100,7 +100,7 @@ impl<P: Platform> Courier<P> {
     /// The next session that this process requests, and the part that opens it.
     fn opening(&self, number: u64) -> (SessionId, Part) {
         let (node, run) = (self.consensus.link().me(), self.consensus.link().run());
-        if self.consensus.state().read(StateMachine::feature_level) >= NUMBERED_SESSIONS {
+        if Level(self.consensus.state().read(StateMachine::feature_level)).numbers_sessions() {
             return (SessionId::of(node, run, number), Part::OpenNumberedSession { node, run, number });
         }
         let session = SessionId(P::random());

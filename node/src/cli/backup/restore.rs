@@ -7,7 +7,7 @@ use axum::http::{Method, StatusCode};
 use bytes::BytesMut;
 use futures::TryStreamExt as _;
 use quorate_api::Duration as Span;
-use quorate_limits::feature_level::RESTORES;
+use quorate_limits::feature_level::Level;
 use quorate_membership::voters_of;
 
 use super::data_directory;
@@ -77,7 +77,7 @@ pub async fn restore(args: &RestoreArgs) -> Result<(), Failure> {
     };
     println!("It lacks {}. Those hits are admitted again.", what_it_lacks(&header));
     println!("It grants no lock or slot for {pause_seconds}s.");
-    if header.feature_level < RESTORES && args.lock_pause.is_none() {
+    if !Level(header.feature_level).records_longest_grants() && args.lock_pause.is_none() {
         eprintln!(
             "warning: data of a release before 0.3 has no record of the longest ttl; if it was longer, restore again with \
              --lock-pause"
