@@ -1,0 +1,52 @@
+"""The decision about a request. It imports nothing of this package, so both `errors` and `answers` can use it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from datetime import datetime
+
+
+@dataclass(frozen=True)
+class Limit:
+    """The state of one limit after a request."""
+
+    policy: str
+    """Namespace and name of the policy."""
+    name: str
+    limit: int
+    """Hits in each window. The capacity of a token bucket."""
+    remaining: int
+    reset_seconds: int
+    """Seconds until the whole limit is available again, rounded up."""
+    reset_at: datetime | None = None
+    """When the window of a calendar limit ends, in UTC. None for other limits."""
+
+
+@dataclass(frozen=True)
+class Decision:
+    """Whether a request is admitted. It is true in a condition if so: `if client.check("alice"): ...`."""
+
+    admitted: bool
+    limits: tuple[Limit, ...] = ()
+    """All limits that apply. Empty if no policy matches, or if the client is exempt."""
+    granted: int = 0
+    """The hits that were charged. Fewer than requested only with `partial`."""
+    retry_after: int | None = None
+    """Seconds until the same request would be admitted. None if it never would, or was not denied."""
+    is_unavailable: bool = False
+    """No node decided, so `admitted` follows the policies' `onUnavailable` or the client's `on_unavailable`."""
+    error: str = ""
+    """Why this client got no decision."""
+    headers: Mapping[str, str] = field(default_factory=dict)
+    """`RateLimit-Policy`, `RateLimit` and `Retry-After`, in lower case, to pass on to your own clients."""
+    denied_by: str | None = None
+    """The limit that denies the request for the longest time, as `namespace/policy/limit`."""
+
+    def __bool__(self) -> bool:
+        return self.admitted
+
+    @property
+    def remaining(self) -> int | None:
+        """The smallest remainder of all limits that apply. None if there are none."""
+        return min((limit.remaining for limit in self.limits), default=None)
