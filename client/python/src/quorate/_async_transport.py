@@ -13,7 +13,8 @@ from ._connections import Closed, Connections
 from ._holding import Holding
 from ._http import REQUEST_SENT, Body, Options, arguments, failure
 from ._queues import Places, Queues
-from ._steps import NO_ANSWER, Event, Failure, Line, Pause, Reply, Send, Steps, Turn
+from ._step_loop import take_steps
+from ._steps import NO_ANSWER, Event, Failure, Line, Reply, Send, Steps, Turn
 
 T = TypeVar("T")
 
@@ -30,25 +31,7 @@ class AsyncTransport:
 
     async def run(self, steps: Steps[T]) -> T:
         """Takes all steps in the calling task."""
-        places = Places(self._queues)
-        event: Event = None
-        try:
-            while True:
-                try:
-                    step = steps.send(event)
-                except StopIteration as end:
-                    result: T = end.value
-                    return result
-                if isinstance(step, Send):
-                    event = await self._send(step, places)
-                elif isinstance(step, Pause):
-                    event = None
-                    places.end_turn()
-                    await asyncio.sleep(step.seconds)
-                else:
-                    event = await self._queue(step, places)
-        finally:
-            places.leave()
+        return await take_steps(steps, self._queues, self._send, asyncio.sleep, self._queue)
 
     async def run_until_closed(self, steps: Steps[None]) -> None:
         """As `run`, for a task in the background, whose error nobody would receive."""

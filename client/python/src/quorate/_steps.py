@@ -1,7 +1,7 @@
 """Everything that a client does, as steps that somebody else takes.
 
 The logic is written once, in generators that do no I/O. They yield what to send or what to wait for, and receive the
-answer. `_transport` takes the steps in threads, and `_async_transport` in an event loop.
+answer. `_step_loop` takes the steps: with `_transport` in threads, and with `_async_transport` in an event loop.
 """
 
 from __future__ import annotations

@@ -13,7 +13,8 @@ from ._connections import Connections
 from ._holding import Holding
 from ._http import REQUEST_SENT, Body, Options, arguments, failure
 from ._queues import Places, Queues
-from ._steps import NO_ANSWER, Event, Failure, Line, Pause, Reply, Send, Steps, Turn
+from ._step_loop import take_steps
+from ._steps import NO_ANSWER, Event, Failure, Line, Reply, Send, Steps, Turn
 
 T = TypeVar("T")
 
@@ -29,34 +30,26 @@ class SyncTransport:
 
     def run(self, steps: Steps[T], pause: Callable[[float], None] = time.sleep) -> T:
         """Takes all steps in the calling thread."""
-        places = Places(self._queues)
-        event: Event = None
-        try:
-            while True:
-                try:
-                    step = steps.send(event)
-                except StopIteration as end:
-                    result: T = end.value
-                    return result
-                if isinstance(step, Send):
-                    event = self._send(step, places)
-                elif isinstance(step, Pause):
-                    event = None
-                    places.end_turn()
-                    pause(step.seconds)
-                else:
-                    event = self._queue(step, places)
-        finally:
-            places.leave()
 
-    def _queue(self, step: Turn | Line, places: Places) -> Event:
+        async def block(seconds: float) -> None:
+            pause(seconds)
+
+        # These coroutines block the thread and never suspend, so the first `send` runs all steps.
+        try:
+            take_steps(steps, self._queues, self._send, block, self._queue).send(None)
+        except StopIteration as end:
+            result: T = end.value
+            return result
+        raise AssertionError("a step was suspended without an event loop, which is a bug in this package")
+
+    async def _queue(self, step: Turn | Line, places: Places) -> Event:
         woken = threading.Event()
         ticket = places.join(step, woken.set)
         while seconds := ticket.sleep():
             woken.wait(seconds)
         return ticket.outcome()
 
-    def _send(self, step: Send, places: Places) -> Reply | Failure:
+    async def _send(self, step: Send, places: Places) -> Reply | Failure:
         def end_turn_when_sent(event: str, _: object) -> None:
             if event == REQUEST_SENT:
                 places.note_progress()

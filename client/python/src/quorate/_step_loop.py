@@ -1,0 +1,43 @@
+"""The loop that takes the steps of `_steps`, for threads and for event loops. The transports do its I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from typing import TypeVar
+
+from ._queues import Places, Queues
+from ._steps import Event, Line, Pause, Send, Steps, Turn
+
+T = TypeVar("T")
+
+
+async def take_steps(
+    steps: Steps[T],
+    queues: Queues,
+    send: Callable[[Send, Places], Awaitable[Event]],
+    pause: Callable[[float], Awaitable[None]],
+    queue: Callable[[Turn | Line, Places], Awaitable[Event]],
+) -> T:
+    """Takes all steps, and leaves the queues however they end.
+
+    It must await nothing but its arguments, because `SyncTransport` runs it without an event loop.
+    """
+    places = Places(queues)
+    event: Event = None
+    try:
+        while True:
+            try:
+                step = steps.send(event)
+            except StopIteration as end:
+                result: T = end.value
+                return result
+            if isinstance(step, Send):
+                event = await send(step, places)
+            elif isinstance(step, Pause):
+                event = None
+                places.end_turn()
+                await pause(step.seconds)
+            else:
+                event = await queue(step, places)
+    finally:
+        places.leave()
