@@ -4,8 +4,8 @@ mod bounds;
 mod calendar_windows;
 mod combinations;
 mod decision_cost;
-mod forerunner_a;
 pub mod history;
+mod known_pitfalls;
 mod shares;
 
 use std::collections::BTreeMap;

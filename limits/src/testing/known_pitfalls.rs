@@ -16,9 +16,9 @@ fn counted(algorithm: Algorithm, hits: u64, window_ns: u64) -> Policy {
     Policy { limits: vec![limit("l", algorithm, hits, window_ns)], ..policy("p") }
 }
 
-/// It truncated the time since the last request to whole seconds, and lost the rest.
+/// The older program truncated the time since the last request to whole seconds, and lost the rest.
 #[test]
-fn forerunner_a_refill_loses_fractions() {
+fn refill_keeps_fractions_of_a_hit() {
     // A burst of 100 hits, which refills by ten each second.
     let mut bucket = counted(Algorithm::TokenBucket, 10, SECOND);
     bucket.limits[0].burst = 100;
@@ -46,9 +46,9 @@ fn forerunner_a_refill_loses_fractions() {
     assert_eq!(world.remaining("a"), 21);
 }
 
-/// It continued with a counter after it had found it expired.
+/// The older program continued with a counter after it had found it expired.
 #[test]
-fn forerunner_a_first_request_after_expiry_uses_the_old_window() {
+fn first_request_after_expiry_starts_a_new_window() {
     for algorithm in [Algorithm::FixedWindow, Algorithm::SlidingWindow] {
         let mut world = World::new(vec![counted(algorithm, 5, SECOND)]);
         assert!(world.admits(&client("a", 5)));
@@ -60,9 +60,9 @@ fn forerunner_a_first_request_after_expiry_uses_the_old_window() {
     }
 }
 
-/// It wrote snapshots without counters, and read something else than it had written.
+/// The older program wrote snapshots without counters, and read something else than it had written.
 #[test]
-fn forerunner_a_snapshot_loses_all_quota() {
+fn snapshot_keeps_used_quota() {
     for algorithm in crate::testing::ALGORITHMS {
         let mut world = World::new(vec![counted(algorithm, 10, 60 * SECOND)]);
         for (id, hits) in [("a", 3), ("b", 10)] {
@@ -76,9 +76,9 @@ fn forerunner_a_snapshot_loses_all_quota() {
     }
 }
 
-/// Its check started a window, and did so outside the log.
+/// The older program's check started a window, and did so outside the log.
 #[test]
-fn forerunner_a_check_mutates_state() {
+fn check_leaves_the_state_unchanged() {
     for algorithm in crate::testing::ALGORITHMS {
         let mut world = World::new(vec![counted(algorithm, 10, 60 * SECOND)]);
         world.decide(&client("known", 4));
@@ -104,9 +104,9 @@ fn forerunner_a_check_mutates_state() {
     }
 }
 
-/// It kept every client that it had ever seen in memory.
+/// The older program kept every client that it had ever seen in memory.
 #[test]
-fn forerunner_a_counters_are_never_evicted() {
+fn expired_counters_are_evicted() {
     for algorithm in crate::testing::ALGORITHMS {
         let settings = Settings { counters_max: 1_000_000, ..settings() };
         let mut world = World::with(settings, vec![counted(algorithm, 10, SECOND)]);
@@ -125,9 +125,9 @@ fn forerunner_a_counters_are_never_evicted() {
     }
 }
 
-/// Its leader reset a client twice, in the log and again in the handler, and lost what was charged between the two.
+/// The older program's leader reset a client twice, in the log and again in the handler, and lost what was charged between the two.
 #[test]
-fn forerunner_a_reset_is_applied_twice() {
+fn repeated_reset_is_applied_once() {
     let mut world = World::new(vec![counted(Algorithm::FixedWindow, 10, SECOND)]);
     world.decide(&client("a", 10));
     let Command::Decide { revision, charges } = world.command(&client("a", 1)) else { panic!("a decision") };
