@@ -17,6 +17,8 @@ use super::inbox::Changed;
 use super::summary::PolicySummary;
 use crate::limiter::{Limiters, Target};
 
+/// Not the path of this module, because the log filters of users name this target.
+const LOG_TARGET: &str = "quorate_operator::policy::denials";
 pub(super) const REFRESH: Duration = Duration::from_secs(30);
 /// Maximum number of remembered pods. Deleted pods are included, because they return under the same name.
 const PODS_MAX: usize = 32;
@@ -63,7 +65,7 @@ impl DenialCounts {
         for (target, answer) in pods.iter().zip(answers) {
             match answer {
                 Ok(answer) => self.record(&target.pod, answer),
-                Err(error) => tracing::debug!("cannot read the number of denied requests: {error}"),
+                Err(error) => tracing::debug!(target: LOG_TARGET, "cannot read the number of denied requests: {error}"),
             }
         }
         names.append(&mut self.counted());

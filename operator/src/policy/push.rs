@@ -24,6 +24,8 @@ use crate::context::Context;
 use crate::heartbeat::Heartbeat;
 use crate::limiter::{CallError, Failure, Target};
 
+/// Not the path of this module, because the log filters of users name this target.
+const LOG_TARGET: &str = "quorate_operator::policy::push";
 /// Nodes write changed policies as one log entry. They divide only a complete set into pieces.
 const PARTIAL_BYTES_MAX: u64 = 1 << 20;
 const CHANGED_MEANWHILE: &str = "another client has changed policies at the same time";
@@ -167,7 +169,7 @@ impl PolicyPusher {
         request.heartbeat.beat();
         match result {
             Ok(PolicyChanged { revision }) => {
-                tracing::debug!(cluster = %view.cluster_id, revision, policies = names.len(), "sent");
+                tracing::debug!(target: LOG_TARGET, cluster = %view.cluster_id, revision, policies = names.len(), "sent");
                 self.stored = self.stored.take().and_then(|stored| stored.after(&changes, revision));
                 if let Some(stored) = &mut self.stored {
                     let new = names

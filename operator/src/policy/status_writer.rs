@@ -4,8 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::stream::{self, StreamExt as _};
-use k8s_openapi::api::core::v1::ObjectReference;
-use quorate_api::spec::{API_VERSION, KIND};
 use quorate_crds::cluster_status::PoliciesStatus;
 use quorate_crds::{QuotaOverrideStatus, RateLimitCluster};
 use quorate_limits::PolicyName;
@@ -19,7 +17,7 @@ use super::fair_queue::FairQueue;
 use super::inbox::Inbox;
 use super::override_summary::OverrideSummary;
 use super::status::PolicyStatusUpdate;
-use super::summary::PolicySummary;
+use super::summary::{PolicySummary, reference};
 use super::watched::{Summary, Watched, version_of};
 use crate::context::{ClusterObject, Context};
 use crate::heartbeat::Heartbeat;
@@ -101,17 +99,6 @@ impl StatusWriter<'_> {
                 Err(summary.name().clone())
             }
         }
-    }
-}
-
-pub fn reference(policy: &PolicySummary) -> ObjectReference {
-    ObjectReference {
-        api_version: Some(API_VERSION.to_owned()),
-        kind: Some(KIND.to_owned()),
-        namespace: Some(policy.name.namespace.clone()),
-        name: Some(policy.name.name.clone()),
-        uid: policy.uid.clone(),
-        ..ObjectReference::default()
     }
 }
 

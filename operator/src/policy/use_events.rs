@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 use super::cache::ObjectCache;
 use super::denials::Use;
 use super::fair_queue::FairQueue;
-use super::status_writer::reference;
+use super::summary::reference;
 use crate::events::Events;
 
 /// Maximum number of Events that one reconciliation starts to publish.
