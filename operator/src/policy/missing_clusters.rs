@@ -11,13 +11,13 @@ use quorate_limits::PolicyName;
 
 use super::admission::Rejection;
 use super::cache::ObjectCache;
+use super::cache::index::Lookup;
+use super::cache::policy_summary::PolicySummary;
 use super::fair_queue::FairQueue;
 use super::inbox::Inbox;
-use super::index::Lookup;
 use super::overrides::status::{OverrideState, changed_override_status};
-use super::status::{DeniedRequests, PolicyState, Previous, changed_status, policy_status};
+use super::policies::status::{DeniedRequests, PolicyState, Previous, changed_status, policy_status};
 use super::status_writer::{StatusWriter, Write};
-use super::summary::PolicySummary;
 use crate::context::Context;
 
 /// Runs until the notifier of `inbox` is dropped.

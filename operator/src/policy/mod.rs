@@ -1,44 +1,22 @@
 //! The controller of `QuotaPolicies` and `QuotaOverrides`: sends them to the nodes of each cluster, and updates
 //! their status.
 //!
-//! The [`watches`] fill the [`cache`], whose [`index`] has a [`summary`] of each policy. Each cluster has a task, a
-//! [`PolicyReconciler`], and gets the names of its changed policies through an [`inbox`](mod@inbox). For these it makes a
-//! [`plan`] from [`admission`], [`shares`] and the [`stored`] and [`retained`] policies (all pure). [`push`] sends the
-//! changes, and [`status_writer`] writes the [`status`]. The same task then reconciles the [`overrides`] of its policies.
+//! The [`cache`] has a summary of each resource. Each cluster has a task, a [`PolicyReconciler`], and gets the names of its
+//! changed resources through an [`inbox`](mod@inbox). It reconciles the [`policies`] within what [`admission`] and
+//! [`shares`] allow, and then their [`overrides`]. [`status_writer`] writes the status of both.
 
 pub mod admission;
-pub mod affected;
 pub mod cache;
-pub mod change;
-pub mod cluster_view;
-pub mod denials;
-pub mod describe;
-pub mod documents;
 pub mod fair_queue;
 pub mod inbox;
-pub mod index;
 pub mod missing_clusters;
-pub mod namespace_labels;
-pub mod outlines;
-pub mod override_summary;
 pub mod overrides;
-pub mod plan;
-pub mod push;
+pub mod policies;
 pub mod reconcile;
-pub mod report;
-pub mod retained;
 pub mod shares;
-pub mod status;
 pub mod status_writer;
-pub mod stored;
-pub mod summary;
-pub mod tally;
 #[cfg(test)]
 mod tests;
-pub mod unreachable;
-pub mod use_events;
-pub mod watched;
-pub mod watches;
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -56,15 +34,15 @@ use tokio::time::{Instant, interval_at};
 use crate::context::{ClusterObject, Context};
 use crate::limiter::Target;
 use crate::names::ClusterKey;
-use affected::AffectedClusters;
 use cache::ObjectCache;
+use cache::affected::AffectedClusters;
+use cache::index::{Index, Touched};
+use cache::override_summary::OverrideSummary;
+use cache::policy_summary::PolicySummary;
+use cache::watched::{Summary, Watched};
+use cache::watches::{Change, Changes, FailedWatch, watch_objects, watch_summaries};
 use inbox::{Notifier, inbox};
-use index::{Index, Touched};
-use override_summary::OverrideSummary;
 use reconcile::PolicyReconciler;
-use summary::PolicySummary;
-use watched::{Summary, Watched};
-use watches::{Change, Changes, FailedWatch, watch_objects, watch_summaries};
 
 /// The value of the label `controller` in the metrics.
 const CONTROLLER: &str = "policy";

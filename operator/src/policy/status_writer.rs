@@ -13,12 +13,12 @@ use tokio::time::Instant;
 
 use super::CONTROLLER;
 use super::cache::ObjectCache;
+use super::cache::override_summary::OverrideSummary;
+use super::cache::policy_summary::{PolicySummary, reference};
+use super::cache::watched::{Summary, Watched, version_of};
 use super::fair_queue::FairQueue;
 use super::inbox::Inbox;
-use super::override_summary::OverrideSummary;
-use super::status::PolicyStatusUpdate;
-use super::summary::{PolicySummary, reference};
-use super::watched::{Summary, Watched, version_of};
+use super::policies::status::PolicyStatusUpdate;
 use crate::context::{ClusterObject, Context};
 use crate::heartbeat::Heartbeat;
 use crate::names::POLICY_FIELD_MANAGER;

@@ -15,8 +15,8 @@ use serde_json::{Value, json};
 
 use super::FakeKubernetes;
 use crate::context::{ClusterObject, Context};
+use crate::policy::cache::policy_summary::PolicySummary;
 use crate::policy::cache::{ObjectCache, Scope};
-use crate::policy::summary::PolicySummary;
 
 /// A policy `NAMESPACE/NAME` for `CLUSTER` or `NAMESPACE/CLUSTER`, with this limit per minute.
 pub fn policy(name: &str, cluster: &str, limit: i64) -> QuotaPolicy {

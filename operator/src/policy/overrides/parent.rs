@@ -9,8 +9,8 @@ use quorate_limits::{Policy, PolicyName};
 
 use crate::names::ClusterKey;
 use crate::policy::admission::Rejection;
-use crate::policy::index::Lookup;
-use crate::policy::plan::Planner;
+use crate::policy::cache::index::Lookup;
+use crate::policy::policies::plan::Planner;
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Parent {

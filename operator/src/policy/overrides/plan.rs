@@ -10,7 +10,7 @@ use super::parent::Parent;
 use super::status::OverrideState;
 use super::stored::StoredOverride;
 use crate::policy::admission::Rejection;
-use crate::policy::override_summary::{Content, OverrideSummary};
+use crate::policy::cache::override_summary::{Content, OverrideSummary};
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum OverrideWrite {

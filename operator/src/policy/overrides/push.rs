@@ -19,8 +19,8 @@ use crate::context::OverrideObject;
 use crate::error::Error;
 use crate::limiter::{CallError, Failure};
 use crate::policy::admission::Rejection;
-use crate::policy::override_summary::{Content, OverrideSummary, convert};
-use crate::policy::watched::bounded;
+use crate::policy::cache::override_summary::{Content, OverrideSummary, convert};
+use crate::policy::cache::watched::bounded;
 
 /// A cluster checks a batch as a whole, so these bound the work that one refused override wastes.
 const BATCH_ENTRIES_MAX: usize = 1000;

@@ -25,12 +25,12 @@ use crate::limiter::Failure;
 use crate::names::ClusterKey;
 use crate::policy::admission::Rejection;
 use crate::policy::cache::ObjectCache;
-use crate::policy::cluster_view::ClusterView;
+use crate::policy::cache::index::Lookup;
+use crate::policy::cache::override_summary::OverrideSummary;
 use crate::policy::fair_queue::FairQueue;
 use crate::policy::inbox::Inbox;
-use crate::policy::index::Lookup;
-use crate::policy::override_summary::OverrideSummary;
-use crate::policy::plan::Planner;
+use crate::policy::policies::cluster_view::ClusterView;
+use crate::policy::policies::plan::Planner;
 use crate::policy::status_writer::{StatusWriter, Write};
 
 /// The interval at which stray and refused overrides are checked. It is shorter than that of idle reconciliations.

@@ -11,7 +11,7 @@ use quorate_crds::cluster_status::OverridesStatus;
 use quorate_limits::PolicyName;
 
 use super::stored::StoredOverrides;
-use crate::policy::retained::PRUNE_ANNOTATION;
+use crate::policy::policies::retained::PRUNE_ANNOTATION;
 
 #[derive(Debug, Default)]
 pub struct RetainedOverrides {

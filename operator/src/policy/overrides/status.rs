@@ -7,7 +7,7 @@ use quorate_crds::conditions::{Finding, set_condition, set_kstatus};
 use quorate_crds::{ConditionStatus, ConditionType, QuotaOverrideStatus, Reason};
 
 use crate::policy::admission::Rejection;
-use crate::policy::override_summary::{OverrideSummary, ReportedStatus};
+use crate::policy::cache::override_summary::{OverrideSummary, ReportedStatus};
 
 use ConditionStatus::{False, True, Unknown};
 

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::super::inbox::{Notifier, inbox};
-use super::super::push::OTHERS_AFTER;
+use super::super::policies::push::OTHERS_AFTER;
 use super::super::status_writer::WRITES_IN_A_ROW;
 use super::*;
 use crate::testing::policies::{

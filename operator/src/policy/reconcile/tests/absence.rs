@@ -5,7 +5,7 @@ use kube::runtime::watcher::Event;
 use quorate_crds::cluster_status::RETAINED_LISTED_MAX;
 
 use super::*;
-use crate::policy::retained::PRUNE_ANNOTATION;
+use crate::policy::policies::retained::PRUNE_ANNOTATION;
 use crate::testing::policies::{name, policy};
 
 const REFUSED: &str = "Accepted=False NamespaceNotAllowed, Enforced=False NamespaceNotAllowed";

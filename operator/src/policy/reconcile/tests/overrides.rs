@@ -4,7 +4,7 @@ use quorate_limits::Owner;
 
 use super::*;
 use crate::policy::overrides::reconcile::RECHECK;
-use crate::policy::retained::PRUNE_ANNOTATION;
+use crate::policy::policies::retained::PRUNE_ANNOTATION;
 use crate::testing::overrides::{create_override, edit_override, enforced, override_path, quota_override};
 
 const IN_FORCE: &str = "OnEveryMember";

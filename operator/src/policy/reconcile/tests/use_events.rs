@@ -1,7 +1,7 @@
 //! Events about the use of a policy.
 
 use super::*;
-use crate::policy::denials::REFRESH;
+use crate::policy::policies::denials::REFRESH;
 
 impl PolicyScene {
     /// Reconciles when the next poll is due, and a node reports these counts for both policies. Returns all Events so far.

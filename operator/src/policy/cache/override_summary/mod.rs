@@ -10,9 +10,9 @@ use quorate_limits::{PolicyName, QuotaOverride, ValueMatch};
 use siphasher::sip::SipHasher13;
 
 use self::columns::{client_text, values_text};
-use super::admission::Rejection;
 use super::watched::{Summary, Version, bounded, invalid_or_unsupported, name_of, version_of};
 use crate::context::OverrideObject;
+use crate::policy::admission::Rejection;
 
 /// The conditions of a larger override are not cached, but read from the API server when it has to be sent.
 const CACHED_BYTES_MAX: usize = 1024;

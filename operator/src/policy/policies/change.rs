@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use quorate_limits::PolicyName;
 
-use super::summary::{Fingerprint, PolicySummary};
+use crate::policy::cache::policy_summary::{Fingerprint, PolicySummary};
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Change {

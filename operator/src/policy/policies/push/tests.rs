@@ -2,7 +2,7 @@ use quorate_api::http::ClusterAnswer;
 use serde_json::json;
 
 use super::*;
-use crate::policy::status::LiveMembers;
+use crate::policy::policies::status::LiveMembers;
 
 fn target(pod: &str) -> Target {
     Target { pod: pod.to_owned(), ip: [127, 0, 0, 1].into(), secured_by: None }

@@ -1,4 +1,16 @@
 //! A cache of the policies, overrides, clusters, pods and namespaces in the API server.
+//!
+//! The [`watches`] fill it. An [`index`] holds a [`policy_summary`] or an [`override_summary`] of each resource, and
+//! [`affected`] determines what the change of a cluster or a pod affects. Nothing here calls a node or writes a status.
+
+pub mod affected;
+pub mod describe;
+pub mod index;
+pub mod namespace_labels;
+pub mod override_summary;
+pub mod policy_summary;
+pub mod watched;
+pub mod watches;
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -10,14 +22,14 @@ use parking_lot::{Mutex, MutexGuard};
 use quorate_crds::RateLimitCluster;
 use quorate_limits::PolicyName;
 
-use super::index::{Index, PolicyIndex};
-use super::namespace_labels::NamespaceLabels;
-use super::override_summary::OverrideSummary;
+use self::index::{Index, PolicyIndex};
+use self::namespace_labels::NamespaceLabels;
+use self::override_summary::OverrideSummary;
 use crate::context::ClusterObject;
 use crate::limiter::Target;
 use crate::names::{ClusterKey, Names};
 
-/// The objects in the managed namespaces, as the [watches](super::watches) have returned them.
+/// The objects in the managed namespaces, as the [`watches`] have returned them.
 pub struct ObjectCache {
     policies: Mutex<PolicyIndex>,
     overrides: Mutex<Index<OverrideSummary>>,

@@ -14,10 +14,10 @@ use kube::{Api, Client};
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep};
 
-use super::cache::{ObjectCache, Scope};
 use super::override_summary::OverrideSummary;
-use super::summary::PolicySummary;
+use super::policy_summary::PolicySummary;
 use super::watched::{Summary, Watched};
+use super::{ObjectCache, Scope};
 use crate::context::{ClusterObject, Context};
 use crate::names::ANY_CLUSTER;
 

@@ -14,11 +14,11 @@ use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Map, Value, json};
 
 use super::change::{Change, Changes};
-use super::summary::{PolicySummary, convert};
 use crate::context::{Context, PolicyObject};
 use crate::error::Error;
 use crate::heartbeat::Heartbeat;
 use crate::limiter::PolicyRow;
+use crate::policy::cache::policy_summary::{PolicySummary, convert};
 
 const READS_MAX: usize = 4;
 

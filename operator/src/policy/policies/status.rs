@@ -6,9 +6,9 @@ use quorate_api::spec::Enforcement;
 use quorate_crds::conditions::{Finding, set_condition, set_kstatus};
 use quorate_crds::{ConditionStatus, ConditionType, QuotaPolicyStatus, Reason};
 
-use super::admission::Rejection;
 use super::plan::DISABLED_FOR;
-use super::summary::PolicySummary;
+use crate::policy::admission::Rejection;
+use crate::policy::cache::policy_summary::PolicySummary;
 
 use ConditionStatus::{False, True, Unknown};
 

@@ -6,11 +6,11 @@ use std::collections::HashMap;
 use quorate_limits::PolicyName;
 use tokio::task::JoinSet;
 
-use super::cache::ObjectCache;
 use super::denials::Use;
-use super::fair_queue::FairQueue;
-use super::summary::reference;
 use crate::events::Events;
+use crate::policy::cache::ObjectCache;
+use crate::policy::cache::policy_summary::reference;
+use crate::policy::fair_queue::FairQueue;
 
 /// Maximum number of Events that one reconciliation starts to publish.
 const BATCH_MAX: usize = 64;

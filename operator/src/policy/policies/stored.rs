@@ -11,10 +11,10 @@ use serde_json::json;
 
 use super::change::{Change, Changes};
 use super::outlines::Outlines;
-use super::shares::{Size, Usage};
-use super::summary::Fingerprint;
 use crate::context::PolicyObject;
 use crate::limiter::PolicyRow;
+use crate::policy::cache::policy_summary::Fingerprint;
+use crate::policy::shares::{Size, Usage};
 
 /// What a document has in addition to its names and its spec.
 const DOCUMENT_BYTES: usize = 128;

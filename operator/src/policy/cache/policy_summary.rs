@@ -9,12 +9,12 @@ use quorate_crds::{QuotaPolicy, QuotaPolicyStatus, Reason};
 use quorate_limits::{Policy, PolicyName};
 use siphasher::sip128::SipHasher13;
 
-use super::admission::Rejection;
 use super::describe::{limits_text, warnings_text};
-use super::shares::Size;
 use super::watched::{Summary, Version, bounded, invalid_or_unsupported, name_of, version_of};
 use crate::context::PolicyObject;
 use crate::names::{ClusterKey, USE_EVENTS};
+use crate::policy::admission::Rejection;
+use crate::policy::shares::Size;
 
 /// A larger document is not cached, but read from the API server when it has to be sent.
 const DOCUMENT_BYTES_MAX: usize = 1024;

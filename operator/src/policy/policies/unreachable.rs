@@ -12,9 +12,9 @@ use quorate_limits::{KeyMatch, Policy, PolicyName, ValueMatch};
 use tokio::task::yield_now;
 use tokio::time::Instant;
 
-use super::cache::ObjectCache;
 use super::stored::StoredPolicies;
-use super::watched::bounded;
+use crate::policy::cache::ObjectCache;
+use crate::policy::cache::watched::bounded;
 
 /// A cluster with more policies than this is checked at most every [`INTERVAL`].
 const FEW: usize = 1000;

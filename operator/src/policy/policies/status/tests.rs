@@ -1,7 +1,7 @@
 use quorate_crds::{QuotaPolicy, QuotaPolicySpec};
 
 use super::*;
-use crate::policy::describe::limits_text;
+use crate::policy::cache::describe::limits_text;
 use crate::testing::policies::{at, policy};
 
 fn summary(policy: &QuotaPolicy, current: Option<&QuotaPolicyStatus>) -> PolicySummary {

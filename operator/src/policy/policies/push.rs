@@ -13,16 +13,16 @@ use quorate_limits::{Owner, PolicyName};
 use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, sleep};
 
-use super::admission::Rejection;
 use super::change::{Change, Changes};
 use super::cluster_view::ClusterView;
 use super::documents::{complete_set, new_documents};
 use super::plan::Refusals;
 use super::stored::StoredPolicies;
-use super::summary::Fingerprint;
 use crate::context::Context;
 use crate::heartbeat::Heartbeat;
 use crate::limiter::{CallError, Failure, Target};
+use crate::policy::admission::Rejection;
+use crate::policy::cache::policy_summary::Fingerprint;
 
 /// Not the path of this module, because the log filters of users name this target.
 const LOG_TARGET: &str = "quorate_operator::policy::push";
@@ -35,7 +35,7 @@ const SPREAD_WITHIN: Duration = Duration::from_millis(1500);
 const SPREAD_INTERVAL: Duration = Duration::from_millis(20);
 /// The pod that responded last is called first. The others are called only if it has not responded within this time,
 /// which is longer than a node needs when it waits for other nodes.
-pub(super) const OTHERS_AFTER: Duration = Duration::from_millis(500);
+pub(in crate::policy) const OTHERS_AFTER: Duration = Duration::from_millis(500);
 
 /// How to reach a cluster.
 pub struct PushRequest<'a> {
@@ -56,7 +56,7 @@ pub struct PolicyPusher {
     pub refusals: Refusals,
     /// The versions of the live members when they were last called.
     versions: BTreeSet<String>,
-    pub(super) responder: Option<Target>,
+    pub(in crate::policy) responder: Option<Target>,
 }
 
 pub enum SendResult {

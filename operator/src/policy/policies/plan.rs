@@ -9,14 +9,14 @@ use quorate_api::http::policy_ref;
 use quorate_crds::Reason;
 use quorate_limits::{Owner, PolicyName};
 
-use super::admission::{Admission, Rejection};
 use super::change::{Change, Changes};
-use super::index::Lookup;
-use super::namespace_labels::NamespaceLabels;
 use super::retained::RetainedPolicies;
-use super::shares::{Shares, Size};
 use super::stored::StoredPolicies;
-use super::summary::PolicySummary;
+use crate::policy::admission::{Admission, Rejection};
+use crate::policy::cache::index::Lookup;
+use crate::policy::cache::namespace_labels::NamespaceLabels;
+use crate::policy::cache::policy_summary::PolicySummary;
+use crate::policy::shares::{Shares, Size};
 
 /// How long a policy that is no longer admitted stays in the cluster, disabled, which keeps its counters.
 pub const DISABLED_FOR: SignedDuration = SignedDuration::from_hours(24);

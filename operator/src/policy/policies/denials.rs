@@ -13,13 +13,13 @@ use quorate_api::usage::DeniedAnswer;
 use quorate_limits::PolicyName;
 use tokio::time::Instant;
 
-use super::inbox::Changed;
-use super::summary::PolicySummary;
 use crate::limiter::{Limiters, Target};
+use crate::policy::cache::policy_summary::PolicySummary;
+use crate::policy::inbox::Changed;
 
 /// Not the path of this module, because the log filters of users name this target.
 const LOG_TARGET: &str = "quorate_operator::policy::denials";
-pub(super) const REFRESH: Duration = Duration::from_secs(30);
+pub(in crate::policy) const REFRESH: Duration = Duration::from_secs(30);
 /// Maximum number of remembered pods. Deleted pods are included, because they return under the same name.
 const PODS_MAX: usize = 32;
 

@@ -8,7 +8,7 @@ use kube::ResourceExt as _;
 use kube::runtime::watcher::Event;
 use parking_lot::Mutex;
 
-use super::admission::Labels;
+use crate::policy::admission::Labels;
 
 #[derive(Debug, Default)]
 pub struct NamespaceLabels {

@@ -5,7 +5,7 @@ use quorate_crds::Reason;
 use super::plan::Decision;
 use super::status::{LiveMembers, PolicyState, Previous};
 use super::stored::StoredPolicies;
-use super::summary::PolicySummary;
+use crate::policy::cache::policy_summary::PolicySummary;
 
 /// What the last calls to a cluster have found.
 #[derive(Clone, Debug, Default)]

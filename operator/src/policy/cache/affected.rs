@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
-use super::cache::{cluster_id, pod_cluster};
+use super::{cluster_id, pod_cluster};
 use crate::context::ClusterObject;
 use crate::names::ClusterKey;
 

@@ -9,7 +9,7 @@ use kube::runtime::watcher::Event;
 use quorate_crds::Reason;
 use quorate_limits::PolicyName;
 
-use super::summary::PolicySummary;
+use super::policy_summary::PolicySummary;
 use super::watched::{Summary, Watched};
 use crate::names::ClusterKey;
 

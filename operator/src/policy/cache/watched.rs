@@ -14,7 +14,7 @@ use quorate_crds::{FromApiServer, Reason};
 use quorate_limits::PolicyName;
 use serde::{Deserialize, Deserializer};
 
-use super::admission::Rejection;
+use crate::policy::admission::Rejection;
 
 /// What the operator keeps of a resource. Its size does not depend on the resource's.
 pub trait Summary: Clone + Debug + PartialEq + Send + Sync + 'static {
