@@ -33,18 +33,18 @@ pub fn parse_body<T: DeserializeOwned>(body: &[u8]) -> Result<T, FieldError> {
 /// The same JSON without fields that are `null`, and with whole numbers as integers. `None` if it has neither, or is
 /// invalid. A tree would take many times the memory.
 fn rewrite(json: &str) -> Option<Vec<u8>> {
-    let mut copy = Rewritten { json: Vec::with_capacity(json.len() + GROWTH_BYTES_MAX), differs: false };
+    let mut copy = RewrittenJson { json: Vec::with_capacity(json.len() + GROWTH_BYTES_MAX), differs: false };
     let mut reader = serde_json::Deserializer::from_str(json);
     copy.deserialize(&mut reader).and_then(|()| reader.end()).ok()?;
     copy.differs.then_some(copy.json)
 }
 
-struct Rewritten {
+struct RewrittenJson {
     json: Vec<u8>,
     differs: bool,
 }
 
-impl Rewritten {
+impl RewrittenJson {
     fn write<E: Error>(&mut self, value: impl serde::Serialize) -> Result<(), E> {
         serde_json::to_writer(&mut self.json, &value).map_err(E::custom)
     }
@@ -55,7 +55,7 @@ impl Rewritten {
     }
 }
 
-impl<'de> DeserializeSeed<'de> for &mut Rewritten {
+impl<'de> DeserializeSeed<'de> for &mut RewrittenJson {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
@@ -63,7 +63,7 @@ impl<'de> DeserializeSeed<'de> for &mut Rewritten {
     }
 }
 
-impl<'de> Visitor<'de> for &mut Rewritten {
+impl<'de> Visitor<'de> for &mut RewrittenJson {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

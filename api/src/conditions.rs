@@ -4,7 +4,7 @@ use quorate_limits::{KeyMatch, ValueMatch};
 
 /// Whether `other` holds for every descriptor for which `one` holds.
 pub(crate) fn implies(one: &KeyMatch, other: &KeyMatch) -> bool {
-    let (a, b) = (Values::of(one), Values::of(other));
+    let (a, b) = (ConditionValues::of(one), ConditionValues::of(other));
     one.key == other.key
         && match (a.is_negated, b.is_negated) {
             (false, false) => a.are_within(b),
@@ -16,7 +16,7 @@ pub(crate) fn implies(one: &KeyMatch, other: &KeyMatch) -> bool {
 
 /// Whether no descriptor fulfils both.
 pub(crate) fn exclude_each_other(one: &KeyMatch, other: &KeyMatch) -> bool {
-    let (a, b) = (Values::of(one), Values::of(other));
+    let (a, b) = (ConditionValues::of(one), ConditionValues::of(other));
     one.key == other.key
         && match (a.is_negated, b.is_negated) {
             (false, false) => a.are_disjoint_from(b),
@@ -33,7 +33,7 @@ pub fn may_overlap(one: &[KeyMatch], other: &[KeyMatch]) -> bool {
 
 /// The only value for which the condition holds.
 pub(crate) fn single_value(condition: &KeyMatch) -> Option<&str> {
-    let values = Values::of(condition);
+    let values = ConditionValues::of(condition);
     match values.listed() {
         Some([value]) if !values.is_negated => Some(value),
         _ => None,
@@ -42,13 +42,13 @@ pub(crate) fn single_value(condition: &KeyMatch) -> Option<&str> {
 
 /// The values that a condition names, whether or not it is negated.
 #[derive(Clone, Copy)]
-struct Values<'a> {
+struct ConditionValues<'a> {
     condition: &'a KeyMatch,
     named: &'a ValueMatch,
     is_negated: bool,
 }
 
-impl<'a> Values<'a> {
+impl<'a> ConditionValues<'a> {
     fn of(condition: &'a KeyMatch) -> Self {
         match &condition.value {
             ValueMatch::Not(named) => Self { condition, named, is_negated: true },

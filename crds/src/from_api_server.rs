@@ -22,17 +22,17 @@ const REPORTED_MAX: usize = 16;
 const NAME_CHARS_MAX: usize = 128;
 
 /// A required field, and the placeholder for a value that cannot be parsed.
-type Required = (&'static str, fn() -> Value);
+type RequiredField = (&'static str, fn() -> Value);
 
-pub trait Known: Resource<DynamicType = ()> + DeserializeOwned {
-    const REQUIRED: &[Required];
+pub trait KnownResource: Resource<DynamicType = ()> + DeserializeOwned {
+    const REQUIRED: &[RequiredField];
 
     /// The schema of the spec in this version's own definition.
     fn spec_schema() -> &'static Value;
 }
 
-impl Known for QuotaPolicy {
-    const REQUIRED: &[Required] = &[("limits", || json!([]))];
+impl KnownResource for QuotaPolicy {
+    const REQUIRED: &[RequiredField] = &[("limits", || json!([]))];
 
     fn spec_schema() -> &'static Value {
         static SCHEMA: LazyLock<Value> = LazyLock::new(spec_schema::<QuotaPolicy>);
@@ -40,8 +40,8 @@ impl Known for QuotaPolicy {
     }
 }
 
-impl Known for QuotaOverride {
-    const REQUIRED: &[Required] = &[("policyRef", || json!({ "name": "" })), ("match", || json!([]))];
+impl KnownResource for QuotaOverride {
+    const REQUIRED: &[RequiredField] = &[("policyRef", || json!({ "name": "" })), ("match", || json!([]))];
 
     fn spec_schema() -> &'static Value {
         static SCHEMA: LazyLock<Value> = LazyLock::new(spec_schema::<QuotaOverride>);
@@ -49,8 +49,8 @@ impl Known for QuotaOverride {
     }
 }
 
-impl Known for RateLimitCluster {
-    const REQUIRED: &[Required] = &[("version", || json!(""))];
+impl KnownResource for RateLimitCluster {
+    const REQUIRED: &[RequiredField] = &[("version", || json!(""))];
 
     fn spec_schema() -> &'static Value {
         static SCHEMA: LazyLock<Value> = LazyLock::new(spec_schema::<RateLimitCluster>);
@@ -111,7 +111,7 @@ impl<K> Deref for FromApiServer<K> {
     }
 }
 
-impl<'de, K: Known> Deserialize<'de> for FromApiServer<K> {
+impl<'de, K: KnownResource> Deserialize<'de> for FromApiServer<K> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         read(Value::deserialize(deserializer)?).map_err(D::Error::custom)
     }
@@ -147,7 +147,7 @@ impl<K: Resource> Resource for FromApiServer<K> {
 }
 
 /// Parses as much as possible. Fails only for invalid metadata, whose format is the same on every API server.
-fn read<K: Known>(mut value: Value) -> Result<FromApiServer<K>, FieldError> {
+fn read<K: KnownResource>(mut value: Value) -> Result<FromApiServer<K>, FieldError> {
     let mut unknown = Vec::new();
     if let Some(spec) = value.get_mut("spec") {
         prune(spec, K::spec_schema(), "spec", &mut unknown);
@@ -210,7 +210,7 @@ fn is_unknown(value: &Value, schema: &Value) -> bool {
 }
 
 /// Removes an invalid field, or inserts the placeholder for a missing one. Returns whether that changed anything.
-fn repair<K: Known>(value: &mut Value, path: &str) -> bool {
+fn repair<K: KnownResource>(value: &mut Value, path: &str) -> bool {
     let mut names = path.split(['.', '[']);
     let (part, field) = (names.next().unwrap_or_default(), names.next().unwrap_or_default());
     if part == "metadata" {

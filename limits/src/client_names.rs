@@ -79,10 +79,10 @@ pub enum ClientNameOutcome {
 
 /// All names and their ids. Clones share them until one of the clones changes.
 #[derive(Clone, Debug, Default)]
-pub struct ClientNames(Arc<Maps>);
+pub struct ClientNames(Arc<NameMaps>);
 
 #[derive(Clone, Debug, Default)]
-struct Maps {
+struct NameMaps {
     ids: BTreeMap<Arc<str>, ClientNameId>,
     names: BTreeMap<ClientNameId, Arc<str>>,
     /// The sum of the digests of all entries, so that hashing the state does not iterate over them.
@@ -141,7 +141,7 @@ impl ClientNames {
         if stored.0.len() > CLIENT_NAMES_MAX {
             return Err("too many client names");
         }
-        let mut maps = Maps::default();
+        let mut maps = NameMaps::default();
         for (name, id) in stored.0 {
             if maps.ids.last_key_value().is_some_and(|(last, _)| **last >= *name) {
                 return Err("client names out of order");
@@ -155,7 +155,7 @@ impl ClientNames {
     }
 }
 
-impl Maps {
+impl NameMaps {
     fn insert(&mut self, name: &str, id: ClientNameId) {
         let name: Arc<str> = name.into();
         self.sum = self.sum.wrapping_add(digest(&name, id));

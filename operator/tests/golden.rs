@@ -9,7 +9,7 @@ use std::path::Path;
 use quorate_crds::RateLimitClusterStatus;
 use quorate_crds::cluster_settings::{Source, VARIABLES};
 use quorate_operator::cluster::bootstrap_record::BootstrapRecord;
-use quorate_operator::cluster::build::{Objects, Size, build, min_available, template_name};
+use quorate_operator::cluster::build::{ClusterSize, Objects, build, min_available, template_name};
 use quorate_operator::cluster::observe::Observation;
 use quorate_operator::cluster::state::ClusterState;
 use quorate_operator::cluster::validate::{DesiredCluster, validate};
@@ -99,7 +99,7 @@ fn with_options() -> DesiredCluster {
 }
 
 fn variables(desired: &DesiredCluster) -> Vec<String> {
-    let template = build(desired, Size { pods: 3, voters: 3, voting_pods: 3, lost_voters: 0 }, OPERATOR)
+    let template = build(desired, ClusterSize { pods: 3, voters: 3, voting_pods: 3, lost_voters: 0 }, OPERATOR)
         .stateful_set
         .spec
         .template;
@@ -134,7 +134,7 @@ fn check(file: &str, rendered: &str) {
 fn shortest_cluster_matches_its_golden_file() {
     check(
         "shortest.yaml",
-        &rendered(&build(&shortest(), Size { pods: 3, voters: 3, voting_pods: 3, lost_voters: 0 }, OPERATOR)),
+        &rendered(&build(&shortest(), ClusterSize { pods: 3, voters: 3, voting_pods: 3, lost_voters: 0 }, OPERATOR)),
     );
 }
 
@@ -142,7 +142,7 @@ fn shortest_cluster_matches_its_golden_file() {
 fn full_cluster_matches_its_golden_file() {
     check(
         "full.yaml",
-        &rendered(&build(&full(1), Size { pods: 5, voters: 5, voting_pods: 5, lost_voters: 0 }, OPERATOR)),
+        &rendered(&build(&full(1), ClusterSize { pods: 5, voters: 5, voting_pods: 5, lost_voters: 0 }, OPERATOR)),
     );
 }
 
@@ -151,7 +151,7 @@ fn shortest_cluster_of_generation_2_matches_its_golden_file() {
     let desired = desired(&json!({"version": "0.2.0"}));
     check(
         "generation_2/shortest.yaml",
-        &rendered(&build(&desired, Size { pods: 3, voters: 3, voting_pods: 3, lost_voters: 0 }, OPERATOR)),
+        &rendered(&build(&desired, ClusterSize { pods: 3, voters: 3, voting_pods: 3, lost_voters: 0 }, OPERATOR)),
     );
 }
 
@@ -159,13 +159,13 @@ fn shortest_cluster_of_generation_2_matches_its_golden_file() {
 fn full_cluster_of_generation_2_matches_its_golden_file() {
     check(
         "generation_2/full.yaml",
-        &rendered(&build(&secured(), Size { pods: 5, voters: 5, voting_pods: 5, lost_voters: 0 }, OPERATOR)),
+        &rendered(&build(&secured(), ClusterSize { pods: 5, voters: 5, voting_pods: 5, lost_voters: 0 }, OPERATOR)),
     );
 }
 
 #[test]
 fn cluster_with_all_options_matches_its_golden_file() {
-    let objects = build(&with_options(), Size { pods: 5, voters: 5, voting_pods: 5, lost_voters: 0 }, OPERATOR);
+    let objects = build(&with_options(), ClusterSize { pods: 5, voters: 5, voting_pods: 5, lost_voters: 0 }, OPERATOR);
     check("generation_2/options.yaml", &rendered(&objects));
 }
 
@@ -221,8 +221,11 @@ fn template_generation_follows_the_version_or_the_spec() {
 #[test]
 fn drain_delay_adds_only_its_variable_and_sets_the_grace_period() {
     let pod = |spec: &Value| {
-        let objects =
-            rendered(&build(&desired(spec), Size { pods: 3, voters: 3, voting_pods: 3, lost_voters: 0 }, OPERATOR));
+        let objects = rendered(&build(
+            &desired(spec),
+            ClusterSize { pods: 3, voters: 3, voting_pods: 3, lost_voters: 0 },
+            OPERATOR,
+        ));
         let mut objects = serde_yaml::Deserializer::from_str(&objects).map(|it| Value::deserialize(it).unwrap());
         objects.find(|object| object["kind"] == "StatefulSet").unwrap()["spec"]["template"]["spec"].take()
     };
@@ -240,7 +243,10 @@ fn drain_delay_adds_only_its_variable_and_sets_the_grace_period() {
 #[test]
 fn pod_template_contains_only_what_a_running_pod_needs() {
     let pods = |desired: &DesiredCluster| {
-        build(desired, Size { pods: 3, voters: 3, voting_pods: 3, lost_voters: 0 }, OPERATOR).stateful_set.spec.template
+        build(desired, ClusterSize { pods: 3, voters: 3, voting_pods: 3, lost_voters: 0 }, OPERATOR)
+            .stateful_set
+            .spec
+            .template
     };
     for spec in [
         json!({"version": "0.1.0", "replicas": 5}),
@@ -265,7 +271,7 @@ fn pod_template_contains_only_what_a_running_pod_needs() {
 
 #[test]
 fn pod_is_annotated_with_the_name_of_its_template() {
-    let template = build(&full(2), Size { pods: 3, voters: 3, voting_pods: 3, lost_voters: 0 }, OPERATOR)
+    let template = build(&full(2), ClusterSize { pods: 3, voters: 3, voting_pods: 3, lost_voters: 0 }, OPERATOR)
         .stateful_set
         .spec
         .template;
@@ -277,8 +283,8 @@ fn pod_is_annotated_with_the_name_of_its_template() {
 fn budget_keeps_a_majority_of_the_voters_at_each_size() {
     let budget = |desired: usize, pods: usize, voters: usize| {
         let desired = crate::desired(&json!({"version": "0.1.0", "replicas": desired}));
-        let budget =
-            build(&desired, Size { pods, voters, voting_pods: voters, lost_voters: 0 }, OPERATOR).disruption_budget;
+        let budget = build(&desired, ClusterSize { pods, voters, voting_pods: voters, lost_voters: 0 }, OPERATOR)
+            .disruption_budget;
         budget.map(|budget| serde_json::to_value(budget.spec.unwrap().min_available).unwrap().as_u64().unwrap())
     };
     for (desired, pods, voters, min_available) in [
@@ -314,14 +320,14 @@ fn budget_keeps_a_majority_of_the_voters_at_each_size() {
 fn removed_pod_counts_for_the_budget_until_its_member_is_removed() {
     let nine = desired(&json!({"version": "0.1.0", "replicas": 7}));
     let (leaving, left) = (
-        Size { pods: 8, voters: 5, voting_pods: 9, lost_voters: 0 },
-        Size { pods: 8, voters: 5, voting_pods: 8, lost_voters: 0 },
+        ClusterSize { pods: 8, voters: 5, voting_pods: 9, lost_voters: 0 },
+        ClusterSize { pods: 8, voters: 5, voting_pods: 8, lost_voters: 0 },
     );
     assert_eq!((min_available(&nine, leaving), min_available(&nine, left)), (Some(7), Some(6)));
     assert_eq!(
         min_available(
             &desired(&json!({"version": "0.1.0", "replicas": 1})),
-            Size { pods: 1, voters: 2, voting_pods: 2, lost_voters: 0 }
+            ClusterSize { pods: 1, voters: 2, voting_pods: 2, lost_voters: 0 }
         ),
         Some(2)
     );

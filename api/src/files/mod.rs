@@ -11,7 +11,7 @@ use quorate_limits::{Policy, PolicyName, QuotaOverride};
 use serde_yaml::Value;
 
 use self::listing::{Listing, NESTED_MAX, has_extension};
-use self::places::{Place, Places};
+use self::places::{ObjectPlace, ObjectPlaces};
 use crate::document::{ERRORS_MAX, Object, Page, objects, override_from_value, page, policy_from_value};
 use crate::error::FieldError;
 use crate::http::policy_ref;
@@ -122,7 +122,7 @@ impl fmt::Display for SkippedFile {
 /// # Errors
 /// A folder has no policy file, or there are errors in the files.
 pub fn read_policies(paths: &[impl AsRef<Path>], is_recursive: bool) -> Result<PolicyFiles, ReadError> {
-    let (mut set, mut skipped) = (Set::default(), Vec::new());
+    let (mut set, mut skipped) = (FileSet::default(), Vec::new());
     for path in paths.iter().map(AsRef::as_ref) {
         if path == Path::new(STDIN) {
             set.add_piped("the standard input", read_text(io::stdin()));
@@ -144,7 +144,7 @@ pub fn read_policies(paths: &[impl AsRef<Path>], is_recursive: bool) -> Result<P
 /// # Errors
 /// Every error, in the order of the files. A duplicate policy is an error that names both places.
 pub fn parse_files<'a>(files: impl IntoIterator<Item = (&'a str, &'a [u8])>) -> Result<PolicyFiles, Vec<FileError>> {
-    let mut set = Set::default();
+    let mut set = FileSet::default();
     for (file, bytes) in files {
         set.add_file(file, bytes);
     }
@@ -152,10 +152,10 @@ pub fn parse_files<'a>(files: impl IntoIterator<Item = (&'a str, &'a [u8])>) -> 
 }
 
 #[derive(Default)]
-struct Set {
+struct FileSet {
     read: PolicyFiles,
-    policies: Places,
-    overrides: Places,
+    policies: ObjectPlaces,
+    overrides: ObjectPlaces,
     /// The first object of another kind.
     foreign: Option<FileError>,
     errors: Vec<FileError>,
@@ -163,7 +163,7 @@ struct Set {
     is_full: bool,
 }
 
-impl Set {
+impl FileSet {
     fn add_piped(&mut self, name: &str, read: Result<Vec<u8>, String>) {
         let found = |set: &Self| (set.read.policies.len(), set.read.overrides.len(), set.errors.len());
         let before = found(self);
@@ -222,7 +222,7 @@ impl Set {
         let read = documents(bytes, has_extension(Path::new(file), "json"), |document, value| {
             self.read.export = self.read.export.max(page(&value));
             for (path, object) in objects(value) {
-                let place = Place { file: Rc::clone(&name), document, path };
+                let place = ObjectPlace { file: Rc::clone(&name), document, path };
                 match object {
                     _ if self.is_full => return,
                     Object::Policy(value) if !is_kustomization || value["kind"] == KIND => {
@@ -251,7 +251,7 @@ impl Set {
         self.read.warnings.extend(found.into_iter().take(room));
     }
 
-    fn add_invalid(&mut self, place: &Place, errors: Vec<FieldError>) {
+    fn add_invalid(&mut self, place: &ObjectPlace, errors: Vec<FieldError>) {
         self.errors.extend(errors.into_iter().map(|error| place.of(error)));
         self.is_full = self.errors.len() >= ERRORS_MAX;
     }
@@ -265,12 +265,12 @@ impl Set {
         }
     }
 
-    fn add_overflow(&mut self, place: &Place, message: String) {
+    fn add_overflow(&mut self, place: &ObjectPlace, message: String) {
         self.errors.push(place.of(FieldError::new("", message)));
         self.is_full = true;
     }
 
-    fn add_policy(&mut self, place: Place, value: Value) {
+    fn add_policy(&mut self, place: ObjectPlace, value: Value) {
         let policy = match policy_from_value(value) {
             Ok(policy) => policy,
             Err(errors) => return self.add_invalid(&place, errors),
@@ -297,7 +297,7 @@ impl Set {
         self.read.policies.push(policy);
     }
 
-    fn add_override(&mut self, place: Place, value: Value) {
+    fn add_override(&mut self, place: ObjectPlace, value: Value) {
         let object = match override_from_value(value) {
             Ok(object) => object,
             Err(errors) => return self.add_invalid(&place, errors),

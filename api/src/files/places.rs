@@ -12,14 +12,14 @@ use crate::error::FieldError;
 use crate::http::policy_ref;
 
 /// Where an object is written.
-pub(super) struct Place {
+pub(super) struct ObjectPlace {
     pub file: Rc<str>,
     pub document: usize,
     /// Its path in a list; empty if it is the whole document.
     pub path: String,
 }
 
-impl Place {
+impl ObjectPlace {
     pub fn of(&self, error: FieldError) -> FileError {
         let error = if self.path.is_empty() { error } else { error.within(&self.path) };
         FileError { file: self.file.to_string(), document: Some(self.document), error }
@@ -28,13 +28,13 @@ impl Place {
 
 /// The objects of one kind that have been read: the place and index of each, and their encoded size.
 #[derive(Default)]
-pub(super) struct Places {
-    pub by_name: BTreeMap<PolicyName, (Place, usize)>,
+pub(super) struct ObjectPlaces {
+    pub by_name: BTreeMap<PolicyName, (ObjectPlace, usize)>,
     pub encoded_bytes: u64,
 }
 
-impl Places {
-    pub fn add(&mut self, name: &PolicyName, place: Place) {
+impl ObjectPlaces {
+    pub fn add(&mut self, name: &PolicyName, place: ObjectPlace) {
         self.by_name.insert(name.clone(), (place, self.by_name.len()));
     }
 
@@ -47,10 +47,10 @@ impl Places {
     pub fn duplicate(
         &self,
         name: &PolicyName,
-        place: &Place,
+        place: &ObjectPlace,
         is_same: impl Fn(usize) -> bool,
     ) -> Option<(FileError, bool)> {
-        let (Place { file, document, .. }, index) = self.by_name.get(name)?;
+        let (ObjectPlace { file, document, .. }, index) = self.by_name.get(name)?;
         let message = format!("{} is already in {file}, document {document}; keep one of them", policy_ref(name));
         // JSON that was converted from the YAML next to it is not ambiguous, and released versions ignored it.
         let is_json = |file: &str| has_extension(Path::new(file), "json");

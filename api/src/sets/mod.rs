@@ -75,7 +75,7 @@ pub fn parse_policy_set(body: &[u8]) -> Result<ParsedSet, SetError> {
     if set.policies.is_none() && set.overrides.is_none() {
         return Err(SetError::Invalid(vec![FieldError::new("", "missing field `policies`")]));
     }
-    let mut read = Objects::default();
+    let mut read = ParsedObjects::default();
     let reserved = match set.owner {
         Some(Owner::Builtin) => Some("builtin is reserved for the limiter"),
         Some(Owner::Direct) => Some("direct is reserved for the routes under /v1/overrides"),
@@ -134,7 +134,7 @@ pub fn parse_override_batch(body: &[u8]) -> Result<ParsedBatch, Vec<FieldError>>
 
     let text = json_text(body, SET_BYTES_MAX).map_err(|error| vec![error])?;
     let batch: Batch<'_> = envelope(&text).map_err(|error| vec![error])?;
-    let (mut read, mut delete) = (Objects::default(), Vec::new());
+    let (mut read, mut delete) = (ParsedObjects::default(), Vec::new());
     if matches!(batch.owner, Some(Owner::Builtin | Owner::Files)) {
         read.errors.push(FieldError::new("owner", "cannot write a batch; use direct, api or operator"));
     }
@@ -201,10 +201,10 @@ fn given_policy_list<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Optio
     policy_list(deserializer).map(Some)
 }
 
-type Entry = Result<Value, FieldError>;
+type ParsedEntry = Result<Value, FieldError>;
 
 /// The tree of each entry of a list, with its path.
-fn entries(field: &str, list: &[&RawValue]) -> impl Iterator<Item = (String, Entry)> {
+fn entries(field: &str, list: &[&RawValue]) -> impl Iterator<Item = (String, ParsedEntry)> {
     list.iter()
         .enumerate()
         .map(move |(i, json)| (format!("{field}[{i}]"), json_value(json.get().as_bytes(), SET_BYTES_MAX)))
@@ -216,7 +216,7 @@ fn duplicate(name: &PolicyName) -> String {
 
 /// What has been read from a body so far.
 #[derive(Default)]
-struct Objects {
+struct ParsedObjects {
     policies: Vec<Policy>,
     policy_names: BTreeSet<PolicyName>,
     overrides: Vec<QuotaOverride>,
@@ -224,13 +224,13 @@ struct Objects {
     errors: Vec<FieldError>,
 }
 
-impl Objects {
+impl ParsedObjects {
     fn is_full(&self) -> bool {
         self.errors.len() >= ERRORS_MAX
     }
 
     /// Returns its encoded size.
-    fn add_policy(&mut self, path: &str, entry: Entry) -> usize {
+    fn add_policy(&mut self, path: &str, entry: ParsedEntry) -> usize {
         let Some(policy) = self.parse(path, entry, policy_from_value) else { return 0 };
         if !self.policy_names.insert(policy.name.clone()) {
             self.errors.push(FieldError::new("metadata.name", duplicate(&policy.name)).within(path));
@@ -249,7 +249,7 @@ impl Objects {
         }
     }
 
-    fn add_override(&mut self, path: &str, entry: Entry) {
+    fn add_override(&mut self, path: &str, entry: ParsedEntry) {
         let Some(object) = self.parse(path, entry, override_from_value) else { return };
         if !self.override_names.insert(object.name.clone()) {
             self.errors.push(FieldError::new("metadata.name", duplicate(&object.name)).within(path));
@@ -257,7 +257,12 @@ impl Objects {
         self.overrides.push(object);
     }
 
-    fn parse<T>(&mut self, path: &str, entry: Entry, parse: fn(Value) -> Result<T, Vec<FieldError>>) -> Option<T> {
+    fn parse<T>(
+        &mut self,
+        path: &str,
+        entry: ParsedEntry,
+        parse: fn(Value) -> Result<T, Vec<FieldError>>,
+    ) -> Option<T> {
         let parsed = entry.map_err(|error| vec![error]).and_then(parse);
         parsed.map_err(|errors| self.errors.extend(errors.into_iter().map(|error| error.within(path)))).ok()
     }

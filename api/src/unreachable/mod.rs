@@ -33,7 +33,7 @@ pub fn unreachable_limits<'a>(
         let mut is_raised = None;
         let inline = policy.overrides.iter().map(|it| (&it.matches[..], &it.limits[..]));
         for (number, (matches, limits)) in [(&[][..], &policy.limits[..])].into_iter().chain(inline).enumerate() {
-            let requests = Requests { policy, matches };
+            let requests = MatchedRequests { policy, matches };
             if !requests.all_count_for(general) {
                 continue;
             }
@@ -80,12 +80,12 @@ fn binds(general: &Policy, policy: &Policy) -> bool {
 
 /// The requests that match a policy, and the further conditions of one of its inline overrides.
 #[derive(Clone, Copy)]
-struct Requests<'a> {
+struct MatchedRequests<'a> {
     policy: &'a Policy,
     matches: &'a [KeyMatch],
 }
 
-impl<'a> Requests<'a> {
+impl<'a> MatchedRequests<'a> {
     fn conditions(self) -> impl Iterator<Item = &'a KeyMatch> {
         self.policy.matches.iter().chain(self.matches)
     }
@@ -120,7 +120,7 @@ impl<'a> Requests<'a> {
 
     /// Whether a counter of `general` counts nothing but the requests of one counter of their policy.
     fn are_all_of(self, general: &Policy) -> bool {
-        let of_general = Requests { policy: general, matches: &[] };
+        let of_general = MatchedRequests { policy: general, matches: &[] };
         let is_implied = |own: &KeyMatch| general.matches.iter().any(|it| implies(it, own));
         let is_same =
             |key: &String| general.count_by.contains(key) && prefixes(general, key) == prefixes(self.policy, key);

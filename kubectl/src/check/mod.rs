@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use quorate_crds::cluster::ANY_CLUSTER;
 
 use crate::kubectl::{Kubectl, OPERATORS};
-use rules::{Finding, Snapshot};
+use rules::{Finding, InstallationSnapshot};
 
 /// Prints all findings. It succeeds only if everything was checked and there is no problem.
 pub fn run(kubectl: &Kubectl, is_before_installation: bool) -> ExitCode {
@@ -33,13 +33,13 @@ pub fn findings(kubectl: &Kubectl, is_before_installation: bool) -> Vec<Finding>
     let mut list = |kubectl: &Kubectl, kind, selector| {
         kubectl.list(kind, selector).map_err(|error| unreadable.push((kind, error))).ok()
     };
-    let mut snapshot = Snapshot { version, ..Snapshot::default() };
+    let mut snapshot = InstallationSnapshot { version, ..InstallationSnapshot::default() };
     if is_before_installation {
         let can_install = kubectl.text(&["auth", "can-i", "create", "customresourcedefinitions.apiextensions.k8s.io"]);
         snapshot.can_install = can_install.is_ok();
         snapshot.nodes = list(kubectl, "nodes", "");
         snapshot.storage_classes = list(kubectl, "storageclasses", "");
-        return rules::before_installation(&Snapshot { unreadable, ..snapshot });
+        return rules::before_installation(&InstallationSnapshot { unreadable, ..snapshot });
     }
     snapshot.definitions = list(kubectl, "customresourcedefinitions", "");
     snapshot.operators = list(&kubectl.anywhere(), "deployments", OPERATORS);
@@ -51,5 +51,5 @@ pub fn findings(kubectl: &Kubectl, is_before_installation: bool) -> Vec<Finding>
     if snapshot.claims.iter().flatten().any(rules::is_pending) {
         snapshot.storage_classes = list(kubectl, "storageclasses", "");
     }
-    rules::installation(&Snapshot { unreadable, ..snapshot })
+    rules::installation(&InstallationSnapshot { unreadable, ..snapshot })
 }

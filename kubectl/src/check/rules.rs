@@ -19,7 +19,7 @@ const OVERRIDES_NAMED_MAX: usize = 5;
 
 /// Objects of a Kubernetes cluster; `None` for kinds that were not read.
 #[derive(Clone, Default)]
-pub struct Snapshot {
+pub struct InstallationSnapshot {
     pub version: Value,
     /// Whether the user may create resource definitions.
     pub can_install: bool,
@@ -92,7 +92,7 @@ pub fn failures(findings: &[Finding]) -> Option<String> {
 }
 
 /// Whether Quorate can be installed.
-pub fn before_installation(snapshot: &Snapshot) -> Vec<Finding> {
+pub fn before_installation(snapshot: &InstallationSnapshot) -> Vec<Finding> {
     let mut findings = vec![version(&snapshot.version)];
     findings.push(if snapshot.can_install {
         Finding::fine("you may install resource definitions")
@@ -106,7 +106,7 @@ pub fn before_installation(snapshot: &Snapshot) -> Vec<Finding> {
 }
 
 /// Whether Quorate works as installed.
-pub fn installation(snapshot: &Snapshot) -> Vec<Finding> {
+pub fn installation(snapshot: &InstallationSnapshot) -> Vec<Finding> {
     let mut findings = vec![version(&snapshot.version)];
     if let Some(installed) = &snapshot.definitions {
         for definition in [RateLimitCluster::crd(), QuotaPolicy::crd(), QuotaOverride::crd()] {
@@ -135,7 +135,7 @@ pub fn installation(snapshot: &Snapshot) -> Vec<Finding> {
     findings
 }
 
-fn unreadable(snapshot: &Snapshot) -> impl Iterator<Item = Finding> {
+fn unreadable(snapshot: &InstallationSnapshot) -> impl Iterator<Item = Finding> {
     snapshot.unreadable.iter().map(|(kind, error)| {
         // Earlier lines are warnings and the log of retries.
         let error = error.lines().last().unwrap_or_default();

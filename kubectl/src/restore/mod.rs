@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use crate::backup_file::{self, fingerprint};
 use crate::kubectl::{Direction, Kubectl, has_condition, name, printable};
 use crate::survivors::{self, Survey};
-use steps::{Snapshot, Step};
+use steps::{ClusterSnapshot, Step};
 
 /// The annotation that the operator gives a claim whose node has joined a cluster.
 const CLUSTER_ID_ANNOTATION: &str = "quorate.dev/cluster-id";
@@ -50,7 +50,7 @@ fn duration(text: &str) -> Result<Duration, String> {
 
 pub fn recover(kubectl: &Kubectl, cluster: &str, output: Option<&Path>, args: &RestoreArgs) -> Result<(), String> {
     let restore = Restore { kubectl, cluster, args };
-    let snapshot = Snapshot::read(kubectl, cluster)?;
+    let snapshot = ClusterSnapshot::read(kubectl, cluster)?;
     if let Some(request) = snapshot.request() {
         return restore.resume(&snapshot, request, output);
     }
@@ -84,7 +84,7 @@ pub fn recover(kubectl: &Kubectl, cluster: &str, output: Option<&Path>, args: &R
 
 pub fn restore(kubectl: &Kubectl, cluster: &str, file: &Path, args: &RestoreArgs) -> Result<(), String> {
     let restore = Restore { kubectl, cluster, args };
-    let snapshot = Snapshot::read(kubectl, cluster)?;
+    let snapshot = ClusterSnapshot::read(kubectl, cluster)?;
     let given = fingerprint(file)?;
     // Another file may take the place of one that was lost, once the empty pods run.
     if let Some(request) = snapshot.request().filter(|it| it.fingerprint == given || it.phase == RestorePhase::Stop) {
@@ -119,7 +119,7 @@ struct Restore<'a> {
 
 impl Restore<'_> {
     /// Those of the survivors, and those of members that do not respond, which may be more recent.
-    fn volumes_to_keep(&self, snapshot: &Snapshot, survey: &Survey) -> Vec<Volume> {
+    fn volumes_to_keep(&self, snapshot: &ClusterSnapshot, survey: &Survey) -> Vec<Volume> {
         let has_data = |claim: &&Value| {
             let is_survivor = survey.iter().any(|(pod, it)| it.is_ok() && name(claim) == format!("data-{pod}"));
             is_survivor || claim["metadata"]["annotations"][CLUSTER_ID_ANNOTATION].is_string()
@@ -132,7 +132,7 @@ impl Restore<'_> {
     }
 
     /// Shows the plan, checks that it can be completed, and asks.
-    fn confirm(&self, snapshot: &Snapshot, source: &str, volumes: &[Volume], loss: &str) -> Result<(), String> {
+    fn confirm(&self, snapshot: &ClusterSnapshot, source: &str, volumes: &[Volume], loss: &str) -> Result<(), String> {
         let cluster = self.cluster;
         let volumes: Vec<_> = volumes.iter().map(|it| format!("{} ({})", it.name, it.claim)).collect();
         let kept = if volumes.is_empty() {
@@ -183,7 +183,7 @@ impl Restore<'_> {
     }
 
     /// The user has confirmed the plan before. `file` replaces the recorded path.
-    fn resume(&self, snapshot: &Snapshot, request: RestoreRequest, file: Option<&Path>) -> Result<(), String> {
+    fn resume(&self, snapshot: &ClusterSnapshot, request: RestoreRequest, file: Option<&Path>) -> Result<(), String> {
         let file = file.map_or_else(|| PathBuf::from(&request.file), Path::to_owned);
         let is_needed = snapshot.next_step(request.phase, false) != Step::Finish;
         if is_needed && fingerprint(&file).ok().as_ref() != Some(&request.fingerprint) {
@@ -245,7 +245,7 @@ impl Restore<'_> {
         Ok(())
     }
 
-    fn send(&self, pod: &str, file: &Path, snapshot: &Snapshot) -> Result<(), String> {
+    fn send(&self, pod: &str, file: &Path, snapshot: &ClusterSnapshot) -> Result<(), String> {
         println!("sending the backup to {pod}");
         let members = format!("--members={}", snapshot.cluster["spec"]["replicas"]);
         let pause = self.args.lock_pause.map(|pause| format!("--lock-pause={}ms", pause.as_millis()));
@@ -262,10 +262,13 @@ impl Restore<'_> {
     }
 
     /// The error of `probe` is what it waits for.
-    fn wait_until<T>(&self, probe: impl Fn(&Snapshot) -> Result<T, String>) -> Result<(T, Snapshot), String> {
+    fn wait_until<T>(
+        &self,
+        probe: impl Fn(&ClusterSnapshot) -> Result<T, String>,
+    ) -> Result<(T, ClusterSnapshot), String> {
         let started = Instant::now();
         loop {
-            let snapshot = Snapshot::read(self.kubectl, self.cluster)?;
+            let snapshot = ClusterSnapshot::read(self.kubectl, self.cluster)?;
             match probe(&snapshot) {
                 Ok(found) => return Ok((found, snapshot)),
                 Err(what) if started.elapsed() < self.args.timeout => self.kubectl.pause(&what),

@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::kubectl::{Kubectl, condition, name, pods_of};
 
 /// A `RateLimitCluster`, and its `StatefulSet`, pods, claims and bootstrap record.
-pub struct Snapshot {
+pub struct ClusterSnapshot {
     pub cluster: Value,
     pub objects: Vec<Value>,
 }
@@ -26,7 +26,7 @@ pub enum Step {
     Finish,
 }
 
-impl Snapshot {
+impl ClusterSnapshot {
     pub fn read(kubectl: &Kubectl, cluster: &str) -> Result<Self, String> {
         Ok(Self {
             cluster: kubectl.json(&["get", "ratelimitcluster", cluster])?,
@@ -155,7 +155,7 @@ mod tests {
     };
 
     impl World {
-        fn snapshot(self) -> Snapshot {
+        fn snapshot(self) -> ClusterSnapshot {
             let object = |kind: &str, name: &str| json!({"kind": kind, "metadata": {"name": name}});
             let mut objects = vec![json!({"kind": "StatefulSet", "spec": {"replicas": self.replicas}})];
             objects.extend(self.pod.map(|node| {
@@ -171,7 +171,7 @@ mod tests {
             objects.extend(self.has_record.then(|| object("ConfigMap", "edge-founding")));
             let reason = if self.is_confirmed { "Restoring" } else { "NoLeader" };
             let status = json!({"conditions": [{"type": "Progressing", "reason": reason}]});
-            Snapshot { cluster: json!({"metadata": {"name": "edge"}, "status": status}), objects }
+            ClusterSnapshot { cluster: json!({"metadata": {"name": "edge"}, "status": status}), objects }
         }
 
         fn step(self) -> Step {

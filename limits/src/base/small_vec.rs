@@ -22,9 +22,9 @@ pub(crate) fn serialize<T: Serialize, S: Serializer, const N: usize>(
 pub(crate) fn deserialize<'de, T: Deserialize<'de>, D: Deserializer<'de>, const N: usize>(
     deserializer: D,
 ) -> Result<SmallVec<[T; N]>, D::Error> {
-    struct Grown<T, const N: usize>(PhantomData<T>);
+    struct SmallVecVisitor<T, const N: usize>(PhantomData<T>);
 
-    impl<'de, T: Deserialize<'de>, const N: usize> Visitor<'de> for Grown<T, N> {
+    impl<'de, T: Deserialize<'de>, const N: usize> Visitor<'de> for SmallVecVisitor<T, N> {
         type Value = SmallVec<[T; N]>;
 
         fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -40,5 +40,5 @@ pub(crate) fn deserialize<'de, T: Deserialize<'de>, D: Deserializer<'de>, const 
         }
     }
 
-    deserializer.deserialize_seq(Grown(PhantomData))
+    deserializer.deserialize_seq(SmallVecVisitor(PhantomData))
 }

@@ -17,7 +17,7 @@ impl DecisionContext<'_> {
     /// grow, its bins are merged.
     pub(super) fn find_full(&self, writes: &mut Writes, uncharged: &mut BTreeSet<PolicyId>) -> Option<PolicyId> {
         let mut positions = KeyPositions::default();
-        let mut needs: SmallVec<[Need; 2]> = SmallVec::new();
+        let mut needs: SmallVec<[CounterDemand; 2]> = SmallVec::new();
         for write in &writes.list {
             let weight = write.charged.as_ref().map_or(0, CounterValue::weight);
             let growth = weight.saturating_sub(write.weight);
@@ -26,7 +26,7 @@ impl DecisionContext<'_> {
             }
             let position = positions.get_or_insert(write.policy);
             if position == needs.len() {
-                needs.push(Need { policy: write.policy, new: 0, growth: 0 });
+                needs.push(CounterDemand { policy: write.policy, new: 0, growth: 0 });
             }
             let need = &mut needs[position];
             if write.weight == 0 {
@@ -37,7 +37,7 @@ impl DecisionContext<'_> {
         }
         let mut room = self.counters_max.saturating_sub(self.counters.weight());
         let mut squeezed = BTreeSet::new();
-        for Need { policy, new, growth } in needs {
+        for CounterDemand { policy, new, growth } in needs {
             let left = room.min(self.share_left(policy));
             if new + growth <= left {
                 room -= new + growth;
@@ -78,7 +78,7 @@ impl DecisionContext<'_> {
     }
 }
 
-struct Need {
+struct CounterDemand {
     policy: PolicyId,
     /// For new counters.
     new: u64,

@@ -4,9 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::command::{Acquire, Acquired, LockCommand, LockEvent, LockName, LockOutcome, OwnerStatus};
-use super::lock::{Holder, Lock, Waiter};
-use super::owner::Owner;
-use super::{LOCK_WAITERS_MAX, LOCKS_BYTES_MAX, Locks, OWNER_LOCKS_MAX, OwnerName, Subject, Tables, UNCONFIRMED_NS};
+use super::lock::{Holder, Lock, LockWaiter};
+use super::owner::LockOwner;
+use super::{
+    LOCK_WAITERS_MAX, LOCKS_BYTES_MAX, LockSubject, LockTables, Locks, OWNER_LOCKS_MAX, OwnerName, UNCONFIRMED_NS,
+};
 use crate::base::time::ClusterTime;
 
 /// Maximum number of locks that end without a request while one entry is applied. The next entry continues.
@@ -24,15 +26,15 @@ impl Locks {
         for _ in 0..DUE_MAX {
             // Those for which somebody waits come first.
             let awaited = change.tables.awaited.get_min().filter(|(due, _)| *due <= now);
-            let next = awaited.map(|(due, name)| (*due, Subject::Lock(name.clone())));
+            let next = awaited.map(|(due, name)| (*due, LockSubject::Lock(name.clone())));
             let Some(next) = next.or_else(|| change.tables.due.get_min().filter(|(due, _)| *due <= now).cloned())
             else {
                 break;
             };
             change.tables.due.remove(&next);
             match next.1 {
-                Subject::Lock(name) => change.update(&name, |_, _| ()),
-                Subject::Owner(name) => change.tables.change_owner(&name, Owner::forget_losses),
+                LockSubject::Lock(name) => change.update(&name, |_, _| ()),
+                LockSubject::Owner(name) => change.tables.change_owner(&name, LockOwner::forget_losses),
             }
         }
     }
@@ -103,7 +105,7 @@ impl Locks {
 
 /// How an owner no longer takes part in a lock.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Left {
+enum LeaveReason {
     Queue,
     Released,
     /// Its time has ended.
@@ -111,7 +113,7 @@ enum Left {
 }
 
 struct Change<'a> {
-    tables: &'a mut Tables,
+    tables: &'a mut LockTables,
     now: ClusterTime,
     events: &'a mut Vec<LockEvent>,
 }
@@ -124,7 +126,7 @@ impl Change<'_> {
     /// Changes a lock after removing those whose time has ended, and then grants it to the next in the queue.
     fn update<T>(&mut self, name: &LockName, change: impl FnOnce(&mut Self, &mut Lock) -> T) -> T {
         let mut lock = self.tables.locks.remove(name).map(Arc::unwrap_or_clone).unwrap_or_default();
-        self.tables.due.remove(&(lock.due, Subject::Lock(name.clone())));
+        self.tables.due.remove(&(lock.due, LockSubject::Lock(name.clone())));
         self.tables.awaited.remove(&(lock.due, name.clone()));
         let bytes_before = lock.bytes;
         let holders = lock.holders.len();
@@ -136,7 +138,7 @@ impl Change<'_> {
         (lock.due, lock.bytes) = if is_unused { Default::default() } else { self.due_and_bytes(name, &lock) };
         self.tables.bytes.resize(Arc::clone(&name.domain), bytes_before, lock.bytes);
         if !is_unused {
-            self.tables.due.insert((lock.due, Subject::Lock(name.clone())));
+            self.tables.due.insert((lock.due, LockSubject::Lock(name.clone())));
             if !lock.queue.is_empty() {
                 self.tables.awaited.insert((lock.due, name.clone()));
             }
@@ -158,13 +160,13 @@ impl Change<'_> {
             }
             let holder = lock.holders.remove(at);
             lock.free_at = lock.free_at.max(ClusterTime(end.0.saturating_add(holder.delay_ns)));
-            self.leave(name, &holder.owner, Left::Lost);
+            self.leave(name, &holder.owner, LeaveReason::Lost);
             self.events.push(LockEvent { lock: name.clone(), granted: None });
         }
         lock.queue.retain(|waiter| {
             let stays = waiter.leaves_at() > self.now;
             if !stays {
-                self.leave(name, &waiter.owner, Left::Queue);
+                self.leave(name, &waiter.owner, LeaveReason::Queue);
             }
             stays
         });
@@ -172,7 +174,7 @@ impl Change<'_> {
 
     fn leave_queue(&mut self, name: &LockName, lock: &mut Lock, at: usize) {
         if let Some(waiter) = lock.queue.remove(at) {
-            self.leave(name, &waiter.owner, Left::Queue);
+            self.leave(name, &waiter.owner, LeaveReason::Queue);
         }
     }
 
@@ -191,13 +193,13 @@ impl Change<'_> {
             }
             let token = self.next_token();
             self.notify(name, &waiter, token, until);
-            let Waiter { owner, id, permits, delay_ns, ask, .. } = waiter;
+            let LockWaiter { owner, id, permits, delay_ns, ask, .. } = waiter;
             self.hold(name, lock, Holder { owner, id, token, until, permits, delay_ns, ask: Some(ask) });
         }
     }
 
     /// Notifies a waiting request that it has got the lock.
-    fn notify(&mut self, name: &LockName, waiter: &Waiter, token: u64, until: ClusterTime) {
+    fn notify(&mut self, name: &LockName, waiter: &LockWaiter, token: u64, until: ClusterTime) {
         let granted = Some((waiter.ask, Acquired { token, left_ns: until.0.saturating_sub(waiter.since.0) }));
         self.events.push(LockEvent { lock: name.clone(), granted });
     }
@@ -305,7 +307,7 @@ impl Change<'_> {
             return LockOutcome::Held(self.tables.status_of(name, lock, self.now));
         };
         let (since, until) = (self.now, self.after(wait.for_ns));
-        let waiter = Waiter { owner, id, ttl_ns: *ttl_ns, permits, delay_ns, ask: wait.ask, node, since, until };
+        let waiter = LockWaiter { owner, id, ttl_ns: *ttl_ns, permits, delay_ns, ask: wait.ask, node, since, until };
         // Without room for both, a repetition takes the place of the earlier request.
         if let Some(at) = ended.or(place.filter(|_| is_full)) {
             lock.queue[at] = waiter;
@@ -335,7 +337,7 @@ impl Change<'_> {
     /// Checks that the owner may take another lock, and that the locks of this domain have not used up its share, and all
     /// locks theirs.
     fn check_room(&self, name: &LockName, lock: &Lock, owner: &Arc<str>) -> Result<(), LockOutcome> {
-        let is_full = |known: &Arc<Owner>| {
+        let is_full = |known: &Arc<LockOwner>| {
             // `lock` is not in the table while it changes.
             let others = known.locks.keys().filter_map(|name| self.tables.locks.get(name).map(|lock| &**lock));
             let waiters = others.chain([lock]).flat_map(|lock| &lock.queue);
@@ -403,7 +405,7 @@ impl Change<'_> {
 
     fn remove_holder(&mut self, name: &LockName, lock: &mut Lock, at: usize) {
         let holder = lock.holders.remove(at);
-        self.leave(name, &holder.owner, Left::Released);
+        self.leave(name, &holder.owner, LeaveReason::Released);
         self.events.push(LockEvent { lock: name.clone(), granted: None });
     }
 
@@ -480,11 +482,11 @@ impl Change<'_> {
     }
 
     /// Notes that an owner no longer holds a lock, or no longer waits for it.
-    fn leave(&mut self, name: &LockName, owner: &Arc<str>, how: Left) {
+    fn leave(&mut self, name: &LockName, owner: &Arc<str>, how: LeaveReason) {
         let now = self.now;
         self.tables.change_owner(&(Arc::clone(&name.domain), Arc::clone(owner)), |owner| {
-            owner.held -= u64::from(how != Left::Queue);
-            if how == Left::Lost {
+            owner.held -= u64::from(how != LeaveReason::Queue);
+            if how == LeaveReason::Lost {
                 owner.losses.add(&name.name, now);
             }
             if let Some(count) = owner.locks.get_mut(name) {

@@ -17,7 +17,7 @@ const RECORD_BYTES: usize = 300;
 pub struct Lock {
     /// In the order in which they got it.
     pub holders: Vec<Holder>,
-    pub queue: VecDeque<Waiter>,
+    pub queue: VecDeque<LockWaiter>,
     /// Nobody gets it before, because a holder has vanished.
     pub free_at: ClusterTime,
     /// When to check it again without a request.
@@ -41,7 +41,7 @@ pub struct Holder {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Waiter {
+pub struct LockWaiter {
     pub owner: Arc<str>,
     pub id: Arc<str>,
     pub ttl_ns: u64,
@@ -56,7 +56,7 @@ pub struct Waiter {
     pub until: ClusterTime,
 }
 
-impl Waiter {
+impl LockWaiter {
     pub fn is_asking(&self, now: ClusterTime) -> bool {
         now < self.until
     }
@@ -89,7 +89,7 @@ impl Lock {
     }
 
     /// The requests in the queue with this owner and id, the first of which is at `place`.
-    pub fn places_of(&self, acquire: &Acquire, place: Option<usize>) -> impl Iterator<Item = (usize, &Waiter)> {
+    pub fn places_of(&self, acquire: &Acquire, place: Option<usize>) -> impl Iterator<Item = (usize, &LockWaiter)> {
         let rest = self.queue.iter().enumerate().skip(place.unwrap_or(self.queue.len()));
         rest.take_while(move |(_, waiter)| waiter.owner == acquire.owner && waiter.id == acquire.id)
     }
@@ -120,7 +120,7 @@ impl Lock {
     }
 
     pub fn count_bytes(&self, name: &LockName) -> u64 {
-        self.held_bytes(name) + self.queue.iter().map(Waiter::bytes).sum::<u64>()
+        self.held_bytes(name) + self.queue.iter().map(LockWaiter::bytes).sum::<u64>()
     }
 }
 

@@ -24,8 +24,8 @@ pub use self::command::{
     Acquire, Acquired, HolderStatus, LockCommand, LockEvent, LockName, LockOutcome, LockQuery, LockStatus, OwnerStatus,
     Wait,
 };
-use self::lock::{Holder, Lock, Waiter};
-use self::owner::Owner;
+use self::lock::{Holder, Lock, LockWaiter};
+use self::owner::LockOwner;
 pub(crate) use self::pause::Pause;
 pub(crate) use self::stored::StoredLocks;
 use crate::base::domain_memory::DomainMemory;
@@ -55,18 +55,18 @@ const SILENT_NS: u64 = 3_000_000_000;
 
 /// All locks and their owners. Clones share those that neither of them changes.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Locks(Arc<Tables>);
+pub(crate) struct Locks(Arc<LockTables>);
 
 /// A domain and an owner.
 type OwnerName = (Arc<str>, Arc<str>);
 
 #[derive(Clone, Debug, Default, PartialEq)]
-struct Tables {
+struct LockTables {
     level: Level,
     locks: OrdMap<LockName, Arc<Lock>>,
-    owners: OrdMap<OwnerName, Arc<Owner>>,
+    owners: OrdMap<OwnerName, Arc<LockOwner>>,
     /// What to check when, without a request.
-    due: OrdSet<(ClusterTime, Subject)>,
+    due: OrdSet<(ClusterTime, LockSubject)>,
     /// Those in `due` for which somebody waits.
     awaited: OrdSet<(ClusterTime, LockName)>,
     /// When something was last applied that each node sent.
@@ -78,7 +78,7 @@ struct Tables {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Subject {
+enum LockSubject {
     Lock(LockName),
     /// Its losses are forgotten then.
     Owner(OwnerName),
@@ -171,7 +171,7 @@ impl Locks {
     }
 }
 
-impl Tables {
+impl LockTables {
     /// When the holder loses the lock.
     fn end_of(&self, domain: &Arc<str>, holder: &Holder) -> ClusterTime {
         let owner = self.owners.get(&(Arc::clone(domain), Arc::clone(&holder.owner)));
@@ -186,7 +186,7 @@ impl Tables {
     }
 
     /// Changes an owner, which exists as long as it has locks, places in queues or losses.
-    fn change_owner(&mut self, name: &OwnerName, change: impl FnOnce(&mut Owner)) {
+    fn change_owner(&mut self, name: &OwnerName, change: impl FnOnce(&mut LockOwner)) {
         let known = self.owners.remove(name);
         if let Some(owner) = &known {
             self.index_owner(name, owner, false);
@@ -199,11 +199,11 @@ impl Tables {
         }
     }
 
-    fn index_owner(&mut self, name: &OwnerName, owner: &Owner, is_added: bool) {
+    fn index_owner(&mut self, name: &OwnerName, owner: &LockOwner, is_added: bool) {
         let mut bytes = name.1.len() as u64 + OWNER_BYTES;
         if !owner.losses.is_empty() && (owner.locks.is_empty() || self.level.expires_losses_of_active_owners()) {
             bytes += owner.losses.bytes();
-            set_member(&mut self.due, (owner.losses.forgotten_at(), Subject::Owner(name.clone())), is_added);
+            set_member(&mut self.due, (owner.losses.forgotten_at(), LockSubject::Owner(name.clone())), is_added);
         }
         if self.level.counts_memory_of_owner_lists() {
             bytes += PLACE_BYTES * owner.places as u64 + LOSS_BYTES * owner.losses.names.len() as u64;
@@ -222,7 +222,7 @@ impl Tables {
     }
 
     /// Whether this waiter would get the lock if it were free.
-    fn is_eligible(&self, waiter: &Waiter, now: ClusterTime) -> bool {
+    fn is_eligible(&self, waiter: &LockWaiter, now: ClusterTime) -> bool {
         #[cfg(feature = "testing")]
         if crate::bugs::GRANT_AFTER_WAIT.get() {
             return self.is_heard(waiter.node, now);

@@ -14,7 +14,7 @@ const LOSSES_KEPT_NS: u64 = 60_000_000_000;
 const LOST_NAMES_MAX: usize = 100;
 
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Owner {
+pub struct LockOwner {
     /// It keeps the locks that it has renewed together at least until then.
     pub until: ClusterTime,
     /// The highest token of these locks, or one of another owner.
@@ -30,7 +30,7 @@ pub struct Owner {
     pub losses: Losses,
 }
 
-impl Owner {
+impl LockOwner {
     /// Notes that it holds a lock, or waits for it.
     pub fn join(&mut self, lock: &LockName) {
         *self.locks.entry(lock.clone()).or_default() += 1;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::lock::Lock;
-use super::{Locks, Pause, Tables};
+use super::{LockTables, Locks, Pause};
 use crate::base::time::ClusterTime;
 
 impl Locks {
@@ -28,7 +28,7 @@ impl Locks {
         paused_until: ClusterTime,
         last_token: u64,
     ) -> Result<(), &'static str> {
-        let tables: &Tables = &self.0;
+        let tables: &LockTables = &self.0;
         let mut stored = self.to_stored();
         for (name, lock) in &mut stored.locks {
             let Lock { holders, queue, free_at, .. } = Arc::make_mut(lock);

@@ -9,7 +9,7 @@ use siphasher::sip128::SipHasher13;
 use super::command::LockName;
 use super::lock::Lock;
 use super::owner::Losses;
-use super::{Locks, Pause, Subject, Tables};
+use super::{LockSubject, LockTables, Locks, Pause};
 use crate::base::codec;
 use crate::base::level::Level;
 use crate::base::time::ClusterTime;
@@ -40,7 +40,7 @@ impl Locks {
     }
 
     pub fn to_stored(&self) -> StoredLocks {
-        let Tables { locks, owners, heard, last_token, .. } = &*self.0;
+        let LockTables { locks, owners, heard, last_token, .. } = &*self.0;
         let more = owners.iter().filter(|(_, owner)| owner.until.0 > 0 || !owner.losses.is_empty());
         StoredLocks {
             last_token: *last_token,
@@ -62,7 +62,7 @@ impl Locks {
     /// The error says what is inconsistent.
     pub fn from_stored(stored: StoredLocks, level: Level, pause: Pause) -> Result<Self, &'static str> {
         let StoredLocks { last_token, heard, locks, owners } = stored;
-        let mut tables = Tables { level, heard, last_token, pause, ..Tables::default() };
+        let mut tables = LockTables { level, heard, last_token, pause, ..LockTables::default() };
         for (name, mut lock) in locks {
             if tables.locks.get_max().is_some_and(|(last, _)| *last >= name) {
                 return Err("locks out of order");
@@ -79,7 +79,7 @@ impl Locks {
             }
             Arc::make_mut(&mut lock).bytes = lock.count_bytes(&name);
             tables.bytes.resize(Arc::clone(&name.domain), 0, lock.bytes);
-            tables.due.insert((lock.due, Subject::Lock(name.clone())));
+            tables.due.insert((lock.due, LockSubject::Lock(name.clone())));
             if !lock.queue.is_empty() {
                 tables.awaited.insert((lock.due, name.clone()));
             }

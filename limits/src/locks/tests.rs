@@ -227,7 +227,7 @@ fn million_clients_that_stop_waiting_leave_nothing_behind() {
         world.pass(30 * SECOND).tick();
     }
     world.pass(60 * SECOND).tick();
-    let Tables { locks, owners, due, awaited, bytes, .. } = &*world.machine.state.locks.0;
+    let LockTables { locks, owners, due, awaited, bytes, .. } = &*world.machine.state.locks.0;
     assert_eq!((locks.len(), owners.len(), due.len(), awaited.len(), bytes.of(&"default".into())), (0, 0, 0, 0, 0));
 }
 

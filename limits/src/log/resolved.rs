@@ -6,7 +6,7 @@ use crate::policy::calendar::Bounds;
 use crate::policy::quota_override::Overridden;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(from = "Stored<Box<[Bounds]>>")]
+#[serde(from = "StoredResolved<Box<[Bounds]>>")]
 pub struct Resolved {
     pub overridden: Overridden,
     /// The revision of the policy's [`QuotaOverride`](crate::QuotaOverride)s against which it was matched; 0 if there are none.
@@ -23,7 +23,7 @@ impl Resolved {
 
 /// The first two variants are the `Option<u16>` of releases before [`CLIENT_QUOTAS`](crate::base::level::CLIENT_QUOTAS).
 #[derive(Serialize, Deserialize)]
-enum Stored<Periods> {
+enum StoredResolved<Periods> {
     Plain,
     Inline(u16),
     Whole(Overridden, u64, Periods),
@@ -32,20 +32,22 @@ enum Stored<Periods> {
 impl Serialize for Resolved {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match (self.overridden, self.overrides_revision, &*self.periods) {
-            (Overridden::None, 0, []) => Stored::Plain,
-            (Overridden::Inline(index), 0, []) => Stored::Inline(index),
-            (overridden, revision, periods) => Stored::Whole(overridden, revision, periods),
+            (Overridden::None, 0, []) => StoredResolved::Plain,
+            (Overridden::Inline(index), 0, []) => StoredResolved::Inline(index),
+            (overridden, revision, periods) => StoredResolved::Whole(overridden, revision, periods),
         }
         .serialize(serializer)
     }
 }
 
-impl From<Stored<Box<[Bounds]>>> for Resolved {
-    fn from(stored: Stored<Box<[Bounds]>>) -> Self {
+impl From<StoredResolved<Box<[Bounds]>>> for Resolved {
+    fn from(stored: StoredResolved<Box<[Bounds]>>) -> Self {
         match stored {
-            Stored::Plain => Self::default(),
-            Stored::Inline(index) => Self { overridden: Overridden::Inline(index), ..Self::default() },
-            Stored::Whole(overridden, overrides_revision, periods) => Self { overridden, overrides_revision, periods },
+            StoredResolved::Plain => Self::default(),
+            StoredResolved::Inline(index) => Self { overridden: Overridden::Inline(index), ..Self::default() },
+            StoredResolved::Whole(overridden, overrides_revision, periods) => {
+                Self { overridden, overrides_revision, periods }
+            }
         }
     }
 }

@@ -22,7 +22,7 @@ pub enum ValueMatch {
 /// Decodes no `Not`, so that no bytes can nest it until the stack overflows.
 #[derive(Deserialize)]
 #[serde(remote = "ValueMatch")]
-enum Positive {
+enum PositiveMatch {
     Exact(String),
     Prefix(String),
     Any,
@@ -32,7 +32,7 @@ enum Positive {
 }
 
 fn negated<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Box<ValueMatch>, D::Error> {
-    Positive::deserialize(deserializer).map(Box::new)
+    PositiveMatch::deserialize(deserializer).map(Box::new)
 }
 
 impl ValueMatch {

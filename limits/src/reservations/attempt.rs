@@ -13,7 +13,7 @@ use crate::log::command::{Attempt, Charge, RequestKey, Reserve};
 use crate::log::outcome::{Attempted, Decision, LimitLabel, Outcome, ReservationOutcome};
 use crate::policy::{Algorithm, Enforcement};
 use crate::tables::reservation_table::Reservation;
-use crate::tables::slot_queues::Waiter;
+use crate::tables::slot_queues::SlotWaiter;
 
 /// The longest time of a reservation to which no limit applies.
 const UNCHARGED_NS_MAX: u64 = 60_000_000_000;
@@ -165,7 +165,7 @@ impl Ledger<'_> {
         let slots = reserve.slots * context.limits(charges).filter(|(_, _, other)| *other == counter).count() as u64;
         self.state.locks.heard(node, self.state.now);
         let until = self.state.now.after(reserve.wait_ns);
-        let waiter = Waiter { place, reservation: reserve.reservation, slots, limit, node, until, is_asking: true };
+        let waiter = SlotWaiter { place, reservation: reserve.reservation, slots, limit, node, until, is_asking: true };
         self.state.slot_queues.join(counter, waiter, self.state.now, self.state.level)
     }
 }

@@ -41,7 +41,7 @@ pub(crate) struct SlotQueues {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Queue {
-    waiters: VecDeque<Waiter>,
+    waiters: VecDeque<SlotWaiter>,
     due: ClusterTime,
     /// The slots that the clients of each node want. Newcomers need not look at every waiter.
     #[serde(skip)]
@@ -49,7 +49,7 @@ struct Queue {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Waiter {
+pub(crate) struct SlotWaiter {
     /// The same in all repetitions of a request with an id. Those that wait stand next to each other, because each of
     /// them may be the one that reaches the client.
     pub place: u128,
@@ -65,7 +65,7 @@ pub(crate) struct Waiter {
     pub is_asking: bool,
 }
 
-impl Waiter {
+impl SlotWaiter {
     /// When it stops asking, or loses its place.
     fn changes_at(&self) -> ClusterTime {
         if self.is_asking { self.until } else { ClusterTime(self.until.0.saturating_add(PLACE_KEPT_NS)) }
@@ -112,7 +112,7 @@ impl SlotQueues {
 
     /// Gives a request a place in a queue. One that has it already keeps it, and loses any in other queues. Returns
     /// whether there was room.
-    pub fn join(&mut self, counter: CounterId, waiter: Waiter, now: ClusterTime, level: Level) -> bool {
+    pub fn join(&mut self, counter: CounterId, waiter: SlotWaiter, now: ClusterTime, level: Level) -> bool {
         if self.places.get(&waiter.place).is_some_and(|other| *other != counter) {
             self.leave(waiter.place, now);
         }
@@ -124,9 +124,9 @@ impl SlotQueues {
         let queue = self.queues.entry(counter).or_default();
         let due =
             if queue.waiters.is_empty() || level.checks_queue_on_join() { now } else { queue.due.min(waiter.until) };
-        let has_place = |known: &Waiter| known.place == waiter.place;
+        let has_place = |known: &SlotWaiter| known.place == waiter.place;
         let is_over =
-            |known: &Waiter| has_place(known) && (known.reservation == waiter.reservation || !known.is_asking);
+            |known: &SlotWaiter| has_place(known) && (known.reservation == waiter.reservation || !known.is_asking);
         if let Some(at) = queue.waiters.iter().position(is_over) {
             queue.waiters[at] = waiter;
         } else if is_full || queue.waiters.len() >= PLACES_MAX {
@@ -217,7 +217,7 @@ impl SlotQueues {
                 }
                 called.push(waiter.reservation);
             }
-            let changes = queue.waiters.iter().map(Waiter::changes_at).min();
+            let changes = queue.waiters.iter().map(SlotWaiter::changes_at).min();
             // Those who are silent now may be heard later, and those who are called may become silent.
             let again = is_any_silent || called.len() > before || next_free.is_none();
             let again = again.then(|| ClusterTime(now.0 + CALLED_AGAIN_NS));
@@ -273,7 +273,7 @@ impl SlotQueues {
     }
 
     /// Removes waiters and their places.
-    fn retain(&mut self, counter: CounterId, keeps: impl Fn(&Waiter) -> bool) {
+    fn retain(&mut self, counter: CounterId, keeps: impl Fn(&SlotWaiter) -> bool) {
         let Some(queue) = self.queues.get_mut(&counter) else { return };
         let removed: Vec<u128> = queue.waiters.iter().filter(|it| !keeps(it)).map(|waiter| waiter.place).collect();
         queue.waiters.retain(keeps);
@@ -297,7 +297,7 @@ impl SlotQueues {
     }
 
     /// Ends the waits of these, and keeps their places for a moment.
-    fn stop(&mut self, counter: CounterId, ends: impl Fn(&Waiter) -> bool, now: ClusterTime) {
+    fn stop(&mut self, counter: CounterId, ends: impl Fn(&SlotWaiter) -> bool, now: ClusterTime) {
         let Some(queue) = self.queues.get_mut(&counter) else { return };
         queue.waiters.iter_mut().filter(|waiter| ends(waiter)).for_each(|waiter| waiter.stop(now));
         queue.recount();
@@ -305,7 +305,7 @@ impl SlotQueues {
     }
 
     fn remove_ended(&mut self, counter: CounterId, now: ClusterTime) {
-        let is_over = |waiter: &Waiter| waiter.changes_at() <= now;
+        let is_over = |waiter: &SlotWaiter| waiter.changes_at() <= now;
         if self.queues.get(&counter).is_some_and(|queue| queue.waiters.iter().any(is_over)) {
             self.stop(counter, |waiter| waiter.is_asking && is_over(waiter), now);
             self.retain(counter, |waiter| !is_over(waiter));
@@ -334,7 +334,7 @@ mod tests {
 
     fn join(queues: &mut SlotQueues, place: u128, node: u64, now: u64) -> bool {
         let (reservation, until) = (ReservationId(place), ClusterTime(now + 10));
-        let waiter = Waiter { place, reservation, slots: 1, limit: 1, node, until, is_asking: true };
+        let waiter = SlotWaiter { place, reservation, slots: 1, limit: 1, node, until, is_asking: true };
         queues.join(COUNTER, waiter, ClusterTime(now), Level(EXACT_COMBINATIONS))
     }
 

@@ -13,10 +13,10 @@ const MESSAGE_KEPT: Duration = Duration::from_mins(1);
 
 /// The errors of one cluster since its last successful reconciliation.
 #[derive(Default)]
-pub struct ApiErrors(Option<Failing>);
+pub struct ApiErrors(Option<ErrorStreak>);
 
 /// The errors of one generation of the spec. For a new generation nothing is reported until it was tried.
-struct Failing {
+struct ErrorStreak {
     generation: Option<i64>,
     since: Instant,
     /// The reported message, and when it was set.
@@ -26,7 +26,7 @@ struct Failing {
 impl ApiErrors {
     /// Records an error. Returns the message to report, or `None` while the error may be temporary.
     pub fn failed(&mut self, error: &Error, generation: Option<i64>, now: Instant) -> Option<String> {
-        let fresh = Failing { generation, since: now, reported: None };
+        let fresh = ErrorStreak { generation, since: now, reported: None };
         let mut failing = self.0.take().filter(|failing| failing.generation == generation).unwrap_or(fresh);
         if error.is_rejection() || now.duration_since(failing.since) >= PERSISTENT_AFTER {
             let message = error.short_message();

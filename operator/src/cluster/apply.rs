@@ -14,7 +14,7 @@ use serde_json::json;
 
 use super::applied::Intent;
 use super::bootstrap_record::BootstrapRecord;
-use super::build::{self, Size};
+use super::build::{self, ClusterSize};
 use super::key_store::{self, node_secret};
 use super::observe::Observation;
 use super::ownership::Ownership;
@@ -56,8 +56,8 @@ impl Applier<'_> {
         self.apply(&node_secret(self.desired, keys, serial, &self.context.own_namespace)).await
     }
 
-    /// Applies the objects, in the order that [`Size::is_set_first`] determines.
-    pub async fn apply_objects(self, size: Size) -> Result<(), Error> {
+    /// Applies the objects, in the order that [`ClusterSize::is_set_first`] determines.
+    pub async fn apply_objects(self, size: ClusterSize) -> Result<(), Error> {
         let mut objects = build::build(self.desired, size, self.context.pod_namespace());
         build::keep_claim_size(&mut objects.stateful_set, self.observation.stateful_set.as_ref());
         let before = self.observation.stateful_set.as_ref().and_then(|set| set.spec.replicas);

@@ -9,7 +9,7 @@ use quorate_crds::cluster_security::TlsMode;
 use super::bootstrap_record::is_encrypted_by_default;
 use super::observe::Observation;
 use super::validate::DesiredCluster;
-use crate::keys::{Keys, NodeCertificate, Wanted};
+use crate::keys::{DesiredKeys, Keys, NodeCertificate};
 use crate::template_generation::Generation;
 
 /// What the conditions report.
@@ -108,7 +108,7 @@ fn next_keys(
 
 /// Without `spec.tls` the nodes continue as they are. The definitions of 0.1 remove the field, so it may be missing after
 /// a rollback.
-fn wanted(desired: &DesiredCluster, observation: &Observation, issued: Option<NodeCertificate>) -> Wanted {
+fn wanted(desired: &DesiredCluster, observation: &Observation, issued: Option<NodeCertificate>) -> DesiredKeys {
     let spec = &desired.spec;
     let is_possible = desired.template_generation != Generation::One && spec.pod_template.generation != Some(1);
     let is_chosen = match (&spec.tls, &observation.keys.keys) {
@@ -116,7 +116,7 @@ fn wanted(desired: &DesiredCluster, observation: &Observation, issued: Option<No
         (None, Some(keys)) => keys.will_encrypt(),
         (None, None) => is_encrypted_by_default(observation.bootstrap_record.as_ref()),
     };
-    Wanted {
+    DesiredKeys {
         node: desired.key().node(),
         is_encrypted: is_possible && is_chosen,
         rotate: spec.tls.as_ref().and_then(|tls| tls.rotate.clone()),
@@ -125,9 +125,9 @@ fn wanted(desired: &DesiredCluster, observation: &Observation, issued: Option<No
 }
 
 /// The first keys are for no encryption if pods without keys run.
-fn first(wanted: Wanted, pods: &[Pod]) -> Wanted {
+fn first(wanted: DesiredKeys, pods: &[Pod]) -> DesiredKeys {
     let has_old_pods = pods.iter().any(|pod| Generation::of_pod(&pod.metadata) == Generation::One);
-    Wanted { is_encrypted: wanted.is_encrypted && !has_old_pods, ..wanted }
+    DesiredKeys { is_encrypted: wanted.is_encrypted && !has_old_pods, ..wanted }
 }
 
 /// The pods that may run and have not reported that they have loaded these keys.
@@ -262,7 +262,7 @@ mod tests {
         let (next, _) = plan_keys(&pinned, &observed("2", Some(&encrypted)), Ok(None), SystemTime::now());
         assert!(next.unwrap().is_rotating(), "encryption ends first");
         // Once nodes send nothing encrypted, pods without keys replace them, and end the last phase.
-        let plain = Wanted { is_encrypted: false, ..wanted(&pinned, &Observation::default(), None) };
+        let plain = DesiredKeys { is_encrypted: false, ..wanted(&pinned, &Observation::default(), None) };
         let last = (0..3).fold(encrypted.clone(), |keys, _| keys.next(&plain, true, true, SystemTime::now()).unwrap());
         assert!(last.is_plain() && last.is_rotating());
         let pods = Observation { keys: observed("1", Some(&last)).keys, ..observed("1", None) };
@@ -271,7 +271,8 @@ mod tests {
         let error = keep_keys_while_encrypted(&mut older, Some(&encrypted)).unwrap_err().to_string();
         assert!(error.starts_with("spec.version: 0.1.0 has no encryption"), "{error}");
         let plain =
-            Keys::new("u", &Wanted { is_encrypted: false, ..wanted(&older, &Observation::default(), None) }).unwrap();
+            Keys::new("u", &DesiredKeys { is_encrypted: false, ..wanted(&older, &Observation::default(), None) })
+                .unwrap();
         assert_eq!(keep_keys_while_encrypted(&mut older, Some(&plain)), Ok(()));
     }
 }

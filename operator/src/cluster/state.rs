@@ -9,7 +9,7 @@ use quorate_crds::cluster_backup::RestoreStatus;
 use quorate_crds::cluster_status::RateLimitClusterStatus;
 
 use super::bootstrap_record::BootstrapRecord;
-use super::build::Size;
+use super::build::ClusterSize;
 use super::capacity::Capacity;
 use super::encryption::Encryption;
 use super::observe::Observation;
@@ -181,12 +181,12 @@ impl ClusterState {
     }
 
     /// The size of the cluster with this number of pods.
-    pub fn size(&self, pods: usize) -> Size {
+    pub fn size(&self, pods: usize) -> ClusterSize {
         let voters = self.membership.as_ref().map_or(self.voters.len(), |known| known.voters().count());
         // If no node responds, the voters are unknown, so none of them may be evicted.
         let voters = if self.bootstrap.is_some() { voters.max(1) } else { voters };
         let voting_pods = self.voters.values().max().map_or(0, |ordinal| ordinal + 1);
-        Size { pods, voters, voting_pods, lost_voters: self.lost_voters() }
+        ClusterSize { pods, voters, voting_pods, lost_voters: self.lost_voters() }
     }
 
     /// The number of voters whose pod has another disk: its node reports another id. If the node does not respond,

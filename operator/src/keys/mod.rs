@@ -15,7 +15,7 @@ use quorate_certificates::{Identity, IssueError, Issued, Pair, fingerprint};
 use serde::{Deserialize, Serialize};
 
 use set::KeySet;
-pub use set::{NodeCertificate, Wanted};
+pub use set::{DesiredKeys, NodeCertificate};
 pub use verifier::NodeVerifier;
 
 /// The files of the Secret that nodes mount: those of a `PEER_TLS_DIR`, and a `GOSSIP_KEYS_FILE`.
@@ -34,14 +34,14 @@ pub struct Keys {
     /// The set that nodes use.
     current: KeySet,
     /// The set that nodes trust, too.
-    other: Option<Other>,
+    other: Option<OtherKeySet>,
     /// When the current phase began; `None` without one, and in keys that operator 0.2 has stored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     phase_began: Option<SystemTime>,
 }
 
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
-enum Other {
+enum OtherKeySet {
     /// Not used yet.
     Next(KeySet),
     /// No longer used.
@@ -50,7 +50,7 @@ enum Other {
     Removed,
 }
 
-impl Other {
+impl OtherKeySet {
     fn set(&self) -> Option<&KeySet> {
         match self {
             Self::Next(set) | Self::Previous(set) => Some(set),
@@ -61,7 +61,7 @@ impl Other {
 
 impl Keys {
     /// The first keys of a cluster.
-    pub fn new(cluster_uid: &str, wanted: &Wanted) -> Result<Self, IssueError> {
+    pub fn new(cluster_uid: &str, wanted: &DesiredKeys) -> Result<Self, IssueError> {
         Ok(Self { cluster_uid: cluster_uid.to_owned(), current: KeySet::new(wanted)?, other: None, phase_began: None })
     }
 
@@ -75,7 +75,7 @@ impl Keys {
     ) -> Result<Option<Self>, IssueError> {
         let Some(mode) = file("mode") else { return Ok(None) };
         let Some(current) = KeySet::recover(node, &file, mode != "accept")? else { return Ok(None) };
-        let other = (mode == "send").then(|| Other::Previous(current.as_plain()));
+        let other = (mode == "send").then(|| OtherKeySet::Previous(current.as_plain()));
         Ok(Some(Self { cluster_uid: cluster_uid.to_owned(), current, other, phase_began: None }))
     }
 
@@ -88,7 +88,7 @@ impl Keys {
     ) -> Result<Self, IssueError> {
         let mut keys = self.clone();
         keys.current.renew(node, issued, now)?;
-        if let Some(Other::Next(next)) = &mut keys.other {
+        if let Some(OtherKeySet::Next(next)) = &mut keys.other {
             next.renew(node, issued, now)?;
         }
         Ok(keys)
@@ -96,7 +96,13 @@ impl Keys {
 
     /// Renews certificates that expire, and moves to the next phase. `is_loaded` means that every running node has
     /// loaded these keys; without `may_begin` a new replacement is started only if the certificate expires soon.
-    pub fn next(&self, wanted: &Wanted, is_loaded: bool, may_begin: bool, now: SystemTime) -> Result<Self, IssueError> {
+    pub fn next(
+        &self,
+        wanted: &DesiredKeys,
+        is_loaded: bool,
+        may_begin: bool,
+        now: SystemTime,
+    ) -> Result<Self, IssueError> {
         let mut keys = self.renewed(&wanted.node, wanted.issued.as_ref(), now)?;
         // The certificate cannot be renewed, so only another set keeps the nodes connected.
         let is_overdue = keys.current.is_overdue(now);
@@ -106,13 +112,17 @@ impl Keys {
         let may_replace = may_begin || is_overdue;
         keys.other = match keys.other.take() {
             // The user has changed the spec again, or the issuer its authority.
-            Some(Other::Next(next)) if (may_replace || next.is_overdue(now)) && next.is_outdated(wanted, now) => None,
-            Some(Other::Next(next)) if may_continue => {
-                Some(Other::Previous(std::mem::replace(&mut keys.current, next)))
+            Some(OtherKeySet::Next(next)) if (may_replace || next.is_overdue(now)) && next.is_outdated(wanted, now) => {
+                None
             }
-            Some(Other::Previous(_)) if may_continue => Some(Other::Removed),
-            Some(Other::Removed) if may_continue => None,
-            None if may_replace && keys.current.is_outdated(wanted, now) => Some(Other::Next(KeySet::new(wanted)?)),
+            Some(OtherKeySet::Next(next)) if may_continue => {
+                Some(OtherKeySet::Previous(std::mem::replace(&mut keys.current, next)))
+            }
+            Some(OtherKeySet::Previous(_)) if may_continue => Some(OtherKeySet::Removed),
+            Some(OtherKeySet::Removed) if may_continue => None,
+            None if may_replace && keys.current.is_outdated(wanted, now) => {
+                Some(OtherKeySet::Next(KeySet::new(wanted)?))
+            }
             other => other,
         };
         let phase = |keys: &Self| keys.other.as_ref().map(std::mem::discriminant);
@@ -123,7 +133,7 @@ impl Keys {
     }
 
     fn sets(&self) -> impl Iterator<Item = &KeySet> {
-        [&self.current].into_iter().chain(self.other.as_ref().and_then(Other::set))
+        [&self.current].into_iter().chain(self.other.as_ref().and_then(OtherKeySet::set))
     }
 
     /// The contents of [`FILES`], in their order.
@@ -181,7 +191,7 @@ impl Keys {
     /// Whether nodes encrypt once all phases are over.
     pub fn will_encrypt(&self) -> bool {
         match &self.other {
-            Some(Other::Next(next)) => next.is_encrypted,
+            Some(OtherKeySet::Next(next)) => next.is_encrypted,
             _ => self.current.is_encrypted,
         }
     }

@@ -10,7 +10,7 @@ const PLAIN: &str = "plain";
 
 /// The keys that the spec demands.
 #[derive(Clone, PartialEq)]
-pub struct Wanted {
+pub struct DesiredKeys {
     pub node: Identity,
     /// Whether nodes encrypt what they send to each other.
     pub is_encrypted: bool,
@@ -43,7 +43,7 @@ pub(super) struct KeySet {
 }
 
 impl KeySet {
-    pub fn new(wanted: &Wanted) -> Result<Self, IssueError> {
+    pub fn new(wanted: &DesiredKeys) -> Result<Self, IssueError> {
         let authority = new_authority(&wanted.node)?;
         Ok(Self {
             node: match &wanted.issued {
@@ -80,7 +80,7 @@ impl KeySet {
     }
 
     /// Whether another set must replace this one.
-    pub fn is_outdated(&self, wanted: &Wanted, now: SystemTime) -> bool {
+    pub fn is_outdated(&self, wanted: &DesiredKeys, now: SystemTime) -> bool {
         let authorities = wanted.issued.as_ref().map(|issued| &issued.authorities);
         self.is_encrypted != wanted.is_encrypted
             || self.other_authorities.as_ref() != authorities

@@ -7,16 +7,16 @@ fn node(cluster: &str) -> Identity {
     Identity { namespace: "shop".to_owned(), cluster: cluster.to_owned(), part: Part::Node }
 }
 
-fn wanted(is_encrypted: bool) -> Wanted {
-    Wanted { node: node("edge"), is_encrypted, rotate: None, issued: None }
+fn wanted(is_encrypted: bool) -> DesiredKeys {
+    DesiredKeys { node: node("edge"), is_encrypted, rotate: None, issued: None }
 }
 
-fn rotate(to: &str) -> Wanted {
-    Wanted { rotate: Some(to.to_owned()), ..wanted(true) }
+fn rotate(to: &str) -> DesiredKeys {
+    DesiredKeys { rotate: Some(to.to_owned()), ..wanted(true) }
 }
 
 /// The next keys once all nodes have loaded these.
-fn next(keys: &Keys, wanted: &Wanted) -> Keys {
+fn next(keys: &Keys, wanted: &DesiredKeys) -> Keys {
     keys.next(wanted, true, true, SystemTime::now()).unwrap()
 }
 
@@ -99,7 +99,7 @@ fn replacement_that_is_no_longer_wanted_is_dropped_before_it_is_used() {
 #[test]
 fn paused_cluster_begins_nothing_but_continues_and_renews() {
     let first = Keys::new("u", &wanted(true)).unwrap();
-    let paused = |keys: &Keys, wanted: &Wanted| keys.next(wanted, true, false, SystemTime::now()).unwrap();
+    let paused = |keys: &Keys, wanted: &DesiredKeys| keys.next(wanted, true, false, SystemTime::now()).unwrap();
     assert!(paused(&first, &rotate("1")) == first);
     let trusted = next(&first, &rotate("1"));
     let done = (0..3).fold(trusted, |keys, _| paused(&keys, &rotate("1")));
@@ -107,7 +107,7 @@ fn paused_cluster_begins_nothing_but_continues_and_renews() {
 }
 
 /// The next keys of a paused cluster with a node that does not respond.
-fn stuck(keys: &Keys, wanted: &Wanted) -> Keys {
+fn stuck(keys: &Keys, wanted: &DesiredKeys) -> Keys {
     keys.next(wanted, false, false, SystemTime::now()).unwrap()
 }
 
@@ -122,10 +122,13 @@ fn recovered() -> Keys {
     Keys::recover("u", &node("edge"), file).unwrap().unwrap()
 }
 
-fn other_issuer() -> Wanted {
+fn other_issuer() -> DesiredKeys {
     let authority = Authority::new("company").unwrap();
     let pair = authority.issue(&node("edge"), &[], LEAF_VALID).unwrap();
-    Wanted { issued: Some(NodeCertificate { pair, authorities: authority.certificate().to_owned() }), ..wanted(true) }
+    DesiredKeys {
+        issued: Some(NodeCertificate { pair, authorities: authority.certificate().to_owned() }),
+        ..wanted(true)
+    }
 }
 
 #[test]
@@ -199,7 +202,7 @@ fn certificate_of_another_issuer_is_used_and_its_renewal_needs_no_phases() {
         let pair = authority.issue(&identity, &[], LEAF_VALID).unwrap();
         NodeCertificate { pair, authorities: authority.certificate().to_owned() }
     };
-    let other = |issued| Wanted { issued: Some(issued), ..wanted(true) };
+    let other = |issued| DesiredKeys { issued: Some(issued), ..wanted(true) };
     let [first, second] = [(); 2].map(|()| issue(node("edge")));
     assert_eq!(first.check(&node("edge")), Ok(()));
     assert!(first.check(&node("other")).unwrap_err().contains("quorate://shop/other/node"));

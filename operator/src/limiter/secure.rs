@@ -28,10 +28,10 @@ type SecureClient = Client<HttpsConnector<HttpConnector>, Full<Bytes>>;
 
 /// One client for each cluster. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub(super) struct SecureClients(Arc<Mutex<HashMap<ClusterKey, Entry>>>);
+pub(super) struct SecureClients(Arc<Mutex<HashMap<ClusterKey, CachedClient>>>);
 
 #[derive(Debug)]
-struct Entry {
+struct CachedClient {
     /// The authorities that the nodes trust. The operator trusts the same ones.
     authorities: String,
     created: Instant,
@@ -50,7 +50,8 @@ impl SecureClients {
     /// Issues a certificate and creates a client if the authorities have changed, or the certificate is old.
     pub fn set(&self, cluster: &ClusterKey, keys: &Keys) -> Result<(), String> {
         let authorities = keys.authorities();
-        let is_current = |entry: &Entry| entry.authorities == authorities && entry.created.elapsed() < RENEWED_AFTER;
+        let is_current =
+            |entry: &CachedClient| entry.authorities == authorities && entry.created.elapsed() < RENEWED_AFTER;
         if self.0.lock().get(cluster).is_some_and(is_current) {
             return Ok(());
         }
@@ -66,7 +67,7 @@ impl SecureClients {
             .with_server_name_resolver(FixedServerNameResolver::new(host))
             .enable_http1()
             .wrap_connector(connector);
-        let entry = Entry { authorities, created: Instant::now(), client: pool().build(connector) };
+        let entry = CachedClient { authorities, created: Instant::now(), client: pool().build(connector) };
         self.0.lock().insert(cluster.clone(), entry);
         Ok(())
     }

@@ -5,7 +5,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 
 use super::*;
-use crate::keys::Wanted;
+use crate::keys::DesiredKeys;
 use crate::testing::within;
 
 /// A node that sends these bytes on each connection, and a client for it.
@@ -117,7 +117,7 @@ async fn generation_of_the_pod_determines_port_and_encryption() {
     let error = plain.policies(&second).await.unwrap_err();
     assert!(matches!(&error.failure, Failure::NotSent(why) if why.contains("keys of shop/edge")), "{error}");
     let cluster = second.secured_by.clone().unwrap();
-    let wanted = Wanted { node: cluster.node(), is_encrypted: true, rotate: None, issued: None };
+    let wanted = DesiredKeys { node: cluster.node(), is_encrypted: true, rotate: None, issued: None };
     plain.set_keys(&cluster, &Keys::new("u", &wanted).unwrap()).unwrap();
     let error = plain.policies(&second).await.unwrap_err();
     assert!(matches!(error.failure, Failure::NotSent(_)), "it never calls such a pod without encryption: {error}");

@@ -19,7 +19,7 @@ const QUIET: Duration = Duration::from_millis(30);
 const COLLECT_MAX: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Default)]
-pub struct Changed {
+pub struct ChangedNames {
     /// Of policies.
     pub names: BTreeSet<PolicyName>,
     pub overrides: BTreeSet<PolicyName>,
@@ -29,19 +29,19 @@ pub struct Changed {
 
 /// When it is dropped, the task stops after its current work.
 pub struct Notifier {
-    changed: Arc<Mutex<Changed>>,
+    changed: Arc<Mutex<ChangedNames>>,
     waker: watch::Sender<()>,
 }
 
 pub struct Inbox {
-    changed: Arc<Mutex<Changed>>,
+    changed: Arc<Mutex<ChangedNames>>,
     woken: watch::Receiver<()>,
     pause: Duration,
 }
 
 /// In a new inbox all policies count as changed.
 pub fn inbox() -> (Notifier, Inbox) {
-    let changed = Arc::new(Mutex::new(Changed { is_all: true, ..Changed::default() }));
+    let changed = Arc::new(Mutex::new(ChangedNames { is_all: true, ..ChangedNames::default() }));
     let (waker, woken) = watch::channel(());
     (Notifier { changed: Arc::clone(&changed), waker }, Inbox { changed, woken, pause: RETRY })
 }
@@ -68,7 +68,7 @@ impl Notifier {
 }
 
 impl Inbox {
-    pub fn take(&mut self) -> Changed {
+    pub fn take(&mut self) -> ChangedNames {
         self.woken.mark_unchanged();
         std::mem::take(&mut self.changed.lock())
     }

@@ -16,8 +16,8 @@ use super::cache::policy_summary::PolicySummary;
 use super::fair_queue::FairQueue;
 use super::inbox::Inbox;
 use super::overrides::status::{OverrideState, changed_override_status};
-use super::policies::status::{DeniedRequests, PolicyState, Previous, changed_status, policy_status};
-use super::status_writer::{StatusWriter, Write};
+use super::policies::status::{DeniedRequests, PolicyState, PreviousVersion, changed_status, policy_status};
+use super::status_writer::{StatusWrite, StatusWriter};
 use crate::context::Context;
 
 /// Runs until the notifier of `inbox` is dropped.
@@ -46,19 +46,19 @@ pub async fn run(context: Context, cache: Arc<ObjectCache>, mut inbox: Inbox) {
     }
 }
 
-fn prepare(cache: &ObjectCache, name: &PolicyName) -> Option<Write> {
+fn prepare(cache: &ObjectCache, name: &PolicyName) -> Option<StatusWrite> {
     let policy = Arc::clone(cache.policies().get(name)?);
-    let state = PolicyState::Rejected { rejection: &rejection(cache, &policy)?, previous: Previous::None };
+    let state = PolicyState::Rejected { rejection: &rejection(cache, &policy)?, previous: PreviousVersion::None };
     let mut update = policy_status(&policy, &state, DeniedRequests::default(), &Time(Timestamp::now()));
     update.status = changed_status(policy.status.as_ref(), update.status, true)?;
-    Some(Write::Policy(policy, update))
+    Some(StatusWrite::Policy(policy, update))
 }
 
 fn has_cluster(cache: &ObjectCache, policy: &PolicyName) -> bool {
     cache.cluster_of(policy).is_some_and(|key| cache.active_cluster(&key).is_some())
 }
 
-fn prepare_override(cache: &ObjectCache, name: &PolicyName) -> Option<Write> {
+fn prepare_override(cache: &ObjectCache, name: &PolicyName) -> Option<StatusWrite> {
     let summary = Arc::clone(cache.overrides().get(name)?);
     let of_policy = |name| {
         let policy = cache.policies().find(name);
@@ -80,7 +80,7 @@ fn prepare_override(cache: &ObjectCache, name: &PolicyName) -> Option<Write> {
     let rejection = summary.policy.as_ref().map_or_else(|| summary.content.as_ref().err().cloned(), of_policy)?;
     let state = OverrideState::Rejected { rejection, has_previous: false };
     let status = changed_override_status(&summary, &state, Timestamp::now())?;
-    Some(Write::Override(summary, status))
+    Some(StatusWrite::Override(summary, status))
 }
 
 /// `None` if the cluster exists, or if its namespace could not be listed.

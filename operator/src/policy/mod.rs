@@ -36,11 +36,11 @@ use crate::limiter::Target;
 use crate::names::ClusterKey;
 use cache::ObjectCache;
 use cache::affected::AffectedClusters;
-use cache::index::{Index, Touched};
+use cache::index::{Index, TouchedResource};
 use cache::override_summary::OverrideSummary;
 use cache::policy_summary::PolicySummary;
-use cache::watched::{Summary, Watched};
-use cache::watches::{Change, Changes, FailedWatch, watch_objects, watch_summaries};
+use cache::watched::{SummarizedResource, Summary};
+use cache::watches::{FailedWatch, WatchEvent, WatchEvents, watch_objects, watch_summaries};
 use inbox::{Notifier, inbox};
 use reconcile::PolicyReconciler;
 
@@ -86,7 +86,7 @@ struct PolicyController {
 }
 
 impl PolicyController {
-    fn new(context: Context) -> (Self, Changes) {
+    fn new(context: Context) -> (Self, WatchEvents) {
         let (cache, changes) = watch_objects(&context);
         let controller = Self {
             context,
@@ -101,9 +101,9 @@ impl PolicyController {
         (controller, changes)
     }
 
-    async fn follow(&mut self, mut objects: Changes) -> Result<(), String> {
-        let mut policies = watch_summaries(&self.context, Change::Policy);
-        let mut overrides = watch_summaries(&self.context, Change::Override);
+    async fn follow(&mut self, mut objects: WatchEvents) -> Result<(), String> {
+        let mut policies = watch_summaries(&self.context, WatchEvent::Policy);
+        let mut overrides = watch_summaries(&self.context, WatchEvent::Override);
         let mut relist = interval_at(Instant::now() + RELIST_INTERVAL, RELIST_INTERVAL);
         loop {
             let change = tokio::select! {
@@ -118,10 +118,10 @@ impl PolicyController {
                 },
                 _ = relist.tick() => {
                     if self.report_incomplete_namespaces(&self.cache.policies()) {
-                        policies = watch_summaries(&self.context, Change::Policy);
+                        policies = watch_summaries(&self.context, WatchEvent::Policy);
                     }
                     if self.report_incomplete_namespaces(&self.cache.overrides()) {
-                        overrides = watch_summaries(&self.context, Change::Override);
+                        overrides = watch_summaries(&self.context, WatchEvent::Override);
                     }
                     continue;
                 }
@@ -131,22 +131,22 @@ impl PolicyController {
                 }
             };
             match change {
-                Some(Ok(Change::Policy(scope, event))) => self.policy_changed(scope.as_deref(), event),
-                Some(Ok(Change::Override(scope, event))) => self.override_changed(scope.as_deref(), event),
-                Some(Ok(Change::Cluster(event))) => self.cluster_changed(&event),
-                Some(Ok(Change::Pod(event))) => self.pod_changed(&event),
-                Some(Ok(Change::Namespace(event))) => self.namespace_changed(event),
+                Some(Ok(WatchEvent::Policy(scope, event))) => self.policy_changed(scope.as_deref(), event),
+                Some(Ok(WatchEvent::Override(scope, event))) => self.override_changed(scope.as_deref(), event),
+                Some(Ok(WatchEvent::Cluster(event))) => self.cluster_changed(&event),
+                Some(Ok(WatchEvent::Pod(event))) => self.pod_changed(&event),
+                Some(Ok(WatchEvent::Namespace(event))) => self.namespace_changed(event),
                 Some(Err(failed)) => self.watch_failed(&failed),
                 None => return Ok(()),
             }
         }
     }
 
-    fn policy_changed(&mut self, scope: Option<&str>, event: Event<Watched<PolicySummary>>) {
+    fn policy_changed(&mut self, scope: Option<&str>, event: Event<SummarizedResource<PolicySummary>>) {
         let is_listed = matches!(event, Event::InitDone);
         let touched = self.cache.policies().apply(scope, event);
         self.context.metrics.set_condition_counts(KIND, self.cache.policies().conditions());
-        for Touched { name, group: cluster, is_echo } in touched {
+        for TouchedResource { name, group: cluster, is_echo } in touched {
             let notify = |task: &Notifier| {
                 task.add([name.clone()]);
                 // Two tasks may have written at the same time, so the result is checked, but that is not urgent.
@@ -172,11 +172,11 @@ impl PolicyController {
 
     /// Notifies the task of the cluster that the override's policy names. Any other that has a version of it checks that
     /// every few seconds.
-    fn override_changed(&mut self, scope: Option<&str>, event: Event<Watched<OverrideSummary>>) {
+    fn override_changed(&mut self, scope: Option<&str>, event: Event<SummarizedResource<OverrideSummary>>) {
         let is_listed = matches!(event, Event::InitDone);
         let touched = self.cache.overrides().apply(scope, event);
         self.context.metrics.set_condition_counts(OVERRIDE_KIND, self.cache.overrides().conditions());
-        for Touched { name, group: policy, is_echo } in touched {
+        for TouchedResource { name, group: policy, is_echo } in touched {
             let cluster = policy.and_then(|policy| self.cache.cluster_of(&policy));
             if let Some(task) = cluster.and_then(|key| self.reconcilers.get(&key)).or(self.missing.as_ref()) {
                 task.add_overrides([name]);

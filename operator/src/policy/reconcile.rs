@@ -23,12 +23,12 @@ use super::cache::index::Lookup;
 use super::cache::policy_summary::PolicySummary;
 use super::cache::{ObjectCache, cluster_id};
 use super::fair_queue::FairQueue;
-use super::inbox::{Changed, Inbox};
-use super::overrides::reconcile::{OverrideReconciler, Surroundings};
+use super::inbox::{ChangedNames, Inbox};
+use super::overrides::reconcile::{ClusterInputs, OverrideReconciler};
 use super::policies::change::{Change, Changes};
 use super::policies::cluster_view::ClusterView;
 use super::policies::denials::DenialCounts;
-use super::policies::plan::{Decision, Planner, has_expired};
+use super::policies::plan::{Decision, PolicyPlanner, has_expired};
 use super::policies::push::{PolicyPusher, PushRequest, SendResult};
 use super::policies::report::{PushResult, policy_state};
 use super::policies::retained::RetainedPolicies;
@@ -37,7 +37,7 @@ use super::policies::stored::StoredPolicies;
 use super::policies::tally::Tally;
 use super::policies::unreachable::UnreachableLimits;
 use super::policies::use_events::UseEvents;
-use super::status_writer::{ClusterStatusWriter, StatusWriter, Write};
+use super::status_writer::{ClusterStatusWriter, StatusWrite, StatusWriter};
 use crate::context::Context;
 use crate::heartbeat::Heartbeat;
 use crate::limiter::Target;
@@ -140,7 +140,7 @@ impl PolicyReconciler {
         // It borrows the state of the policies.
         let mut overrides = std::mem::take(&mut self.overrides);
         let view = view.filter(|_| self.pusher.stored.is_some());
-        overrides.push(&self.surroundings(&cluster, &admission), &self.pending, view.as_ref()).await;
+        overrides.push(&self.cluster_inputs(&cluster, &admission), &self.pending, view.as_ref()).await;
         if let Some(stored) = &self.pusher.stored {
             self.pending.append(&mut self.unreachable.update(stored, &self.cache).await);
         }
@@ -149,7 +149,7 @@ impl PolicyReconciler {
             self.count_denials(&pods).await;
         }
         self.report(&admission, &result, inbox).await;
-        let is_done = overrides.report(&self.surroundings(&cluster, &admission), inbox).await;
+        let is_done = overrides.report(&self.cluster_inputs(&cluster, &admission), inbox).await;
         self.overrides = overrides;
         let is_done = is_done && self.pending.is_empty() && self.spreading.is_empty() && self.unreported.is_empty();
         if let Some(status) = self.summary(&cluster, &result) {
@@ -158,7 +158,7 @@ impl PolicyReconciler {
         is_done && (result.problem.is_none() || self.tally.names().next().is_none())
     }
 
-    fn add_pending(&mut self, changed: Changed) {
+    fn add_pending(&mut self, changed: ChangedNames) {
         self.pending.extend(changed.names);
         if changed.is_all {
             self.pending.extend(self.cache.policies().names(&self.key).cloned());
@@ -237,7 +237,7 @@ impl PolicyReconciler {
         let now = Timestamp::now();
         let mut names = self.retained.prune(cluster);
         names.extend(self.disabled.iter().filter(|(_, since)| has_expired(**since, now)).map(|(name, _)| name.clone()));
-        self.add_pending(Changed { names, is_all, ..Changed::default() });
+        self.add_pending(ChangedNames { names, is_all, ..ChangedNames::default() });
         let resource = |name| (name, self.cache.policies().lookup(&self.key, name));
         let policies: Vec<_> = self.pending.iter().map(resource).collect();
         for (name, _) in policies.iter().filter(|(_, resource)| matches!(resource, Lookup::Present(_))) {
@@ -246,9 +246,9 @@ impl PolicyReconciler {
         self.planner(admission).plan(policies)
     }
 
-    fn planner<'a>(&'a self, admission: &'a Admission) -> Planner<'a> {
+    fn planner<'a>(&'a self, admission: &'a Admission) -> PolicyPlanner<'a> {
         static UNKNOWN: LazyLock<StoredPolicies> = LazyLock::new(StoredPolicies::default);
-        Planner {
+        PolicyPlanner {
             home: &self.key.namespace,
             admission,
             labels: &self.cache.labels,
@@ -261,9 +261,9 @@ impl PolicyReconciler {
         }
     }
 
-    fn surroundings<'a>(&'a self, cluster: &'a RateLimitCluster, admission: &'a Admission) -> Surroundings<'a> {
+    fn cluster_inputs<'a>(&'a self, cluster: &'a RateLimitCluster, admission: &'a Admission) -> ClusterInputs<'a> {
         let Self { key, context, cache, heartbeat, .. } = self;
-        Surroundings { key, cluster, context, cache, heartbeat, policies: self.planner(admission) }
+        ClusterInputs { key, cluster, context, cache, heartbeat, policies: self.planner(admission) }
     }
 
     fn frees_capacity(&self, changes: &Changes) -> bool {
@@ -322,7 +322,7 @@ impl PolicyReconciler {
     }
 
     /// Records the state of a policy. Returns its new status, if that differs.
-    fn check(&mut self, name: &PolicyName, admission: &Admission, result: &PushResult) -> Option<Write> {
+    fn check(&mut self, name: &PolicyName, admission: &Admission, result: &PushResult) -> Option<StatusWrite> {
         let resource = self.cache.policies().lookup(&self.key, name);
         let decision = self.planner(admission).decide(name, &resource);
         self.record(name, &decision);
@@ -357,7 +357,7 @@ impl PolicyReconciler {
         });
         let mut update = policy_status(warned.as_ref().unwrap_or(&policy), &state?, denied, &Time(Timestamp::now()));
         update.status = changed_status(current, update.status, self.is_settled)?;
-        Some(Write::Policy(policy, update))
+        Some(StatusWrite::Policy(policy, update))
     }
 
     /// Remembers when the policy has to be decided again.

@@ -12,15 +12,15 @@ use super::admission::Rejection;
 
 /// What a request has in addition to its policies.
 const ENVELOPE_BYTES: usize = 1024;
-const CAPACITY: Size =
-    Size([Policy::COUNT_MAX as u64, (SET_BYTES_MAX - ENVELOPE_BYTES) as u64, Policy::TABLE_BYTES_MAX]);
+const CAPACITY: PolicySize =
+    PolicySize([Policy::COUNT_MAX as u64, (SET_BYTES_MAX - ENVELOPE_BYTES) as u64, Policy::TABLE_BYTES_MAX]);
 const UNITS: [&str; 3] = ["policies", "bytes of policies as JSON", "bytes of stored policies"];
 
 /// An amount of everything that nodes limit, in [`UNITS`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Size([u64; 3]);
+pub struct PolicySize([u64; 3]);
 
-impl Size {
+impl PolicySize {
     pub fn of_policy(json_bytes: usize, encoded_bytes: usize) -> Self {
         Self([1, json_bytes as u64, encoded_bytes as u64])
     }
@@ -42,23 +42,23 @@ impl Size {
 /// What the policies of a cluster use.
 #[derive(Clone, Debug, Default)]
 pub struct Usage {
-    total: Size,
-    namespaces: HashMap<String, Size>,
+    total: PolicySize,
+    namespaces: HashMap<String, PolicySize>,
 }
 
 impl Usage {
     /// Records that a policy of the operator has changed its size.
-    pub fn replace(&mut self, namespace: &str, old: Size, new: Size) {
+    pub fn replace(&mut self, namespace: &str, old: PolicySize, new: PolicySize) {
         self.total = self.total.replaced(old, new);
         let used = self.namespaces.remove(namespace).unwrap_or_default().replaced(old, new);
-        if used != Size::default() {
+        if used != PolicySize::default() {
             self.namespaces.insert(namespace.to_owned(), used);
         }
     }
 
     /// Records a policy of another owner. It is in no request of the operator, and in no namespace's share.
-    pub fn add_foreign(&mut self, size: Size) {
-        self.total = self.total.replaced(Size::default(), Size([1, 0, size.encoded_bytes()]));
+    pub fn add_foreign(&mut self, size: PolicySize) {
+        self.total = self.total.replaced(PolicySize::default(), PolicySize([1, 0, size.encoded_bytes()]));
     }
 }
 
@@ -77,7 +77,7 @@ impl<'a> Shares<'a> {
     }
 
     /// Plans that a policy changes its size, unless it grows beyond its namespace's share.
-    pub fn resize(&mut self, namespace: &str, old: Size, new: Size) -> Result<(), Rejection> {
+    pub fn resize(&mut self, namespace: &str, old: PolicySize, new: PolicySize) -> Result<(), Rejection> {
         let used = self.planned.namespaces.get(namespace).or(self.before.namespaces.get(namespace));
         let used = used.copied().unwrap_or_default().replaced(old, new);
         let total = self.planned.total.replaced(old, new);
@@ -110,8 +110,8 @@ mod tests {
     use super::*;
 
     /// Adds policies of this size until one is refused. Returns their number and the refusal.
-    fn fill(shares: &mut Shares<'_>, namespace: &str, size: Size) -> (usize, String) {
-        let mut results = std::iter::repeat_with(|| shares.resize(namespace, Size::default(), size)).enumerate();
+    fn fill(shares: &mut Shares<'_>, namespace: &str, size: PolicySize) -> (usize, String) {
+        let mut results = std::iter::repeat_with(|| shares.resize(namespace, PolicySize::default(), size)).enumerate();
         results.find_map(|(count, result)| Some((count, result.err()?.message))).unwrap()
     }
 
@@ -119,7 +119,7 @@ mod tests {
     fn namespace_gets_half_of_what_is_left_and_the_clusters_own_all() {
         let usage = Usage::default();
         let mut shares = Shares::new(&usage, "home");
-        let counts = ["a", "b", "home"].map(|namespace| fill(&mut shares, namespace, Size::of_policy(1, 1)).0);
+        let counts = ["a", "b", "home"].map(|namespace| fill(&mut shares, namespace, PolicySize::of_policy(1, 1)).0);
         assert_eq!(counts, [8192, 4096, 4096]);
     }
 
@@ -127,7 +127,7 @@ mod tests {
     fn bytes_are_shared_as_json_and_as_stored() {
         let usage = Usage::default();
         for (size, count, unit) in
-            [(Size::of_policy(1 << 20, 1), 7, "JSON"), (Size::of_policy(1, 1 << 20), 16, "stored")]
+            [(PolicySize::of_policy(1 << 20, 1), 7, "JSON"), (PolicySize::of_policy(1, 1 << 20), 16, "stored")]
         {
             let (found, message) = fill(&mut Shares::new(&usage, "home"), "a", size);
             assert!(found == count && message.contains(unit), "{found}: {message}");
@@ -136,18 +136,18 @@ mod tests {
 
     #[test]
     fn namespace_above_its_share_may_change_and_shrink_but_not_grow() {
-        let (mut usage, size) = (Usage::default(), Size::of_policy(100, 20 << 20));
-        usage.replace("a", Size::default(), size);
+        let (mut usage, size) = (Usage::default(), PolicySize::of_policy(100, 20 << 20));
+        usage.replace("a", PolicySize::default(), size);
         let mut shares = Shares::new(&usage, "home");
-        assert!(shares.resize("a", size, Size::of_policy(100, 21 << 20)).is_err());
+        assert!(shares.resize("a", size, PolicySize::of_policy(100, 21 << 20)).is_err());
         assert_eq!(shares.resize("a", size, size), Ok(()));
-        assert_eq!(shares.resize("a", size, Size::of_policy(200, 19 << 20)), Ok(()));
+        assert_eq!(shares.resize("a", size, PolicySize::of_policy(200, 19 << 20)), Ok(()));
     }
 
     #[test]
     fn policies_of_other_owners_use_the_capacity_too() {
         let mut usage = Usage::default();
-        usage.add_foreign(Size::of_policy(SET_BYTES_MAX, 30 << 20));
-        assert_eq!(fill(&mut Shares::new(&usage, "home"), "home", Size::of_policy(1, 1 << 20)).0, 2);
+        usage.add_foreign(PolicySize::of_policy(SET_BYTES_MAX, 30 << 20));
+        assert_eq!(fill(&mut Shares::new(&usage, "home"), "home", PolicySize::of_policy(1, 1 << 20)).0, 2);
     }
 }

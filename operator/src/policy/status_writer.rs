@@ -15,7 +15,7 @@ use super::CONTROLLER;
 use super::cache::ObjectCache;
 use super::cache::override_summary::OverrideSummary;
 use super::cache::policy_summary::{PolicySummary, reference};
-use super::cache::watched::{Summary, Watched, version_of};
+use super::cache::watched::{SummarizedResource, Summary, version_of};
 use super::fair_queue::FairQueue;
 use super::inbox::Inbox;
 use super::policies::status::PolicyStatusUpdate;
@@ -31,7 +31,7 @@ pub const WRITES_IN_A_ROW: usize = 128;
 const CLUSTER_STATUS_INTERVAL: Duration = Duration::from_secs(2);
 
 #[allow(clippy::large_enum_variant, reason = "there are few at a time, all of one kind")]
-pub enum Write {
+pub enum StatusWrite {
     Policy(Arc<PolicySummary>, PolicyStatusUpdate),
     Override(Arc<OverrideSummary>, QuotaOverrideStatus),
 }
@@ -49,7 +49,7 @@ impl StatusWriter<'_> {
         &self,
         queue: &mut FairQueue,
         inbox: &Inbox,
-        mut prepare: impl FnMut(&PolicyName) -> Option<Write>,
+        mut prepare: impl FnMut(&PolicyName) -> Option<StatusWrite>,
     ) {
         let mut failed = Vec::new();
         while !queue.is_empty() {
@@ -67,10 +67,10 @@ impl StatusWriter<'_> {
         queue.extend(failed);
     }
 
-    async fn patch(&self, write: Write) -> Result<(), PolicyName> {
+    async fn patch(&self, write: StatusWrite) -> Result<(), PolicyName> {
         let context = self.context;
         match write {
-            Write::Policy(policy, update) => {
+            StatusWrite::Policy(policy, update) => {
                 let Some(written) = self.patch_status(&*policy, &update.status).await? else { return Ok(()) };
                 context.metrics.policy_status_writes.inc();
                 self.cache.policies().record_write(written);
@@ -78,7 +78,7 @@ impl StatusWriter<'_> {
                 context.events.publish_changes(&reference(&policy), before, &update.findings).await;
             }
             // It gets no Events: one missing policy would cause thousands.
-            Write::Override(summary, status) => {
+            StatusWrite::Override(summary, status) => {
                 let Some(written) = self.patch_status(&*summary, &status).await? else { return Ok(()) };
                 context.metrics.override_status_writes.inc();
                 self.cache.overrides().record_write(written);
@@ -89,7 +89,9 @@ impl StatusWriter<'_> {
 
     async fn patch_status<S: Summary>(&self, summary: &S, status: &impl Serialize) -> Result<Option<S>, PolicyName> {
         let context = self.context;
-        match write_status::<Watched<S>>(&context.client, POLICY_FIELD_MANAGER, &summary.metadata(), status).await {
+        match write_status::<SummarizedResource<S>>(&context.client, POLICY_FIELD_MANAGER, &summary.metadata(), status)
+            .await
+        {
             Ok(written) => Ok(Some(written.summary)),
             // The object was deleted, or replaced by a new one of the same name, which is handled separately.
             Err(error) if error.is_gone_or_replaced() => Ok(None),
@@ -105,11 +107,11 @@ impl StatusWriter<'_> {
 /// Writes `status.policies` of one cluster.
 #[derive(Debug, Default)]
 pub struct ClusterStatusWriter {
-    last: Option<Written>,
+    last: Option<WrittenStatus>,
 }
 
 #[derive(Debug)]
-struct Written {
+struct WrittenStatus {
     sent: PoliciesStatus,
     /// What the API server made of it: an older CRD lacks fields.
     stored: Option<PoliciesStatus>,
@@ -135,7 +137,7 @@ impl ClusterStatusWriter {
         match write_status::<ClusterObject>(&context.client, POLICY_FIELD_MANAGER, &cluster.metadata, &status).await {
             Ok(written) => {
                 let (stored, version) = (policies(&written), version_of(&written.metadata));
-                self.last = Some(Written { sent: now, stored, version, at: Instant::now() });
+                self.last = Some(WrittenStatus { sent: now, stored, version, at: Instant::now() });
             }
             Err(error) if error.is_gone_or_replaced() => {}
             Err(error) => {

@@ -48,7 +48,7 @@ struct ObservedLease {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Holder {
+enum LeaseHolder {
     /// This operator may acquire it.
     Nobody,
     ThisOperator,
@@ -66,13 +66,13 @@ impl ObservedLease {
         Self { holder, renewed, duration, at }
     }
 
-    fn holder(&self, me: &str, now: Instant) -> Holder {
+    fn holder(&self, me: &str, now: Instant) -> LeaseHolder {
         if self.holder == me {
-            Holder::ThisOperator
+            LeaseHolder::ThisOperator
         } else if self.holder.is_empty() || now.duration_since(self.at) > self.duration {
-            Holder::Nobody
+            LeaseHolder::Nobody
         } else {
-            Holder::AnotherOperator
+            LeaseHolder::AnotherOperator
         }
     }
 }
@@ -117,7 +117,7 @@ impl Election {
         let mut logged = String::new();
         loop {
             let message = match self.acquire_or_renew().await {
-                Ok(Holder::ThisOperator) => return,
+                Ok(LeaseHolder::ThisOperator) => return,
                 Ok(_) => format!("waiting: lease {} is held by {:?}", self.name, self.observed_holder()),
                 Err(error) => format!("waiting: cannot acquire lease {}: {error}", self.name),
             };
@@ -137,7 +137,7 @@ impl Election {
             let left = RENEW_WITHIN.saturating_sub(renewed.elapsed());
             let started = Instant::now();
             match timeout(left, self.acquire_or_renew()).await {
-                Ok(Ok(Holder::ThisOperator)) => renewed = started,
+                Ok(Ok(LeaseHolder::ThisOperator)) => renewed = started,
                 Ok(Ok(_)) => return format!("lease {} was lost to {:?}", self.name, self.observed_holder()),
                 Ok(Err(error)) => tracing::warn!("cannot renew lease {}: {error}", self.name),
                 Err(_) => {}
@@ -165,7 +165,7 @@ impl Election {
     }
 
     /// Reads the lease, and acquires or renews it if it is free or held by this operator.
-    async fn acquire_or_renew(&mut self) -> Result<Holder, String> {
+    async fn acquire_or_renew(&mut self) -> Result<LeaseHolder, String> {
         let Ok(found) = timeout(REQUEST_DEADLINE, self.api.get_opt(&self.name)).await else {
             return Err("the API server does not answer".to_owned());
         };
@@ -174,11 +174,11 @@ impl Election {
         let observed = ObservedLease::new(spec, self.observed.as_ref(), Instant::now());
         let holder = observed.holder(&self.me, Instant::now());
         self.observed = Some(observed);
-        if holder != Holder::ThisOperator {
+        if holder != LeaseHolder::ThisOperator {
             let annotations = found.as_ref().and_then(|lease| lease.metadata.annotations.as_ref());
             *self.note.lock() = annotations.and_then(|all| all.get(ANNOTATION)).cloned();
         }
-        if holder == Holder::AnotherOperator {
+        if holder == LeaseHolder::AnotherOperator {
             return Ok(holder);
         }
         let lease = self.next_lease(found, holder);
@@ -193,18 +193,18 @@ impl Election {
         match timeout(REQUEST_DEADLINE, write).await {
             Ok(Ok(lease)) => {
                 self.observed = Some(ObservedLease::new(lease.spec.as_ref(), self.observed.as_ref(), Instant::now()));
-                Ok(Holder::ThisOperator)
+                Ok(LeaseHolder::ThisOperator)
             }
             // Another operator acquired it first; the next check shows which.
-            Ok(Err(kube::Error::Api(status))) if status.code == 409 && holder == Holder::Nobody => {
-                Ok(Holder::AnotherOperator)
+            Ok(Err(kube::Error::Api(status))) if status.code == 409 && holder == LeaseHolder::Nobody => {
+                Ok(LeaseHolder::AnotherOperator)
             }
             Ok(Err(error)) => Err(error.to_string()),
             Err(_) => Err("the API server does not answer".to_owned()),
         }
     }
 
-    fn next_lease(&self, found: Option<Lease>, holder: Holder) -> Lease {
+    fn next_lease(&self, found: Option<Lease>, holder: LeaseHolder) -> Lease {
         let metadata = ObjectMeta { name: Some(self.name.clone()), ..ObjectMeta::default() };
         let mut lease = found.unwrap_or(Lease { metadata, spec: None });
         let now = MicroTime(Timestamp::now());
@@ -214,7 +214,7 @@ impl Election {
         let spec = lease.spec.get_or_insert_default();
         spec.lease_duration_seconds = i32::try_from(DURATION.as_secs()).ok();
         spec.renew_time = Some(now.clone());
-        if holder == Holder::Nobody {
+        if holder == LeaseHolder::Nobody {
             spec.holder_identity = Some(self.me.clone());
             spec.acquire_time = Some(now);
             spec.lease_transitions = Some(spec.lease_transitions.unwrap_or(0).saturating_add(1));

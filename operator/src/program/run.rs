@@ -65,7 +65,7 @@ pub async fn run(cli: Cli, connect: Connect) -> Result<(), String> {
     metrics.leading.set(1);
     let (stop, stopping) = watch::channel(false);
     let note = election.as_ref().map(|election| Arc::clone(&election.note));
-    let mut work: Work = Box::pin(async move {
+    let mut work: LeaderWork = Box::pin(async move {
         let former = report_former_namespaces(&context, &cli.former_namespaces, note).map(Ok);
         let clusters = cluster::run(context.clone(), stopping.clone()).map(Ok);
         tokio::try_join!(former, clusters, policy::run(context.clone(), stopping.clone())).map(|_| ())
@@ -110,11 +110,11 @@ async fn report_former_namespaces(context: &Context, former: &[String], note: Op
 }
 
 /// All work of the lease's holder. It ends only with an error, or after a request to stop.
-type Work = Pin<Box<dyn Future<Output = Result<(), String>>>>;
+type LeaderWork = Pin<Box<dyn Future<Output = Result<(), String>>>>;
 
 /// Works until the lease is lost or a loop hangs. The lease is then not released but expires, so that a loop that hangs
 /// may still finish its current request before another operator starts.
-async fn lead(work: &mut Work, election: Option<&mut Election>, heartbeats: &Heartbeats) -> String {
+async fn lead(work: &mut LeaderWork, election: Option<&mut Election>, heartbeats: &Heartbeats) -> String {
     let lost = async {
         match election {
             Some(election) => election.keep().await,
@@ -130,7 +130,7 @@ async fn lead(work: &mut Work, election: Option<&mut Election>, heartbeats: &Hea
 }
 
 /// Lets the controllers complete their work and releases the lease. Then another operator may act.
-async fn finish(mut work: Work, election: Option<&mut Election>) {
+async fn finish(mut work: LeaderWork, election: Option<&mut Election>) {
     match timeout(STOP_WITHIN, &mut work).await {
         Ok(Ok(())) => {}
         Ok(Err(why)) => tracing::error!("{why}"),
@@ -252,7 +252,7 @@ mod tests {
         within("the lease", first.acquire()).await;
         let heartbeats = Heartbeats::default();
         let heartbeat = heartbeats.start("the controller");
-        let mut work: Work = Box::pin(async move {
+        let mut work: LeaderWork = Box::pin(async move {
             for _ in 0..100 {
                 heartbeat.while_waiting(sleep(Duration::from_mins(1))).await;
             }
@@ -286,7 +286,7 @@ mod tests {
         within("the lease", election.acquire()).await;
         let holder_at_the_end = Arc::new(Mutex::new(Value::Null));
         let working = Working(kubernetes.clone(), Arc::clone(&holder_at_the_end));
-        let work: Work = Box::pin(async move {
+        let work: LeaderWork = Box::pin(async move {
             let _working = working;
             std::future::pending().await
         });

@@ -8,7 +8,7 @@ use std::time::SystemTime;
 
 use quorate_harness::cluster::{ADMIN_PORT, ClusterBuilder, DATA_PORT, Node, TIMEOUT, eventually};
 use quorate_harness::load::Load;
-use quorate_operator::keys::{FILES, Keys, Wanted};
+use quorate_operator::keys::{DesiredKeys, FILES, Keys};
 use quorate_operator::limiter::{Limiters, Ports, Target};
 use quorate_operator::names::ClusterKey;
 
@@ -16,8 +16,8 @@ fn cluster_key() -> ClusterKey {
     ClusterKey { namespace: "shop".to_owned(), name: "edge".to_owned() }
 }
 
-fn wanted(is_encrypted: bool, rotate: &str) -> Wanted {
-    Wanted { node: cluster_key().node(), is_encrypted, rotate: Some(rotate.to_owned()), issued: None }
+fn wanted(is_encrypted: bool, rotate: &str) -> DesiredKeys {
+    DesiredKeys { node: cluster_key().node(), is_encrypted, rotate: Some(rotate.to_owned()), issued: None }
 }
 
 fn target(node: &Node) -> Target {

@@ -17,7 +17,7 @@ fn quota_override(status: &str, reason: &str) -> Value {
     json!({"metadata": metadata("acme"), "status": {"observedGeneration": 1, "conditions": conditions}})
 }
 
-fn healthy() -> Snapshot {
+fn healthy() -> InstallationSnapshot {
     let definition = |definition: Value| {
         let mut definition = definition;
         definition["status"] = json!({"conditions": [condition_of("Established", "True", "")]});
@@ -32,7 +32,7 @@ fn healthy() -> Snapshot {
             "status": {"containerStatuses": [{"state": {"running": {}}}]},
         })
     };
-    Snapshot {
+    InstallationSnapshot {
         version: json!({"serverVersion": {"minor": "34", "gitVersion": "v1.34.3"}}),
         can_install: true,
         nodes: Some((0..3).map(|_| json!({"status": {"conditions": [condition_of("Ready", "True", "")]}})).collect()),
@@ -64,7 +64,7 @@ fn healthy() -> Snapshot {
 }
 
 /// What is found after a change, apart from what is fine.
-fn found(change: impl FnOnce(&mut Snapshot)) -> Vec<(Level, String)> {
+fn found(change: impl FnOnce(&mut InstallationSnapshot)) -> Vec<(Level, String)> {
     let mut snapshot = healthy();
     change(&mut snapshot);
     let findings = before_installation(&snapshot).into_iter().skip(1).chain(installation(&snapshot));
@@ -108,7 +108,7 @@ fn kind_that_cannot_be_read_is_reported_and_fails_the_check() {
         ("pods", "Unable to connect to the server: i/o timeout", "try again"),
         ("quotapolicies", "error: the server doesn't have a resource type \"quotapolicies\"", "install the chart"),
     ] {
-        let snapshot = Snapshot { unreadable: vec![(kind, format!("a warning\n{error}"))], ..healthy() };
+        let snapshot = InstallationSnapshot { unreadable: vec![(kind, format!("a warning\n{error}"))], ..healthy() };
         for findings in [before_installation(&snapshot), installation(&snapshot)] {
             let last = findings.last().unwrap();
             assert_eq!(last.what, format!("{kind} were not checked: {error}"));
@@ -127,7 +127,7 @@ fn name_and_remedy_in_the_message_of_a_condition_are_printed_once() {
     assert_eq!(found, [(Level::Problem, format!("RateLimitCluster shop/edge: too few voters -> {remedy}"))]);
 }
 
-type Change = fn(&mut Snapshot);
+type Change = fn(&mut InstallationSnapshot);
 
 /// A change, and what is found: how bad it is, a part of the text, and a part of the remedy.
 const MISTAKES: [(Change, Level, &str, &str); 27] = [

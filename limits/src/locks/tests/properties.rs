@@ -75,7 +75,7 @@ proptest! {
                 Step::Restore => {
                     let restored = StateMachine::decode(&world.bytes()).unwrap();
                     prop_assert_eq!(restored.state_hash(), world.machine.state_hash());
-                    let Tables { due, awaited, bytes, .. } = &*world.machine.state.locks.0;
+                    let LockTables { due, awaited, bytes, .. } = &*world.machine.state.locks.0;
                     let again = &restored.state.locks.0;
                     prop_assert_eq!((due, awaited, bytes), (&again.due, &again.awaited, &again.bytes));
                     world.machine = restored;

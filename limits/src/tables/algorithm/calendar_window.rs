@@ -1,7 +1,7 @@
 //! A fixed window whose end is a date. This module finds the window that is open; [`fixed_window`](super::fixed_window) counts
 //! in it.
 //!
-//! Words of the counter: the cluster time at which the window was opened, the hits used, and its [`End`].
+//! Words of the counter: the cluster time at which the window was opened, the hits used, and its [`WindowEnd`].
 
 use super::{CounterValue, CounterWords};
 use crate::base::date::{ClusterDate, Date};
@@ -12,18 +12,18 @@ use crate::policy::{Algorithm, Limit};
 
 /// An ended counter is kept this long, so that a date that is corrected by less finds it again.
 const KEPT_SECONDS: u64 = 60;
-/// Marks an [`End::OfPeriodAt`].
+/// Marks an [`WindowEnd::OfPeriodAt`].
 const UNPLACED: u64 = 1 << 63;
 
 /// When a window ends, in seconds since 1970.
 #[derive(Clone, Copy)]
-enum End {
+enum WindowEnd {
     At(u64),
     /// With the period that contains this date. Only a request knows when that is; a settlement does not.
     OfPeriodAt(u64),
 }
 
-impl End {
+impl WindowEnd {
     /// A window that was opened by a date that was far ahead ends with the period in which the date was corrected. This is
     /// computed at each read, because a client that is denied writes nothing.
     fn of(CounterWords([opened, _, word]): CounterWords, date: &ClusterDate, period: Period) -> Self {
@@ -49,7 +49,7 @@ pub struct OpenWindow {
     /// `None` if the last window has ended.
     pub counter: Option<CounterValue>,
     pub limit: Limit,
-    end: End,
+    end: WindowEnd,
     now: ClusterTime,
     left_ns: u64,
 }
@@ -64,13 +64,13 @@ impl OpenWindow {
     ) -> Option<Self> {
         let period = limit.calendar.as_ref()?.period;
         let today = date.estimate(now).unwrap_or_default();
-        let next = bounds.map_or(End::OfPeriodAt(today.seconds()), |bounds| End::At(bounds.end));
-        let open = counter.and_then(|counter| match (End::of(counter.words, date, period), bounds) {
-            (End::OfPeriodAt(at), Some(bounds)) => (at >= bounds.start).then_some((counter, next)),
+        let next = bounds.map_or(WindowEnd::OfPeriodAt(today.seconds()), |bounds| WindowEnd::At(bounds.end));
+        let open = counter.and_then(|counter| match (WindowEnd::of(counter.words, date, period), bounds) {
+            (WindowEnd::OfPeriodAt(at), Some(bounds)) => (at >= bounds.start).then_some((counter, next)),
             (end, _) if end.latest(period) <= today.seconds() => None,
-            (end @ End::At(_), _) => Some((counter, end)),
+            (end @ WindowEnd::At(_), _) => Some((counter, end)),
             // It is not known whether a period has ended in between, so the earlier hits count on.
-            (End::OfPeriodAt(_), None) => Some((counter, next)),
+            (WindowEnd::OfPeriodAt(_), None) => Some((counter, next)),
         });
         let end = open.map_or(next, |(_, end)| end);
         let left_ns = Date::from_seconds(end.latest(period)).0.saturating_sub(today.0).max(1);
@@ -87,15 +87,15 @@ impl OpenWindow {
 
     /// Its end in seconds since 1970, if that is known.
     pub fn end(&self) -> Option<u64> {
-        if let End::At(end) = self.end { Some(end) } else { None }
+        if let WindowEnd::At(end) = self.end { Some(end) } else { None }
     }
 
     /// The counter to store, for one that `fixed_window` has returned.
     pub fn stored(&self, counter: &CounterValue) -> CounterValue {
         let [opened, used, _] = counter.words.0;
         CounterValue::of_words(match self.end {
-            End::At(end) => [opened, used, end & !UNPLACED],
-            End::OfPeriodAt(at) => [self.now.0, used, at | UNPLACED],
+            WindowEnd::At(end) => [opened, used, end & !UNPLACED],
+            WindowEnd::OfPeriodAt(at) => [self.now.0, used, at | UNPLACED],
         })
     }
 
@@ -112,6 +112,6 @@ pub fn end_of(counter: &CounterValue) -> u64 {
 
 /// Whether a counter can be dropped. `period` is at least as long as its own.
 pub fn has_expired(counter: CounterWords, period: Period, now: ClusterTime, date: &ClusterDate) -> bool {
-    let kept_until = End::of(counter, date, period).latest(period).saturating_add(KEPT_SECONDS);
+    let kept_until = WindowEnd::of(counter, date, period).latest(period).saturating_add(KEPT_SECONDS);
     date.at(now).is_some_and(|today| today.seconds() >= kept_until)
 }

@@ -8,13 +8,13 @@ use crate::policy::PolicyId;
 pub(crate) struct Weights {
     total: u64,
     /// All current policies, and deleted ones until their counters are swept.
-    of_policy: BTreeMap<PolicyId, Entry>,
-    /// By [`Entry::domain`].
+    of_policy: BTreeMap<PolicyId, WeightEntry>,
+    /// By [`WeightEntry::domain`].
     of_domain: Vec<u64>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Entry {
+struct WeightEntry {
     weight: u64,
     /// `None` for a deleted policy.
     domain: Option<usize>,
@@ -33,7 +33,7 @@ impl Weights {
     }
 
     pub fn of(&self, policy: PolicyId) -> PolicyWeight {
-        let Entry { weight: own, domain } = self.of_policy.get(&policy).copied().unwrap_or_default();
+        let WeightEntry { weight: own, domain } = self.of_policy.get(&policy).copied().unwrap_or_default();
         PolicyWeight { own, domain: domain.map_or(own, |domain| self.of_domain[domain]) }
     }
 

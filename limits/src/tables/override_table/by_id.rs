@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 
-use super::entry::Entry;
+use super::entry::OverrideEntry;
 use crate::policy::quota_override::OverrideId;
 
 const PAGE_IDS: u64 = u32::BITS as u64;
@@ -16,7 +16,7 @@ pub(super) struct EntriesById(OrdMap<u64, Page>);
 struct Page {
     /// A bit for each id that has an entry.
     present: u32,
-    entries: Arc<[Entry]>,
+    entries: Arc<[OverrideEntry]>,
 }
 
 impl Page {
@@ -28,14 +28,14 @@ impl Page {
 }
 
 impl EntriesById {
-    pub fn get(&self, id: OverrideId) -> Option<&Entry> {
+    pub fn get(&self, id: OverrideId) -> Option<&OverrideEntry> {
         let page = self.0.get(&(id.0 / PAGE_IDS))?;
         let (bit, position) = page.place(id);
         page.entries.get(position).filter(|_| page.present & bit != 0)
     }
 
     /// Inserts or replaces the entry of an id, or removes it.
-    pub fn set(&mut self, id: OverrideId, entry: Option<&Entry>) {
+    pub fn set(&mut self, id: OverrideId, entry: Option<&OverrideEntry>) {
         let page = self.0.get(&(id.0 / PAGE_IDS)).cloned().unwrap_or_default();
         let (bit, position) = page.place(id);
         let (before, after) =
@@ -49,7 +49,7 @@ impl EntriesById {
         };
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = &Entry> {
+    pub fn iter(&self) -> impl Iterator<Item = &OverrideEntry> {
         self.0.values().flat_map(|page| page.entries.iter())
     }
 }

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::entry::{Entry, Metadata, Named};
-use super::{OverrideTable, Size};
+use super::entry::{EntryByName, Metadata, OverrideEntry};
+use super::{OverrideTable, OverridesSize};
 use crate::base::codec;
 use crate::base::date::Date;
 use crate::base::indexes::set_member;
@@ -49,7 +49,7 @@ impl OverrideTable {
         for (name, definition) in deletions.chain(put.iter().map(|it| (&it.name, Some(it)))) {
             step_count::add();
             let before =
-                self.names.get(&Named::key(name)).and_then(|named| Some((named.0.clone(), named.0.metadata()?)));
+                self.names.get(&EntryByName::key(name)).and_then(|named| Some((named.0.clone(), named.0.metadata()?)));
             if let Some(other) = before.as_ref().map(|(_, metadata)| metadata.owner).filter(|other| other != owner) {
                 return Err(OverrideRefusal::OwnedBy(name.clone(), other));
             }
@@ -80,12 +80,12 @@ impl OverrideTable {
         let (id, revision) = (id.unwrap_or(OverrideId(self.last_id)), self.revision);
         let is_expired = definition.expires_at.is_some_and(|at| Some(at) <= moment.date);
         let metadata = Metadata { id, revision, owner, is_expired };
-        let result = self.index((&Entry::new(&encoded, metadata), metadata), definition, true);
+        let result = self.index((&OverrideEntry::new(&encoded, metadata), metadata), definition, true);
         self.note_terms(definition, moment);
         result
     }
 
-    fn remove(&mut self, (entry, metadata): (&Entry, Metadata), moment: Moment<'_>) -> Option<QuotaOverride> {
+    fn remove(&mut self, (entry, metadata): (&OverrideEntry, Metadata), moment: Moment<'_>) -> Option<QuotaOverride> {
         let definition = entry.definition()?;
         if !metadata.is_expired {
             self.note_terms(&definition, moment);
@@ -94,13 +94,13 @@ impl OverrideTable {
         Some(definition)
     }
 
-    fn size_of(&self, namespace: &str) -> Size {
+    fn size_of(&self, namespace: &str) -> OverridesSize {
         self.namespaces.get(namespace).copied().unwrap_or_default()
     }
 
     /// A namespace that is beyond its share, because others have grown since, may still shrink.
-    fn check_share(&self, namespace: &str, before: Size) -> Result<(), OverrideRefusal> {
-        let Size { count, bytes } = self.size_of(namespace);
+    fn check_share(&self, namespace: &str, before: OverridesSize) -> Result<(), OverrideRefusal> {
+        let OverridesSize { count, bytes } = self.size_of(namespace);
         let count_max = QuotaOverride::COUNT_MAX.saturating_sub(self.size.count.saturating_sub(count)) / 2;
         let bytes_max = QuotaOverride::TABLE_BYTES_MAX.saturating_sub(self.size.bytes.saturating_sub(bytes)) / 2;
         if count > count_max.max(before.count) || bytes > bytes_max.max(before.bytes) {
@@ -113,7 +113,7 @@ impl OverrideTable {
     /// Adds an entry to the table and all of its indexes, or removes it. See [`MatchIndex::index`](super::MatchIndex::index).
     pub(super) fn index(
         &mut self,
-        (entry, metadata): (&Entry, Metadata),
+        (entry, metadata): (&OverrideEntry, Metadata),
         definition: &QuotaOverride,
         is_added: bool,
     ) -> Result<(), OverrideRefusal> {
@@ -121,7 +121,7 @@ impl OverrideTable {
         let policy = PolicyKey::of(namespace, &definition.policy);
         let change = |sum: &mut u64, by: u64| *sum = if is_added { sum.wrapping_add(by) } else { sum.wrapping_sub(by) };
         self.entries.set(id, is_added.then_some(entry));
-        set_member(&mut self.names, Named(entry.clone()), is_added);
+        set_member(&mut self.names, EntryByName(entry.clone()), is_added);
 
         let (mut result, indexed_before) = (Ok(()), self.index.bytes() + self.facts.bytes());
         if !metadata.is_expired {
@@ -196,7 +196,7 @@ impl OverrideTable {
             let Some(definition) = self.remove((&entry, metadata), moment) else { break };
             let expired = Metadata { is_expired: true, ..metadata };
             // An expired entry is in no index that has a bound.
-            _ = self.index((&Entry::new(entry.encoded(), expired), expired), &definition, true);
+            _ = self.index((&OverrideEntry::new(entry.encoded(), expired), expired), &definition, true);
         }
         self.expiring_until = until.filter(|_| is_due(self));
     }

@@ -12,7 +12,7 @@ use crate::policy::{Owner, PolicyName};
 
 /// The encoded override, its encoded [`Metadata`], and the length of that in one byte. One allocation is one cache miss.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Entry(Arc<[u8]>);
+pub(super) struct OverrideEntry(Arc<[u8]>);
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct Metadata {
@@ -25,7 +25,7 @@ pub(super) struct Metadata {
 
 /// The fields of a [`QuotaOverride`] in front of its conditions.
 #[derive(Default, Deserialize)]
-pub(crate) struct Head<'a> {
+pub(crate) struct OverrideHead<'a> {
     pub namespace: &'a str,
     _name: &'a str,
     pub policy: &'a str,
@@ -33,7 +33,7 @@ pub(crate) struct Head<'a> {
     pub limits: Vec<LimitValues>,
 }
 
-impl Entry {
+impl OverrideEntry {
     pub fn new(encoded: &[u8], metadata: Metadata) -> Self {
         let mut bytes = codec::append(encoded.to_vec(), &metadata);
         bytes.push(u8::try_from(bytes.len() - encoded.len()).unwrap_or(u8::MAX));
@@ -64,7 +64,7 @@ impl Entry {
         codec::decode(self.encoded(), "override").ok()
     }
 
-    pub fn head(&self) -> Head<'_> {
+    pub fn head(&self) -> OverrideHead<'_> {
         postcard::from_bytes(&self.0).unwrap_or_default()
     }
 
@@ -80,31 +80,31 @@ impl Entry {
 
 /// An entry that is ordered by its name.
 #[derive(Clone, Debug)]
-pub(super) struct Named(pub Entry);
+pub(super) struct EntryByName(pub OverrideEntry);
 
-impl Named {
+impl EntryByName {
     /// A key to search for. It has nothing but the name.
     pub fn key(name: &PolicyName) -> Self {
-        Self(Entry(codec::encode(name).into()))
+        Self(OverrideEntry(codec::encode(name).into()))
     }
 }
 
-impl Ord for Named {
+impl Ord for EntryByName {
     fn cmp(&self, other: &Self) -> Ordering {
         self.0.name().cmp(&other.0.name())
     }
 }
 
-impl PartialOrd for Named {
+impl PartialOrd for EntryByName {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl PartialEq for Named {
+impl PartialEq for EntryByName {
     fn eq(&self, other: &Self) -> bool {
         self.cmp(other).is_eq()
     }
 }
 
-impl Eq for Named {}
+impl Eq for EntryByName {}

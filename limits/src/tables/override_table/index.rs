@@ -27,7 +27,7 @@ const PART_BYTES: u64 = 64;
 
 /// The part of a value that a condition compares.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Cut {
+enum ValueCut {
     Whole,
     /// With the length in bytes.
     Prefix(usize),
@@ -38,12 +38,12 @@ enum Cut {
 }
 
 /// Keys, each with a cut, in order.
-type Shape = Vec<(String, Cut)>;
+type IndexShape = Vec<(String, ValueCut)>;
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct MatchIndex {
     /// The shapes of each policy, and how many hashes have them.
-    shapes: OrdMap<(PolicyKey, Shape), u64>,
+    shapes: OrdMap<(PolicyKey, IndexShape), u64>,
     hashes: OrdSet<(u64, OverrideId)>,
     shape_bytes: u64,
 }
@@ -67,7 +67,7 @@ impl MatchIndex {
                 absorb(&mut hasher, key, *cut, part);
             }
             let (hash, shapes) = (hasher.finish(), self.shapes.len());
-            let shape: Shape = parts.iter().map(|(key, cut, _)| ((*key).to_owned(), *cut)).collect();
+            let shape: IndexShape = parts.iter().map(|(key, cut, _)| ((*key).to_owned(), *cut)).collect();
             let bytes = SHAPE_BYTES + shape.iter().map(|(key, _)| PART_BYTES + key.len() as u64).sum::<u64>();
             change_sum(&mut self.shapes, (policy, shape), 1, is_added);
             set_member(&mut self.hashes, (hash, id), is_added);
@@ -93,8 +93,8 @@ impl MatchIndex {
             .flat_map(|hash| self.under(hash))
     }
 
-    fn shapes_of(&self, policy: PolicyKey) -> impl Iterator<Item = &Shape> {
-        let all = self.shapes.range((policy, Shape::new())..);
+    fn shapes_of(&self, policy: PolicyKey) -> impl Iterator<Item = &IndexShape> {
+        let all = self.shapes.range((policy, IndexShape::new())..);
         all.map_while(move |((other, shape), _)| (*other == policy).then_some(shape))
     }
 
@@ -104,10 +104,10 @@ impl MatchIndex {
 }
 
 /// A key, a cut, and the part that the key's value must have there.
-type Part<'a> = (&'a str, Cut, Vec<u8>);
+type ValuePart<'a> = (&'a str, ValueCut, Vec<u8>);
 
 /// Each way in which the indexed conditions can hold, as parts in order.
-fn combinations(conditions: &[KeyMatch]) -> Vec<Vec<Part<'_>>> {
+fn combinations(conditions: &[KeyMatch]) -> Vec<Vec<ValuePart<'_>>> {
     let mut all = vec![Vec::new()];
     for list in conditions.iter().filter_map(alternatives) {
         if all.len() > 1 && list.len() > 1 && all.len() * list.len() > HASHES_MAX {
@@ -123,34 +123,34 @@ fn combinations(conditions: &[KeyMatch]) -> Vec<Vec<Part<'_>>> {
 }
 
 /// The parts of which a value must have one; `None` for a negation.
-fn alternatives(KeyMatch { key, value }: &KeyMatch) -> Option<Vec<Part<'_>>> {
-    let text = |cut: Cut, text: &str| (key.as_str(), cut, text.as_bytes().to_vec());
+fn alternatives(KeyMatch { key, value }: &KeyMatch) -> Option<Vec<ValuePart<'_>>> {
+    let text = |cut: ValueCut, text: &str| (key.as_str(), cut, text.as_bytes().to_vec());
     let network = |network: &Network| {
-        let cut = if network.is_ipv6() { Cut::Ipv6 } else { Cut::Ipv4 };
+        let cut = if network.is_ipv6() { ValueCut::Ipv6 } else { ValueCut::Ipv4 };
         (key.as_str(), cut(network.bits()), codec::encode(network))
     };
     Some(match value {
-        ValueMatch::Exact(value) => vec![text(Cut::Whole, value)],
-        ValueMatch::In(values) => values.iter().map(|value| text(Cut::Whole, value)).collect(),
-        ValueMatch::Prefix(prefix) => vec![text(Cut::Prefix(prefix.len()), prefix)],
-        ValueMatch::Any => vec![text(Cut::Prefix(0), "")],
-        ValueMatch::Suffix(suffix) => vec![text(Cut::Suffix(suffix.len()), suffix)],
+        ValueMatch::Exact(value) => vec![text(ValueCut::Whole, value)],
+        ValueMatch::In(values) => values.iter().map(|value| text(ValueCut::Whole, value)).collect(),
+        ValueMatch::Prefix(prefix) => vec![text(ValueCut::Prefix(prefix.len()), prefix)],
+        ValueMatch::Any => vec![text(ValueCut::Prefix(0), "")],
+        ValueMatch::Suffix(suffix) => vec![text(ValueCut::Suffix(suffix.len()), suffix)],
         ValueMatch::Cidr(networks) => networks.iter().map(network).collect(),
         ValueMatch::Not(_) => return None,
     })
 }
 
 /// The hash of a descriptor by a shape; `None` if it lacks one of the parts.
-fn hash_of(policy: PolicyKey, shape: &Shape, entries: &[(String, String)]) -> Option<u64> {
+fn hash_of(policy: PolicyKey, shape: &IndexShape, entries: &[(String, String)]) -> Option<u64> {
     let mut hasher = hasher(policy);
     for (key, cut) in shape {
         let value = value_of(entries, key)?;
         let (bytes, network) = (value.as_bytes(), &mut Vec::new());
         let part = match *cut {
-            Cut::Whole => bytes,
-            Cut::Prefix(length) => bytes.get(..length)?,
-            Cut::Suffix(length) => &bytes[bytes.len().checked_sub(length)?..],
-            Cut::Ipv4(bits) | Cut::Ipv6(bits) => {
+            ValueCut::Whole => bytes,
+            ValueCut::Prefix(length) => bytes.get(..length)?,
+            ValueCut::Suffix(length) => &bytes[bytes.len().checked_sub(length)?..],
+            ValueCut::Ipv4(bits) | ValueCut::Ipv6(bits) => {
                 *network = codec::encode(&Network::of(address_in(value)?, bits));
                 network
             }
@@ -165,13 +165,13 @@ fn hasher(policy: PolicyKey) -> SipHasher13 {
 }
 
 /// The hash decides whether a write is refused, so it must not depend on the platform.
-fn absorb(hasher: &mut SipHasher13, key: &str, cut: Cut, part: &[u8]) {
+fn absorb(hasher: &mut SipHasher13, key: &str, cut: ValueCut, part: &[u8]) {
     let kind = match cut {
-        Cut::Whole => 0,
-        Cut::Prefix(_) => 1,
-        Cut::Suffix(_) => 2,
-        Cut::Ipv4(_) => 3,
-        Cut::Ipv6(_) => 4,
+        ValueCut::Whole => 0,
+        ValueCut::Prefix(_) => 1,
+        ValueCut::Suffix(_) => 2,
+        ValueCut::Ipv4(_) => 3,
+        ValueCut::Ipv6(_) => 4,
     };
     hasher.write_u64((key.len() as u64) << 32 | (part.len() as u64) << 8 | kind);
     hasher.write(key.as_bytes());

@@ -3,7 +3,7 @@
 use std::ops::Bound;
 
 use super::OverrideTable;
-use super::entry::{Entry, Metadata, Named};
+use super::entry::{EntryByName, Metadata, OverrideEntry};
 use crate::policy::quota_override::{OverrideId, QuotaOverride};
 use crate::policy::{Owner, PolicyKey, PolicyName};
 
@@ -38,7 +38,7 @@ pub struct Digest {
 
 impl OverrideTable {
     pub fn find(&self, name: &PolicyName) -> Option<StoredOverride> {
-        self.stored(&self.names.get(&Named::key(name))?.0)
+        self.stored(&self.names.get(&EntryByName::key(name))?.0)
     }
 
     /// The number of overrides that name a policy, including those without an effect.
@@ -51,8 +51,8 @@ impl OverrideTable {
         let OverrideFilter { namespace, policy, owner, after } = *filter;
         let first = PolicyName { namespace: namespace.unwrap_or_default().to_owned(), name: String::new() };
         let start = match after.filter(|after| **after >= first) {
-            Some(after) => Bound::Excluded(Named::key(after)),
-            None => Bound::Included(Named::key(&first)),
+            Some(after) => Bound::Excluded(EntryByName::key(after)),
+            None => Bound::Included(EntryByName::key(&first)),
         };
         (self.names.range((start, Bound::Unbounded)).map(|named| &named.0))
             .take_while(move |entry| namespace.is_none_or(|namespace| entry.name().0 == namespace.as_bytes()))
@@ -73,7 +73,7 @@ impl OverrideTable {
         all.map_while(move |((other, namespace), digest)| (*other == owner).then_some((namespace.as_str(), *digest)))
     }
 
-    fn stored(&self, entry: &Entry) -> Option<StoredOverride> {
+    fn stored(&self, entry: &OverrideEntry) -> Option<StoredOverride> {
         let (definition, Metadata { owner, revision, is_expired, .. }) = (entry.definition()?, entry.metadata()?);
         let is_expired = is_expired || self.is_expiring(definition.expires_at);
         Some(StoredOverride { definition, owner, revision, is_expired })

@@ -16,7 +16,7 @@ use imbl::{OrdMap, OrdSet};
 
 use self::by_id::EntriesById;
 pub(crate) use self::change::Moment;
-use self::entry::{Head, Named};
+use self::entry::{EntryByName, OverrideHead};
 use self::facts::Facts;
 use self::index::MatchIndex;
 pub use self::listing::{Digest, OverrideFilter, StoredOverride};
@@ -34,8 +34,8 @@ pub struct OverrideTable {
     revision: u64,
     last_id: u64,
     entries: EntriesById,
-    names: OrdSet<Named>,
-    policies: OrdMap<PolicyKey, OfPolicy>,
+    names: OrdSet<EntryByName>,
+    policies: OrdMap<PolicyKey, PolicyOverrides>,
     /// When the terms by which a client of each policy counts may have last changed because of these overrides.
     terms_changed: OrdMap<PolicyId, ClusterTime>,
     /// While many entries are marked as expired, a few with each log entry: the date by which all of them are.
@@ -44,22 +44,22 @@ pub struct OverrideTable {
     expiries: OrdSet<(Date, OverrideId)>,
     index: MatchIndex,
     facts: Facts,
-    namespaces: OrdMap<String, Size>,
+    namespaces: OrdMap<String, OverridesSize>,
     digests: OrdMap<(Owner, String), Digest>,
-    size: Size,
+    size: OverridesSize,
     /// The sum of the hashes of all entries.
     sum: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-struct OfPolicy {
+struct PolicyOverrides {
     /// The table's revision at which one of its overrides last changed.
     revision: u64,
     count: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-struct Size {
+struct OverridesSize {
     count: u64,
     bytes: u64,
 }
@@ -128,7 +128,7 @@ impl OverrideTable {
     }
 
     /// An override that has an effect on this policy.
-    pub(crate) fn in_force_for(&self, row: &PolicyRow, id: OverrideId) -> Option<Head<'_>> {
+    pub(crate) fn in_force_for(&self, row: &PolicyRow, id: OverrideId) -> Option<OverrideHead<'_>> {
         let (head, policy) = (
             self.entries.get(id).filter(|entry| entry.metadata().is_some_and(|it| !it.is_expired))?.head(),
             &row.policy,

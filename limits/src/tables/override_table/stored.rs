@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use siphasher::sip128::SipHasher13;
 
 use super::OverrideTable;
-use super::entry::Entry;
+use super::entry::OverrideEntry;
 use crate::base::codec;
 use crate::base::date::Date;
 use crate::base::time::ClusterTime;
@@ -14,13 +14,13 @@ use crate::policy::{PolicyId, PolicyKey};
 
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct StoredOverrides {
-    rest: Rest,
-    entries: Vec<Entry>,
+    rest: StoredTableState,
+    entries: Vec<OverrideEntry>,
 }
 
 /// Everything that does not follow from the entries.
 #[derive(Default, Serialize, Deserialize)]
-struct Rest {
+struct StoredTableState {
     revision: u64,
     last_id: u64,
     revisions: Vec<(PolicyKey, u64)>,
@@ -29,8 +29,8 @@ struct Rest {
 }
 
 impl OverrideTable {
-    fn rest(&self) -> Rest {
-        Rest {
+    fn rest(&self) -> StoredTableState {
+        StoredTableState {
             revision: self.revision,
             last_id: self.last_id,
             revisions: self.policies.iter().map(|(policy, of_policy)| (*policy, of_policy.revision)).collect(),
@@ -50,7 +50,7 @@ impl OverrideTable {
 
     /// The error says what is inconsistent.
     pub(crate) fn from_stored(StoredOverrides { rest, entries }: StoredOverrides) -> Result<Self, &'static str> {
-        let Rest { revision, last_id, revisions, terms_changed, expiring_until } = rest;
+        let StoredTableState { revision, last_id, revisions, terms_changed, expiring_until } = rest;
         let terms_changed = terms_changed.into_iter().collect();
         let mut table = Self { revision, last_id, terms_changed, expiring_until, ..Self::default() };
         for (before, entry) in entries.iter().enumerate() {

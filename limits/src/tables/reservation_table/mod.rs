@@ -44,7 +44,7 @@ pub(crate) struct ReservationTable {
     /// By the id in their [`RequestKey`].
     records: OrdMap<u128, Arc<IdempotencyRecord>>,
     /// When each of both is forgotten.
-    due: OrdSet<(ClusterTime, Subject)>,
+    due: OrdSet<(ClusterTime, ReservationSubject)>,
     /// See [`Reservation::expires_at`].
     expiries: OrdSet<(ClusterTime, ReservationId)>,
     pub charges: ChargeIndex,
@@ -54,7 +54,7 @@ pub(crate) struct ReservationTable {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Subject {
+enum ReservationSubject {
     Reservation(ReservationId),
     Record(u128),
 }
@@ -86,9 +86,9 @@ impl ReservationTable {
 
     /// Reservations in force, from the next one that ends. Leases are not among them.
     pub fn live(&self, now: ClusterTime) -> impl Iterator<Item = LiveReservation> {
-        let first = (now.after(KEPT_NS), Subject::Reservation(ReservationId(0)));
+        let first = (now.after(KEPT_NS), ReservationSubject::Reservation(ReservationId(0)));
         self.due.range(first..).take(LISTED_FROM).filter_map(move |(_, subject)| {
-            let Subject::Reservation(id) = *subject else { return None };
+            let ReservationSubject::Reservation(id) = *subject else { return None };
             let reservation = Arc::clone(self.get(id).filter(|reservation| !reservation.is_lease)?);
             Some(LiveReservation { id, left_ns: self.left_ns(id, now)?, reservation })
         })
@@ -227,10 +227,10 @@ impl ReservationTable {
     }
 
     /// Returns the number of records and charges.
-    fn forget_subject(&mut self, subject: Subject) -> usize {
+    fn forget_subject(&mut self, subject: ReservationSubject) -> usize {
         match subject {
-            Subject::Record(id) => usize::from(self.remove_record(id).is_some()),
-            Subject::Reservation(id) => {
+            ReservationSubject::Record(id) => usize::from(self.remove_record(id).is_some()),
+            ReservationSubject::Reservation(id) => {
                 let charges = self.get(id).map_or(0, |reservation| reservation.charges.len());
                 self.forget(id);
                 1 + charges
@@ -258,7 +258,7 @@ impl ReservationTable {
 
     fn index_times(&mut self, id: ReservationId, reservation: &Reservation, is_added: bool) {
         step_count::add();
-        set_member(&mut self.due, (reservation.forgotten_at(), Subject::Reservation(id)), is_added);
+        set_member(&mut self.due, (reservation.forgotten_at(), ReservationSubject::Reservation(id)), is_added);
         if let Some(at) = reservation.expires_at() {
             set_member(&mut self.expiries, (at, id), is_added);
         }
@@ -277,14 +277,14 @@ impl ReservationTable {
 
     fn insert_record(&mut self, id: u128, record: IdempotencyRecord) {
         self.bytes.resize(domain_of(id), 0, sizes::of_record(&record));
-        self.due.insert((record.until, Subject::Record(id)));
+        self.due.insert((record.until, ReservationSubject::Record(id)));
         self.records.insert(id, Arc::new(record));
     }
 
     pub fn remove_record(&mut self, id: u128) -> Option<Arc<IdempotencyRecord>> {
         let record = self.records.remove(&id)?;
         self.bytes.resize(domain_of(id), sizes::of_record(&record), 0);
-        self.due.remove(&(record.until, Subject::Record(id)));
+        self.due.remove(&(record.until, ReservationSubject::Record(id)));
         Some(record)
     }
 

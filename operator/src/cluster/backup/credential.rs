@@ -43,7 +43,7 @@ mod tests {
 
     use super::*;
     use crate::cluster::validate::validate;
-    use crate::keys::Wanted;
+    use crate::keys::DesiredKeys;
 
     #[test]
     fn certificate_is_replaced_only_before_its_expiry_or_with_the_ca() {
@@ -52,7 +52,7 @@ mod tests {
             "metadata": {"name": "edge", "namespace": "shop", "uid": "u"}, "spec": {"version": "0.3.0"},
         });
         let desired = validate(&serde_json::from_value(cluster).unwrap()).unwrap();
-        let wanted = Wanted { node: desired.key().node(), is_encrypted: true, rotate: None, issued: None };
+        let wanted = DesiredKeys { node: desired.key().node(), is_encrypted: true, rotate: None, issued: None };
         let (keys, now) = (Keys::new("u", &wanted).unwrap(), SystemTime::now());
         let first = secret(&desired, &keys, None, now).unwrap();
         let certificate = String::from_utf8(first.data.as_ref().unwrap()["tls.crt"].0.clone()).unwrap();

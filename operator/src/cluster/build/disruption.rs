@@ -3,13 +3,13 @@
 use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
-use super::{Size, owned, pods};
+use super::{ClusterSize, owned, pods};
 use crate::cluster::validate::{DesiredCluster, voters_of};
 
 /// Allows as many evictions as the voters tolerate, both at the current and at the desired size. The number of pods
 /// includes removed ones whose members still vote. The budget is a number and not a percentage, because a percentage
 /// would change with the pods before the membership shrinks.
-pub(super) fn budget(desired: &DesiredCluster, size: Size) -> Option<PodDisruptionBudget> {
+pub(super) fn budget(desired: &DesiredCluster, size: ClusterSize) -> Option<PodDisruptionBudget> {
     let min_available = i32::try_from(min_available(desired, size)?).unwrap_or(i32::MAX);
     Some(PodDisruptionBudget {
         metadata: owned(desired, desired.names.cluster()),
@@ -24,7 +24,7 @@ pub(super) fn budget(desired: &DesiredCluster, size: Size) -> Option<PodDisrupti
 }
 
 /// The minimum number of ready pods after an eviction; `None` for a single pod, which a drain may evict.
-pub fn min_available(desired: &DesiredCluster, size: Size) -> Option<usize> {
+pub fn min_available(desired: &DesiredCluster, size: ClusterSize) -> Option<usize> {
     let pods = size.pods.max(size.voting_pods);
     if pods <= 1 {
         return None;

@@ -28,7 +28,7 @@ pub use stateful_set::keep_claim_size;
 
 /// The current size of a cluster, which may differ from the desired one during an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Size {
+pub struct ClusterSize {
     pub pods: usize,
     /// The number of voters; 0 before the bootstrap.
     pub voters: usize,
@@ -39,7 +39,7 @@ pub struct Size {
     pub lost_voters: usize,
 }
 
-impl Size {
+impl ClusterSize {
     /// Whether to apply the `StatefulSet` before the disruption budget. This is the case when it shrinks: the budget
     /// applies to all existing pods, and a removed pod exists until the `StatefulSet` is applied. Otherwise the
     /// `StatefulSet` comes last, so that everything its pods need exists before them.
@@ -64,7 +64,7 @@ pub struct Objects {
 }
 
 /// `operator` is the namespace of the operator's pod; `None` if it runs elsewhere.
-pub fn build(desired: &DesiredCluster, size: Size, operator: Option<&str>) -> Objects {
+pub fn build(desired: &DesiredCluster, size: ClusterSize, operator: Option<&str>) -> Objects {
     Objects {
         service: services::clients(desired),
         peers: services::peers(desired),

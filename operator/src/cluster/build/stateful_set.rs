@@ -9,14 +9,14 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaim, PersistentVolumeClaimSpe
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::{Size, owned, pod, pods};
+use super::{ClusterSize, owned, pod, pods};
 use crate::cluster::validate::DesiredCluster;
 use crate::names::VOLUME;
 
 /// `Parallel`, because nodes bootstrap their cluster together. `OnDelete`, because the planner decides which pod is
 /// replaced next; Kubernetes' own order may stop a healthy voter while another is unhealthy. Claims outlive the
 /// `StatefulSet`, because only the planner knows which data is no longer needed.
-pub(super) fn stateful_set(desired: &DesiredCluster, size: Size) -> StatefulSet {
+pub(super) fn stateful_set(desired: &DesiredCluster, size: ClusterSize) -> StatefulSet {
     StatefulSet {
         metadata: owned(desired, desired.names.cluster()),
         spec: StatefulSetSpec {

@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_crds::Reason;
 
-use super::{InFlight, Plan, Planner, Step};
+use super::{ClusterPlanner, InFlight, Plan, Step};
 use crate::cluster::bootstrap_record::BootstrapRecord;
 use crate::cluster::state::NodeState;
 
-impl Planner<'_> {
+impl ClusterPlanner<'_> {
     /// The plan until the cluster exists; `None` afterwards.
     pub(super) fn bootstrap(&self) -> Option<Plan> {
         let ids = self.cluster_ids();

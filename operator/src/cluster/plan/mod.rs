@@ -64,7 +64,7 @@ impl Plan {
 
 /// `template` is the name of the template for new pods ([`super::build::template_name`]).
 pub fn plan(desired: &DesiredCluster, template: &str, state: &ClusterState) -> Plan {
-    let planner = Planner { desired, template, state };
+    let planner = ClusterPlanner { desired, template, state };
     let mut plan = if desired.deleting {
         // Kubernetes deletes the objects that the cluster owns, including claims if they should be deleted.
         Plan::unchanged(None, Reason::Deleting)
@@ -84,13 +84,13 @@ pub fn plan(desired: &DesiredCluster, template: &str, state: &ClusterState) -> P
     plan
 }
 
-struct Planner<'a> {
+struct ClusterPlanner<'a> {
     desired: &'a DesiredCluster,
     template: &'a str,
     state: &'a ClusterState,
 }
 
-impl Planner<'_> {
+impl ClusterPlanner<'_> {
     /// While an object of someone else has a name that the cluster needs, nothing is changed.
     fn name_conflict(&self) -> Option<Plan> {
         let conflict = self.state.name_conflict.as_ref()?;

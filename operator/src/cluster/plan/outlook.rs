@@ -5,11 +5,11 @@ use quorate_crds::Reason;
 use quorate_crds::cluster::RolloutStrategy;
 use quorate_crds::cluster_status::NEXT_STEPS_MAX;
 
-use super::{ClusterState, DesiredCluster, Plan, Planner, Step};
+use super::{ClusterPlanner, ClusterState, DesiredCluster, Plan, Step};
 
 /// A change of the pods that the spec requires.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Change {
+enum PodChange {
     ScaleTo(usize),
     Remove(usize),
     Replace(usize),
@@ -18,7 +18,9 @@ enum Change {
 /// All steps of a plan that is not applied yet, each with what blocks it now.
 pub fn describe(desired: &DesiredCluster, template: &str, state: &ClusterState, plan: &Plan) -> String {
     let mut lines = Vec::new();
-    for (before, (step, mut blockers)) in (Planner { desired, template, state }).steps(plan).into_iter().enumerate() {
+    for (before, (step, mut blockers)) in
+        (ClusterPlanner { desired, template, state }).steps(plan).into_iter().enumerate()
+    {
         if before > 0 {
             blockers.insert(0, format!("step {before}"));
         }
@@ -39,7 +41,7 @@ pub fn describe(desired: &DesiredCluster, template: &str, state: &ClusterState, 
     lines.join("\n")
 }
 
-impl Planner<'_> {
+impl ClusterPlanner<'_> {
     /// The first steps after the plan's objects are applied.
     pub(super) fn next_steps(&self, plan: &Plan) -> Vec<String> {
         let mut steps: Vec<String> = plan.step.iter().map(ToString::to_string).collect();
@@ -54,22 +56,22 @@ impl Planner<'_> {
     }
 
     /// The changes in their order, if the cluster has or gets this number of pods first.
-    fn changes(&self, pods: usize) -> Vec<Change> {
+    fn changes(&self, pods: usize) -> Vec<PodChange> {
         let desired = self.desired.replicas;
-        let scale = self.state.replicas.is_some_and(|replicas| replicas < pods).then_some(Change::ScaleTo(pods));
+        let scale = self.state.replicas.is_some_and(|replicas| replicas < pods).then_some(PodChange::ScaleTo(pods));
         let outdated = self.rollout_order().into_iter().filter(|pod| *pod < desired);
         scale
             .into_iter()
-            .chain((desired..pods).rev().map(Change::Remove))
-            .chain(outdated.map(Change::Replace))
+            .chain((desired..pods).rev().map(PodChange::Remove))
+            .chain(outdated.map(PodChange::Replace))
             .collect()
     }
 
-    fn text(&self, change: Change) -> String {
+    fn text(&self, change: PodChange) -> String {
         match change {
-            Change::ScaleTo(pods) => format!("scale to {pods} pods"),
-            Change::Remove(pod) => format!("remove pod {}", self.desired.names.pod(pod)),
-            Change::Replace(pod) => format!("replace pod {}", self.desired.names.pod(pod)),
+            PodChange::ScaleTo(pods) => format!("scale to {pods} pods"),
+            PodChange::Remove(pod) => format!("remove pod {}", self.desired.names.pod(pod)),
+            PodChange::Replace(pod) => format!("replace pod {}", self.desired.names.pod(pod)),
         }
     }
 
@@ -92,13 +94,13 @@ impl Planner<'_> {
         for (index, change) in changes.iter().enumerate() {
             let blockers = match *change {
                 _ if Some(*change) == begun_by(plan) => Vec::new(),
-                Change::ScaleTo(_) => Vec::new(),
+                PodChange::ScaleTo(_) => Vec::new(),
                 // The plan itself knows best, for example that another operation must finish first.
                 _ if steps.is_empty() && plan.pods.is_some() && !plan.waits_for.is_empty() => {
                     vec![plan.waits_for.clone()]
                 }
-                Change::Remove(pod) => self.blocker_of_removal(pod).into_iter().collect(),
-                Change::Replace(pod) => self.blockers_of_replacement(pod, &changes[..index]),
+                PodChange::Remove(pod) => self.blocker_of_removal(pod).into_iter().collect(),
+                PodChange::Replace(pod) => self.blockers_of_replacement(pod, &changes[..index]),
             };
             steps.push((self.text(*change), blockers));
         }
@@ -118,7 +120,7 @@ impl Planner<'_> {
         is_blocked.then(|| format!("enough healthy voters to remove {}", self.desired.names.pod(pod)))
     }
 
-    fn blockers_of_replacement(&self, pod: usize, earlier: &[Change]) -> Vec<String> {
+    fn blockers_of_replacement(&self, pod: usize, earlier: &[PodChange]) -> Vec<String> {
         let names = &self.desired.names;
         if self.desired.spec.rollout.strategy == RolloutStrategy::Manual {
             return vec![format!("pod {} to be deleted by hand", names.pod(pod))];
@@ -130,15 +132,16 @@ impl Planner<'_> {
             return vec!["a leader".to_owned()];
         }
         let others = (0..self.desired.replicas).filter(|other| *other != pod);
-        let unhealthy = others.filter(|other| !self.is_healthy(*other) && !earlier.contains(&Change::Replace(*other)));
+        let unhealthy =
+            others.filter(|other| !self.is_healthy(*other) && !earlier.contains(&PodChange::Replace(*other)));
         unhealthy.map(|other| format!("pod {} to become a healthy member", names.pod(other))).collect()
     }
 }
 
 /// The change that the plan's step begins.
-fn begun_by(plan: &Plan) -> Option<Change> {
+fn begun_by(plan: &Plan) -> Option<PodChange> {
     match plan.step {
-        Some(Step::Evict { pod, .. } | Step::DeletePod { pod, .. }) => Some(Change::Replace(pod)),
+        Some(Step::Evict { pod, .. } | Step::DeletePod { pod, .. }) => Some(PodChange::Replace(pod)),
         _ => None,
     }
 }

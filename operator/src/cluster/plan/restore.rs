@@ -4,10 +4,10 @@
 use quorate_crds::Reason;
 use quorate_crds::cluster_backup::RestorePhase;
 
-use super::{InFlight, Plan, Planner, Step};
+use super::{ClusterPlanner, InFlight, Plan, Step};
 use crate::cluster::bootstrap_record::BootstrapRecord;
 
-impl Planner<'_> {
+impl ClusterPlanner<'_> {
     /// Stops all pods, so that no old node runs when the plugin deletes the claims and the new cluster starts.
     pub(super) fn stop_for_restore(&self) -> Option<Plan> {
         self.desired.restore_request.as_ref().filter(|request| request.phase == RestorePhase::Stop)?;

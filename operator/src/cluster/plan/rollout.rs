@@ -6,10 +6,10 @@ use std::cmp::Reverse;
 use quorate_crds::Reason;
 use quorate_crds::cluster::RolloutStrategy;
 
-use super::{InFlight, Plan, Planner, Step};
+use super::{ClusterPlanner, InFlight, Plan, Step};
 use crate::cluster::state::PodState;
 
-impl Planner<'_> {
+impl ClusterPlanner<'_> {
     /// Replaces pods with another template: unhealthy pods first, then learners, voters and the leader.
     pub(super) fn roll_out(&self) -> Option<Plan> {
         let order = self.rollout_order();

@@ -2,10 +2,10 @@
 
 use quorate_crds::Reason;
 
-use super::{InFlight, Plan, Planner, Step};
+use super::{ClusterPlanner, InFlight, Plan, Step};
 use crate::cluster::validate::voters_of;
 
-impl Planner<'_> {
+impl ClusterPlanner<'_> {
     pub(super) fn scale(&self) -> Option<Plan> {
         let now = self.state.replicas.unwrap_or(0);
         if now < self.pods() {

@@ -4,10 +4,10 @@
 use quorate_crds::Reason;
 use quorate_crds::cluster::RetentionPolicy;
 
-use super::{InFlight, Plan, Planner, Step};
+use super::{ClusterPlanner, InFlight, Plan, Step};
 use crate::cluster::state::{ClaimState, MemberState};
 
-impl Planner<'_> {
+impl ClusterPlanner<'_> {
     /// Changes that need no operation, because they are complete after one step.
     pub(super) fn tidy(&self) -> Option<Plan> {
         let cluster = self.state.cluster_id()?;

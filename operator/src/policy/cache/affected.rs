@@ -12,11 +12,11 @@ use crate::context::ClusterObject;
 use crate::names::ClusterKey;
 
 /// The uid, the generation of the spec, whether it is being deleted, and the id that its nodes report.
-type Version = (Option<String>, Option<i64>, bool, Option<String>);
+type ClusterFingerprint = (Option<String>, Option<i64>, bool, Option<String>);
 
 #[derive(Debug, Default)]
 pub struct AffectedClusters {
-    clusters: HashMap<ClusterKey, Version>,
+    clusters: HashMap<ClusterKey, ClusterFingerprint>,
     pods: HashMap<(ClusterKey, String), IpAddr>,
 }
 

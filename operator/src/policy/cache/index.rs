@@ -10,7 +10,7 @@ use quorate_crds::Reason;
 use quorate_limits::PolicyName;
 
 use super::policy_summary::PolicySummary;
-use super::watched::{Summary, Watched};
+use super::watched::{SummarizedResource, Summary};
 use crate::names::ClusterKey;
 
 pub type PolicyIndex = Index<PolicySummary>;
@@ -26,7 +26,7 @@ pub enum Lookup<S = PolicySummary> {
 
 /// A resource that has to be reconciled.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Touched<G = ClusterKey> {
+pub struct TouchedResource<G = ClusterKey> {
     pub name: PolicyName,
     /// What it refers or referred to; `None` if that cannot be parsed.
     pub group: Option<G>,
@@ -46,7 +46,7 @@ pub struct Index<S: Summary> {
 
 #[derive(Debug)]
 struct NamespaceEntries<S> {
-    entries: HashMap<String, Entry<S>>,
+    entries: HashMap<String, IndexEntry<S>>,
     bytes: usize,
     /// Whether a resource is missing because of [`Summary::NAMESPACE_BYTES_MAX`].
     is_incomplete: bool,
@@ -55,7 +55,7 @@ struct NamespaceEntries<S> {
 }
 
 #[derive(Debug)]
-struct Entry<S> {
+struct IndexEntry<S> {
     summary: Arc<S>,
     /// Whether the list in progress has not returned it yet.
     is_stale: bool,
@@ -94,23 +94,27 @@ impl PolicyIndex {
 
 impl<S: Summary> Index<S> {
     /// Applies an event of the watch of this namespace, or of all.
-    pub fn apply(&mut self, scope: Option<&str>, event: Event<Watched<S>>) -> Vec<Touched<S::Group>> {
+    pub fn apply(
+        &mut self,
+        scope: Option<&str>,
+        event: Event<SummarizedResource<S>>,
+    ) -> Vec<TouchedResource<S::Group>> {
         match event {
             Event::Apply(watched) | Event::InitApply(watched) if watched.meta().deletion_timestamp.is_some() => {
                 self.delete(watched.summary.name())
             }
             Event::Delete(watched) => self.delete(watched.summary.name()),
-            Event::Apply(Watched { summary, .. }) => {
+            Event::Apply(SummarizedResource { summary, .. }) => {
                 let new = summary.version();
                 match self.get(summary.name()) {
                     Some(cached) if cached.version().uid == new.uid && cached.version().number > new.number => {
                         Vec::new()
                     }
-                    Some(cached) if **cached == summary => vec![Touched { is_echo: true, ..touched(&summary) }],
+                    Some(cached) if **cached == summary => vec![TouchedResource { is_echo: true, ..touched(&summary) }],
                     _ => self.put(summary),
                 }
             }
-            Event::InitApply(Watched { summary, .. }) => {
+            Event::InitApply(SummarizedResource { summary, .. }) => {
                 let namespace = self.namespaces.get_mut(&summary.name().namespace);
                 match namespace.and_then(|namespace| namespace.entries.get_mut(&summary.name().name)) {
                     Some(entry) if *entry.summary == summary => {
@@ -147,7 +151,8 @@ impl<S: Summary> Index<S> {
         let Some(entry) = self.entry(written.name()) else { return };
         let (old, new) = (entry.summary.version(), written.version());
         if (old.uid, old.generation) == (new.uid, new.generation) && old.number < new.number {
-            let entry = Entry { summary: Arc::new(entry.summary.with_status_of(written)), is_stale: entry.is_stale };
+            let entry =
+                IndexEntry { summary: Arc::new(entry.summary.with_status_of(written)), is_stale: entry.is_stale };
             self.remove(entry.summary.name());
             self.insert(entry);
         }
@@ -209,7 +214,7 @@ impl<S: Summary> Index<S> {
         self.conditions.clone()
     }
 
-    fn entry(&self, name: &PolicyName) -> Option<&Entry<S>> {
+    fn entry(&self, name: &PolicyName) -> Option<&IndexEntry<S>> {
         self.namespaces.get(&name.namespace)?.entries.get(&name.name)
     }
 
@@ -218,7 +223,7 @@ impl<S: Summary> Index<S> {
         all.filter(move |(name, _)| scope.is_none_or(|scope| scope == *name)).map(|(_, namespace)| namespace)
     }
 
-    fn put(&mut self, summary: S) -> Vec<Touched<S::Group>> {
+    fn put(&mut self, summary: S) -> Vec<TouchedResource<S::Group>> {
         let mut all: Vec<_> = self.remove(summary.name()).as_deref().map(touched).into_iter().collect();
         let namespace = self.namespaces.entry(summary.name().namespace.clone()).or_default();
         if namespace.bytes + summary.bytes() > S::NAMESPACE_BYTES_MAX {
@@ -227,11 +232,11 @@ impl<S: Summary> Index<S> {
         }
         all.push(touched(&summary));
         all.dedup();
-        self.insert(Entry { summary: Arc::new(summary), is_stale: false });
+        self.insert(IndexEntry { summary: Arc::new(summary), is_stale: false });
         all
     }
 
-    fn delete(&mut self, name: &PolicyName) -> Vec<Touched<S::Group>> {
+    fn delete(&mut self, name: &PolicyName) -> Vec<TouchedResource<S::Group>> {
         let removed = self.remove(name);
         if self.namespaces.get(&name.namespace).is_some_and(|it| it.entries.is_empty() && !it.is_incomplete) {
             self.namespaces.remove(&name.namespace);
@@ -239,7 +244,7 @@ impl<S: Summary> Index<S> {
         removed.as_deref().map(touched).into_iter().collect()
     }
 
-    fn insert(&mut self, entry: Entry<S>) {
+    fn insert(&mut self, entry: IndexEntry<S>) {
         let summary = &*entry.summary;
         for condition in counted_conditions(summary) {
             *self.conditions.entry(condition).or_default() += 1;
@@ -270,8 +275,8 @@ impl<S: Summary> Index<S> {
     }
 }
 
-fn touched<S: Summary>(summary: &S) -> Touched<S::Group> {
-    Touched { name: summary.name().clone(), group: summary.group().cloned(), is_echo: false }
+fn touched<S: Summary>(summary: &S) -> TouchedResource<S::Group> {
+    TouchedResource { name: summary.name().clone(), group: summary.group().cloned(), is_echo: false }
 }
 
 fn counted_conditions(summary: &impl Summary) -> impl Iterator<Item = (String, String)> {

@@ -10,11 +10,11 @@ use quorate_limits::{Policy, PolicyName};
 use siphasher::sip128::SipHasher13;
 
 use super::describe::{limits_text, warnings_text};
-use super::watched::{Summary, Version, bounded, invalid_or_unsupported, name_of, version_of};
+use super::watched::{ObjectVersion, Summary, bounded, invalid_or_unsupported, name_of, version_of};
 use crate::context::PolicyObject;
 use crate::names::{ClusterKey, USE_EVENTS};
 use crate::policy::admission::Rejection;
-use crate::policy::shares::Size;
+use crate::policy::shares::PolicySize;
 
 /// A larger document is not cached, but read from the API server when it has to be sent.
 const DOCUMENT_BYTES_MAX: usize = 1024;
@@ -25,7 +25,7 @@ const FIXED_BYTES: usize = 1200;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fingerprint {
     pub digest: u128,
-    pub size: Size,
+    pub size: PolicySize,
     /// A cluster refuses it while any member has a lower feature level.
     pub feature_level: u32,
 }
@@ -42,7 +42,7 @@ impl Fingerprint {
             Enforcement::Disabled => 0,
         };
         // One more byte each: a comma in the request, and the owner in the nodes' table.
-        let size = Size::of_policy(json.len() + to_disable + 1, policy.encoded_bytes() + 1);
+        let size = PolicySize::of_policy(json.len() + to_disable + 1, policy.encoded_bytes() + 1);
         let digest = SipHasher13::new().hash(json.as_bytes()).as_u128();
         (Self { digest, size, feature_level: policy.feature_level() }, json)
     }
@@ -147,8 +147,8 @@ impl Summary for PolicySummary {
         &self.name
     }
 
-    fn version(&self) -> Version<'_> {
-        Version { uid: self.uid.as_deref(), generation: self.generation, number: self.version }
+    fn version(&self) -> ObjectVersion<'_> {
+        ObjectVersion { uid: self.uid.as_deref(), generation: self.generation, number: self.version }
     }
 
     fn group(&self) -> Option<&ClusterKey> {

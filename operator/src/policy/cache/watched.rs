@@ -9,7 +9,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::Resource;
 use quorate_api::spec::DEFAULT_NAMESPACE;
 use quorate_crds::conditions::MESSAGE_CHARS_MAX;
-use quorate_crds::from_api_server::Known;
+use quorate_crds::from_api_server::KnownResource;
 use quorate_crds::{FromApiServer, Reason};
 use quorate_limits::PolicyName;
 use serde::{Deserialize, Deserializer};
@@ -18,7 +18,7 @@ use crate::policy::admission::Rejection;
 
 /// What the operator keeps of a resource. Its size does not depend on the resource's.
 pub trait Summary: Clone + Debug + PartialEq + Send + Sync + 'static {
-    type Resource: Known;
+    type Resource: KnownResource;
     /// What the resource refers to: the cluster of a policy, the policy of an override.
     type Group: Clone + Debug + Eq + Hash;
 
@@ -29,7 +29,7 @@ pub trait Summary: Clone + Debug + PartialEq + Send + Sync + 'static {
 
     fn name(&self) -> &PolicyName;
 
-    fn version(&self) -> Version<'_>;
+    fn version(&self) -> ObjectVersion<'_>;
 
     /// `None` if the reference cannot be parsed.
     fn group(&self) -> Option<&Self::Group>;
@@ -52,7 +52,7 @@ pub trait Summary: Clone + Debug + PartialEq + Send + Sync + 'static {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub struct Version<'a> {
+pub struct ObjectVersion<'a> {
     pub uid: Option<&'a str>,
     pub generation: Option<i64>,
     /// See [`version_of`].
@@ -99,13 +99,13 @@ pub fn bounded(text: &str) -> String {
 
 /// A resource that is summarized while it is parsed, so that a list never has whole objects.
 #[derive(Clone, Debug)]
-pub struct Watched<S> {
+pub struct SummarizedResource<S> {
     /// Only the version, and whether it is being deleted.
     metadata: ObjectMeta,
     pub summary: S,
 }
 
-impl<'de, S: Summary> Deserialize<'de> for Watched<S> {
+impl<'de, S: Summary> Deserialize<'de> for SummarizedResource<S> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let resource = FromApiServer::<S::Resource>::deserialize(deserializer)?;
         let metadata = ObjectMeta {
@@ -117,7 +117,7 @@ impl<'de, S: Summary> Deserialize<'de> for Watched<S> {
     }
 }
 
-impl<S: Summary> Resource for Watched<S> {
+impl<S: Summary> Resource for SummarizedResource<S> {
     type DynamicType = ();
     type Scope = NamespaceResourceScope;
 

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 
 use super::override_summary::OverrideSummary;
 use super::policy_summary::PolicySummary;
-use super::watched::{Summary, Watched};
+use super::watched::{SummarizedResource, Summary};
 use super::{ObjectCache, Scope};
 use crate::context::{ClusterObject, Context};
 use crate::names::ANY_CLUSTER;
@@ -29,17 +29,17 @@ const LABELS_FRESH: Duration = Duration::from_mins(1);
 const LABELS_INTERVAL: Duration = Duration::from_secs(1);
 
 #[allow(clippy::large_enum_variant, reason = "there is one at a time")]
-pub enum Change {
+pub enum WatchEvent {
     /// With the namespace that is watched; `None` for all.
-    Policy(Option<String>, Event<Watched<PolicySummary>>),
-    Override(Option<String>, Event<Watched<OverrideSummary>>),
+    Policy(Option<String>, Event<SummarizedResource<PolicySummary>>),
+    Override(Option<String>, Event<SummarizedResource<OverrideSummary>>),
     Cluster(Event<ClusterObject>),
     Pod(Event<Pod>),
     Namespace(Event<Namespace>),
 }
 
-type Watch = BoxStream<'static, Result<Change, FailedWatch>>;
-pub type Changes = SelectAll<Watch>;
+type Watch = BoxStream<'static, Result<WatchEvent, FailedWatch>>;
+pub type WatchEvents = SelectAll<Watch>;
 
 /// A failed watch, which restarts by itself.
 #[derive(Debug)]
@@ -73,14 +73,14 @@ impl FailedWatch {
 
 /// Creates the cache, and the changes of everything but policies and overrides. Clusters and pods are in the cache
 /// when their change is returned.
-pub fn watch_objects(context: &Context) -> (Arc<ObjectCache>, Changes) {
-    let (clusters, cluster_changes) = reflect(context.apis(), &Config::default(), |_| {}, Change::Cluster);
+pub fn watch_objects(context: &Context) -> (Arc<ObjectCache>, WatchEvents) {
+    let (clusters, cluster_changes) = reflect(context.apis(), &Config::default(), |_| {}, WatchEvent::Cluster);
     let config = Config::default().labels(ANY_CLUSTER);
-    let (pods, pod_changes) = reflect(context.apis(), &config, |pod: &mut Pod| pod.spec = None, Change::Pod);
+    let (pods, pod_changes) = reflect(context.apis(), &config, |pod: &mut Pod| pod.spec = None, WatchEvent::Pod);
     let cache = Arc::new(ObjectCache::new(clusters, pods));
     let namespaces = if context.namespaces.is_empty() {
         let events = watcher(Api::all(context.client.clone()), Config::default()).default_backoff();
-        changes(None, events, Change::Namespace)
+        changes(None, events, WatchEvent::Namespace)
     } else {
         poll_namespaces(context.client.clone(), context.namespaces.clone(), Arc::clone(&cache))
     };
@@ -90,9 +90,9 @@ pub fn watch_objects(context: &Context) -> (Arc<ObjectCache>, Changes) {
 /// Lists the policies or the overrides, and then watches them.
 pub fn watch_summaries<S: Summary>(
     context: &Context,
-    change: fn(Option<String>, Event<Watched<S>>) -> Change,
-) -> Changes {
-    select_all(context.apis::<Watched<S>>().into_iter().map(|api| {
+    change: fn(Option<String>, Event<SummarizedResource<S>>) -> WatchEvent,
+) -> WatchEvents {
+    select_all(context.apis::<SummarizedResource<S>>().into_iter().map(|api| {
         let namespace = api.namespace().map(ToOwned::to_owned);
         let events = watcher(api, Config::default().page_size(PAGE_SIZE)).default_backoff();
         changes(namespace.clone(), events, move |event| change(namespace.clone(), event))
@@ -116,7 +116,7 @@ fn poll_namespaces(client: Client, names: Vec<String>, cache: Arc<ObjectCache>) 
         let api: Api<Namespace> = Api::all(client.clone());
         async move {
             match api.get(&name).await {
-                Ok(namespace) => Ok(Change::Namespace(Event::Apply(namespace))),
+                Ok(namespace) => Ok(WatchEvent::Namespace(Event::Apply(namespace))),
                 Err(error) => Err(FailedWatch { namespace: None, error: watcher::Error::InitialListFailed(error) }),
             }
         }
@@ -129,7 +129,7 @@ fn reflect<K>(
     apis: Vec<Api<K>>,
     config: &Config,
     trim: fn(&mut K),
-    change: fn(Event<K>) -> Change,
+    change: fn(Event<K>) -> WatchEvent,
 ) -> (Vec<Scope<K>>, Vec<Watch>)
 where
     K: kube::Resource<DynamicType = ()> + Lookup<DynamicType = ()> + Clone + Debug + DeserializeOwned,
@@ -150,7 +150,7 @@ where
 fn changes<K>(
     namespace: Option<String>,
     events: impl stream::Stream<Item = watcher::Result<Event<K>>> + Send + 'static,
-    change: impl Fn(Event<K>) -> Change + Send + 'static,
+    change: impl Fn(Event<K>) -> WatchEvent + Send + 'static,
 ) -> Watch {
     events
         .map(move |event| event.map(&change).map_err(|error| FailedWatch { namespace: namespace.clone(), error }))

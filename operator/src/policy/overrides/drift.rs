@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use quorate_limits::{Owner, PolicyName};
 
-use super::stored::{StoredOverride, StoredOverrides, Totals};
+use super::stored::{NamespaceTotals, StoredOverride, StoredOverrides};
 use crate::context::Context;
 use crate::heartbeat::Heartbeat;
 use crate::limiter::overrides::ListedOverride;
@@ -52,7 +52,7 @@ async fn read_expired(
     node: &NodeCalls<'_>,
     stored: &mut StoredOverrides,
     namespace: &str,
-    reported: Totals,
+    reported: NamespaceTotals,
     changed: &mut BTreeSet<PolicyName>,
 ) {
     let expected = stored.expected(namespace);

@@ -10,7 +10,7 @@ use quorate_limits::{Policy, PolicyName};
 use crate::names::ClusterKey;
 use crate::policy::admission::Rejection;
 use crate::policy::cache::index::Lookup;
-use crate::policy::policies::plan::Planner;
+use crate::policy::policies::plan::PolicyPlanner;
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Parent {
@@ -38,7 +38,7 @@ pub enum Parent {
 
 impl Parent {
     /// `resource` is the policy, whichever cluster it names.
-    pub fn of(cluster: &ClusterKey, name: &PolicyName, resource: &Lookup, policies: &Planner<'_>) -> Self {
+    pub fn of(cluster: &ClusterKey, name: &PolicyName, resource: &Lookup, policies: &PolicyPlanner<'_>) -> Self {
         let stored = policies.stored.own(name);
         // Nobody has admitted overrides for a policy from files or from the admin API.
         let has_other_owner = policies.stored.other_owner(name).is_some();

@@ -10,7 +10,7 @@ use super::parent::Parent;
 use super::status::OverrideState;
 use super::stored::StoredOverride;
 use crate::policy::admission::Rejection;
-use crate::policy::cache::override_summary::{Content, OverrideSummary};
+use crate::policy::cache::override_summary::{OverrideContent, OverrideSummary};
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum OverrideWrite {
@@ -76,7 +76,7 @@ pub fn decide(
 }
 
 /// Why the override has no effect on this policy.
-fn misfit(content: &Content, policy: &Policy) -> Option<Rejection> {
+fn misfit(content: &OverrideContent, policy: &Policy) -> Option<Rejection> {
     let misfit = content.definition.limits_in(policy).err()?;
     let reason = match misfit {
         Misfit::NoPolicy => Reason::PolicyNotFound,

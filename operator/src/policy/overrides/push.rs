@@ -19,7 +19,7 @@ use crate::context::OverrideObject;
 use crate::error::Error;
 use crate::limiter::{CallError, Failure};
 use crate::policy::admission::Rejection;
-use crate::policy::cache::override_summary::{Content, OverrideSummary, convert};
+use crate::policy::cache::override_summary::{OverrideContent, OverrideSummary, convert};
 use crate::policy::cache::watched::bounded;
 
 /// A cluster checks a batch as a whole, so these bound the work that one refused override wastes.
@@ -126,7 +126,7 @@ impl OverridePusher<'_> {
     }
 
     fn refuse(&mut self, summary: &OverrideSummary, rejection: &Rejection) {
-        if let Ok(Content { digest, .. }) = summary.content {
+        if let Ok(OverrideContent { digest, .. }) = summary.content {
             self.refusals.insert(summary.name.clone(), Refusal { digest, rejection: rejection.clone(), is_due: false });
         }
     }
@@ -152,7 +152,7 @@ impl OverridePusher<'_> {
     }
 
     /// Reads a large override from the API server, in exactly this version: another one has not been checked.
-    async fn document(&self, name: &PolicyName, content: &Content) -> Option<OverrideDocument> {
+    async fn document(&self, name: &PolicyName, content: &OverrideContent) -> Option<OverrideDocument> {
         if content.is_whole() {
             return Some(OverrideDocument::from(&content.definition));
         }

@@ -30,23 +30,23 @@ use crate::policy::cache::override_summary::OverrideSummary;
 use crate::policy::fair_queue::FairQueue;
 use crate::policy::inbox::Inbox;
 use crate::policy::policies::cluster_view::ClusterView;
-use crate::policy::policies::plan::Planner;
-use crate::policy::status_writer::{StatusWriter, Write};
+use crate::policy::policies::plan::PolicyPlanner;
+use crate::policy::status_writer::{StatusWrite, StatusWriter};
 
 /// The interval at which stray and refused overrides are checked. It is shorter than that of idle reconciliations.
 pub const RECHECK: Duration = Duration::from_secs(4);
 
 /// The cluster and the state of its policies.
-pub struct Surroundings<'a> {
+pub struct ClusterInputs<'a> {
     pub key: &'a ClusterKey,
     pub cluster: &'a RateLimitCluster,
     pub context: &'a Context,
     pub cache: &'a ObjectCache,
     pub heartbeat: &'a Heartbeat,
-    pub policies: Planner<'a>,
+    pub policies: PolicyPlanner<'a>,
 }
 
-impl Surroundings<'_> {
+impl ClusterInputs<'_> {
     fn parent(&self, policy: &PolicyName) -> Parent {
         let resource = self.cache.policies().find(policy);
         Parent::of(self.key, policy, &resource, &self.policies)
@@ -90,40 +90,40 @@ impl OverrideReconciler {
     /// `None` if the cluster or its policies could not be read.
     pub async fn push(
         &mut self,
-        around: &Surroundings<'_>,
+        inputs: &ClusterInputs<'_>,
         policies: &BTreeSet<PolicyName>,
         view: Option<&ClusterView>,
     ) {
-        if !around.cache.overrides().is_listed_anywhere() {
+        if !inputs.cache.overrides().is_listed_anywhere() {
             return;
         }
-        self.policies_changed(around, policies);
-        self.recheck(around);
+        self.policies_changed(inputs, policies);
+        self.recheck(inputs);
         let Some(view) = view else { return };
         let unsupported = match view.version_without_client_quotas() {
-            Some(version) => Some(unsupported(around.key, &format!("a member runs version {version}"))),
-            None => self.send(around, view).await.unwrap_or_else(|problem| {
-                tracing::info!(cluster = %around.key, "the overrides may not match their resources yet: {problem}");
+            Some(version) => Some(unsupported(inputs.key, &format!("a member runs version {version}"))),
+            None => self.send(inputs, view).await.unwrap_or_else(|problem| {
+                tracing::info!(cluster = %inputs.key, "the overrides may not match their resources yet: {problem}");
                 None
             }),
         };
         if self.unsupported != unsupported {
             self.unsupported = unsupported;
-            self.add_all(around);
+            self.add_all(inputs);
         }
     }
 
     /// Checks the overrides that may have a new state, and writes their statuses. Returns whether nothing is left to do.
-    pub async fn report(&mut self, around: &Surroundings<'_>, inbox: &Inbox) -> bool {
+    pub async fn report(&mut self, inputs: &ClusterInputs<'_>, inbox: &Inbox) -> bool {
         let mut unreported = std::mem::take(&mut self.unreported);
         for name in std::mem::take(&mut self.pending) {
-            if self.check(around, &name).is_some() {
+            if self.check(inputs, &name).is_some() {
                 unreported.push(name);
             }
             consume_budget().await;
         }
-        let writer = StatusWriter { context: around.context, cache: around.cache, heartbeat: around.heartbeat };
-        writer.write(&mut unreported, inbox, |name| self.check(around, name)).await;
+        let writer = StatusWriter { context: inputs.context, cache: inputs.cache, heartbeat: inputs.heartbeat };
+        writer.write(&mut unreported, inbox, |name| self.check(inputs, name)).await;
         self.unreported = unreported;
         self.pending.is_empty() && self.unreported.is_empty()
     }
@@ -138,25 +138,25 @@ impl OverrideReconciler {
         Some(OverridesStatus { cluster_id: stored.cluster_id.clone(), count, retained_count })
     }
 
-    fn policies_changed(&mut self, around: &Surroundings<'_>, policies: &BTreeSet<PolicyName>) {
+    fn policies_changed(&mut self, inputs: &ClusterInputs<'_>, policies: &BTreeSet<PolicyName>) {
         let mut changed = BTreeSet::new();
         for policy in policies {
             if let Some(before) = self.parents.get(policy) {
-                if *before == around.parent(policy) {
+                if *before == inputs.parent(policy) {
                     continue;
                 }
                 self.parents.remove(policy);
                 changed.insert(policy.clone());
             }
-            self.pending.extend(around.cache.overrides().names(policy).cloned());
+            self.pending.extend(inputs.cache.overrides().names(policy).cloned());
         }
         // Resources that were deleted together with their policy are no longer in the cache.
         self.pending.extend(self.stored.iter().flat_map(|stored| stored.names_of(&changed)));
     }
 
-    fn recheck(&mut self, around: &Surroundings<'_>) {
+    fn recheck(&mut self, inputs: &ClusterInputs<'_>) {
         if std::mem::take(&mut self.is_all_pending) {
-            self.add_all(around);
+            self.add_all(inputs);
         }
         if self.rechecked.is_some_and(|at| at.elapsed() < RECHECK) {
             return;
@@ -178,43 +178,43 @@ impl OverrideReconciler {
         }
     }
 
-    fn add_all(&mut self, around: &Surroundings<'_>) {
+    fn add_all(&mut self, inputs: &ClusterInputs<'_>) {
         self.parents.clear();
-        let overrides = around.cache.overrides();
-        let policies = around.cache.policies();
-        self.pending.extend(policies.names(around.key).flat_map(|policy| overrides.names(policy)).cloned());
+        let overrides = inputs.cache.overrides();
+        let policies = inputs.cache.policies();
+        self.pending.extend(policies.names(inputs.key).flat_map(|policy| overrides.names(policy)).cloned());
         self.pending.extend(self.stored.iter().flat_map(StoredOverrides::names));
         self.retry_refused();
     }
 
     /// Returns the rejection of all overrides if the cluster's feature level is too low.
-    async fn send(&mut self, around: &Surroundings<'_>, view: &ClusterView) -> Result<Option<Rejection>, String> {
-        let node = &NodeCalls { context: around.context, heartbeat: around.heartbeat, target: &view.newest };
-        self.read(around, node, &view.cluster_id).await?;
+    async fn send(&mut self, inputs: &ClusterInputs<'_>, view: &ClusterView) -> Result<Option<Rejection>, String> {
+        let node = &NodeCalls { context: inputs.context, heartbeat: inputs.heartbeat, target: &view.newest };
+        self.read(inputs, node, &view.cluster_id).await?;
         let mut writes = Vec::new();
         let pending = std::mem::take(&mut self.pending);
         for name in &pending {
-            writes.extend(self.decide(around, name).1.write.map(|write| (name.clone(), write)));
+            writes.extend(self.decide(inputs, name).1.write.map(|write| (name.clone(), write)));
             consume_budget().await;
         }
         self.pending = pending;
-        let Some(stored) = self.stored.as_mut().filter(|_| !writes.is_empty() && !around.cluster.spec.paused) else {
+        let Some(stored) = self.stored.as_mut().filter(|_| !writes.is_empty() && !inputs.cluster.spec.paused) else {
             return Ok(None);
         };
         if let Err(error) = (OverridePusher { node, stored, refusals: &mut self.refusals }).send(writes).await {
             return match &error.failure {
                 // A member that is down reports no version, so only this text says that it is too old.
                 Failure::Refused { message, .. } if message.contains("upgrade all members first") => {
-                    Ok(Some(unsupported(around.key, "a member runs an older version, or has just joined")))
+                    Ok(Some(unsupported(inputs.key, "a member runs an older version, or has just joined")))
                 }
                 _ => Err(error.to_string()),
             };
         }
         // One that has expired already is never reported as enforced.
-        self.read(around, node, &view.cluster_id).await.map(|()| None)
+        self.read(inputs, node, &view.cluster_id).await.map(|()| None)
     }
 
-    async fn read(&mut self, around: &Surroundings<'_>, node: &NodeCalls<'_>, cluster_id: &str) -> Result<(), String> {
+    async fn read(&mut self, inputs: &ClusterInputs<'_>, node: &NodeCalls<'_>, cluster_id: &str) -> Result<(), String> {
         if let Some(stored) = self.stored.as_mut().filter(|stored| stored.cluster_id == cluster_id) {
             refresh(node, stored, &mut self.pending).await?;
         } else {
@@ -223,10 +223,10 @@ impl OverrideReconciler {
             refresh(node, &mut stored, &mut BTreeSet::new()).await?;
             self.retried_at = stored.revision;
             self.stored = Some(stored);
-            self.add_all(around);
+            self.add_all(inputs);
         }
         if let Some(stored) = &self.stored {
-            self.pending.append(&mut self.retained.update(around.cluster, stored));
+            self.pending.append(&mut self.retained.update(inputs.cluster, stored));
         }
         Ok(())
     }
@@ -234,10 +234,10 @@ impl OverrideReconciler {
     /// Also returns the override's resource, if it exists.
     fn decide(
         &mut self,
-        around: &Surroundings<'_>,
+        inputs: &ClusterInputs<'_>,
         name: &PolicyName,
     ) -> (Option<Arc<OverrideSummary>>, OverrideDecision) {
-        let resource = around.cache.overrides().find(name);
+        let resource = inputs.cache.overrides().find(name);
         let stored = self.stored.as_ref().and_then(|stored| stored.get(name));
         if stored.is_none() || matches!(resource, Lookup::Present(_)) {
             self.retained.release(name);
@@ -248,7 +248,7 @@ impl OverrideReconciler {
             return (None, OverrideDecision { write, state: None });
         };
         let parent = summary.policy.as_ref().map_or(&Parent::Unknown, |policy| {
-            self.parents.entry(policy.clone()).or_insert_with(|| around.parent(policy))
+            self.parents.entry(policy.clone()).or_insert_with(|| inputs.parent(policy))
         });
         let mut decision = decide(&summary, parent, stored, self.refusals.get(name));
         if self.stored.is_none() {
@@ -262,8 +262,8 @@ impl OverrideReconciler {
     }
 
     /// Remembers when the override has to be decided again. Returns its new status, if that differs.
-    fn check(&mut self, around: &Surroundings<'_>, name: &PolicyName) -> Option<Write> {
-        let (summary, OverrideDecision { write, state }) = self.decide(around, name);
+    fn check(&mut self, inputs: &ClusterInputs<'_>, name: &PolicyName) -> Option<StatusWrite> {
+        let (summary, OverrideDecision { write, state }) = self.decide(inputs, name);
         if write.is_some() {
             self.pending.insert(name.clone());
         }
@@ -278,7 +278,7 @@ impl OverrideReconciler {
         }
         let summary = summary?;
         let status = changed_override_status(&summary, &state?, Timestamp::now())?;
-        Some(Write::Override(summary, status))
+        Some(StatusWrite::Override(summary, status))
     }
 }
 

@@ -21,7 +21,7 @@ pub struct StoredOverrides {
 struct NamespaceOverrides {
     overrides: HashMap<String, StoredOverride>,
     /// What the cluster reported when they were read, and the operator's changes since.
-    expected: Totals,
+    expected: NamespaceTotals,
 }
 
 /// An override whose owner is the operator.
@@ -52,14 +52,14 @@ impl StoredOverride {
 
 /// A [`NamespaceDigest`] in numbers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Totals {
+pub struct NamespaceTotals {
     pub count: u64,
     pub expired: u64,
     /// The wrapping sum of the overrides' digests.
     pub sum: u64,
 }
 
-impl Totals {
+impl NamespaceTotals {
     fn of(digest: &NamespaceDigest) -> Self {
         Self { count: digest.count, expired: digest.expired, sum: u64::from_str_radix(&digest.digest, 16).unwrap_or(0) }
     }
@@ -123,15 +123,16 @@ impl StoredOverrides {
         }
     }
 
-    pub fn expected(&self, namespace: &str) -> Totals {
+    pub fn expected(&self, namespace: &str) -> NamespaceTotals {
         self.namespaces.get(namespace).map(|it| it.expected).unwrap_or_default()
     }
 
     /// The namespaces about which the cluster reports something else than expected, and what it reports.
-    pub fn differing(&self, digests: &OverrideDigests) -> Vec<(String, Totals)> {
+    pub fn differing(&self, digests: &OverrideDigests) -> Vec<(String, NamespaceTotals)> {
         let namespaces: BTreeSet<_> = digests.namespaces.keys().chain(self.namespaces.keys()).collect();
-        let reported =
-            namespaces.into_iter().map(|it| (it, digests.namespaces.get(it).map(Totals::of).unwrap_or_default()));
+        let reported = namespaces
+            .into_iter()
+            .map(|it| (it, digests.namespaces.get(it).map(NamespaceTotals::of).unwrap_or_default()));
         reported.filter(|(it, totals)| self.expected(it) != *totals).map(|(it, totals)| (it.clone(), totals)).collect()
     }
 
@@ -149,7 +150,7 @@ impl StoredOverrides {
         &mut self,
         namespace: &str,
         overrides: HashMap<String, StoredOverride>,
-        reported: Totals,
+        reported: NamespaceTotals,
     ) -> Vec<PolicyName> {
         let before = self.namespaces.remove(namespace).unwrap_or_default().overrides;
         let gone = before.keys().filter(|name| !overrides.contains_key(*name));

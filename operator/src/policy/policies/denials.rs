@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use crate::limiter::{Limiters, Target};
 use crate::policy::cache::policy_summary::PolicySummary;
-use crate::policy::inbox::Changed;
+use crate::policy::inbox::ChangedNames;
 
 /// Not the path of this module, because the log filters of users name this target.
 const LOG_TARGET: &str = "quorate_operator::policy::denials";
@@ -30,14 +30,14 @@ pub struct DenialCounts {
     /// The pods of the last poll. `counts` also has those that were deleted before.
     current_pods: Vec<String>,
     counts: BTreeMap<String, DeniedAnswer>,
-    totals: HashMap<String, Total>,
+    totals: HashMap<String, DenialTotal>,
     /// Policies with new denials, or with admitted requests that nearly used up a limit.
-    news: HashMap<String, Use>,
+    news: HashMap<String, UseLevel>,
 }
 
 /// How far the clients of a policy have gone since the last poll.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Use {
+pub enum UseLevel {
     /// A client had less than a fifth of a limit left.
     NearLimit,
     Denied,
@@ -45,7 +45,7 @@ pub enum Use {
 
 /// The sum for one policy, a lower bound.
 #[derive(Debug)]
-struct Total {
+struct DenialTotal {
     /// The policy's uid. A new policy of the same name starts from zero.
     uid: Option<String>,
     denied: u64,
@@ -54,9 +54,9 @@ struct Total {
 impl DenialCounts {
     /// Polls all pods if the interval has passed. A pod that does not respond keeps its last counts. Returns the
     /// policies whose numbers may have changed.
-    pub async fn refresh(&mut self, limiters: &Limiters, pods: &[Target]) -> Changed {
+    pub async fn refresh(&mut self, limiters: &Limiters, pods: &[Target]) -> ChangedNames {
         if pods.is_empty() || self.polled.is_some_and(|polled| polled.elapsed() < REFRESH) {
-            return Changed::default();
+            return ChangedNames::default();
         }
         let (mut names, was_complete) = (self.counted(), self.is_complete());
         self.polled = Some(Instant::now());
@@ -69,7 +69,7 @@ impl DenialCounts {
             }
         }
         names.append(&mut self.counted());
-        Changed { names, is_all: self.is_complete() != was_complete, ..Changed::default() }
+        ChangedNames { names, is_all: self.is_complete() != was_complete, ..ChangedNames::default() }
     }
 
     /// The policies for which a pod has reported denials.
@@ -86,13 +86,13 @@ impl DenialCounts {
         if let Some(before) = self.counts.remove(pod) {
             for (policy, now) in &answer.near_limit {
                 if increase(&before.near_limit, policy, *now) > 0 {
-                    self.news.entry(policy.clone()).or_insert(Use::NearLimit);
+                    self.news.entry(policy.clone()).or_insert(UseLevel::NearLimit);
                 }
             }
             for (policy, now) in &answer.policies {
                 let new = increase(&before.policies, policy, *now);
                 if new > 0 {
-                    self.news.insert(policy.clone(), Use::Denied);
+                    self.news.insert(policy.clone(), UseLevel::Denied);
                 }
                 if let Some(total) = self.totals.get_mut(policy) {
                     total.denied = total.denied.saturating_add(new);
@@ -105,7 +105,7 @@ impl DenialCounts {
     }
 
     /// How far the clients of policies have gone since this was last called.
-    pub fn take_news(&mut self) -> Vec<(PolicyName, Use)> {
+    pub fn take_news(&mut self) -> Vec<(PolicyName, UseLevel)> {
         self.news.drain().filter_map(|(name, news)| Some((parse_name(&name)?, news))).collect()
     }
 
@@ -115,9 +115,9 @@ impl DenialCounts {
         let name = policy_ref(&policy.name);
         let sum = sum(self.counts.values(), &name)?;
         let uid = &policy.uid;
-        let total = self.totals.entry(name).or_insert_with(|| Total { uid: uid.clone(), denied: sum });
+        let total = self.totals.entry(name).or_insert_with(|| DenialTotal { uid: uid.clone(), denied: sum });
         if total.uid != *uid {
-            *total = Total { uid: uid.clone(), denied: sum };
+            *total = DenialTotal { uid: uid.clone(), denied: sum };
         }
         total.denied = total.denied.max(reported);
         Some(total.denied)

@@ -16,7 +16,7 @@ use crate::policy::admission::{Admission, Rejection};
 use crate::policy::cache::index::Lookup;
 use crate::policy::cache::namespace_labels::NamespaceLabels;
 use crate::policy::cache::policy_summary::PolicySummary;
-use crate::policy::shares::{Shares, Size};
+use crate::policy::shares::{PolicySize, Shares};
 
 /// How long a policy that is no longer admitted stays in the cluster, disabled, which keeps its counters.
 pub const DISABLED_FOR: SignedDuration = SignedDuration::from_hours(24);
@@ -34,7 +34,7 @@ pub struct Decision {
     pub disabled_since: Option<Timestamp>,
 }
 
-pub struct Planner<'a> {
+pub struct PolicyPlanner<'a> {
     /// The cluster's namespace.
     pub home: &'a str,
     pub admission: &'a Admission,
@@ -47,7 +47,7 @@ pub struct Planner<'a> {
     pub now: Timestamp,
 }
 
-impl Planner<'_> {
+impl PolicyPlanner<'_> {
     /// The changes of these policies. What frees capacity comes first; then the oldest policy may grow first.
     pub fn plan(&self, mut policies: Vec<(&PolicyName, Lookup)>) -> Changes {
         policies.sort_by_cached_key(|(name, resource)| match resource {
@@ -62,7 +62,7 @@ impl Planner<'_> {
             let Some(change) = self.decide_within(name, &resource, &mut shares).change else { continue };
             if change == Change::Delete {
                 // Shrinking is never refused.
-                let _ = shares.resize(&name.namespace, self.stored.size(name), Size::default());
+                let _ = shares.resize(&name.namespace, self.stored.size(name), PolicySize::default());
             }
             changes.insert(name.clone(), change);
         }

@@ -3,7 +3,7 @@
 use quorate_crds::Reason;
 
 use super::plan::Decision;
-use super::status::{LiveMembers, PolicyState, Previous};
+use super::status::{LiveMembers, PolicyState, PreviousVersion};
 use super::stored::StoredPolicies;
 use crate::policy::cache::policy_summary::PolicySummary;
 
@@ -49,11 +49,11 @@ pub fn policy_state<'a>(
     }
     let reported_since = status.and_then(|status| status.disabled_since.as_ref()).map(|time| time.0);
     let previous = match (decision.disabled_since, own) {
-        (Some(since), _) => Previous::DisabledSince(since),
-        (None, Some(own)) if !own.is_disabled => Previous::InForce,
-        _ if stored.is_some() => Previous::None,
+        (Some(since), _) => PreviousVersion::DisabledSince(since),
+        (None, Some(own)) if !own.is_disabled => PreviousVersion::InForce,
+        _ if stored.is_some() => PreviousVersion::None,
         _ if is_reported => return None,
-        _ => reported_since.map_or(Previous::None, Previous::DisabledSince),
+        _ => reported_since.map_or(PreviousVersion::None, PreviousVersion::DisabledSince),
     };
     Some(PolicyState::Rejected { rejection, previous })
 }

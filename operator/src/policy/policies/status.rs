@@ -35,7 +35,7 @@ impl LiveMembers {
 pub enum PolicyState<'a> {
     Rejected {
         rejection: &'a Rejection,
-        previous: Previous,
+        previous: PreviousVersion,
     },
     /// The cluster has not received it yet.
     NotSent {
@@ -51,7 +51,7 @@ pub enum PolicyState<'a> {
 
 /// The version of a rejected policy that the cluster has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Previous {
+pub enum PreviousVersion {
     None,
     InForce,
     /// The operator has disabled it, because it is no longer admitted.
@@ -97,7 +97,7 @@ pub fn policy_status(
         status.denied_requests = denied.total.map(rounded_down).or(status.denied_requests);
     }
     status.disabled_since = match state {
-        PolicyState::Rejected { previous: Previous::DisabledSince(since), .. } => Some(Time(*since)),
+        PolicyState::Rejected { previous: PreviousVersion::DisabledSince(since), .. } => Some(Time(*since)),
         PolicyState::NotSent { .. } => current.and_then(|status| status.disabled_since.clone()),
         PolicyState::Rejected { .. } | PolicyState::Accepted { .. } => None,
     };
@@ -141,9 +141,9 @@ fn findings(policy: &PolicySummary, state: &PolicyState<'_>) -> [Finding; 2] {
     let (accepted, enforced) = match state {
         PolicyState::Rejected { rejection, previous } => {
             let kept = match previous {
-                Previous::None => String::new(),
-                Previous::InForce => ". The previous version stays in force".to_owned(),
-                Previous::DisabledSince(since) => {
+                PreviousVersion::None => String::new(),
+                PreviousVersion::InForce => ". The previous version stays in force".to_owned(),
+                PreviousVersion::DisabledSince(since) => {
                     let end = since.checked_add(DISABLED_FOR).unwrap_or(*since);
                     format!(". The policy is disabled, and the cluster keeps its counters until {end}")
                 }

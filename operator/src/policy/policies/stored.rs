@@ -14,7 +14,7 @@ use super::outlines::Outlines;
 use crate::context::PolicyObject;
 use crate::limiter::PolicyRow;
 use crate::policy::cache::policy_summary::Fingerprint;
-use crate::policy::shares::{Size, Usage};
+use crate::policy::shares::{PolicySize, Usage};
 
 /// What a document has in addition to its names and its spec.
 const DOCUMENT_BYTES: usize = 128;
@@ -37,7 +37,7 @@ pub struct StoredPolicy {
     pub revision: u64,
     /// `None` if it is unknown, as for a policy with fields that this operator does not support.
     pub digest: Option<u128>,
-    pub size: Size,
+    pub size: PolicySize,
     pub domain: Option<String>,
     pub is_disabled: bool,
 }
@@ -59,7 +59,7 @@ impl StoredPolicy {
         let stored = Self {
             revision: row.revision,
             digest: None,
-            size: Size::of_policy(json, json + policy.map_or(0, |policy| policy.encoded_bytes())),
+            size: PolicySize::of_policy(json, json + policy.map_or(0, |policy| policy.encoded_bytes())),
             is_disabled: known.as_ref().is_some_and(|known| known.spec.enforcement == Enforcement::Disabled),
             domain: known.map(|known| known.spec.domain.clone()),
         };
@@ -95,7 +95,7 @@ impl StoredPolicies {
     }
 
     /// The size of the operator's policy of this name; zero if there is none.
-    pub fn size(&self, name: &PolicyName) -> Size {
+    pub fn size(&self, name: &PolicyName) -> PolicySize {
         self.own(name).map(|policy| policy.size).unwrap_or_default()
     }
 

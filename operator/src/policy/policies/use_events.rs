@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use quorate_limits::PolicyName;
 use tokio::task::JoinSet;
 
-use super::denials::Use;
+use super::denials::UseLevel;
 use crate::events::Events;
 use crate::policy::cache::ObjectCache;
 use crate::policy::cache::policy_summary::reference;
@@ -18,13 +18,13 @@ const BATCH_MAX: usize = 64;
 #[derive(Debug, Default)]
 pub struct UseEvents {
     queue: FairQueue,
-    waiting: HashMap<PolicyName, Use>,
+    waiting: HashMap<PolicyName, UseLevel>,
     publishing: JoinSet<()>,
 }
 
 impl UseEvents {
     /// Queues an Event if the policy's annotation asks for it.
-    pub fn add(&mut self, cache: &ObjectCache, name: PolicyName, news: Use) {
+    pub fn add(&mut self, cache: &ObjectCache, name: PolicyName, news: UseLevel) {
         if cache.policies().get(&name).is_some_and(|policy| policy.wants_use_events) {
             self.waiting.entry(name.clone()).and_modify(|before| *before = news.max(*before)).or_insert(news);
             self.queue.push(name);
@@ -47,7 +47,7 @@ impl UseEvents {
         let events = events.clone();
         self.publishing.spawn(async move {
             for (policy, news) in batch {
-                events.publish_use(&policy, news == Use::Denied).await;
+                events.publish_use(&policy, news == UseLevel::Denied).await;
             }
         });
     }

@@ -37,20 +37,20 @@ fn lease_of_another_is_free_after_its_duration_without_a_renewal() {
     let after = |seconds| start + Duration::from_secs(seconds);
     // The times in the lease are far in the past and must not matter.
     let first = ObservedLease::new(Some(&spec("other", 0)), None, start);
-    assert_eq!(first.holder("me", start), Holder::AnotherOperator);
+    assert_eq!(first.holder("me", start), LeaseHolder::AnotherOperator);
     let same = ObservedLease::new(Some(&spec("other", 0)), Some(&first), after(14));
-    assert_eq!(same.holder("me", after(14)), Holder::AnotherOperator);
-    assert_eq!(same.holder("me", after(16)), Holder::Nobody);
+    assert_eq!(same.holder("me", after(14)), LeaseHolder::AnotherOperator);
+    assert_eq!(same.holder("me", after(16)), LeaseHolder::Nobody);
     let renewed = ObservedLease::new(Some(&spec("other", 1)), Some(&same), after(14));
-    assert_eq!(renewed.holder("me", after(16)), Holder::AnotherOperator);
+    assert_eq!(renewed.holder("me", after(16)), LeaseHolder::AnotherOperator);
 }
 
 #[test]
 fn lease_without_a_holder_is_free_and_an_own_one_is_not() {
     let now = Instant::now();
-    assert_eq!(ObservedLease::new(None, None, now).holder("me", now), Holder::Nobody);
-    assert_eq!(ObservedLease::new(Some(&spec("", 0)), None, now).holder("me", now), Holder::Nobody);
-    assert_eq!(ObservedLease::new(Some(&spec("me", 0)), None, now).holder("me", now), Holder::ThisOperator);
+    assert_eq!(ObservedLease::new(None, None, now).holder("me", now), LeaseHolder::Nobody);
+    assert_eq!(ObservedLease::new(Some(&spec("", 0)), None, now).holder("me", now), LeaseHolder::Nobody);
+    assert_eq!(ObservedLease::new(Some(&spec("me", 0)), None, now).holder("me", now), LeaseHolder::ThisOperator);
 }
 
 #[tokio::test(start_paused = true)]
@@ -107,12 +107,12 @@ async fn free_lease_is_acquired_by_only_one_of_two_operators() {
     let mut second = elect(&kubernetes, "second");
     // The second operator reads the state before the first one wrote: first no lease, and then a free one.
     kubernetes.respond_once(&format!("GET {PATH}"), 404, failure(404, "NotFound"));
-    assert_eq!(second.acquire_or_renew().await, Ok(Holder::AnotherOperator));
+    assert_eq!(second.acquire_or_renew().await, Ok(LeaseHolder::AnotherOperator));
     kubernetes.change(PATH, &json!({ "spec": { "holderIdentity": "" } }));
     kubernetes.respond_once(&format!("PUT {PATH}"), 409, failure(409, "Conflict"));
-    assert_eq!(second.acquire_or_renew().await, Ok(Holder::AnotherOperator));
+    assert_eq!(second.acquire_or_renew().await, Ok(LeaseHolder::AnotherOperator));
     assert_eq!(holder(&kubernetes), "");
-    assert_eq!(second.acquire_or_renew().await, Ok(Holder::ThisOperator));
+    assert_eq!(second.acquire_or_renew().await, Ok(LeaseHolder::ThisOperator));
 }
 
 #[tokio::test(start_paused = true)]

@@ -9,7 +9,7 @@ fn object(name: &str, cluster: &str, version: u64) -> Value {
     object
 }
 
-fn watched(object: Value) -> Watched<PolicySummary> {
+fn watched(object: Value) -> SummarizedResource<PolicySummary> {
     serde_json::from_value(object).unwrap()
 }
 
@@ -17,7 +17,7 @@ fn edge() -> ClusterKey {
     ClusterKey { namespace: "shop".to_owned(), name: "edge".to_owned() }
 }
 
-fn texts(touched: &[Touched]) -> Vec<String> {
+fn texts(touched: &[TouchedResource]) -> Vec<String> {
     touched.iter().map(|it| format!("{} {}", it.name.name, it.group.as_ref().unwrap().name)).collect()
 }
 

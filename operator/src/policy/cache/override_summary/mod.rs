@@ -10,7 +10,7 @@ use quorate_limits::{PolicyName, QuotaOverride, ValueMatch};
 use siphasher::sip::SipHasher13;
 
 use self::columns::{client_text, values_text};
-use super::watched::{Summary, Version, bounded, invalid_or_unsupported, name_of, version_of};
+use super::watched::{ObjectVersion, Summary, bounded, invalid_or_unsupported, name_of, version_of};
 use crate::context::OverrideObject;
 use crate::policy::admission::Rejection;
 
@@ -33,12 +33,12 @@ pub struct OverrideSummary {
     /// `None` if `policyRef` cannot be parsed.
     pub policy: Option<PolicyName>,
     /// The override, or why no cluster can take it.
-    pub content: Result<Content, Rejection>,
+    pub content: Result<OverrideContent, Rejection>,
     pub status: ReportedStatus,
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub struct Content {
+pub struct OverrideContent {
     /// Without its conditions, unless it [is whole](Self::is_whole).
     pub definition: QuotaOverride,
     pub digest: u64,
@@ -49,7 +49,7 @@ pub struct Content {
     pub limits: Box<str>,
 }
 
-impl Content {
+impl OverrideContent {
     fn of(mut definition: QuotaOverride) -> Self {
         let (digest, encoded_bytes) = (definition.digest(), definition.encoded_bytes());
         let (client, limits) = (client_text(&definition), values_text(&definition));
@@ -133,7 +133,9 @@ impl Summary for OverrideSummary {
             uid: resource.metadata.uid.clone(),
             generation: resource.metadata.generation,
             version: version_of(&resource.metadata),
-            content: convert(resource).map(Content::of).map_err(|it| Rejection::new(it.reason, bounded(&it.message))),
+            content: convert(resource)
+                .map(OverrideContent::of)
+                .map_err(|it| Rejection::new(it.reason, bounded(&it.message))),
             status: resource.status.as_ref().map(ReportedStatus::of).unwrap_or_default(),
         }
     }
@@ -142,8 +144,8 @@ impl Summary for OverrideSummary {
         &self.name
     }
 
-    fn version(&self) -> Version<'_> {
-        Version { uid: self.uid.as_deref(), generation: self.generation, number: self.version }
+    fn version(&self) -> ObjectVersion<'_> {
+        ObjectVersion { uid: self.uid.as_deref(), generation: self.generation, number: self.version }
     }
 
     fn group(&self) -> Option<&PolicyName> {

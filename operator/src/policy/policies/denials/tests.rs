@@ -71,7 +71,9 @@ fn new_denials_and_nearly_used_limits_are_news_once() {
     };
     counts.record("edge-0", near(5, 5));
     assert_eq!(counts.take_news(), [], "they may be old");
-    for (next, news) in [(near(5, 5), None), (near(6, 5), Some(Use::NearLimit)), (near(7, 6), Some(Use::Denied))] {
+    for (next, news) in
+        [(near(5, 5), None), (near(6, 5), Some(UseLevel::NearLimit)), (near(7, 6), Some(UseLevel::Denied))]
+    {
         counts.record("edge-0", next);
         assert_eq!(counts.take_news().pop(), news.map(|news| (a.name.clone(), news)));
         assert_eq!(counts.take_news(), []);

@@ -21,8 +21,8 @@ impl Scene {
         self.stored.add(&serde_json::from_str(&row.to_string()).unwrap());
     }
 
-    fn with<T>(&self, read: impl FnOnce(&Planner<'_>) -> T) -> T {
-        read(&Planner {
+    fn with<T>(&self, read: impl FnOnce(&PolicyPlanner<'_>) -> T) -> T {
+        read(&PolicyPlanner {
             home: "shop",
             admission: &Admission::of(&self.cluster),
             labels: &NamespaceLabels::default(),

@@ -31,9 +31,9 @@ fn state_of_a_policy_is_reported_as_conditions_and_columns() {
     let rejection = Rejection::new(Reason::NamespaceNotAllowed, "no");
     let (all, two, none) = (LiveMembers(vec![7, 8, 7]), LiveMembers(vec![7, 6, 7]), LiveMembers(vec![]));
     let not_sent = PolicyState::NotSent { why: "no pod responds" };
-    let rejected = PolicyState::Rejected { rejection: &rejection, previous: Previous::None };
+    let rejected = PolicyState::Rejected { rejection: &rejection, previous: PreviousVersion::None };
     let not_managed = Rejection::new(Reason::NotManaged, "no");
-    let unwatched = PolicyState::Rejected { rejection: &not_managed, previous: Previous::None };
+    let unwatched = PolicyState::Rejected { rejection: &not_managed, previous: PreviousVersion::None };
     for (state, enforcement, accepted, enforced, on) in [
         (&accepted(7, &all), Enforcement::Enforce, ("True", "Valid"), ("True", "OnEveryMember"), Some("3/3")),
         (&accepted(7, &all), Enforcement::Shadow, ("True", "Valid"), ("True", "OnEveryMember"), Some("3/3")),
@@ -73,9 +73,11 @@ fn rejection_reports_whether_the_previous_version_is_in_force() {
             .message
             .clone()
     };
-    assert_eq!(message(Previous::None), rejection.message);
-    assert!(message(Previous::InForce).ends_with("The previous version stays in force"));
-    assert!(message(Previous::DisabledSince(at(0).0)).ends_with("keeps its counters until 1970-01-02T00:00:00Z"));
+    assert_eq!(message(PreviousVersion::None), rejection.message);
+    assert!(message(PreviousVersion::InForce).ends_with("The previous version stays in force"));
+    assert!(
+        message(PreviousVersion::DisabledSince(at(0).0)).ends_with("keeps its counters until 1970-01-02T00:00:00Z")
+    );
 }
 
 #[test]
@@ -105,7 +107,7 @@ fn number_of_denied_requests_previous_while_nobody_counts() {
     };
     let before = denied(None, &accepted(7, &members), Some(12));
     let rejection = Rejection::new(Reason::Invalid, "no");
-    let rejected = PolicyState::Rejected { rejection: &rejection, previous: Previous::InForce };
+    let rejected = PolicyState::Rejected { rejection: &rejection, previous: PreviousVersion::InForce };
     for state in [&rejected, &PolicyState::NotSent { why: "no" }, &accepted(7, &members)] {
         assert_eq!(denied(Some(&before), state, None).denied_requests, Some(10), "{state:?}");
     }
@@ -153,9 +155,13 @@ fn change_of_a_policy_and_its_completion_are_reported_immediately() {
     let done = changed_status(Some(&spreading), done, false).expect("now in force");
     assert_eq!((done.enforced_on.as_deref(), done.observed_generation), (Some("3/3"), Some(2)));
     let rejection = Rejection::new(Reason::ClusterDeleted, "gone");
-    let gone =
-        update(&policy, Some(&done), &PolicyState::Rejected { rejection: &rejection, previous: Previous::None }, 7)
-            .status;
+    let gone = update(
+        &policy,
+        Some(&done),
+        &PolicyState::Rejected { rejection: &rejection, previous: PreviousVersion::None },
+        7,
+    )
+    .status;
     assert_eq!(changed_status(Some(&done), gone, false).unwrap().enforced_on, None);
 }
 
