@@ -1,4 +1,4 @@
-//! Errors that name a field.
+//! Errors that name a field, and the text of an error with its causes.
 
 use std::fmt;
 
@@ -119,6 +119,12 @@ fn without_place(message: &str) -> &str {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))]
 pub struct InvalidPolicy(pub Vec<FieldError>);
+
+/// The error and all its causes, separated by `: `. The text of some errors, such as hyper's, omits the cause.
+pub fn with_causes(error: &dyn std::error::Error) -> String {
+    let chain = std::iter::successors(Some(error), |error| error.source());
+    chain.map(ToString::to_string).collect::<Vec<_>>().join(": ")
+}
 
 #[cfg(test)]
 mod tests {

@@ -19,6 +19,7 @@ use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::client::legacy::{Builder, Client};
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use k8s_openapi::api::core::v1::Pod;
+use quorate_api::error::with_causes;
 use quorate_api::http::{
     BootstrapAnswer, BootstrapBody, ClusterAnswer, DecommissionAnswer, ErrorBody, Fault, HexId, InitialMember,
     PolicyChanged, PolicySet,
@@ -223,7 +224,7 @@ impl Limiters {
             }
         };
         let response = response.await.map_err(|error| {
-            let text = causes(&error);
+            let text = with_causes(&error);
             if error.is_connect() { Failure::NotSent(text) } else { Failure::BrokeOff(text) }
         })?;
         let status = response.status();
@@ -233,7 +234,7 @@ impl Limiters {
         let body = match Limited::new(response.into_body(), ANSWER_BYTES_MAX).collect().await {
             Ok(body) => body.to_bytes(),
             Err(error) if error.is::<LengthLimitError>() => return Err(Failure::TooLong),
-            Err(error) => return Err(Failure::BrokeOff(causes(&*error))),
+            Err(error) => return Err(Failure::BrokeOff(with_causes(&*error))),
         };
         if !status.is_success() {
             let ErrorBody { error, faults } = error_body(&body);
@@ -325,17 +326,6 @@ fn error_body(body: &[u8]) -> ErrorBody {
         error.push('…');
     }
     ErrorBody { error, faults }
-}
-
-/// The error with all its causes, which hyper's own text omits.
-fn causes(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut next = error.source();
-    while let Some(cause) = next {
-        text = format!("{text}: {cause}");
-        next = cause.source();
-    }
-    text
 }
 
 #[cfg(test)]
