@@ -5,8 +5,6 @@
 
 #![allow(missing_docs, reason = "nobody outside this repository imports it; docs state what a name does not")]
 
-use std::fmt::Write as _;
-
 mod authority;
 mod fingerprint;
 mod gossip_key;
@@ -19,11 +17,7 @@ pub use gossip_key::{GOSSIP_KEY_BYTES, new_gossip_key};
 pub use identity::{Identity, InvalidIdentity, NODE_HOST, Part};
 pub use issued::{Issued, Unreadable};
 
-/// Bytes as hexadecimal digits.
+/// Bytes as hexadecimal digits in lower case.
 pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::with_capacity(2 * bytes.len()), |mut text, byte| {
-        // Writing to a string cannot fail.
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
+    data_encoding::HEXLOWER.encode(bytes)
 }

@@ -1,7 +1,6 @@
 //! Names for clients that are known by a secret.
 
-use std::fmt::Write as _;
-
+use data_encoding::HEXLOWER;
 use ring::digest::{SHA256, digest};
 
 /// Half of the hash: collisions are still out of reach, and counters take less memory.
@@ -16,10 +15,7 @@ const HASH_BYTES: usize = 16;
 /// assert_eq!(quorate_client::hashed_key("abc"), "ba7816bf8f01cfea414140de5dae2223");
 /// ```
 pub fn hashed_key(secret: impl AsRef<[u8]>) -> String {
-    digest(&SHA256, secret.as_ref()).as_ref().iter().take(HASH_BYTES).fold(String::new(), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
+    HEXLOWER.encode(&digest(&SHA256, secret.as_ref()).as_ref()[..HASH_BYTES])
 }
 
 #[cfg(test)]

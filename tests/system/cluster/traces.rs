@@ -13,6 +13,7 @@ use axum::routing::post;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use prost::Message as _;
+use quorate_certificates::hex;
 use quorate_harness::certificates::create_certificates;
 use quorate_harness::cluster::{Cluster, ClusterBuilder, Node, TIMEOUT, eventually};
 use quorate_harness::tls_relay::start_tls_relay;
@@ -31,10 +32,6 @@ struct Span {
     id: String,
     parent: String,
     attributes: String,
-}
-
-fn hex(id: &[u8]) -> String {
-    id.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat()
 }
 
 /// Accepts traces as a collector does, and passes them on by their names.
