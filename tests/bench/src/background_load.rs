@@ -2,13 +2,11 @@
 
 use std::net::SocketAddr;
 use std::ops::Range;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use quorate_harness::client::{Client, Outcome};
-use quorate_harness::cluster::{TIMEOUT, pause};
-use tokio::task::JoinSet;
+use quorate_harness::cluster::TIMEOUT;
+use quorate_harness::load::{Pace, RunningLoad, Workload};
 
 use crate::report::percentile;
 
@@ -39,49 +37,43 @@ impl Responses {
     }
 }
 
-/// A load in progress. It ends when this is dropped.
-pub struct Load {
-    began: Instant,
-    interval: Duration,
-    /// The number of the first request that is not sent.
-    end: Arc<AtomicU32>,
-    connections: JoinSet<Vec<Response>>,
+/// Increments for the first `clients` clients with this prefix in turn.
+struct Increments {
+    prefix: &'static str,
+    clients: u32,
 }
+
+impl Workload for Increments {
+    type Record = Response;
+
+    async fn send(&self, client: &mut Client, number: u64, due: Instant) -> (Outcome, Response) {
+        let outcome = client.increment(&format!("{}{}", self.prefix, number % u64::from(self.clients))).await;
+        (outcome, Response { due, took: due.elapsed(), is_admitted: outcome == Outcome::Admitted })
+    }
+}
+
+/// A load in progress. It ends when this is dropped.
+pub struct Load(RunningLoad<Response>);
 
 impl Load {
     /// Sends `rate` increments per second for the first `clients` clients with this prefix in turn, without retries.
     pub fn start(targets: &[SocketAddr], prefix: &'static str, clients: u32, rate: u32) -> Self {
-        let interval = Duration::from_secs(1) / rate;
-        let (began, next, end) = (Instant::now(), Arc::new(AtomicU32::new(0)), Arc::new(AtomicU32::new(u32::MAX)));
-        let connections = targets.iter().cycle().take(CONNECTIONS).map(|target| {
-            let mut client = Client::new(*target).without_retries(TIMEOUT);
-            let (next, end) = (Arc::clone(&next), Arc::clone(&end));
-            async move {
-                let mut responses = vec![];
-                loop {
-                    let number = next.fetch_add(1, Ordering::Relaxed);
-                    if number >= end.load(Ordering::Relaxed) {
-                        return responses;
-                    }
-                    let due = began + interval * number;
-                    pause(due.saturating_duration_since(Instant::now())).await;
-                    let outcome = client.increment(&format!("{prefix}{}", number % clients)).await;
-                    responses.push(Response { due, took: due.elapsed(), is_admitted: outcome == Outcome::Admitted });
-                }
-            }
-        });
-        Self { connections: connections.collect(), began, interval, end }
+        let targets = targets.iter().cycle().take(CONNECTIONS);
+        let connections = targets.map(|target| Client::new(*target).without_retries(TIMEOUT));
+        let pace = Pace::Scheduled(Duration::from_secs(1) / rate);
+        Self(RunningLoad::start(Increments { prefix, clients }, connections, pace))
     }
 
     /// Sends the requests that are overdue, and waits for all responses.
     pub async fn stop(self) -> Responses {
-        self.end.store(self.began.elapsed().div_duration_f64(self.interval) as u32 + 1, Ordering::Relaxed);
-        Responses(self.connections.join_all().await.into_iter().flatten().collect())
+        Responses(self.0.catch_up_and_stop().await.records)
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use quorate_harness::cluster::pause;
+
     use super::*;
 
     #[tokio::test]

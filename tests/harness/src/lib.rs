@@ -1,10 +1,10 @@
 //! Code that the tests of the built programs share. It starts them as processes and links none of their code.
 //!
 //! [`cluster`] runs local clusters of the product's processes, with [`certificates`] if they need some. [`client`],
-//! [`grpc`] and [`redis`] talk to them, and [`load`] puts load on them. [`gateways`] runs Envoy, nginx and Traefik in front of them, and
-//! [`steady_load`] calls these. [`tls_relay`] adds TLS to a test's own server. [`dns`] is
-//! a DNS server whose records a test changes, and [`netns`] a network whose links it breaks. [`mod@readme`] reads and
-//! runs the README's commands, and [`deadline`] limits the time of blocking calls.
+//! [`grpc`] and [`redis`] talk to them. [`gateways`] runs Envoy, nginx and Traefik in front of them, and [`load`] puts
+//! load on nodes and gateways. [`tls_relay`] adds TLS to a test's own server. [`dns`] is a DNS server whose records a
+//! test changes, and [`netns`] a network whose links it breaks. [`mod@readme`] reads and runs the README's commands,
+//! and [`deadline`] limits the time of blocking calls.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
@@ -38,5 +38,4 @@ pub mod readme;
 pub mod redis;
 pub mod s3;
 pub mod server;
-pub mod steady_load;
 pub mod tls_relay;

@@ -2,15 +2,12 @@
 //! retry. None of their requests may fail, whatever happens to a limiter or its pod.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use serde_json::Value;
-use tokio::task::JoinSet;
-
-use quorate_harness::client::{Client, Outcome};
-use quorate_harness::cluster::{pause, runs};
+use futures::future::join_all;
+use quorate_harness::client::Outcome;
+use quorate_harness::cluster::runs;
+use quorate_harness::load::{Load, LoadHistory, Pace, RunningLoad};
 
 /// How long a client keeps an idle connection. It is reported with each figure: a limiter that stops waits for idle
 /// connections of clients that it has notified, and a client that keeps them for longer would find them closed.
@@ -21,8 +18,8 @@ const ERRORS_MAX: usize = 8;
 /// The clients to start and the request that they send.
 #[derive(Clone, Debug)]
 pub struct ServiceClients {
-    target: SocketAddr,
-    path: String,
+    load: Load,
+    /// The number of connections and their interval, for each kind of client.
     kinds: Vec<(usize, Duration)>,
 }
 
@@ -44,100 +41,60 @@ pub struct RequestTotals {
 /// Clients that are running. They end when this is dropped.
 #[derive(Debug)]
 pub struct RunningClients {
-    stop: Arc<AtomicBool>,
-    tasks: JoinSet<RequestTotals>,
+    started: Instant,
+    /// The interval and the load of each kind of client.
+    loads: Vec<(Duration, RunningLoad)>,
 }
 
 impl ServiceClients {
     /// `POST /rate/increment` for one client id. 12 connections send a request every 100 ms, or every 20 ms with
     /// `RUNS=5` or more. 6 send one every 4 s, so they are idle for almost as long as a client keeps a connection.
     pub fn increments(target: SocketAddr, client_id: &str) -> Self {
-        let path = format!("/rate/increment?client_id={client_id}");
         Self {
-            target,
-            path,
+            load: Load::increments(vec![target], client_id),
             kinds: vec![(12, Duration::from_millis(100 / runs().clamp(1, 5))), (6, Duration::from_secs(4))],
         }
     }
 
     pub fn start(self) -> RunningClients {
-        let stop = Arc::new(AtomicBool::new(false));
-        let mut tasks = JoinSet::new();
         let started = Instant::now();
-        for &(count, interval) in &self.kinds {
-            for _ in 0..count {
-                tasks.spawn(send_requests(
-                    Client::new(self.target).without_retries(IDLE),
-                    self.path.clone(),
-                    interval,
-                    started,
-                    Arc::clone(&stop),
-                ));
-            }
-        }
-        RunningClients { stop, tasks }
+        let loads = self.kinds.iter().map(|&(connections, interval)| {
+            let load = Load { connections, pace: Pace::PerConnection(interval), ..self.load.clone() };
+            (interval, load.start_as(|client| client.without_retries(IDLE)))
+        });
+        RunningClients { started, loads: loads.collect() }
     }
-}
-
-async fn send_requests(
-    mut client: Client,
-    path: String,
-    interval: Duration,
-    started: Instant,
-    stop: Arc<AtomicBool>,
-) -> RequestTotals {
-    let mut totals = RequestTotals::default();
-    while !stop.load(Ordering::Relaxed) {
-        let sent = Instant::now();
-        let response = client.post(&path, &Value::Null).await;
-        let outcome = response.as_ref().map_or(Outcome::Failed, Outcome::of);
-        totals.slowest = totals.slowest.max(sent.elapsed());
-        match outcome {
-            Outcome::Admitted => totals.admitted += 1,
-            Outcome::Denied => totals.denied += 1,
-            Outcome::Unavailable => totals.unavailable += 1,
-            Outcome::Failed => totals.failed += 1,
-        }
-        if matches!(outcome, Outcome::Unavailable | Outcome::Failed) && totals.errors.len() < ERRORS_MAX {
-            let what = response.map_or_else(
-                |reason| reason.to_string(),
-                |response| format!("{} {}", response.status, response.text()),
-            );
-            let (after, took) = (sent - started, sent.elapsed());
-            totals.errors.push(format!(
-                "after {:.1} s, client with an interval of {interval:?}, response time {took:?}: {what}",
-                after.as_secs_f64()
-            ));
-        }
-        // Sleeps in short steps, so that clients with a long interval stop quickly too.
-        let next = sent + interval;
-        while Instant::now() < next && !stop.load(Ordering::Relaxed) {
-            pause(Duration::from_millis(50).min(next.saturating_duration_since(Instant::now()))).await;
-        }
-    }
-    totals
 }
 
 impl RunningClients {
     /// Stops sending, waits for the responses to requests in flight, and returns the totals.
-    pub async fn stop(mut self) -> RequestTotals {
-        self.stop.store(true, Ordering::Relaxed);
-        let mut all = RequestTotals::default();
-        while let Some(totals) = self.tasks.join_next().await {
-            all.add(totals.expect("a client does not panic"));
+    pub async fn stop(self) -> RequestTotals {
+        // Concurrently, so that no kind keeps sending while another waits for a response.
+        let stopped = self.loads.into_iter().map(async |(interval, load)| (interval, load.stop().await));
+        let mut totals = RequestTotals::default();
+        for (interval, history) in join_all(stopped).await {
+            totals.add(&history, interval, self.started);
         }
-        all
+        totals
     }
 }
 
 impl RequestTotals {
-    fn add(&mut self, other: Self) {
-        self.admitted += other.admitted;
-        self.denied += other.denied;
-        self.unavailable += other.unavailable;
-        self.failed += other.failed;
-        self.slowest = self.slowest.max(other.slowest);
-        self.errors.extend(other.errors);
+    fn add(&mut self, history: &LoadHistory, interval: Duration, started: Instant) {
+        self.admitted += history.admitted();
+        self.denied += history.count(Outcome::Denied);
+        self.unavailable += history.count(Outcome::Unavailable);
+        self.failed += history.count(Outcome::Failed);
+        self.slowest = self.slowest.max(history.slowest());
+        let mut errors: Vec<_> = history.records.iter().filter_map(|it| Some((it, it.error.as_ref()?))).collect();
+        errors.sort_by_key(|(record, _)| record.started);
+        self.errors.extend(errors.into_iter().map(|(record, what)| {
+            let (after, took) = (record.started - started, record.ended - record.started);
+            format!(
+                "after {:.1} s, client with an interval of {interval:?}, response time {took:?}: {what}",
+                after.as_secs_f64()
+            )
+        }));
         self.errors.truncate(ERRORS_MAX);
     }
 
@@ -166,5 +123,47 @@ impl std::fmt::Display for RequestTotals {
             slowest.as_millis(),
             IDLE.as_secs()
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicU64, Ordering};
+
+    use hyper::StatusCode;
+    use quorate_harness::cluster::{ClusterBuilder, TIMEOUT, eventually};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn every_request_that_a_service_receives_is_counted_once() {
+        const RESPONSES: [(StatusCode, &str); 4] = [
+            (StatusCode::OK, r#"{"result":true}"#),
+            (StatusCode::TOO_MANY_REQUESTS, r#"{"result":false}"#),
+            (StatusCode::SERVICE_UNAVAILABLE, "no leader"),
+            (StatusCode::BAD_GATEWAY, "no pod"),
+        ];
+        let addresses = ClusterBuilder::new(1).build().await;
+        let target = addresses.node(0).data();
+        let listener = tokio::net::TcpListener::bind(target).await.unwrap();
+        let received = Arc::new(AtomicU64::new(0));
+        let counter = Arc::clone(&received);
+        let respond = async move || RESPONSES[usize::try_from(counter.fetch_add(1, Ordering::Relaxed) % 4).unwrap()];
+        let service = axum::Router::new().route("/rate/increment", axum::routing::post(respond));
+        tokio::spawn(async { axum::serve(listener, service).await });
+
+        let clients = ServiceClients::increments(target, "load").start();
+        eventually(TIMEOUT, "the clients repeat their requests", async || match received.load(Ordering::Relaxed) {
+            40.. => Ok(()),
+            count => Err(format!("{count} requests")),
+        })
+        .await;
+        let totals = clients.stop().await;
+        let received = received.load(Ordering::Relaxed);
+        let expected = [0, 1, 2, 3].map(|kind| (received - kind).div_ceil(4));
+        assert_eq!([totals.admitted, totals.denied, totals.unavailable, totals.failed], expected);
+        assert_eq!(totals.errors.len(), ERRORS_MAX);
+        assert!(totals.errors.iter().all(|it| it.ends_with("503 no leader") || it.ends_with("502 no pod")));
     }
 }

@@ -6,8 +6,7 @@ use std::time::Duration;
 use quorate_harness::client::{Client, HttpResponse, limit, policy};
 use quorate_harness::cluster::{Cluster, ClusterBuilder, Node, TIMEOUT, eventually, figure};
 use quorate_harness::gateways::{Backend, Gateway};
-use quorate_harness::load::{count, statuses};
-use quorate_harness::steady_load::Exchange;
+use quorate_harness::load::{Exchange, count, statuses};
 use serde_json::json;
 
 use super::{PATH, cluster_without_quorum, decision, put_edge_policy, remaining};

@@ -9,8 +9,7 @@ use std::time::Duration;
 use quorate_harness::client::Client;
 use quorate_harness::cluster::{Cluster, ClusterBuilder, Node, Signal, TIMEOUT, checks_durations, eventually, figure};
 use quorate_harness::gateways::{Backend, Gateway};
-use quorate_harness::load::assert_charged;
-use quorate_harness::steady_load::{Exchange, SteadyLoad};
+use quorate_harness::load::{Exchange, GatewayRequests, Pace, RunningLoad, assert_charged};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::task::JoinSet;
 
@@ -79,14 +78,15 @@ fn assert_none_failed(what: &str, exchanges: &[Exchange], has_failed: impl Fn(&E
 /// Kills a node under load. Returns how many requests were admitted, and how many more may have been charged.
 async fn kill_under_load(what: &str, gateway: &Gateway, node: &Node) -> (u64, u64) {
     let clients = if checks_durations() { 2500 } else { 64 };
-    let load = SteadyLoad::start((0..clients).map(|_| client(gateway, "one")), INTERVAL);
-    load.wait_for_admitted(200).await;
+    let load =
+        RunningLoad::start(GatewayRequests, (0..clients).map(|_| client(gateway, "one")), Pace::Scheduled(INTERVAL));
+    load.wait_for_more_admitted(200).await;
     // So that it dies with requests that it has received and not answered.
     node.signal(Signal::STOP);
     load.wait_for_in_flight(32).await;
     node.kill();
-    load.wait_for_admitted(if checks_durations() { 3000 } else { 500 }).await;
-    let exchanges = load.stop().await;
+    load.wait_for_more_admitted(if checks_durations() { 3000 } else { 500 }).await;
+    let exchanges = load.stop().await.records;
     let is_excused = |exchange: &Exchange| is_late(exchange) && !checks_durations();
     assert_none_failed(what, &exchanges, |exchange| !exchange.is_admitted() && !is_excused(exchange));
     let late = exchanges.iter().filter(|exchange| is_late(exchange)).count();

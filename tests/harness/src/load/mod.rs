@@ -1,8 +1,8 @@
 //! Puts load on a cluster through many keep-alive connections, and records the outcome of every request.
+//!
+//! [`RunningLoad`] is the generator. [`Load`] starts it with requests to nodes; other requests are a [`Workload`].
 
 use std::net::SocketAddr;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -11,7 +11,12 @@ use serde_json::Value;
 use tokio::task::JoinSet;
 
 use crate::client::{Client, Outcome};
-use crate::cluster::{TIMEOUT, eventually};
+
+mod gateway;
+mod generator;
+
+pub use gateway::{Exchange, GatewayRequests};
+pub use generator::{Pace, RunningLoad, Workload};
 
 /// The requests to send and the number of connections.
 #[derive(Clone, Debug)]
@@ -26,6 +31,7 @@ pub struct Load {
     pub path: String,
     /// The JSON body; `null` for none.
     pub body: Value,
+    pub pace: Pace,
 }
 
 /// Requests a path from all clients concurrently, `times` times each. Returns the statuses of all responses.
@@ -72,9 +78,9 @@ impl RequestRecord {
 }
 
 /// All requests of a load, in no particular order.
-#[derive(Clone, Debug, Default)]
-pub struct LoadHistory {
-    pub records: Vec<RequestRecord>,
+#[derive(Clone, Debug)]
+pub struct LoadHistory<R = RequestRecord> {
+    pub records: Vec<R>,
 }
 
 impl LoadHistory {
@@ -102,35 +108,11 @@ impl LoadHistory {
     }
 }
 
-async fn wait_for(what: &str, count: u64, current: impl Fn() -> u64) {
-    eventually(TIMEOUT, what, async || {
-        let current = current();
-        if current >= count { Ok(()) } else { Err(format!("{current} of {count}")) }
-    })
-    .await;
-}
-
-/// Counters that can be read while the load runs.
-#[derive(Debug, Default)]
-struct Progress {
-    sent: AtomicU64,
-    admitted: AtomicU64,
-    denied: AtomicU64,
-    stop: AtomicBool,
-}
-
-/// A load in progress. It ends when this is dropped.
-#[derive(Debug)]
-pub struct RunningLoad {
-    progress: Arc<Progress>,
-    tasks: JoinSet<Vec<RequestRecord>>,
-}
-
 impl Load {
     /// A load of `POST /rate/increment` for one client, over 64 connections. It runs until it is stopped.
     pub fn increments(targets: Vec<SocketAddr>, client_id: &str) -> Self {
         let path = format!("/rate/increment?client_id={client_id}");
-        Self { targets, connections: 64, requests: u64::MAX, path, body: Value::Null }
+        Self { targets, connections: 64, requests: u64::MAX, path, body: Value::Null, pace: Pace::Unlimited }
     }
 
     pub fn start(self) -> RunningLoad {
@@ -139,13 +121,9 @@ impl Load {
 
     /// Like [`Self::start`], with changes to each client.
     pub fn start_as(self, change: impl Fn(Client) -> Client) -> RunningLoad {
-        let progress = Arc::new(Progress::default());
-        let mut tasks = JoinSet::new();
-        for connection in 0..self.connections {
-            let client = change(Client::with_targets(self.targets.clone(), connection));
-            tasks.spawn(self.clone().send_requests(client, Arc::clone(&progress)));
-        }
-        RunningLoad { progress, tasks }
+        let clients = (0..self.connections).map(|first| change(Client::with_targets(self.targets.clone(), first)));
+        let body = if self.body.is_null() { Bytes::new() } else { Bytes::from(self.body.to_string()) };
+        RunningLoad::start_bounded(NodeRequests { path: self.path, body }, clients, self.pace, self.requests)
     }
 
     /// Runs the load until all requests have a response.
@@ -153,42 +131,42 @@ impl Load {
         assert!(self.requests < u64::MAX, "a load without a number of requests must be started and stopped");
         self.start().finish().await
     }
+}
 
-    async fn send_requests(self, mut client: Client, progress: Arc<Progress>) -> Vec<RequestRecord> {
-        let mut records = vec![];
-        let body = if self.body.is_null() { Bytes::new() } else { Bytes::from(self.body.to_string()) };
-        while !progress.stop.load(Ordering::Relaxed) && progress.sent.fetch_add(1, Ordering::Relaxed) < self.requests {
-            let started = Instant::now();
-            let response = client.send(Method::POST, &self.path, body.clone()).await;
-            let mut record = RequestRecord {
-                target: client.last_target(),
-                started,
-                ended: Instant::now(),
-                outcome: response.as_ref().map_or(Outcome::Failed, Outcome::of),
-                revision: None,
-                limit: None,
-                error: None,
-            };
-            match (record.outcome, response) {
-                (Outcome::Admitted | Outcome::Denied, Ok(response)) if !self.body.is_null() => {
-                    let body: Value = response.json();
-                    record.revision = body["revision"].as_u64();
-                    record.limit = body["limits"][0]["limit"].as_u64();
-                }
-                (Outcome::Unavailable | Outcome::Failed, Ok(response)) => {
-                    record.error = Some(format!("{} {}", response.status, response.text()));
-                }
-                (_, Err(unanswered)) => record.error = Some(unanswered.to_string()),
-                _ => {}
+/// The request that a [`Load`] repeats.
+struct NodeRequests {
+    path: String,
+    body: Bytes,
+}
+
+impl Workload for NodeRequests {
+    type Record = RequestRecord;
+
+    async fn send(&self, client: &mut Client, _: u64, _: Instant) -> (Outcome, RequestRecord) {
+        let started = Instant::now();
+        let response = client.send(Method::POST, &self.path, self.body.clone()).await;
+        let mut record = RequestRecord {
+            target: client.last_target(),
+            started,
+            ended: Instant::now(),
+            outcome: response.as_ref().map_or(Outcome::Failed, Outcome::of),
+            revision: None,
+            limit: None,
+            error: None,
+        };
+        match (record.outcome, response) {
+            (Outcome::Admitted | Outcome::Denied, Ok(response)) if !self.body.is_empty() => {
+                let body: Value = response.json();
+                record.revision = body["revision"].as_u64();
+                record.limit = body["limits"][0]["limit"].as_u64();
             }
-            match record.outcome {
-                Outcome::Admitted => progress.admitted.fetch_add(1, Ordering::Relaxed),
-                Outcome::Denied => progress.denied.fetch_add(1, Ordering::Relaxed),
-                _ => 0,
-            };
-            records.push(record);
+            (Outcome::Unavailable | Outcome::Failed, Ok(response)) => {
+                record.error = Some(format!("{} {}", response.status, response.text()));
+            }
+            (_, Err(unanswered)) => record.error = Some(unanswered.to_string()),
+            _ => {}
         }
-        records
+        (record.outcome, record)
     }
 }
 
@@ -197,35 +175,4 @@ impl Load {
 pub fn assert_charged(used: u64, admitted: u64, unknown: u64) {
     let expected = admitted..=admitted + unknown;
     assert!(expected.contains(&used), "{used} hits charged, {admitted} admitted, {unknown} unknown");
-}
-
-impl RunningLoad {
-    /// Waits until this number of requests was admitted in total.
-    pub async fn wait_for_admitted(&self, count: u64) {
-        wait_for("requests are admitted", count, || self.admitted()).await;
-    }
-
-    /// Waits until this number of requests was denied in total.
-    pub async fn wait_for_denied(&self, count: u64) {
-        wait_for("requests are denied", count, || self.denied()).await;
-    }
-
-    pub fn admitted(&self) -> u64 {
-        self.progress.admitted.load(Ordering::Relaxed)
-    }
-
-    pub fn denied(&self) -> u64 {
-        self.progress.denied.load(Ordering::Relaxed)
-    }
-
-    /// Waits until every request has an outcome.
-    pub async fn finish(self) -> LoadHistory {
-        LoadHistory { records: self.tasks.join_all().await.into_iter().flatten().collect() }
-    }
-
-    /// Stops sending, and waits for the responses to requests in flight.
-    pub async fn stop(self) -> LoadHistory {
-        self.progress.stop.store(true, Ordering::Relaxed);
-        self.finish().await
-    }
 }
