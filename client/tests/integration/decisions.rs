@@ -1,17 +1,16 @@
 //! Checks, and what happens to them when nodes fail.
 
-use std::net::TcpListener;
 use std::time::Duration;
 
 use quorate_client::{Check, Client, Error, OnUnavailable};
 
 use crate::proxy::{Network, Proxy};
-use crate::{Nodes, eventually, remaining};
+use crate::{Nodes, closed_endpoint, eventually, remaining};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_hit_is_counted_once_while_a_node_is_killed() {
     const LIMIT: usize = 200;
-    let mut nodes = Nodes::start(3, &[("DEFAULT_LIMIT", "200/1h")]).await;
+    let nodes = Nodes::start(3, &[("DEFAULT_LIMIT", "200/1h")]).await;
     let client = Client::builder().endpoints(nodes.urls()).deadline(Duration::from_secs(15)).build().unwrap();
     let check = || Check::client("alice").exactly_once();
     let send = async |count: usize| {
@@ -26,7 +25,7 @@ async fn every_hit_is_counted_once_while_a_node_is_killed() {
         admitted
     };
     let before = send(LIMIT / 2).await;
-    let (during, ()) = tokio::join!(send(LIMIT), async { nodes.kill(0) });
+    let (during, ()) = tokio::join!(send(LIMIT), async { nodes.cluster.node(0).kill() });
     assert_eq!((before, during), (LIMIT / 2, LIMIT / 2));
     assert_eq!(remaining(&client, "alice").await, 0);
 }
@@ -34,7 +33,7 @@ async fn every_hit_is_counted_once_while_a_node_is_killed() {
 #[tokio::test(flavor = "multi_thread")]
 async fn lost_answer_is_charged_once_with_an_id_and_reported_without() {
     let nodes = Nodes::start(1, &[]).await;
-    let proxy = Proxy::new(&nodes.urls()[0]).await;
+    let proxy = Proxy::new(&nodes).await;
     let client = Client::new(&proxy.url).unwrap();
     proxy.set(Network::LosesAnswers);
     let error = client.check("bob").await.unwrap_err();
@@ -53,7 +52,7 @@ async fn lost_answer_is_charged_once_with_an_id_and_reported_without() {
 #[tokio::test(flavor = "multi_thread")]
 async fn endpoint_that_refuses_connections_costs_no_request() {
     let nodes = Nodes::start(1, &[]).await;
-    let closed = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let closed = closed_endpoint(&nodes.cluster);
     let client = Client::builder().endpoint(closed).endpoints(nodes.urls()).build().unwrap();
     for hit in 1..=10 {
         let decision = client.check("dora").await.unwrap();
@@ -67,9 +66,9 @@ async fn endpoint_that_refuses_connections_costs_no_request() {
 #[tokio::test(flavor = "multi_thread")]
 async fn check_without_a_decision_ends_as_configured() {
     let nodes = Nodes::start(1, &[]).await;
-    let proxy = Proxy::new(&nodes.urls()[0]).await;
+    let proxy = Proxy::new(&nodes).await;
     proxy.set(Network::IsSilent);
-    let closed = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let closed = closed_endpoint(&nodes.cluster);
     for (url, was_sent) in [(&closed, false), (&proxy.url, true)] {
         let client = |on_unavailable| {
             let builder = Client::builder().endpoint(url).deadline(Duration::from_millis(300));

@@ -1,6 +1,5 @@
 //! The layer in front of services of axum and tonic.
 
-use std::net::TcpListener;
 use std::time::Duration;
 
 use axum::body::Body;
@@ -8,11 +7,12 @@ use axum::routing::post;
 use axum::{Extension, Router};
 use http::{HeaderMap, Request, Response};
 use quorate_client::{Check, Client, Decision, OnUnavailable, RateLimitLayer, header};
+use quorate_harness::cluster::ClusterBuilder;
 use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_client::HealthClient;
 use tower::{Layer as _, ServiceExt as _};
 
-use crate::Nodes;
+use crate::{Nodes, closed_endpoint};
 
 fn service(client: Client) -> Router {
     let limit = RateLimitLayer::new(client, |request| {
@@ -65,7 +65,8 @@ async fn requests_beyond_the_limit_get_429_or_resource_exhausted() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn requests_without_a_decision_end_as_configured() {
-    let closed = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let no_nodes = ClusterBuilder::new(0).build().await;
+    let closed = closed_endpoint(&no_nodes);
     let expected =
         [(OnUnavailable::Allow, 200, ""), (OnUnavailable::Deny, 429, "8"), (OnUnavailable::Error, 503, "14")];
     for (on_unavailable, status, grpc_status) in expected {

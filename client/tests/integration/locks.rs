@@ -56,7 +56,7 @@ async fn lock_is_renewed_while_it_lives() {
 #[tokio::test(flavor = "multi_thread")]
 async fn holder_without_a_network_notices_the_loss_before_others_get_the_lock() {
     let nodes = Nodes::start(1, &[]).await;
-    let proxy = Proxy::new(&nodes.urls()[0]).await;
+    let proxy = Proxy::new(&nodes).await;
     let lock = Client::new(&proxy.url).unwrap().lock("leader").ttl(3 * SECOND).await.unwrap();
     let lost = tokio::spawn(lock.lost());
     let next = nodes.client().lock("leader").wait(20 * SECOND);
@@ -71,7 +71,7 @@ async fn holder_without_a_network_notices_the_loss_before_others_get_the_lock() 
 #[tokio::test(flavor = "multi_thread")]
 async fn deadline_counts_from_the_moment_of_the_request() {
     let nodes = Nodes::start(1, &[]).await;
-    let proxy = Proxy::new(&nodes.urls()[0]).await;
+    let proxy = Proxy::new(&nodes).await;
     let client = Client::new(&proxy.url).unwrap();
     proxy.set(Network::IsSilent);
     let slow = async {
@@ -110,7 +110,7 @@ async fn client_that_gave_up_waiting_does_not_keep_the_lock() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn request_that_waits_reports_the_holder_or_that_no_node_answers() {
-    let mut nodes = Nodes::start(1, &[]).await;
+    let nodes = Nodes::start(1, &[]).await;
     let _first = nodes.client().lock("leader").owner("worker-1").await.unwrap();
     let first_notice = async |client: Client| {
         let (sender, mut notices) = tokio::sync::mpsc::unbounded_channel();
@@ -124,7 +124,7 @@ async fn request_that_waits_reports_the_holder_or_that_no_node_answers() {
     };
     let notice = first_notice(nodes.client()).await;
     assert!(matches!(&notice, LockNotice::Waiting { owner: Some(owner) } if owner == "worker-1"), "{notice:?}");
-    nodes.kill(0);
+    nodes.cluster.node(0).kill();
     let notice = first_notice(Client::builder().endpoints(nodes.urls()).deadline(SECOND / 10).build().unwrap()).await;
     assert!(matches!(notice, LockNotice::Unavailable(_)), "{notice:?}");
 }

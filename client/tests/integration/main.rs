@@ -1,6 +1,8 @@
 //! The client with real nodes. `RATELIMITER_BIN` is their program; the default is the one that the workspace builds.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 
+use std::time::Duration;
+
 mod concurrency;
 mod decisions;
 mod documentation;
@@ -24,6 +26,11 @@ async fn eventually<T>(what: &str, mut condition: impl AsyncFnMut() -> Option<T>
         }
     };
     tokio::time::timeout(Duration::from_secs(20), wait).await.unwrap_or_else(|_| panic!("never: {what}"))
+}
+
+/// An endpoint that refuses connections. No other test can listen there while `cluster` exists.
+fn closed_endpoint(cluster: &Cluster) -> String {
+    format!("{}:{}", cluster.spare_address(200), quorate_harness::cluster::DATA_PORT)
 }
 
 /// The hits that a client has left under the default limit.

@@ -1,11 +1,13 @@
 //! A TCP proxy in front of a node, for failures of the network.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU16, AtomicUsize, Ordering};
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
+
+use crate::Nodes;
 
 /// What happens to the bytes of all connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,17 +27,21 @@ pub struct Proxy {
 }
 
 impl Proxy {
-    pub async fn new(node: &str) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    /// Starts a proxy for the first node.
+    pub async fn new(nodes: &Nodes) -> Self {
+        // A test may have several proxies at one address.
+        static NEXT_PORT: AtomicU16 = AtomicU16::new(22_000);
+        let address = (nodes.cluster.spare_address(100), NEXT_PORT.fetch_add(1, Ordering::Relaxed));
+        let listener = TcpListener::bind(address).await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let (network, _) = watch::channel(Network::Works);
         let proxy = Self { url, network, answers: Arc::default() };
-        let node = node.strip_prefix("http://").unwrap().to_owned();
+        let node = nodes.cluster.node(0).data();
         let (network, answers) = (proxy.network.clone(), Arc::clone(&proxy.answers));
         tokio::spawn(async move {
             loop {
                 let (client, _) = listener.accept().await.unwrap();
-                let server = TcpStream::connect(&node).await.unwrap();
+                let server = TcpStream::connect(node).await.unwrap();
                 tokio::spawn(relay(client, server, network.subscribe(), Arc::clone(&answers)));
             }
         });

@@ -29,7 +29,7 @@ async fn dropped_or_settled_reservation_charges_what_was_counted() {
 #[tokio::test(flavor = "multi_thread")]
 async fn reservation_is_settled_once_the_network_works_again() {
     let nodes = Nodes::start(1, &[]).await;
-    let proxy = Proxy::new(&nodes.urls()[0]).await;
+    let proxy = Proxy::new(&nodes).await;
     let client = Client::builder().endpoint(&proxy.url).deadline(Duration::from_millis(300)).build().unwrap();
     let reservation = client.reserve(Check::client("bob").hits(6)).await.unwrap();
     reservation.add(2);
@@ -43,7 +43,7 @@ async fn reservation_is_settled_once_the_network_works_again() {
 #[tokio::test(flavor = "multi_thread")]
 async fn reservation_whose_answer_was_lost_is_given_back() {
     let nodes = Nodes::start(1, &[]).await;
-    let proxy = Proxy::new(&nodes.urls()[0]).await;
+    let proxy = Proxy::new(&nodes).await;
     let client = Client::builder().endpoint(&proxy.url).deadline(Duration::from_millis(300)).build().unwrap();
     proxy.set(Network::LosesAnswers);
     let error = client.reserve(Check::client("frank").hits(6)).await.unwrap_err();
@@ -56,7 +56,7 @@ async fn reservation_whose_answer_was_lost_is_given_back() {
 #[tokio::test(flavor = "multi_thread")]
 async fn reservation_whose_caller_gave_up_charges_nothing() {
     let nodes = Nodes::start(1, &[]).await;
-    let proxy = Proxy::new(&nodes.urls()[0]).await;
+    let proxy = Proxy::new(&nodes).await;
     let client = Client::new(&proxy.url).unwrap();
     proxy.set(Network::IsSilent);
     let given_up = tokio::time::timeout(Duration::from_millis(50), client.reserve(Check::client("carol").hits(6)));
@@ -94,7 +94,7 @@ async fn slot_is_kept_while_it_is_used_and_then_goes_to_who_waits() {
 #[tokio::test(flavor = "multi_thread")]
 async fn reservation_is_renewed_only_if_asked() {
     let nodes = Nodes::start(1, &[]).await;
-    let [renewed, other] = [Proxy::new(&nodes.urls()[0]).await, Proxy::new(&nodes.urls()[0]).await];
+    let [renewed, other] = [Proxy::new(&nodes).await, Proxy::new(&nodes).await];
     let reserve = async |proxy: &Proxy| Client::new(&proxy.url).unwrap().reserve("dora").ttl(Duration::from_secs(1));
     let _other = reserve(&other).await.await.unwrap();
     let _renewed = reserve(&renewed).await.renewed().await.unwrap();

@@ -7,14 +7,17 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_client::{Client, Credentials, Error, LockNotice};
+use quorate_harness::cluster::{ClusterBuilder, binary};
 
-use crate::{Nodes, eventually, program};
+use crate::{Nodes, eventually};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn client_needs_the_authority_the_name_and_the_token() {
     let folder = tempfile::tempdir().unwrap();
     let path = |name: &str| folder.path().join(name).display().to_string();
-    run(folder.path(), &["certs", "--dir", ".", "--host", "quorate.example"]);
+    let cluster = ClusterBuilder::new(1).build().await;
+    let ip = cluster.node(0).ip().to_string();
+    run(folder.path(), &["certs", "--dir", ".", "--host", "quorate.example", "--host", &ip]);
     let authorities = std::fs::read(path("ca.crt")).unwrap();
     // The plain requests by which this test waits for the node must work too.
     std::fs::write(path("node/mode"), "accept").unwrap();
@@ -22,7 +25,7 @@ async fn client_needs_the_authority_the_name_and_the_token() {
     std::fs::write(path("tokens"), line).unwrap();
     let token = shown.lines().find(|line| line.len() == 64).unwrap();
     let settings = [("SERVER_TLS_DIR", &*path("node")), ("TOKENS_FILE", &path("tokens"))];
-    let nodes = Nodes::start(1, &settings).await;
+    let nodes = Nodes::start_cluster(cluster, &settings).await;
 
     let url = nodes.urls()[0].replace("http:", "https:");
     let builder = Client::builder().endpoint(&url);
@@ -36,8 +39,11 @@ async fn client_needs_the_authority_the_name_and_the_token() {
     let error = other_name.build().unwrap().check("alice").await.unwrap_err();
     assert!(matches!(&error, Error::Unavailable { may_have_happened: false, .. }), "{error}");
     assert!(error.to_string().contains("certificate"), "{error}");
-    let error = builder.build().unwrap().check("alice").await.unwrap_err();
-    assert!(matches!(error, Error::Refused { status: 401, .. }), "{error}");
+    // The certificate is valid for the endpoint's address, and for the local host without being asked.
+    for builder in [builder.clone(), builder.server_name("127.0.0.1")] {
+        let error = builder.build().unwrap().check("alice").await.unwrap_err();
+        assert!(matches!(error, Error::Refused { status: 401, .. }), "{error}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -68,7 +74,7 @@ async fn renewal_is_refused_while_the_token_is_replaced_and_the_lock_is_kept() {
 
 /// What the program prints to its standard output, and to its standard error.
 fn run(folder: &Path, arguments: &[&str]) -> (String, String) {
-    let output = Command::new(program()).args(arguments).current_dir(folder).output().unwrap();
+    let output = Command::new(binary()).args(arguments).current_dir(folder).output().unwrap();
     let [out, err] = [output.stdout, output.stderr].map(|text| String::from_utf8(text).unwrap());
     assert!(output.status.success(), "{err}");
     (out, err)
