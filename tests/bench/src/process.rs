@@ -6,6 +6,8 @@ use std::process::Command;
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use quorate_harness::server::Server;
+
 use crate::cc;
 
 /// The id of a running process.
@@ -13,6 +15,10 @@ use crate::cc;
 pub struct Process(pub u32);
 
 impl Process {
+    pub fn of(server: &Server) -> Self {
+        Self(server.pid())
+    }
+
     fn file(self, name: &str) -> Result<String, String> {
         let path = format!("/proc/{}/{name}", self.0);
         fs::read_to_string(&path).map_err(|error| format!("{path}: {error}"))

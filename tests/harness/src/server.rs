@@ -27,7 +27,8 @@ impl Server {
         let out = std::fs::File::create(&log).expect("the log opens");
         let child =
             command.stdin(Stdio::null()).stdout(out.try_clone().expect("the log opens twice")).stderr(out).spawn();
-        let mut program = Self { address, child: child.expect("the program starts"), log };
+        let child = child.unwrap_or_else(|error| panic!("{}: {error}", command.get_program().display()));
+        let mut program = Self { address, child, log };
         eventually(TIMEOUT, "the program listens", async || {
             if let Ok(Some(status)) = program.child.try_wait() {
                 panic!("the program exited with {status}:\n{}", program.log());
@@ -36,6 +37,10 @@ impl Server {
         })
         .await;
         program
+    }
+
+    pub fn pid(&self) -> u32 {
+        self.child.id()
     }
 
     pub fn log(&self) -> String {

@@ -11,7 +11,7 @@ use quorate_harness::cluster::{Cluster, ClusterBuilder, Node};
 
 use self::envoy_load::Pace;
 use self::relay::Relay;
-use crate::peers::servers::{Peer, PeerServer};
+use crate::peers::servers::Peer;
 use crate::report::{Figure, combine, format_count, format_value, percentile};
 use crate::usage::Usage;
 use crate::{Options, cc, host, servers};
@@ -35,8 +35,8 @@ pub async fn with_slow_disks(options: Options) -> Result<Vec<Figure>, String> {
     let fast = servers::cluster().await?;
     let library = cc::slow_flush_library(fast.dir(), FLUSH_DELAY)?.display().to_string();
     let slow = servers::start(ClusterBuilder::new(3).with_lock_of(&fast).set("LD_PRELOAD", library)).await?;
-    let redis = PeerServer::start(Peer::Redis, fast.dir()).await?;
-    let ratelimit = PeerServer::start(Peer::Ratelimit(redis.address), fast.dir()).await?;
+    let redis = Peer::Redis.start(fast.dir()).await?;
+    let ratelimit = Peer::Ratelimit(redis.address).start(fast.dir()).await?;
     let flush_time = host::flush_time(fast.dir())?;
     let rows = [
         ("envoyproxy/ratelimit", Service::Ratelimit(ratelimit.address), &[LIGHT, BUSY][..]),

@@ -4,8 +4,9 @@
 
 use std::path::Path;
 
-use self::servers::{Peer, PeerServer};
+use self::servers::Peer;
 use crate::Options;
+use crate::process::Process;
 use crate::report::{Figure, ratio};
 use crate::rows::{ENVOY, FEW, RequestKind, Row, SINGLES};
 use crate::servers::{ReferenceServer, cluster};
@@ -33,9 +34,9 @@ pub async fn measure(options: Options) -> Result<Vec<Figure>, String> {
     let cluster = cluster().await?;
     let bare = ReferenceServer::start("bare_server", &[BODY_BYTES])?;
     let floor = start_floor(cluster.dir())?;
-    let throttlecrab = PeerServer::start(Peer::Throttlecrab, cluster.dir()).await?;
-    let redis = PeerServer::start(Peer::Redis, cluster.dir()).await?;
-    let ratelimit = PeerServer::start(Peer::Ratelimit(redis.address), cluster.dir()).await?;
+    let throttlecrab = Peer::Throttlecrab.start(cluster.dir()).await?;
+    let redis = Peer::Redis.start(cluster.dir()).await?;
+    let ratelimit = Peer::Ratelimit(redis.address).start(cluster.dir()).await?;
     let admitted = admissions::measure(&cluster, throttlecrab.address, ratelimit.address, redis.address).await?;
 
     let named = |name, row| Row { name, ..row };
@@ -48,10 +49,13 @@ pub async fn measure(options: Options) -> Result<Vec<Figure>, String> {
         (named("Quorate, 3 x 192", SINGLES), Target::plain(&cluster)),
         (
             Row { name: "throttlecrab", kind: RequestKind::Throttle, ..SINGLES },
-            other(throttlecrab.address, vec![throttlecrab.process()]),
+            other(throttlecrab.address, vec![Process::of(&throttlecrab)]),
         ),
         (Row { name: "Quorate, 3 x 64", connections: FEW, ..SINGLES }, Target::plain(&cluster)),
-        (named("envoyproxy/ratelimit", ENVOY), other(ratelimit.address, vec![ratelimit.process(), redis.process()])),
+        (
+            named("envoyproxy/ratelimit", ENVOY),
+            other(ratelimit.address, vec![Process::of(&ratelimit), Process::of(&redis)]),
+        ),
         (named("Quorate, gRPC", ENVOY), Target::plain(&cluster)),
         (named("floor, one client", one_client), Target::Other(vec![floor[0].address], floor_processes)),
         (named("Quorate, one client", one_client), Target::Leader(&cluster)),

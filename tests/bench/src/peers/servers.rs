@@ -1,16 +1,13 @@
 //! The other rate limiters.
 
-use std::fs::{File, create_dir_all, write};
+use std::fs::{create_dir_all, write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
-use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::atomic::{AtomicU16, Ordering};
 
-use tokio::net::TcpStream;
-
-use crate::process::Process;
-use quorate_harness::cluster::{TIMEOUT, eventually};
 use quorate_harness::files::target_folder;
+use quorate_harness::server::Server;
 
 /// For clients a limit that no load reaches, and one for the measurement of admissions.
 const RATELIMIT_CONFIG: &str = "domain: default
@@ -35,34 +32,15 @@ pub enum Peer {
     Ratelimit(SocketAddr),
 }
 
-/// The process of a peer. It ends when this is dropped.
-pub struct PeerServer {
-    child: Child,
-    pub address: SocketAddr,
-}
-
-impl PeerServer {
-    /// Starts a peer, with data and logs in a directory below `dir`, and waits until it accepts connections.
-    pub async fn start(peer: Peer, dir: &Path) -> Result<Self, String> {
+impl Peer {
+    /// Starts it, with data and log in a directory below `dir`, and waits until it accepts connections.
+    pub async fn start(self, dir: &Path) -> Result<Server, String> {
         let address = free_address()?;
         let dir = dir.join(format!("peer-{}", address.port()));
         create_dir_all(&dir).map_err(|error| format!("{}: {error}", dir.display()))?;
-        let child = start(command(peer, address, &dir)?, &dir)?;
-        let server = Self { child, address };
-        accepts(address).await;
-        Ok(server)
-    }
-
-    pub fn process(&self) -> Process {
-        Process(self.child.id())
-    }
-}
-
-impl Drop for PeerServer {
-    fn drop(&mut self) {
-        // It may have exited by itself.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        let mut command = command(self, address, &dir)?;
+        command.current_dir(&dir);
+        Ok(Server::start(command, address, dir.join("log")).await)
     }
 }
 
@@ -71,7 +49,7 @@ fn command(peer: Peer, address: SocketAddr, dir: &Path) -> Result<Command, Strin
     Ok(match peer {
         Peer::Throttlecrab | Peer::ThrottlecrabResp => {
             let transport = if peer == Peer::Throttlecrab { "--http" } else { "--redis" };
-            let mut command = Command::new(target_folder().join("tools/bin/throttlecrab-server"));
+            let mut command = Command::new(tool("throttlecrab-server")?);
             command.args([transport, &format!("{transport}-host"), "127.0.0.1", &format!("{transport}-port"), &port]);
             command.args(["--log-level", "error"]);
             command
@@ -87,7 +65,7 @@ fn command(peer: Peer, address: SocketAddr, dir: &Path) -> Result<Command, Strin
             let config = dir.join("runtime/ratelimit/config");
             create_dir_all(&config).map_err(|error| format!("{}: {error}", config.display()))?;
             write(config.join("limits.yaml"), RATELIMIT_CONFIG).map_err(|error| error.to_string())?;
-            let mut command = Command::new(target_folder().join("tools/bin/service_cmd"));
+            let mut command = Command::new(tool("service_cmd")?);
             command.env("RUNTIME_ROOT", dir.join("runtime")).env("RUNTIME_SUBDIRECTORY", "ratelimit");
             command.env("RUNTIME_WATCH_ROOT", "false").env("USE_STATSD", "false").env("LOG_LEVEL", "error");
             command.env("REDIS_SOCKET_TYPE", "tcp").env("REDIS_URL", redis.to_string()).env("GRPC_PORT", &port);
@@ -99,20 +77,13 @@ fn command(peer: Peer, address: SocketAddr, dir: &Path) -> Result<Command, Strin
     })
 }
 
-fn start(mut command: Command, dir: &Path) -> Result<Child, String> {
-    let program = command.get_program().to_string_lossy().into_owned();
-    let log = dir.join(format!("{}.log", program.rsplit('/').next().unwrap_or_default()));
-    let log = File::create(&log).map_err(|error| format!("{}: {error}", log.display()))?;
-    let child = command.current_dir(dir).stdin(Stdio::null()).stdout(Stdio::null()).stderr(log).spawn();
-    child.map_err(|error| format!("{program}: {error}; `make bench ONLY=peers` installs it"))
-}
-
-/// Waits until something listens on this address.
-async fn accepts(address: SocketAddr) {
-    eventually(TIMEOUT, "the server accepts connections", async || {
-        TcpStream::connect(address).await.map(drop).map_err(|error| error.to_string())
-    })
-    .await;
+fn tool(name: &str) -> Result<PathBuf, String> {
+    let path = target_folder().join("tools/bin").join(name);
+    if path.is_file() {
+        Ok(path)
+    } else {
+        Err(format!("{} does not exist; `make bench ONLY=peers` installs it", path.display()))
+    }
 }
 
 /// A new address for each call. Its port is below the ephemeral ones, which an outgoing connection could take meanwhile.

@@ -9,13 +9,14 @@ use std::time::{Duration, SystemTime};
 use self::commands::Counting;
 use super::redis;
 use super::redis_benchmark::{CommandLoad, RANDOM_KEY};
-use super::servers::{Peer, PeerServer};
+use super::servers::Peer;
 use crate::process::{Process, total_cpu};
 use crate::report::{Figure, format_value};
 use crate::rows::{Access, MANY};
 use crate::{Options, h2load};
 use quorate_harness::cluster::{Cluster, ClusterBuilder, Node};
 use quorate_harness::redis::start_cluster;
+use quorate_harness::server::Server;
 
 mod commands;
 mod totals;
@@ -82,10 +83,10 @@ struct RowSample {
 
 struct Stores {
     /// Each envoyproxy/ratelimit with its store. They come first, so that they end before the stores.
-    ratelimits: Vec<(Store, PeerServer)>,
-    throttlecrab: PeerServer,
-    redis: PeerServer,
-    durable_redis: PeerServer,
+    ratelimits: Vec<(Store, Server)>,
+    throttlecrab: Server,
+    redis: Server,
+    durable_redis: Server,
     cluster: Cluster,
     script_digest: String,
 }
@@ -93,18 +94,18 @@ struct Stores {
 impl Stores {
     async fn start() -> Result<Self, String> {
         let cluster = start_cluster(ClusterBuilder::new(GENERATORS).exclusive()).await;
-        let redis = PeerServer::start(Peer::Redis, cluster.dir()).await?;
+        let redis = Peer::Redis.start(cluster.dir()).await?;
         let mut stores = Self {
             ratelimits: vec![],
-            throttlecrab: PeerServer::start(Peer::ThrottlecrabResp, cluster.dir()).await?,
-            durable_redis: PeerServer::start(Peer::DurableRedis, cluster.dir()).await?,
+            throttlecrab: Peer::ThrottlecrabResp.start(cluster.dir()).await?,
+            durable_redis: Peer::DurableRedis.start(cluster.dir()).await?,
             script_digest: redis::load_script(redis.address)?,
             redis,
             cluster,
         };
         for store in [Store::Quorate, Store::Redis, Store::DurableRedis] {
             for address in stores.addresses(store) {
-                let ratelimit = PeerServer::start(Peer::Ratelimit(address), stores.cluster.dir()).await?;
+                let ratelimit = Peer::Ratelimit(address).start(stores.cluster.dir()).await?;
                 stores.ratelimits.push((store, ratelimit));
             }
         }
@@ -112,7 +113,7 @@ impl Stores {
     }
 
     /// The store's only server; `None` for Quorate.
-    fn peer(&self, store: Store) -> Option<&PeerServer> {
+    fn peer(&self, store: Store) -> Option<&Server> {
         match store {
             Store::Quorate => None,
             Store::Throttlecrab => Some(&self.throttlecrab),
@@ -129,17 +130,17 @@ impl Stores {
         }
     }
 
-    fn ratelimits(&self, store: Store) -> impl Iterator<Item = &PeerServer> {
+    fn ratelimits(&self, store: Store) -> impl Iterator<Item = &Server> {
         self.ratelimits.iter().filter(move |(own, _)| *own == store).map(|(_, ratelimit)| ratelimit)
     }
 
     fn processes(&self, row: StoreRow) -> Vec<Process> {
         let mut processes = match self.peer(row.store) {
-            Some(peer) => vec![peer.process()],
+            Some(peer) => vec![Process::of(peer)],
             None => self.cluster.nodes().iter().map(|node| Process(node.pid())).collect(),
         };
         if matches!(row.workload, Workload::Ratelimit) {
-            processes.extend(self.ratelimits(row.store).map(PeerServer::process));
+            processes.extend(self.ratelimits(row.store).map(Process::of));
         }
         processes
     }
