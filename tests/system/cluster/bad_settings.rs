@@ -132,10 +132,11 @@ async fn data_folder_damaged_or_a_file_the_node_exits_with_the_reason() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn data_folder_of_another_cluster_the_node_does_not_join_and_logs_why() {
-    let other_cluster = ClusterBuilder::new(1).set("NODE_ID", "node-4").set("DEFAULT_LIMIT", "7/24h").start().await;
-    other_cluster.node(0).stop().await;
     // Three of the four nodes bootstrap a cluster. The fourth has the data folder of another cluster.
-    let cluster = ClusterBuilder::new(4).set("BOOTSTRAP_EXPECT", "3").with_lock_of(&other_cluster).build().await;
+    let cluster = ClusterBuilder::new(4).set("BOOTSTRAP_EXPECT", "3").build().await;
+    let other_cluster = ClusterBuilder::new(1).set("NODE_ID", "node-4").set("DEFAULT_LIMIT", "7/24h");
+    let other_cluster = other_cluster.with_lock_of(&cluster).start().await;
+    other_cluster.node(0).stop().await;
     cluster.start_nodes(..3).await;
     let quota = policy("ours", "a", &json!([limit("FixedWindow", 5, "24h")]));
     cluster.node(0).admin_client().put_policy(&quota).await.unwrap();

@@ -182,7 +182,7 @@ impl ClusterBuilder {
     /// Reserves addresses and creates the folder, but starts nothing.
     pub async fn build(self) -> Cluster {
         let lock = match self.share {
-            Some(share) => Some(HostLock::acquire(share).await),
+            Some(share) => Some(HostLock::acquire(share, self.nodes).await),
             None => None,
         };
         let addresses =

@@ -13,9 +13,11 @@ static SHARING: LazyLock<watch::Sender<usize>> = LazyLock::new(|| watch::Sender:
 /// How much of the host a test uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Share {
-    /// It mostly waits, so six such clusters run at the same time on any number of cores.
+    /// It mostly waits, so its nodes determine its weight: twelve single nodes, six clusters of three or four of five run
+    /// at the same time on any number of cores.
     Small,
-    /// It sends requests as fast as they are answered. Two of these, and one small one, run at the same time.
+    /// It sends requests as fast as they are answered. Two of these, and one small cluster of three, run at the same
+    /// time. Even a single node uses all CPU time that it gets then.
     Load,
     Whole,
 }
@@ -28,10 +30,11 @@ pub(super) struct HostLock {
 }
 
 impl HostLock {
-    pub(super) async fn acquire(share: Share) -> Self {
+    pub(super) async fn acquire(share: Share, nodes: u8) -> Self {
         let permits = match share {
             _ if super::checks_durations() => PERMITS_MAX,
-            Share::Small => 2,
+            // A request for more permits than exist would wait forever.
+            Share::Small => (u32::from(nodes) / 2 + 1).min(PERMITS_MAX),
             Share::Load => 5,
             Share::Whole => PERMITS_MAX,
         };
