@@ -4,6 +4,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use futures::future::join_all;
 use quorate_harness::client::{Client, ClusterStatus, Outcome};
 use quorate_harness::cluster::{
     Cluster, ClusterBuilder, DATA_PORT, GOSSIP_PORT, Node, TIMEOUT, binary, eventually, figure, pause,
@@ -18,23 +19,25 @@ const SEEDS: std::ops::Range<u64> = 0..6;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn three_nodes_started_in_any_order_bootstrap_one_cluster() {
-    for seed in SEEDS {
+    for_each_seed(async |seed| {
         start_in_random_order(ClusterBuilder::new(3), seed).await;
-    }
+    })
+    .await;
     figure(&format!("first start of 3 in {} orders: one cluster id each time", SEEDS.count()));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn five_nodes_started_in_any_order_bootstrap_one_cluster() {
-    for seed in SEEDS {
+    for_each_seed(async |seed| {
         start_in_random_order(ClusterBuilder::new(5), seed).await;
-    }
+    })
+    .await;
     figure(&format!("first start of 5 in {} orders: one cluster id each time", SEEDS.count()));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_with_a_changing_dns_name_bootstrap_one_cluster() {
-    for seed in SEEDS {
+    for_each_seed(async |seed| {
         let mut random = StdRng::seed_from_u64(seed);
         let cluster = ClusterBuilder::new(3).build().await;
         let addresses: Vec<IpAddr> = cluster.nodes().iter().map(Node::ip).collect();
@@ -63,13 +66,14 @@ async fn nodes_with_a_changing_dns_name_bootstrap_one_cluster() {
         }
         dns.set("limiter.test", addresses);
         assert_one_cluster(&cluster, seed).await;
-    }
+    })
+    .await;
     figure(&format!("first start of 3 with one DNS name in {} orders: one cluster id each time", SEEDS.count()));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_killed_during_the_bootstrap_still_form_one_cluster() {
-    for seed in SEEDS {
+    for_each_seed(async |seed| {
         let mut random = StdRng::seed_from_u64(seed);
         let cluster = ClusterBuilder::new(3).build().await;
         for node in cluster.nodes() {
@@ -82,7 +86,8 @@ async fn nodes_killed_during_the_bootstrap_still_form_one_cluster() {
             node.start();
         }
         assert_one_cluster(&cluster, seed).await;
-    }
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -158,6 +163,12 @@ async fn member_restarted_at_another_address_stays_the_same_member() {
         names
     };
     assert_eq!((names(&after), after.cluster_id), (names(&before), before.cluster_id));
+}
+
+/// Runs the seeds concurrently; the harness limits how many clusters exist. One after the other, each seed would queue
+/// behind all other tests, and the last ones would run on an idle host.
+async fn for_each_seed(run: impl AsyncFn(u64)) {
+    join_all(SEEDS.map(|seed| run(seed))).await;
 }
 
 /// Starts the nodes in an order and with delays that are derived from `seed`.
