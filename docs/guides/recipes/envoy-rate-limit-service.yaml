@@ -26,7 +26,8 @@ static_resources:
             typed_config:
               "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
               domain: edge
-              timeout: 2s
+              # A node waits at most 3 s for a leader. Envoy must wait longer, or it gives up before the answer arrives.
+              timeout: 4s
               failure_mode_deny: true
               enable_x_ratelimit_headers: DRAFT_VERSION_03
               rate_limit_service:

@@ -133,7 +133,7 @@ impl ApiGateways {
         let authorize = [("domain=edge", domain.as_str()), ("timeout=2s", &wait)];
         let (domain, wait) = (format!("domain: {}", quota.domain()), format!("timeout: {}s", timeout.as_secs_f64()));
         let key = format!("descriptor_key: {}", quota.key());
-        let service = [("domain: edge", domain.as_str()), ("timeout: 2s", &wait), ("descriptor_key: client_id", &key)];
+        let service = [("domain: edge", domain.as_str()), ("timeout: 4s", &wait), ("descriptor_key: client_id", &key)];
         Self {
             quota,
             timeout,

@@ -85,7 +85,7 @@ async fn rate_limit_service_fills_envoys_own_headers_and_adds_ours() {
 async fn envoy_without_a_timeout_waits_three_seconds_for_a_leader() {
     let cluster = cluster_without_quorum().await;
     let backend = Backend::start(&cluster).await;
-    let changes = [("timeout: 2s", "timeout: 0s")];
+    let changes = [("timeout: 4s", "timeout: 0s")];
     let envoy = Gateway::envoy(&cluster, 0, RATE_LIMIT_SERVICE, &backend, &[cluster.node(0).grpc()], &changes).await;
     let Exchange { took, response } = Exchange::of(&mut envoy.client("shut-a").with_timeout(TIMEOUT)).await;
     assert_eq!(decision(&response.unwrap()), (429, "unavailable"));

@@ -38,7 +38,7 @@ async fn start(recipe: &str, cluster: &Cluster, number: u8, backend: &Backend, n
     let connect = ("connect_timeout: 0.5s", "connect_timeout: 30s");
     match recipe {
         RATE_LIMIT_SERVICE | RESPONSE_COSTS => {
-            let changes = patient([connect, ("timeout: 2s", "timeout: 30s")]);
+            let changes = patient([connect, ("timeout: 4s", "timeout: 30s")]);
             Gateway::envoy(cluster, number, recipe, backend, &grpc, &changes).await
         }
         EXT_AUTHZ => {

@@ -51,7 +51,7 @@ async fn start_envoy(cluster: &Cluster, backend: &Backend, services: &[SocketAdd
     let filter = from_guide("failure_mode_deny: true");
     let timeout = filter.iter().map(|line| line.trim()).find(|line| line.starts_with("timeout:")).unwrap();
     // The gateways do not repeat calls of the rate limit service.
-    let changes = [("timeout: 2s", timeout), ("num_retries: 3", "num_retries: 0")];
+    let changes = [("timeout: 4s", timeout), ("num_retries: 3", "num_retries: 0")];
     let envoy = Gateway::envoy(cluster, 0, "envoy-rate-limit-service.yaml", backend, services, &changes).await;
     eventually(TIMEOUT, "a request is admitted", async || match envoy.client("first").get("/").await {
         Ok(response) if response.status == 200 => Ok(()),
