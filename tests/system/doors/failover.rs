@@ -1,9 +1,10 @@
 //! No request fails behind any recipe while a node dies, or while many requests wait for a leader.
 //!
 //! The verdicts do not depend on the speed of the host: few requests are in flight, the gateways' own timeouts are raised,
-//! and a request that the nodes could not decide within its whole deadline is late, not failed. `CHECK_DURATIONS=1` takes
-//! all three back.
+//! and a request that the nodes could not decide within its whole deadline is late, not failed. `make bench-durations`
+//! uses the recipes' own timeouts, keeps up to 2,500 requests in flight, and accepts no late request.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_harness::client::Client;
@@ -72,12 +73,26 @@ fn is_late(exchange: &Exchange) -> bool {
 #[track_caller]
 fn assert_none_failed(what: &str, exchanges: &[Exchange], has_failed: impl Fn(&Exchange) -> bool) {
     let failed: Vec<_> = exchanges.iter().filter(|exchange| has_failed(exchange)).collect();
-    assert_eq!(failed.len(), 0, "{what}: failed requests of {}, such as {:?}", exchanges.len(), failed.first());
+    let mut by_status = BTreeMap::new();
+    for exchange in &failed {
+        let status = exchange.response.as_ref().ok().map(|response| response.status);
+        let (count, fastest, slowest) = by_status.entry(status).or_insert((0, exchange.took, exchange.took));
+        *count += 1;
+        (*fastest, *slowest) = (exchange.took.min(*fastest), exchange.took.max(*slowest));
+    }
+    assert!(
+        failed.is_empty(),
+        "{what}: {} of {} requests failed; (count, fastest, slowest) by status: {by_status:.2?}; the first: {:?}",
+        failed.len(),
+        exchanges.len(),
+        failed.first()
+    );
 }
 
 /// Kills a node under load. Returns how many requests were admitted, and how many more may have been charged.
 async fn kill_under_load(what: &str, gateway: &Gateway, node: &Node) -> (u64, u64) {
-    let clients = if checks_durations() { 2500 } else { 64 };
+    let is_strict = checks_durations();
+    let clients = if is_strict { 2500 } else { 64 };
     let load =
         RunningLoad::start(GatewayRequests, (0..clients).map(|_| client(gateway, "one")), Pace::Scheduled(INTERVAL));
     load.wait_for_more_admitted(200).await;
@@ -85,9 +100,9 @@ async fn kill_under_load(what: &str, gateway: &Gateway, node: &Node) -> (u64, u6
     node.signal(Signal::STOP);
     load.wait_for_in_flight(32).await;
     node.kill();
-    load.wait_for_more_admitted(if checks_durations() { 3000 } else { 500 }).await;
+    load.wait_for_more_admitted(if is_strict { 3000 } else { 500 }).await;
     let exchanges = load.stop().await.records;
-    let is_excused = |exchange: &Exchange| is_late(exchange) && !checks_durations();
+    let is_excused = |exchange: &Exchange| is_late(exchange) && !is_strict;
     assert_none_failed(what, &exchanges, |exchange| !exchange.is_admitted() && !is_excused(exchange));
     let late = exchanges.iter().filter(|exchange| is_late(exchange)).count();
     let slowest = exchanges.iter().map(|exchange| exchange.took).max().unwrap();

@@ -16,11 +16,13 @@ use tempfile::TempDir;
 use crate::files::target_folder;
 
 mod builder;
+mod durations;
 mod host_lock;
 mod node;
 
 use builder::Addresses;
 pub use builder::{ClusterBuilder, NodeLocation};
+pub use durations::{checks_durations, documented_duration};
 use host_lock::HostLock;
 pub use node::Node;
 
@@ -192,21 +194,6 @@ pub fn figure(line: &str) {
     use std::io::Write as _;
     // The test runner captures only the print macros.
     let _ = writeln!(std::io::stderr().lock(), "figure: {line}");
-}
-
-/// Prints how long something took for which the documentation states a maximum. A busy host makes everything slower, so
-/// only `make bench-durations` fails for it, which runs one test at a time.
-#[track_caller]
-pub fn documented_duration(what: &str, took: Duration, max: Duration) {
-    figure(&format!("{what}: {took:.2?}, documented: less than {max:?}"));
-    if checks_durations() {
-        assert!(took < max, "{what}: {took:?} instead of less than {max:?}");
-    }
-}
-
-/// Whether this run belongs to `make bench-durations`.
-pub fn checks_durations() -> bool {
-    std::env::var_os("CHECK_DURATIONS").is_some()
 }
 
 #[cfg(test)]
