@@ -2,10 +2,12 @@
 
 use std::time::{Duration, Instant};
 
-use quorate_harness::cluster::{Cluster, ClusterBuilder, Node, TIMEOUT, eventually, figure, pause};
+use quorate_harness::cluster::{Cluster, ClusterBuilder, Node, TIMEOUT, documented_duration, eventually, pause};
 
 /// Many heartbeats, and several elections without a winner.
 const OBSERVATION_TIME: Duration = Duration::from_secs(3);
+/// Two election timeouts, as docs/reference/metrics.md states for `quorate_raft_has_leader`.
+const REPORT_MAX: Duration = Duration::from_millis(1200);
 
 /// What a node reports about its leader: in `/v1/cluster`, as a metric, and in `/raft/stats`.
 async fn leader_reports(node: &Node) -> (Option<String>, bool, String) {
@@ -43,7 +45,7 @@ async fn kill_two_nodes(cluster: &Cluster, what: &str, killed: [usize; 2], is_si
         if leader_reports == no_leader() { Ok(()) } else { Err(format!("{leader_reports:?}")) }
     })
     .await;
-    figure(&format!("{what}: the survivor reports no leader after {:.2?}", started.elapsed()));
+    documented_duration(&format!("{what}: until the survivor reports no leader"), started.elapsed(), REPORT_MAX);
     pause(OBSERVATION_TIME).await;
     assert_eq!(leader_reports(survivor).await, no_leader(), "{what}: it reports a leader again");
     eventually(TIMEOUT, &format!("{what}: the survivor logs it"), async || {

@@ -13,6 +13,8 @@ const LIMIT: u64 = 100_000_000;
 const DEADLINE: Duration = Duration::from_secs(3);
 /// How late a response at the deadline may be on a busy host.
 const DELAY_MAX: Duration = Duration::from_secs(1);
+/// The documented maximum of a failover.
+const FAILOVER_MAX: Duration = Duration::from_secs(3);
 /// The guaranteed time to recover after a partition ends.
 const RECOVERY_MAX: Duration = Duration::from_secs(5);
 
@@ -117,6 +119,7 @@ async fn partition_and_heal(cluster: &Cluster, net: &TestNetwork, fault: &Fault<
     let decided_alone = during.filter(|record| record.is_decided()).count();
     assert_eq!(decided_alone, 0, "{}: decided without a majority", fault.name);
     assert_requests_charged(cluster, &history, &own, &client_id).await;
+    documented_duration(&format!("{}: until the majority decides", fault.name), decided, FAILOVER_MAX);
     documented_duration(&format!("{}: until all nodes decide after the repair", fault.name), recovered, RECOVERY_MAX);
     let name = fault.name;
     format!(

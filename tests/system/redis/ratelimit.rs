@@ -7,7 +7,9 @@ use std::process::Command;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use futures::future::join_all;
-use quorate_harness::cluster::{Cluster, ClusterBuilder, Node, TIMEOUT, eventually, figure, pause, runs};
+use quorate_harness::cluster::{
+    Cluster, ClusterBuilder, Node, TIMEOUT, documented_duration, eventually, figure, pause, runs,
+};
 use quorate_harness::files::repository_text;
 use quorate_harness::gateways::{Backend, Gateway};
 use quorate_harness::redis::{Connection, wait_for_keys};
@@ -179,6 +181,7 @@ async fn kill_leader_and_then_all_nodes() {
         "envoyproxy/ratelimit: {admitted} of {LIMIT} admitted; {acknowledged} acknowledged, {stored} stored, {sent} sent; \
          leader killed: {failed_in_failover} failed, no decision for {failover:.2?}; all killed: none for {restart:.2?}"
     ));
+    documented_duration("the failover behind envoyproxy/ratelimit", failover, Duration::from_secs(3));
 }
 
 #[tokio::test(flavor = "multi_thread")]
