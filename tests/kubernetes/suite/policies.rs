@@ -6,7 +6,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use kube::api::{DeleteParams, ListParams};
 use quorate_api::http::{Owner, PolicySet};
 use quorate_harness::client::{Client, Outcome};
-use quorate_harness::cluster::{documented_duration, figure, pause};
+use quorate_harness::cluster::{documented_duration, figure, pause, poll_every};
 use quorate_kubernetes_tests::admin::administrator;
 use quorate_kubernetes_tests::commands::{kubectl, operator_metric, wait_for_operator};
 use quorate_kubernetes_tests::eventually;
@@ -252,7 +252,8 @@ pub async fn two_thousand_policies_on_one_cluster_are_enforced(lab: &Lab) {
         .unwrap();
     let applied = started.elapsed();
     let all = ListParams::default();
-    eventually(TIMEOUT, "all policies are enforced", async || {
+    // Each poll lists and parses all policies, with CPU time that the operator needs.
+    poll_every(Duration::from_secs(1), TIMEOUT, "all policies are enforced", async || {
         let listed = namespace.resources("QuotaPolicy").list(&all).await.map_err(|error| error.to_string())?;
         let pending = listed
             .items
