@@ -13,7 +13,7 @@ use tokio::task::{JoinHandle, JoinSet};
 
 use super::listener::{Accepted, Listener};
 use crate::platform::{Platform as _, Tokio};
-use crate::security::Places;
+use crate::security::ConnectionLimiter;
 
 /// Minimum interval between two warnings about refused connections.
 const REFUSAL_PERIOD: Duration = Duration::from_secs(10);
@@ -39,7 +39,7 @@ impl Server {
     /// client reads nothing for `unread` is closed.
     pub(super) fn start<F: Future<Output = ()> + Send + 'static>(
         listener: Listener,
-        places: Arc<Places>,
+        places: Arc<ConnectionLimiter>,
         unread: Duration,
         refusal: &'static [u8],
         serve: impl Fn(Accepted, watch::Receiver<DrainPhase>) -> F + Send + 'static,

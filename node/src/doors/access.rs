@@ -18,7 +18,7 @@ use crate::security::{Client, Role, Tokens};
 /// Where a connection comes from.
 #[derive(Clone, Debug)]
 pub struct Origin {
-    pub place: Place,
+    pub place: PeerAddress,
     /// The identity in the client's certificate.
     pub certificate: Option<Identity>,
 }
@@ -33,16 +33,18 @@ impl Origin {
 impl fmt::Display for Origin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self.place, &self.certificate) {
-            (Place::Socket, _) => write!(f, "the Unix socket"),
-            (Place::Remote(address), None) => write!(f, "{address}"),
-            (Place::Remote(address), Some(certificate)) => write!(f, "{address} with the certificate of {certificate}"),
+            (PeerAddress::Socket, _) => write!(f, "the Unix socket"),
+            (PeerAddress::Remote(address), None) => write!(f, "{address}"),
+            (PeerAddress::Remote(address), Some(certificate)) => {
+                write!(f, "{address} with the certificate of {certificate}")
+            }
         }
     }
 }
 
 /// Where a client is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum PeerAddress {
     /// Only the user of this process can open the socket.
     Socket,
     Remote(SocketAddr),
@@ -111,7 +113,7 @@ impl Access {
         origin: Option<&Origin>,
         role: Role,
     ) -> Result<Sender, Denied> {
-        if !self.is_required || origin.is_some_and(|origin| origin.place == Place::Socket) {
+        if !self.is_required || origin.is_some_and(|origin| origin.place == PeerAddress::Socket) {
             return Ok(Sender(None));
         }
         let client = self.client(token, origin.and_then(|origin| origin.certificate.as_ref()))?;

@@ -32,7 +32,7 @@ use super::request_body::{BodyBudget, HeldBytes, RequestBody, free_body_bytes};
 use super::response_body::{ResponseBody, ResponseBudget, Unread};
 use super::rls::{RateLimits, is_unauthenticated};
 use super::write_together::write_together;
-use crate::security::{Places, Refused};
+use crate::security::{ConnectionLimiter, Refused};
 use crate::traces::{Span, in_span};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,8 +88,8 @@ impl Bounds {
         Self { connections_max, body_bytes_max, ..Self::default() }
     }
 
-    pub fn places(&self) -> Arc<Places> {
-        Places::new(self.connections_max, self.address_connections_max)
+    pub fn connection_limiter(&self) -> Arc<ConnectionLimiter> {
+        ConnectionLimiter::new(self.connections_max, self.address_connections_max)
     }
 }
 
@@ -140,24 +140,24 @@ impl From<Router> for Routes {
 impl Routes {
     /// Serves the routes on a port.
     pub fn start(self, listener: Listener, bounds: Bounds) -> Server {
-        self.start_with_places(listener, bounds, bounds.places())
+        self.start_with_limiter(listener, bounds, bounds.connection_limiter())
     }
 
     /// The same for a port that shares its connection limit with another one.
-    pub fn start_with_places(self, listener: Listener, bounds: Bounds, places: Arc<Places>) -> Server {
+    pub fn start_with_limiter(self, listener: Listener, bounds: Bounds, places: Arc<ConnectionLimiter>) -> Server {
         let builder = Arc::new(builder());
         let bodies = Arc::new(BodyBudget::of(bounds.bodies_bytes_max));
         let responses = Arc::new(ResponseBudget::new(bounds.responses_bytes_max));
         Server::start(listener, places, bounds.unread, REFUSAL, move |accepted, phases| {
             let Self { router, shortcut, rate_limits, failed_handshakes } = self.clone();
             let (builder, bodies, responses) = (Arc::clone(&builder), Arc::clone(&bodies), Arc::clone(&responses));
-            let watched = move |origin, stream| Watched {
+            let observed = move |origin, stream| ObservedService {
                 router: TowerToHyperService::new(router),
                 shortcut,
                 rate_limits,
                 origin,
                 stream,
-                seen: Arc::default(),
+                activity: Arc::default(),
                 phases,
                 bounds,
                 bodies,
@@ -165,7 +165,7 @@ impl Routes {
                 free_body_bytes: free_body_bytes(),
             };
             async move {
-                if let Err(refused) = serve(accepted, watched, &builder, bounds).await {
+                if let Err(refused) = serve(accepted, observed, &builder, bounds).await {
                     tracing::debug!("a connection was refused: {refused}");
                     failed_handshakes.inspect(IntCounter::inc);
                 }
@@ -195,7 +195,7 @@ fn builder() -> Builder<TokioExecutor> {
 
 /// What is known about a connection from its requests.
 #[derive(Default)]
-struct Seen {
+struct ConnectionActivity {
     requests: AtomicU32,
     http2: AtomicBool,
     /// Notified when a request arrives over HTTP/2 while the node is leaving.
@@ -211,27 +211,27 @@ struct Seen {
 /// Why its TLS handshake failed.
 async fn serve(
     accepted: Accepted,
-    watched: impl FnOnce(Arc<Origin>, SharedStream) -> Watched,
+    observed: impl FnOnce(Arc<Origin>, SharedStream) -> ObservedService,
     builder: &Builder<TokioExecutor>,
     bounds: Bounds,
 ) -> Result<(), Refused> {
     let Ok(opened) = tokio::time::timeout(bounds.first_head, accepted.open()).await else { return Ok(()) };
     let (stream, origin, mut trust) = opened?;
     let stream = SharedStream::new(stream);
-    let watched = Arc::new(watched(origin, stream.clone()));
-    let seen = Arc::clone(&watched.seen);
+    let observed = Arc::new(observed(origin, stream.clone()));
+    let activity = Arc::clone(&observed.activity);
     // Closing an idle connection could cut off a request that is on its way, so the next response announces it.
     let expired = Box::pin({
-        let seen = Arc::clone(&seen);
+        let activity = Arc::clone(&activity);
         async move {
             trust.ended_or_expired().await;
-            seen.expired.store(true, Ordering::Relaxed);
+            activity.expired.store(true, Ordering::Relaxed);
             tokio::time::sleep(EXPIRED_GRACE).await;
         }
     });
     let watch = Watch {
-        seen: Arc::clone(&seen),
-        phases: watched.phases.clone(),
+        activity: Arc::clone(&activity),
+        phases: observed.phases.clone(),
         phase: DrainPhase::Serving,
         last_request: LastRequest { requests: 0, noticed: Instant::now() },
         check: Box::pin(tokio::time::sleep(bounds.first_head)),
@@ -244,7 +244,7 @@ async fn serve(
     let mut ends: SelectAll<_> = [Box::pin(ends)].into_iter().collect();
     let service = service_fn(move |request| {
         let span = Span::of_request(&request);
-        in_span(span, Arc::clone(&watched).answer(request))
+        in_span(span, Arc::clone(&observed).answer(request))
     });
     let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
     loop {
@@ -252,7 +252,7 @@ async fn serve(
             biased;
             // An error here is the client's, such as an invalid head or a broken connection, and no client is left to
             // notify.
-            _ = write_together(connection.as_mut(), || seen.http2.load(Ordering::Relaxed)) => return Ok(()),
+            _ = write_together(connection.as_mut(), || activity.http2.load(Ordering::Relaxed)) => return Ok(()),
             end = ends.next() => match end {
                 Some(End::Graceful) => connection.as_mut().graceful_shutdown(),
                 Some(End::Immediate) | None => return Ok(()),
@@ -270,7 +270,7 @@ enum End {
 
 /// Watches a connection for reasons to end it.
 struct Watch {
-    seen: Arc<Seen>,
+    activity: Arc<ConnectionActivity>,
     phases: watch::Receiver<DrainPhase>,
     phase: DrainPhase,
     last_request: LastRequest,
@@ -289,13 +289,13 @@ struct LastRequest {
 }
 
 impl LastRequest {
-    fn is_too_old(&mut self, seen: &Seen, idle: Duration) -> bool {
-        let requests = seen.requests.load(Ordering::Relaxed);
+    fn is_too_old(&mut self, activity: &ConnectionActivity, idle: Duration) -> bool {
+        let requests = activity.requests.load(Ordering::Relaxed);
         if requests != self.requests {
             *self = Self { requests, noticed: Instant::now() };
         }
         // Over HTTP/2 pings show that the client is there.
-        requests == 0 || (!seen.http2.load(Ordering::Relaxed) && self.noticed.elapsed() >= idle)
+        requests == 0 || (!activity.http2.load(Ordering::Relaxed) && self.noticed.elapsed() >= idle)
     }
 }
 
@@ -311,10 +311,10 @@ impl Watch {
             tokio::select! {
                 biased;
                 () = &mut self.check => {
-                    let before = std::mem::replace(&mut self.progress, self.seen.unread.progress());
+                    let before = std::mem::replace(&mut self.progress, self.activity.unread.progress());
                     let is_stalled = self.progress.is_some() && self.progress == before;
                     // A large backup may take longer than a connection may be idle.
-                    let is_idle = self.last_request.is_too_old(&self.seen, self.bounds.idle) && self.progress.is_none();
+                    let is_idle = self.last_request.is_too_old(&self.activity, self.bounds.idle) && self.progress.is_none();
                     if is_idle || is_stalled {
                         return End::Immediate;
                     }
@@ -324,12 +324,12 @@ impl Watch {
                     self.expired = None;
                     return End::Graceful;
                 }
-                () = self.seen.goaway.notified() => return End::Graceful,
+                () = self.activity.goaway.notified() => return End::Graceful,
                 changed = self.phases.wait_for(|new| *new > self.phase) => {
                     // The server is gone, and nothing waits for a response.
                     let Ok(new) = changed.map(|new| *new) else { return End::Immediate };
                     self.phase = new;
-                    if new == DrainPhase::Closing || self.seen.http2.load(Ordering::Relaxed) {
+                    if new == DrainPhase::Closing || self.activity.http2.load(Ordering::Relaxed) {
                         return End::Graceful;
                     }
                 }
@@ -339,13 +339,13 @@ impl Watch {
 }
 
 /// What answers the requests of a connection, and observes them.
-struct Watched {
+struct ObservedService {
     router: TowerToHyperService<Router>,
     shortcut: Shortcut,
     rate_limits: Option<RateLimits>,
     origin: Arc<Origin>,
     stream: SharedStream,
-    seen: Arc<Seen>,
+    activity: Arc<ConnectionActivity>,
     phases: watch::Receiver<DrainPhase>,
     bounds: Bounds,
     bodies: Arc<BodyBudget>,
@@ -354,15 +354,15 @@ struct Watched {
     free_body_bytes: Arc<Semaphore>,
 }
 
-impl Watched {
+impl ObservedService {
     async fn answer(self: Arc<Self>, request: hyper::Request<Incoming>) -> Result<Response<Body>, Infallible> {
         let is_http2 = request.version() == Version::HTTP_2;
-        self.seen.requests.fetch_add(1, Ordering::Relaxed);
-        self.seen.http2.store(is_http2, Ordering::Relaxed);
+        self.activity.requests.fetch_add(1, Ordering::Relaxed);
+        self.activity.http2.store(is_http2, Ordering::Relaxed);
         let response = if request.body().size_hint().lower() > self.bounds.body_bytes_max as u64 {
             // hyper closes the connection, because it would parse the unread body as the next request.
             too_long(self.bounds.body_bytes_max)
-        } else if self.seen.expired.load(Ordering::Relaxed) && self.origin.certificate.is_some() {
+        } else if self.activity.expired.load(Ordering::Relaxed) && self.origin.certificate.is_some() {
             http::error(StatusCode::UNAUTHORIZED, "the certificate is no longer valid; open another connection")
         } else if let Some(answer) = self.shortcut.answer(&request, &self.origin) {
             answer.await
@@ -374,11 +374,12 @@ impl Watched {
         }
         // Strangers must not keep places that others need.
         let is_stranger = response.status() == StatusCode::UNAUTHORIZED || (is_http2 && is_unauthenticated(&response));
-        if !is_stranger && *self.phases.borrow() < DrainPhase::Leaving && !self.seen.expired.load(Ordering::Relaxed) {
+        if !is_stranger && *self.phases.borrow() < DrainPhase::Leaving && !self.activity.expired.load(Ordering::Relaxed)
+        {
             return Ok(response);
         }
         if is_http2 {
-            self.seen.goaway.notify_one();
+            self.activity.goaway.notify_one();
             return Ok(response);
         }
         Ok(closing(response))
@@ -407,7 +408,7 @@ impl Watched {
         if !fits && only_reads {
             response = too_many_unread();
         }
-        Ok(ResponseBody::wrap(response, &self.seen.unread, response_memory))
+        Ok(ResponseBody::wrap(response, &self.activity.unread, response_memory))
     }
 }
 

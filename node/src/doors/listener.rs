@@ -8,7 +8,7 @@ use std::time::Duration;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 
-use super::access::{Origin, Place};
+use super::access::{Origin, PeerAddress};
 use crate::security::{self, Connection, Stream, TlsSource, Trust};
 
 /// What the kernel keeps for a client that does not read. By default it copies up to 4 MiB for each connection.
@@ -90,10 +90,10 @@ impl Accepted {
         match self {
             Self::Tcp(stream, from, tls) => {
                 let Connection { stream, other, trust } = security::accept(stream, &tls).await?;
-                Ok((stream, Arc::new(Origin { place: Place::Remote(from), certificate: other }), trust))
+                Ok((stream, Arc::new(Origin { place: PeerAddress::Remote(from), certificate: other }), trust))
             }
             Self::Unix(stream) => {
-                let origin = Origin { place: Place::Socket, certificate: None };
+                let origin = Origin { place: PeerAddress::Socket, certificate: None };
                 Ok((Box::new(stream), Arc::new(origin), Trust::forever()))
             }
         }

@@ -11,7 +11,9 @@ use std::time::Duration;
 use futures::future::join_all;
 use openraft_rt::Instant as _;
 use parking_lot::Mutex;
-use quorate_membership::{Candidate, Change, Member as Seen, Observation, ReplacementRules, WaitReason, plan};
+use quorate_membership::{
+    Candidate, Change, Member as ObservedMember, Observation, ReplacementRules, WaitReason, plan,
+};
 use tracing::{info, warn};
 
 use super::leadership_transfer::LeadershipTransfer;
@@ -128,7 +130,7 @@ impl<P: Platform> Autopilot<P> {
                 *last_heard = now;
             }
             let lag = follower.matched.map(|index| view.last.unwrap_or(0).saturating_sub(index));
-            Seen {
+            ObservedMember {
                 id: *id,
                 name: member.name.clone(),
                 voter: voters.contains(id),

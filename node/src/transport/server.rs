@@ -17,7 +17,7 @@ use tokio::time::{sleep, timeout};
 use super::frame::{self, FRAME_BYTES_MAX, FrameBatch, FrameReader};
 use super::refusals::{Reason, Refusals};
 use super::{Service, Sink, Source};
-use crate::security::{self, Connection, Place, Places, Refused, TlsSource, Trust};
+use crate::security::{self, Connection, ConnectionLimiter, ConnectionPermit, Refused, TlsSource, Trust};
 
 /// The maximum number of open connections. Four lanes of many peers fit well.
 const CONNECTIONS_MAX: usize = 1024;
@@ -50,8 +50,8 @@ pub async fn serve(
     shutdown: impl Future<Output = ()> + Send,
 ) {
     let refusals = Refusals::new(refused);
-    let strangers = Places::new(STRANGERS_MAX, STRANGER_MAX);
-    let members = Places::new(usize::MAX, MEMBER_MAX);
+    let strangers = ConnectionLimiter::new(STRANGERS_MAX, STRANGER_MAX);
+    let members = ConnectionLimiter::new(usize::MAX, MEMBER_MAX);
     let mut connections = JoinSet::new();
     let mut shutdown = std::pin::pin!(shutdown);
     loop {
@@ -92,7 +92,7 @@ async fn answer(
     stream: TcpStream,
     service: Arc<dyn Service>,
     tls: TlsSource,
-    handshake: Place,
+    handshake: ConnectionPermit,
 ) -> Result<(), (Reason, String)> {
     let opened = timeout(HANDSHAKE_TIMEOUT, open(stream, &tls)).await;
     drop(handshake);

@@ -14,7 +14,7 @@ use quorate_limits::{
 
 use super::evaluation::{Action, Evaluated};
 use crate::admission::verdict::queue_keys;
-use crate::admission::wait::{Awaited, Place, WaitingClient};
+use crate::admission::wait::{Awaited, QueuePosition, WaitingClient};
 use crate::admission::{Consistency, Limiter, Unavailable, UnavailableReason, Verdict, nanos};
 use crate::platform::Platform;
 
@@ -136,7 +136,7 @@ impl<P: Platform> Limiter<P> {
             };
             place =
                 refill.map(|(key, _)| place.filter(|place| place.key == key).unwrap_or_else(|| self.turns.join(key)));
-            if place.as_ref().is_none_or(Place::is_first) {
+            if place.as_ref().is_none_or(QueuePosition::is_first) {
                 let freed = self.until_freed(request, &attempt, place.is_some());
                 let changes = future::select(Box::pin(self.matches_anew(request, rules)), Box::pin(freed));
                 P::timeout(again, future::select(pin!(called.notified()), changes)).await;
@@ -146,7 +146,7 @@ impl<P: Platform> Limiter<P> {
 
     /// A place behind the requests that wait for a limit of this one. `None` if there are none, if it has its answer already,
     /// or if it will be denied whatever they get.
-    fn place_behind_others(&self, request: &Request, attempt: &Attempt, wait: Duration) -> Option<Place> {
+    fn place_behind_others(&self, request: &Request, attempt: &Attempt, wait: Duration) -> Option<QueuePosition> {
         let rules = self.consensus.state().rules();
         let matched = self.matched(&rules, request);
         let key = self.turns.find(&matched)?;

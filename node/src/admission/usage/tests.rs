@@ -1,7 +1,7 @@
 use quorate_limits::{Batch, KeyMatch, Part, Settings, StateMachine, ValueMatch};
 
 use super::*;
-use crate::doors::http::testing::{Alone, admits, exceeded, policy};
+use crate::doors::http::testing::{SingleNode, admits, exceeded, policy};
 use crate::platform::Tokio;
 
 fn rules(policies: usize) -> Arc<Rules> {
@@ -128,7 +128,7 @@ async fn clients_that_are_not_reported_are_a_part_of_the_error() {
 #[test]
 fn report_that_takes_long_leaves_the_thread_to_other_tasks() {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
-    let alone = runtime.block_on(Alone::ready());
+    let alone = runtime.block_on(SingleNode::ready());
     let (node, (step, steps)) = (Arc::clone(&alone.node), std::sync::mpsc::channel());
     let held = alone.node.limiter().usage.periods.write();
     let report = runtime.spawn(async move {

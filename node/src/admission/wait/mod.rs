@@ -4,6 +4,6 @@ mod turns;
 mod waiters;
 mod waiting_client;
 
-pub use turns::{Place, Turns};
+pub use turns::{QueuePosition, Turns};
 pub use waiters::Waiters;
 pub use waiting_client::{Awaited, WaitingClient, keep_waiting, submit};

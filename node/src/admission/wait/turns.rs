@@ -19,7 +19,7 @@ type Queue = Arc<tokio::sync::Mutex<()>>;
 pub struct Turns(Mutex<BTreeMap<QueueKey, Queue>>);
 
 /// A request's place in a queue, until it is dropped.
-pub struct Place {
+pub struct QueuePosition {
     pub key: QueueKey,
     turns: Arc<Turns>,
     queue: Queue,
@@ -27,9 +27,9 @@ pub struct Place {
 }
 
 impl Turns {
-    pub fn join(self: &Arc<Self>, key: QueueKey) -> Place {
+    pub fn join(self: &Arc<Self>, key: QueueKey) -> QueuePosition {
         let queue = Arc::clone(self.0.lock().entry(key).or_default());
-        Place { key, turns: Arc::clone(self), turn: Arc::clone(&queue).try_lock_owned().ok(), queue }
+        QueuePosition { key, turns: Arc::clone(self), turn: Arc::clone(&queue).try_lock_owned().ok(), queue }
     }
 
     /// The queue of the first counter of a request for which others wait.
@@ -39,7 +39,7 @@ impl Turns {
     }
 }
 
-impl Place {
+impl QueuePosition {
     pub fn is_first(&self) -> bool {
         self.turn.is_some()
     }
@@ -49,7 +49,7 @@ impl Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for QueuePosition {
     fn drop(&mut self) {
         self.turn = None;
         let mut queues = self.turns.0.lock();

@@ -114,11 +114,11 @@ fn start_servers(
     let loaded_keys = security.loaded_keys();
     let Security { server: server_tls, admin: admin_tls, clients, administrators, .. } = security;
     let data_bounds = Bounds::of(reserve_connections(settings.connections_max), CHECK_BODY_BYTES_MAX);
-    let data_places = data_bounds.places();
+    let data_connections = data_bounds.connection_limiter();
     let mut servers = Vec::new();
     if let Some(port) = ports.resp {
         let service = resp::RespService::new(node, &metrics, &clients).map_err(Failure::of)?;
-        servers.push(service.start(Listener::Tcp(port, server_tls.clone()), Arc::clone(&data_places)));
+        servers.push(service.start(Listener::Tcp(port, server_tls.clone()), Arc::clone(&data_connections)));
     }
     let rate_limits = Some(rls::RateLimits::new(node, &metrics, &clients));
     let rls = Routes { rate_limits, ..rls::routes(node, &clients).map_err(Failure::of)?.into() };
@@ -127,7 +127,7 @@ fn start_servers(
     let doors = Doors::new(Arc::clone(node), metrics, settings.doors.clone(), loaded_keys);
     let data = counted(Routes { shortcut: Shortcut::new(&doors, &clients), ..doors.data_routes(&clients).into() });
     servers.extend([
-        data.start_with_places(Listener::Tcp(ports.server, server_tls.clone()), data_bounds, data_places),
+        data.start_with_limiter(Listener::Tcp(ports.server, server_tls.clone()), data_bounds, data_connections),
         counted(doors.admin_routes(&administrators).into())
             .start(Listener::Tcp(ports.admin, admin_tls), admin_bounds()),
         counted(rls).start(Listener::Tcp(ports.grpc, server_tls), Bounds::grpc()),

@@ -13,7 +13,7 @@ use quorate_api::{ParsedSet, SET_BYTES_MAX, SetError, parse_policy, parse_policy
 use quorate_limits::{DecommissionOutcome, Owner, Policy, PolicyChange, PolicyConflict, PolicyName, PolicyOutcome};
 
 use super::admin_requests::{check_same_name, in_turn, is_yaml, other_cluster, unknown};
-use super::answer::{HandlerResult, PathParts, Whole, bad_body, bad_request};
+use super::answer::{BoundedBody, HandlerResult, PathParts, bad_body, bad_request};
 use super::overrides::changes::{apply_set, plan_set};
 use super::{CHANGE_DEADLINE, Doors, SharedDoors, answer};
 use crate::admission::UnavailableReason;
@@ -24,7 +24,7 @@ pub(super) async fn put_policy(
     State(doors): SharedDoors,
     PathParts((namespace, name)): PathParts<(String, String)>,
     headers: HeaderMap,
-    Whole(body): Whole<SET_BYTES_MAX>,
+    BoundedBody(body): BoundedBody<SET_BYTES_MAX>,
 ) -> HandlerResult {
     let Some(parsed) = in_turn(&doors, || parse_policy(&body, is_yaml(&headers))).await else {
         return Ok(unknown(UnavailableReason::Overloaded));
@@ -44,7 +44,10 @@ pub(super) async fn delete_policy(
 
 /// `POST /v1/policies:apply`: replaces all policies of an owner, or adds to them, in one revision. Then it does the
 /// same with the owner's overrides, if the set has any.
-pub(super) async fn apply_policies(State(doors): SharedDoors, Whole(body): Whole<SET_BYTES_MAX>) -> HandlerResult {
+pub(super) async fn apply_policies(
+    State(doors): SharedDoors,
+    BoundedBody(body): BoundedBody<SET_BYTES_MAX>,
+) -> HandlerResult {
     let Some(parsed) = in_turn(&doors, || parse_policy_set(&body)).await else {
         return Ok(unknown(UnavailableReason::Overloaded));
     };
@@ -90,7 +93,10 @@ pub(super) async fn decommission(State(doors): SharedDoors, PathParts(id): PathP
 }
 
 /// `POST /v1/cluster/transfer-leader`, with `{"to":ID}` or without a body. Only the leader can do this.
-pub(super) async fn transfer_leader(State(doors): SharedDoors, Whole(body): Whole<SET_BYTES_MAX>) -> HandlerResult {
+pub(super) async fn transfer_leader(
+    State(doors): SharedDoors,
+    BoundedBody(body): BoundedBody<SET_BYTES_MAX>,
+) -> HandlerResult {
     let body = if body.is_empty() { b"{}" } else { &body[..] };
     let TransferBody { to } = parse_body(body).map_err(bad_request)?;
     Ok(match doors.node.transfer_leader(to.map(|id| id.0)).await {
@@ -100,7 +106,10 @@ pub(super) async fn transfer_leader(State(doors): SharedDoors, Whole(body): Whol
 }
 
 /// `POST /v1/cluster/bootstrap`: bootstraps the cluster with exactly these members. Idempotent for the same members.
-pub(super) async fn bootstrap(State(doors): SharedDoors, Whole(body): Whole<SET_BYTES_MAX>) -> HandlerResult {
+pub(super) async fn bootstrap(
+    State(doors): SharedDoors,
+    BoundedBody(body): BoundedBody<SET_BYTES_MAX>,
+) -> HandlerResult {
     let BootstrapBody { members } = parse_body(&body).map_err(bad_request)?;
     if !(1..=NODES_MAX).contains(&members.len()) {
         return Err(bad_request(format!("members: has {} entries; give 1 to {NODES_MAX}", members.len())));

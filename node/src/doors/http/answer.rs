@@ -122,9 +122,9 @@ impl<T: DeserializeOwned + Send, S: Send + Sync> FromRequestParts<S> for PathPar
 }
 
 /// The whole body, of at most `BYTES_MAX` bytes.
-pub(super) struct Whole<const BYTES_MAX: usize>(pub Bytes);
+pub(super) struct BoundedBody<const BYTES_MAX: usize>(pub Bytes);
 
-impl<S: Send + Sync, const BYTES_MAX: usize> FromRequest<S> for Whole<BYTES_MAX> {
+impl<S: Send + Sync, const BYTES_MAX: usize> FromRequest<S> for BoundedBody<BYTES_MAX> {
     type Rejection = Response<Body>;
 
     async fn from_request(request: Request, _: &S) -> Result<Self, Response<Body>> {
@@ -136,13 +136,13 @@ impl<S: Send + Sync, const BYTES_MAX: usize> FromRequest<S> for Whole<BYTES_MAX>
 ///
 /// # Errors
 /// The response: the body was too long or too slow, the port's memory for bodies is in use, or the connection broke.
-pub(super) async fn read<B, const BYTES_MAX: usize>(body: B) -> Result<Whole<BYTES_MAX>, Response<Body>>
+pub(super) async fn read<B, const BYTES_MAX: usize>(body: B) -> Result<BoundedBody<BYTES_MAX>, Response<Body>>
 where
     B: HttpBody<Data = Bytes>,
     B::Error: Into<BoxError>,
 {
     let why = match Limited::new(body, BYTES_MAX).collect().await {
-        Ok(body) => return Ok(Whole(body.to_bytes())),
+        Ok(body) => return Ok(BoundedBody(body.to_bytes())),
         Err(why) if why.is::<LengthLimitError>() => return Err(too_long(BYTES_MAX)),
         Err(why) => why,
     };

@@ -13,7 +13,7 @@ use quorate_limits::{CLIENT_NAME_BYTES_MAX, CLIENT_NAMES_MAX, ClientNameId, Clie
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::answer::{HandlerResult, PathParts, Whole, bad_request};
+use super::answer::{BoundedBody, HandlerResult, PathParts, bad_request};
 use super::{BODY_BYTES_MAX, CHANGE_DEADLINE, DECISION_DEADLINE, SharedDoors, admin_requests, answer};
 use crate::admission::{Unavailable, Verdict};
 use crate::built_in_policies::{BUCKET_DOMAIN, BUCKET_KEY};
@@ -52,7 +52,7 @@ pub(crate) fn parse_body(body: &[u8]) -> Result<String, String> {
     }
 }
 
-pub(super) async fn create(State(doors): SharedDoors, Whole(body): Whole<BODY_BYTES_MAX>) -> HandlerResult {
+pub(super) async fn create(State(doors): SharedDoors, BoundedBody(body): BoundedBody<BODY_BYTES_MAX>) -> HandlerResult {
     let name = parse_body(&body).map_err(bad_request)?;
     Ok(match doors.node.limiter().create_bucket(&name, DECISION_DEADLINE).await {
         Ok(outcome) => return created(&name, &outcome),

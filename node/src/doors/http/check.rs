@@ -5,7 +5,7 @@ use axum::http::StatusCode;
 use quorate_api::http::{BatchAnswer, BatchResult, CheckBody, CheckRequest};
 use quorate_limits::OnUnavailable;
 
-use super::answer::{HandlerResult, Whole, bad_request};
+use super::answer::{BoundedBody, HandlerResult, bad_request};
 use super::check_json::{allowed, bounded, to_answer};
 use super::guard::{Callers, refuse};
 use super::idempotency_key::IdempotencyKey;
@@ -19,7 +19,7 @@ pub(super) async fn check(
     State(doors): SharedDoors,
     sender: Sender,
     key: IdempotencyKey,
-    Whole(body): Whole<CHECK_BODY_BYTES_MAX>,
+    BoundedBody(body): BoundedBody<CHECK_BODY_BYTES_MAX>,
 ) -> HandlerResult {
     let checks = CheckRequest::parse(&body).map_err(bad_request)?;
     if let Err(denied) = checks.domains().try_for_each(|domain| sender.check_domain(domain)) {

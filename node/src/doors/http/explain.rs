@@ -18,7 +18,7 @@ use quorate_limits::Consistency::Leased;
 use quorate_limits::leases::{counted, lease_ns};
 use quorate_limits::{AppliedOverride, Descriptor, Limit, Miss, Policy, Request};
 
-use super::answer::{HandlerResult, Whole, bad_request};
+use super::answer::{BoundedBody, HandlerResult, bad_request};
 use super::check_json::{bounded, denied_by};
 use super::guard::{Callers, refuse};
 use super::query::{BadEncoding, parameters};
@@ -55,7 +55,7 @@ pub(super) async fn explain_client(State(doors): SharedDoors, sender: Sender, ur
 pub(super) async fn explain(
     State(doors): SharedDoors,
     sender: Sender,
-    Whole(body): Whole<CHECK_BODY_BYTES_MAX>,
+    BoundedBody(body): BoundedBody<CHECK_BODY_BYTES_MAX>,
 ) -> HandlerResult {
     answer(&doors, &sender, parse_body(&body).map_err(bad_request)?).await
 }

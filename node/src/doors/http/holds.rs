@@ -17,7 +17,7 @@ use quorate_api::usage::{HeldCharge, HoldList, LiveHold};
 use quorate_limits::{Request, ReservationCommand, ReservationId, ReservationOutcome, Rules, SLOTS_MAX, Settled};
 use serde_json::json;
 
-use super::answer::{HandlerResult, PathParts, Whole, bad_request};
+use super::answer::{BoundedBody, HandlerResult, PathParts, bad_request};
 use super::check_json::{allowed, bounded, to_answer};
 use super::guard::{Callers, refuse};
 use super::idempotency_key::IdempotencyKey;
@@ -64,7 +64,7 @@ async fn reserve(
     sender: Sender,
     connection: Connection,
     key: IdempotencyKey,
-    Whole(body): Whole<BODY_BYTES_MAX>,
+    BoundedBody(body): BoundedBody<BODY_BYTES_MAX>,
 ) -> HandlerResult {
     let (check, options) = parse_body::<HoldBody>(&body).map_err(bad_request)?.into_check();
     if let Err(denied) = sender.check_domain(&check.domain) {
@@ -188,7 +188,7 @@ async fn settle(
     State(doors): SharedDoors,
     sender: Sender,
     PathParts(id): PathParts<String>,
-    Whole(body): Whole<BODY_BYTES_MAX>,
+    BoundedBody(body): BoundedBody<BODY_BYTES_MAX>,
 ) -> HandlerResult {
     let SettleBody { hits } = parse_body(&body).map_err(bad_request)?;
     if hits > HITS_MAX.unsigned_abs() {
@@ -201,7 +201,7 @@ async fn renew(
     State(doors): SharedDoors,
     sender: Sender,
     PathParts(id): PathParts<String>,
-    Whole(body): Whole<BODY_BYTES_MAX>,
+    BoundedBody(body): BoundedBody<BODY_BYTES_MAX>,
 ) -> HandlerResult {
     let RenewHoldBody { ttl } = parse_body(&body).map_err(bad_request)?;
     let ttl_ns = nanos(span("ttl", ttl, TTL).map_err(bad_request)?);

@@ -22,7 +22,7 @@ use quorate_limits::{
 use serde::Serialize;
 use serde_json::json;
 
-use super::answer::{HandlerResult, PathParts, Whole, bad_request};
+use super::answer::{BoundedBody, HandlerResult, PathParts, bad_request};
 use super::guard::{Callers, refuse};
 use super::query::parameter;
 use super::{BODY_BYTES_MAX, Doors, SharedDoors, answer};
@@ -118,7 +118,7 @@ async fn acquire(
     connection: Connection,
     sender: Sender,
     PathParts(name): PathParts<String>,
-    Whole(body): Whole<BODY_BYTES_MAX>,
+    BoundedBody(body): BoundedBody<BODY_BYTES_MAX>,
 ) -> HandlerResult {
     let body: AcquireBody = parse_body(&body).map_err(bad_request)?;
     let domain = domain!(&body.domain, sender);
@@ -157,7 +157,7 @@ async fn renew(
     State(doors): SharedDoors,
     sender: Sender,
     PathParts(name): PathParts<String>,
-    Whole(body): Whole<BODY_BYTES_MAX>,
+    BoundedBody(body): BoundedBody<BODY_BYTES_MAX>,
 ) -> HandlerResult {
     let body: RenewBody = parse_body(&body).map_err(bad_request)?;
     let domain = domain!(&body.domain, sender);
@@ -253,7 +253,7 @@ async fn renew_owner(
     State(doors): SharedDoors,
     sender: Sender,
     PathParts(owner): PathParts<String>,
-    Whole(body): Whole<BODY_BYTES_MAX>,
+    BoundedBody(body): BoundedBody<BODY_BYTES_MAX>,
 ) -> HandlerResult {
     let body: RenewOwnerBody = parse_body(&body).map_err(bad_request)?;
     let domain = domain!(&body.domain, sender).0;

@@ -12,7 +12,7 @@ use quorate_membership::voters_of;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 
-use super::answer::{BadRequest, HandlerResult, Whole, bad_request};
+use super::answer::{BadRequest, BoundedBody, HandlerResult, bad_request};
 use super::{Doors, SharedDoors, answer, query};
 use crate::backup_file::{BackupError, Header, Reader};
 use crate::membership::bootstrap::NODES_MAX;
@@ -48,7 +48,7 @@ struct Pieces {
 pub(super) async fn restore(
     State(doors): SharedDoors,
     RawQuery(query): RawQuery,
-    Whole(piece): Whole<SET_BYTES_MAX>,
+    BoundedBody(piece): BoundedBody<SET_BYTES_MAX>,
 ) -> HandlerResult {
     let query = query.as_deref();
     let members = parameter(query, "members")?.filter(|members| (1..=NODES_MAX).contains(members));

@@ -7,7 +7,7 @@ use quorate_api::http::parse_body;
 use quorate_limits::Settings;
 use serde::{Deserialize, Serialize};
 
-use super::answer::{HandlerResult, Whole, bad_request};
+use super::answer::{BoundedBody, HandlerResult, bad_request};
 use super::{BODY_BYTES_MAX, CHANGE_DEADLINE, SharedDoors, admin_requests, answer};
 use crate::admission::UnavailableReason;
 
@@ -26,7 +26,7 @@ pub(super) async fn get(State(doors): SharedDoors) -> Response<Body> {
 }
 
 /// `PUT /v1/settings`.
-pub(super) async fn put(State(doors): SharedDoors, Whole(body): Whole<BODY_BYTES_MAX>) -> HandlerResult {
+pub(super) async fn put(State(doors): SharedDoors, BoundedBody(body): BoundedBody<BODY_BYTES_MAX>) -> HandlerResult {
     let SettingsBody { counters_max } = parse_body(&body).map_err(bad_request)?;
     if !Settings::COUNTERS_MAX_RANGE.contains(&counters_max) {
         let (min, max) = Settings::COUNTERS_MAX_RANGE.into_inner();

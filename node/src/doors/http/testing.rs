@@ -88,7 +88,7 @@ pub(crate) fn verdict(policies: Vec<Policy>, limits: Vec<LimitState>) -> Verdict
 }
 
 /// A single-node cluster in this process, with a `DEFAULT_LIMIT` of 2 a day.
-pub(crate) struct Alone {
+pub(crate) struct SingleNode {
     pub data: Router,
     pub admin: Router,
     pub health: Router,
@@ -98,7 +98,7 @@ pub(crate) struct Alone {
     _dir: TempDir,
 }
 
-impl Alone {
+impl SingleNode {
     /// A node that has bootstrapped its cluster and is ready.
     pub async fn ready() -> Self {
         let alone = Self::start(1).await;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use axum::http::Method;
 use serde_json::{Value, json};
 
-use super::testing::{Alone, Answer, ask};
+use super::testing::{Answer, SingleNode, ask};
 use super::*;
 use crate::doors::access::Access;
 
@@ -23,7 +23,7 @@ async fn post(routes: &Router, path: &str, body: &str) -> Answer {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rate_api_counts_to_the_limit_checks_and_resets() {
-    let Alone { data, .. } = &Alone::ready().await;
+    let SingleNode { data, .. } = &SingleNode::ready().await;
     assert_eq!(get(data, "/rate/check?client_id=a").await.body, r#"{"remaining_quota":2,"result":true}"#);
     for _ in 0..2 {
         let answer = post(data, "/rate/increment?client_id=a", "").await;
@@ -49,7 +49,7 @@ async fn rate_api_counts_to_the_limit_checks_and_resets() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn usage_of_clients_is_json_or_csv() {
-    let Alone { data, .. } = &Alone::ready().await;
+    let SingleNode { data, .. } = &SingleNode::ready().await;
     for client in ["a", "a", "a", "%22b%22%1B"] {
         post(data, &format!("/rate/increment?client_id={client}"), "").await;
     }
@@ -75,7 +75,7 @@ async fn usage_of_clients_is_json_or_csv() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn policies_are_put_listed_applied_and_deleted() {
-    let Alone { data, admin, .. } = &Alone::ready().await;
+    let SingleNode { data, admin, .. } = &SingleNode::ready().await;
     let put = ask(admin, Method::PUT, "/v1/policies/shop/one", QUOTA).await;
     assert_eq!((put.status.as_u16(), put.json()), (200, json!({ "revision": 2 })));
     let view = get(data, "/v1/policies/shop/one").await.json();
@@ -128,7 +128,7 @@ async fn policies_are_put_listed_applied_and_deleted() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn ready_node_reports_its_status() {
-    let alone = &Alone::ready().await;
+    let alone = &SingleNode::ready().await;
     assert_eq!(get(&alone.data, "/health").await.body, r#"{"status":"ok"}"#);
     assert_eq!(get(&alone.data, "/ready").await.status.as_u16(), 200);
     let cluster = get(&alone.data, "/v1/cluster").await.json();
@@ -146,7 +146,7 @@ async fn ready_node_reports_its_status() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn node_without_a_cluster_is_unavailable_until_it_is_bootstrapped() {
-    let alone = &Alone::before_bootstrap().await;
+    let alone = &SingleNode::before_bootstrap().await;
     let increment = post(&alone.data, "/rate/increment?client_id=a", "").await;
     assert_eq!(increment.status.as_u16(), 503);
     assert_eq!(increment.json(), json!({ "error": "this node has not joined a cluster yet", "result": false }));
@@ -171,7 +171,7 @@ async fn node_without_a_cluster_is_unavailable_until_it_is_bootstrapped() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_changes_of_members_are_refused() {
-    let Alone { admin, node, .. } = &Alone::ready().await;
+    let SingleNode { admin, node, .. } = &SingleNode::ready().await;
     let alone = post(admin, "/v1/cluster/transfer-leader", "").await;
     assert_eq!(
         (alone.status.as_u16(), alone.json()),
@@ -200,7 +200,7 @@ async fn invalid_changes_of_members_are_refused() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn wrong_path_or_method_is_404_in_json() {
-    let Alone { data, admin, .. } = &Alone::before_bootstrap().await;
+    let SingleNode { data, admin, .. } = &SingleNode::before_bootstrap().await;
     for (routes, method, path) in [
         (data, Method::GET, "/"),
         (data, Method::GET, "/rate/increment?client_id=a"),
@@ -220,7 +220,7 @@ async fn wrong_path_or_method_is_404_in_json() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn disabled_reset_is_404() {
-    let alone = Alone::before_bootstrap().await;
+    let alone = SingleNode::before_bootstrap().await;
     let settings = DoorSettings { rate_reset: false, ..DoorSettings::default() };
     let doors = Doors::new(Arc::clone(&alone.node), Arc::new(Metrics::new().unwrap()), settings, LoadedKeys::default());
     assert_eq!(post(&doors.data_routes(&Access::default()), "/rate/reset?client_id=a", "").await.status.as_u16(), 404);
@@ -228,7 +228,7 @@ async fn disabled_reset_is_404() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_body_is_refused_with_the_error() {
-    let Alone { data, admin, .. } = &Alone::before_bootstrap().await;
+    let SingleNode { data, admin, .. } = &SingleNode::before_bootstrap().await;
     let too_long = post(data, "/v1/check", &format!("\"{}\"", "x".repeat(CHECK_BODY_BYTES_MAX))).await;
     assert_eq!(too_long.status.as_u16(), 413);
     for (body, word) in [
@@ -258,7 +258,7 @@ async fn invalid_body_is_refused_with_the_error() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn largest_legal_bodies_of_checks_are_decided_with_every_byte_escaped() {
-    let Alone { data, .. } = &Alone::ready().await;
+    let SingleNode { data, .. } = &SingleNode::ready().await;
     let (domain, text) = ("\u{1}".repeat(DOMAIN_BYTES_MAX), "\u{1}".repeat(ENTRY_BYTES_MAX));
     let entry = json!({ "key": text, "value": text });
     let check = |descriptors| json!({ "domain": domain, "descriptors": descriptors, "hits": 1_000_000_000 });
@@ -273,7 +273,7 @@ async fn largest_legal_bodies_of_checks_are_decided_with_every_byte_escaped() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn openapi_describes_every_route_and_no_other() {
-    let Alone { data, .. } = &Alone::before_bootstrap().await;
+    let SingleNode { data, .. } = &SingleNode::before_bootstrap().await;
     let document = get(data, "/openapi.json").await.json();
     assert!(document["openapi"].as_str().unwrap().starts_with("3."));
     let mut described = BTreeSet::new();
@@ -308,7 +308,7 @@ fn every_route_is_documented() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn openapi_references_only_existing_schemas() {
-    let document: Value = get(&Alone::before_bootstrap().await.data, "/openapi.json").await.json();
+    let document: Value = get(&SingleNode::before_bootstrap().await.data, "/openapi.json").await.json();
     let mut open = vec![&document];
     let mut references = 0;
     while let Some(value) = open.pop() {
@@ -329,7 +329,7 @@ async fn openapi_references_only_existing_schemas() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_route_listed_is_served_on_its_ports_and_no_other() {
-    let Alone { data, admin, health, .. } = &Alone::before_bootstrap().await;
+    let SingleNode { data, admin, health, .. } = &SingleNode::before_bootstrap().await;
     for (method, path, ports) in ROUTES {
         let path = path.replace("{namespace}", "n").replace("{name}", "p").replace("{id}", "1").replace("{owner}", "o");
         let method: Method = method.parse().unwrap();

@@ -25,7 +25,7 @@ use super::listener::{Accepted, Listener};
 use crate::metrics::{Metrics, RespMetrics};
 use crate::node::Node;
 use crate::platform::Tokio;
-use crate::security::{Places, Trust};
+use crate::security::{ConnectionLimiter, Trust};
 
 mod buffers;
 mod commands;
@@ -91,7 +91,7 @@ impl RespService {
     }
 
     /// Serves the port. Each connection takes one of `places`.
-    pub fn start(self, listener: Listener, places: Arc<Places>) -> Server {
+    pub fn start(self, listener: Listener, places: Arc<ConnectionLimiter>) -> Server {
         let (unread, service) = (self.timeouts.unread, Arc::new(self));
         let serve = move |accepted, phases| Arc::clone(&service).serve(accepted, phases);
         Server::start(listener, places, unread, REFUSAL, serve)

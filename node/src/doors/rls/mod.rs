@@ -177,18 +177,18 @@ mod tests {
     use futures::stream;
 
     use super::*;
-    use crate::doors::access::Place;
-    use crate::doors::http::testing::{Alone, whole};
+    use crate::doors::access::PeerAddress;
+    use crate::doors::http::testing::{SingleNode, whole};
 
     #[tokio::test(flavor = "multi_thread")]
     async fn interrupted_request_returns_deadline_exceeded_and_not_unknown() {
-        let alone = Alone::ready().await;
+        let alone = SingleNode::ready().await;
         let service = RateLimits::new(&alone.node, &Metrics::new().unwrap(), &Access::default());
         let pieces = [Ok(Bytes::from_static(&[0, 0, 0, 0, 9, 1])), Err(io::Error::from(io::ErrorKind::TimedOut))];
         let request = HttpRequest::post(SHOULD_RATE_LIMIT)
             .header("content-type", "application/grpc")
             .body(Body::from_stream(stream::iter(pieces)).map_err(BoxError::from));
-        let origin = Arc::new(Origin { place: Place::Socket, certificate: None });
+        let origin = Arc::new(Origin { place: PeerAddress::Socket, certificate: None });
         let answer = whole(service.answer(request.unwrap(), &origin).await.unwrap()).await;
         assert_eq!(answer.header("grpc-status"), "4", "{answer:?}");
         assert!(answer.header("grpc-message").starts_with("cannot%20receive%20the%20request"), "{answer:?}");
@@ -196,13 +196,13 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn stranger_is_refused_before_its_body_is_read() {
-        let alone = Alone::ready().await;
+        let alone = SingleNode::ready().await;
         let mut access = Access::default();
         access.is_required = true;
         let service = RateLimits::new(&alone.node, &Metrics::new().unwrap(), &access);
         let endless = || Body::from_stream(stream::pending::<io::Result<Bytes>>());
         let request = HttpRequest::post(SHOULD_RATE_LIMIT).body(endless().map_err(BoxError::from)).unwrap();
-        let origin = Arc::new(Origin { place: Place::Remote(([127, 0, 0, 1], 1).into()), certificate: None });
+        let origin = Arc::new(Origin { place: PeerAddress::Remote(([127, 0, 0, 1], 1).into()), certificate: None });
         assert!(is_unauthenticated(&service.answer(request, &origin).await.unwrap()));
         let request = HttpRequest::post("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo").body(endless());
         assert!(is_unauthenticated(&routes(&alone.node, &access).unwrap().call(request.unwrap()).await.unwrap()));

@@ -16,10 +16,10 @@ use tonic_health::pb::health_server::HealthServer;
 use tonic_reflection::server::{Builder, Error};
 
 use super::{health, messages, status};
-use crate::doors::access::{Access, Origin, Place};
+use crate::doors::access::{Access, Origin, PeerAddress};
 use crate::node::Node;
 use crate::platform::Tokio;
-use crate::security::Places;
+use crate::security::ConnectionLimiter;
 
 /// The maximum size of all messages of one call. Health checks need no credentials.
 const HEALTH_BYTES_MAX: usize = 128;
@@ -43,17 +43,21 @@ pub fn routes(node: &Arc<Node<Tokio>>, access: &Access) -> Result<Router, Error>
     let routes = Routes::new(health)
         .add_service(described().build_v1()?.max_decoding_message_size(REFLECTION_BYTES_MAX))
         .add_service(described().build_v1alpha()?.max_decoding_message_size(REFLECTION_BYTES_MAX));
-    let state = (access.clone(), Places::new(CALLS_MAX, ADDRESS_CALLS_MAX));
+    let state = (access.clone(), ConnectionLimiter::new(CALLS_MAX, ADDRESS_CALLS_MAX));
     Ok(routes.into_axum_router().layer(from_fn_with_state(state, bound)))
 }
 
-async fn bound(State((access, calls)): State<(Access, Arc<Places>)>, request: Request, next: Next) -> Response {
+async fn bound(
+    State((access, calls)): State<(Access, Arc<ConnectionLimiter>)>,
+    request: Request,
+    next: Next,
+) -> Response {
     let is_reflection = request.uri().path().starts_with("/grpc.reflection.");
     if is_reflection && let Err(status) = status::sender(&access, &request, Origin::of(&request)) {
         return status.into_http();
     }
     let from = match request.extensions().get::<Arc<Origin>>().map(|origin| origin.place) {
-        Some(Place::Remote(address)) => address.ip().to_canonical(),
+        Some(PeerAddress::Remote(address)) => address.ip().to_canonical(),
         _ => Ipv4Addr::UNSPECIFIED.into(),
     };
     let Some(place) = calls.take(from) else {
@@ -83,11 +87,11 @@ mod tests {
     use tonic::codegen::Service as _;
 
     use super::*;
-    use crate::doors::http::testing::Alone;
+    use crate::doors::http::testing::SingleNode;
 
     #[tokio::test(flavor = "multi_thread")]
     async fn long_health_checks_and_too_many_open_calls_are_refused() {
-        let alone = Alone::ready().await;
+        let alone = SingleNode::ready().await;
         let mut routes = routes(&alone.node, &Access::default()).unwrap();
         let status = |response: &Response| response.headers().get("grpc-status").cloned();
         // The second only declares that it is long.

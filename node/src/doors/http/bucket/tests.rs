@@ -5,7 +5,7 @@ use axum::http::{Method, Request as HttpRequest};
 use hyper::service::Service as _;
 use hyper_util::service::TowerToHyperService;
 
-use super::super::testing::{Alone, Answer, ask, whole};
+use super::super::testing::{Answer, SingleNode, ask, whole};
 use super::*;
 
 async fn post(data: &Router, body: &str) -> Answer {
@@ -32,7 +32,7 @@ async fn id_of(data: &Router, name: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn post_bucket_returns_the_documented_responses() {
-    let Alone { data, .. } = &Alone::ready().await;
+    let SingleNode { data, .. } = &SingleNode::ready().await;
     let created = post(data, r#"{"name":"x"}"#).await;
     let id = created.json()["id"].as_str().unwrap().to_owned();
     assert_eq!(said(&created), (201, format!(r#"{{"name":"x","id":"{id}"}}"#).as_str()));
@@ -65,7 +65,7 @@ async fn post_bucket_returns_the_documented_responses() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn get_example_returns_the_documented_responses() {
-    let Alone { data, health, .. } = &Alone::ready().await;
+    let SingleNode { data, health, .. } = &SingleNode::ready().await;
     for none in [None, Some(&b""[..])] {
         assert_eq!(said(&example(data, none).await), (401, r#"{"error":"Api ID is required"}"#));
     }
@@ -113,7 +113,7 @@ async fn get_example_returns_the_documented_responses() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn node_without_a_cluster_returns_503_with_the_reason() {
-    let Alone { data, admin, .. } = &Alone::before_bootstrap().await;
+    let SingleNode { data, admin, .. } = &SingleNode::before_bootstrap().await;
     let why = r#"{"error":"this node has not joined a cluster yet"}"#;
     assert_eq!(said(&post(data, r#"{"name":"x"}"#).await), (503, why));
     let undecided = example(data, Some(b"00000000-0000-4000-8000-000000000000")).await;
@@ -124,7 +124,7 @@ async fn node_without_a_cluster_returns_503_with_the_reason() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn names_are_listed_and_deleted_on_the_admin_port() {
-    let Alone { data, admin, .. } = &Alone::ready().await;
+    let SingleNode { data, admin, .. } = &SingleNode::ready().await;
     let (second, first) = (id_of(data, "b/2").await, id_of(data, "a").await);
     let list = async || ask(admin, Method::GET, "/v1/buckets", "").await.json()["buckets"].take();
     assert_eq!(list().await, json!([{ "name": "a", "id": first }, { "name": "b/2", "id": second }]));
@@ -139,7 +139,7 @@ async fn names_are_listed_and_deleted_on_the_admin_port() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn built_in_policy_is_replaced_like_any_other() {
-    let Alone { data, admin, .. } = &Alone::ready().await;
+    let SingleNode { data, admin, .. } = &SingleNode::ready().await;
     let id = id_of(data, "x").await;
     let policy = |namespace: &str, name: &str, limit: u64| {
         json!({

@@ -8,13 +8,13 @@ use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::doors::http::testing::{Alone, admits, ask, exceeded, policy, shadow, verdict};
+use crate::doors::http::testing::{SingleNode, admits, ask, exceeded, policy, shadow, verdict};
 
-async fn explained(alone: &Alone, query: &str) -> Value {
+async fn explained(alone: &SingleNode, query: &str) -> Value {
     ask(&alone.data, Method::GET, &format!("/v1/explain?{query}"), "").await.json()
 }
 
-async fn put(alone: &Alone, name: &str, spec: Value) {
+async fn put(alone: &SingleNode, name: &str, spec: Value) {
     let object =
         json!({"apiVersion": "quorate.dev/v1alpha1", "kind": "QuotaPolicy", "metadata": {"name": name}, "spec": spec});
     let answer = ask(&alone.admin, Method::PUT, &format!("/v1/policies/default/{name}"), object.to_string()).await;
@@ -65,7 +65,7 @@ fn summary_says_what_prevents_leases_and_what_they_cost() {
 
 #[tokio::test]
 async fn each_policy_applies_or_has_a_reason_why_not() {
-    let alone = Alone::ready().await;
+    let alone = SingleNode::ready().await;
     let limits = || json!([{"name": "day", "algorithm": "FixedWindow", "limit": 5, "window": "24h"}]);
     put(
         &alone,
@@ -113,7 +113,7 @@ async fn each_policy_applies_or_has_a_reason_why_not() {
 }
 
 /// Policies with every algorithm, overrides and a shadow, and for different keys.
-async fn put_mixed_policies(alone: &Alone) {
+async fn put_mixed_policies(alone: &SingleNode) {
     let day = |limit| json!({"name": "day", "algorithm": "FixedWindow", "limit": limit, "window": "24h"});
     let mixed = json!({
         "limits": [
@@ -151,7 +151,7 @@ fn random_check(random: &mut StdRng, user: u64) -> Value {
 /// That the state predicts its decisions is tested with random policies in `quorate-limits`.
 #[tokio::test]
 async fn explanation_equals_the_decision_that_follows_and_changes_nothing() {
-    let alone = &Alone::ready().await;
+    let alone = &SingleNode::ready().await;
     put_mixed_policies(alone).await;
     // Users ask at the same time, each for its own clients.
     let users = (0..100).map(async |user| {

@@ -9,11 +9,11 @@ use quorate_certificates::{Identity, Part};
 use tokio::sync::watch;
 
 use super::*;
-use crate::doors::access::{Origin, Place};
+use crate::doors::access::{Origin, PeerAddress};
 use crate::doors::http::testing::whole;
 use crate::security::Tokens;
 
-const TCP: Place = Place::Remote(SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 1));
+const TCP: PeerAddress = PeerAddress::Remote(SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 1));
 
 fn access() -> Access {
     let lines = [
@@ -80,6 +80,6 @@ async fn gateway_sends_its_token_in_its_own_header_and_a_wrong_one_never_looks_l
 
 #[tokio::test]
 async fn unix_socket_needs_no_credentials() {
-    let origin = Origin { place: Place::Socket, certificate: None };
+    let origin = Origin { place: PeerAddress::Socket, certificate: None };
     assert_eq!(ask(Role::Member, Callers::Clients, None, origin).await.0, 200);
 }

@@ -1,14 +1,14 @@
 use axum::http::Method;
 use serde_json::{Value, json};
 
-use crate::doors::http::testing::{Alone, Answer, ask};
+use crate::doors::http::testing::{Answer, SingleNode, ask};
 
 const POLICY: &str = r#"{"apiVersion":"quorate.dev/v1alpha1","kind":"QuotaPolicy","metadata":{"name":"tokens"},
     "spec":{"domain":"llm","limits":[{"name":"day","algorithm":"FixedWindow","limit":1000,"window":"24h"}]}}"#;
 
 /// A node with a budget of 1000 a day for each client of the domain `llm`.
-async fn ready() -> Alone {
-    let alone = Alone::ready().await;
+async fn ready() -> SingleNode {
+    let alone = SingleNode::ready().await;
     assert_eq!(ask(&alone.admin, Method::PUT, "/v1/policies/default/tokens", POLICY).await.status.as_u16(), 200);
     while ask(&alone.data, Method::GET, &format!("/v1/holds/{}", "0".repeat(32)), "").await.status.as_u16() != 404 {
         tokio::time::sleep(std::time::Duration::from_millis(5)).await;
@@ -16,7 +16,7 @@ async fn ready() -> Alone {
     alone
 }
 
-async fn post(alone: &Alone, path: &str, body: Value) -> Answer {
+async fn post(alone: &SingleNode, path: &str, body: Value) -> Answer {
     ask(&alone.data, Method::POST, path, body.to_string()).await
 }
 
@@ -26,7 +26,7 @@ fn request(more: &Value) -> Value {
     body
 }
 
-async fn remaining(alone: &Alone) -> u64 {
+async fn remaining(alone: &SingleNode) -> u64 {
     let answer = post(alone, "/v1/check", request(&json!({ "hits": 0 }))).await;
     answer.json()["limits"][0]["remaining"].as_u64().unwrap()
 }
@@ -141,7 +141,7 @@ async fn reservation_waits_for_hits_only_if_they_refill_in_time() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_reservation_is_refused_with_the_field() {
-    let alone = Alone::before_bootstrap().await;
+    let alone = SingleNode::before_bootstrap().await;
     for (path, body, word) in [
         ("/v1/holds", request(&json!({})), "ttl"),
         ("/v1/holds", request(&json!({ "ttl": "25h" })), "ttl"),

@@ -1,11 +1,11 @@
 use axum::http::Method;
 use serde_json::json;
 
-use crate::doors::http::testing::{Alone, Answer, ask};
+use crate::doors::http::testing::{Answer, SingleNode, ask};
 
 /// A node that supports locks, which takes a moment after the bootstrap.
-async fn ready() -> Alone {
-    let alone = Alone::ready().await;
+async fn ready() -> SingleNode {
+    let alone = SingleNode::ready().await;
     while ask(&alone.data, Method::POST, "/v1/owners/o/renew", r#"{"ttl":"1s"}"#).await.status.as_u16() != 200 {
         tokio::time::sleep(std::time::Duration::from_millis(5)).await;
     }
@@ -18,7 +18,7 @@ fn status(answer: &Answer) -> u16 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn lock_is_acquired_renewed_listed_and_released() {
-    let Alone { data, .. } = &ready().await;
+    let SingleNode { data, .. } = &ready().await;
     let send = async |method: Method, path: &str, body: &str| ask(data, method, path, body.to_owned()).await;
     let acquired = send(Method::POST, "/v1/locks/a%2Fb", r#"{"owner":"w1","ttl":"30s"}"#).await;
     assert_eq!((status(&acquired), &acquired.json()["token"]), (200, &json!(1)));
@@ -50,7 +50,7 @@ async fn lock_is_acquired_renewed_listed_and_released() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_request_for_a_lock_is_refused_with_the_field() {
-    let Alone { data, .. } = &Alone::before_bootstrap().await;
+    let SingleNode { data, .. } = &SingleNode::before_bootstrap().await;
     let long = "x".repeat(257);
     for (path, body, field) in [
         ("/v1/locks/l", r#"{"ttl":"30s"}"#.to_owned(), "owner"),

@@ -9,7 +9,7 @@ use quorate_limits::{OverrideChange, OverrideOutcome, OverrideRefusal, Owner, Po
 
 use crate::admission::{Unavailable, UnavailableReason};
 use crate::doors::http::admin_requests::{check_same_name, in_turn, is_yaml, other_cluster, unknown, unknown_text};
-use crate::doors::http::answer::{self, HandlerResult, PathParts, Whole, bad_body};
+use crate::doors::http::answer::{self, BoundedBody, HandlerResult, PathParts, bad_body};
 use crate::doors::http::{CHANGE_DEADLINE, Doors, SharedDoors};
 
 /// `PUT /v1/overrides/{ns}/{name}`: creates or replaces one override of owner `direct`.
@@ -17,7 +17,7 @@ pub(in crate::doors::http) async fn put(
     State(doors): SharedDoors,
     PathParts((namespace, name)): PathParts<(String, String)>,
     headers: HeaderMap,
-    Whole(body): Whole<SET_BYTES_MAX>,
+    BoundedBody(body): BoundedBody<SET_BYTES_MAX>,
 ) -> HandlerResult {
     let Some(parsed) = in_turn(&doors, || parse_override(&body, is_yaml(&headers))).await else {
         return Ok(unknown(UnavailableReason::Overloaded));
@@ -40,7 +40,7 @@ pub(in crate::doors::http) async fn delete(
 /// `POST /v1/overrides:batch`: writes and deletes many overrides of one owner.
 pub(in crate::doors::http) async fn batch(
     State(doors): SharedDoors,
-    Whole(body): Whole<SET_BYTES_MAX>,
+    BoundedBody(body): BoundedBody<SET_BYTES_MAX>,
 ) -> HandlerResult {
     let Some(parsed) = in_turn(&doors, || parse_override_batch(&body)).await else {
         return Ok(unknown(UnavailableReason::Overloaded));

@@ -1,13 +1,13 @@
 use tokio::sync::watch;
 
 use super::*;
-use crate::doors::access::Place;
-use crate::doors::http::testing::Alone;
+use crate::doors::access::PeerAddress;
+use crate::doors::http::testing::SingleNode;
 use crate::security::Tokens;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn shortcut_takes_the_requests_that_the_router_would_let_pass_and_no_others() {
-    let alone = Alone::ready().await;
+    let alone = SingleNode::ready().await;
     let lines = [
         Tokens::line("all", "decide", "all-token", &[]),
         Tokens::line("shop", "decide", "shop-token", &["shop".to_owned()]),
@@ -15,7 +15,7 @@ async fn shortcut_takes_the_requests_that_the_router_would_let_pass_and_no_other
     ];
     let tokens = watch::channel(Arc::new(Tokens::parse(&lines.join("\n")).unwrap())).1;
     let shortcut = Shortcut::new(&alone.doors, &Access::new(Some(tokens), true));
-    let origin = Origin { place: Place::Remote(([127, 0, 0, 1], 1).into()), certificate: None };
+    let origin = Origin { place: PeerAddress::Remote(([127, 0, 0, 1], 1).into()), certificate: None };
     let (increment, authorize) = ("/rate/increment?client_id=a", "/v1/authorize?domain=default");
     let (bearer, gateway) = ("authorization", "x-quorate-token");
     let request = |path, header, token| Request::post(path).header(header, token).body(Body::empty()).unwrap();

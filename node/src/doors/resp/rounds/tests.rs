@@ -6,29 +6,33 @@ use tokio::sync::watch;
 
 use super::*;
 use crate::doors::access::Access;
-use crate::doors::http::testing::Alone;
+use crate::doors::http::testing::SingleNode;
 use crate::doors::resp::memory::MemoryBudget;
 use crate::doors::{Listener, Server};
 use crate::metrics::Metrics;
-use crate::security::{Places, Tokens};
+use crate::security::{ConnectionLimiter, Tokens};
 
 const SHORT: Duration = Duration::from_millis(200);
 
 struct Port {
     address: SocketAddr,
     _server: Server,
-    _alone: Alone,
+    _alone: SingleNode,
 }
 
 struct TestClient(BufReader<TcpStream>);
 
 impl Port {
-    async fn start(alone: Alone, change: impl FnOnce(&mut RespService)) -> Self {
+    async fn start(alone: SingleNode, change: impl FnOnce(&mut RespService)) -> Self {
         let mut service = RespService::new(&alone.node, &Metrics::new().unwrap(), &Access::default()).unwrap();
         change(&mut service);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        Self { address, _server: service.start(Listener::Tcp(listener, None), Places::new(9, 9)), _alone: alone }
+        Self {
+            address,
+            _server: service.start(Listener::Tcp(listener, None), ConnectionLimiter::new(9, 9)),
+            _alone: alone,
+        }
     }
 
     async fn send(&self, bytes: &str) -> TestClient {
@@ -59,7 +63,7 @@ impl TestClient {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn half_sent_command_and_large_transaction_time_out_but_idleness_does_not() {
-    let port = Port::start(Alone::ready().await, |service| service.timeouts.input = SHORT).await;
+    let port = Port::start(SingleNode::ready().await, |service| service.timeouts.input = SHORT).await;
     let (mut silent, mut used) = (port.send("").await, port.send("PING\n").await);
     let mut small_transaction = port.send("MULTI\nPING\n").await;
     let large_transaction = port.send(&format!("MULTI\n{}", "INCR a\n".repeat(2000))).await;
@@ -79,7 +83,7 @@ async fn half_sent_command_and_large_transaction_time_out_but_idleness_does_not(
 async fn client_without_a_token_is_closed_and_one_with_a_token_may_send_more() {
     let tokens = Tokens::parse(&Tokens::line("shop", "count", "secret", &[])).unwrap();
     let (_file, loaded) = watch::channel(Arc::new(tokens));
-    let port = Port::start(Alone::before_bootstrap().await, |service| {
+    let port = Port::start(SingleNode::before_bootstrap().await, |service| {
         service.access = Access::new(Some(loaded), true);
         service.timeouts.input = 5 * SHORT;
     })
@@ -92,7 +96,7 @@ async fn client_without_a_token_is_closed_and_one_with_a_token_may_send_more() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn without_shared_memory_pipelines_go_on_and_large_input_gets_errors() {
-    let port = Port::start(Alone::ready().await, |service| service.memory = MemoryBudget::new(0)).await;
+    let port = Port::start(SingleNode::ready().await, |service| service.memory = MemoryBudget::new(0)).await;
     let mut client = port.send(&"PING\n".repeat(20_000)).await;
     for _ in 0..20_000 {
         assert_eq!(client.line().await, "+PONG");
@@ -107,7 +111,7 @@ async fn without_shared_memory_pipelines_go_on_and_large_input_gets_errors() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn client_that_reads_nothing_is_closed() {
-    let port = Port::start(Alone::before_bootstrap().await, |service| service.timeouts.unread = SHORT).await;
+    let port = Port::start(SingleNode::before_bootstrap().await, |service| service.timeouts.unread = SHORT).await;
     let (mut client, echo) = (port.send("").await, format!("ECHO {}\n", "x".repeat(60_000)));
     let mut sent = 0;
     while client.0.write_all(echo.as_bytes()).await.is_ok() {
@@ -118,7 +122,7 @@ async fn client_that_reads_nothing_is_closed() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn node_without_a_cluster_answers_errors_also_after_a_half_close() {
-    let port = Port::start(Alone::before_bootstrap().await, |_| {}).await;
+    let port = Port::start(SingleNode::before_bootstrap().await, |_| {}).await;
     let mut client = port.send("INCR a\nPING\nPI").await;
     client.0.shutdown().await.unwrap();
     let expected = "-ERR the command was not applied: this node has not joined a cluster yet\r\n+PONG\r\n";
@@ -128,7 +132,7 @@ async fn node_without_a_cluster_answers_errors_also_after_a_half_close() {
 /// On one thread, so that both pipelines have arrived when the first one begins.
 #[tokio::test]
 async fn pipeline_of_local_commands_lets_other_connections_go_first() {
-    let port = Port::start(Alone::ready().await, |_| {}).await;
+    let port = Port::start(SingleNode::ready().await, |_| {}).await;
     let (mut busy, mut other) = (port.send("DBSIZE\n").await, port.send("DBSIZE\n").await);
     assert_eq!([busy.line().await, other.line().await], [":0", ":0"]);
     busy.send(&format!("{}INCR a\nQUIT\n", "COMMAND\n".repeat(200))).await;

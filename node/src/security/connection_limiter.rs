@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-pub struct Places {
+pub struct ConnectionLimiter {
     total_max: usize,
     address_max: usize,
     taken: Mutex<Taken>,
@@ -18,13 +18,13 @@ struct Taken {
     by_address: HashMap<IpAddr, usize>,
 }
 
-/// The place of one connection, until this is dropped.
-pub struct Place {
-    all: Arc<Places>,
+/// Counts one connection, until this is dropped.
+pub struct ConnectionPermit {
+    all: Arc<ConnectionLimiter>,
     from: IpAddr,
 }
 
-impl Places {
+impl ConnectionLimiter {
     pub fn new(total_max: usize, address_max: usize) -> Arc<Self> {
         Arc::new(Self { total_max, address_max, taken: Mutex::default() })
     }
@@ -34,7 +34,7 @@ impl Places {
     }
 
     /// `None` if a maximum is reached.
-    pub fn take(self: &Arc<Self>, from: IpAddr) -> Option<Place> {
+    pub fn take(self: &Arc<Self>, from: IpAddr) -> Option<ConnectionPermit> {
         let mut taken = self.taken.lock();
         let count = taken.by_address.get(&from).copied().unwrap_or(0);
         if taken.total >= self.total_max || count >= self.address_max {
@@ -42,11 +42,11 @@ impl Places {
         }
         taken.total += 1;
         taken.by_address.insert(from, count + 1);
-        Some(Place { all: Arc::clone(self), from })
+        Some(ConnectionPermit { all: Arc::clone(self), from })
     }
 }
 
-impl Drop for Place {
+impl Drop for ConnectionPermit {
     fn drop(&mut self) {
         let mut taken = self.all.taken.lock();
         taken.total -= 1;
@@ -65,7 +65,7 @@ mod tests {
 
     #[test]
     fn one_address_cannot_take_all_places_and_each_is_free_again() {
-        let places = Places::new(20, 8);
+        let places = ConnectionLimiter::new(20, 8);
         let take = |last: u8| places.take(IpAddr::from([10, 0, 0, last]));
         let first: Vec<_> = (0..100).filter_map(|_| take(1)).collect();
         assert_eq!(first.len(), 8);
