@@ -220,7 +220,7 @@ impl Reader {
     pub fn summary(&self) -> Result<Summary, BackupError> {
         let header = self.header.clone().filter(|_| self.is_complete()).ok_or(BackupError::Truncated(self.bytes))?;
         let hash = self.hasher.clone().finish();
-        let checksum = hash.as_ref().iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat();
+        let checksum = quorate_certificates::hex(hash.as_ref());
         Ok(Summary { header, checksum, bytes: self.bytes })
     }
 

@@ -1,73 +1,42 @@
-//! How long a step takes that many requests share, as a histogram for Prometheus. Noting a time costs two atomic
-//! additions.
+//! Histograms of how long a step takes that many requests share, such as a flush.
 
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
+use prometheus::{Histogram, HistogramOpts};
 
-use prometheus::proto::{Bucket, Histogram, Metric, MetricFamily, MetricType};
+/// Upper bounds in seconds, from a fast disk to one that is overloaded.
+const BUCKETS: [f64; 9] = [0.0001, 0.0003, 0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1.0];
 
-/// Upper bounds in microseconds, from a fast disk to one that is overloaded.
-const BOUNDS: [u32; 9] = [100, 300, 1000, 3000, 10_000, 30_000, 100_000, 300_000, 1_000_000];
-
-#[derive(Debug, Default)]
-pub struct StepTimes {
-    /// Those within each bound but not the one before; the last are above all bounds.
-    counts: [AtomicU64; BOUNDS.len() + 1],
-    micros: AtomicU64,
+/// The name and the help text of a step's metric.
+#[derive(Clone, Copy, Debug)]
+pub struct StepMetric {
+    pub name: &'static str,
+    pub help: &'static str,
 }
 
-impl StepTimes {
-    pub fn note(&self, elapsed: Duration) {
-        let micros = elapsed.as_micros();
-        let place = BOUNDS.iter().position(|bound| micros <= u128::from(*bound)).unwrap_or(BOUNDS.len());
-        self.counts[place].fetch_add(1, Ordering::Relaxed);
-        self.micros.fetch_add(u64::try_from(micros).unwrap_or(u64::MAX), Ordering::Relaxed);
-    }
-
-    /// How often the step was taken.
-    pub fn count(&self) -> u64 {
-        self.counts.iter().map(|count| count.load(Ordering::Relaxed)).sum()
-    }
-
-    #[expect(clippy::cast_precision_loss, reason = "a sum for averages")]
-    pub fn family(&self, name: &str, help: &str) -> MetricFamily {
-        let (mut total, mut buckets) = (0, Vec::new());
-        for (bound, count) in BOUNDS.iter().zip(&self.counts) {
-            total += count.load(Ordering::Relaxed);
-            let mut bucket = Bucket::default();
-            bucket.set_upper_bound(f64::from(*bound) / 1e6);
-            bucket.set_cumulative_count(total);
-            buckets.push(bucket);
-        }
-        total += self.counts[BOUNDS.len()].load(Ordering::Relaxed);
-        let mut histogram = Histogram::default();
-        histogram.set_bucket(buckets);
-        histogram.set_sample_count(total);
-        histogram.set_sample_sum(self.micros.load(Ordering::Relaxed) as f64 / 1e6);
-        let mut metric = Metric::default();
-        metric.set_histogram(histogram);
-        let mut family = MetricFamily::default();
-        family.set_name(name.to_owned());
-        family.set_help(help.to_owned());
-        family.set_field_type(MetricType::HISTOGRAM);
-        family.set_metric(vec![metric]);
-        family
+impl StepMetric {
+    /// A new histogram. It is in no registry, because the simulation runs many nodes in one process.
+    #[expect(clippy::expect_used, clippy::missing_panics_doc, reason = "constants, which the tests of the metrics use")]
+    pub fn histogram(self) -> Histogram {
+        Histogram::with_opts(HistogramOpts::new(self.name, self.help).buckets(BUCKETS.to_vec()))
+            .expect("the name and the buckets are valid")
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use prometheus::TextEncoder;
+    use prometheus::core::Collector as _;
 
     use super::*;
 
     #[test]
     fn times_are_counted_in_cumulative_buckets() {
-        let times = StepTimes::default();
+        let times = StepMetric { name: "a_seconds", help: "Time." }.histogram();
         for micros in [0, 100, 101, 2_000_000] {
-            times.note(Duration::from_micros(micros));
+            times.observe(Duration::from_micros(micros).as_secs_f64());
         }
-        let text = TextEncoder::new().encode_to_string(&[times.family("a_seconds", "Time.")]).unwrap();
+        let text = TextEncoder::new().encode_to_string(&times.collect()).unwrap();
         for line in [
             r#"a_seconds_bucket{le="0.0001"} 2"#,
             r#"a_seconds_bucket{le="0.0003"} 3"#,
@@ -78,6 +47,6 @@ mod tests {
         ] {
             assert!(text.lines().any(|found| found == line), "{line} is missing in:\n{text}");
         }
-        assert_eq!(times.count(), 4);
+        assert_eq!(times.get_sample_count(), 4);
     }
 }

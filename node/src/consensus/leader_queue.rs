@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use openraft_rt::{AsyncRuntime, Instant as _, Select2};
 use parking_lot::Mutex;
+use prometheus::Histogram;
 use quorate_limits::encoded::PART_COMMANDS_MAX;
 use quorate_limits::{ClusterTime, EncodedPart, PartOutcome, PartPacker, StateMachine};
 use tokio::sync::{Notify, oneshot};
@@ -18,8 +19,13 @@ use super::pauses::{Paused, Pauses};
 use super::{Consensus, Leadership, NotLeader};
 use crate::pacer::{BATCHES_MAX, Pace, Pacer};
 use crate::platform::{Instant, Platform, others_first};
-use crate::step_times::StepTimes;
+use crate::step_times::StepMetric;
 use crate::traces::Span;
+
+pub const QUEUE_SECONDS: StepMetric = StepMetric {
+    name: "quorate_admission_queue_seconds",
+    help: "How long requests from each node waited at this leader for a log entry.",
+};
 
 /// An idle leader writes an empty entry this often. Cluster time then advances, and ended reservations and expired
 /// counters are dropped.
@@ -101,7 +107,7 @@ pub struct LeaderQueue<P: Platform> {
     refusing: AtomicBool,
     entries: AtomicU64,
     /// How long parts waited until they were proposed.
-    pub wait_times: StepTimes,
+    pub wait_times: Histogram,
 }
 
 impl<P: Platform> LeaderQueue<P> {
@@ -115,7 +121,7 @@ impl<P: Platform> LeaderQueue<P> {
             pacer: Pacer::new(PACE),
             refusing: AtomicBool::new(false),
             entries: AtomicU64::new(0),
-            wait_times: StepTimes::default(),
+            wait_times: QUEUE_SECONDS.histogram(),
         }
     }
 
@@ -258,7 +264,7 @@ impl<P: Platform> LeaderQueue<P> {
                 break;
             }
             let Some(QueuedPart { part, reply, since, span }) = queue.pop() else { break };
-            self.wait_times.note(P::now().saturating_duration_since(since));
+            self.wait_times.observe(P::now().saturating_duration_since(since).as_secs_f64());
             if packer.add(part).is_ok() {
                 replies.push(reply);
                 traced.extend(span);

@@ -9,6 +9,7 @@ use futures::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
 use openraft_rt::Instant as _;
+use prometheus::Histogram;
 use quorate_limits::{Batch, Command, Frozen, Part, StateMachine};
 
 use super::clock::ClusterClock;
@@ -17,7 +18,6 @@ use super::state::State;
 use super::stored::StoredEntry;
 use super::types::{Applied, Proposal, RaftLogId, Snapshot, SnapshotMeta, StoredMembership, Types};
 use crate::platform::{Platform, long_work};
-use crate::step_times::StepTimes;
 use crate::storage::{Image, LogId, SnapshotStore, invalid};
 
 /// The highest feature level that this release can apply.
@@ -44,7 +44,7 @@ struct Snapshots<P> {
     /// The log position that the stored snapshot covers.
     kept: Arc<tokio::sync::Mutex<Option<LogId>>>,
     piece_bytes: usize,
-    times: Arc<StepTimes>,
+    times: Histogram,
     platform: PhantomData<P>,
 }
 
@@ -57,7 +57,7 @@ impl<P: Platform> Machine<P> {
     ) -> io::Result<Self> {
         let last = store.last().await?;
         let state = Arc::new(State::new(StateMachine::default()));
-        let times = Arc::clone(&state.snapshot_times);
+        let times = state.snapshot_times.clone();
         let mut machine = Self {
             state,
             clock,
@@ -116,7 +116,7 @@ impl<P: Platform> Machine<P> {
         let mut machine = self.state.lock();
         let outcomes = machine.apply(batch);
         *self.state.changed_by.lock() = Some(at);
-        self.state.apply_times.note(P::now().saturating_duration_since(began));
+        self.state.apply_times.observe(P::now().saturating_duration_since(began).as_secs_f64());
         self.clock.applied(machine.now());
         if machine.feature_level() > FEATURE_LEVEL {
             return Err(invalid(format!(
@@ -248,7 +248,7 @@ impl<P: Platform> RaftSnapshotBuilder<Types<P>> for Builder<P> {
             image::when_space::<P, _>(|| Arc::clone(&image).append(piece.clone())).await?;
         }
         self.snapshots.keep(&image, head.last).await?;
-        self.snapshots.times.note(P::now().saturating_duration_since(began));
+        self.snapshots.times.observe(P::now().saturating_duration_since(began).as_secs_f64());
         Ok(Snapshot { meta: head.meta()?, snapshot: image })
     }
 }

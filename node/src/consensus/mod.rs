@@ -34,6 +34,7 @@ use std::time::Duration;
 
 pub use clock::ClusterClock;
 pub use first_snapshot::RESTORED_AT;
+pub(crate) use leader_queue::QUEUE_SECONDS;
 pub use leader_queue::{LeaderQueue, Refused};
 pub use machine::FEATURE_LEVEL;
 pub use membership_change::MembershipChange;
@@ -44,6 +45,7 @@ use openraft::{Config, Raft, ReadPolicy, SnapshotPolicy};
 use openraft_rt::{AsyncRuntime as _, Instant as _, Select2};
 pub use pauses::Paused;
 use quorate_limits::{Batch, Command, EncodedBatch, Outcome, PartOutcome};
+pub(crate) use state::{APPLY_SECONDS, SNAPSHOT_SECONDS};
 pub use state::{Changes, State, StateObserver};
 pub use stored::{StoredEntry, decode_entry, decode_snapshot, replay, store_snapshot};
 pub use types::Member;

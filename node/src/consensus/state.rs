@@ -7,13 +7,20 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use parking_lot::{Mutex, MutexGuard};
+use prometheus::Histogram;
 use quorate_limits::leases::LEASE_NS_MAX;
 use quorate_limits::{ClusterTime, CounterId, Frozen, LockEvent, ReservationId, Rules, Run, StateMachine};
 use tokio::sync::Notify;
 
 use crate::platform::{long_work, wait_until};
-use crate::step_times::StepTimes;
+use crate::step_times::StepMetric;
 use crate::storage::LogId;
+
+pub const APPLY_SECONDS: StepMetric =
+    StepMetric { name: "quorate_raft_apply_seconds", help: "Time to apply a log entry." };
+
+pub const SNAPSHOT_SECONDS: StepMetric =
+    StepMetric { name: "quorate_raft_snapshot_seconds", help: "Time to write a snapshot, in the background." };
 
 /// If the state is locked for longer, a large entry is being applied.
 const SHORT_WAIT: Duration = Duration::from_millis(10);
@@ -61,8 +68,8 @@ pub struct State {
     /// The cluster time at which the next reservation expires, rounded up to [`EXPIRY_STEP_NS`].
     next_expiry: AtomicU64,
     /// How long it took to apply each batch, and to make each snapshot.
-    pub apply_times: StepTimes,
-    pub snapshot_times: Arc<StepTimes>,
+    pub apply_times: Histogram,
+    pub snapshot_times: Histogram,
 }
 
 impl State {
@@ -87,8 +94,8 @@ impl State {
             older_leases_end,
             next_awaited: AtomicU64::new(u64::MAX),
             next_expiry: AtomicU64::new(u64::MAX),
-            apply_times: StepTimes::default(),
-            snapshot_times: Arc::default(),
+            apply_times: APPLY_SECONDS.histogram(),
+            snapshot_times: SNAPSHOT_SECONDS.histogram(),
         }
     }
 

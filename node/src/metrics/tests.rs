@@ -8,7 +8,6 @@ use crate::admission::UnavailableReason;
 use crate::consensus::Role;
 use crate::doors::http::testing::{admits, exceeded, policy, shadow, verdict};
 use crate::node::{ClusterStatus, STEPS};
-use crate::step_times::StepTimes;
 use crate::storage::LogId;
 
 const SPAN: Duration = Duration::from_millis(1);
@@ -53,7 +52,7 @@ fn figures() -> Figures {
         waiting: 3,
         entries_proposed: 40,
         flushes: 50,
-        steps: STEPS.iter().map(|(name, help)| StepTimes::default().family(name, help)).collect(),
+        steps: STEPS.iter().flat_map(|step| prometheus::core::Collector::collect(&step.histogram())).collect(),
         rules: verdict(vec![policy("p", &[("day", 9, 1000)])], vec![admits(8, 1)]).rules().clone(),
         stale_disk_frames: 6,
         unexpected_outcomes: 0,

@@ -3,21 +3,20 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use prometheus::Histogram;
+use prometheus::core::Collector;
 use prometheus::proto::MetricFamily;
 use quorate_limits::{PolicyId, Rules, StateMachine};
 
 use super::{ClusterStatus, Node};
+use crate::consensus::{APPLY_SECONDS, QUEUE_SECONDS, SNAPSHOT_SECONDS};
 use crate::gossip;
 use crate::platform::Platform;
-use crate::step_times::StepTimes;
+use crate::step_times::StepMetric;
+use crate::storage::FLUSH_SECONDS;
 
-/// The steps that many requests share, with the names and help texts of their metrics.
-pub const STEPS: [(&str, &str); 4] = [
-    ("quorate_admission_queue_seconds", "How long requests from each node waited at this leader for a log entry."),
-    ("quorate_storage_flush_seconds", "Time to flush the log to the disk (fsync)."),
-    ("quorate_raft_apply_seconds", "Time to apply a log entry."),
-    ("quorate_raft_snapshot_seconds", "Time to write a snapshot, in the background."),
-];
+/// The metrics of the steps that many requests share.
+pub const STEPS: [StepMetric; 4] = [QUEUE_SECONDS, FLUSH_SECONDS, APPLY_SECONDS, SNAPSHOT_SECONDS];
 
 /// What a node measures about itself. Totals count from its start. The help texts of the metrics explain each.
 #[derive(Clone, Debug)]
@@ -73,7 +72,7 @@ impl<P: Platform> Node<P> {
             waiting_for_slots,
             waiting: self.limiter.waiting() + self.queue.waiting(),
             entries_proposed: self.queue.entries(),
-            flushes: self.disk.log.flush_times().map_or(0, StepTimes::count),
+            flushes: self.disk.log.flush_times().map_or(0, Histogram::get_sample_count),
             steps: self.steps(),
             rules: self.rules(),
             stale_disk_frames: self.consensus.link().stale.uncounted(),
@@ -90,6 +89,6 @@ impl<P: Platform> Node<P> {
         let state = self.consensus.state();
         let flush_times = self.disk.log.flush_times();
         let times = [Some(&self.queue.wait_times), flush_times, Some(&state.apply_times), Some(&state.snapshot_times)];
-        times.into_iter().zip(STEPS).filter_map(|(times, (name, help))| Some(times?.family(name, help))).collect()
+        times.into_iter().flatten().flat_map(Collector::collect).collect()
     }
 }

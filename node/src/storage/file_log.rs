@@ -9,6 +9,7 @@ use std::sync::{Arc, PoisonError, RwLock, RwLockWriteGuard};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use prometheus::Histogram;
 use raft_log::api::raft_log_writer::RaftLogWriter;
 use raft_log::codeq::OffsetSize as _;
 use raft_log::{Config, RaftLog};
@@ -20,7 +21,6 @@ use super::flushes::Flushes;
 use super::log_codec::{Kinds, Owner, PAYLOAD_BYTES_MAX, Payload, StoredVote};
 use super::log_tail::{check_tail, chunk_files, cut_back};
 use super::{Change, FlushDone, LogState, LogStore, Record};
-use crate::step_times::StepTimes;
 
 /// The size at which a chunk file is closed, in bytes. A chunk is deleted only when all of it was purged, so chunks are
 /// smaller on a small disk: a 32nd of its size, but at least 1 MiB. The open chunk is also in memory.
@@ -383,7 +383,7 @@ impl LogStore for FileLog {
         }
     }
 
-    fn flush_times(&self) -> Option<&StepTimes> {
+    fn flush_times(&self) -> Option<&Histogram> {
         Some(&self.shared.flushes.times)
     }
 

@@ -8,18 +8,22 @@ use std::sync::mpsc::SyncSender;
 use std::time::Instant;
 
 use parking_lot::Mutex;
+use prometheus::Histogram;
 
 use super::Change;
 use super::chunk_deletion::ChunkDeletion;
 use super::flush_groups::FlushGroups;
 use super::flushed_mark::FlushedMark;
-use crate::step_times::StepTimes;
+use crate::step_times::StepMetric;
+
+pub const FLUSH_SECONDS: StepMetric =
+    StepMetric { name: "quorate_storage_flush_seconds", help: "Time to flush the log to the disk (fsync)." };
 
 pub(super) struct Flushes {
     pub groups: FlushGroups,
     pub durable: Mutex<Durable>,
     pub deletion: Mutex<ChunkDeletion>,
-    pub times: StepTimes,
+    pub times: Histogram,
     /// Set when a flush has failed, so that `raft-log`'s thread is about to stop.
     pub has_failed: AtomicBool,
     /// Whether the disk is full and writes wait.
@@ -54,7 +58,7 @@ impl Flushes {
             groups: FlushGroups::default(),
             durable,
             deletion: Mutex::default(),
-            times: StepTimes::default(),
+            times: FLUSH_SECONDS.histogram(),
             has_failed: AtomicBool::new(false),
             is_full: AtomicBool::new(false),
             mark,
@@ -89,7 +93,7 @@ impl raft_log::Callback for Flush {
             if flushes.is_full.swap(false, Ordering::Relaxed) {
                 tracing::info!("the disk has space again; the waiting writes are saved");
             }
-            flushes.times.note(self.began.elapsed());
+            flushes.times.observe(self.began.elapsed().as_secs_f64());
             flushes.groups.answer(self.requested, &result);
         } else {
             flushes.has_failed.store(true, Ordering::SeqCst);

@@ -10,9 +10,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use prometheus::Histogram;
 use serde::{Deserialize, Serialize};
-
-use crate::step_times::StepTimes;
 
 mod archive;
 mod chunk_deletion;
@@ -38,6 +37,7 @@ pub(crate) use error::invalid;
 pub use file_identity::FileIdentityStore;
 pub use file_log::FileLog;
 pub use file_snapshot::FileSnapshotStore;
+pub use flushes::FLUSH_SECONDS;
 pub use folder::{DirectoryLock, lock_for_reading};
 pub use identity::{ClusterId, Identity, Promise};
 pub use read_only::{LogCopy, read_identity, read_snapshots};
@@ -156,7 +156,7 @@ pub trait LogStore: Send + Sync + 'static {
     fn flush(&self, done: FlushDone);
     /// How long each flush of the disk took; several calls of [`flush`](LogStore::flush) may share one. `None` if the
     /// store does not count.
-    fn flush_times(&self) -> Option<&StepTimes> {
+    fn flush_times(&self) -> Option<&Histogram> {
         None
     }
     /// Whether changes wait for space on a full disk.

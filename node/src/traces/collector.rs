@@ -11,6 +11,7 @@ use hyper_util::client::legacy::connect::HttpConnector;
 use opentelemetry_http::hyper::HyperClient;
 use opentelemetry_http::{Bytes, HttpClient, HttpError};
 use parking_lot::Mutex;
+use quorate_api::error::with_causes;
 use rustls::{ClientConfig, RootCertStore};
 use rustls_native_certs::{load_certs_from_paths, load_native_certs};
 use tokio::runtime::Handle;
@@ -71,8 +72,7 @@ impl HttpClient for Collector {
         let refusal = match &answer {
             Ok(response) if response.status().is_success() => return answer,
             Ok(response) => response.status().to_string(),
-            // hyper's own text does not say why it could not connect.
-            Err(error) => error.source().map_or_else(|| error.to_string(), |cause| format!("{error}: {cause}")),
+            Err(error) => with_causes(&**error),
         };
         let mut warned = self.warned.lock();
         if warned.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
