@@ -25,11 +25,9 @@ mod pacer;
 #[cfg(feature = "testing")]
 pub mod parsers;
 pub mod peers;
-pub mod platform;
 #[cfg(feature = "testing")]
 pub mod probe;
 pub mod security;
-pub mod step_times;
 pub mod storage;
 pub mod telemetry;
 pub mod traces;

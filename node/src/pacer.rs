@@ -9,9 +9,8 @@ use std::time::Duration;
 
 use openraft_rt::Instant as _;
 use parking_lot::Mutex;
+use quorate_node_platform::{Instant, Platform, wait_until};
 use tokio::sync::Notify;
-
-use crate::platform::{Instant, Platform, wait_until};
 
 /// The maximum number of batches in flight.
 pub const BATCHES_MAX: usize = 8;
@@ -117,8 +116,9 @@ impl<P: Platform> Drop for InFlight<P> {
 
 #[cfg(test)]
 mod tests {
+    use quorate_node_platform::testing::{Virtual, in_virtual_time};
+
     use super::*;
-    use crate::platform::testing::{Virtual, in_virtual_time};
 
     const PACE: Pace = Pace { gap_per_kib: Duration::from_millis(2), large_max: 2 };
 

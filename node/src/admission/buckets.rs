@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_limits::{ClientNameCommand, ClientNameId, ClientNameOutcome, Command};
+use quorate_node_platform::{Instant, Platform};
 
 use super::pipeline::Outbox;
 use super::{Limiter, Unavailable};
-use crate::platform::{Instant, Platform};
 
 impl<P: Platform> Limiter<P> {
     /// Registers a name under a new id, which the outcome contains.

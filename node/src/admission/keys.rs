@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use quorate_limits::feature_level::KEYSPACES;
 use quorate_limits::{Command, EncodedCommands, KEY_OPERATIONS_MAX, KeyOperation, KeyReply, Keyspace};
+use quorate_node_platform::Platform;
 
 use super::{Limiter, UnavailableReason};
-use crate::platform::Platform;
 
 /// Enough for most operations.
 const OPERATION_BYTES: usize = 40;

@@ -9,6 +9,7 @@ use quorate_limits::feature_level::ELASTIC_SHARES;
 use quorate_limits::{
     Command, CountersMax, DecommissionOutcome, EncodedCommands, Outcome, PolicyName, Rules, StateMachine,
 };
+use quorate_node_platform::{Instant, Platform};
 
 use super::known_denials::{Freshness, RecentDenials};
 use super::leases::Leases;
@@ -18,7 +19,6 @@ use super::wait::{self, Awaited, Turns, Waiters, WaitingClient};
 use super::{Courier, Unavailable, UnavailableReason};
 use crate::consensus::{Changes, Consensus, StateObserver};
 use crate::peers::usage::UsageAnswer;
-use crate::platform::{Instant, Platform};
 
 /// How long a request waits for a feature level.
 const LEVEL_WAIT: Duration = Duration::from_secs(1);

@@ -8,11 +8,11 @@ use quorate_limits::feature_level::RESERVATIONS;
 use quorate_limits::{
     Acquire, Command, EncodedCommands, LockCommand, LockName, LockOutcome, LockQuery, LockStatus, UNCONFIRMED_NS, Wait,
 };
+use quorate_node_platform::Platform;
 
 use super::pipeline::Outbox;
 use super::wait::{Awaited, submit};
 use super::{Limiter, Unavailable, UnavailableReason};
-use crate::platform::Platform;
 
 /// How long a command about locks may take.
 const LOCK_DEADLINE: Duration = Duration::from_secs(3);

@@ -11,10 +11,10 @@ use quorate_limits::{
     Command, EncodedCommands, OverrideChange, OverrideFilter, OverrideOutcome, OverrideRefusal, Owner, QuotaOverride,
     Rules,
 };
+use quorate_node_platform::{Platform, long_work};
 
 use super::known_denials::FORGOTTEN;
 use super::{Limiter, REQUEST_BYTES_MAX, Unavailable, UnavailableReason};
-use crate::platform::{Platform, long_work};
 
 /// A change of at most so many overrides, and [`REQUEST_BYTES_MAX`], takes effect as a whole.
 const WHOLE_MAX: usize = 100;

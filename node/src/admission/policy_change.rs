@@ -9,11 +9,11 @@ use quorate_limits::{
     Command, Owner, Policy, PolicyChange, PolicyConflict, PolicyOutcome, SetId, StagedOutcome, StagingCommand,
     StateMachine, TooLarge,
 };
+use quorate_node_platform::{Instant, Platform};
 
 use super::known_denials::FORGOTTEN;
 use super::{LARGE_PARTS_IN_FLIGHT_MAX, Limiter, Unavailable, UnavailableReason};
 use crate::peers::travel_time;
-use crate::platform::{Instant, Platform};
 
 /// How long a change may at least take to reach this node after it was committed.
 const FOLLOW_TIME_MIN: Duration = Duration::from_secs(2);

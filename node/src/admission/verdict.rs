@@ -7,9 +7,9 @@ use quorate_limits::{
     Algorithm, AppliedOverride, CounterId, Date, Decision, Enforcement, LimitLabel, LimitState, Matched, OnUnavailable,
     Overridden, Policy, PolicyName, Repeated, Request, Rules, TooLarge,
 };
+use quorate_node_platform::Platform;
 
 use super::usage::{Usage, is_nearly_used};
-use crate::platform::Platform;
 
 /// How fresh a check must be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

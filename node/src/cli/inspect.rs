@@ -227,11 +227,12 @@ fn kind(part: &Part) -> &'static str {
 #[cfg(test)]
 mod tests {
     use quorate_limits::{OverrideChange, Owner, SessionId, Settings, StateMachine};
+    use quorate_node_platform::ClusterId;
 
     use super::*;
     use crate::built_in_policies::bucket_policy;
     use crate::consensus::store_snapshot;
-    use crate::storage::{Change, ClusterId, Disk, Identity, Vote};
+    use crate::storage::{Change, Disk, Identity, Vote};
 
     /// A data folder with a node that was refused, and these payloads in its log.
     fn written(payloads: Vec<Vec<u8>>) -> tempfile::TempDir {

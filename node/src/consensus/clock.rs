@@ -17,9 +17,9 @@ use std::time::Duration;
 use openraft_rt::Instant as _;
 use parking_lot::Mutex;
 use quorate_limits::ClusterTime;
+use quorate_node_platform::{Instant, Platform};
 
 use crate::pacer::BATCHES_MAX;
-use crate::platform::{Instant, Platform};
 
 #[derive(Debug)]
 pub struct ClusterClock<P: Platform> {
@@ -98,8 +98,9 @@ impl<P: Platform> ClusterClock<P> {
 
 #[cfg(test)]
 mod tests {
+    use quorate_node_platform::testing::{self, Virtual};
+
     use super::*;
-    use crate::platform::testing::{self, Virtual};
 
     const HOUR: ClusterTime = ClusterTime(3_600_000_000_000);
     const SECOND: Duration = Duration::from_secs(1);

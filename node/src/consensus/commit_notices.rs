@@ -4,8 +4,7 @@
 use std::time::Duration;
 
 use futures::stream::{self, Stream, StreamExt as _};
-
-use crate::platform::Platform;
+use quorate_node_platform::Platform;
 
 /// How much later a follower may apply the last entry. Decisions do not wait for that.
 const DELAY: Duration = Duration::from_millis(2);
@@ -34,8 +33,9 @@ pub(super) fn merge<P: Platform, A: Send>(
 
 #[cfg(test)]
 mod tests {
+    use quorate_node_platform::Tokio;
+
     use super::*;
-    use crate::platform::Tokio;
 
     #[tokio::test]
     async fn notice_is_left_out_before_an_entry_and_sent_if_none_follows() {

@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use quorate_limits::StateMachine;
+use quorate_node_platform::Platform;
 
 use super::Consensus;
 use super::convert::membership_to_raft;
 use super::image::Head;
 use super::stored::{StoredEntry, write_image};
 use super::types::{Member, Snapshot, StoredMembership};
-use crate::platform::Platform;
 use crate::storage::{LogId, SnapshotStore, Vote};
 
 /// The position of a restored state that has no members yet. No leader has term 0, so every later entry is newer.

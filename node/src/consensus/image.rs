@@ -8,13 +8,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use quorate_limits::{Decoder, StateMachine};
+use quorate_node_platform::{Platform, long_work};
 use serde::{Deserialize, Serialize};
 
 use super::convert::membership_to_raft;
 use super::types::{RaftLogId, SnapshotMeta, StoredMembership};
 use super::view::Membership;
 use crate::peers::{decode, encode};
-use crate::platform::{Platform, long_work};
 use crate::storage::{Image, LogId, invalid, is_full};
 
 /// The first byte of an image.

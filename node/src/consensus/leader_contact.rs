@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use openraft_rt::Instant as _;
 use parking_lot::Mutex;
+use quorate_node_platform::{Instant, Platform};
 
-use crate::platform::{Instant, Platform};
 use crate::storage::Vote;
 
 #[derive(Debug, Default)]
@@ -37,8 +37,9 @@ impl<P: Platform> LeaderContact<P> {
 
 #[cfg(test)]
 mod tests {
+    use quorate_node_platform::testing::{Virtual, in_virtual_time};
+
     use super::*;
-    use crate::platform::testing::{Virtual, in_virtual_time};
 
     const TIMEOUT: Duration = Duration::from_millis(900);
 

@@ -13,13 +13,13 @@ use parking_lot::Mutex;
 use prometheus::Histogram;
 use quorate_limits::encoded::PART_COMMANDS_MAX;
 use quorate_limits::{ClusterTime, EncodedPart, PartOutcome, PartPacker, StateMachine};
+use quorate_node_platform::step_times::StepMetric;
+use quorate_node_platform::{Instant, Platform, others_first};
 use tokio::sync::{Notify, oneshot};
 
 use super::pauses::{Paused, Pauses};
 use super::{Consensus, Leadership, NotLeader};
 use crate::pacer::{BATCHES_MAX, Pace, Pacer};
-use crate::platform::{Instant, Platform, others_first};
-use crate::step_times::StepMetric;
 use crate::traces::Span;
 
 pub const QUEUE_SECONDS: StepMetric = StepMetric {

@@ -15,9 +15,9 @@ use openraft::storage::{
     RaftLogStorage,
 };
 use openraft::{EntryPayload, OptionalSend};
+use quorate_node_platform::Platform;
 
 use super::types::{Entry, LeaderId, Proposal, RaftLogId, RaftVote, Types};
-use crate::platform::Platform;
 use crate::storage::{Change, LogId, LogStore, Record};
 
 /// A read stops at this many payload bytes where openraft leaves the amount to us: for the entries of one append, and

@@ -8,9 +8,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
+use quorate_node_platform::Platform;
 
 use super::{RaftOf, Tuning, View};
-use crate::platform::Platform;
 use crate::storage::{LogStore, RECORD_BYTES};
 
 /// The interval between two checks of how much was written and whether there is a new snapshot.

@@ -11,13 +11,13 @@ use openraft::{EntryPayload, OptionalSend};
 use openraft_rt::Instant as _;
 use prometheus::Histogram;
 use quorate_limits::{Batch, Command, Frozen, Part, StateMachine};
+use quorate_node_platform::{Platform, long_work};
 
 use super::clock::ClusterClock;
 use super::image::{self, Head};
 use super::state::State;
 use super::stored::StoredEntry;
 use super::types::{Applied, Proposal, RaftLogId, Snapshot, SnapshotMeta, StoredMembership, Types};
-use crate::platform::{Platform, long_work};
 use crate::storage::{Image, LogId, SnapshotStore, invalid};
 
 /// The highest feature level that this release can apply.

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use openraft::ChangeMembers;
 use openraft::raft::Precondition;
+use quorate_node_platform::Platform;
 
 use super::types::Member;
 use super::{Consensus, Membership};
-use crate::platform::Platform;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MembershipChange {

@@ -58,6 +58,8 @@ pub mod openraft_side {
     pub use super::types::{Applied, Types};
 }
 
+use quorate_node_platform::{Platform, long_work};
+
 use self::leader_contact::LeaderContact;
 use self::log_adapter::LogAdapter;
 use self::log_bounds::keep_bounds;
@@ -66,7 +68,6 @@ use self::network::Network;
 use self::receiver::Receiver;
 use self::types::{CommittedLeaderId, Proposal, Types};
 use crate::peers::Link;
-use crate::platform::{Platform, long_work};
 use crate::storage::{Disk, LogId, invalid};
 use crate::traces::{Span, in_span};
 

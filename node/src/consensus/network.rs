@@ -16,6 +16,7 @@ use openraft::raft::{
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft_rt::{AsyncRuntime as _, Select2};
+use quorate_node_platform::Platform;
 use serde::de::DeserializeOwned;
 
 use super::acknowledged::Acknowledged;
@@ -27,7 +28,6 @@ use super::types::{Member, RaftVote, Snapshot, Types};
 use crate::peers::raft::{Append, AppendAnswer, RequestVote, SnapshotAnswer, SnapshotPiece, Transfer, VoteAnswer};
 use crate::peers::stale_disk::StaleDisk;
 use crate::peers::{CallError, Kind, Link, decode, encode, travel_time};
-use crate::platform::Platform;
 use crate::storage::Image;
 use crate::transport::Lane;
 

@@ -5,6 +5,7 @@ use std::io;
 use bytes::Bytes;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest};
+use quorate_node_platform::Platform;
 
 use super::Consensus;
 use super::image::Head;
@@ -12,7 +13,6 @@ use super::receiver::Received;
 use super::types::{Snapshot, Types};
 use crate::peers::raft::{Append, AppendAnswer, RequestVote, SnapshotAnswer, SnapshotPiece, Transfer, VoteAnswer};
 use crate::peers::{Answer, Kind, Refusal, decode, encode};
-use crate::platform::Platform;
 use crate::storage::{Vote, is_full};
 
 /// How far a request's term may be ahead of this node's: more elections than a cluster holds in a century. openraft

@@ -10,10 +10,10 @@ use parking_lot::{Mutex, MutexGuard};
 use prometheus::Histogram;
 use quorate_limits::leases::LEASE_NS_MAX;
 use quorate_limits::{ClusterTime, CounterId, Frozen, LockEvent, ReservationId, Rules, Run, StateMachine};
+use quorate_node_platform::step_times::StepMetric;
+use quorate_node_platform::{long_work, wait_until};
 use tokio::sync::Notify;
 
-use crate::platform::{long_work, wait_until};
-use crate::step_times::StepMetric;
 use crate::storage::LogId;
 
 pub const APPLY_SECONDS: StepMetric =

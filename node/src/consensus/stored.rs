@@ -9,11 +9,11 @@ use bytes::Bytes;
 use openraft::EntryPayload;
 use quorate_limits::feature_level::LATEST as FEATURE_LEVEL;
 use quorate_limits::{Batch, Frozen, StateMachine};
+use quorate_node_platform::long_work;
 
 use super::convert::decode_payload;
 use super::image::{Head, read_state};
 use super::types::{Member, Proposal, StoredMembership};
-use crate::platform::long_work;
 use crate::storage::{Image, LogId, LogStore, Record, SnapshotStore, invalid};
 
 /// The size of the pieces in which snapshots and the log are read and written, in bytes.

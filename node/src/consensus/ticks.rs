@@ -10,10 +10,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft_rt::{AsyncRuntime as _, Select2};
+use quorate_node_platform::Platform;
 
 use super::leader_contact::LeaderContact;
 use super::{RaftOf, Tuning};
-use crate::platform::Platform;
 use crate::storage::Vote;
 
 /// Ends with consensus.

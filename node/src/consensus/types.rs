@@ -8,9 +8,9 @@ use openraft::impls::leader_id_std;
 use openraft::vote::RaftLeaderId;
 use openraft::{EntryPayload, OptionalSend, RaftTypeConfig};
 use quorate_limits::PartOutcome;
+use quorate_node_platform::Platform;
 use serde::{Deserialize, Serialize};
 
-use crate::platform::Platform;
 use crate::storage::Image;
 
 pub type LeaderId = leader_id_std::LeaderId<u64, u64>;

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use openraft::{RaftMetrics, ServerState};
 use openraft_rt::Instant as _;
+use quorate_node_platform::Platform;
 use serde::{Deserialize, Serialize};
 
 use super::types::{Member, StoredMembership, Types};
-use crate::platform::Platform;
 use crate::storage::LogId;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

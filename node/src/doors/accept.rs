@@ -8,11 +8,11 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_node_platform::{Platform as _, Tokio};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 
 use super::listener::{Accepted, Listener};
-use crate::platform::{Platform as _, Tokio};
 use crate::security::ConnectionLimiter;
 
 /// Minimum interval between two warnings about refused connections.

@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quorate_limits::Request;
+use quorate_node_platform::Tokio;
 
 use crate::admission::{Unavailable, Verdict};
 use crate::metrics::{DoorMetrics, Metrics};
 use crate::node::Node;
-use crate::platform::Tokio;
 use crate::traces::{Span, in_span};
 
 pub(super) struct Caller {

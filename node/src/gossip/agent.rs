@@ -12,6 +12,7 @@ use foca::{AccumulatingRuntime, Config, Foca, NoCustomBroadcast, PeriodicParams,
 use futures::future::{BoxFuture, FutureExt as _};
 use openraft_rt::{AsyncRuntime as _, Select4};
 use parking_lot::Mutex;
+use quorate_node_platform::{Instant, Platform};
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 
@@ -22,7 +23,6 @@ use super::codec::{
 use super::schedule::Schedule;
 use super::shared::{AgentPhase, GossipState, Known};
 use super::{Contacts, Datagrams, Peer};
-use crate::platform::{Instant, Platform};
 use crate::security::SEAL_BYTES;
 
 /// The interval between two announcements to the contacts while fewer peers are known than contacts.

@@ -10,11 +10,11 @@ use std::sync::Arc;
 use bytes::{Buf, BufMut};
 use foca::{Codec, Header, Incarnation, Member, Message, State};
 use parking_lot::Mutex;
+use quorate_node_platform::ClusterId;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::Peer;
-use crate::storage::ClusterId;
 
 /// The size of the largest packet, in bytes. It fits into one frame of any usual network.
 pub(super) const PACKET_BYTES_MAX: usize = 1400;

@@ -13,9 +13,9 @@ use hickory_resolver::TokioResolver;
 use hickory_resolver::config::{LookupIpStrategy, NameServerConfig, ResolveHosts, ResolverConfig};
 use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use parking_lot::Mutex;
+use quorate_node_platform::{Instant, Platform as _, Tokio};
 
 use super::Contacts;
-use crate::platform::{Instant, Platform as _, Tokio};
 
 const ENTRIES_MAX: usize = 256;
 /// The maximum number of addresses that are used of one name.

@@ -8,6 +8,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use quorate_node_platform::Platform;
 use tokio::sync::{Notify, watch};
 
 use super::agent::Agent;
@@ -15,7 +16,6 @@ use super::codec::{Id, check};
 use super::sealed::SealedDatagrams;
 use super::shared::{AgentPhase, Counts, GossipState, PeerView};
 use super::{Contacts, Datagrams, Peer};
-use crate::platform::Platform;
 use crate::security::{GossipKeys, Seal};
 
 /// The membership agent of this node.

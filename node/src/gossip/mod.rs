@@ -8,9 +8,8 @@ use std::net::SocketAddr;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use quorate_node_platform::ClusterId;
 use serde::{Deserialize, Serialize};
-
-use crate::storage::ClusterId;
 
 mod agent;
 mod codec;

@@ -8,11 +8,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::{BoxFuture, FutureExt as _};
 use parking_lot::Mutex;
+use quorate_node_platform::{Instant, Platform as _, Tokio};
 use tokio::sync::watch;
 
 use super::Datagrams;
 use super::shared::GossipState;
-use crate::platform::{Instant, Platform as _, Tokio};
 use crate::security::{GossipKeys, Seal, SealError};
 
 /// The shortest time between two warnings.

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use quorate_node_platform::wait_until;
 use tokio::sync::Notify;
 
 use super::Peer;
-use crate::platform::wait_until;
 
 /// The number of packets since the start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

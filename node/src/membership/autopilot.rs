@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use quorate_membership::{
     Candidate, Change, Member as ObservedMember, Observation, ReplacementRules, WaitReason, plan,
 };
+use quorate_node_platform::{Instant, Platform};
 use tracing::{info, warn};
 
 use super::leadership_transfer::LeadershipTransfer;
@@ -22,7 +23,6 @@ use crate::gossip::Peer;
 use crate::peers::bootstrap::PromiseAnswer;
 use crate::peers::status::AutopilotReport;
 use crate::peers::{Kind, decode};
-use crate::platform::{Instant, Platform};
 use crate::transport::Lane;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

@@ -12,14 +12,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use quorate_node_platform::{ClusterId, Platform};
 use tracing::{info, warn};
 
 use crate::consensus::Member;
 use crate::gossip::Peer;
 use crate::peers::bootstrap::PromiseAnswer;
 use crate::peers::{Kind, Link, decode, encode};
-use crate::platform::Platform;
-use crate::storage::{ClusterId, Identity, IdentityStore, Promise};
+use crate::storage::{Identity, IdentityStore, Promise};
 use crate::transport::Lane;
 
 /// The maximum number of nodes that bootstrap a cluster.

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use quorate_node_platform::Platform;
+
 use crate::consensus::Consensus;
 use crate::gossip::Peer;
 use crate::peers::answers_as;
-use crate::platform::Platform;
 use crate::transport::Transport;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

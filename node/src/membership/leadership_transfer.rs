@@ -7,11 +7,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_node_platform::Platform;
 use tokio::sync::{Mutex, oneshot};
 use tracing::{info, warn};
 
 use crate::consensus::{Consensus, LeaderQueue};
-use crate::platform::Platform;
 
 pub const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);

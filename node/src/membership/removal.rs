@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use quorate_node_platform::Platform;
+
 use crate::consensus::Consensus;
 use crate::gossip::Peer;
 use crate::peers::Link;
-use crate::platform::Platform;
 
 /// Interval at which a follower calls another node, which would notify it of its removal.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

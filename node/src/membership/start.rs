@@ -3,8 +3,9 @@
 
 use std::io;
 
+use quorate_node_platform::Platform;
+
 use crate::peers::answers_as;
-use crate::platform::Platform;
 use crate::storage::{Disk, Identity};
 use crate::transport::Transport;
 

@@ -4,12 +4,12 @@ use std::io;
 use std::time::Duration;
 
 use quorate_limits::{EncodedCommands, Frozen, StateMachine};
+use quorate_node_platform::{ClusterId, Platform, long_work};
 use tracing::info;
 
 use super::Node;
 use crate::consensus::{Member, replay};
-use crate::platform::{Platform, long_work};
-use crate::storage::{ClusterId, LogId, is_full};
+use crate::storage::{LogId, is_full};
 
 /// How long the leader may take to confirm the state. Longer than an election.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(4);

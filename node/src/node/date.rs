@@ -9,10 +9,10 @@ use futures::stream::FuturesUnordered;
 use openraft_rt::AsyncRuntime as _;
 use quorate_limits::feature_level::CLIENT_QUOTAS;
 use quorate_limits::{ClusterDate, Date, EncodedPart, Part, StateMachine};
+use quorate_node_platform::Platform;
 use tracing::{info, warn};
 
 use super::Node;
-use crate::platform::Platform;
 
 /// How often the leader asks for the clocks, and how often while the date is not confirmed.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -32,7 +32,7 @@ impl<P: Platform> Node<P> {
 
     /// This node's wall clock minus the cluster's date, in nanoseconds.
     pub fn clock_skew(&self) -> Option<i64> {
-        self.skew_of(P::wall_clock())
+        self.skew_of(Date(P::wall_clock()))
     }
 
     pub(super) fn skew_of(&self, clock: Date) -> Option<i64> {
@@ -98,7 +98,7 @@ impl<P: Platform> Node<P> {
     async fn hear_clocks(&self) -> Option<Agreement> {
         #[cfg(feature = "testing")]
         if crate::bugs::active(crate::bugs::Bug::LeaderTrustsItsClock) {
-            return Some(Agreement::On(P::wall_clock().offset_from(self.consensus.clock().now())));
+            return Some(Agreement::On(Date(P::wall_clock()).offset_from(self.consensus.clock().now())));
         }
         let membership = self.consensus.view().membership;
         // Three members have one voter while one of them is replaced. Its clock alone must not end any period.

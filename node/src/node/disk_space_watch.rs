@@ -8,10 +8,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_node_platform::Platform;
 use tracing::{info, warn};
 
 use super::Node;
-use crate::platform::Platform;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Interval between two snapshots to free space.

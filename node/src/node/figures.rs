@@ -7,12 +7,12 @@ use prometheus::Histogram;
 use prometheus::core::Collector;
 use prometheus::proto::MetricFamily;
 use quorate_limits::{PolicyId, Rules, StateMachine};
+use quorate_node_platform::Platform;
+use quorate_node_platform::step_times::StepMetric;
 
 use super::{ClusterStatus, Node};
 use crate::consensus::{APPLY_SECONDS, QUEUE_SECONDS, SNAPSHOT_SECONDS};
 use crate::gossip;
-use crate::platform::Platform;
-use crate::step_times::StepMetric;
 use crate::storage::FLUSH_SECONDS;
 
 /// The metrics of the steps that many requests share.

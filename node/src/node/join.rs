@@ -5,13 +5,13 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use quorate_limits::{EncodedCommands, EncodedPart, Part, Settings, StateMachine};
+use quorate_node_platform::Platform;
 use tracing::{error, info};
 
 use super::{End, Node};
 use crate::admission::UnavailableReason;
 use crate::membership::duplicate_name::duplicate_name;
 use crate::membership::removal;
-use crate::platform::Platform;
 use crate::transport::Transport;
 
 /// How long a proposal during the start, or the first read, may take before it is repeated.

@@ -18,6 +18,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use quorate_node_platform::Platform;
 
 pub use backup::{Backup, RestoreError};
 pub use figures::{Figures, STEPS};
@@ -38,7 +39,6 @@ use crate::membership::bootstrap::Bootstrap;
 use crate::membership::leadership_transfer::LeadershipTransfer;
 use crate::membership::{removal, start};
 use crate::peers::Link;
-use crate::platform::Platform;
 use crate::security::GossipKeys;
 use crate::storage::{Disk, DiskSpace, Identity};
 use crate::transport::Transport;

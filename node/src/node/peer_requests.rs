@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use quorate_limits::{CodecError, EncodedCommands, EncodedPart, PolicyName, encode_outcomes};
+use quorate_limits::{CodecError, Date, EncodedCommands, EncodedPart, PolicyName, encode_outcomes};
+use quorate_node_platform::{Platform, long_work};
 
 use super::Node;
 use crate::consensus::Refused;
 use crate::peers::bootstrap::PromiseRequest;
 use crate::peers::forward::{ForwardAnswer, ReadAnswer, split_traced};
 use crate::peers::{Answer, Envelope, Kind, Refusal, decode, encode, encode_answer};
-use crate::platform::{Platform, long_work};
 use crate::traces::{Span, in_span};
 use crate::transport::Service;
 
@@ -68,7 +68,7 @@ impl<P: Platform> Node<P> {
             }
             Kind::Read => self.read(envelope.from, body).await,
             Kind::Status => Ok(encode(&self.own_status())),
-            Kind::Clock => Ok(encode(&P::wall_clock())),
+            Kind::Clock => Ok(encode(&Date(P::wall_clock()))),
             Kind::Usage => {
                 let policy: Option<PolicyName> = decode(&body).map_err(Refusal::malformed)?;
                 Ok(long_work(|| encode(&self.limiter.usage(policy.as_ref()))))

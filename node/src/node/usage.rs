@@ -3,11 +3,11 @@
 use futures::future::join_all;
 use quorate_limits::PolicyName;
 use quorate_limits::feature_level::RESERVATIONS;
+use quorate_node_platform::{Platform, long_work};
 
 use super::Node;
 use super::status::SURVEY_TIMEOUT;
 use crate::peers::usage::{RETURNED_CLIENTS, UsageAnswer};
-use crate::platform::{Platform, long_work};
 
 /// What the members have counted together.
 #[derive(Clone, Debug, Default)]

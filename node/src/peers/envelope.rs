@@ -9,11 +9,11 @@ use std::io;
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use quorate_limits::Run;
+use quorate_node_platform::ClusterId;
 use serde::{Deserialize, Serialize};
 
 use super::codec::{damaged, decode, encode};
 use super::stale_disk::StaleDisk;
-use crate::storage::ClusterId;
 
 /// The version of frames. A node refuses any other.
 const FRAME_VERSION: u8 = 1;

@@ -7,10 +7,9 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_limits::Run;
+use quorate_node_platform::{Instant, Platform};
 use serde::{Deserialize, Serialize};
 use tokio::sync::SetOnce;
-
-use crate::platform::{Instant, Platform};
 
 /// The interval between two notices to the same node.
 const NOTICE_INTERVAL: Duration = Duration::from_secs(1);
@@ -114,9 +113,9 @@ impl<P: Platform> StaleDisks<P> {
 #[cfg(test)]
 mod tests {
     use futures::FutureExt as _;
+    use quorate_node_platform::Tokio;
 
     use super::*;
-    use crate::platform::Tokio;
 
     const MINE: Run = Run { boot: 5, name: 1 };
 

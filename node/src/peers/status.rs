@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use quorate_node_platform::Platform;
 use serde::{Deserialize, Serialize};
 
 use super::codec::decode;
 use super::envelope::Kind;
 use super::link::Link;
-use crate::platform::Platform;
 use crate::transport::Lane;
 
 /// What autopilot is doing and what it waits for, as reported by the leader.

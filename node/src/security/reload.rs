@@ -7,9 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::text::{FILE_BYTES_MAX, read_bounded};
+use quorate_node_platform::{Platform as _, Tokio};
 use tokio::sync::watch;
-
-use crate::platform::{Platform as _, Tokio};
 
 /// The interval at which the files are read.
 const PERIOD: Duration = Duration::from_secs(1);

@@ -9,12 +9,12 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 use prometheus::Histogram;
+use quorate_node_platform::step_times::StepMetric;
 
 use super::Change;
 use super::chunk_deletion::ChunkDeletion;
 use super::flush_groups::FlushGroups;
 use super::flushed_mark::FlushedMark;
-use crate::step_times::StepMetric;
 
 pub const FLUSH_SECONDS: StepMetric =
     StepMetric { name: "quorate_storage_flush_seconds", help: "Time to flush the log to the disk (fsync)." };

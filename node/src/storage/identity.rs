@@ -1,19 +1,9 @@
 //! A node's identity: a random id, created once for each empty disk, and its promise.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
+use quorate_node_platform::ClusterId;
 use serde::{Deserialize, Serialize};
-
-/// The random id of a cluster, generated at its bootstrap. Displayed as hex.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct ClusterId(pub u64);
-
-impl fmt::Display for ClusterId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:016x}", self.0)
-    }
-}
 
 /// A promise to form one cluster with exactly these members, and no other. It is on the disk before it is given.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

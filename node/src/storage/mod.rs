@@ -39,7 +39,7 @@ pub use file_log::FileLog;
 pub use file_snapshot::FileSnapshotStore;
 pub use flushes::FLUSH_SECONDS;
 pub use folder::{DirectoryLock, lock_for_reading};
-pub use identity::{ClusterId, Identity, Promise};
+pub use identity::{Identity, Promise};
 pub use read_only::{LogCopy, read_identity, read_snapshots};
 pub(crate) use replace_file::sync_folder_of;
 

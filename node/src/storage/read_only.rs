@@ -6,6 +6,8 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use quorate_node_platform::{Platform as _, Tokio};
+
 use super::error::OpenError;
 use super::file_identity::FileIdentityStore;
 use super::file_log::{FileLog, chunk_bytes_max};
@@ -13,7 +15,6 @@ use super::file_snapshot::FileSnapshotStore;
 use super::folder::LOG_FOLDER;
 use super::log_tail::{check_tail, chunk_files};
 use super::{Identity, IdentityStore as _};
-use crate::platform::{Platform as _, Tokio};
 
 /// The identity in a data folder, if there is one. The node may be running.
 ///

@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use prometheus::IntCounterVec;
-
-use crate::platform::{Instant, Platform as _, Tokio};
+use quorate_node_platform::{Instant, Platform as _, Tokio};
 
 const LOG_INTERVAL: Duration = Duration::from_mins(1);
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_node::platform::Platform as _;
+use quorate_node_platform::Platform as _;
 
 use super::Sim;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_limits::{DecommissionOutcome, Period};
 use quorate_node::bugs::{self, Bug};
-use quorate_node::platform::Platform as _;
+use quorate_node_platform::Platform as _;
 
 use super::disk::SimDisk;
 use super::hold_clients::nanos;

@@ -15,8 +15,8 @@ use parking_lot::{Mutex, MutexGuard};
 use quorate_node::gossip::{Contacts, Datagrams};
 use quorate_node::peers::raft::AppendAnswer;
 use quorate_node::peers::{Envelope, Kind, decode, decode_answer};
-use quorate_node::platform::Platform as _;
 use quorate_node::transport::{Lane, Service, Transport};
+use quorate_node_platform::Platform as _;
 use tokio::sync::{Notify, oneshot};
 
 use super::host::{Host, outside_hosts};

@@ -7,7 +7,7 @@ use quorate_limits::{Date, LockCommand, OverrideChange, Owner, PolicyChange, Req
 use quorate_model::Generator;
 use quorate_node::admission::{AttemptOptions, AttemptVerdict, Reservation, Unavailable};
 use quorate_node::consensus::FEATURE_LEVEL;
-use quorate_node::platform::Platform as _;
+use quorate_node_platform::Platform as _;
 
 use super::clients::{LARGE_DEADLINE, any_running, send};
 use super::oracles::model::DOMAIN;

@@ -7,7 +7,7 @@ use quorate_limits::{
     Policy, PolicyName, QuotaOverride, Request, ValueMatch,
 };
 use quorate_node::admission::{AttemptVerdict, Verdict};
-use quorate_node::platform::Platform as _;
+use quorate_node_platform::Platform as _;
 
 use super::calendar_clients::settle;
 use super::clients::{LARGE_DEADLINE, any_deadline, any_running, describe, ensure_policies, send};

@@ -1,7 +1,6 @@
 //! The simulator's platform.
 
-use quorate_limits::Date;
-use quorate_node::platform::Platform;
+use quorate_node_platform::Platform;
 
 use super::host::{self, HostRuntime};
 
@@ -12,7 +11,7 @@ pub struct Sim;
 impl Platform for Sim {
     type Rt = HostRuntime;
 
-    fn wall_clock() -> Date {
-        Date(host::wall_clock())
+    fn wall_clock() -> u64 {
+        host::wall_clock()
     }
 }

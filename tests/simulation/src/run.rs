@@ -13,8 +13,8 @@ use parking_lot::{Mutex, MutexGuard};
 use quorate_membership::{ReplacementRules, voters_of};
 use quorate_node::bugs::{self, Bug};
 use quorate_node::consensus::{FEATURE_LEVEL, Tuning};
-use quorate_node::platform::Platform as _;
 use quorate_node::probe;
+use quorate_node_platform::Platform as _;
 
 use super::history::History;
 use super::hold_clients::nanos;

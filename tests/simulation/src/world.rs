@@ -11,7 +11,7 @@ use quorate_limits::{Policy, Settings};
 use quorate_membership::ReplacementRules;
 use quorate_node::consensus::{FEATURE_LEVEL, Role, Tuning};
 use quorate_node::node::{ClusterStatus, End, Node, NodeOptions};
-use quorate_node::platform::Platform as _;
+use quorate_node_platform::Platform as _;
 use tokio::sync::oneshot;
 
 use super::disk::{DiskCopy, FLUSH_FAILED, FlushTime, SimDisk};

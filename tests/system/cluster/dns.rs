@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use quorate_harness::dns::DnsServer;
 use quorate_node::gossip::{Contacts as _, DnsContacts, Gossip, Peer, UdpDatagrams};
-use quorate_node::platform::Tokio;
+use quorate_node_platform::Tokio;
 
 fn start() -> DnsServer {
     DnsServer::start(SocketAddr::from(([127, 0, 0, 1], 0)))

@@ -11,12 +11,12 @@ use quorate_limits::{
     Attempt, Attempted, Command, Decision, LiveReservation, Matched, Outcome, Request, RequestKey, ReservationCommand,
     ReservationId, ReservationOutcome, Reserve, Rules, SmallVec,
 };
+use quorate_node_platform::Platform;
 
 use super::evaluation::{Action, Evaluated};
 use crate::admission::verdict::queue_keys;
 use crate::admission::wait::{Awaited, QueuePosition, WaitingClient};
 use crate::admission::{Consistency, Limiter, Unavailable, UnavailableReason, Verdict, nanos};
-use crate::platform::Platform;
 
 /// How often the first request that waits for a limit looks whether hits were given back: once in this time for so many counters.
 const FREED_PAUSE: Duration = Duration::from_millis(100);

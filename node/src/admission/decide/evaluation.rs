@@ -9,12 +9,12 @@ use quorate_limits::{
     Attempt, Charge, Command, EncodedCommands, Enforcement, Matched, OnUnavailable, Outcome, Request,
     ReservationCommand, Rules, TooLarge,
 };
+use quorate_node_platform::{Instant, Platform};
 
 use super::rematch::Corrections;
 use crate::admission::pipeline::Outcomes;
 use crate::admission::wait::WaitingClient;
 use crate::admission::{Consistency, Limiter, REQUEST_BYTES_MAX, Unavailable, UnavailableReason};
-use crate::platform::{Instant, Platform};
 
 /// The first and the longest pause before a request is decided again for which leases were recalled.
 const RECALL_PAUSE: Duration = Duration::from_millis(5);

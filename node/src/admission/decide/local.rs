@@ -1,9 +1,9 @@
 //! What a node decides without the log: it admits from a lease, or repeats a denial.
 
 use quorate_limits::{Command, Decision, LimitState, Matched, Outcome, Request, ReservationId, Rules};
+use quorate_node_platform::Platform;
 
 use crate::admission::Limiter;
-use crate::platform::Platform;
 
 /// A node denies a request by itself only if the request would still be denied after this time: 50 ms.
 const DENIED_NS_MIN: u64 = 50_000_000;

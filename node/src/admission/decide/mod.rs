@@ -8,13 +8,13 @@ mod rematch;
 use std::time::Duration;
 
 use quorate_limits::{Decision, Outcome, Request, SmallVec};
+use quorate_node_platform::Platform;
 
 pub use self::attempts::{AttemptOptions, AttemptVerdict, Reservation};
 use self::evaluation::{Action, Evaluated};
 use self::local::lease_id;
 use super::known_denials::FORGOTTEN;
 use super::{Consistency, Limiter, Unavailable, Verdict};
-use crate::platform::Platform;
 
 impl<P: Platform> Limiter<P> {
     /// Decides a request. It is charged if it is admitted, and changes nothing if it is denied. With 0 hits it only

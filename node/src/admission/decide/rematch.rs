@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use quorate_limits::{Date, Matched, Outcome, Request, Resolved, Rules};
+use quorate_node_platform::Platform;
 
 use crate::admission::{Limiter, UnavailableReason};
-use crate::platform::Platform;
 
 /// What the cluster has said about earlier matches of the same requests.
 #[derive(Default)]

@@ -10,10 +10,10 @@ use std::time::Duration;
 use openraft_rt::Instant as _;
 use parking_lot::Mutex;
 use quorate_limits::EncodedCommands;
+use quorate_node_platform::{Instant, Platform};
 
 use crate::admission::Courier;
 use crate::consensus::Consensus;
-use crate::platform::{Instant, Platform};
 
 /// After this time, no other node decides by the state before a change any more.
 pub const FORGOTTEN: Duration = Duration::from_millis(100);

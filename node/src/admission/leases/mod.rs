@@ -17,12 +17,12 @@ use quorate_limits::{
     Charge, Command, CounterId, Decision, Leased, LimitState, Matched, Outcome, Overridden, ReservationCommand,
     ReservationId, ReservationOutcome, Resolved, Rules, SmallVec,
 };
+use quorate_node_platform::{Instant, Platform, wait_until};
 use tokio::sync::Notify;
 
 use self::recent_recalls::RecentRecalls;
 use super::nanos;
 use super::pipeline::Outbox;
-use crate::platform::{Instant, Platform, wait_until};
 
 /// Maximum number of combinations of counters for which a node holds leases. With two counters each they take 12 MiB.
 const ENTRIES_MAX: usize = 1 << 14;

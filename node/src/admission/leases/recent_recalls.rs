@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_limits::CounterId;
-
-use crate::platform::{Instant, Platform};
+use quorate_node_platform::{Instant, Platform};
 
 /// Longer than the pause after which a waiting request is decided again.
 const REMEMBERED: Duration = Duration::from_millis(100);

@@ -13,6 +13,7 @@ use quorate_limits::{
     DecommissionOutcome, EncodedCommands, EncodedPart, Outcome, Part, PartOutcome, SessionId, StateMachine,
     decode_outcomes,
 };
+use quorate_node_platform::{Instant, Platform};
 use tracing::{debug, info};
 
 use super::session::{Numbered, Session};
@@ -22,7 +23,6 @@ use crate::consensus::{Consensus, LeaderQueue, NotLeader, Refused};
 use crate::peers::forward::{ForwardAnswer, ReadAnswer, with_trace};
 use crate::peers::stale_disk::StaleDisk;
 use crate::peers::{Kind, decode, travel_time};
-use crate::platform::{Instant, Platform};
 use crate::traces::Span;
 use crate::transport::Lane;
 

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use openraft_rt::Instant as _;
 use quorate_limits::{EncodedCommands, KEY_OPERATIONS_MAX};
+use quorate_node_platform::{Instant, Platform};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::courier::Courier;
 use super::outbox::{Outbox, Outcomes, Purpose};
 use crate::admission::{LARGE_PARTS_IN_FLIGHT_MAX, UnavailableReason};
-use crate::platform::{Instant, Platform};
 
 /// The operations of short submissions in the outbox, and those of long ones: enough for the parts in flight and the next.
 const OPERATIONS_MAX: usize = (LARGE_PARTS_IN_FLIGHT_MAX + 1) * KEY_OPERATIONS_MAX;

@@ -8,12 +8,12 @@ use openraft_rt::Instant as _;
 use parking_lot::{Mutex, MutexGuard};
 use quorate_limits::encoded::{BATCH_BYTES_TARGET, PART_COMMANDS_MAX};
 use quorate_limits::{EncodedCommands, Outcome, SmallVec};
+use quorate_node_platform::{Instant, Platform, others_first};
 use tokio::sync::oneshot;
 
 use super::Courier;
 use crate::admission::{LARGE_PARTS_IN_FLIGHT_MAX, UnavailableReason};
 use crate::pacer::{InFlight, Pace, Pacer};
-use crate::platform::{Instant, Platform, others_first};
 use crate::traces::{Span, in_span};
 
 /// The maximum number of one node's commands that wait or are in flight. Further ones are refused immediately.

@@ -5,9 +5,8 @@ use std::collections::BTreeSet;
 use parking_lot::Mutex;
 use quorate_limits::sessions::RESULTS_KEPT;
 use quorate_limits::{Sequence, SessionId};
+use quorate_node_platform::wait_until;
 use tokio::sync::Notify;
-
-use crate::platform::wait_until;
 
 #[derive(Debug)]
 struct Open {

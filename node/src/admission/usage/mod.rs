@@ -16,11 +16,11 @@ use std::time::Duration;
 use openraft_rt::Instant as _;
 use parking_lot::{Mutex, RwLock};
 use quorate_limits::{Decision, Limit, LimitState, Matched, Policy, PolicyId, PolicyName, Request, Rules};
+use quorate_node_platform::{Instant, Platform};
 
 use self::heavy_clients::{Ending, HeavyClients};
 use crate::built_in_policies::shown_value;
 use crate::peers::usage::{PolicyUsage, REPORTED_CLIENTS, REPORTED_POLICIES, UsageAnswer};
-use crate::platform::{Instant, Platform};
 
 /// Clients are counted for so long, and remembered for as long again.
 const PERIOD: Duration = Duration::from_mins(10);

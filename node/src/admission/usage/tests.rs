@@ -1,8 +1,8 @@
 use quorate_limits::{Batch, KeyMatch, Part, Settings, StateMachine, ValueMatch};
+use quorate_node_platform::Tokio;
 
 use super::*;
 use crate::doors::http::testing::{SingleNode, admits, exceeded, policy};
-use crate::platform::Tokio;
 
 fn rules(policies: usize) -> Arc<Rules> {
     rules_of((0..policies).map(|i| policy(&format!("p{i}"), &[("day", 1, 1000)])).collect())

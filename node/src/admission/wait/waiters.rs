@@ -5,9 +5,8 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use quorate_limits::{Acquired, LockEvent, LockName, ReservationId, StateMachine};
+use quorate_node_platform::wait_until;
 use tokio::sync::{Notify, oneshot};
-
-use crate::platform::wait_until;
 
 #[derive(Default)]
 pub struct Waiters {

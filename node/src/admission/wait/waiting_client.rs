@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_limits::{Command, EncodedCommands, LockCommand, LockName, ReservationCommand, ReservationId};
+use quorate_node_platform::{Instant, Platform};
 use tokio::sync::oneshot;
 
 use super::waiters::Waiters;
 use crate::admission::UnavailableReason;
 use crate::admission::pipeline::{Outbox, Outcomes};
-use crate::platform::{Instant, Platform};
 use crate::traces::{Span, in_span};
 
 /// How long a command may take whose sender does not wait. It is longer than the longest wait, so that a client that has

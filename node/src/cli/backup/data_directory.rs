@@ -8,10 +8,10 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use quorate_limits::Frozen;
+use quorate_node_platform::{Platform as _, Tokio};
 
 use super::unless_stopped;
 use crate::consensus::{RESTORED_AT, store_snapshot};
-use crate::platform::{Platform as _, Tokio};
 use crate::storage::{Disk, Identity, OpenError, read_identity};
 
 const UNFINISHED: &str = "a restore into this directory was interrupted; run `ratelimiter restore` again";

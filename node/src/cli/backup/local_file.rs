@@ -5,8 +5,9 @@ use std::io::{self, Read as _, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
+use quorate_node_platform::{Platform as _, Tokio};
+
 use crate::backup_file::Reader;
-use crate::platform::{Platform as _, Tokio};
 use crate::storage::sync_folder_of;
 
 /// The end of the name of an unfinished file.

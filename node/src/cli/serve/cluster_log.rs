@@ -3,10 +3,10 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
+use quorate_node_platform::{Platform as _, Tokio};
 use tracing::{info, warn};
 
 use crate::node::{ClusterStatus, MemberStatus, Node};
-use crate::platform::{Platform as _, Tokio};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 

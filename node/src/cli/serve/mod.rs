@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use quorate_api::SET_BYTES_MAX;
+use quorate_node_platform::Tokio;
 use rustix::process::{Resource, Rlimit, setrlimit};
 use tokio::net::TcpListener;
 
@@ -24,7 +25,6 @@ use crate::doors::{Listener, Server, resp, rls};
 use crate::metrics::Metrics;
 use crate::node::{End, Node};
 use crate::peers::travel_time;
-use crate::platform::Tokio;
 use crate::telemetry;
 use crate::traces::Traces;
 

@@ -10,12 +10,12 @@ use quorate_api::{FileError, PolicyFiles, ReadError, read_policies};
 use quorate_limits::{
     OverrideOutcome, OverrideRefusal, Owner, Policy, PolicyChange, PolicyOutcome, QuotaOverride, Rules,
 };
+use quorate_node_platform::{Tokio, long_work};
 use tokio::task::JoinHandle;
 
 use crate::admission::{Unavailable, UnavailableReason};
 use crate::doors::http::{CHANGE_DEADLINE, conflict_text};
 use crate::node::Node;
-use crate::platform::{Tokio, long_work};
 
 /// Pause before the same policies are proposed again.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use quorate_node_platform::Tokio;
 use tokio::net::{TcpListener, lookup_host};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
@@ -15,7 +16,6 @@ use crate::config::Settings;
 use crate::consensus::Tuning;
 use crate::gossip::{Contacts as _, DnsContacts, UdpDatagrams, advertise_host};
 use crate::node::{Node, NodeOptions};
-use crate::platform::Tokio;
 use crate::storage::{DirectoryLock, Disk, OpenError};
 use crate::transport::{self, TcpTransport};
 

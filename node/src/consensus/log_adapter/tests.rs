@@ -1,8 +1,8 @@
 use openraft::type_config::TypeConfigExt as _;
 use parking_lot::Mutex;
+use quorate_node_platform::Tokio;
 
 use super::*;
-use crate::platform::Tokio;
 use crate::storage::{FlushDone, LogState, Vote};
 
 type Adapter = LogAdapter<Tokio>;

@@ -1,9 +1,9 @@
 use std::time::Duration;
 
 use futures::FutureExt as _;
+use quorate_node_platform::Tokio;
 
 use super::*;
-use crate::platform::Tokio;
 use crate::storage::FileSnapshotStore;
 
 #[allow(clippy::unnecessary_wraps, reason = "openraft's positions may be none")]

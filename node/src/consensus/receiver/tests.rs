@@ -1,8 +1,8 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use futures::FutureExt as _;
+use quorate_node_platform::Tokio;
 
-use crate::platform::Tokio;
 use crate::storage::FileSnapshotStore;
 
 use super::*;

@@ -10,12 +10,12 @@ use axum::http::{Response, StatusCode};
 use axum::response::IntoResponse as _;
 use chrono::Utc;
 use futures::stream;
+use quorate_node_platform::long_work;
 
 use super::answer::{BadRequest, HandlerResult, bad_request};
 use super::{SharedDoors, answer, query};
 use crate::backup_file::{self, Header};
 use crate::node::Backup;
-use crate::platform::long_work;
 
 pub(super) async fn backup(State(doors): SharedDoors, RawQuery(query): RawQuery) -> HandlerResult {
     let (stale, is_dry_run) = (flag(query.as_deref(), "stale")?, flag(query.as_deref(), "dryRun")?);

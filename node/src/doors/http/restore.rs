@@ -9,6 +9,7 @@ use axum::extract::{RawQuery, State};
 use axum::http::{Response, StatusCode};
 use quorate_api::SET_BYTES_MAX;
 use quorate_membership::voters_of;
+use quorate_node_platform::{ClusterId, long_work};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 
@@ -17,8 +18,6 @@ use super::{Doors, SharedDoors, answer, query};
 use crate::backup_file::{BackupError, Header, Reader};
 use crate::membership::bootstrap::NODES_MAX;
 use crate::node::RestoreError;
-use crate::platform::long_work;
-use crate::storage::ClusterId;
 
 /// After this long without a piece, the memory of an unfinished upload is freed.
 const SILENCE_MAX: Duration = Duration::from_mins(2);

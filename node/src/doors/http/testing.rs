@@ -15,6 +15,7 @@ use quorate_limits::{
     Settings, StateMachine,
 };
 use quorate_membership::ReplacementRules;
+use quorate_node_platform::Tokio;
 use tempfile::TempDir;
 
 use super::{DoorSettings, Doors, LoadedKeys};
@@ -25,7 +26,6 @@ use crate::doors::access::Access;
 use crate::gossip::{ContactList, DnsContacts, UdpDatagrams};
 use crate::metrics::Metrics;
 use crate::node::{Node, NodeOptions};
-use crate::platform::Tokio;
 use crate::storage::{DirectoryLock, Disk};
 use crate::transport::TcpTransport;
 

@@ -15,6 +15,7 @@ use axum::routing::get;
 use quorate_api::http::policy_ref;
 use quorate_api::usage::{ClientUsage, PolicyUsage, UsageAnswer};
 use quorate_limits::{Enforcement, Policy, PolicyName, Rules};
+use quorate_node_platform::long_work;
 
 use super::answer::{HandlerResult, PathParts, bad_request};
 use super::query::parameter;
@@ -23,7 +24,6 @@ use crate::built_in_policies::shown_value;
 use crate::doors::access::Sender;
 use crate::node::ClusterUsage;
 use crate::peers::usage;
-use crate::platform::long_work;
 
 /// All members are asked at most this often, however many clients ask.
 const RECENT: Duration = Duration::from_secs(1);

@@ -3,10 +3,11 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
+use quorate_node_platform::{Platform as _, Tokio};
+
 use super::commands::{COMMANDS, CommandId, CommandKind, CommandSpec, Greeting, KeyCommand, unknown_subcommand};
 use super::reply::{ErrorText, NOT_AN_INTEGER, ReplyWriter, wrong_arity};
 use super::request::{Words, integer};
-use crate::platform::{Platform as _, Tokio};
 
 /// The release of Redis whose replies these are. Clients choose commands and options by it.
 const REDIS_VERSION: &str = "7.0.0";
@@ -27,7 +28,7 @@ pub(super) fn answer(greeting: Greeting, words: Words<'_>, out: &mut ReplyWriter
         Greeting::Config if words.len() == 2 => return Err(wrong_arity("config|get")),
         Greeting::Config => out.map(0),
         Greeting::Time => {
-            let now = Duration::from_nanos(Tokio::wall_clock().0);
+            let now = Duration::from_nanos(Tokio::wall_clock());
             out.array(2);
             out.digits(now.as_secs().cast_signed());
             out.digits(now.subsec_micros().into());

@@ -2,11 +2,11 @@
 //! them, so that a command with two mistakes gets the same error.
 
 use quorate_limits::{CounterId, ExpiryChange, ExpiryCondition, KEY_OPERATIONS_MAX, KeyOperation, Keyspace};
+use quorate_node_platform::{Platform as _, Tokio};
 
 use super::commands::{KeyCommand, Unit};
 use super::reply::{ErrorText, NOT_AN_INTEGER, SYNTAX_ERROR, quoted};
 use super::request::{Words, integer};
-use crate::platform::{Platform as _, Tokio};
 
 const KEY_BYTES_MAX: usize = 64 << 10;
 const NANOS_PER_SECOND: i128 = 1_000_000_000;
@@ -103,7 +103,7 @@ fn invalid_expiry(command: &str) -> ErrorText {
 
 fn milliseconds(word: &[u8], unit: Unit, command: &str) -> Result<i64, ErrorText> {
     // Redis refuses an end that does not fit into 64 bits as a date.
-    let fits = |ms: &i64| *ms < i64::MAX / 2 || Tokio::wall_clock().0 / 1_000_000 <= i64::MAX.abs_diff(*ms);
+    let fits = |ms: &i64| *ms < i64::MAX / 2 || Tokio::wall_clock() / 1_000_000 <= i64::MAX.abs_diff(*ms);
     let ms = number(word)?.checked_mul(if unit == Unit::Seconds { 1000 } else { 1 });
     ms.filter(fits).ok_or_else(|| invalid_expiry(command))
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{Stream, stream};
+use quorate_node_platform::Tokio;
 use tonic::server::NamedService as _;
 use tonic::{Request, Response, Status, async_trait};
 use tonic_health::pb::health_check_response::ServingStatus;
@@ -13,7 +14,6 @@ use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
 use super::{RateLimitServiceServer, RateLimiter};
 use crate::node::Node;
-use crate::platform::Tokio;
 
 /// Interval at which the status is polled for a client that watches it.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

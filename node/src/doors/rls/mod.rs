@@ -14,6 +14,7 @@ use axum::http::{HeaderName, Request as HttpRequest, Response as HttpResponse};
 use futures::TryFutureExt as _;
 use futures::future::{Either, ok};
 use http_body_util::BodyExt as _;
+use quorate_node_platform::Tokio;
 use tonic::codegen::Service as _;
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status, async_trait};
@@ -25,7 +26,6 @@ use super::request_bounds::check_domain;
 use crate::admission::UnavailableReason;
 use crate::metrics::Metrics;
 use crate::node::Node;
-use crate::platform::Tokio;
 
 mod codec;
 mod health;

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use quorate_node_platform::{Platform, Tokio};
 
 use super::codec::{Id, PEERS_MAX, PacketCodec, Rules, put_envelope};
 use super::*;
-use crate::platform::{Platform, Tokio};
 
 mod net;
 

@@ -8,10 +8,10 @@ use futures::future::{BoxFuture, FutureExt as _};
 use openraft_rt::{AsyncRuntime as _, Instant as _};
 use openraft_rt_sim::SimRuntime;
 use parking_lot::Mutex;
+use quorate_node_platform::Platform;
 use tokio::sync::mpsc;
 
 use super::super::*;
-use crate::platform::Platform;
 
 /// The simulator as a platform.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -20,8 +20,8 @@ pub struct Sim;
 impl Platform for Sim {
     type Rt = SimRuntime;
 
-    fn wall_clock() -> quorate_limits::Date {
-        quorate_limits::Date::default()
+    fn wall_clock() -> u64 {
+        0
     }
 }
 

@@ -2,11 +2,11 @@ use std::sync::atomic::AtomicU64;
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
+use quorate_node_platform::Tokio;
 
 use super::*;
 use crate::gossip::{ContactList, DnsContacts, Peer, UdpDatagrams};
 use crate::peers::encode_answer;
-use crate::platform::Tokio;
 
 const CLUSTER: ClusterId = ClusterId(7);
 const ME: u64 = 1;

@@ -6,6 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::sync_channel;
 
+use quorate_node_platform::ClusterId;
 use tempfile::TempDir;
 
 use crate::storage::file_identity::FileIdentityStore;

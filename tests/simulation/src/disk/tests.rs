@@ -1,6 +1,7 @@
 use openraft_rt::AsyncRuntime as _;
 use openraft_rt_sim::SimRuntime;
-use quorate_node::storage::{ClusterId, Vote};
+use quorate_node::storage::Vote;
+use quorate_node_platform::ClusterId;
 
 use super::*;
 use crate::storage_suite::snapshots::{keep, last};

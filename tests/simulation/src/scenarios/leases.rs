@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use quorate_limits::{Descriptor, Request};
 use quorate_node::bugs::Bug;
-use quorate_node::platform::Platform as _;
+use quorate_node_platform::Platform as _;
 
 use super::cluster::{Cluster, DELAY_MIN, FOLLOWER, LEADER, TIMEOUT, config, script, sleep_ms, until, with_policy};
 use crate::run::Report;

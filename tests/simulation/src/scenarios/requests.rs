@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_limits::ReservationCommand;
 use quorate_node::admission::{AttemptOptions, AttemptVerdict, Consistency};
 use quorate_node::bugs::Bug;
-use quorate_node::platform::Platform as _;
+use quorate_node_platform::Platform as _;
 
 use super::cluster::{COMMIT_TIME, Cluster, FOLLOWER, LEADER, OTHER_FOLLOWER, TIMEOUT, config, script, sleep_ms};
 use crate::Sim;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_node::bugs::Bug;
 use quorate_node::consensus::Tuning;
-use quorate_node::platform::Platform as _;
+use quorate_node_platform::Platform as _;
 
 use super::cluster::{self, with_policy};
 use crate::host::TRUE_RATE;

@@ -10,7 +10,7 @@ use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
 use parking_lot::Mutex;
 use quorate_node::consensus::openraft_side::{Applied, Types};
-use quorate_node::platform::Platform;
+use quorate_node_platform::Platform;
 
 /// Clones share the state.
 pub struct SuiteMachine<P: Platform>(Arc<Mutex<SuiteState<P>>>);

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use quorate_harness::cluster::figure;
 use quorate_node::admission::Consistency;
-use quorate_node::platform::Platform as _;
+use quorate_node_platform::Platform as _;
 
 use super::scenario_seeds;
 use crate::scenarios::cluster::{

@@ -8,11 +8,11 @@ use axum::http::{Response, StatusCode};
 use quorate_api::http::policy_ref;
 use quorate_api::overrides::{NamespaceDigest, OverrideDigests, OverrideList, OverrideView};
 use quorate_limits::{OverrideFilter, Owner, PolicyName, Rules, StoredOverride};
+use quorate_node_platform::long_work;
 
 use super::answer::{HandlerResult, PathParts, bad_request};
 use super::query::{BadEncoding, parameter};
 use super::{SharedDoors, answer};
-use crate::platform::long_work;
 
 const LISTED_DEFAULT: usize = 100;
 const LISTED_MAX: usize = 1000;

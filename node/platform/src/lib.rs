@@ -1,4 +1,8 @@
 //! The runtime on which the node's code runs: tokio in the product, a seeded simulator in tests.
+//!
+//! It also has the two things that storage and network share: the [`ClusterId`] and the histograms of [`step_times`].
+//! It must not know limits, Raft, files or sockets.
+#![allow(missing_docs, reason = "nobody outside this repository imports it; docs state what a name does not")]
 
 use std::fmt::Debug;
 use std::future::{Future, poll_fn};
@@ -7,10 +11,16 @@ use std::task::Poll;
 use std::time::{Duration, SystemTime};
 
 use openraft_rt::{AsyncRuntime, Instant as _};
-use quorate_limits::Date;
 use rustix::time::{ClockId, clock_gettime};
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::Notify;
+
+mod cluster_id;
+pub mod step_times;
+#[cfg(feature = "testing")]
+pub mod testing;
+
+pub use cluster_id::ClusterId;
 
 /// Provides tasks, timers, the monotonic clock and randomness.
 ///
@@ -42,8 +52,9 @@ pub trait Platform: Copy + Debug + Default + Eq + Ord + Send + Sync + 'static {
         Instant::<Self>::now()
     }
 
-    /// The host's date, which may be wrong and may jump. Nothing depends on it unless a majority of the voters agrees.
-    fn wall_clock() -> Date;
+    /// The host's date, in nanoseconds since 1970. It may be wrong and may jump, so nothing depends on it unless a
+    /// majority of the voters agrees.
+    fn wall_clock() -> u64;
 
     /// How long the host was suspended since it started. [`now`](Self::now) does not advance in this time. Two results may
     /// differ by less than a millisecond although it was not suspended. Simulated hosts never are.
@@ -93,7 +104,7 @@ const TURNS_MAX: usize = 8;
 
 /// Lets other tasks run as long as they increase `count`. So what has already arrived, on any connection, shares one
 /// message or entry instead of having one each. Costs nothing on an idle node.
-pub(crate) async fn others_first<P: Platform>(count: impl Fn() -> usize) {
+pub async fn others_first<P: Platform>(count: impl Fn() -> usize) {
     let mut before = count();
     for _ in 0..TURNS_MAX {
         P::yield_now().await;
@@ -106,7 +117,7 @@ pub(crate) async fn others_first<P: Platform>(count: impl Fn() -> usize) {
 }
 
 /// Runs work that may take longer than a heartbeat. Another thread takes over the other tasks meanwhile.
-pub(crate) fn long_work<T>(work: impl FnOnce() -> T) -> T {
+pub fn long_work<T>(work: impl FnOnce() -> T) -> T {
     let has_threads = Handle::try_current().is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread);
     if has_threads { tokio::task::block_in_place(work) } else { work() }
 }
@@ -115,7 +126,7 @@ pub(crate) fn long_work<T>(work: impl FnOnce() -> T) -> T {
 pub type Instant<P> = <<P as Platform>::Rt as AsyncRuntime>::Instant;
 
 /// Waits until `find` returns something. `changed` must be notified after each change of what `find` reads.
-pub(crate) async fn wait_until<T>(changed: &Notify, mut find: impl FnMut() -> Option<T>) -> T {
+pub async fn wait_until<T>(changed: &Notify, mut find: impl FnMut() -> Option<T>) -> T {
     loop {
         let mut notified = std::pin::pin!(changed.notified());
         // Register before reading, so that no change in between is missed.
@@ -131,11 +142,11 @@ pub(crate) async fn wait_until<T>(changed: &Notify, mut find: impl FnMut() -> Op
 pub struct Tokio;
 
 impl Platform for Tokio {
-    type Rt = openraft::impls::TokioRuntime;
+    type Rt = openraft_rt_tokio::TokioRuntime;
 
-    fn wall_clock() -> Date {
+    fn wall_clock() -> u64 {
         let since_1970 = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-        Date(since_1970.as_nanos().try_into().unwrap_or(u64::MAX))
+        since_1970.as_nanos().try_into().unwrap_or(u64::MAX)
     }
 
     fn suspended() -> Duration {
@@ -154,27 +165,5 @@ impl Platform for Tokio {
     /// Also looks for new messages on all connections.
     fn yield_now() -> impl Future<Output = ()> + Send {
         tokio::task::yield_now()
-    }
-}
-
-#[cfg(test)]
-pub(crate) mod testing {
-    use openraft_rt_sim::SimRuntime;
-
-    use super::*;
-
-    #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-    pub struct Virtual;
-
-    impl Platform for Virtual {
-        type Rt = SimRuntime;
-
-        fn wall_clock() -> Date {
-            Date::default()
-        }
-    }
-
-    pub fn in_virtual_time(test: impl Future<Output = ()>) {
-        SimRuntime::with_seed(0).block_on(test);
     }
 }
