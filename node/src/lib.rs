@@ -28,7 +28,6 @@ pub mod peers;
 #[cfg(feature = "testing")]
 pub mod probe;
 pub mod security;
-pub mod storage;
 pub mod telemetry;
 pub mod traces;
 pub mod transport;

@@ -4,8 +4,7 @@ use std::cell::RefCell;
 
 use bytes::Bytes;
 use quorate_limits::{ClusterTime, PartOutcome, ReservationId, StateMachine};
-
-use crate::storage::LogId;
+use quorate_node_storage::LogId;
 
 /// A step that a node has just taken.
 pub enum Step<'a> {

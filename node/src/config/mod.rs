@@ -12,6 +12,8 @@ mod args;
 mod cpus;
 mod reader;
 
+use quorate_node_storage::DISK_RESERVE_DEFAULT;
+
 pub use args::ServeArgs;
 pub use cpus::{Cpus, ThreadCount};
 
@@ -24,8 +26,6 @@ use crate::gossip::ContactList;
 use crate::telemetry::LogSettings;
 use crate::traces::TraceSettings;
 
-/// The default of `DISK_RESERVE`, in bytes.
-pub const DISK_RESERVE_DEFAULT: u64 = 64 << 20;
 const CLIENT_THREADS_MAX: usize = 1024;
 
 /// All settings of a node, each of them valid. [`ServeArgs`] explains them.

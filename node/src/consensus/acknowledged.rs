@@ -7,8 +7,7 @@
 use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
-
-use crate::storage::Vote;
+use quorate_node_storage::Vote;
 
 /// For each follower, the vote under which this node led, and the last index acknowledged under it.
 #[derive(Debug, Default)]

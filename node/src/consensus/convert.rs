@@ -5,10 +5,10 @@ use std::io;
 
 use bytes::Bytes;
 use openraft::EntryPayload;
+use quorate_node_storage::{LogId, Record, Vote, invalid};
 
 use super::types::{Entry, LeaderId, Member, Payload, Proposal, RaftLogId, RaftVote};
 use crate::peers::encode;
-use crate::storage::{LogId, Record, Vote, invalid};
 
 /// The first byte of every payload on disk and wire. A node that reads another version stops: it must not skip entries.
 const PAYLOAD_VERSION: u8 = 1;
@@ -17,42 +17,44 @@ const KIND_BLANK: u8 = 0;
 const KIND_PROPOSAL: u8 = 1;
 const KIND_MEMBERSHIP: u8 = 2;
 
-impl From<LogId> for RaftLogId {
-    fn from(id: LogId) -> Self {
-        Self::new_term_index(id.term, id.index)
+/// Like `Into`, which cannot be implemented here because both types are from other crates.
+pub trait Convert<T> {
+    fn convert(self) -> T;
+}
+
+impl Convert<RaftLogId> for LogId {
+    fn convert(self) -> RaftLogId {
+        RaftLogId::new_term_index(self.term, self.index)
     }
 }
 
-impl From<RaftLogId> for LogId {
-    fn from(id: RaftLogId) -> Self {
-        Self { term: id.leader_id.term, index: id.index }
+impl Convert<LogId> for RaftLogId {
+    fn convert(self) -> LogId {
+        LogId { term: self.leader_id.term, index: self.index }
     }
 }
 
-impl From<Vote> for RaftVote {
-    fn from(vote: Vote) -> Self {
-        Self { leader_id: LeaderId { term: vote.term, voted_for: vote.node }, committed: vote.committed }
+impl Convert<RaftVote> for Vote {
+    fn convert(self) -> RaftVote {
+        RaftVote { leader_id: LeaderId { term: self.term, voted_for: self.node }, committed: self.committed }
     }
 }
 
-impl From<RaftVote> for Vote {
-    fn from(vote: RaftVote) -> Self {
-        Self { term: vote.leader_id.term, node: vote.leader_id.voted_for, committed: vote.committed }
+impl Convert<Vote> for RaftVote {
+    fn convert(self) -> Vote {
+        Vote { term: self.leader_id.term, node: self.leader_id.voted_for, committed: self.committed }
     }
 }
 
-impl From<&Entry> for Record {
-    fn from(entry: &Entry) -> Self {
-        Self { id: entry.log_id.into(), payload: encode_payload(&entry.payload) }
+impl Convert<Record> for &Entry {
+    fn convert(self) -> Record {
+        Record { id: self.log_id.convert(), payload: encode_payload(&self.payload) }
     }
 }
 
-impl TryFrom<Record> for Entry {
-    type Error = io::Error;
-
-    fn try_from(record: Record) -> io::Result<Self> {
-        Ok(Self { log_id: record.id.into(), payload: decode_payload(&record.payload)? })
-    }
+/// Fails as [`decode_payload`] does.
+pub fn decode_entry(record: &Record) -> io::Result<Entry> {
+    Ok(Entry { log_id: record.id.convert(), payload: decode_payload(&record.payload)? })
 }
 
 /// Encodes an entry's payload: version, kind, body.

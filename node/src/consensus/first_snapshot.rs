@@ -6,13 +6,13 @@ use std::io;
 
 use quorate_limits::StateMachine;
 use quorate_node_platform::Platform;
+use quorate_node_storage::{LogId, SnapshotStore, Vote};
 
 use super::Consensus;
-use super::convert::membership_to_raft;
+use super::convert::{Convert as _, membership_to_raft};
 use super::image::Head;
 use super::stored::{StoredEntry, write_image};
 use super::types::{Member, Snapshot, StoredMembership};
-use crate::storage::{LogId, SnapshotStore, Vote};
 
 /// The position of a restored state that has no members yet. No leader has term 0, so every later entry is newer.
 pub const RESTORED_AT: LogId = LogId { term: 0, index: 1 };
@@ -36,7 +36,7 @@ impl<P: Platform> Consensus<P> {
         let (id, at) = (self.link.me(), LogId { index: RESTORED_AT.index + 1, ..RESTORED_AT });
         let membership = membership_to_raft(vec![BTreeSet::from([id])], BTreeMap::from([(id, me)]))?;
         StoredEntry::of_membership(&membership).apply(&mut state);
-        let head = Head::new(Some(at.into()), &StoredMembership::new(Some(at.into()), membership));
+        let head = Head::new(Some(at.convert()), &StoredMembership::new(Some(at.convert()), membership));
         let frozen = state.freeze();
         // Or the counters would stay in memory next to those of the installed state.
         drop(state);
@@ -50,7 +50,7 @@ impl<P: Platform> Consensus<P> {
     pub async fn install_first_snapshot(&self, FirstSnapshot(snapshot): FirstSnapshot) -> io::Result<()> {
         // Before the vote, so that a crash leaves either an unused disk or the whole state.
         snapshot.snapshot.clone().keep().await?;
-        let installed = self.raft.install_full_snapshot(SENDER.into(), snapshot).await;
+        let installed = self.raft.install_full_snapshot(SENDER.convert(), snapshot).await;
         installed.map(drop).map_err(|fatal| io::Error::other(fatal.to_string()))
     }
 }

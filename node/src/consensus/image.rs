@@ -9,13 +9,13 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use quorate_limits::{Decoder, StateMachine};
 use quorate_node_platform::{Platform, long_work};
+use quorate_node_storage::{Image, LogId, invalid, is_full};
 use serde::{Deserialize, Serialize};
 
-use super::convert::membership_to_raft;
+use super::convert::{Convert, membership_to_raft};
 use super::types::{RaftLogId, SnapshotMeta, StoredMembership};
 use super::view::Membership;
 use crate::peers::{decode, encode};
-use crate::storage::{Image, LogId, invalid, is_full};
 
 /// The first byte of an image.
 const VERSION: u8 = 1;
@@ -33,14 +33,14 @@ pub struct Head {
 
 impl Head {
     pub fn new(last: Option<RaftLogId>, membership: &StoredMembership) -> Self {
-        Self { last: last.map(Into::into), membership: membership.into() }
+        Self { last: last.map(Convert::convert), membership: membership.into() }
     }
 
     /// The image's metadata for openraft. Fails when the membership contradicts itself.
     pub fn meta(&self) -> io::Result<SnapshotMeta> {
         let Membership { at, configs, members } = self.membership.clone();
-        let last_membership = StoredMembership::new(at.map(Into::into), membership_to_raft(configs, members)?);
-        Ok(SnapshotMeta { last_log_id: self.last.map(Into::into), last_membership })
+        let last_membership = StoredMembership::new(at.map(Convert::convert), membership_to_raft(configs, members)?);
+        Ok(SnapshotMeta { last_log_id: self.last.map(Convert::convert), last_membership })
     }
 
     /// Encodes everything that precedes the state: version, length and head.

@@ -8,8 +8,7 @@ use std::time::Duration;
 use openraft_rt::Instant as _;
 use parking_lot::Mutex;
 use quorate_node_platform::{Instant, Platform};
-
-use crate::storage::Vote;
+use quorate_node_storage::Vote;
 
 #[derive(Debug, Default)]
 pub struct LeaderContact<P: Platform>(Mutex<Option<(Vote, Instant<P>)>>);

@@ -16,9 +16,10 @@ use openraft::storage::{
 };
 use openraft::{EntryPayload, OptionalSend};
 use quorate_node_platform::Platform;
+use quorate_node_storage::{Change, LogId, LogStore, Record};
 
+use super::convert::{Convert, decode_entry};
 use super::types::{Entry, LeaderId, Proposal, RaftLogId, RaftVote, Types};
-use crate::storage::{Change, LogId, LogStore, Record};
 
 /// A read stops at this many payload bytes where openraft leaves the amount to us: for the entries of one append, and
 /// for those applied in a row. So an append has fewer bytes than this plus one entry of the largest size.
@@ -54,7 +55,7 @@ impl<P: Platform> LogAdapter<P> {
         if let EntryPayload::Normal(proposal) = &entry.payload {
             (self.observer)(proposal);
         }
-        entry.into()
+        entry.convert()
     }
 }
 
@@ -63,7 +64,10 @@ impl<P: Platform> RaftLogStorage<Types<P>> for LogAdapter<P> {
 
     async fn get_log_state(&mut self) -> Result<RaftLogState<Types<P>>, io::Error> {
         let state = self.store.state();
-        Ok(RaftLogState { last_purged_log_id: state.purged.map(Into::into), last_log_id: state.last.map(Into::into) })
+        Ok(RaftLogState {
+            last_purged_log_id: state.purged.map(Convert::convert),
+            last_log_id: state.last.map(Convert::convert),
+        })
     }
 
     async fn get_log_reader(&mut self) -> Self::LogReader {
@@ -71,17 +75,17 @@ impl<P: Platform> RaftLogStorage<Types<P>> for LogAdapter<P> {
     }
 
     async fn save_vote(&mut self, vote: &RaftVote) -> Result<(), io::Error> {
-        self.store.write(Change::Vote((*vote).into()))?;
+        self.store.write(Change::Vote((*vote).convert()))?;
         self.flush().await
     }
 
     async fn save_committed(&mut self, committed: Option<RaftLogId>) -> Result<(), io::Error> {
         // Not flushed, because it is only a hint for restarts. The next append makes it durable.
-        committed.map_or(Ok(()), |id| self.store.write(Change::Committed(id.into())))
+        committed.map_or(Ok(()), |id| self.store.write(Change::Committed(id.convert())))
     }
 
     async fn read_committed(&mut self) -> Result<Option<RaftLogId>, io::Error> {
-        Ok(self.store.state().committed.map(Into::into))
+        Ok(self.store.state().committed.map(Convert::convert))
     }
 
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<Types<P>>) -> Result<(), io::Error>
@@ -104,11 +108,11 @@ impl<P: Platform> RaftLogStorage<Types<P>> for LogAdapter<P> {
 
     async fn truncate_after(&mut self, last: Option<RaftLogId>) -> Result<(), io::Error> {
         // Not flushed: later appends become durable after it, and until then nothing relies on it.
-        self.store.write(Change::TruncateAfter(last.map(Into::into)))
+        self.store.write(Change::TruncateAfter(last.map(Convert::convert)))
     }
 
     async fn purge(&mut self, upto: RaftLogId) -> Result<(), io::Error> {
-        self.store.write(Change::Purge(upto.into()))?;
+        self.store.write(Change::Purge(upto.convert()))?;
         // Disk space becomes free only when the purge is on the disk. An error here also fails the next append.
         self.store.flush(Box::new(|_| ()));
         Ok(())
@@ -124,7 +128,7 @@ impl<P: Platform> RaftLogReader<Types<P>> for LogAdapter<P> {
     }
 
     async fn read_vote(&mut self) -> Result<Option<RaftVote>, io::Error> {
-        Ok(self.store.state().vote.map(Into::into))
+        Ok(self.store.state().vote.map(Convert::convert))
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {
@@ -143,7 +147,7 @@ impl<P: Platform> RaftLogReader<Types<P>> for LogAdapter<P> {
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
         entry_stream(self.store.clone(), half_open(&range), move |store| {
-            let vote: Option<RaftVote> = store.state().vote.map(Into::into);
+            let vote: Option<RaftVote> = store.state().vote.map(Convert::convert);
             if vote.as_ref().is_some_and(|vote| *vote.leader_id() == leader && vote.is_committed()) {
                 Ok(())
             } else {
@@ -190,7 +194,7 @@ fn read_entries(store: &dyn LogStore, range: Range<u64>, bytes_max: usize) -> io
     }
     let records = store.read(range, bytes_max)?;
     assert_contiguous(None, &records, io::ErrorKind::InvalidData)?;
-    records.into_iter().map(TryInto::try_into).collect()
+    records.iter().map(decode_entry).collect()
 }
 
 /// Checks that there is no gap and no step back, right before records are written and right after they are read.

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
 use quorate_node_platform::Platform;
+use quorate_node_storage::{LogStore, RECORD_BYTES};
 
 use super::{RaftOf, Tuning, View};
-use crate::storage::{LogStore, RECORD_BYTES};
 
 /// The interval between two checks of how much was written and whether there is a new snapshot.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -114,7 +114,7 @@ mod tests {
         // A counter takes at most 80 bytes for each unit of `COUNTERS_MAX` that it counts as.
         let snapshot = quorate_limits::Settings::COUNTERS_MAX_DEFAULT * 80;
         // The current snapshot and the next one. A snapshot from the leader is refused until there is space.
-        let all = log + 2 * snapshot + crate::config::DISK_RESERVE_DEFAULT;
+        let all = log + 2 * snapshot + quorate_node_storage::DISK_RESERVE_DEFAULT;
         assert!(all < disk * 95 / 100, "{all} of {disk} bytes; the file system needs some too");
         assert_eq!(Tuning::default().for_disk(None).snapshot_bytes, 256 * MIB);
         assert_eq!(Tuning::default().for_disk(Some(100 << 30)).keep_bytes_behind_snapshot, 64 * MIB);

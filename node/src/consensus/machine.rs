@@ -12,13 +12,14 @@ use openraft_rt::Instant as _;
 use prometheus::Histogram;
 use quorate_limits::{Batch, Command, Frozen, Part, StateMachine};
 use quorate_node_platform::{Platform, long_work};
+use quorate_node_storage::{Image, LogId, SnapshotStore, invalid};
 
 use super::clock::ClusterClock;
+use super::convert::Convert as _;
 use super::image::{self, Head};
 use super::state::State;
 use super::stored::StoredEntry;
 use super::types::{Applied, Proposal, RaftLogId, Snapshot, SnapshotMeta, StoredMembership, Types};
-use crate::storage::{Image, LogId, SnapshotStore, invalid};
 
 /// The highest feature level that this release can apply.
 pub const FEATURE_LEVEL: u32 = quorate_limits::feature_level::LATEST;
@@ -175,16 +176,16 @@ impl<P: Platform> RaftStateMachine<Types<P>> for Machine<P> {
                         machine.forget_released_tokens();
                     }
                     StoredEntry::Blank.apply(&mut machine);
-                    *self.state.changed_by.lock() = Some(entry.log_id.into());
+                    *self.state.changed_by.lock() = Some(entry.log_id.convert());
                     self.state.publish(machine);
                     Applied::default()
                 }
-                EntryPayload::Normal(proposal) => self.apply_proposal(entry.log_id.into(), proposal)?,
+                EntryPayload::Normal(proposal) => self.apply_proposal(entry.log_id.convert(), proposal)?,
                 EntryPayload::Membership(membership) => {
                     self.membership = StoredMembership::new(Some(entry.log_id), membership.clone());
                     let mut machine = self.state.lock();
                     StoredEntry::of_membership(membership).apply(&mut machine);
-                    *self.state.changed_by.lock() = Some(entry.log_id.into());
+                    *self.state.changed_by.lock() = Some(entry.log_id.convert());
                     self.state.publish(machine);
                     self.state.publish_removed();
                     Applied::default()
@@ -193,7 +194,7 @@ impl<P: Platform> RaftStateMachine<Types<P>> for Machine<P> {
             self.last = Some(entry.log_id);
             #[cfg(feature = "testing")]
             self.show(&crate::probe::Step::Applied {
-                at: entry.log_id.into(),
+                at: entry.log_id.convert(),
                 payload: super::convert::encode_payload(&entry.payload),
                 outcomes: &applied.0,
             });

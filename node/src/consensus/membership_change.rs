@@ -6,6 +6,7 @@ use openraft::ChangeMembers;
 use openraft::raft::Precondition;
 use quorate_node_platform::Platform;
 
+use super::convert::Convert;
 use super::types::Member;
 use super::{Consensus, Membership};
 
@@ -50,7 +51,7 @@ impl<P: Platform> Consensus<P> {
             }
         };
         // A change that was planned for one membership must not be applied to another.
-        let last_membership_log_id = seen.at.map(Into::into);
+        let last_membership_log_id = seen.at.map(Convert::convert);
         let seen = Precondition::LastMembershipLogId { last_membership_log_id };
         let changed = self.raft.change_membership_if(change, retain, [seen]).await;
         changed.map(|_| ()).map_err(|error| error.to_string())

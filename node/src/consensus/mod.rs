@@ -59,6 +59,7 @@ pub mod openraft_side {
 }
 
 use quorate_node_platform::{Platform, long_work};
+use quorate_node_storage::{Disk, LogId, invalid};
 
 use self::leader_contact::LeaderContact;
 use self::log_adapter::LogAdapter;
@@ -68,8 +69,8 @@ use self::network::Network;
 use self::receiver::Receiver;
 use self::types::{CommittedLeaderId, Proposal, Types};
 use crate::peers::Link;
-use crate::storage::{Disk, LogId, invalid};
 use crate::traces::{Span, in_span};
+use convert::Convert;
 
 type RaftOf<P> = Raft<Types<P>, Machine<P>>;
 
@@ -182,7 +183,7 @@ impl<P: Platform> Consensus<P> {
         let clock = Arc::new(ClusterClock::default());
         let piece_bytes = tuning.snapshot_piece_bytes;
         let machine = Machine::open(Arc::clone(&disk.snapshots), Arc::clone(&clock), piece_bytes).await?;
-        check_snapshot(machine.last.map(Into::into), disk.log.state().purged)?;
+        check_snapshot(machine.last.map(Convert::convert), disk.log.state().purged)?;
         let state = Arc::clone(&machine.state);
         let known = Arc::clone(&state);
         link.check_runs_by(move |node| known.runs().get(&node).copied());

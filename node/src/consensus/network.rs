@@ -17,18 +17,19 @@ use openraft::raft::{
 };
 use openraft_rt::{AsyncRuntime as _, Select2};
 use quorate_node_platform::Platform;
+use quorate_node_storage::Image;
 use serde::de::DeserializeOwned;
 
 use super::acknowledged::Acknowledged;
 use super::append_pipeline::{self, Ahead};
 use super::commit_notices;
+use super::convert::Convert;
 use super::image::{read_piece, verify};
 use super::state::State;
 use super::types::{Member, RaftVote, Snapshot, Types};
 use crate::peers::raft::{Append, AppendAnswer, RequestVote, SnapshotAnswer, SnapshotPiece, Transfer, VoteAnswer};
 use crate::peers::stale_disk::StaleDisk;
 use crate::peers::{CallError, Kind, Link, decode, encode, travel_time};
-use crate::storage::Image;
 use crate::transport::Lane;
 
 /// The shortest timeout of an append, without its transfer. openraft allows one heartbeat, but a busy disk can need
@@ -98,19 +99,19 @@ fn unreadable<P: Platform>(error: &io::Error) -> RPCError<Types<P>> {
 
 fn to_append<P: Platform>(request: &AppendEntriesRequest<Types<P>>) -> Append {
     Append {
-        vote: request.vote.into(),
-        prev: request.prev_log_id.map(Into::into),
-        commit: request.leader_commit.map(Into::into),
-        records: request.entries.iter().map(Into::into).collect(),
+        vote: request.vote.convert(),
+        prev: request.prev_log_id.map(Convert::convert),
+        commit: request.leader_commit.map(Convert::convert),
+        records: request.entries.iter().map(Convert::convert).collect(),
     }
 }
 
 fn to_response<P: Platform>(answer: AppendAnswer) -> AppendEntriesResponse<Types<P>> {
     match answer {
         AppendAnswer::Success => AppendEntriesResponse::Success,
-        AppendAnswer::Partial(id) => AppendEntriesResponse::PartialSuccess(id.map(Into::into)),
+        AppendAnswer::Partial(id) => AppendEntriesResponse::PartialSuccess(id.map(Convert::convert)),
         AppendAnswer::Conflict => AppendEntriesResponse::Conflict,
-        AppendAnswer::HigherVote(vote) => AppendEntriesResponse::HigherVote(vote.into()),
+        AppendAnswer::HigherVote(vote) => AppendEntriesResponse::HigherVote(vote.convert()),
     }
 }
 
@@ -168,15 +169,15 @@ impl<P: Platform> RaftConnection<P> {
         option: &RPCOption,
     ) -> Result<VoteResponse<Types<P>>, RPCError<Types<P>>> {
         let ask = RequestVote {
-            vote: rpc.vote.into(),
-            last: rpc.last_log_id.map(Into::into),
+            vote: rpc.vote.convert(),
+            last: rpc.last_log_id.map(Convert::convert),
             transfer: rpc.leadership_transfer,
         };
         let answer: VoteAnswer = self.call(kind, Lane::Control, encode(&ask), option.hard_ttl()).await?;
         Ok(VoteResponse {
-            vote: answer.vote.into(),
+            vote: answer.vote.convert(),
             vote_granted: answer.granted,
-            last_log_id: answer.last.map(Into::into),
+            last_log_id: answer.last.map(Convert::convert),
         })
     }
 
@@ -187,11 +188,11 @@ impl<P: Platform> RaftConnection<P> {
         let mut offset = 0;
         loop {
             let bytes = read_piece(image, offset, piece_bytes).await.map_err(|error| unreadable(&error))?.into();
-            let piece = SnapshotPiece { vote: vote.into(), total, crc, offset, bytes };
+            let piece = SnapshotPiece { vote: vote.convert(), total, crc, offset, bytes };
             let installing = Duration::from_secs((offset + piece.bytes.len() as u64) / SNAPSHOT_INSTALLED_PER_SECOND);
             let limit = SNAPSHOT_PIECE_TIMEOUT + installing;
             match self.call(Kind::Snapshot, Lane::Snapshot, encode(&piece), limit).await? {
-                SnapshotAnswer::Installed(vote) => return Ok(vote.into()),
+                SnapshotAnswer::Installed(vote) => return Ok(vote.convert()),
                 SnapshotAnswer::Continue(at) => offset = at.min(total),
             }
         }
@@ -230,7 +231,8 @@ impl<P: Platform> RaftNetworkV2<Types<P>> for RaftConnection<P> {
         let (connection, limit) = (&*self, option.hard_ttl());
         let answers = append_pipeline::send_all(appends, move |append, ahead| connection.append(append, ahead, limit));
         let results = answers.map_ok(|(append, answer)| {
-            to_response(answer).into_stream_result(append.prev.map(Into::into), append.last().map(Into::into))
+            to_response(answer)
+                .into_stream_result(append.prev.map(Convert::convert), append.last().map(Convert::convert))
         });
         Box::pin(std::future::ready(Ok(results.boxed())))
     }
@@ -271,7 +273,7 @@ impl<P: Platform> RaftNetworkV2<Types<P>> for RaftConnection<P> {
     ) -> Result<TransferLeaderResponse<Types<P>>, RPCError<Types<P>>> {
         let last = req.last_log_id().copied();
         let transfer =
-            Transfer { from: (*req.from_leader()).into(), to: *req.to_node_id(), last: last.map(Into::into) };
+            Transfer { from: (*req.from_leader()).convert(), to: *req.to_node_id(), last: last.map(Convert::convert) };
         let accepted = self.call(Kind::TransferLeader, Lane::Control, encode(&transfer), option.hard_ttl()).await?;
         let refusal = TransferLeaderError::LogNotFlushed { expected: last, actual: None };
         Ok(if accepted { Ok(()) } else { Err(refusal) })

@@ -6,14 +6,15 @@ use bytes::Bytes;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest};
 use quorate_node_platform::Platform;
+use quorate_node_storage::{Vote, is_full};
 
 use super::Consensus;
+use super::convert::{Convert, decode_entry};
 use super::image::Head;
 use super::receiver::Received;
 use super::types::{Snapshot, Types};
 use crate::peers::raft::{Append, AppendAnswer, RequestVote, SnapshotAnswer, SnapshotPiece, Transfer, VoteAnswer};
 use crate::peers::{Answer, Kind, Refusal, decode, encode};
-use crate::storage::{Vote, is_full};
 
 /// How far a request's term may be ahead of this node's: more elections than a cluster holds in a century. openraft
 /// counts on from any term that it sees, and panics when the number overflows.
@@ -43,34 +44,34 @@ impl<P: Platform> Consensus<P> {
         let append = Append::decode(body).map_err(Refusal::malformed)?;
         self.check_term(append.vote)?;
         self.leader_contact.note(append.vote);
-        let entries = append.records.into_iter().map(TryInto::try_into).collect::<io::Result<_>>();
+        let entries = append.records.iter().map(decode_entry).collect::<io::Result<_>>();
         let request = AppendEntriesRequest::<Types<P>> {
-            vote: append.vote.into(),
-            prev_log_id: append.prev.map(Into::into),
-            leader_commit: append.commit.map(Into::into),
+            vote: append.vote.convert(),
+            prev_log_id: append.prev.map(Convert::convert),
+            leader_commit: append.commit.map(Convert::convert),
             entries: entries.map_err(Refusal::malformed)?,
         };
         let response = self.raft.append_entries(request).await.map_err(|_| Refusal::NotRunning)?;
         Ok(encode(&match response {
             AppendEntriesResponse::Success => AppendAnswer::Success,
-            AppendEntriesResponse::PartialSuccess(id) => AppendAnswer::Partial(id.map(Into::into)),
+            AppendEntriesResponse::PartialSuccess(id) => AppendAnswer::Partial(id.map(Convert::convert)),
             AppendEntriesResponse::Conflict => AppendAnswer::Conflict,
-            AppendEntriesResponse::HigherVote(vote) => AppendAnswer::HigherVote(vote.into()),
+            AppendEntriesResponse::HigherVote(vote) => AppendAnswer::HigherVote(vote.convert()),
         }))
     }
 
     async fn vote(&self, kind: Kind, body: Bytes) -> Answer {
         let asked: RequestVote = decode(&body).map_err(Refusal::malformed)?;
         self.check_term(asked.vote)?;
-        let mut request = VoteRequest::<Types<P>>::new(asked.vote.into(), asked.last.map(Into::into));
+        let mut request = VoteRequest::<Types<P>>::new(asked.vote.convert(), asked.last.map(Convert::convert));
         request.leadership_transfer = asked.transfer;
         let response =
             if kind == Kind::Vote { self.raft.vote(request).await } else { self.raft.pre_vote(request).await };
         let response = response.map_err(|_| Refusal::NotRunning)?;
         Ok(encode(&VoteAnswer {
-            vote: response.vote.into(),
+            vote: response.vote.convert(),
             granted: response.vote_granted,
-            last: response.last_log_id.map(Into::into),
+            last: response.last_log_id.map(Convert::convert),
         }))
     }
 
@@ -86,16 +87,16 @@ impl<P: Platform> Consensus<P> {
         };
         let (head, _) = Head::read(&image).await.map_err(Refusal::malformed)?;
         let snapshot = Snapshot { meta: head.meta().map_err(Refusal::malformed)?, snapshot: image };
-        let response = self.raft.install_full_snapshot(vote.into(), snapshot).await;
+        let response = self.raft.install_full_snapshot(vote.convert(), snapshot).await;
         let response = response.map_err(|_| Refusal::NotRunning)?;
-        Ok(encode(&SnapshotAnswer::Installed(response.vote.into())))
+        Ok(encode(&SnapshotAnswer::Installed(response.vote.convert())))
     }
 
     async fn transfer(&self, body: Bytes) -> Answer {
         let transfer: Transfer = decode(&body).map_err(Refusal::malformed)?;
         self.check_term(transfer.from)?;
-        let last = transfer.last.map(Into::into);
-        let request = TransferLeaderRequest::<Types<P>>::new(transfer.from.into(), transfer.to, last);
+        let last = transfer.last.map(Convert::convert);
+        let request = TransferLeaderRequest::<Types<P>>::new(transfer.from.convert(), transfer.to, last);
         let response = self.raft.handle_transfer_leader(request).await;
         Ok(encode(&response.map_err(|_| Refusal::NotRunning)?.is_ok()))
     }

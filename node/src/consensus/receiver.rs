@@ -7,10 +7,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use openraft_rt::Instant as _;
 use quorate_node_platform::{Instant, Platform};
+use quorate_node_storage::{Image, SnapshotStore, Volume, Vote, is_full};
 use tokio::sync::{Mutex, SetOnce};
 
 use crate::peers::raft::SnapshotPiece;
-use crate::storage::{Image, SnapshotStore, Volume, Vote, is_full};
 
 /// After this long without a piece the sender has given up: a piece takes a few seconds on the slowest link.
 const SILENCE_MAX: Duration = Duration::from_mins(1);

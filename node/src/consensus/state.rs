@@ -12,9 +12,8 @@ use quorate_limits::leases::LEASE_NS_MAX;
 use quorate_limits::{ClusterTime, CounterId, Frozen, LockEvent, ReservationId, Rules, Run, StateMachine};
 use quorate_node_platform::step_times::StepMetric;
 use quorate_node_platform::{long_work, wait_until};
+use quorate_node_storage::LogId;
 use tokio::sync::Notify;
-
-use crate::storage::LogId;
 
 pub const APPLY_SECONDS: StepMetric =
     StepMetric { name: "quorate_raft_apply_seconds", help: "Time to apply a log entry." };

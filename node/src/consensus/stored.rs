@@ -10,11 +10,11 @@ use openraft::EntryPayload;
 use quorate_limits::feature_level::LATEST as FEATURE_LEVEL;
 use quorate_limits::{Batch, Frozen, StateMachine};
 use quorate_node_platform::long_work;
+use quorate_node_storage::{Image, LogId, LogStore, Record, SnapshotStore, invalid};
 
-use super::convert::decode_payload;
+use super::convert::{Convert as _, decode_payload};
 use super::image::{Head, read_state};
 use super::types::{Member, Proposal, StoredMembership};
-use crate::storage::{Image, LogId, LogStore, Record, SnapshotStore, invalid};
 
 /// The size of the pieces in which snapshots and the log are read and written, in bytes.
 const PIECE_BYTES: usize = 1 << 20;
@@ -109,7 +109,7 @@ pub async fn decode_snapshot(image: &Arc<dyn Image>) -> io::Result<(Option<LogId
 /// # Errors
 /// When the disk is full or fails.
 pub async fn store_snapshot(store: &dyn SnapshotStore, last: LogId, state: Frozen) -> io::Result<()> {
-    write_image(store, &Head::new(Some(last.into()), &StoredMembership::default()), state).await?.keep().await
+    write_image(store, &Head::new(Some(last.convert()), &StoredMembership::default()), state).await?.keep().await
 }
 
 /// Writes an image next to the last snapshot. Does not wait for disk space.

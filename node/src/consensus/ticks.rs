@@ -12,9 +12,9 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft_rt::{AsyncRuntime as _, Select2};
 use quorate_node_platform::Platform;
 
+use super::convert::Convert as _;
 use super::leader_contact::LeaderContact;
 use super::{RaftOf, Tuning};
-use crate::storage::Vote;
 
 /// Ends with consensus.
 pub async fn keep_time<P: Platform>(
@@ -27,7 +27,7 @@ pub async fn keep_time<P: Platform>(
     loop {
         let (leads, vote) = {
             let server = server.borrow_and_update();
-            (server.state == ServerState::Leader, Vote::from(server.vote))
+            (server.state == ServerState::Leader, server.vote.convert())
         };
         let lease_left = contact.silence(vote.node, vote.term).and_then(|it| tuning.election_max.checked_sub(it));
         let lease_left = lease_left.filter(|left| vote.committed && !left.is_zero());

@@ -9,9 +9,8 @@ use openraft::vote::RaftLeaderId;
 use openraft::{EntryPayload, OptionalSend, RaftTypeConfig};
 use quorate_limits::PartOutcome;
 use quorate_node_platform::Platform;
+use quorate_node_storage::Image;
 use serde::{Deserialize, Serialize};
-
-use crate::storage::Image;
 
 pub type LeaderId = leader_id_std::LeaderId<u64, u64>;
 pub type CommittedLeaderId = <LeaderId as RaftLeaderId>::Committed;

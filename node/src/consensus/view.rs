@@ -6,10 +6,11 @@ use std::time::Duration;
 use openraft::{RaftMetrics, ServerState};
 use openraft_rt::Instant as _;
 use quorate_node_platform::Platform;
+use quorate_node_storage::LogId;
 use serde::{Deserialize, Serialize};
 
+use super::convert::Convert;
 use super::types::{Member, StoredMembership, Types};
-use crate::storage::LogId;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
@@ -96,7 +97,7 @@ impl From<&StoredMembership> for Membership {
     fn from(stored: &StoredMembership) -> Self {
         let membership = stored.membership();
         Self {
-            at: stored.log_id().map(Into::into),
+            at: stored.log_id().map(Convert::convert),
             configs: membership.get_joint_config().clone(),
             members: membership.nodes().map(|(id, member)| (*id, member.clone())).collect(),
         }
@@ -122,9 +123,9 @@ impl View {
             },
             term: metrics.current_term,
             last: metrics.last_log_index,
-            committed: metrics.local_committed.map(Into::into),
+            committed: metrics.local_committed.map(Convert::convert),
             applied: metrics.last_applied.map(|id| id.index),
-            snapshot: metrics.snapshot.map(Into::into),
+            snapshot: metrics.snapshot.map(Convert::convert),
             acknowledged: metrics.last_quorum_acked.map(|at| at.elapsed()),
             membership: Membership::from(&*metrics.membership_config),
             followers,

@@ -13,13 +13,13 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_node_platform::{ClusterId, Platform};
+use quorate_node_storage::{Identity, IdentityStore, Promise};
 use tracing::{info, warn};
 
 use crate::consensus::Member;
 use crate::gossip::Peer;
 use crate::peers::bootstrap::PromiseAnswer;
 use crate::peers::{Kind, Link, decode, encode};
-use crate::storage::{Identity, IdentityStore, Promise};
 use crate::transport::Lane;
 
 /// The maximum number of nodes that bootstrap a cluster.

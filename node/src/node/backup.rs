@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use quorate_limits::{EncodedCommands, Frozen, StateMachine};
 use quorate_node_platform::{ClusterId, Platform, long_work};
+use quorate_node_storage::{LogId, is_full};
 use tracing::info;
 
 use super::Node;
 use crate::consensus::{Member, replay};
-use crate::storage::{LogId, is_full};
 
 /// How long the leader may take to confirm the state. Longer than an election.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(4);

@@ -19,6 +19,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_node_platform::Platform;
+use quorate_node_storage::{Disk, DiskSpace, Identity};
 
 pub use backup::{Backup, RestoreError};
 pub use figures::{Figures, STEPS};
@@ -40,7 +41,6 @@ use crate::membership::leadership_transfer::LeadershipTransfer;
 use crate::membership::{removal, start};
 use crate::peers::Link;
 use crate::security::GossipKeys;
-use crate::storage::{Disk, DiskSpace, Identity};
 use crate::transport::Transport;
 
 /// How long announcing the departure to other nodes may take. Without it they detect it themselves.
@@ -93,7 +93,7 @@ pub enum End {
     /// message.
     Failed(String),
     /// Its cluster removed it while it was away. It must restart as a new node;
-    /// [`Disk::open`](crate::storage::Disk::open) then moves its old data aside.
+    /// [`Disk::open`](quorate_node_storage::Disk::open) then moves its old data aside.
     Removed,
 }
 

@@ -6,11 +6,11 @@ use std::time::Duration;
 use futures::future::{join, join_all};
 use quorate_limits::{Date, StateMachine};
 use quorate_node_platform::{ClusterId, Platform};
+use quorate_node_storage::LogId;
 
 use super::Node;
 use crate::consensus::Role;
 use crate::peers::status::{AutopilotReport, StatusAnswer};
-use crate::storage::LogId;
 
 /// How long another member may take to report its status.
 pub(super) const SURVEY_TIMEOUT: Duration = Duration::from_millis(300);

@@ -3,10 +3,10 @@
 use std::io;
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use quorate_node_storage::{LogId, Record, Vote};
 use serde::{Deserialize, Serialize};
 
 use super::codec::{damaged, decode, encode};
-use crate::storage::{LogId, Record, Vote};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Append {

@@ -9,8 +9,8 @@ use quorate_limits::{
 };
 use quorate_node::peers::raft::Append;
 use quorate_node::peers::{Envelope, Kind, encode};
-use quorate_node::storage::{LogId, Record, Vote};
 use quorate_node_platform::ClusterId;
+use quorate_node_storage::{LogId, Record, Vote};
 
 use crate::sample::{RUN, SESSION, policy};
 

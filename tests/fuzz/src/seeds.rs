@@ -18,8 +18,8 @@ use quorate_node::gossip::Peer;
 use quorate_node::peers::bootstrap::PromiseRequest;
 use quorate_node::peers::raft::{Append, AppendAnswer, RequestVote, SnapshotPiece, Transfer};
 use quorate_node::peers::{Envelope, Kind, Refusal, encode, encode_answer};
-use quorate_node::storage::{LogId, Record, Vote};
 use quorate_node_platform::ClusterId;
+use quorate_node_storage::{LogId, Record, Vote};
 use sample::{RUN, SESSION, policy};
 
 /// The entries of a log with a bootstrap, policies, charges, a reset and time, and the state that results from them.

@@ -16,10 +16,10 @@ use bytes::{Bytes, BytesMut};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use parking_lot::{Mutex, MutexGuard};
-use quorate_node::storage::{
+use quorate_node_platform::Platform as _;
+use quorate_node_storage::{
     Change, Disk, FlushDone, Identity, IdentityStore, Image, LogState, LogStore, Record, SnapshotStore, Volume,
 };
-use quorate_node_platform::Platform as _;
 
 use super::Sim;
 

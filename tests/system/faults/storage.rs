@@ -10,7 +10,7 @@ use bytes::Bytes;
 use quorate_harness::client::Outcome;
 use quorate_harness::cluster::{Cluster, ClusterBuilder, Node, TIMEOUT, eventually, figure};
 use quorate_harness::files::copy_folder;
-use quorate_node::storage::{Change, FileLog, LogId, LogStore as _, Record, Vote};
+use quorate_node_storage::{Change, FileLog, LogId, LogStore as _, Record, Vote};
 
 use crate::file_system::TestFileSystem;
 

@@ -8,6 +8,7 @@ use chrono::{DateTime, Utc};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use quorate_client::Error;
 use quorate_limits::Frozen;
+use quorate_node_storage::read_identity;
 use serde_json::json;
 
 use super::describe::header_lines;
@@ -18,7 +19,6 @@ use crate::cli::admin_client::{ADMIN_PORT, ServerArgs, parse, reason};
 use crate::cli::output::{escaped, print_body};
 use crate::cli::progress::Progress;
 use crate::cli::{Failure, stopped_node};
-use crate::storage::read_identity;
 
 /// How long a node may take to begin. It waits for its leader, or applies the end of its log.
 const BEGIN_TIMEOUT: Duration = Duration::from_secs(15);

@@ -4,10 +4,10 @@ use std::net::{IpAddr, SocketAddr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 
 use clap::Args as _;
+use quorate_node_storage::read_identity;
 
 use super::{CERTS, DevArgs, NODES_MAX};
 use crate::config::{Listen, ServeArgs};
-use crate::storage::read_identity;
 
 /// The default port of the first node.
 pub(super) const SERVER_PORT: u16 = 20001;
@@ -106,10 +106,11 @@ pub(super) fn nodes_with_data(folder: &Path) -> u8 {
 mod tests {
     use std::net::Ipv6Addr;
 
+    use quorate_node_storage::{FileIdentityStore, Identity, IdentityStore as _};
+
     use super::*;
     use crate::cli::dev::tests::args;
     use crate::config::{Host, Settings};
-    use crate::storage::{FileIdentityStore, Identity, IdentityStore as _};
 
     fn ipv4() -> IpAddr {
         Host::default().loopback

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quorate_node_platform::Tokio;
+use quorate_node_storage::{DirectoryLock, Disk, OpenError};
 use tokio::net::{TcpListener, lookup_host};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
@@ -16,7 +17,6 @@ use crate::config::Settings;
 use crate::consensus::Tuning;
 use crate::gossip::{Contacts as _, DnsContacts, UdpDatagrams, advertise_host};
 use crate::node::{Node, NodeOptions};
-use crate::storage::{DirectoryLock, Disk, OpenError};
 use crate::transport::{self, TcpTransport};
 
 /// How long to wait until another process releases the data folder: the grace period of a pod.

@@ -2,11 +2,11 @@ use std::pin::pin;
 
 use futures::FutureExt as _;
 use parking_lot::Mutex;
+use quorate_node_storage::{LogId, Record, Vote};
 use tokio::sync::oneshot::{Sender, channel};
 
 use super::*;
 use crate::peers::raft::AppendAnswer::{Conflict, Success};
-use crate::storage::{LogId, Record, Vote};
 
 /// A follower whose answers the test gives.
 #[derive(Default)]

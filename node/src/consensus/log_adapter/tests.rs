@@ -1,9 +1,9 @@
 use openraft::type_config::TypeConfigExt as _;
 use parking_lot::Mutex;
 use quorate_node_platform::Tokio;
+use quorate_node_storage::{FlushDone, LogState, Vote};
 
 use super::*;
-use crate::storage::{FlushDone, LogState, Vote};
 
 type Adapter = LogAdapter<Tokio>;
 
@@ -64,7 +64,7 @@ impl LogStore for FakeLog {
 
 fn entry(term: u64, index: u64, bytes: usize) -> Entry {
     let payload = EntryPayload::Normal(Proposal(vec![0; bytes].into()));
-    Entry { log_id: LogId { term, index }.into(), payload }
+    Entry { log_id: LogId { term, index }.convert(), payload }
 }
 
 fn adapter(fake: FakeLog) -> (Arc<FakeLog>, Adapter) {
@@ -88,7 +88,7 @@ async fn observer_sees_each_appended_proposal() {
     let observer = sizes.clone();
     let observer = Arc::new(move |proposal: &Proposal| observer.lock().push(proposal.0.len()));
     let mut adapter = Adapter::new(Arc::new(FakeLog::default()), observer);
-    let blank = Entry { log_id: LogId { term: 1, index: 1 }.into(), payload: EntryPayload::Blank };
+    let blank = Entry { log_id: LogId { term: 1, index: 1 }.convert(), payload: EntryPayload::Blank };
     append(&mut adapter, vec![entry(1, 0, 3), blank, entry(1, 2, 5)]).await.unwrap();
     assert_eq!(*sizes.lock(), [3, 5]);
 }
@@ -159,7 +159,7 @@ async fn stream_of_a_leader_ends_when_the_vote_changes() {
 #[tokio::test]
 async fn failed_flush_is_reported_as_an_error() {
     let (_, mut adapter) = adapter(FakeLog { failure: Some(io::ErrorKind::StorageFull), ..FakeLog::default() });
-    let vote = Vote { term: 1, node: 7, committed: false }.into();
+    let vote = Vote { term: 1, node: 7, committed: false }.convert();
     assert_eq!(append(&mut adapter, vec![entry(1, 0, 1)]).await.unwrap_err().kind(), io::ErrorKind::StorageFull);
     assert_eq!(adapter.save_vote(&vote).await.unwrap_err().kind(), io::ErrorKind::StorageFull);
 }
@@ -167,7 +167,7 @@ async fn failed_flush_is_reported_as_an_error() {
 #[tokio::test]
 async fn vote_whose_flush_is_never_reported_is_an_error() {
     let (_, mut adapter) = adapter(FakeLog { drops_flushes: true, ..FakeLog::default() });
-    let vote = Vote { term: 1, node: 7, committed: false }.into();
+    let vote = Vote { term: 1, node: 7, committed: false }.convert();
     let error = adapter.save_vote(&vote).await.unwrap_err();
     assert_eq!(error.to_string(), "the log stopped before a vote was saved");
 }

@@ -2,13 +2,13 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use quorate_node_platform::Tokio;
+use quorate_node_storage::FileSnapshotStore;
 
 use super::*;
-use crate::storage::FileSnapshotStore;
 
 #[allow(clippy::unnecessary_wraps, reason = "openraft's positions may be none")]
 fn at(index: u64) -> Option<RaftLogId> {
-    Some(LogId { term: 3, index }.into())
+    Some(LogId { term: 3, index }.convert())
 }
 
 /// A builder of a snapshot that covers everything up to `index`.
@@ -82,7 +82,7 @@ async fn unreadable_image_changes_neither_position_nor_snapshot() {
     assert_eq!((machine.last, current(&mut machine).await), (None, at(4)));
     assert!(machine.state.freeze().is_none(), "the state without its counters is not offered");
     let restarted = open(folder.path()).await;
-    assert_eq!(restarted.state.freeze().map(|(last, _)| last), Some(at(4).map(Into::into)));
+    assert_eq!(restarted.state.freeze().map(|(last, _)| last), Some(at(4).map(RaftLogId::convert)));
 }
 
 #[tokio::test]
@@ -105,7 +105,7 @@ async fn readers_of_counters_wait_while_a_snapshot_is_installed() {
     assert!(reader.as_mut().now_or_never().is_none());
 
     drop(kept);
-    assert_eq!(reader.await, at(4).map(Into::into));
+    assert_eq!(reader.await, at(4).map(RaftLogId::convert));
     installing.await.unwrap().unwrap();
 }
 

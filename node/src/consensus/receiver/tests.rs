@@ -2,8 +2,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use futures::FutureExt as _;
 use quorate_node_platform::Tokio;
-
-use crate::storage::FileSnapshotStore;
+use quorate_node_storage::FileSnapshotStore;
 
 use super::*;
 
@@ -132,7 +131,7 @@ async fn snapshot_is_accepted_if_it_fits_on_the_disk_whatever_its_size() {
         );
 
         let refusal = receiver.take(LEADER.0, first()).await.unwrap_err();
-        assert!(crate::storage::is_full(&refusal), "{refusal}");
+        assert!(quorate_node_storage::is_full(&refusal), "{refusal}");
         let message = refusal.to_string();
         for part in [
             format!("it has {total} bytes"),

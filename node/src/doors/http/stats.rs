@@ -69,9 +69,10 @@ fn configuration(status: &ClusterStatus) -> String {
 
 #[cfg(test)]
 mod tests {
+    use quorate_node_storage::LogId;
+
     use super::*;
     use crate::consensus::Role;
-    use crate::storage::LogId;
 
     fn member(id: u64, voter: bool) -> MemberStatus {
         MemberStatus {

@@ -16,6 +16,7 @@ use quorate_limits::{
 };
 use quorate_membership::ReplacementRules;
 use quorate_node_platform::Tokio;
+use quorate_node_storage::{DirectoryLock, Disk};
 use tempfile::TempDir;
 
 use super::{DoorSettings, Doors, LoadedKeys};
@@ -26,7 +27,6 @@ use crate::doors::access::Access;
 use crate::gossip::{ContactList, DnsContacts, UdpDatagrams};
 use crate::metrics::Metrics;
 use crate::node::{Node, NodeOptions};
-use crate::storage::{DirectoryLock, Disk};
 use crate::transport::TcpTransport;
 
 /// A policy `test/{name}` by `client_id` with fixed windows, each with its name, hits, and window in milliseconds.

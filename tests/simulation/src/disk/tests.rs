@@ -1,7 +1,7 @@
 use openraft_rt::AsyncRuntime as _;
 use openraft_rt_sim::SimRuntime;
-use quorate_node::storage::Vote;
 use quorate_node_platform::ClusterId;
+use quorate_node_storage::Vote;
 
 use super::*;
 use crate::storage_suite::snapshots::{keep, last};
@@ -176,7 +176,8 @@ fn append_acknowledged_before_its_flush_is_lost_in_a_crash() {
             set(bug);
             let disk = SimDisk::default();
             let mut adapter = LogAdapter::<Sim>::new(disk.open().log, std::sync::Arc::new(|_| ()));
-            let entry = EntryOf::<Types<Sim>> { log_id: id(1, 0).into(), payload: EntryPayload::Blank };
+            let entry =
+                EntryOf::<Types<Sim>> { log_id: openraft::LogId::new_term_index(1, 0), payload: EntryPayload::Blank };
             let (sender, acknowledged) = Types::<Sim>::oneshot();
             adapter.append([entry], IOFlushed::signal(sender)).await.unwrap();
             acknowledged.await.unwrap().unwrap();

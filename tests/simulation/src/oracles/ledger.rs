@@ -14,7 +14,7 @@ use quorate_limits::{
     StagedOutcome, StagingCommand, StateMachine,
 };
 use quorate_node::probe::Step;
-use quorate_node::storage::LogId;
+use quorate_node_storage::LogId;
 
 pub use self::counts::LogCounts;
 use self::holds::Reserved;

@@ -12,8 +12,8 @@ use futures::channel::oneshot;
 use openraft::StorageError;
 use openraft::testing::log::{StoreBuilder, Suite};
 use quorate_node::consensus::openraft_side::{LogAdapter, Types};
-use quorate_node::storage::{Change, LogId, LogState, LogStore, Record, Vote};
 use quorate_node_platform::Platform;
+use quorate_node_storage::{Change, LogId, LogState, LogStore, Record, Vote};
 
 mod machine;
 pub mod snapshots;
@@ -147,8 +147,8 @@ async fn flushes_are_all_reported(store: &dyn LogStore) {
 mod tests {
     use openraft_rt::AsyncRuntime as _;
     use openraft_rt_sim::SimRuntime;
-    use quorate_node::storage::{FileLog, FileSnapshotStore};
     use quorate_node_platform::Tokio;
+    use quorate_node_storage::{FileLog, FileSnapshotStore};
     use tempfile::TempDir;
 
     use super::*;

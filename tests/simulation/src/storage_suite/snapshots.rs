@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorate_node::storage::{Image, SnapshotStore};
+use quorate_node_storage::{Image, SnapshotStore};
 
 /// Runs our contract on an empty store.
 pub async fn snapshot_contract(store: &dyn SnapshotStore) {

@@ -6,6 +6,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use super::Volume;
 
+/// The default of `DISK_RESERVE`, in bytes.
+pub const DISK_RESERVE_DEFAULT: u64 = 64 << 20;
+
 /// Whether an error means that the disk is full, or the user's quota on it.
 pub fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)

@@ -3,7 +3,7 @@ use std::fs;
 use quorate_node_platform::ClusterId;
 
 use super::*;
-use crate::storage::Promise;
+use crate::Promise;
 
 fn identity() -> Identity {
     let members = [(u64::MAX, "node-0".to_owned()), (3, "node-1".to_owned())].into();

@@ -9,10 +9,10 @@ use std::sync::mpsc::sync_channel;
 use quorate_node_platform::ClusterId;
 use tempfile::TempDir;
 
-use crate::storage::file_identity::FileIdentityStore;
-use crate::storage::file_log::FileLog;
-use crate::storage::file_snapshot::FileSnapshotStore;
-use crate::storage::*;
+use crate::file_identity::FileIdentityStore;
+use crate::file_log::FileLog;
+use crate::file_snapshot::FileSnapshotStore;
+use crate::*;
 
 const NODE: u64 = 7;
 /// Small, so that a short history spans several files.

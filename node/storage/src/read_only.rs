@@ -111,7 +111,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::storage::{Change, Disk, LogId, LogStore as _, Record, SnapshotStore as _, lock_for_reading};
+    use crate::{Change, Disk, LogId, LogStore as _, Record, SnapshotStore as _, lock_for_reading};
 
     /// The content of every file below a folder.
     fn files(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {

@@ -5,8 +5,8 @@ use std::sync::mpsc::channel;
 use tempfile::TempDir;
 
 use super::*;
-use crate::storage::log_tail::chunk_files;
-use crate::storage::{LogId, Vote};
+use crate::log_tail::chunk_files;
+use crate::{LogId, Vote};
 
 const REMEDY: &str = "this node must not vote with this data. If the other members have a quorum, start it with an \
                       empty DATA_DIR: it replaces its old member and copies the state from them";

@@ -45,7 +45,7 @@ pub enum OpenError {
 }
 
 /// An error for data that cannot be read.
-pub(crate) fn invalid(reason: impl Into<String>) -> io::Error {
+pub fn invalid(reason: impl Into<String>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason.into())
 }
 

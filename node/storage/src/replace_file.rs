@@ -34,7 +34,7 @@ pub(super) fn remove_leftover(path: &Path) -> io::Result<()> {
 }
 
 /// Makes changes to the folder that contains `path` durable: created, renamed and deleted files.
-pub(crate) fn sync_folder_of(path: &Path) -> io::Result<()> {
+pub fn sync_folder_of(path: &Path) -> io::Result<()> {
     match path.parent() {
         Some(folder) if !folder.as_os_str().is_empty() => File::open(folder)?.sync_all(),
         _ => File::open(".")?.sync_all(),

@@ -1,7 +1,8 @@
 //! The data that a node keeps on disk: the log, snapshots and its identity, each behind a small trait.
 //!
-//! Nodes use files; the simulator uses a model that loses what was not flushed. Both pass the same test suite. The
-//! stores do not know what is in records and snapshots, and no openraft type is written.
+//! Nodes use files; the simulator uses a model that loses what was not flushed. Both pass the same test suite. Records
+//! and snapshots are bytes here: this crate must not know limits, openraft or the network.
+#![allow(missing_docs, reason = "nobody outside this repository imports it; docs state what a name does not")]
 
 use std::fmt;
 use std::io;
@@ -31,9 +32,9 @@ mod log_tail;
 mod read_only;
 mod replace_file;
 
-pub use disk_space::{DiskSpace, is_full};
+pub use disk_space::{DISK_RESERVE_DEFAULT, DiskSpace, is_full};
 pub use error::OpenError;
-pub(crate) use error::invalid;
+pub use error::invalid;
 pub use file_identity::FileIdentityStore;
 pub use file_log::FileLog;
 pub use file_snapshot::FileSnapshotStore;
@@ -41,7 +42,7 @@ pub use flushes::FLUSH_SECONDS;
 pub use folder::{DirectoryLock, lock_for_reading};
 pub use identity::{Identity, Promise};
 pub use read_only::{LogCopy, read_identity, read_snapshots};
-pub(crate) use replace_file::sync_folder_of;
+pub use replace_file::sync_folder_of;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct LogId {
