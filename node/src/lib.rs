@@ -17,7 +17,6 @@ pub mod cli;
 pub mod config;
 pub mod consensus;
 pub mod doors;
-pub mod gossip;
 pub mod membership;
 pub mod metrics;
 pub mod node;
@@ -27,7 +26,5 @@ pub mod parsers;
 pub mod peers;
 #[cfg(feature = "testing")]
 pub mod probe;
-pub mod security;
 pub mod telemetry;
 pub mod traces;
-pub mod transport;

@@ -10,12 +10,13 @@ use quorate_limits::{
     Batch, CLIENT_NAME_BYTES_MAX, ClientNameId, Decoder, EncodedCommands, EncodedPart, Part, PolicyName, Request,
     StateMachine, decode_outcomes, encode_outcomes,
 };
+use quorate_node_network::gossip::parse_packet;
+use quorate_node_network::transport::parse_stream;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::backup_file;
 use crate::doors::{check_bounds, http, resp, rls};
-use crate::gossip::parse_packet;
 use crate::peers::bootstrap::{PromiseAnswer, PromiseRequest};
 use crate::peers::forward::{ForwardAnswer, ReadAnswer, split_traced, with_trace};
 use crate::peers::raft::{Append, AppendAnswer, RequestVote, SnapshotAnswer, SnapshotPiece, Transfer, VoteAnswer};
@@ -23,7 +24,6 @@ use crate::peers::stale_disk::StaleDisk;
 use crate::peers::status::StatusAnswer;
 use crate::peers::usage::UsageAnswer;
 use crate::peers::{Envelope, Kind, decode, decode_answer, encode, encode_answer};
-use crate::transport::parse_stream;
 
 /// Parses bytes, and panics if the result violates an invariant.
 pub type Parser = fn(&[u8]);

@@ -7,9 +7,8 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use quorate_api::text::{lines, read_credentials};
 use quorate_client::Credentials;
+use quorate_node_network::security::client_config;
 use rustls::ClientConfig;
-
-use crate::security::client_config;
 
 pub(super) struct CredentialFiles(Mutex<Files>);
 

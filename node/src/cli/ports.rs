@@ -4,11 +4,11 @@ use std::fmt;
 use std::io;
 use std::net::SocketAddr;
 
+use quorate_node_network::gossip::UdpDatagrams;
 use socket2::SockRef;
 use tokio::net::{TcpListener, TcpSocket};
 
 use crate::config::Listen;
-use crate::gossip::UdpDatagrams;
 
 /// Connections that may wait to be accepted. The kernel caps this at `net.core.somaxconn`, 4096 by default. With the
 /// usual backlog of 1024, clients that all connect at the same time, for example after a restart, are reset by the

@@ -4,9 +4,9 @@
 #![allow(clippy::doc_markdown, reason = "these docs are the texts of --help")]
 
 use quorate_certificates::hex;
+use quorate_node_network::security::{Roles, Tokens};
 
 use super::Failure;
-use crate::security::{Roles, Tokens};
 
 #[derive(clap::Args, Clone, Debug)]
 pub struct TokenArgs {

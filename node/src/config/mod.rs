@@ -12,6 +12,7 @@ mod args;
 mod cpus;
 mod reader;
 
+use quorate_node_network::gossip::ContactList;
 use quorate_node_storage::DISK_RESERVE_DEFAULT;
 
 pub use args::ServeArgs;
@@ -22,7 +23,6 @@ use reader::Reader;
 use crate::built_in_policies::DefaultLimit;
 use crate::doors::connections::Bounds;
 use crate::doors::http::DoorSettings;
-use crate::gossip::ContactList;
 use crate::telemetry::LogSettings;
 use crate::traces::TraceSettings;
 

@@ -9,11 +9,11 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use quorate_limits::Limit;
+use quorate_node_network::gossip::{ContactError, ContactList, NODE_NAME_BYTES_MAX, is_dns_name};
 
 use super::SettingError;
 use crate::built_in_policies::DefaultLimit;
 use crate::doors::http::{DescriptorTemplate, TemplateError};
-use crate::gossip::{ContactError, ContactList, NODE_NAME_BYTES_MAX, is_dns_name};
 use crate::membership::bootstrap::NODES_MAX;
 use crate::telemetry::{self, LogFormat};
 use crate::traces::TraceSettings;

@@ -16,6 +16,7 @@ use openraft::raft::{
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft_rt::{AsyncRuntime as _, Select2};
+use quorate_node_network::transport::Lane;
 use quorate_node_platform::Platform;
 use quorate_node_storage::Image;
 use serde::de::DeserializeOwned;
@@ -30,7 +31,6 @@ use super::types::{Member, RaftVote, Snapshot, Types};
 use crate::peers::raft::{Append, AppendAnswer, RequestVote, SnapshotAnswer, SnapshotPiece, Transfer, VoteAnswer};
 use crate::peers::stale_disk::StaleDisk;
 use crate::peers::{CallError, Kind, Link, decode, encode, travel_time};
-use crate::transport::Lane;
 
 /// The shortest timeout of an append, without its transfer. openraft allows one heartbeat, but a busy disk can need
 /// that long for one fsync, and a retry would only send the same records again.

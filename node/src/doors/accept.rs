@@ -8,12 +8,12 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_node_network::security::ConnectionLimiter;
 use quorate_node_platform::{Platform as _, Tokio};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 
 use super::listener::{Accepted, Listener};
-use crate::security::ConnectionLimiter;
 
 /// Minimum interval between two warnings about refused connections.
 const REFUSAL_PERIOD: Duration = Duration::from_secs(10);

@@ -11,9 +11,8 @@ use axum::http::{HeaderValue, Request};
 use futures::stream::{Stream, unfold};
 use prometheus::IntCounterVec;
 use quorate_certificates::{Identity, Part};
+use quorate_node_network::security::{Client, Role, Tokens};
 use tokio::sync::watch;
-
-use crate::security::{Client, Role, Tokens};
 
 /// Where a connection comes from.
 #[derive(Clone, Debug)]

@@ -20,6 +20,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::service::TowerToHyperService;
 use prometheus::IntCounter;
+use quorate_node_network::security::{ConnectionLimiter, Refused};
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::{Instant, Sleep};
 
@@ -32,7 +33,6 @@ use super::request_body::{BodyBudget, HeldBytes, RequestBody, free_body_bytes};
 use super::response_body::{ResponseBody, ResponseBudget, Unread};
 use super::rls::{RateLimits, is_unauthenticated};
 use super::write_together::write_together;
-use crate::security::{ConnectionLimiter, Refused};
 use crate::traces::{Span, in_span};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

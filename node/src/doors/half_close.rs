@@ -13,9 +13,8 @@ use std::time::Duration;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use parking_lot::Mutex;
+use quorate_node_network::security::Stream;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-
-use crate::security::Stream;
 
 /// A connection that hyper and a handler share. Both run in the connection's task.
 #[derive(Clone)]

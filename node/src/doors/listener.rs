@@ -5,11 +5,11 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_node_network::security::{self, Connection, Stream, TlsSource, Trust};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 
 use super::access::{Origin, PeerAddress};
-use crate::security::{self, Connection, Stream, TlsSource, Trust};
 
 /// What the kernel keeps for a client that does not read. By default it copies up to 4 MiB for each connection.
 #[cfg(target_os = "linux")]

@@ -14,16 +14,16 @@ use parking_lot::Mutex;
 use quorate_membership::{
     Candidate, Change, Member as ObservedMember, Observation, ReplacementRules, WaitReason, plan,
 };
+use quorate_node_network::gossip::Peer;
+use quorate_node_network::transport::Lane;
 use quorate_node_platform::{Instant, Platform};
 use tracing::{info, warn};
 
 use super::leadership_transfer::LeadershipTransfer;
 use crate::consensus::{Consensus, Member, Membership, MembershipChange, View};
-use crate::gossip::Peer;
 use crate::peers::bootstrap::PromiseAnswer;
 use crate::peers::status::AutopilotReport;
 use crate::peers::{Kind, decode};
-use crate::transport::Lane;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const WELCOME_TIMEOUT: Duration = Duration::from_secs(2);

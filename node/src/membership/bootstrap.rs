@@ -12,15 +12,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use quorate_node_network::gossip::Peer;
+use quorate_node_network::transport::Lane;
 use quorate_node_platform::{ClusterId, Platform};
 use quorate_node_storage::{Identity, IdentityStore, Promise};
 use tracing::{info, warn};
 
 use crate::consensus::Member;
-use crate::gossip::Peer;
 use crate::peers::bootstrap::PromiseAnswer;
 use crate::peers::{Kind, Link, decode, encode};
-use crate::transport::Lane;
 
 /// The maximum number of nodes that bootstrap a cluster.
 pub const NODES_MAX: usize = quorate_api::http::INITIAL_MEMBERS_MAX;

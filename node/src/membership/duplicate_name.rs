@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use quorate_node_network::gossip::Peer;
+use quorate_node_network::transport::Transport;
 use quorate_node_platform::Platform;
 
 use crate::consensus::Consensus;
-use crate::gossip::Peer;
 use crate::peers::answers_as;
-use crate::transport::Transport;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use quorate_node_network::gossip::Peer;
 use quorate_node_platform::Platform;
 
 use crate::consensus::Consensus;
-use crate::gossip::Peer;
 use crate::peers::Link;
 
 /// Interval at which a follower calls another node, which would notify it of its removal.

@@ -3,11 +3,11 @@
 
 use std::io;
 
+use quorate_node_network::transport::Transport;
 use quorate_node_platform::Platform;
 use quorate_node_storage::{Disk, Identity};
 
 use crate::peers::answers_as;
-use crate::transport::Transport;
 
 /// Records this start on the disk before the node sends its first message. An empty disk gets a new identity.
 ///

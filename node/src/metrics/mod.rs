@@ -13,10 +13,10 @@ use prometheus::{
 use quorate_api::http::policy_ref;
 use quorate_api::usage::DeniedAnswer;
 use quorate_limits::{Algorithm, OnUnavailable};
+use quorate_node_network::gossip;
 
 use self::by_policy::{LABELLED_LIMITS_MAX, OTHER, PolicyCounters};
 use crate::admission::{Unavailable, Verdict};
-use crate::gossip;
 use crate::node::Figures;
 
 mod by_client;

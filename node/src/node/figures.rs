@@ -7,13 +7,13 @@ use prometheus::Histogram;
 use prometheus::core::Collector;
 use prometheus::proto::MetricFamily;
 use quorate_limits::{PolicyId, Rules, StateMachine};
+use quorate_node_network::gossip;
 use quorate_node_platform::Platform;
 use quorate_node_platform::step_times::StepMetric;
 use quorate_node_storage::FLUSH_SECONDS;
 
 use super::{ClusterStatus, Node};
 use crate::consensus::{APPLY_SECONDS, QUEUE_SECONDS, SNAPSHOT_SECONDS};
-use crate::gossip;
 
 /// The metrics of the steps that many requests share.
 pub const STEPS: [StepMetric; 4] = [QUEUE_SECONDS, FLUSH_SECONDS, APPLY_SECONDS, SNAPSHOT_SECONDS];

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use quorate_limits::{EncodedCommands, EncodedPart, Part, Settings, StateMachine};
+use quorate_node_network::transport::Transport;
 use quorate_node_platform::Platform;
 use tracing::{error, info};
 
@@ -12,7 +13,6 @@ use super::{End, Node};
 use crate::admission::UnavailableReason;
 use crate::membership::duplicate_name::duplicate_name;
 use crate::membership::removal;
-use crate::transport::Transport;
 
 /// How long a proposal during the start, or the first read, may take before it is repeated.
 const SETUP_TIMEOUT: Duration = Duration::from_secs(2);

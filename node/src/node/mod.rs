@@ -18,6 +18,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use quorate_node_network::gossip::{Contacts, Datagrams, Gossip, Peer};
+use quorate_node_network::security::GossipKeys;
+use quorate_node_network::transport::Transport;
 use quorate_node_platform::Platform;
 use quorate_node_storage::{Disk, DiskSpace, Identity};
 
@@ -34,14 +37,11 @@ pub use usage::ClusterUsage;
 
 use crate::admission::{Courier, Limiter, UnavailableReason};
 use crate::consensus::{Consensus, LeaderQueue, Tuning};
-use crate::gossip::{Contacts, Datagrams, Gossip, Peer};
 use crate::membership::autopilot::Autopilot;
 use crate::membership::bootstrap::Bootstrap;
 use crate::membership::leadership_transfer::LeadershipTransfer;
 use crate::membership::{removal, start};
 use crate::peers::Link;
-use crate::security::GossipKeys;
-use crate::transport::Transport;
 
 /// How long announcing the departure to other nodes may take. Without it they detect it themselves.
 const LEAVE_TIMEOUT: Duration = Duration::from_millis(500);

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use quorate_limits::{CodecError, Date, EncodedCommands, EncodedPart, PolicyName, encode_outcomes};
+use quorate_node_network::transport::Service;
 use quorate_node_platform::{Platform, long_work};
 
 use super::Node;
@@ -14,7 +15,6 @@ use crate::peers::bootstrap::PromiseRequest;
 use crate::peers::forward::{ForwardAnswer, ReadAnswer, split_traced};
 use crate::peers::{Answer, Envelope, Kind, Refusal, decode, encode, encode_answer};
 use crate::traces::{Span, in_span};
-use crate::transport::Service;
 
 impl<P: Platform> Service for Node<P> {
     fn knows(&self, address: IpAddr) -> bool {

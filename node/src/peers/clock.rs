@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use quorate_limits::Date;
+use quorate_node_network::transport::Lane;
 use quorate_node_platform::Platform;
 
 use super::codec::decode;
 use super::envelope::Kind;
 use super::link::Link;
-use crate::transport::Lane;
 
 impl<P: Platform> Link<P> {
     /// What the wall clock of a node showed while it answered, if it does within `limit`.

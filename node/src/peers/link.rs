@@ -9,13 +9,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use quorate_limits::Run;
+use quorate_node_network::gossip::Gossip;
+use quorate_node_network::transport::{Lane, Transport};
 use quorate_node_platform::{ClusterId, Platform};
 
 use super::codec::encode;
 use super::envelope::{Envelope, Kind, Refusal, decode_answer};
 use super::stale_disk::{StaleDisk, StaleDisks};
-use crate::gossip::Gossip;
-use crate::transport::{Lane, Transport};
 
 /// How long a node may take to answer a notice that its disk is stale, or a request for its id.
 const NOTICE_TIMEOUT: Duration = Duration::from_secs(1);

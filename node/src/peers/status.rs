@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use quorate_node_network::transport::Lane;
 use quorate_node_platform::Platform;
 use serde::{Deserialize, Serialize};
 
 use super::codec::decode;
 use super::envelope::Kind;
 use super::link::Link;
-use crate::transport::Lane;
 
 /// What autopilot is doing and what it waits for, as reported by the leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

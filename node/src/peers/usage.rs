@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_limits::PolicyName;
+use quorate_node_network::transport::Lane;
 use quorate_node_platform::Platform;
 use serde::{Deserialize, Serialize};
 
 use super::codec::{decode, encode};
 use super::envelope::Kind;
 use super::link::Link;
-use crate::transport::Lane;
 
 /// Clients of each policy that a node reports to others, in an answer about all policies, and how many of them a client of
 /// the API gets. With more reported than returned, those that are returned are nearly exact.

@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use quorate_harness::dns::DnsServer;
-use quorate_node::gossip::{Contacts as _, DnsContacts, Gossip, Peer, UdpDatagrams};
+use quorate_node_network::gossip::{Contacts as _, DnsContacts, Gossip, Peer, UdpDatagrams};
 use quorate_node_platform::Tokio;
 
 fn start() -> DnsServer {

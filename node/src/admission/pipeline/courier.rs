@@ -13,6 +13,7 @@ use quorate_limits::{
     DecommissionOutcome, EncodedCommands, EncodedPart, Outcome, Part, PartOutcome, SessionId, StateMachine,
     decode_outcomes,
 };
+use quorate_node_network::transport::Lane;
 use quorate_node_platform::{Instant, Platform};
 use tracing::{debug, info};
 
@@ -24,7 +25,6 @@ use crate::peers::forward::{ForwardAnswer, ReadAnswer, with_trace};
 use crate::peers::stale_disk::StaleDisk;
 use crate::peers::{Kind, decode, travel_time};
 use crate::traces::Span;
-use crate::transport::Lane;
 
 /// How long one attempt may take, without the transfer, before the part is sent again.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(1);

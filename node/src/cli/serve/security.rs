@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
 use prometheus::{IntCounterVec, IntGaugeVec};
+use quorate_node_network::security::{self, Contents, GossipKeys, TLS_FILES, Tls, TlsSource, Tokens};
 use tokio::sync::watch;
 
 use crate::config::SecurityFiles;
 use crate::doors::access::Access;
 use crate::doors::http::LoadedKeys;
 use crate::metrics::Metrics;
-use crate::security::{self, Contents, GossipKeys, TLS_FILES, Tls, TlsSource, Tokens};
 
 pub(super) struct Security {
     pub peers: TlsSource,

@@ -5,6 +5,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use quorate_node_network::gossip::{Contacts as _, DnsContacts, UdpDatagrams, advertise_host};
+use quorate_node_network::transport::{self, TcpTransport};
 use quorate_node_platform::Tokio;
 use quorate_node_storage::{DirectoryLock, Disk, OpenError};
 use tokio::net::{TcpListener, lookup_host};
@@ -15,9 +17,7 @@ use super::security::Security;
 use crate::built_in_policies::{DefaultLimit, bucket_policy};
 use crate::config::Settings;
 use crate::consensus::Tuning;
-use crate::gossip::{Contacts as _, DnsContacts, UdpDatagrams, advertise_host};
 use crate::node::{Node, NodeOptions};
-use crate::transport::{self, TcpTransport};
 
 /// How long to wait until another process releases the data folder: the grace period of a pod.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(30);

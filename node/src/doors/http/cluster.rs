@@ -8,11 +8,11 @@ use axum::http::{Response, StatusCode};
 use quorate_api::http::{
     AutopilotAnswer, ClusterAnswer, HexId, IntentAction, IntentAnswer, KeysAnswer, MemberAnswer, Role, WaitAnswer,
 };
+use quorate_node_network::security::{GossipKeys, TlsSource};
 use tokio::sync::watch;
 
 use super::{SharedDoors, answer};
 use crate::node::ClusterStatus;
-use crate::security::{GossipKeys, TlsSource};
 
 /// The certificates and keys that the node has loaded.
 #[derive(Default)]

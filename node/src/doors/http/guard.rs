@@ -8,10 +8,10 @@ use axum::http::{HeaderName, Response, StatusCode};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::IntoResponse as _;
 use http_body_util::BodyExt as _;
+use quorate_node_network::security::Role;
 
 use super::answer::error;
 use crate::doors::access::{Access, Denied, Origin, Sender};
-use crate::security::Role;
 
 /// The only header in which gateways send a token: they forward `Authorization` of their own clients.
 const GATEWAY_TOKEN: HeaderName = HeaderName::from_static("x-quorate-token");

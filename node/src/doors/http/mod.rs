@@ -10,6 +10,7 @@ use axum::middleware::from_fn_with_state;
 use axum::routing::{any, delete, get, post, put};
 use quorate_api::http::CHECKS_MAX;
 use quorate_api::spec::DEFAULT_DOMAIN;
+use quorate_node_network::security::Role;
 use quorate_node_platform::Tokio;
 
 use self::guard::{Callers, guard};
@@ -21,7 +22,6 @@ use super::request_bounds::{DESCRIPTORS_MAX, DOMAIN_BYTES_MAX, ENTRIES_MAX, ENTR
 use crate::built_in_policies::BUCKET_DOMAIN;
 use crate::metrics::Metrics;
 use crate::node::{ClusterUsage, Node};
-use crate::security::Role;
 
 mod admin;
 mod admin_requests;

@@ -12,13 +12,13 @@ use axum::http::{Method, Request, Response, Version};
 use axum::response::IntoResponse as _;
 use futures::future::BoxFuture;
 use quorate_api::spec::DEFAULT_DOMAIN;
+use quorate_node_network::security::Role;
 
 use super::answer::read;
 use super::guard::Callers;
 use super::idempotency_key::IdempotencyKey;
 use super::{Doors, authorize, check, rate};
 use crate::doors::access::{Access, Origin, Sender};
-use crate::security::Role;
 
 /// The data port's shortcut. Empty for other ports.
 #[derive(Clone, Default)]

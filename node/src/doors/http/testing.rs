@@ -15,6 +15,8 @@ use quorate_limits::{
     Settings, StateMachine,
 };
 use quorate_membership::ReplacementRules;
+use quorate_node_network::gossip::{ContactList, DnsContacts, UdpDatagrams};
+use quorate_node_network::transport::TcpTransport;
 use quorate_node_platform::Tokio;
 use quorate_node_storage::{DirectoryLock, Disk};
 use tempfile::TempDir;
@@ -24,10 +26,8 @@ use crate::admission::Verdict;
 use crate::built_in_policies::{DefaultLimit, bucket_policy};
 use crate::consensus::Tuning;
 use crate::doors::access::Access;
-use crate::gossip::{ContactList, DnsContacts, UdpDatagrams};
 use crate::metrics::Metrics;
 use crate::node::{Node, NodeOptions};
-use crate::transport::TcpTransport;
 
 /// A policy `test/{name}` by `client_id` with fixed windows, each with its name, hits, and window in milliseconds.
 pub(crate) fn policy(name: &str, limits: &[(&str, u64, u64)]) -> Policy {

@@ -4,9 +4,8 @@ use std::io;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
 
+use quorate_node_network::security::Stream;
 use tokio::io::{AsyncReadExt as _, AsyncWrite as _};
-
-use crate::security::Stream;
 
 /// The size of the input buffer, unless a client sends more at a time.
 const INPUT_BYTES_MIN: usize = 4 << 10;

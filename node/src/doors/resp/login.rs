@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use quorate_certificates::Identity;
+use quorate_node_network::security::{Client, Role};
 
 use super::reply::ErrorText;
 use crate::doors::access::{Access, Denied};
-use crate::security::{Client, Role};
 
 /// The domain of clients whose token names none.
 const DEFAULT_DOMAIN: &str = "redis";

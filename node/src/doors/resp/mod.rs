@@ -11,6 +11,7 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use futures::stream::{self, BoxStream};
 use prometheus::IntCounter;
+use quorate_node_network::security::{ConnectionLimiter, Trust};
 use quorate_node_platform::Tokio;
 use tokio::sync::watch;
 
@@ -25,7 +26,6 @@ use super::connections::Bounds;
 use super::listener::{Accepted, Listener};
 use crate::metrics::{Metrics, RespMetrics};
 use crate::node::Node;
-use crate::security::{ConnectionLimiter, Trust};
 
 mod buffers;
 mod commands;

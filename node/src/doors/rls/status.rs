@@ -5,11 +5,11 @@ use std::io;
 
 use axum::http::header::AUTHORIZATION;
 use axum::http::{Request, Response};
+use quorate_node_network::security::Role;
 use tonic::Status;
 
 use crate::doors::access::{Access, Denied, Origin, Sender};
 use crate::doors::request_body::given_up;
-use crate::security::Role;
 
 /// Who sends a request, if that client may ask for decisions.
 pub(super) fn sender<B>(access: &Access, request: &Request<B>, origin: Option<&Origin>) -> Result<Sender, Status> {

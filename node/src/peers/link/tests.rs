@@ -2,10 +2,10 @@ use std::sync::atomic::AtomicU64;
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
+use quorate_node_network::gossip::{ContactList, DnsContacts, Peer, UdpDatagrams};
 use quorate_node_platform::Tokio;
 
 use super::*;
-use crate::gossip::{ContactList, DnsContacts, Peer, UdpDatagrams};
 use crate::peers::encode_answer;
 
 const CLUSTER: ClusterId = ClusterId(7);

@@ -6,12 +6,12 @@ use axum::routing::get;
 use hyper::service::Service as _;
 use hyper_util::service::TowerToHyperService;
 use quorate_certificates::{Identity, Part};
+use quorate_node_network::security::Tokens;
 use tokio::sync::watch;
 
 use super::*;
 use crate::doors::access::{Origin, PeerAddress};
 use crate::doors::http::testing::whole;
-use crate::security::Tokens;
 
 const TCP: PeerAddress = PeerAddress::Remote(SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 1));
 

@@ -1,9 +1,9 @@
+use quorate_node_network::security::Tokens;
 use tokio::sync::watch;
 
 use super::*;
 use crate::doors::access::PeerAddress;
 use crate::doors::http::testing::SingleNode;
-use crate::security::Tokens;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn shortcut_takes_the_requests_that_the_router_would_let_pass_and_no_others() {

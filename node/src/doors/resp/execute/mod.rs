@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use quorate_limits::{KEY_OPERATIONS_MAX, Keyspace};
+use quorate_node_network::security::Role;
 
 use super::commands::{self, CommandId, CommandKind, Greeting, KeyCommand, SessionCommand};
 use super::key_commands::{self, CommandError};
@@ -14,7 +15,6 @@ use super::request::Words;
 use super::{greetings, key_replies};
 use crate::admission::UnavailableReason;
 use crate::metrics::{CommandResult, RespMetrics};
-use crate::security::Role;
 
 mod handshake;
 

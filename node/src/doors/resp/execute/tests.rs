@@ -1,9 +1,9 @@
+use quorate_node_network::security::Tokens;
 use tokio::sync::watch;
 
 use super::*;
 use crate::doors::access::Access;
 use crate::doors::resp::fuzz::OfflineClient;
-use crate::security::Tokens;
 
 const NOT_AN_INTEGER: &str = "-ERR value is not an integer or out of range";
 const ABORTED: &str = "-EXECABORT Transaction discarded because of previous errors.";

@@ -11,6 +11,7 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use futures::stream::{BoxStream, SelectAll};
 use quorate_limits::KEY_OPERATIONS_MAX;
+use quorate_node_network::security::Stream;
 use tokio::io::AsyncWriteExt as _;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -24,7 +25,6 @@ use super::{Event, RespService};
 use crate::admission::UnavailableReason;
 use crate::doors::http::DECISION_DEADLINE;
 use crate::metrics::CommandResult;
-use crate::security::Stream;
 
 /// Commands are executed while a client has fewer unread replies than this. Many clients write a whole pipeline before
 /// they read.

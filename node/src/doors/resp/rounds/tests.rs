@@ -1,5 +1,6 @@
 use std::net::SocketAddr;
 
+use quorate_node_network::security::{ConnectionLimiter, Tokens};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
@@ -10,7 +11,6 @@ use crate::doors::http::testing::SingleNode;
 use crate::doors::resp::memory::MemoryBudget;
 use crate::doors::{Listener, Server};
 use crate::metrics::Metrics;
-use crate::security::{ConnectionLimiter, Tokens};
 
 const SHORT: Duration = Duration::from_millis(200);
 
