@@ -8,23 +8,11 @@
 //! through the traits of [`transport`], [`gossip`] and [`storage`]. So the simulator runs the same code as the product.
 #![allow(missing_docs, reason = "nobody outside this repository imports it; docs state what a name does not")]
 
-pub mod admission;
-pub mod backup_file;
-#[cfg(feature = "testing")]
-pub mod bugs;
-pub mod built_in_policies;
 pub mod cli;
 pub mod config;
-pub mod consensus;
 pub mod doors;
-pub mod membership;
 pub mod metrics;
-pub mod node;
-mod pacer;
 #[cfg(feature = "testing")]
 pub mod parsers;
-pub mod peers;
-#[cfg(feature = "testing")]
-pub mod probe;
 pub mod telemetry;
 pub mod traces;

@@ -12,18 +12,20 @@ use quorate_limits::{
 };
 use quorate_node_network::gossip::parse_packet;
 use quorate_node_network::transport::parse_stream;
+use quorate_node_replica::backup_file;
+use quorate_node_replica::peers::bootstrap::{PromiseAnswer, PromiseRequest};
+use quorate_node_replica::peers::forward::{ForwardAnswer, ReadAnswer, split_traced, with_trace};
+use quorate_node_replica::peers::raft::{
+    Append, AppendAnswer, RequestVote, SnapshotAnswer, SnapshotPiece, Transfer, VoteAnswer,
+};
+use quorate_node_replica::peers::stale_disk::StaleDisk;
+use quorate_node_replica::peers::status::StatusAnswer;
+use quorate_node_replica::peers::usage::UsageAnswer;
+use quorate_node_replica::peers::{Envelope, Kind, decode, decode_answer, encode, encode_answer};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::backup_file;
 use crate::doors::{check_bounds, http, resp, rls};
-use crate::peers::bootstrap::{PromiseAnswer, PromiseRequest};
-use crate::peers::forward::{ForwardAnswer, ReadAnswer, split_traced, with_trace};
-use crate::peers::raft::{Append, AppendAnswer, RequestVote, SnapshotAnswer, SnapshotPiece, Transfer, VoteAnswer};
-use crate::peers::stale_disk::StaleDisk;
-use crate::peers::status::StatusAnswer;
-use crate::peers::usage::UsageAnswer;
-use crate::peers::{Envelope, Kind, decode, decode_answer, encode, encode_answer};
 
 /// Parses bytes, and panics if the result violates an invariant.
 pub type Parser = fn(&[u8]);

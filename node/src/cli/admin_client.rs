@@ -12,6 +12,7 @@ use axum::body::Bytes;
 use axum::http::{Method, StatusCode};
 use quorate_api::http::ErrorBody;
 use quorate_client::{Call, Client, ClientBuilder, Download, Error};
+use quorate_node_replica::peers::travel_time;
 use serde::de::DeserializeOwned;
 
 use super::Failure;
@@ -19,7 +20,6 @@ use super::credential_files::CredentialFiles;
 use super::output::escaped;
 use super::serve::admin_socket;
 use crate::config::loopback;
-use crate::peers::travel_time;
 
 /// The admin port of a node with default settings.
 pub(super) const ADMIN_PORT: u16 = 20101;

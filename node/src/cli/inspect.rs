@@ -5,12 +5,12 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 use quorate_limits::{Batch, ClusterTime, Command, Date, Part};
+use quorate_node_replica::consensus::{StoredEntry, check_snapshot, decode_entry, decode_snapshot};
 use quorate_node_storage::{
     LogCopy, LogId, LogState, LogStore as _, Record, SnapshotStore as _, read_identity, read_snapshots,
 };
 
 use super::{Failure, backup, count, count_objects, stopped_node};
-use crate::consensus::{StoredEntry, check_snapshot, decode_entry, decode_snapshot};
 
 /// Payload bytes of log entries that are in memory at a time. One entry may have more.
 const PIECE_BYTES: usize = 1 << 20;
@@ -228,11 +228,11 @@ fn kind(part: &Part) -> &'static str {
 mod tests {
     use quorate_limits::{OverrideChange, Owner, SessionId, Settings, StateMachine};
     use quorate_node_platform::ClusterId;
+    use quorate_node_replica::built_in_policies::bucket_policy;
+    use quorate_node_replica::consensus::store_snapshot;
     use quorate_node_storage::{Change, Disk, Identity, Vote};
 
     use super::*;
-    use crate::built_in_policies::bucket_policy;
-    use crate::consensus::store_snapshot;
 
     /// A data folder with a node that was refused, and these payloads in its log.
     fn written(payloads: Vec<Vec<u8>>) -> tempfile::TempDir {

@@ -3,12 +3,12 @@
 use std::path::Path;
 
 use quorate_limits::StateMachine;
+use quorate_node_replica::consensus::{decode_snapshot, replay};
 use quorate_node_storage::{
     DirectoryLock, LogCopy, LogId, LogStore as _, OpenError, SnapshotStore as _, lock_for_reading, read_snapshots,
 };
 
 use super::Failure;
-use crate::consensus::{decode_snapshot, replay};
 
 /// Keeps a node from starting in this directory.
 pub(super) fn lock(dir: &Path) -> Result<Option<DirectoryLock>, Failure> {

@@ -13,6 +13,7 @@ mod cpus;
 mod reader;
 
 use quorate_node_network::gossip::ContactList;
+use quorate_node_replica::built_in_policies::DefaultLimit;
 use quorate_node_storage::DISK_RESERVE_DEFAULT;
 
 pub use args::ServeArgs;
@@ -20,7 +21,6 @@ pub use cpus::{Cpus, ThreadCount};
 
 use reader::Reader;
 
-use crate::built_in_policies::DefaultLimit;
 use crate::doors::connections::Bounds;
 use crate::doors::http::DoorSettings;
 use crate::telemetry::LogSettings;

@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use quorate_limits::Limit;
 use quorate_node_network::gossip::{ContactError, ContactList, NODE_NAME_BYTES_MAX, is_dns_name};
+use quorate_node_replica::built_in_policies::DefaultLimit;
+use quorate_node_replica::membership::bootstrap::NODES_MAX;
 
 use super::SettingError;
-use crate::built_in_policies::DefaultLimit;
 use crate::doors::http::{DescriptorTemplate, TemplateError};
-use crate::membership::bootstrap::NODES_MAX;
 use crate::telemetry::{self, LogFormat};
 use crate::traces::TraceSettings;
 

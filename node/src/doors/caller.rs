@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 
 use quorate_limits::Request;
 use quorate_node_platform::Tokio;
+use quorate_node_replica::admission::{Unavailable, Verdict};
+use quorate_node_replica::node::Node;
+use quorate_node_replica::span::{Span, in_span};
 
-use crate::admission::{Unavailable, Verdict};
 use crate::metrics::{DoorMetrics, Metrics};
-use crate::node::Node;
-use crate::traces::{Span, in_span};
 
 pub(super) struct Caller {
     node: Arc<Node<Tokio>>,

@@ -21,6 +21,7 @@ use hyper_util::server::conn::auto::Builder;
 use hyper_util::service::TowerToHyperService;
 use prometheus::IntCounter;
 use quorate_node_network::security::{ConnectionLimiter, Refused};
+use quorate_node_replica::span::{Span, in_span};
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::{Instant, Sleep};
 
@@ -30,10 +31,10 @@ use super::half_close::SharedStream;
 use super::http::{self, BODY_BYTES_MAX, Shortcut, answer_check, too_long, too_many_unread, with_methods};
 use super::listener::{Accepted, Listener};
 use super::request_body::{BodyBudget, HeldBytes, RequestBody, free_body_bytes};
+use super::request_span;
 use super::response_body::{ResponseBody, ResponseBudget, Unread};
 use super::rls::{RateLimits, is_unauthenticated};
 use super::write_together::write_together;
-use crate::traces::{Span, in_span};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bounds {
@@ -243,7 +244,7 @@ async fn serve(
     let ends = unfold(watch, async |mut watch| Some((watch.next().await, watch)));
     let mut ends: SelectAll<_> = [Box::pin(ends)].into_iter().collect();
     let service = service_fn(move |request| {
-        let span = Span::of_request(&request);
+        let span = request_span::begin(&request);
         in_span(span, Arc::clone(&observed).answer(request))
     });
     let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
@@ -370,7 +371,7 @@ impl ObservedService {
             self.route(request).await?
         };
         if let Some(span) = Span::current() {
-            span.set_status(response.status());
+            request_span::set_status(&span, response.status());
         }
         // Strangers must not keep places that others need.
         let is_stranger = response.status() == StatusCode::UNAUTHORIZED || (is_http2 && is_unauthenticated(&response));

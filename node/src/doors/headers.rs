@@ -8,8 +8,7 @@ use std::time::Duration;
 use axum::http::header::RETRY_AFTER;
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use quorate_limits::{OnUnavailable, SmallVec};
-
-use crate::admission::{LimitReport, Unavailable, Verdict};
+use quorate_node_replica::admission::{LimitReport, Unavailable, Verdict};
 
 const POLICY: HeaderName = HeaderName::from_static("ratelimit-policy");
 const LIMIT: HeaderName = HeaderName::from_static("ratelimit");

@@ -16,6 +16,7 @@ mod listener;
 pub mod open_files;
 mod request_body;
 mod request_bounds;
+mod request_span;
 pub mod resp;
 mod response_body;
 pub mod rls;
@@ -23,4 +24,4 @@ mod write_together;
 
 pub use accept::Server;
 pub use listener::Listener;
-pub use request_bounds::{DESCRIPTORS_MAX, check_bounds};
+pub use request_bounds::check_bounds;

@@ -14,10 +14,10 @@ use quorate_api::http::policy_ref;
 use quorate_api::usage::DeniedAnswer;
 use quorate_limits::{Algorithm, OnUnavailable};
 use quorate_node_network::gossip;
+use quorate_node_replica::admission::{Unavailable, Verdict};
+use quorate_node_replica::node::Figures;
 
 use self::by_policy::{LABELLED_LIMITS_MAX, OTHER, PolicyCounters};
-use crate::admission::{Unavailable, Verdict};
-use crate::node::Figures;
 
 mod by_client;
 mod by_policy;

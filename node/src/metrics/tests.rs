@@ -2,13 +2,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorate_limits::{Date, OnUnavailable};
+use quorate_node_replica::admission::UnavailableReason;
+use quorate_node_replica::consensus::Role;
+use quorate_node_replica::node::{ClusterStatus, STEPS};
+use quorate_node_replica::testing::{admits, exceeded, policy, shadow, verdict};
 use quorate_node_storage::LogId;
 
 use super::*;
-use crate::admission::UnavailableReason;
-use crate::consensus::Role;
-use crate::doors::http::testing::{admits, exceeded, policy, shadow, verdict};
-use crate::node::{ClusterStatus, STEPS};
 
 const SPAN: Duration = Duration::from_millis(1);
 

@@ -7,9 +7,9 @@ use quorate_limits::{
     Algorithm, ClusterTime, Command, EncodedPart, KeyMatch, Override, Owner, Part, PartPacker, Policy, PolicyChange,
     ValueMatch,
 };
-use quorate_node::peers::raft::Append;
-use quorate_node::peers::{Envelope, Kind, encode};
 use quorate_node_platform::ClusterId;
+use quorate_node_replica::peers::raft::Append;
+use quorate_node_replica::peers::{Envelope, Kind, encode};
 use quorate_node_storage::{LogId, Record, Vote};
 
 use crate::sample::{RUN, SESSION, policy};

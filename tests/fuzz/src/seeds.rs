@@ -14,11 +14,11 @@ use quorate_limits::{
     LimitValues, OverrideChange, Owner, Part, Period, PolicyChange, QuotaOverride, Request, Settings, StateMachine,
     encode_outcomes,
 };
-use quorate_node::peers::bootstrap::PromiseRequest;
-use quorate_node::peers::raft::{Append, AppendAnswer, RequestVote, SnapshotPiece, Transfer};
-use quorate_node::peers::{Envelope, Kind, Refusal, encode, encode_answer};
 use quorate_node_network::gossip::Peer;
 use quorate_node_platform::ClusterId;
+use quorate_node_replica::peers::bootstrap::PromiseRequest;
+use quorate_node_replica::peers::raft::{Append, AppendAnswer, RequestVote, SnapshotPiece, Transfer};
+use quorate_node_replica::peers::{Envelope, Kind, Refusal, encode, encode_answer};
 use quorate_node_storage::{LogId, Record, Vote};
 use sample::{RUN, SESSION, policy};
 

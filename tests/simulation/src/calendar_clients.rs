@@ -5,8 +5,8 @@ use std::time::Duration;
 use quorate_limits::{
     Algorithm, Calendar, Consistency, Descriptor, Limit, Period, Policy, Request, ReservationCommand, ReservationId,
 };
-use quorate_node::admission::{AttemptVerdict, Verdict};
 use quorate_node_platform::Platform as _;
+use quorate_node_replica::admission::{AttemptVerdict, Verdict};
 
 use super::clients::{LARGE_DEADLINE, any_deadline, any_running, describe, ensure_policies, send};
 use super::hold_clients::reserve_slots;

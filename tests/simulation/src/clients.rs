@@ -6,8 +6,8 @@ use std::time::Duration;
 use quorate_limits::{
     ClientNameOutcome, CounterId, Owner, Policy, PolicyChange, PolicyOutcome, Request, ReservationCommand,
 };
-use quorate_node::admission::{AttemptOptions, AttemptVerdict, Consistency, Reservation, Unavailable, Verdict};
 use quorate_node_platform::Platform as _;
+use quorate_node_replica::admission::{AttemptOptions, AttemptVerdict, Consistency, Reservation, Unavailable, Verdict};
 
 use super::calendar_clients::use_calendar;
 use super::hold_clients::{use_lock, use_slots};

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use openraft_rt::Instant as _;
 use quorate_limits::{Acquire, LockCommand, LockName, LockOutcome, ReservationCommand};
-use quorate_node::admission::{AttemptOptions, AttemptVerdict, Reservation};
 use quorate_node_platform::Platform as _;
+use quorate_node_replica::admission::{AttemptOptions, AttemptVerdict, Reservation};
 
 use super::clients::{LARGE_DEADLINE, any_running, send};
 use super::host::HostInstant;

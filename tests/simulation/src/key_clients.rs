@@ -2,8 +2,8 @@
 
 use quorate_limits::{KeyOperation, KeyReply};
 use quorate_model::Generator;
-use quorate_node::consensus::FEATURE_LEVEL;
 use quorate_node_platform::Platform as _;
+use quorate_node_replica::consensus::FEATURE_LEVEL;
 
 use super::clients::{LARGE_DEADLINE, any_running, send};
 use super::run::Run;

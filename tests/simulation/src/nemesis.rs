@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_limits::{DecommissionOutcome, Period};
-use quorate_node::bugs::{self, Bug};
 use quorate_node_platform::Platform as _;
+use quorate_node_replica::bugs::{self, Bug};
 
 use super::disk::SimDisk;
 use super::hold_clients::nanos;

@@ -12,11 +12,11 @@ use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use parking_lot::{Mutex, MutexGuard};
-use quorate_node::peers::raft::AppendAnswer;
-use quorate_node::peers::{Envelope, Kind, decode, decode_answer};
 use quorate_node_network::gossip::{Contacts, Datagrams};
 use quorate_node_network::transport::{Lane, Service, Transport};
 use quorate_node_platform::Platform as _;
+use quorate_node_replica::peers::raft::AppendAnswer;
+use quorate_node_replica::peers::{Envelope, Kind, decode, decode_answer};
 use tokio::sync::{Notify, oneshot};
 
 use super::host::{Host, outside_hosts};

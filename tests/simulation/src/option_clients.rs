@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use quorate_limits::{Date, LockCommand, OverrideChange, Owner, PolicyChange, Request, ReservationCommand};
 use quorate_model::Generator;
-use quorate_node::admission::{AttemptOptions, AttemptVerdict, Reservation, Unavailable};
-use quorate_node::consensus::FEATURE_LEVEL;
 use quorate_node_platform::Platform as _;
+use quorate_node_replica::admission::{AttemptOptions, AttemptVerdict, Reservation, Unavailable};
+use quorate_node_replica::consensus::FEATURE_LEVEL;
 
 use super::clients::{LARGE_DEADLINE, any_running, send};
 use super::oracles::model::DOMAIN;

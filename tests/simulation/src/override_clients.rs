@@ -6,8 +6,8 @@ use quorate_limits::{
     Algorithm, Consistency, Date, Descriptor, KeyMatch, Limit, LimitValues, OverrideChange, OverrideOutcome, Owner,
     Policy, PolicyName, QuotaOverride, Request, ValueMatch,
 };
-use quorate_node::admission::{AttemptVerdict, Verdict};
 use quorate_node_platform::Platform as _;
+use quorate_node_replica::admission::{AttemptVerdict, Verdict};
 
 use super::calendar_clients::settle;
 use super::clients::{LARGE_DEADLINE, any_deadline, any_running, describe, ensure_policies, send};

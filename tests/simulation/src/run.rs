@@ -11,10 +11,10 @@ use openraft_rt::AsyncRuntime as _;
 use openraft_rt_sim::SimRuntime;
 use parking_lot::{Mutex, MutexGuard};
 use quorate_membership::{ReplacementRules, voters_of};
-use quorate_node::bugs::{self, Bug};
-use quorate_node::consensus::{FEATURE_LEVEL, Tuning};
-use quorate_node::probe;
 use quorate_node_platform::Platform as _;
+use quorate_node_replica::bugs::{self, Bug};
+use quorate_node_replica::consensus::{FEATURE_LEVEL, Tuning};
+use quorate_node_replica::probe;
 
 use super::history::History;
 use super::hold_clients::nanos;

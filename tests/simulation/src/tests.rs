@@ -9,7 +9,7 @@ use crate::campaign::{self, Campaign};
 use crate::run::{self, Report};
 use crate::scenarios::{self, openraft_issues, under_load};
 use quorate_harness::cluster::figure;
-use quorate_node::bugs::Bug;
+use quorate_node_replica::bugs::Bug;
 
 /// A number from an environment variable.
 fn setting(name: &str, unless_set: u64) -> u64 {

@@ -2,11 +2,11 @@
 
 use std::fmt;
 
+use quorate_api::http::DESCRIPTORS_MAX;
 use quorate_limits::{
     Algorithm, Consistency, Descriptor, Enforcement, KeyMatch, Limit, OnUnavailable, Override, Policy, PolicyName,
     PolicyOptions, Request, ValueMatch,
 };
-use quorate_node::doors::DESCRIPTORS_MAX;
 
 use super::chance;
 use super::oracles::leases;

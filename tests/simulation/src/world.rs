@@ -9,9 +9,9 @@ use openraft_rt::{AsyncRuntime as _, Select2};
 use parking_lot::{Mutex, MutexGuard};
 use quorate_limits::{Policy, Settings};
 use quorate_membership::ReplacementRules;
-use quorate_node::consensus::{FEATURE_LEVEL, Role, Tuning};
-use quorate_node::node::{ClusterStatus, End, Node, NodeOptions};
 use quorate_node_platform::Platform as _;
+use quorate_node_replica::consensus::{FEATURE_LEVEL, Role, Tuning};
+use quorate_node_replica::node::{ClusterStatus, End, Node, NodeOptions};
 use tokio::sync::oneshot;
 
 use super::disk::{DiskCopy, FLUSH_FAILED, FlushTime, SimDisk};

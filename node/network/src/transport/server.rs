@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt as _;
+use futures::future::BoxFuture;
 use prometheus::IntCounterVec;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, split};
 use tokio::net::{TcpListener, TcpStream};
@@ -42,7 +43,19 @@ const BATCH_BYTES: usize = 1 << 20;
 
 /// Answers the connections of `listener` until `shutdown` completes. Then every connection is closed. `refused` counts
 /// connections that were not opened, by reason.
-pub async fn serve(
+#[inline(never)]
+pub fn serve(
+    listener: TcpListener,
+    service: Arc<dyn Service>,
+    tls: TlsSource,
+    refused: IntCounterVec,
+    shutdown: BoxFuture<'static, ()>,
+) -> BoxFuture<'static, ()> {
+    // Boxed, so that it is compiled here and not in the program's crate, which tests do not optimize.
+    Box::pin(accept(listener, service, tls, refused, shutdown))
+}
+
+async fn accept(
     listener: TcpListener,
     service: Arc<dyn Service>,
     tls: TlsSource,

@@ -199,8 +199,9 @@ fn fields<D: Document>(object: &D) -> BTreeMap<String, Value> {
 
 #[cfg(test)]
 mod tests {
+    use quorate_node_replica::built_in_policies::DefaultLimit;
+
     use super::*;
-    use crate::built_in_policies::DefaultLimit;
 
     fn policy(name: &str, limit: u64) -> PolicyDocument {
         let mut policy = DefaultLimit { limit, window: std::time::Duration::from_mins(1) }.policy();

@@ -8,13 +8,13 @@ use chrono::{DateTime, Utc};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use quorate_client::Error;
 use quorate_limits::Frozen;
+use quorate_node_replica::backup_file::{self, BackupError, Header, Reader, Summary};
 use quorate_node_storage::read_identity;
 use serde_json::json;
 
 use super::describe::header_lines;
 use super::location::{Location, Pieces, Target, Writer, name_of, obsolete, unless_silent};
 use super::unless_stopped;
-use crate::backup_file::{self, BackupError, Header, Reader, Summary};
 use crate::cli::admin_client::{ADMIN_PORT, ServerArgs, parse, reason};
 use crate::cli::output::{escaped, print_body};
 use crate::cli::progress::Progress;

@@ -9,10 +9,10 @@ use std::path::{Path, PathBuf};
 
 use quorate_limits::Frozen;
 use quorate_node_platform::{Platform as _, Tokio};
+use quorate_node_replica::consensus::{RESTORED_AT, store_snapshot};
 use quorate_node_storage::{Disk, Identity, OpenError, read_identity};
 
 use super::unless_stopped;
-use crate::consensus::{RESTORED_AT, store_snapshot};
 
 const UNFINISHED: &str = "a restore into this directory was interrupted; run `ratelimiter restore` again";
 /// An empty file system has it.

@@ -5,10 +5,10 @@ use std::path::Path;
 use chrono::{DateTime, SecondsFormat, Utc};
 use futures::TryStreamExt as _;
 use quorate_limits::StateMachine;
+use quorate_node_replica::backup_file::{Header, Reader, Summary};
 use serde_json::json;
 
 use super::location::{Location, Target};
-use crate::backup_file::{Header, Reader, Summary};
 use crate::cli::output::{escaped, print_body};
 use crate::cli::progress::Progress;
 use crate::cli::{Failure, count, count_objects};

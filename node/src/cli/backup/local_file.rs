@@ -6,9 +6,8 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use quorate_node_platform::{Platform as _, Tokio};
+use quorate_node_replica::backup_file::Reader;
 use quorate_node_storage::sync_folder_of;
-
-use crate::backup_file::Reader;
 
 /// The end of the name of an unfinished file.
 pub(super) const PARTIAL: &str = ".partial";

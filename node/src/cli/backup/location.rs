@@ -12,11 +12,11 @@ use bytes::Bytes;
 use chrono::NaiveDateTime;
 use futures::StreamExt as _;
 use futures::stream::{self, BoxStream};
+use quorate_node_replica::backup_file::Header;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
 use super::local_file::{NewFile, PARTIAL};
 use super::s3::{NewObject, Object};
-use crate::backup_file::Header;
 use crate::cli::Failure;
 
 /// Names sort by their time.

@@ -1,5 +1,5 @@
 //! `ratelimiter backup` and `restore`, and `inspect` of a backup. [`location`] is where backups are kept, and
-//! [`backup_file`](crate::backup_file) has their format.
+//! [`backup_file`](quorate_node_replica::backup_file) has their format.
 
 #![allow(clippy::doc_markdown, reason = "some docs are the texts of --help")]
 

@@ -9,11 +9,11 @@ use futures::TryStreamExt as _;
 use quorate_api::Duration as Span;
 use quorate_limits::feature_level::Level;
 use quorate_membership::voters_of;
+use quorate_node_replica::backup_file::{Header, Reader};
 
 use super::data_directory;
 use super::describe::{load, what_it_lacks};
 use super::location::{Location, Target};
-use crate::backup_file::{Header, Reader};
 use crate::cli::admin_client::{ADMIN_PORT, CHANGE_TIMEOUT, Server, ServerArgs, value};
 use crate::cli::output::escaped;
 use crate::cli::progress::Progress;

@@ -80,9 +80,9 @@ fn limits(policy: &PolicyDocument) -> String {
 #[cfg(test)]
 mod tests {
     use quorate_api::http::Owner;
+    use quorate_node_replica::built_in_policies::bucket_policy;
 
     use super::*;
-    use crate::built_in_policies::bucket_policy;
     use crate::cli::dev::plan::members;
     use crate::cli::dev::tests::args;
     use crate::config::Host;

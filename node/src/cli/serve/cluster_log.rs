@@ -4,9 +4,8 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use quorate_node_platform::{Platform as _, Tokio};
+use quorate_node_replica::node::{ClusterStatus, MemberStatus, Node};
 use tracing::{info, warn};
-
-use crate::node::{ClusterStatus, MemberStatus, Node};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 

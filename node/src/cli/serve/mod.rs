@@ -12,6 +12,8 @@ use std::time::Duration;
 use futures::future::join_all;
 use quorate_api::SET_BYTES_MAX;
 use quorate_node_platform::Tokio;
+use quorate_node_replica::node::{End, Node, on_tokio};
+use quorate_node_replica::peers::travel_time;
 use rustix::process::{Resource, Rlimit, setrlimit};
 use tokio::net::TcpListener;
 
@@ -23,8 +25,6 @@ use crate::doors::http::{CHECK_BODY_BYTES_MAX, Doors, Shortcut};
 use crate::doors::open_files::reserve_connections;
 use crate::doors::{Listener, Server, resp, rls};
 use crate::metrics::Metrics;
-use crate::node::{End, Node};
-use crate::peers::travel_time;
 use crate::telemetry;
 use crate::traces::Traces;
 
@@ -167,7 +167,7 @@ async fn serve_until_ended(
     loop {
         let action = tokio::select! {
             biased;
-            end = node.ended() => return Err(end),
+            end = on_tokio::ended(node) => return Err(end),
             reason = panics.happened() => return Err(End::Failed(reason)),
             action = signals.next() => action,
             never = &mut cluster_log => match never {},
@@ -225,7 +225,7 @@ async fn end(
             () = signals.next_stop() => tracing::info!("received another signal; skipping the drain delay"),
         }
     };
-    tokio::join!(running.node.drain(), endpoints_catch_up);
+    tokio::join!(on_tokio::drain(&running.node), endpoints_catch_up);
     close(servers, REQUESTS_GRACE).await;
     running.stop().await;
     tracing::info!("stopped");

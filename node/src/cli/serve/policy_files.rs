@@ -11,11 +11,11 @@ use quorate_limits::{
     OverrideOutcome, OverrideRefusal, Owner, Policy, PolicyChange, PolicyOutcome, QuotaOverride, Rules,
 };
 use quorate_node_platform::{Tokio, long_work};
+use quorate_node_replica::admission::{Unavailable, UnavailableReason};
+use quorate_node_replica::node::Node;
 use tokio::task::JoinHandle;
 
-use crate::admission::{Unavailable, UnavailableReason};
 use crate::doors::http::{CHANGE_DEADLINE, conflict_text};
-use crate::node::Node;
 
 /// Pause before the same policies are proposed again.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
@@ -196,9 +196,9 @@ fn differ(rules: &Rules, policies: &[Policy]) -> bool {
 #[cfg(test)]
 mod tests {
     use quorate_limits::{Batch, Command, Part, Run, SessionId, Settings, StateMachine};
+    use quorate_node_replica::built_in_policies::DefaultLimit;
 
     use super::*;
-    use crate::built_in_policies::DefaultLimit;
 
     fn policy(name: &str, limit: u64) -> Policy {
         let mut policy = DefaultLimit { limit, window: Duration::from_mins(1) }.policy();

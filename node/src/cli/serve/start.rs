@@ -5,19 +5,20 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures::FutureExt as _;
 use quorate_node_network::gossip::{Contacts as _, DnsContacts, UdpDatagrams, advertise_host};
 use quorate_node_network::transport::{self, TcpTransport};
 use quorate_node_platform::Tokio;
+use quorate_node_replica::built_in_policies::{DefaultLimit, bucket_policy};
+use quorate_node_replica::consensus::Tuning;
+use quorate_node_replica::node::{Node, NodeOptions, on_tokio};
 use quorate_node_storage::{DirectoryLock, Disk, OpenError};
 use tokio::net::{TcpListener, lookup_host};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
 use super::security::Security;
-use crate::built_in_policies::{DefaultLimit, bucket_policy};
 use crate::config::Settings;
-use crate::consensus::Tuning;
-use crate::node::{Node, NodeOptions};
 
 /// How long to wait until another process releases the data folder: the grace period of a pod.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(30);
@@ -44,21 +45,19 @@ impl RunningNode {
         let options = NodeOptions { gossip_keys: security.gossip_keys.clone(), ..options(settings, &contacts).await? };
         let (disk, lock) = open(&settings.data_dir, LOCK_TIMEOUT).await?;
         let transport = Arc::new(TcpTransport::new(security.peers.clone()));
-        let node = Node::start(options, &disk, transport, Arc::new(discovery), Arc::new(contacts))
+        let node = on_tokio::start(options, disk, transport, Arc::new(discovery), Arc::new(contacts))
             .await
             .map_err(|error| format!("the node cannot start on {}: {error}", settings.data_dir.display()))?;
         let (stop_answering, stopped) = oneshot::channel();
-        let service = Arc::<Node<Tokio>>::clone(&node);
+        let service = on_tokio::service(Arc::clone(&node));
         let (tls, refused) = (security.peers.clone(), security.refused.clone());
-        let answering = tokio::spawn(transport::serve(raft, service, tls, refused, async {
-            let _ = stopped.await;
-        }));
+        let answering = tokio::spawn(transport::serve(raft, service, tls, refused, Box::pin(stopped.map(drop))));
         Ok(Self { node, answering, stop_answering, _lock: lock })
     }
 
     /// Stops the node, then releases its data folder.
     pub(super) async fn stop(self) {
-        self.node.stop().await;
+        on_tokio::stop(&self.node).await;
         drop(self.stop_answering);
         let _ = self.answering.await;
     }

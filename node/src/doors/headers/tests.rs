@@ -1,7 +1,7 @@
 use quorate_limits::{Algorithm, LimitState};
+use quorate_node_replica::testing::{admits, exceeded, policy, shadow, verdict};
 
 use super::*;
-use crate::doors::http::testing::{admits, exceeded, policy, shadow, verdict};
 
 fn headers(verdict: &Verdict) -> Vec<(String, String)> {
     let mut headers = HeaderMap::new();

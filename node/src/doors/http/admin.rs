@@ -11,13 +11,13 @@ use quorate_api::http::{
 };
 use quorate_api::{ParsedSet, SET_BYTES_MAX, SetError, parse_policy, parse_policy_set};
 use quorate_limits::{DecommissionOutcome, Owner, Policy, PolicyChange, PolicyConflict, PolicyName, PolicyOutcome};
+use quorate_node_replica::admission::UnavailableReason;
+use quorate_node_replica::membership::bootstrap::NODES_MAX;
 
 use super::admin_requests::{check_same_name, in_turn, is_yaml, other_cluster, unknown};
 use super::answer::{BoundedBody, HandlerResult, PathParts, bad_body, bad_request};
 use super::overrides::changes::{apply_set, plan_set};
 use super::{CHANGE_DEADLINE, Doors, SharedDoors, answer};
-use crate::admission::UnavailableReason;
-use crate::membership::bootstrap::NODES_MAX;
 
 /// `PUT /v1/policies/{ns}/{name}`: creates or replaces one policy of owner `api`.
 pub(super) async fn put_policy(

@@ -6,10 +6,10 @@ use axum::http::{HeaderMap, Response, StatusCode};
 use quorate_api::http::policy_ref;
 use quorate_limits::PolicyName;
 use quorate_node_platform::long_work;
+use quorate_node_replica::admission::UnavailableReason;
 
 use super::answer::{BadRequest, bad_request};
 use super::{CHANGE_DEADLINE, Doors, answer};
-use crate::admission::UnavailableReason;
 
 pub(super) fn check_same_name(in_body: &PolicyName, in_path: &PolicyName) -> Result<(), BadRequest> {
     if in_body == in_path {

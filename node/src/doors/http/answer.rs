@@ -14,11 +14,11 @@ use http_body_util::{BodyExt as _, LengthLimitError, Limited};
 use quorate_api::FieldError;
 use quorate_api::http::{ErrorBody, Fault};
 use quorate_limits::OnUnavailable;
+use quorate_node_replica::admission::{Unavailable, UnavailableReason};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
-use crate::admission::{Unavailable, UnavailableReason};
 use crate::doors::half_close::Closed;
 use crate::doors::headers;
 use crate::doors::request_body::given_up;

@@ -11,11 +11,11 @@ use axum::response::IntoResponse as _;
 use chrono::Utc;
 use futures::stream;
 use quorate_node_platform::long_work;
+use quorate_node_replica::backup_file::{self, Header};
+use quorate_node_replica::node::Backup;
 
 use super::answer::{BadRequest, HandlerResult, bad_request};
 use super::{SharedDoors, answer, query};
-use crate::backup_file::{self, Header};
-use crate::node::Backup;
 
 pub(super) async fn backup(State(doors): SharedDoors, RawQuery(query): RawQuery) -> HandlerResult {
     let (stale, is_dry_run) = (flag(query.as_deref(), "stale")?, flag(query.as_deref(), "dryRun")?);

@@ -10,13 +10,13 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, Response, StatusCode};
 use quorate_limits::{CLIENT_NAME_BYTES_MAX, CLIENT_NAMES_MAX, ClientNameId, ClientNameOutcome, Descriptor, Request};
+use quorate_node_replica::admission::{Unavailable, Verdict};
+use quorate_node_replica::built_in_policies::{BUCKET_DOMAIN, BUCKET_KEY};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::answer::{BoundedBody, HandlerResult, PathParts, bad_request};
 use super::{BODY_BYTES_MAX, CHANGE_DEADLINE, DECISION_DEADLINE, SharedDoors, admin_requests, answer};
-use crate::admission::{Unavailable, Verdict};
-use crate::built_in_policies::{BUCKET_DOMAIN, BUCKET_KEY};
 use crate::doors::headers;
 
 /// As in that program's API description, from which clients were written. Its code returns `Hello, World!`.

@@ -4,13 +4,13 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use quorate_api::http::{BatchAnswer, BatchResult, CheckBody, CheckRequest};
 use quorate_limits::OnUnavailable;
+use quorate_node_replica::admission::{Unavailable, UnavailableReason};
 
 use super::answer::{BoundedBody, HandlerResult, bad_request};
 use super::check_json::{allowed, bounded, to_answer};
 use super::guard::{Callers, refuse};
 use super::idempotency_key::IdempotencyKey;
 use super::{CHECK_BODY_BYTES_MAX, DECISION_DEADLINE, Doors, SharedDoors, answer, holds};
-use crate::admission::{Unavailable, UnavailableReason};
 use crate::doors::access::Sender;
 use crate::doors::half_close::Connection;
 use crate::doors::headers;

@@ -2,8 +2,8 @@
 
 use quorate_api::http::{CheckAnswer, CheckBody, LimitAnswer, LimitRef, policy_ref};
 use quorate_limits::{Limit, Request};
+use quorate_node_replica::admission::{LimitReport, Verdict};
 
-use crate::admission::{LimitReport, Verdict};
 use crate::doors::check_bounds;
 use crate::doors::headers::whole_seconds;
 

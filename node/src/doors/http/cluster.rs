@@ -9,10 +9,10 @@ use quorate_api::http::{
     AutopilotAnswer, ClusterAnswer, HexId, IntentAction, IntentAnswer, KeysAnswer, MemberAnswer, Role, WaitAnswer,
 };
 use quorate_node_network::security::{GossipKeys, TlsSource};
+use quorate_node_replica::node::ClusterStatus;
 use tokio::sync::watch;
 
 use super::{SharedDoors, answer};
-use crate::node::ClusterStatus;
 
 /// The certificates and keys that the node has loaded.
 #[derive(Default)]

@@ -17,14 +17,14 @@ use quorate_api::usage::{AppliedPolicy, ExplainAnswer, ExplainedLimit, OTHER_POL
 use quorate_limits::Consistency::Leased;
 use quorate_limits::leases::{counted, lease_ns};
 use quorate_limits::{AppliedOverride, Descriptor, Limit, Miss, Policy, Request};
+use quorate_node_replica::admission::{Consistency, LimitReport, Verdict};
+use quorate_node_replica::built_in_policies::{masked_ids, shown_value};
 
 use super::answer::{BoundedBody, HandlerResult, bad_request};
 use super::check_json::{bounded, denied_by};
 use super::guard::{Callers, refuse};
 use super::query::{BadEncoding, parameters};
 use super::{CHECK_BODY_BYTES_MAX, DECISION_DEADLINE, Doors, SharedDoors, answer};
-use crate::admission::{Consistency, LimitReport, Verdict};
-use crate::built_in_policies::{masked_ids, shown_value};
 use crate::doors::access::Sender;
 use crate::doors::headers::whole_seconds;
 

@@ -15,6 +15,7 @@ use quorate_api::http::{
 use quorate_api::locks::RenewedAnswer;
 use quorate_api::usage::{HeldCharge, HoldList, LiveHold};
 use quorate_limits::{Request, ReservationCommand, ReservationId, ReservationOutcome, Rules, SLOTS_MAX, Settled};
+use quorate_node_replica::admission::{AttemptOptions, AttemptVerdict, Reservation, Unavailable};
 use serde_json::json;
 
 use super::answer::{BoundedBody, HandlerResult, PathParts, bad_request};
@@ -23,7 +24,6 @@ use super::guard::{Callers, refuse};
 use super::idempotency_key::IdempotencyKey;
 use super::locks::{ID_BYTES_MAX, NAME_BYTES_MAX, TTL, WAIT_MAX, nanos, own_seconds, seconds, span, text};
 use super::{BODY_BYTES_MAX, DECISION_DEADLINE, Doors, SharedDoors, answer};
-use crate::admission::{AttemptOptions, AttemptVerdict, Reservation, Unavailable};
 use crate::doors::access::Sender;
 use crate::doors::half_close::Connection;
 use crate::doors::headers;

@@ -19,6 +19,7 @@ use quorate_api::spec::DEFAULT_DOMAIN;
 use quorate_limits::{
     Acquire, LISTED_MAX, LockCommand, LockName, LockOutcome, LockQuery, LockStatus, OwnerStatus, PERMITS_MAX,
 };
+use quorate_node_replica::admission::Unavailable;
 use serde::Serialize;
 use serde_json::json;
 
@@ -26,7 +27,6 @@ use super::answer::{BoundedBody, HandlerResult, PathParts, bad_request};
 use super::guard::{Callers, refuse};
 use super::query::parameter;
 use super::{BODY_BYTES_MAX, Doors, SharedDoors, answer};
-use crate::admission::Unavailable;
 use crate::doors::access::Sender;
 use crate::doors::half_close::Connection;
 use crate::doors::request_bounds::DOMAIN_BYTES_MAX;

@@ -12,6 +12,8 @@ use quorate_api::http::CHECKS_MAX;
 use quorate_api::spec::DEFAULT_DOMAIN;
 use quorate_node_network::security::Role;
 use quorate_node_platform::Tokio;
+use quorate_node_replica::built_in_policies::BUCKET_DOMAIN;
+use quorate_node_replica::node::{ClusterUsage, Node};
 
 use self::guard::{Callers, guard};
 use self::policies::RenderedList;
@@ -19,9 +21,7 @@ use self::scrapes::Scrapes;
 use super::access::Access;
 use super::caller::Caller;
 use super::request_bounds::{DESCRIPTORS_MAX, DOMAIN_BYTES_MAX, ENTRIES_MAX, ENTRY_BYTES_MAX};
-use crate::built_in_policies::BUCKET_DOMAIN;
 use crate::metrics::Metrics;
-use crate::node::{ClusterUsage, Node};
 
 mod admin;
 mod admin_requests;

@@ -4,12 +4,12 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Response, StatusCode, Uri};
 use quorate_limits::{OnUnavailable, Request};
+use quorate_node_replica::admission::{Consistency, Unavailable, Verdict};
 use serde_json::json;
 
 use super::answer;
 use super::query::{BadEncoding, parameter};
 use super::{DECISION_DEADLINE, Doors, SharedDoors};
-use crate::admission::{Consistency, Unavailable, Verdict};
 use crate::doors::headers;
 
 const CLIENT_ID_BYTES_MAX: usize = 256;

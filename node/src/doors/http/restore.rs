@@ -10,14 +10,14 @@ use axum::http::{Response, StatusCode};
 use quorate_api::SET_BYTES_MAX;
 use quorate_membership::voters_of;
 use quorate_node_platform::{ClusterId, long_work};
+use quorate_node_replica::backup_file::{BackupError, Header, Reader};
+use quorate_node_replica::membership::bootstrap::NODES_MAX;
+use quorate_node_replica::node::RestoreError;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 
 use super::answer::{BadRequest, BoundedBody, HandlerResult, bad_request};
 use super::{Doors, SharedDoors, answer, query};
-use crate::backup_file::{BackupError, Header, Reader};
-use crate::membership::bootstrap::NODES_MAX;
-use crate::node::RestoreError;
 
 /// After this long without a piece, the memory of an unfinished upload is freed.
 const SILENCE_MAX: Duration = Duration::from_mins(2);

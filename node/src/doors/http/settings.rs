@@ -5,11 +5,11 @@ use axum::extract::State;
 use axum::http::{Response, StatusCode};
 use quorate_api::http::parse_body;
 use quorate_limits::Settings;
+use quorate_node_replica::admission::UnavailableReason;
 use serde::{Deserialize, Serialize};
 
 use super::answer::{BoundedBody, HandlerResult, bad_request};
 use super::{BODY_BYTES_MAX, CHANGE_DEADLINE, SharedDoors, admin_requests, answer};
-use crate::admission::UnavailableReason;
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]

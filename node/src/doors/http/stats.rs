@@ -6,10 +6,10 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Response, StatusCode};
 use quorate_api::http::HexId;
+use quorate_node_replica::node::{ClusterStatus, MemberStatus};
 use serde_json::json;
 
 use super::{SharedDoors, answer};
-use crate::node::{ClusterStatus, MemberStatus};
 
 pub(super) async fn stats(State(doors): SharedDoors) -> Response<Body> {
     answer::json(StatusCode::OK, &json!({ "result": true, "stats": to_stats(&doors.node.status()) }))
@@ -69,10 +69,10 @@ fn configuration(status: &ClusterStatus) -> String {
 
 #[cfg(test)]
 mod tests {
+    use quorate_node_replica::consensus::Role;
     use quorate_node_storage::LogId;
 
     use super::*;
-    use crate::consensus::Role;
 
     fn member(id: u64, voter: bool) -> MemberStatus {
         MemberStatus {

@@ -1,7 +1,6 @@
-//! Helpers for the tests of the APIs: verdicts, and a complete single-node cluster.
+//! Helpers for the tests of the APIs: a single-node cluster with its routes, and requests to them.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::Router;
 use axum::body::{Body, Bytes};
@@ -10,82 +9,13 @@ use axum::http::{HeaderMap, Method, Request as HttpRequest, StatusCode};
 use http_body_util::BodyExt as _;
 use hyper::service::Service as _;
 use hyper_util::service::TowerToHyperService;
-use quorate_limits::{
-    Algorithm, Batch, Decision, Enforcement, Limit, LimitState, Part, Policy, PolicyName, PolicyOptions, Request,
-    Settings, StateMachine,
-};
-use quorate_membership::ReplacementRules;
-use quorate_node_network::gossip::{ContactList, DnsContacts, UdpDatagrams};
-use quorate_node_network::transport::TcpTransport;
 use quorate_node_platform::Tokio;
-use quorate_node_storage::{DirectoryLock, Disk};
-use tempfile::TempDir;
+use quorate_node_replica::node::Node;
+use quorate_node_replica::testing::TemporaryNode;
 
 use super::{DoorSettings, Doors, LoadedKeys};
-use crate::admission::Verdict;
-use crate::built_in_policies::{DefaultLimit, bucket_policy};
-use crate::consensus::Tuning;
 use crate::doors::access::Access;
 use crate::metrics::Metrics;
-use crate::node::{Node, NodeOptions};
-
-/// A policy `test/{name}` by `client_id` with fixed windows, each with its name, hits, and window in milliseconds.
-pub(crate) fn policy(name: &str, limits: &[(&str, u64, u64)]) -> Policy {
-    let limit = |(name, limit, millis): &(&str, u64, u64)| Limit {
-        name: (*name).to_owned(),
-        algorithm: Algorithm::FixedWindow,
-        limit: *limit,
-        window_ns: millis * 1_000_000,
-        burst: *limit,
-        calendar: None,
-    };
-    Policy {
-        name: PolicyName { namespace: "test".to_owned(), name: name.to_owned() },
-        limits: limits.iter().map(limit).collect(),
-        options: PolicyOptions::default(),
-        ..DefaultLimit { limit: 1, window: Duration::from_secs(1) }.policy()
-    }
-}
-
-/// The same policy in shadow mode.
-pub(crate) fn shadow(name: &str, limits: &[(&str, u64, u64)]) -> Policy {
-    Policy { enforcement: Enforcement::Shadow, ..policy(name, limits) }
-}
-
-/// The state of a limit that admits the request: the hits left, and the milliseconds until all are available again.
-pub(crate) fn admits(remaining: u64, reset_millis: u64) -> LimitState {
-    LimitState { remaining, reset_ns: reset_millis * 1_000_000, retry_ns: 0, exceeded: false, end_minute: 0 }
-}
-
-/// The state of a limit that denies the request: the hits left, and the milliseconds until the same request may pass;
-/// `None` for never.
-pub(crate) fn exceeded(remaining: u64, retry_millis: Option<u64>) -> LimitState {
-    let retry_ns = retry_millis.map_or(u64::MAX, |millis| millis * 1_000_000);
-    LimitState {
-        remaining,
-        reset_ns: retry_millis.unwrap_or(9_000) * 1_000_000,
-        retry_ns,
-        exceeded: true,
-        end_minute: 0,
-    }
-}
-
-/// A verdict of these policies, with the states of their limits in order.
-pub(crate) fn verdict(policies: Vec<Policy>, limits: Vec<LimitState>) -> Verdict {
-    let watching: Vec<bool> = policies
-        .iter()
-        .flat_map(|policy| policy.limits.iter().map(|_| policy.enforcement == Enforcement::Shadow))
-        .collect();
-    let admitted = !limits.iter().zip(watching).any(|(limit, watches)| limit.exceeded && !watches);
-    let settings = Settings { secret: [7; 16], counters_max: 1000 };
-    let mut machine = StateMachine::new(Settings::default());
-    machine.apply(&Batch { parts: vec![Part::Bootstrap { settings, policies }], ..Batch::default() });
-    let rules = machine.rules();
-    let matched = rules.match_request(&Request::of_client("a"));
-    let counters = matched.charges.iter().map(|charge| charge.counters.len());
-    assert_eq!(counters.sum::<usize>(), limits.len(), "one state for each limit");
-    Verdict::new(rules, matched, Decision { admitted, limits: limits.into() })
-}
 
 /// A single-node cluster in this process, with a `DEFAULT_LIMIT` of 2 a day.
 pub(crate) struct SingleNode {
@@ -94,50 +24,27 @@ pub(crate) struct SingleNode {
     pub health: Router,
     pub doors: Arc<Doors>,
     pub node: Arc<Node<Tokio>>,
-    _lock: DirectoryLock,
-    _dir: TempDir,
+    _files: TemporaryNode,
 }
 
 impl SingleNode {
     /// A node that has bootstrapped its cluster and is ready.
     pub async fn ready() -> Self {
-        let alone = Self::start(1).await;
-        while alone.node.ready().is_err() {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-        alone
+        Self::of(TemporaryNode::ready().await)
     }
 
     /// A node that waits for a call to bootstrap a cluster.
     pub async fn before_bootstrap() -> Self {
-        Self::start(0).await
+        Self::of(TemporaryNode::before_bootstrap().await)
     }
 
-    async fn start(bootstrap_expect: usize) -> Self {
-        let dir = tempfile::tempdir().unwrap();
-        let (disk, lock) = Disk::open(dir.path()).unwrap();
-        let datagrams = UdpDatagrams::bind("127.0.0.1:0".parse().unwrap()).await.unwrap();
-        let options = NodeOptions {
-            name: "alone".to_owned(),
-            gossip_address: datagrams.local_addr().unwrap(),
-            gossip_keys: None,
-            raft_address: "127.0.0.1:1".to_owned(),
-            bootstrap_expect,
-            first_policies: vec![DefaultLimit { limit: 2, window: Duration::from_hours(24) }.policy(), bucket_policy()],
-            counters_max: 100_000,
-            disk_reserve: 0,
-            tuning: Tuning::default(),
-            replacing: ReplacementRules::default(),
-            drain: Duration::ZERO,
-        };
-        let contacts = Arc::new(DnsContacts::new(ContactList::default(), None).unwrap());
-        let transport = Arc::new(TcpTransport::new(None));
-        let node = Node::start(options, &disk, transport, Arc::new(datagrams), contacts).await.unwrap();
+    fn of(started: TemporaryNode) -> Self {
+        let node = Arc::clone(&started.node);
         let metrics = Arc::new(Metrics::new().unwrap());
         let doors = Doors::new(Arc::clone(&node), metrics, DoorSettings::default(), LoadedKeys::default());
         let access = Access::default();
         let (data, admin, health) = (doors.data_routes(&access), doors.admin_routes(&access), doors.health_routes());
-        Self { data, admin, health, doors, node, _lock: lock, _dir: dir }
+        Self { data, admin, health, doors, node, _files: started }
     }
 }
 

@@ -16,14 +16,14 @@ use quorate_api::http::policy_ref;
 use quorate_api::usage::{ClientUsage, PolicyUsage, UsageAnswer};
 use quorate_limits::{Enforcement, Policy, PolicyName, Rules};
 use quorate_node_platform::long_work;
+use quorate_node_replica::built_in_policies::shown_value;
+use quorate_node_replica::node::ClusterUsage;
+use quorate_node_replica::peers::usage;
 
 use super::answer::{HandlerResult, PathParts, bad_request};
 use super::query::parameter;
 use super::{Doors, SharedDoors, answer, holds};
-use crate::built_in_policies::shown_value;
 use crate::doors::access::Sender;
-use crate::node::ClusterUsage;
-use crate::peers::usage;
 
 /// All members are asked at most this often, however many clients ask.
 const RECENT: Duration = Duration::from_secs(1);

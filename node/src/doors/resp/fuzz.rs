@@ -7,6 +7,7 @@ use quorate_limits::{
     Batch, ClusterTime, Command, KEY_OPERATIONS_MAX, KeyReply, Part, PartOutcome, Run, SessionId, Settings,
     StateMachine,
 };
+use quorate_node_replica::admission::UnavailableReason;
 use redis_protocol::resp2::decode::decode;
 use redis_protocol::resp2::types::OwnedFrame;
 
@@ -14,7 +15,6 @@ use super::command_metrics;
 use super::execute::{Executor, Next};
 use super::login::Login;
 use super::request::{CommandBounds, CommandParser, ProtocolError};
-use crate::admission::UnavailableReason;
 use crate::doors::access::Access;
 use crate::metrics::{Metrics, RespMetrics};
 

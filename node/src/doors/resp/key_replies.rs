@@ -1,10 +1,10 @@
 //! Renders what the cluster has answered to the operations of a command.
 
 use quorate_limits::{KeyReply, Throttled};
+use quorate_node_replica::admission::UnavailableReason;
 
 use super::commands::{KeyCommand, Unit};
 use super::reply::ReplyWriter;
-use crate::admission::UnavailableReason;
 use crate::metrics::CommandResult;
 
 const WRONG_TYPE: &str = "WRONGTYPE Operation against a key holding the wrong kind of value";

@@ -13,6 +13,7 @@ use futures::stream::{self, BoxStream};
 use prometheus::IntCounter;
 use quorate_node_network::security::{ConnectionLimiter, Trust};
 use quorate_node_platform::Tokio;
+use quorate_node_replica::node::Node;
 use tokio::sync::watch;
 
 use self::commands::COMMANDS;
@@ -25,7 +26,6 @@ use super::access::Access;
 use super::connections::Bounds;
 use super::listener::{Accepted, Listener};
 use crate::metrics::{Metrics, RespMetrics};
-use crate::node::Node;
 
 mod buffers;
 mod commands;

@@ -2,11 +2,11 @@
 //! replies. A transaction is collected in a pipeline of its own, which `EXEC` appends to that of the connection.
 
 use quorate_limits::{KeyOperation, KeyReply};
+use quorate_node_replica::admission::UnavailableReason;
 
 use super::commands::{CommandId, KeyCommand};
 use super::key_replies;
 use super::reply::{Protocol, ReplyWriter};
-use crate::admission::UnavailableReason;
 use crate::metrics::{CommandResult, RespMetrics};
 
 #[derive(Default)]

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures::{Stream, stream};
 use quorate_node_platform::Tokio;
+use quorate_node_replica::node::Node;
 use tonic::server::NamedService as _;
 use tonic::{Request, Response, Status, async_trait};
 use tonic_health::pb::health_check_response::ServingStatus;
@@ -13,7 +14,6 @@ use tonic_health::pb::health_server::Health;
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
 use super::{RateLimitServiceServer, RateLimiter};
-use crate::node::Node;
 
 /// Interval at which the status is polled for a client that watches it.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

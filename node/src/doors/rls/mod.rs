@@ -15,6 +15,8 @@ use futures::TryFutureExt as _;
 use futures::future::{Either, ok};
 use http_body_util::BodyExt as _;
 use quorate_node_platform::Tokio;
+use quorate_node_replica::admission::UnavailableReason;
+use quorate_node_replica::node::Node;
 use tonic::codegen::Service as _;
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status, async_trait};
@@ -23,9 +25,7 @@ use super::access::{Access, Origin, Sender};
 use super::caller::Caller;
 use super::http::DECISION_DEADLINE;
 use super::request_bounds::check_domain;
-use crate::admission::UnavailableReason;
 use crate::metrics::Metrics;
-use crate::node::Node;
 
 mod codec;
 mod health;

@@ -8,13 +8,13 @@ use http_body_util::{BodyExt as _, Full};
 use prost::Message as _;
 use prost_types::Duration;
 use quorate_limits::{OnUnavailable, SmallVec};
+use quorate_node_replica::admission::{LimitReport, Unavailable, Verdict};
 use tonic::Status;
 
 use super::messages::envoy::config::core::v3::HeaderValue;
 use super::messages::envoy::service::ratelimit::v3::RateLimitResponse;
 use super::messages::envoy::service::ratelimit::v3::rate_limit_response::{Code, DescriptorStatus, RateLimit};
 use super::request;
-use crate::admission::{LimitReport, Unavailable, Verdict};
 use crate::doors::headers::{self, whole_seconds};
 
 const OUT_OF_RANGE: &str = "11";
@@ -108,9 +108,10 @@ fn header(name: &HeaderName, value: &[u8]) -> HeaderValue {
 
 #[cfg(test)]
 mod tests {
+    use quorate_node_replica::admission::UnavailableReason;
+    use quorate_node_replica::testing::{admits, exceeded, policy, shadow, verdict};
+
     use super::*;
-    use crate::admission::UnavailableReason;
-    use crate::doors::http::testing::{admits, exceeded, policy, shadow, verdict};
 
     fn seconds(status: &DescriptorStatus) -> i64 {
         status.duration_until_reset.map_or(-1, |duration| duration.seconds)

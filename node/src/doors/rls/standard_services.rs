@@ -12,6 +12,7 @@ use axum::response::Response;
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
 use quorate_node_network::security::ConnectionLimiter;
 use quorate_node_platform::Tokio;
+use quorate_node_replica::node::Node;
 use tonic::Status;
 use tonic::service::Routes;
 use tonic_health::pb::health_server::HealthServer;
@@ -19,7 +20,6 @@ use tonic_reflection::server::{Builder, Error};
 
 use super::{health, messages, status};
 use crate::doors::access::{Access, Origin, PeerAddress};
-use crate::node::Node;
 
 /// The maximum size of all messages of one call. Health checks need no credentials.
 const HEALTH_BYTES_MAX: usize = 128;

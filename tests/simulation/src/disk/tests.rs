@@ -168,8 +168,8 @@ fn append_acknowledged_before_its_flush_is_lost_in_a_crash() {
     use openraft::alias::EntryOf;
     use openraft::storage::{IOFlushed, RaftLogStorage as _};
     use openraft::type_config::TypeConfigExt as _;
-    use quorate_node::bugs::{Bug, set};
-    use quorate_node::consensus::openraft_side::{LogAdapter, Types};
+    use quorate_node_replica::bugs::{Bug, set};
+    use quorate_node_replica::consensus::openraft_side::{LogAdapter, Types};
 
     simulate(async {
         for bug in [None, Some(Bug::AcknowledgeBeforeFlush)] {

@@ -13,7 +13,7 @@ use quorate_limits::{
     Policy, PolicyChange, PolicyConflict, PolicyId, PolicyOutcome, ReservationId, Sequence, SessionId, SetId,
     StagedOutcome, StagingCommand, StateMachine,
 };
-use quorate_node::probe::Step;
+use quorate_node_replica::probe::Step;
 use quorate_node_storage::LogId;
 
 pub use self::counts::LogCounts;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use quorate_node::bugs::Bug;
-use quorate_node::consensus::Role;
+use quorate_node_replica::bugs::Bug;
+use quorate_node_replica::consensus::Role;
 
 use super::cluster::{COMMIT_TIME, DELAY_MIN, FOLLOWER, HOSTS, LEADER, config, script, sleep_ms, until};
 use crate::run::Report;

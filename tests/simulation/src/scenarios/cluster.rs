@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use quorate_limits::Policy;
 use quorate_membership::ReplacementRules;
-use quorate_node::bugs::Bug;
-use quorate_node::consensus::{FEATURE_LEVEL, Tuning};
 use quorate_node_platform::Platform as _;
+use quorate_node_replica::bugs::Bug;
+use quorate_node_replica::consensus::{FEATURE_LEVEL, Tuning};
 
 use crate::Sim;
 use crate::clients::{self, SentRequest};

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use quorate_node::bugs::Bug;
 use quorate_node_platform::Platform as _;
+use quorate_node_replica::bugs::Bug;
 
 use super::cluster::{
     COMMIT_TIME, Cluster, FOLLOWER, HOSTS, LEADER, OTHER_FOLLOWER, TIMEOUT, config, script, sleep_ms, until,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_node::bugs::Bug;
+use quorate_node_replica::bugs::Bug;
 
 use super::cluster::{COMMIT_TIME, FOLLOWER, HOSTS, LEADER, OTHER_FOLLOWER, config, script};
 use crate::nemesis;

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use quorate_limits::{Descriptor, Request};
-use quorate_node::bugs::Bug;
 use quorate_node_platform::Platform as _;
+use quorate_node_replica::bugs::Bug;
 
 use super::cluster::{Cluster, DELAY_MIN, FOLLOWER, LEADER, TIMEOUT, config, script, sleep_ms, until, with_policy};
 use crate::run::Report;

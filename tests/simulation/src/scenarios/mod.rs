@@ -19,7 +19,7 @@ pub mod slots;
 pub mod snapshots;
 pub mod under_load;
 
-use quorate_node::bugs::Bug;
+use quorate_node_replica::bugs::Bug;
 
 use crate::run::Report;
 

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_node::consensus::Role;
 use quorate_node_platform::Platform as _;
+use quorate_node_replica::consensus::Role;
 
 use super::under_load::{BOOTSTRAP_HOSTS, HOSTS, REPRODUCED, TIMEOUT, replay};
 use crate::run::{Report, Run};

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use quorate_limits::ReservationCommand;
-use quorate_node::admission::{AttemptOptions, AttemptVerdict, Consistency};
-use quorate_node::bugs::Bug;
 use quorate_node_platform::Platform as _;
+use quorate_node_replica::admission::{AttemptOptions, AttemptVerdict, Consistency};
+use quorate_node_replica::bugs::Bug;
 
 use super::cluster::{COMMIT_TIME, Cluster, FOLLOWER, LEADER, OTHER_FOLLOWER, TIMEOUT, config, script, sleep_ms};
 use crate::Sim;

@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_limits::{LockOutcome, Restore};
-use quorate_node::node::Backup;
-use quorate_node::probe::{self, Step};
 use quorate_node_platform::Platform as _;
+use quorate_node_replica::node::Backup;
+use quorate_node_replica::probe::{self, Step};
 
 use super::cluster::{COMMIT_TIME, Cluster, FOLLOWER, HOSTS, LEADER, OTHER_FOLLOWER, TIMEOUT, config, until};
 use crate::run::{Report, run_scenario};

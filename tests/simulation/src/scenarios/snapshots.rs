@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use quorate_limits::{KeyOperation, Keyspace};
-use quorate_node::consensus::Tuning;
 use quorate_node_platform::Platform as _;
+use quorate_node_replica::consensus::Tuning;
 
 use super::cluster::{self, Cluster, LEADER, OTHER_FOLLOWER, TIMEOUT, script, sleep_ms};
 use crate::Sim;

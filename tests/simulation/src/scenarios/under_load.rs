@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_node::bugs::Bug;
-use quorate_node::consensus::Tuning;
 use quorate_node_platform::Platform as _;
+use quorate_node_replica::bugs::Bug;
+use quorate_node_replica::consensus::Tuning;
 
 use super::cluster::{self, with_policy};
 use crate::host::TRUE_RATE;

@@ -9,8 +9,8 @@ use openraft::alias::{LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf};
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
 use parking_lot::Mutex;
-use quorate_node::consensus::openraft_side::{Applied, Types};
 use quorate_node_platform::Platform;
+use quorate_node_replica::consensus::openraft_side::{Applied, Types};
 
 /// Clones share the state.
 pub struct SuiteMachine<P: Platform>(Arc<Mutex<SuiteState<P>>>);

@@ -11,8 +11,8 @@ use futures::FutureExt as _;
 use futures::channel::oneshot;
 use openraft::StorageError;
 use openraft::testing::log::{StoreBuilder, Suite};
-use quorate_node::consensus::openraft_side::{LogAdapter, Types};
 use quorate_node_platform::Platform;
+use quorate_node_replica::consensus::openraft_side::{LogAdapter, Types};
 use quorate_node_storage::{Change, LogId, LogState, LogStore, Record, Vote};
 
 mod machine;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use quorate_harness::cluster::figure;
-use quorate_node::admission::Consistency;
 use quorate_node_platform::Platform as _;
+use quorate_node_replica::admission::Consistency;
 
 use super::scenario_seeds;
 use crate::scenarios::cluster::{

@@ -17,12 +17,12 @@ use axum::response::IntoResponse as _;
 use axum::routing::any;
 use quorate_api::http::policy_ref;
 use quorate_limits::{OnUnavailable, Request};
+use quorate_node_replica::admission::{Unavailable, UnavailableReason, Verdict};
 use serde_json::json;
 
 use super::guard::{Callers, refuse};
 use super::query::{BadEncoding, parameter};
 use super::{DECISION_DEADLINE, Doors, SharedDoors, answer};
-use crate::admission::{Unavailable, UnavailableReason, Verdict};
 use crate::doors::access::Sender;
 use crate::doors::check_bounds;
 use crate::doors::headers;

@@ -1,7 +1,8 @@
 use axum::http::HeaderName;
+use quorate_node_replica::testing::{admits, exceeded, policy, verdict};
 
 use super::*;
-use crate::doors::http::testing::{admits, exceeded, policy, verdict, whole};
+use crate::doors::http::testing::whole;
 
 fn parsed(path: &str) -> Result<GatewayParameters<'static>, String> {
     GatewayParameters::read(Box::leak(Box::new(path.parse().unwrap())))

@@ -1,11 +1,12 @@
 use axum::http::StatusCode;
 use quorate_limits::OnUnavailable;
+use quorate_node_replica::admission::{Unavailable, UnavailableReason};
+use quorate_node_replica::testing::{admits, exceeded, policy, shadow, verdict};
 use serde_json::json;
 
 use super::*;
-use crate::admission::{Unavailable, UnavailableReason};
 use crate::doors::http::answer;
-use crate::doors::http::testing::{admits, exceeded, policy, shadow, verdict, whole};
+use crate::doors::http::testing::whole;
 
 #[test]
 fn answer_lists_every_limit_that_can_deny() {

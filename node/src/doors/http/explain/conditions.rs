@@ -3,8 +3,7 @@
 use std::slice;
 
 use quorate_limits::{KeyMatch, Miss, ValueMatch};
-
-use crate::built_in_policies::shown_value;
+use quorate_node_replica::built_in_policies::shown_value;
 
 /// The longest list of values or networks that is written in full.
 const LISTED_MAX: usize = 4;

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use quorate_api::http::policy_ref;
 use quorate_api::usage::OTHER_DOMAINS_MAX;
 use quorate_limits::{AppliedOverride, Descriptor, Policy, QuotaOverride, Request, Rules};
+use quorate_node_replica::built_in_policies::shown_value;
 
-use crate::built_in_policies::shown_value;
 use crate::doors::access::Sender;
 
 const UNUSED_OVERRIDES_MAX: usize = 3;

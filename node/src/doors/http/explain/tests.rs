@@ -3,12 +3,13 @@ use std::collections::BTreeSet;
 use axum::http::Method;
 use futures::future::join_all;
 use quorate_limits::{Algorithm, Policy};
+use quorate_node_replica::testing::{admits, exceeded, policy, shadow, verdict};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::doors::http::testing::{SingleNode, admits, ask, exceeded, policy, shadow, verdict};
+use crate::doors::http::testing::{SingleNode, ask};
 
 async fn explained(alone: &SingleNode, query: &str) -> Value {
     ask(&alone.data, Method::GET, &format!("/v1/explain?{query}"), "").await.json()

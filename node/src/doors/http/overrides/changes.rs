@@ -6,8 +6,8 @@ use axum::http::{HeaderMap, Response, StatusCode};
 use quorate_api::http::{ErrorBody, Fault, PolicyChanged};
 use quorate_api::{ParsedBatch, SET_BYTES_MAX, parse_override, parse_override_batch};
 use quorate_limits::{OverrideChange, OverrideOutcome, OverrideRefusal, Owner, PolicyName, QuotaOverride};
+use quorate_node_replica::admission::{Unavailable, UnavailableReason};
 
-use crate::admission::{Unavailable, UnavailableReason};
 use crate::doors::http::admin_requests::{check_same_name, in_turn, is_yaml, other_cluster, unknown, unknown_text};
 use crate::doors::http::answer::{self, BoundedBody, HandlerResult, PathParts, bad_body};
 use crate::doors::http::{CHANGE_DEADLINE, Doors, SharedDoors};

@@ -1,9 +1,10 @@
 use axum::http::Uri;
 use quorate_limits::OnUnavailable;
+use quorate_node_replica::admission::UnavailableReason;
+use quorate_node_replica::testing::{admits, exceeded, policy, shadow, verdict};
 
 use super::*;
-use crate::admission::UnavailableReason;
-use crate::doors::http::testing::{admits, exceeded, policy, shadow, verdict, whole};
+use crate::doors::http::testing::whole;
 
 fn uri(query: &str) -> Uri {
     format!("/rate/increment{query}").parse().unwrap()

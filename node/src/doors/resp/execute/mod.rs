@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use quorate_limits::{KEY_OPERATIONS_MAX, Keyspace};
 use quorate_node_network::security::Role;
+use quorate_node_replica::admission::UnavailableReason;
 
 use super::commands::{self, CommandId, CommandKind, Greeting, KeyCommand, SessionCommand};
 use super::key_commands::{self, CommandError};
@@ -13,7 +14,6 @@ use super::pipeline::Pipeline;
 use super::reply::{ErrorText, Protocol, ReplyWriter, wrong_arity};
 use super::request::Words;
 use super::{greetings, key_replies};
-use crate::admission::UnavailableReason;
 use crate::metrics::{CommandResult, RespMetrics};
 
 mod handshake;

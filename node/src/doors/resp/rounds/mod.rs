@@ -12,6 +12,7 @@ use futures::StreamExt as _;
 use futures::stream::{BoxStream, SelectAll};
 use quorate_limits::KEY_OPERATIONS_MAX;
 use quorate_node_network::security::Stream;
+use quorate_node_replica::admission::UnavailableReason;
 use tokio::io::AsyncWriteExt as _;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -22,7 +23,6 @@ use super::memory::{FREE_BYTES, ReservedMemory};
 use super::reply::{Protocol, ReplyWriter};
 use super::request::{CommandBounds, CommandParser, Words};
 use super::{Event, RespService};
-use crate::admission::UnavailableReason;
 use crate::doors::http::DECISION_DEADLINE;
 use crate::metrics::CommandResult;
 

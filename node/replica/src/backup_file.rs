@@ -289,7 +289,7 @@ mod tests {
     /// The file never changes: it shows that each release reads what earlier ones wrote.
     #[test]
     fn stored_file_of_version_1_is_read() {
-        let (header, _) = read(include_bytes!("../../tests/fuzz/corpus/backup/version-1"), 64).unwrap();
+        let (header, _) = read(include_bytes!("../../../tests/fuzz/corpus/backup/version-1"), 64).unwrap();
         assert_eq!((header.index, header.term), (102, 3));
     }
 

@@ -14,7 +14,7 @@ use crate::consensus::Refused;
 use crate::peers::bootstrap::PromiseRequest;
 use crate::peers::forward::{ForwardAnswer, ReadAnswer, split_traced};
 use crate::peers::{Answer, Envelope, Kind, Refusal, decode, encode, encode_answer};
-use crate::traces::{Span, in_span};
+use crate::span::{Span, in_span};
 
 impl<P: Platform> Service for Node<P> {
     fn knows(&self, address: IpAddr) -> bool {

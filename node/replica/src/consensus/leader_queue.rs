@@ -20,7 +20,7 @@ use tokio::sync::{Notify, oneshot};
 use super::pauses::{Paused, Pauses};
 use super::{Consensus, Leadership, NotLeader};
 use crate::pacer::{BATCHES_MAX, Pace, Pacer};
-use crate::traces::Span;
+use crate::span::Span;
 
 pub const QUEUE_SECONDS: StepMetric = StepMetric {
     name: "quorate_admission_queue_seconds",

@@ -24,7 +24,7 @@ use crate::consensus::{Consensus, LeaderQueue, NotLeader, Refused};
 use crate::peers::forward::{ForwardAnswer, ReadAnswer, with_trace};
 use crate::peers::stale_disk::StaleDisk;
 use crate::peers::{Kind, decode, travel_time};
-use crate::traces::Span;
+use crate::span::Span;
 
 /// How long one attempt may take, without the transfer, before the part is sent again.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(1);

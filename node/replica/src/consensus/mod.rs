@@ -69,7 +69,7 @@ use self::network::Network;
 use self::receiver::Receiver;
 use self::types::{CommittedLeaderId, Proposal, Types};
 use crate::peers::Link;
-use crate::traces::{Span, in_span};
+use crate::span::{Span, in_span};
 use convert::Convert;
 
 type RaftOf<P> = Raft<Types<P>, Machine<P>>;

@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 use super::waiters::Waiters;
 use crate::admission::UnavailableReason;
 use crate::admission::pipeline::{Outbox, Outcomes};
-use crate::traces::{Span, in_span};
+use crate::span::{Span, in_span};
 
 /// How long a command may take whose sender does not wait. It is longer than the longest wait, so that a client that has
 /// gone never keeps its place for the rest of its wait.

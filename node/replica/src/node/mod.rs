@@ -6,6 +6,7 @@ mod date;
 mod disk_space_watch;
 mod figures;
 mod join;
+pub mod on_tokio;
 mod peer_requests;
 mod status;
 mod usage;

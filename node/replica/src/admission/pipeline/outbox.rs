@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 use super::Courier;
 use crate::admission::{LARGE_PARTS_IN_FLIGHT_MAX, UnavailableReason};
 use crate::pacer::{InFlight, Pace, Pacer};
-use crate::traces::{Span, in_span};
+use crate::span::{Span, in_span};
 
 /// The maximum number of one node's commands that wait or are in flight. Further ones are refused immediately.
 const WAITING_COMMANDS_MAX: usize = 65_536;

@@ -81,6 +81,11 @@ impl<P: Platform> Default for Usage<P> {
 }
 
 impl<P: Platform> Usage<P> {
+    #[cfg(feature = "testing")]
+    pub fn block_reports(&self) -> impl Sized {
+        self.periods.write()
+    }
+
     /// Counts a decided request for its client, under each policy that admitted it, or that denied it.
     pub fn note(&self, rules: &Rules, request: &Request, matched: &Matched, decision: &Decision) {
         let mut limits = &decision.limits[..];

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use quorate_limits::Outcome;
 use serde::{Deserialize, Serialize};
 
-use crate::traces::{REMOTE_SPAN_BYTES, RemoteSpan};
+use crate::span::{REMOTE_SPAN_BYTES, RemoteSpan};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ForwardAnswer {

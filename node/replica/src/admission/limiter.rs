@@ -36,7 +36,7 @@ pub struct Limiter<P: Platform> {
     pub(super) leases: Arc<Leases<P>>,
     pub(super) recent_denials: RecentDenials,
     pub(super) freshness: Arc<Freshness<P>>,
-    pub(super) usage: Usage<P>,
+    pub(crate) usage: Usage<P>,
     awaits_policies: AtomicBool,
 }
 

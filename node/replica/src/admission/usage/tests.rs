@@ -2,7 +2,7 @@ use quorate_limits::{Batch, KeyMatch, Part, Settings, StateMachine, ValueMatch};
 use quorate_node_platform::Tokio;
 
 use super::*;
-use crate::doors::http::testing::{SingleNode, admits, exceeded, policy};
+use crate::testing::{admits, exceeded, policy};
 
 fn rules(policies: usize) -> Arc<Rules> {
     rules_of((0..policies).map(|i| policy(&format!("p{i}"), &[("day", 1, 1000)])).collect())
@@ -123,20 +123,4 @@ async fn clients_that_are_not_reported_are_a_part_of_the_error() {
     let name = rules.policies().next().unwrap().3.name.clone();
     let errors = [None, Some(&name)].map(|policy| usage.answer(&rules, policy).policies[&name].error);
     assert_eq!(errors, [1, 0]);
-}
-
-#[test]
-fn report_that_takes_long_leaves_the_thread_to_other_tasks() {
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
-    let alone = runtime.block_on(SingleNode::ready());
-    let (node, (step, steps)) = (Arc::clone(&alone.node), std::sync::mpsc::channel());
-    let held = alone.node.limiter().usage.periods.write();
-    let report = runtime.spawn(async move {
-        tokio::spawn(async move { step.send(()) });
-        node.usage(None).await
-    });
-    let other_task = steps.recv_timeout(Duration::from_secs(30));
-    drop(held);
-    assert_eq!(runtime.block_on(report).unwrap().reporting, 1);
-    assert_eq!(other_task, Ok(()));
 }
