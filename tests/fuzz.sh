@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# fuzz.sh RUNS|SECONDSs [PARSER...]: fuzzes every parser of the node (node/src/parsers.rs), or those named, with this
+# fuzz.sh RUNS|SECONDSs [PARSER...]: fuzzes every parser of the node (tests/fuzz/src/parsers.rs), or those named, with this
 # number of inputs, or for this number of seconds each (600s). libFuzzer derives the inputs from those in
 # tests/fuzz/corpus. `KEEP=1` adds inputs that reached new code to that corpus.
 # shellcheck source=common.sh

@@ -1,3 +1,9 @@
+//! The program `ratelimiter`: its commands ([`cli`]), settings ([`config`]), log ([`telemetry`]) and [`traces`].
+//!
+//! It assembles a node from the crates below it. Data flows one way: an API of `server` parses a request, `replica` gets
+//! a decision through consensus, and the API renders the response. Nothing here is on the path of a request.
+#![allow(missing_docs, reason = "nobody outside this repository imports it; docs state what a name does not")]
+
 //! A node of the rate limiter.
 //!
 //! Data flows one way. An API ([`doors`]) parses a request into a `Request`, the rules of the replicated state
@@ -10,9 +16,5 @@
 
 pub mod cli;
 pub mod config;
-pub mod doors;
-pub mod metrics;
-#[cfg(feature = "testing")]
-pub mod parsers;
 pub mod telemetry;
 pub mod traces;

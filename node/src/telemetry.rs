@@ -68,7 +68,7 @@ mod tests {
 
     #[test]
     fn filter_of_levels_and_targets_is_accepted() {
-        for filter in ["info", "WARN", "off", "info,quorate_node=debug", "quorate_node::doors=trace,error"] {
+        for filter in ["info", "WARN", "off", "info,quorate_node=debug", "quorate_node_server=trace,error"] {
             assert_eq!(check_filter(filter), Ok(()), "{filter}");
         }
     }

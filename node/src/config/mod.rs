@@ -14,6 +14,8 @@ mod reader;
 
 use quorate_node_network::gossip::ContactList;
 use quorate_node_replica::built_in_policies::DefaultLimit;
+use quorate_node_server::connections::Bounds;
+use quorate_node_server::http::DoorSettings;
 use quorate_node_storage::DISK_RESERVE_DEFAULT;
 
 pub use args::ServeArgs;
@@ -21,8 +23,6 @@ pub use cpus::{Cpus, ThreadCount};
 
 use reader::Reader;
 
-use crate::doors::connections::Bounds;
-use crate::doors::http::DoorSettings;
 use crate::telemetry::LogSettings;
 use crate::traces::TraceSettings;
 

@@ -12,9 +12,9 @@ use quorate_limits::Limit;
 use quorate_node_network::gossip::{ContactError, ContactList, NODE_NAME_BYTES_MAX, is_dns_name};
 use quorate_node_replica::built_in_policies::DefaultLimit;
 use quorate_node_replica::membership::bootstrap::NODES_MAX;
+use quorate_node_server::http::{DescriptorTemplate, TemplateError};
 
 use super::SettingError;
-use crate::doors::http::{DescriptorTemplate, TemplateError};
 use crate::telemetry::{self, LogFormat};
 use crate::traces::TraceSettings;
 

@@ -2,12 +2,11 @@
 //! format changes.
 #![allow(clippy::expect_used, reason = "a tool for developers, which panics on errors")]
 
-mod sample;
-
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::{env, fs};
 
+use quorate_fuzz::sample::{RUN, SESSION, policy};
 use quorate_limits::feature_level::{CLIENT_QUOTAS, SLIDING_BINS};
 use quorate_limits::{
     Algorithm, Batch, Calendar, ClientNameCommand, ClientNameId, ClusterTime, Command, Date, EncodedCommands,
@@ -20,7 +19,6 @@ use quorate_node_replica::peers::bootstrap::PromiseRequest;
 use quorate_node_replica::peers::raft::{Append, AppendAnswer, RequestVote, SnapshotPiece, Transfer};
 use quorate_node_replica::peers::{Envelope, Kind, Refusal, encode, encode_answer};
 use quorate_node_storage::{LogId, Record, Vote};
-use sample::{RUN, SESSION, policy};
 
 /// The entries of a log with a bootstrap, policies, charges, a reset and time, and the state that results from them.
 fn history() -> (Vec<Batch>, StateMachine) {

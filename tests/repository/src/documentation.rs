@@ -203,7 +203,7 @@ fn rows(page: &str) -> Vec<&str> {
 #[test]
 fn complaints_and_runbook_entries_have_a_test_or_a_reason_for_none() {
     let mut existing = BTreeSet::new();
-    for folder in ["limits/src", "api/src", "crds/src", "node/src", "operator/src", "tests"] {
+    for folder in ["limits/src", "api/src", "crds/src", "node", "operator/src", "tests"] {
         tests(&repository_path(folder), &mut existing);
     }
     for (path, rows_min) in [(COMPLAINTS, 40), (RUNBOOK_TESTS, 10)] {

@@ -168,7 +168,7 @@ fn docker_context_has_the_whole_workspace_and_no_build_results() {
     let arguments = ["metadata", "--locked", "--offline", "--no-deps", "--format-version=1"];
     let metadata = Command::new(env!("CARGO")).args(arguments).current_dir(&copy).output().unwrap();
     assert!(metadata.status.success(), "{}", String::from_utf8_lossy(&metadata.stderr));
-    for needed in ["Cargo.lock", "Makefile", "README.md", "images/collect", "images/sbom", "node/proto"] {
+    for needed in ["Cargo.lock", "Makefile", "README.md", "images/collect", "images/sbom", "node/server/proto"] {
         assert!(copy.path().join(needed).exists(), ".dockerignore must not exclude {needed}");
     }
     for excluded in [".git", "target"] {

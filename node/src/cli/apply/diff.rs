@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use quorate_api::http::Owner;
 use quorate_api::{OverrideDocument, PolicyDocument, PolicyMetadata};
 use quorate_limits::{OverrideRefusal, Policy, PolicyConflict, PolicyName};
+use quorate_node_server::http::conflict_text;
 use serde_json::Value;
 
 use crate::cli::object_name;
-use crate::doors::http::conflict_text;
 
 /// A kind of object that `apply` writes.
 pub(super) trait Document: PartialEq {

@@ -10,6 +10,7 @@ use quorate_api::Duration as Span;
 use quorate_limits::feature_level::Level;
 use quorate_membership::voters_of;
 use quorate_node_replica::backup_file::{Header, Reader};
+use quorate_node_server::http::RestoreAnswer;
 
 use super::data_directory;
 use super::describe::{load, what_it_lacks};
@@ -18,7 +19,6 @@ use crate::cli::admin_client::{ADMIN_PORT, CHANGE_TIMEOUT, Server, ServerArgs, v
 use crate::cli::output::escaped;
 use crate::cli::progress::Progress;
 use crate::cli::{Failure, count};
-use crate::doors::http::RestoreAnswer;
 
 /// It has the header. A node reads this much even of a request that it refuses, so its reason arrives.
 const FIRST_PIECE_BYTES: usize = 32 << 10;

@@ -14,17 +14,17 @@ use quorate_api::SET_BYTES_MAX;
 use quorate_node_platform::Tokio;
 use quorate_node_replica::node::{End, Node, on_tokio};
 use quorate_node_replica::peers::travel_time;
+use quorate_node_server::connections::{Bounds, Routes};
+use quorate_node_server::http::{CHECK_BODY_BYTES_MAX, Doors, Shortcut};
+use quorate_node_server::metrics::Metrics;
+use quorate_node_server::open_files::reserve_connections;
+use quorate_node_server::{Listener, Server, resp, rls};
 use rustix::process::{Resource, Rlimit, setrlimit};
 use tokio::net::TcpListener;
 
 use super::ports::Ports;
 use super::{Failure, texts};
 use crate::config::{Host, ServeArgs, Settings};
-use crate::doors::connections::{Bounds, Routes};
-use crate::doors::http::{CHECK_BODY_BYTES_MAX, Doors, Shortcut};
-use crate::doors::open_files::reserve_connections;
-use crate::doors::{Listener, Server, resp, rls};
-use crate::metrics::Metrics;
 use crate::telemetry;
 use crate::traces::Traces;
 

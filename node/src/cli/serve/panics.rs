@@ -71,13 +71,13 @@ mod tests {
         for file in ["hyper-1.0.0/src/lib.rs", "openraftlike-1.0.0/src/lib.rs", "tokio-1.54.1/src/openraft.rs"] {
             assert!(!is_of_consensus(&format!("{registry}/{file}")), "{file}");
         }
-        assert!(!is_of_consensus("node/src/doors/http/mod.rs"));
+        assert!(!is_of_consensus("node/server/src/http/mod.rs"));
     }
 
     #[tokio::test]
     async fn only_panics_in_consensus_are_reported() {
         let panics = Panics::default();
-        panics.note("node/src/doors/http/mod.rs:1:2", "here");
+        panics.note("node/server/src/http/mod.rs:1:2", "here");
         panics.note("", "nowhere");
         assert!(panics.happened().now_or_never().is_none());
         panics.note("/src/openraft-0.10.0/src/replication/mod.rs:590:13", "index out of bounds");

@@ -13,9 +13,8 @@ use quorate_limits::{
 use quorate_node_platform::{Tokio, long_work};
 use quorate_node_replica::admission::{Unavailable, UnavailableReason};
 use quorate_node_replica::node::Node;
+use quorate_node_server::http::{CHANGE_DEADLINE, conflict_text};
 use tokio::task::JoinHandle;
-
-use crate::doors::http::{CHANGE_DEADLINE, conflict_text};
 
 /// Pause before the same policies are proposed again.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);

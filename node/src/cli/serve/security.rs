@@ -6,12 +6,12 @@ use std::time::UNIX_EPOCH;
 
 use prometheus::{IntCounterVec, IntGaugeVec};
 use quorate_node_network::security::{self, Contents, GossipKeys, TLS_FILES, Tls, TlsSource, Tokens};
+use quorate_node_server::access::Access;
+use quorate_node_server::http::LoadedKeys;
+use quorate_node_server::metrics::Metrics;
 use tokio::sync::watch;
 
 use crate::config::SecurityFiles;
-use crate::doors::access::Access;
-use crate::doors::http::LoadedKeys;
-use crate::metrics::Metrics;
 
 pub(super) struct Security {
     pub peers: TlsSource,

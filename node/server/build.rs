@@ -1,0 +1,28 @@
+//! Generates Rust types from the messages in `proto`, and the descriptors that gRPC reflection returns. protox is a
+//! compiler in Rust, so protoc need not be installed.
+
+use std::error::Error;
+use std::path::PathBuf;
+
+use protox::prost::Message as _;
+use protox::prost_reflect::prost_types::field_descriptor_proto::Type;
+
+const ENTRY: &str = "envoy/service/ratelimit/v3/rls.proto";
+const DESCRIPTOR: &str = "envoy/extensions/common/ratelimit/v3/ratelimit.proto";
+
+fn main() -> Result<(), Box<dyn Error>> {
+    println!("cargo:rerun-if-changed=proto");
+    let mut messages = protox::compile([ENTRY], ["proto"])?;
+    let out = PathBuf::from(std::env::var("OUT_DIR")?);
+    std::fs::write(out.join("descriptors.bin"), messages.encode_to_vec())?;
+    // Values are often headers, which a client can fill with bytes that are not UTF-8. So they are read as bytes, and
+    // the service validates them. A message that cannot be parsed is an error, on which Envoy lets requests through.
+    let descriptors =
+        messages.file.iter_mut().filter(|file| file.name() == DESCRIPTOR).flat_map(|file| &mut file.message_type);
+    let entries = descriptors.flat_map(|message| &mut message.nested_type).filter(|nested| nested.name() == "Entry");
+    let values = entries.flat_map(|entry| &mut entry.field).filter(|field| field.name() == "value");
+    values.for_each(|value| value.set_type(Type::Bytes));
+    let generator = tonic_prost_build::configure().build_client(false).codec_path("crate::rls::codec::Codec");
+    generator.include_file("messages.rs").compile_fds(messages)?;
+    Ok(())
+}

@@ -1,0 +1,197 @@
+//! The admin port: changes of policies and members.
+
+use std::collections::BTreeMap;
+
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{HeaderMap, Response, StatusCode};
+use quorate_api::http::{
+    BootstrapAnswer, BootstrapBody, DecommissionAnswer, DecommissionState, HexId, PolicyChanged, TransferAnswer,
+    TransferBody, parse_body, policy_ref,
+};
+use quorate_api::{ParsedSet, SET_BYTES_MAX, SetError, parse_policy, parse_policy_set};
+use quorate_limits::{DecommissionOutcome, Owner, Policy, PolicyChange, PolicyConflict, PolicyName, PolicyOutcome};
+use quorate_node_replica::admission::UnavailableReason;
+use quorate_node_replica::membership::bootstrap::NODES_MAX;
+
+use super::admin_requests::{check_same_name, in_turn, is_yaml, other_cluster, unknown};
+use super::answer::{BoundedBody, HandlerResult, PathParts, bad_body, bad_request};
+use super::overrides::changes::{apply_set, plan_set};
+use super::{CHANGE_DEADLINE, Doors, SharedDoors, answer};
+
+/// `PUT /v1/policies/{ns}/{name}`: creates or replaces one policy of owner `api`.
+pub(super) async fn put_policy(
+    State(doors): SharedDoors,
+    PathParts((namespace, name)): PathParts<(String, String)>,
+    headers: HeaderMap,
+    BoundedBody(body): BoundedBody<SET_BYTES_MAX>,
+) -> HandlerResult {
+    let Some(parsed) = in_turn(&doors, || parse_policy(&body, is_yaml(&headers))).await else {
+        return Ok(unknown(UnavailableReason::Overloaded));
+    };
+    let policy = parsed.map_err(bad_body)?;
+    check_same_name(&policy.name, &PolicyName { namespace, name })?;
+    Ok(change(&doors, PolicyChange::Put(Owner::Api, vec![policy])).await)
+}
+
+/// `DELETE /v1/policies/{ns}/{name}`: succeeds too if the policy does not exist.
+pub(super) async fn delete_policy(
+    State(doors): SharedDoors,
+    PathParts((namespace, name)): PathParts<(String, String)>,
+) -> Response<Body> {
+    change(&doors, PolicyChange::Delete(Owner::Api, vec![PolicyName { namespace, name }])).await
+}
+
+/// `POST /v1/policies:apply`: replaces all policies of an owner, or adds to them, in one revision. Then it does the
+/// same with the owner's overrides, if the set has any.
+pub(super) async fn apply_policies(
+    State(doors): SharedDoors,
+    BoundedBody(body): BoundedBody<SET_BYTES_MAX>,
+) -> HandlerResult {
+    let Some(parsed) = in_turn(&doors, || parse_policy_set(&body)).await else {
+        return Ok(unknown(UnavailableReason::Overloaded));
+    };
+    let ParsedSet { owner, cluster_id, policies, overrides, prune, has_only_overrides } = match parsed {
+        Ok(set) => set,
+        Err(SetError::Invalid(errors)) => return Err(bad_body(errors)),
+        Err(SetError::TooLarge(size)) => return Ok(unknown(UnavailableReason::TooLarge(size))),
+        Err(SetError::TooMany) => {
+            return Ok(to_response(&PolicyOutcome::Conflict(PolicyConflict::TooMany { max: Policy::COUNT_MAX })));
+        }
+    };
+    if let Some(conflict) = other_cluster(&doors, "set", cluster_id.as_deref()) {
+        return Ok(conflict);
+    }
+    let overrides = match plan_set(&doors, owner, overrides, prune).await {
+        Ok(change) => change,
+        Err(refusal) => return Ok(*refusal),
+    };
+    let wanted = if prune && !has_only_overrides { PolicyChange::ReplaceAll } else { PolicyChange::Put };
+    Ok(match (doors.node.limiter().change_policies(wanted(owner, policies), CHANGE_DEADLINE).await, overrides) {
+        (Ok(PolicyOutcome::Applied { revision }), Some(overrides)) => apply_set(&doors, overrides, revision).await,
+        (Ok(outcome), _) => to_response(&outcome),
+        (Err(unavailable), _) => unknown(unavailable.reason),
+    })
+}
+
+/// `PUT /v1/cluster/members/{id}/decommission`: records that the member is leaving; autopilot removes it. Idempotent.
+pub(super) async fn decommission(State(doors): SharedDoors, PathParts(id): PathParts<String>) -> HandlerResult {
+    let id: HexId = id.parse().map_err(bad_request)?;
+    let answered = |status, state| answer::json(status, &DecommissionAnswer { member: id, state });
+    Ok(match doors.node.limiter().decommission(id.0, CHANGE_DEADLINE).await {
+        Ok(DecommissionOutcome::Intended) => answered(StatusCode::ACCEPTED, DecommissionState::Leaving),
+        Ok(DecommissionOutcome::Left) => answered(StatusCode::OK, DecommissionState::Left),
+        Ok(DecommissionOutcome::Unknown) => {
+            answer::error(StatusCode::NOT_FOUND, format!("there is no member {id}; GET /v1/cluster lists all"))
+        }
+        Ok(DecommissionOutcome::Last) => {
+            let text = format!("{id} is the last member that is not leaving; add another first, nothing was changed");
+            answer::error(StatusCode::CONFLICT, text)
+        }
+        Err(unavailable) => unknown(unavailable.reason),
+    })
+}
+
+/// `POST /v1/cluster/transfer-leader`, with `{"to":ID}` or without a body. Only the leader can do this.
+pub(super) async fn transfer_leader(
+    State(doors): SharedDoors,
+    BoundedBody(body): BoundedBody<SET_BYTES_MAX>,
+) -> HandlerResult {
+    let body = if body.is_empty() { b"{}" } else { &body[..] };
+    let TransferBody { to } = parse_body(body).map_err(bad_request)?;
+    Ok(match doors.node.transfer_leader(to.map(|id| id.0)).await {
+        Ok(leader) => answer::json(StatusCode::OK, &TransferAnswer { leader: HexId(leader) }),
+        Err(reason) => answer::error(StatusCode::CONFLICT, reason),
+    })
+}
+
+/// `POST /v1/cluster/bootstrap`: bootstraps the cluster with exactly these members. Idempotent for the same members.
+pub(super) async fn bootstrap(
+    State(doors): SharedDoors,
+    BoundedBody(body): BoundedBody<SET_BYTES_MAX>,
+) -> HandlerResult {
+    let BootstrapBody { members } = parse_body(&body).map_err(bad_request)?;
+    if !(1..=NODES_MAX).contains(&members.len()) {
+        return Err(bad_request(format!("members: has {} entries; give 1 to {NODES_MAX}", members.len())));
+    }
+    let members: BTreeMap<_, _> = members.into_iter().map(|member| (member.id.0, member.name)).collect();
+    let me = doors.node.identity();
+    if !members.contains_key(&me.node) {
+        let me = HexId(me.node);
+        let text = format!("members: this node, {me}, is not one of them; send the request to a node that is");
+        return Err(bad_request(text));
+    }
+    if let Some(cluster) = me.cluster.filter(|_| me.promise.is_none_or(|promise| promise.members != members)) {
+        return Ok(answer::error(StatusCode::CONFLICT, format!("this node already belongs to cluster {cluster}")));
+    }
+    Ok(match doors.node.bootstrap(members).await {
+        Ok(()) => answer::json(StatusCode::OK, &BootstrapAnswer { cluster_id: doors.cluster_id() }),
+        Err(reason) => answer::error(StatusCode::CONFLICT, reason),
+    })
+}
+
+async fn change(doors: &Doors, change: PolicyChange) -> Response<Body> {
+    match doors.node.limiter().change_policies(change, CHANGE_DEADLINE).await {
+        Ok(outcome) => to_response(&outcome),
+        Err(unavailable) => unknown(unavailable.reason),
+    }
+}
+
+fn to_response(outcome: &PolicyOutcome) -> Response<Body> {
+    match outcome {
+        PolicyOutcome::Applied { revision } => answer::json(StatusCode::OK, &PolicyChanged { revision: *revision }),
+        PolicyOutcome::Conflict(conflict) => {
+            let is_large = matches!(conflict, PolicyConflict::TooLarge { .. });
+            let status = if is_large { StatusCode::PAYLOAD_TOO_LARGE } else { StatusCode::CONFLICT };
+            answer::error(status, conflict_text(conflict))
+        }
+    }
+}
+
+/// Why a whole change was refused, and what to do.
+pub fn conflict_text(conflict: &PolicyConflict) -> String {
+    match conflict {
+        PolicyConflict::OwnedBy(name, owner) => {
+            let owner = match owner {
+                Owner::Builtin => "the limiter itself",
+                Owner::Files => "the nodes' policy files",
+                Owner::Api | Owner::Direct => "the admin API",
+                Owner::Operator => "the operator",
+            };
+            format!("policy {} belongs to {owner}; change it there, nothing was changed here", policy_ref(name))
+        }
+        PolicyConflict::TooMany { max } => {
+            format!("there would be more than {max} policies; remove some first, nothing was changed")
+        }
+        PolicyConflict::TooLarge { bytes, max } => {
+            format!(
+                "all policies together would take {bytes} bytes, but at most {max} fit; remove some first, nothing was \
+                 changed"
+            )
+        }
+        PolicyConflict::Incomplete => {
+            "parts of the policy set were missing; nothing was changed, send it again".to_owned()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn change_returns_its_revision_or_the_conflict() {
+        assert_eq!(to_response(&PolicyOutcome::Applied { revision: 7 }).status(), StatusCode::OK);
+        let name = PolicyName { namespace: "shop".to_owned(), name: "search".to_owned() };
+        let conflict = PolicyConflict::OwnedBy(name, Owner::Operator);
+        assert_eq!(
+            conflict_text(&conflict),
+            "policy shop/search belongs to the operator; change it there, nothing was changed here"
+        );
+        assert_eq!(to_response(&PolicyOutcome::Conflict(conflict)).status(), StatusCode::CONFLICT);
+        assert_eq!(
+            conflict_text(&PolicyConflict::TooMany { max: 5 }),
+            "there would be more than 5 policies; remove some first, nothing was changed"
+        );
+    }
+}

@@ -1,0 +1,81 @@
+//! One log line for each change: who made it, from where, and what was before and after.
+
+use std::sync::Arc;
+
+use axum::RequestPartsExt as _;
+use axum::body::Body;
+use axum::extract::{Path, Request, State};
+use axum::http::header::ORIGIN;
+use axum::http::{Response, StatusCode};
+use axum::middleware::Next;
+use quorate_api::PolicyDocument;
+use quorate_api::spec::OverrideDocument;
+use quorate_limits::PolicyName;
+
+use super::{Doors, SharedDoors, answer};
+use crate::access::{Origin, Sender};
+
+/// The length of the longest text that a line contains about the state, in characters.
+const STATE_CHARACTERS_MAX: usize = 2000;
+
+pub(super) async fn audit(State(doors): SharedDoors, sender: Sender, request: Request, next: Next) -> Response<Body> {
+    if request.headers().contains_key(ORIGIN) {
+        // Only browsers send it. Any page could otherwise change a cluster on its reader's machine.
+        return answer::error(StatusCode::FORBIDDEN, "changes from web pages are refused");
+    }
+    // Also logged if the client does not wait for the response.
+    let audited = tokio::spawn(async move {
+        let from = request.extensions().get::<Arc<Origin>>().map_or_else(String::new, ToString::to_string);
+        let (mut parts, body) = request.into_parts();
+        let names = parts.extract::<Path<Vec<(String, String)>>>().await.map(|Path(names)| names).unwrap_or_default();
+        let what = format!("{} {}", parts.method, parts.uri.path());
+        let of_override = parts.uri.path().starts_with("/v1/overrides/");
+        let before = state(&doors, &names, of_override);
+        let response = next.run(Request::from_parts(parts, body)).await;
+        tracing::info!(
+            target: "audit",
+            who = sender.name(),
+            from,
+            // With escapes, so that no character looks like a part of the line.
+            what = ?what.chars().take(STATE_CHARACTERS_MAX).collect::<String>(),
+            status = response.status().as_u16(),
+            before = ?before,
+            after = ?state(&doors, &names, of_override),
+            "a change through the admin API"
+        );
+        response
+    });
+    audited.await.unwrap_or_else(|error| {
+        answer::error(StatusCode::INTERNAL_SERVER_ERROR, format!("the change ended unexpectedly: {error}"))
+    })
+}
+
+/// What a change may change: the policy or override that the path names, or a summary of the cluster.
+fn state(doors: &Doors, names: &[(String, String)], of_override: bool) -> String {
+    let rules = doors.node.rules();
+    let text = if let [(_, namespace), (_, name)] = names {
+        let name = PolicyName { namespace: namespace.clone(), name: name.clone() };
+        let spec = if of_override {
+            let stored = rules.overrides().find(&name);
+            stored.map(|stored| serde_json::to_string(&OverrideDocument::from(&stored.definition).spec))
+        } else {
+            rules.find(&name).map(|(.., policy)| serde_json::to_string(&PolicyDocument::from(policy).spec))
+        };
+        spec.and_then(Result::ok).unwrap_or_else(|| "none".to_owned())
+    } else {
+        let status = doors.node.status();
+        let members: Vec<_> = status.members.iter().map(|member| member.name.as_str()).collect();
+        let leader = status.members.iter().find(|member| Some(member.id) == status.leader);
+        format!(
+            "{} policies at revision {}; members {}; leader {}; countersMax {}; {} overrides at revision {}",
+            rules.policies().count(),
+            rules.revision(),
+            members.join(", "),
+            leader.map_or("none", |leader| &leader.name),
+            doors.node.counters_max(),
+            rules.overrides().len(),
+            rules.overrides().revision()
+        )
+    };
+    text.chars().take(STATE_CHARACTERS_MAX).collect()
+}

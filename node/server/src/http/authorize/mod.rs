@@ -1,0 +1,193 @@
+//! `/v1/authorize`: the external authorization API for gateways. A gateway sends the head of each request and admits or
+//! denies it by the status of the response. The API accepts any method and any path suffix, because gateways forward
+//! those of the original request.
+//!
+//! Whatever a client of the gateway sends, the status is 200 or that of a denial. Gateways treat any other status as a
+//! failure of the limiter, and may let the request through.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::header::{CONTENT_TYPE, RETRY_AFTER};
+use axum::http::{HeaderMap, HeaderValue, Response, StatusCode, Uri};
+use axum::response::IntoResponse as _;
+use axum::routing::any;
+use quorate_api::http::policy_ref;
+use quorate_limits::{OnUnavailable, Request};
+use quorate_node_replica::admission::{Unavailable, UnavailableReason, Verdict};
+use serde_json::json;
+
+use super::guard::{Callers, refuse};
+use super::query::{BadEncoding, parameter};
+use super::{DECISION_DEADLINE, Doors, SharedDoors, answer};
+use crate::access::Sender;
+use crate::check_bounds;
+use crate::headers;
+
+mod template;
+
+pub use template::{DescriptorTemplate, TemplateError};
+
+/// The deadline of a decision, unless `timeout` sets another.
+const DEADLINE_DEFAULT: Duration = Duration::from_millis(15);
+const PROBLEM: HeaderValue = HeaderValue::from_static("application/problem+json");
+/// Registered by draft-ietf-httpapi-ratelimit-headers-10.
+const QUOTA_EXCEEDED: &str = "https://iana.org/assignments/http-problem-types#quota-exceeded";
+const REDUCED_CAPACITY: &str = "https://iana.org/assignments/http-problem-types#temporary-reduced-capacity";
+
+/// The parameters of the URL that is configured in the gateway.
+#[derive(Debug, PartialEq, Eq)]
+struct GatewayParameters<'a> {
+    domain: String,
+    deny_status: StatusCode,
+    deadline: Duration,
+    /// The path and query of the original request, if the gateway appends them to the URL.
+    original: Option<&'a str>,
+}
+
+/// The routes, for any method and path suffix.
+pub(super) fn routes() -> Router<Arc<Doors>> {
+    let paths = [PATH, "/v1/authorize/", "/v1/authorize/{*original}"];
+    paths.into_iter().fold(Router::new(), |routes, path| routes.route(path, any(authorize)))
+}
+
+async fn authorize(State(doors): SharedDoors, sender: Sender, uri: Uri, headers: HeaderMap) -> Response<Body> {
+    decide(&doors, &sender, &uri, &headers).await
+}
+
+pub(super) async fn decide(doors: &Doors, sender: &Sender, uri: &Uri, headers: &HeaderMap) -> Response<Body> {
+    let parameters = match GatewayParameters::read(uri) {
+        Ok(parameters) => parameters,
+        Err(error) => return answer::error(StatusCode::BAD_REQUEST, error),
+    };
+    if let Err(denied) = sender.check_domain(&parameters.domain) {
+        return refuse(&denied, Callers::Gateways);
+    }
+    let deny_status = parameters.deny_status;
+    let request = match parameters.request(&doors.settings.authorize, headers) {
+        Ok(request) => request,
+        Err(error) => return refused(deny_status, error),
+    };
+    match doors.gateways.decide(&request, parameters.deadline).await {
+        Ok(verdict) => decided(&verdict, deny_status),
+        Err(Unavailable { reason: reason @ UnavailableReason::TooLarge(_), .. }) => {
+            refused(deny_status, reason.to_string())
+        }
+        Err(unavailable) => undecided(&unavailable, deny_status),
+    }
+}
+
+/// Parses a setting, and a gateway's request by that setting, for the fuzzer. `header` is the value of every header
+/// that the setting names.
+#[cfg(feature = "testing")]
+pub fn parse(setting: &str, path: &str, header: &[u8]) {
+    let Ok(template) = setting.parse::<DescriptorTemplate>() else { return };
+    assert!(template.to_string().parse() == Ok(template.clone()), "it changed in a round trip");
+    let (Ok(uri), Ok(value)) = (Uri::try_from(path), HeaderValue::from_bytes(header)) else { return };
+    let Ok(parameters) = GatewayParameters::read(&uri) else { return };
+    let headers: HeaderMap = template.headers().map(|name| (name.clone(), value.clone())).collect();
+    let _ = parameters.request(&template, &headers);
+}
+
+impl<'a> GatewayParameters<'a> {
+    /// With a suffix, the query is that of the original request, so its sender must not control the parameters. Neither
+    /// may it through `uri=`, so everything after that belongs to the original URI.
+    fn read(uri: &'a Uri) -> Result<Self, String> {
+        let suffix = uri.path().strip_prefix(PATH).filter(|suffix| !suffix.is_empty());
+        let (own, original) = match (suffix, uri.query()) {
+            (Some(suffix), _) => ("", Some(suffix)),
+            (None, query) => split(query.unwrap_or_default()),
+        };
+        let domain = parameter(Some(own), "domain").map_err(|BadEncoding| "domain is not percent-encoded UTF-8")?;
+        Ok(Self {
+            domain: domain.as_deref().unwrap_or("default").to_owned(),
+            deny_status: deny_status(own)?,
+            deadline: deadline(own)?,
+            original,
+        })
+    }
+
+    /// The request to count, unless a header is invalid or a value is too long.
+    fn request(&self, template: &DescriptorTemplate, headers: &HeaderMap) -> Result<Request, String> {
+        let descriptor = template.fill(headers, self.original)?;
+        let request = Request { domain: self.domain.clone(), descriptors: vec![descriptor], hits: 1 };
+        check_bounds(&request).map(|()| request)
+    }
+}
+
+const PATH: &str = "/v1/authorize";
+
+/// The parameters before `uri=`, and the original URI after it.
+fn split(query: &str) -> (&str, Option<&str>) {
+    if let Some(original) = query.strip_prefix("uri=") {
+        return ("", Some(original));
+    }
+    query.split_once("&uri=").map_or((query, None), |(own, original)| (own, Some(original)))
+}
+
+fn deny_status(query: &str) -> Result<StatusCode, String> {
+    match parameter(Some(query), "deny_status").as_ref().map(Option::as_deref) {
+        Ok(None | Some("429")) => Ok(StatusCode::TOO_MANY_REQUESTS),
+        Ok(Some("403")) => Ok(StatusCode::FORBIDDEN),
+        Ok(Some(_)) | Err(BadEncoding) => Err("deny_status must be 403 or 429".to_owned()),
+    }
+}
+
+fn deadline(query: &str) -> Result<Duration, String> {
+    let wrong = || format!("timeout must be a duration of at most {DECISION_DEADLINE:?}, as in timeout=500ms");
+    let Some(text) = parameter(Some(query), "timeout").map_err(|BadEncoding| wrong())? else {
+        return Ok(DEADLINE_DEFAULT);
+    };
+    let span: quorate_api::Duration = text.parse().map_err(|_| wrong())?;
+    let span = Duration::from_nanos(span.as_nanos());
+    if span > DECISION_DEADLINE { Err(wrong()) } else { Ok(span) }
+}
+
+fn decided(verdict: &Verdict, deny_status: StatusCode) -> Response<Body> {
+    let mut response = if verdict.admitted {
+        Response::new(Body::empty())
+    } else {
+        let against = verdict.limits().filter(|limit| limit.exceeded && !limit.shadow);
+        let violated: Vec<_> = against.map(|limit| format!("{}/{}", policy_ref(limit.policy), limit.name)).collect();
+        problem(
+            deny_status,
+            &json!({ "type": QUOTA_EXCEEDED, "title": "The quota is used up", "violated-policies": violated }),
+        )
+    };
+    headers::add_verdict(response.headers_mut(), verdict);
+    response
+}
+
+fn undecided(unavailable: &Unavailable, deny_status: StatusCode) -> Response<Body> {
+    let reason = unavailable.reason.to_string();
+    let mut response = match unavailable.on_unavailable {
+        OnUnavailable::Allow => Response::new(Body::empty()),
+        // A node without state knows no policies, so the gateway's own rule for failures applies.
+        OnUnavailable::Deny if unavailable.reason == UnavailableReason::NotJoined => {
+            answer::error(StatusCode::SERVICE_UNAVAILABLE, reason)
+        }
+        OnUnavailable::Deny => {
+            let body = json!({ "type": REDUCED_CAPACITY, "title": "There is no decision in time", "detail": reason });
+            ([(RETRY_AFTER, "1")], problem(deny_status, &body)).into_response()
+        }
+    };
+    headers::mark(response.headers_mut(), headers::without_verdict(unavailable));
+    response
+}
+
+/// Denies a request that cannot be counted.
+fn refused(deny_status: StatusCode, error: String) -> Response<Body> {
+    let mut response = answer::error(deny_status, error);
+    headers::mark(response.headers_mut(), headers::REFUSED);
+    response
+}
+
+fn problem(status: StatusCode, body: &serde_json::Value) -> Response<Body> {
+    ([(CONTENT_TYPE, PROBLEM)], answer::json(status, body)).into_response()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,260 @@
+//! `/v1/explain`: what would be decided about a request, by which policies, and why others do not apply. It changes
+//! nothing.
+
+mod conditions;
+mod hints;
+
+use std::cell::LazyCell;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use axum::extract::State;
+use axum::http::{StatusCode, Uri};
+use quorate_api::http::{CheckBody, Entry, parse_body, policy_ref};
+use quorate_api::spec::DEFAULT_DOMAIN;
+use quorate_api::unreachable_limits;
+use quorate_api::usage::{AppliedPolicy, ExplainAnswer, ExplainedLimit, OTHER_POLICIES_MAX, OtherPolicy};
+use quorate_limits::Consistency::Leased;
+use quorate_limits::leases::{counted, lease_ns};
+use quorate_limits::{AppliedOverride, Descriptor, Limit, Miss, Policy, Request};
+use quorate_node_replica::admission::{Consistency, LimitReport, Verdict};
+use quorate_node_replica::built_in_policies::{masked_ids, shown_value};
+
+use super::answer::{BoundedBody, HandlerResult, bad_request};
+use super::check_json::{bounded, denied_by};
+use super::guard::{Callers, refuse};
+use super::query::{BadEncoding, parameters};
+use super::{CHECK_BODY_BYTES_MAX, DECISION_DEADLINE, Doors, SharedDoors, answer};
+use crate::access::Sender;
+use crate::headers::whole_seconds;
+
+/// How many policies are compared with each other for warnings. Thousands may apply to one request.
+const COMPARED_POLICIES_MAX: usize = 32;
+
+/// `GET /v1/explain?client_id=a`. The parameters `domain` and `hits` are those of a check, all others are the entries of
+/// one descriptor.
+pub(super) async fn explain_client(State(doors): SharedDoors, sender: Sender, uri: Uri) -> HandlerResult {
+    let parameters =
+        parameters(uri.query()).map_err(|BadEncoding| bad_request("the query is not percent-encoded UTF-8"))?;
+    let (mut domain, mut hits, mut entries) = (DEFAULT_DOMAIN.to_owned(), 1, Vec::new());
+    for (key, value) in parameters {
+        match key.as_str() {
+            "domain" => domain = value,
+            "hits" => hits = value.parse().map_err(|_| bad_request(format!("hits: {value:?} is not a number")))?,
+            _ => entries.push(Entry { key, value }),
+        }
+    }
+    if entries.is_empty() {
+        return Err(bad_request("name the client, as in /v1/explain?client_id=alice"));
+    }
+    let check = CheckBody { domain, descriptors: vec![entries], hits, limit: None, partial: false, id: None };
+    answer(&doors, &sender, check).await
+}
+
+/// `POST /v1/explain`, with the body of a single check.
+pub(super) async fn explain(
+    State(doors): SharedDoors,
+    sender: Sender,
+    BoundedBody(body): BoundedBody<CHECK_BODY_BYTES_MAX>,
+) -> HandlerResult {
+    answer(&doors, &sender, parse_body(&body).map_err(bad_request)?).await
+}
+
+async fn answer(doors: &Doors, sender: &Sender, check: CheckBody) -> HandlerResult {
+    if let Err(denied) = sender.check_domain(&check.domain) {
+        return Ok(refuse(&denied, Callers::Clients));
+    }
+    let mut request = bounded(check).map_err(bad_request)?;
+    unmask(doors, &mut request).map_err(bad_request)?;
+    Ok(match doors.node.limiter().check(&request, Consistency::Linearizable, DECISION_DEADLINE).await {
+        Ok(verdict) => answer::json(StatusCode::OK, &to_answer(&request, &verdict, sender)),
+        Err(unavailable) => answer::unavailable(unavailable.reason),
+    })
+}
+
+/// Replaces masked ids of the bucket API by the real ones, so that a client can be named as `/v1/usage` shows it.
+fn unmask(doors: &Doors, request: &mut Request) -> Result<(), String> {
+    let Request { domain, descriptors, .. } = request;
+    let buckets = LazyCell::new(|| doors.node.limiter().buckets());
+    let entries = descriptors.iter_mut().flat_map(|descriptor| &mut descriptor.entries);
+    for (key, value) in entries {
+        let Some(range) = masked_ids(domain, key, value) else { continue };
+        let ids = buckets.iter().map(|(_, id)| id).filter(|id| range.contains(id));
+        *value = match ids.collect::<Vec<_>>()[..] {
+            [id] => id.to_string(),
+            [] => return Err(format!("{key}: no bucket has an id like {value:?}; it may have been deleted")),
+            _ => return Err(format!("{key}: several buckets have an id like {value:?}; give the whole id")),
+        };
+    }
+    Ok(())
+}
+
+fn to_answer(request: &Request, verdict: &Verdict, sender: &Sender) -> ExplainAnswer {
+    let domain = &request.domain;
+    let policies = applied_policies(request, verdict);
+    let mut unmatched = verdict.rules().unmatched(request);
+    let others = unmatched.by_ref().take(OTHER_POLICIES_MAX).map(|policy| OtherPolicy {
+        policy: policy_ref(&policy.name),
+        reason: conditions::reason(domain, &Miss::of(policy, request)),
+    });
+    let others: Vec<_> = others.collect();
+    let mut summary = summary(verdict, request.hits) + &about_leases(verdict);
+    if policies.is_empty() && others.is_empty() {
+        summary += " No policy has this domain; check its spelling.";
+    } else if policies.is_empty() {
+        summary.extend(hints::about_id_with_equals_sign(verdict.rules(), request));
+    }
+    let other_domains = hints::other_domains(verdict.rules(), request, sender);
+    // Who finds a denial has asked in the right domain.
+    if verdict.admitted {
+        summary.extend(hints::about_domains(domain, &other_domains));
+    }
+    ExplainAnswer {
+        admitted: verdict.admitted,
+        summary,
+        policies,
+        others,
+        others_omitted: unmatched.count(),
+        revision: verdict.revision,
+        domain: domain.clone(),
+        other_domains,
+    }
+}
+
+fn applied_policies(request: &Request, verdict: &Verdict) -> Vec<AppliedPolicy> {
+    let mut limits = verdict.limits();
+    let mut warnings = warnings(verdict).into_iter();
+    let policies = verdict.policies().map(|(policy, descriptor, overridden)| {
+        let exempt = overridden.as_ref().is_some_and(AppliedOverride::is_exempt);
+        let own_limits = limits.by_ref().take(if exempt { 0 } else { policy.limits.len() });
+        let mut warnings = warnings.next().unwrap_or_default();
+        let matching = verdict.rules().matching_overrides(policy, &request.descriptors[descriptor]);
+        warnings.extend(hints::about_unused_overrides(policy, overridden.as_ref(), matching));
+        AppliedPolicy {
+            policy: policy_ref(&policy.name),
+            client: client(policy, &request.descriptors[descriptor]),
+            enforcement: policy.enforcement,
+            overridden_for: overridden.as_ref().map(|it| conditions::describe(&request.domain, it.matches())),
+            quota_override: match &overridden {
+                Some(AppliedOverride::Object(definition)) => Some(policy_ref(&definition.name)),
+                _ => None,
+            },
+            exempt,
+            warnings,
+            limits: own_limits.zip(&policy.limits).map(|(report, limit)| explained(&report, limit)).collect(),
+        }
+    });
+    policies.collect()
+}
+
+fn explained(report: &LimitReport<'_>, limit: &Limit) -> ExplainedLimit {
+    ExplainedLimit {
+        name: report.name.to_owned(),
+        algorithm: limit.algorithm,
+        limit: report.limit,
+        remaining: report.remaining,
+        exceeded: report.exceeded,
+        reset_seconds: whole_seconds(report.reset),
+        reset_at: report.reset_at.map(|date| date.to_string()),
+        retry_seconds: report.retry.filter(|retry| !retry.is_zero()).map(whole_seconds),
+    }
+}
+
+/// For each of the first policies that apply, its limits that this client cannot reach because of another of them.
+fn warnings(verdict: &Verdict) -> Vec<Vec<String>> {
+    let for_client = |(policy, _, overridden): (&Policy, _, _)| Policy {
+        limits: limits_with(policy, overridden),
+        overrides: Vec::new(),
+        ..policy.clone()
+    };
+    let applied: Vec<_> = verdict.policies().take(COMPARED_POLICIES_MAX).map(for_client).collect();
+    let of = |policy| unreachable_limits(policy, applied.iter(), |_| false).into_iter().map(|it| it.message).collect();
+    applied.iter().map(of).collect()
+}
+
+fn limits_with(policy: &Policy, overridden: Option<AppliedOverride<'_>>) -> Vec<Limit> {
+    match overridden {
+        None => policy.limits.clone(),
+        Some(AppliedOverride::Inline(_, inline)) => inline.limits.clone(),
+        Some(AppliedOverride::Object(definition)) => definition.limits_in(policy).unwrap_or_default(),
+    }
+}
+
+/// The entries by which a policy counts. An address is shown as the network that shares its counters.
+fn client(policy: &Policy, descriptor: &Descriptor) -> BTreeMap<String, String> {
+    let entry = |key: &String| {
+        let counted = policy.counted_value(key, descriptor.value(key)?);
+        Some((key.clone(), shown_value(&policy.domain, key, &counted)))
+    };
+    policy.count_by.iter().filter_map(entry).collect()
+}
+
+/// The limit that decides: of those that deny the request the one with the longest wait, else the one with the least
+/// left.
+fn summary(verdict: &Verdict, hits: i64) -> String {
+    let name = |limit: &LimitReport<'_>| format!("the limit {} of {}", limit.name, policy_ref(limit.policy));
+    if verdict.admitted {
+        return match verdict.limits().filter(|limit| !limit.shadow).min_by_key(|limit| limit.remaining) {
+            None => match verdict.policies().find(|(.., used)| used.as_ref().is_some_and(AppliedOverride::is_exempt)) {
+                Some((policy, ..)) => format!("Admitted: the client is exempt from {}.", policy_ref(&policy.name)),
+                None => "Admitted: no enforced policy applies.".to_owned(),
+            },
+            Some(limit) => {
+                format!("Admitted: {} then has {} of {} left.", name(&limit), limit.remaining, limit.limit)
+            }
+        };
+    }
+    denied_by(verdict).map_or_else(
+        || "Denied.".to_owned(),
+        |limit| {
+            let when = match limit.retry {
+                None => format!("; it never admits {hits} at a time"),
+                Some(_) if limit.window.is_zero() => "; it admits the request when slots are released".to_owned(),
+                Some(Duration::ZERO) => String::new(),
+                Some(retry) => {
+                    let date = limit.reset_at.map(|date| format!(", at {date}")).unwrap_or_default();
+                    format!("; it admits the request in {}{date}", rough(whole_seconds(retry)))
+                }
+            };
+            format!("Denied: {} has {} of {} left{when}.", name(&limit), limit.remaining, limit.limit)
+        },
+    )
+}
+
+/// If a policy asks for leases: whether its limits allow them, and what a bucket loses. Each sentence follows a space.
+fn about_leases(verdict: &Verdict) -> String {
+    if !verdict.policies().any(|(policy, ..)| policy.options.consistency == Leased) {
+        return String::new();
+    }
+    let (mut obstacle, mut loss) = (None, None);
+    for (policy, _, overridden) in verdict.policies() {
+        let policy_name = policy_ref(&policy.name);
+        if !policy.is_leased() {
+            obstacle = Some(format!("{policy_name} has Exact, Shadow or overdraft"));
+            continue;
+        }
+        for limit in &limits_with(policy, overridden) {
+            let (name, burst) = (format!("the limit {} of {policy_name}", limit.name), counted(limit).burst);
+            if lease_ns(limit).is_none() {
+                obstacle = Some(format!("{name} counts slots, or its window or burst is too small"));
+            } else if burst < limit.burst {
+                loss = Some(format!(" With Leased, {name} has a burst of {burst} instead of {}.", limit.burst));
+            }
+        }
+    }
+    let leases = obstacle.map_or_else(|| " The policies allow leases.".to_owned(), |why| format!(" No leases: {why}."));
+    leases + &loss.unwrap_or_default()
+}
+
+/// A time for people, rounded up.
+fn rough(seconds: u64) -> String {
+    match seconds {
+        0..120 => format!("{seconds} s"),
+        120..7200 => format!("{} min", seconds.div_ceil(60)),
+        7200..259_200 => format!("{} h", seconds.div_ceil(3600)),
+        _ => format!("{} days", seconds.div_ceil(86_400)),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,258 @@
+//! `/v1/holds`: reservations, which are charged first and settled later. And checks that are charged once for each id.
+
+use std::sync::Arc;
+use std::time::{Duration as StdDuration, Instant};
+
+use axum::Router;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{Response, StatusCode};
+use axum::response::IntoResponse as _;
+use axum::routing::{get, post};
+use quorate_api::http::{
+    CheckBody, HoldAnswer, HoldBody, HoldOptions, RenewHoldBody, SettleBody, SettledAnswer, parse_body, policy_ref,
+};
+use quorate_api::locks::RenewedAnswer;
+use quorate_api::usage::{HeldCharge, HoldList, LiveHold};
+use quorate_limits::{Request, ReservationCommand, ReservationId, ReservationOutcome, Rules, SLOTS_MAX, Settled};
+use quorate_node_replica::admission::{AttemptOptions, AttemptVerdict, Reservation, Unavailable};
+use serde_json::json;
+
+use super::answer::{BoundedBody, HandlerResult, PathParts, bad_request};
+use super::check_json::{allowed, bounded, to_answer};
+use super::guard::{Callers, refuse};
+use super::idempotency_key::IdempotencyKey;
+use super::locks::{ID_BYTES_MAX, NAME_BYTES_MAX, TTL, WAIT_MAX, nanos, own_seconds, seconds, span, text};
+use super::{BODY_BYTES_MAX, DECISION_DEADLINE, Doors, SharedDoors, answer};
+use crate::access::Sender;
+use crate::half_close::Connection;
+use crate::headers;
+use crate::request_bounds::HITS_MAX;
+
+/// Maximum number of reservations in a list, and of the limits of each.
+const LISTED_MAX: usize = 100;
+const LISTED_CHARGES_MAX: usize = 10;
+
+pub(super) fn routes() -> Router<Arc<Doors>> {
+    Router::new()
+        .route("/v1/holds", post(reserve))
+        .route("/v1/holds/{id}", get(find).delete(release))
+        .route("/v1/holds/{id}/settle", post(settle))
+        .route("/v1/holds/{id}/renew", post(renew))
+}
+
+/// `GET /v1/holds`: reservations in force, of the domains that the sender may use.
+pub(super) async fn list(State(doors): SharedDoors, sender: Sender) -> Response<Body> {
+    let rules = doors.node.rules();
+    let live = doors.node.limiter().live_reservations(LISTED_MAX).into_iter();
+    let own = live.filter(|hold| sender.may_use(|domain| rules.is_id_in(domain, hold.id.0)));
+    let holds = own.map(|hold| LiveHold {
+        owner: hold.owner().map(ToOwned::to_owned),
+        expires_in_seconds: seconds(hold.left_ns),
+        charges: hold
+            .charges()
+            .filter_map(|(policy, limit, hits)| Some((&rules.policy(policy)?.name, limit, hits)))
+            .take(LISTED_CHARGES_MAX)
+            .map(|(policy, limit, hits)| HeldCharge { policy: policy_ref(policy), limit: limit.to_owned(), hits })
+            .collect(),
+    });
+    answer::json(StatusCode::OK, &HoldList { holds: holds.collect() })
+}
+
+async fn reserve(
+    State(doors): SharedDoors,
+    sender: Sender,
+    connection: Connection,
+    key: IdempotencyKey,
+    BoundedBody(body): BoundedBody<BODY_BYTES_MAX>,
+) -> HandlerResult {
+    let (check, options) = parse_body::<HoldBody>(&body).map_err(bad_request)?.into_check();
+    if let Err(denied) = sender.check_domain(&check.domain) {
+        return Ok(refuse(&denied, Callers::Clients));
+    }
+    if check.hits <= 0 {
+        return Err(bad_request(format!("hits: {} cannot be reserved; give 1 or more", check.hits)));
+    }
+    attempt(&doors, &sender, &connection, key.add_to(check), Some(options)).await
+}
+
+/// The reservation for a request, within its bounds.
+fn reservation(options: HoldOptions, request: &Request, rules: &Rules) -> Result<Reservation, String> {
+    let HoldOptions { owner, ttl, slots, wait } = options;
+    let ttl = match (ttl, rules.hold_timeout(request)) {
+        (Some(ttl), _) => span("ttl", ttl, TTL)?,
+        (None, Some(timeout_ns)) => StdDuration::from_nanos(timeout_ns),
+        (None, None) => return Err(
+            "ttl is missing; give when the reservation ends, such as 30s, or create a policy with a Concurrency limit"
+                .to_owned(),
+        ),
+    };
+    if !(1..=SLOTS_MAX).contains(&slots) {
+        return Err(format!("slots: {slots} is out of bounds; give 1 to {SLOTS_MAX}"));
+    }
+    let wait = wait.map_or(Ok(StdDuration::ZERO), |wait| span("wait", wait, (StdDuration::ZERO, WAIT_MAX)))?;
+    let owner = owner.map(|owner| text("owner", &owner, NAME_BYTES_MAX)).transpose()?;
+    Ok(Reservation { ttl, slots, wait, owner })
+}
+
+/// Decides a check that has an id, may be charged partly, or is a reservation.
+pub(super) async fn attempt(
+    doors: &Doors,
+    sender: &Sender,
+    connection: &Connection,
+    check: CheckBody,
+    hold: Option<HoldOptions>,
+) -> HandlerResult {
+    let since = Instant::now();
+    let rules = doors.node.rules();
+    let key = match &check.id {
+        None => None,
+        Some(id) => {
+            let id = text("id", id, ID_BYTES_MAX).map_err(bad_request)?;
+            // How long it waits may differ between repetitions.
+            let lasting = hold.clone().map(|hold| HoldOptions { wait: None, ..hold });
+            let content = serde_json::to_vec(&(&check, lasting)).unwrap_or_default();
+            Some(rules.request_key(sender.name(), &check.domain, &id, &content))
+        }
+    };
+    let is_partial = check.partial;
+    let request = bounded(check).map_err(bad_request)?;
+    let is_reservation = hold.is_some();
+    let reservation = hold.map(|hold| reservation(hold, &request, &rules)).transpose().map_err(bad_request)?;
+    let wait = reservation.as_ref().map_or(StdDuration::ZERO, |reservation| reservation.wait);
+    let options = AttemptOptions { is_partial, key, reservation };
+    let outcome = doors.node.limiter().attempt(&request, options, DECISION_DEADLINE);
+    let outcome = match connection.wait_for(wait, outcome).await {
+        Ok(outcome) => outcome,
+        Err(closed) => return Ok(closed.into_response()),
+    };
+    if !wait.is_zero() {
+        doors.metrics.waited("hold", since.elapsed());
+    }
+    // A client that has agreed to wait does not make the decision slow.
+    let since = since + wait.min(since.elapsed());
+    let (verdict, hits, hold) = match outcome {
+        Ok(Ok(AttemptVerdict { verdict, hits, reservation, .. })) => (verdict, hits, reservation),
+        Ok(Err(outcome)) => return Ok(respond(&outcome)),
+        Err(unavailable) => {
+            let answer = if is_reservation {
+                // There is no reservation, so nothing can be settled.
+                answer::unavailable(unavailable.reason)
+            } else {
+                answer::undecided(&unavailable, || answer::json(StatusCode::OK, &allowed(rules.revision())))
+            };
+            doors.callers.count(since, &Err(unavailable));
+            return Ok(answer);
+        }
+    };
+    let mut shown = to_answer(&verdict);
+    shown.granted = is_partial.then_some(hits);
+    shown.hold = hold
+        .map(|(id, left)| HoldAnswer { id: format!("{:032x}", id.0), expires_in_seconds: own_seconds(nanos(left)) });
+    let status = if verdict.admitted { StatusCode::OK } else { StatusCode::TOO_MANY_REQUESTS };
+    let mut response = answer::json(status, &shown);
+    headers::add_verdict(response.headers_mut(), &verdict);
+    doors.callers.count(since, &Ok(verdict));
+    Ok(response)
+}
+
+/// Sends a command for the reservation with this id.
+async fn send(
+    doors: &Doors,
+    sender: &Sender,
+    id: &str,
+    command: impl FnOnce(ReservationId) -> ReservationCommand,
+) -> HandlerResult {
+    let Some(hold) = u128::from_str_radix(id, 16).ok().filter(|_| id.len() == 32) else {
+        return Err(bad_request(format!("{id:?} is not the id of a reservation; use hold.id of the response")));
+    };
+    let rules = doors.node.rules();
+    if !sender.may_use(|domain| rules.is_id_in(domain, hold)) {
+        return Ok(respond(&ReservationOutcome::Unknown));
+    }
+    let command = command(ReservationId(hold));
+    let is_settlement = matches!(command, ReservationCommand::Settle { .. });
+    Ok(match doors.node.limiter().change_reservation(command, DECISION_DEADLINE).await {
+        Ok(ReservationOutcome::OtherRequest) => {
+            answer::error(StatusCode::CONFLICT, "this reservation was settled with other hits; nothing was changed")
+        }
+        Ok(ReservationOutcome::Ended) if is_settlement => {
+            answer::error(StatusCode::CONFLICT, "this reservation has ended by its release, so it cannot be settled")
+        }
+        Ok(outcome) => respond(&outcome),
+        Err(Unavailable { reason, .. }) => answer::unavailable(reason),
+    })
+}
+
+async fn settle(
+    State(doors): SharedDoors,
+    sender: Sender,
+    PathParts(id): PathParts<String>,
+    BoundedBody(body): BoundedBody<BODY_BYTES_MAX>,
+) -> HandlerResult {
+    let SettleBody { hits } = parse_body(&body).map_err(bad_request)?;
+    if hits > HITS_MAX.unsigned_abs() {
+        return Err(bad_request(format!("hits: {hits} is out of bounds; give 0 to {HITS_MAX}")));
+    }
+    send(&doors, &sender, &id, |hold| ReservationCommand::Settle { reservation: hold, hits }).await
+}
+
+async fn renew(
+    State(doors): SharedDoors,
+    sender: Sender,
+    PathParts(id): PathParts<String>,
+    BoundedBody(body): BoundedBody<BODY_BYTES_MAX>,
+) -> HandlerResult {
+    let RenewHoldBody { ttl } = parse_body(&body).map_err(bad_request)?;
+    let ttl_ns = nanos(span("ttl", ttl, TTL).map_err(bad_request)?);
+    send(&doors, &sender, &id, |hold| ReservationCommand::Renew { reservation: hold, ttl_ns }).await
+}
+
+async fn release(State(doors): SharedDoors, sender: Sender, PathParts(id): PathParts<String>) -> HandlerResult {
+    send(&doors, &sender, &id, ReservationCommand::Release).await
+}
+
+async fn find(State(doors): SharedDoors, sender: Sender, PathParts(id): PathParts<String>) -> HandlerResult {
+    send(&doors, &sender, &id, ReservationCommand::Find).await
+}
+
+fn respond(outcome: &ReservationOutcome) -> Response<Body> {
+    match *outcome {
+        ReservationOutcome::Settled(Settled { charged, refunded, overdrawn }) => {
+            answer::json(StatusCode::OK, &SettledAnswer { charged, refunded, overdrawn })
+        }
+        ReservationOutcome::Live { left_ns } => {
+            answer::json(StatusCode::OK, &RenewedAnswer { expires_in_seconds: own_seconds(left_ns) })
+        }
+        ReservationOutcome::Released(released) => answer::json(StatusCode::OK, &json!({ "released": released })),
+        ReservationOutcome::OtherRequest => {
+            answer::error(StatusCode::CONFLICT, "this id was used for another request; nothing was changed")
+        }
+        ReservationOutcome::Ended => {
+            answer::error(StatusCode::CONFLICT, "this reservation has ended; make a new one, with a new id")
+        }
+        ReservationOutcome::Unknown => {
+            let text = "there is no such reservation, or it has ended; it can be settled for a minute after its end";
+            answer::error(StatusCode::NOT_FOUND, text)
+        }
+        ReservationOutcome::TooManyOfOwner { max } => {
+            let text = format!("this owner has {max} reservations already, or fewer with many limits; release some");
+            answer::error(StatusCode::INSUFFICIENT_STORAGE, text)
+        }
+        ReservationOutcome::Full { bytes, max } => {
+            let text = format!("reservations and kept answers take {bytes} bytes of memory, of {max}; settle some");
+            answer::error(StatusCode::SERVICE_UNAVAILABLE, text)
+        }
+        ReservationOutcome::NotYet => {
+            let text = "not all members support reservations and ids yet; upgrade all of them";
+            answer::error(StatusCode::SERVICE_UNAVAILABLE, text)
+        }
+        // Only `attempt` gets it.
+        ReservationOutcome::Attempted(_) | ReservationOutcome::Repeated(_) | ReservationOutcome::Leased(_) => {
+            answer::error(StatusCode::INTERNAL_SERVER_ERROR, "unexpected outcome")
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,84 @@
+//! Answers the most frequent requests without the router.
+//!
+//! Routing costs as much as the decision: several boxed futures and bodies, and a map of extensions. A request whose sender may
+//! not ask is left to the router, which refuses it.
+
+use std::sync::Arc;
+
+use axum::BoxError;
+use axum::body::{Body, Bytes, HttpBody};
+use axum::extract::State;
+use axum::http::{Method, Request, Response, Version};
+use axum::response::IntoResponse as _;
+use futures::future::BoxFuture;
+use quorate_api::spec::DEFAULT_DOMAIN;
+use quorate_node_network::security::Role;
+
+use super::answer::read;
+use super::guard::Callers;
+use super::idempotency_key::IdempotencyKey;
+use super::{Doors, authorize, check, rate};
+use crate::access::{Access, Origin, Sender};
+
+/// The data port's shortcut. Empty for other ports.
+#[derive(Clone, Default)]
+pub struct Shortcut(Option<Arc<(Arc<Doors>, Access)>>);
+
+impl Shortcut {
+    pub fn new(doors: &Arc<Doors>, access: &Access) -> Self {
+        Self(Some(Arc::new((Arc::clone(doors), access.clone()))))
+    }
+
+    /// The response to `POST /rate/increment` or `/v1/authorize` over HTTP/1.1. It needs no bound on its memory, because it
+    /// is small, and a connection has one at a time.
+    ///
+    /// Boxed, or every request would copy the largest of these futures several times, also over gRPC.
+    pub fn answer<'a, B: HttpBody>(
+        &'a self,
+        request: &'a Request<B>,
+        origin: &Origin,
+    ) -> Option<BoxFuture<'a, Response<Body>>> {
+        let (uri, headers) = (request.uri(), request.headers());
+        match uri.path() {
+            _ if request.version() != Version::HTTP_11 => None,
+            "/rate/increment" if request.method() == Method::POST => {
+                let (doors, _) = self.admit(Callers::ClientsOf(DEFAULT_DOMAIN), request, origin)?;
+                Some(Box::pin(rate::decide(doors, uri)))
+            }
+            "/v1/authorize" if request.body().is_end_stream() => {
+                let (doors, sender) = self.admit(Callers::Gateways, request, origin)?;
+                Some(Box::pin(async move { authorize::decide(doors, &sender, uri, headers).await }))
+            }
+            _ => None,
+        }
+    }
+
+    /// What answers `POST /v1/check` and who sends it, if this is such a request.
+    pub(crate) fn for_check<B>(&self, request: &Request<B>, origin: &Origin) -> Option<(&Arc<Doors>, Sender)> {
+        let is_check = request.method() == Method::POST && request.uri().path() == "/v1/check";
+        is_check.then(|| self.admit(Callers::Clients, request, origin))?
+    }
+
+    fn admit<B>(&self, callers: Callers, request: &Request<B>, origin: &Origin) -> Option<(&Arc<Doors>, Sender)> {
+        let (doors, access) = self.0.as_deref()?;
+        let token = access.is_required.then(|| request.headers().get(callers.header())).flatten();
+        let sender = access.sender(token, Some(origin), Role::Decide).and_then(|sender| callers.check(sender));
+        Some((doors, sender.ok()?))
+    }
+}
+
+/// The response to `POST /v1/check`.
+pub(crate) async fn answer_check<B>(doors: &Arc<Doors>, sender: Sender, request: Request<B>) -> Response<Body>
+where
+    B: HttpBody<Data = Bytes> + Send,
+    B::Error: Into<BoxError>,
+{
+    let key = IdempotencyKey::of(request.headers());
+    match read(request.into_body()).await {
+        Ok(body) => check::check(State(Arc::clone(doors)), sender, key, body).await.into_response(),
+        Err(refusal) => refusal,
+    }
+}
+
+#[cfg(test)]
+mod tests;

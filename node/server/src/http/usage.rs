@@ -1,0 +1,127 @@
+//! `GET /v1/usage`: who has used the quotas of the cluster recently.
+
+mod csv;
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use axum::Router;
+use axum::body::Body;
+use axum::extract::{RawQuery, State};
+use axum::http::header::CONTENT_TYPE;
+use axum::http::{Response, StatusCode};
+use axum::response::IntoResponse as _;
+use axum::routing::get;
+use quorate_api::http::policy_ref;
+use quorate_api::usage::{ClientUsage, PolicyUsage, UsageAnswer};
+use quorate_limits::{Enforcement, Policy, PolicyName, Rules};
+use quorate_node_platform::long_work;
+use quorate_node_replica::built_in_policies::shown_value;
+use quorate_node_replica::node::ClusterUsage;
+use quorate_node_replica::peers::usage;
+
+use super::answer::{HandlerResult, PathParts, bad_request};
+use super::query::parameter;
+use super::{Doors, SharedDoors, answer, holds};
+use crate::access::Sender;
+
+/// All members are asked at most this often, however many clients ask.
+const RECENT: Duration = Duration::from_secs(1);
+
+pub(super) fn routes() -> Router<Arc<Doors>> {
+    Router::new()
+        .route("/v1/usage", get(usage))
+        .route("/v1/usage/{namespace}/{name}", get(usage_of))
+        .route("/v1/holds", get(holds::list))
+}
+
+/// `GET /v1/usage`: the policies that are used most, and the heaviest clients of each.
+async fn usage(State(doors): SharedDoors, sender: Sender, RawQuery(query): RawQuery) -> HandlerResult {
+    let format = Format::of(query.as_deref()).map_err(bad_request)?;
+    let mut recent = doors.recent_usage.lock().await;
+    let usage = match &*recent {
+        Some((at, usage)) if at.elapsed() < RECENT => Arc::clone(usage),
+        _ => Arc::clone(&recent.insert((Instant::now(), Arc::new(doors.node.usage(None).await))).1),
+    };
+    drop(recent);
+    // With thousands of policies this takes a tenth of a second.
+    Ok(long_work(|| format.answer(&to_answer(Arc::unwrap_or_clone(usage), &doors.node.rules(), &sender))))
+}
+
+/// `GET /v1/usage/{namespace}/{name}`: the heaviest clients of one policy.
+async fn usage_of(
+    State(doors): SharedDoors,
+    sender: Sender,
+    PathParts((namespace, name)): PathParts<(String, String)>,
+    RawQuery(query): RawQuery,
+) -> HandlerResult {
+    let format = Format::of(query.as_deref()).map_err(bad_request)?;
+    let name = PolicyName { namespace, name };
+    let rules = doors.node.rules();
+    if rules.find(&name).is_none() {
+        return Ok(super::policies::unknown(&name));
+    }
+    Ok(format.answer(&to_answer(doors.node.usage(Some(&name)).await, &rules, &sender)))
+}
+
+/// The parameter `format`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Format {
+    Json,
+    Csv,
+}
+
+impl Format {
+    fn of(query: Option<&str>) -> Result<Self, String> {
+        match parameter(query, "format") {
+            Ok(None) => Ok(Self::Json),
+            Ok(Some(format)) if format == "json" => Ok(Self::Json),
+            Ok(Some(format)) if format == "csv" => Ok(Self::Csv),
+            _ => Err("format: give json or csv".to_owned()),
+        }
+    }
+
+    fn answer(self, usage: &UsageAnswer) -> Response<Body> {
+        match self {
+            Self::Json => answer::json(StatusCode::OK, usage),
+            Self::Csv => ([(CONTENT_TYPE, "text/csv; charset=utf-8")], csv::of(usage)).into_response(),
+        }
+    }
+}
+
+/// Lists the busiest policies of the domains that the sender may use.
+fn to_answer(counted: ClusterUsage, rules: &Rules, sender: &Sender) -> UsageAnswer {
+    let ClusterUsage { usage, members, reporting, restarted } = counted;
+    // Without its keys, what a policy has counted says nothing. It was deleted a moment ago.
+    let known = usage.policies.into_iter().filter_map(|(name, usage)| Some((rules.find(&name)?.3, usage)));
+    let visible: Vec<_> = known.filter(|(policy, _)| sender.check_domain(&policy.domain).is_ok()).collect();
+    // A shadow policy counts denials that no client has seen.
+    let enforced = visible.iter().filter(|(policy, _)| policy.enforcement == Enforcement::Enforce);
+    let (hits, denied) = enforced.fold((0, 0), |(hits, denied), (_, usage)| (hits + usage.hits, denied + usage.denied));
+    let mut policies: Vec<_> = visible
+        .into_iter()
+        .map(|(policy, usage::PolicyUsage { hits, denied, error, clients })| PolicyUsage {
+            policy: policy_ref(&policy.name),
+            hits,
+            denied,
+            error,
+            clients: clients.into_iter().map(|usage| to_client(policy, &usage)).collect(),
+            domain: policy.domain.clone(),
+        })
+        .collect();
+    policies.sort_by_key(|policy| std::cmp::Reverse(policy.hits));
+    let policies_omitted = policies.len().saturating_sub(usage::RETURNED_POLICIES);
+    policies.truncate(usage::RETURNED_POLICIES);
+    let seconds = usage.span.as_secs();
+    UsageAnswer { seconds, members, reporting, restarted, policies, policies_omitted, hits, denied }
+}
+
+fn to_client(policy: &Policy, usage: &usage::ClientUsage) -> ClientUsage {
+    let entries = policy.count_by.iter().zip(&usage.values);
+    ClientUsage {
+        client: entries.map(|(key, value)| (key.clone(), shown_value(&policy.domain, key, value))).collect(),
+        hits: usage.hits,
+        denied: usage.denied,
+        near_limit: usage.near_limit,
+    }
+}

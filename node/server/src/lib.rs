@@ -1,0 +1,31 @@
+//! The APIs for clients and gateways. Each parses the requests of one wire format, gets a decision from the replica, and
+//! renders the response.
+//!
+//! [`http`] contains the HTTP routes, [`rls`] Envoy's rate limit service, and [`resp`] the Redis protocol. [`access`] knows
+//! who may use them, and [`metrics`] counts what they do. Below them, a [`Server`] accepts and drains the connections of a
+//! port, [`connections`] serves those that speak HTTP, and [`open_files`] determines how many there can be.
+//!
+//! This crate must not know openraft, flags or environment variables.
+#![allow(missing_docs, reason = "nobody outside this repository imports it; docs state what a name does not")]
+
+mod accept;
+pub mod access;
+mod caller;
+pub mod connections;
+mod half_close;
+mod headers;
+pub mod http;
+mod listener;
+pub mod metrics;
+pub mod open_files;
+mod request_body;
+mod request_bounds;
+mod request_span;
+pub mod resp;
+mod response_body;
+pub mod rls;
+mod write_together;
+
+pub use accept::Server;
+pub use listener::Listener;
+pub use request_bounds::check_bounds;
