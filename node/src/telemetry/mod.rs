@@ -5,6 +5,8 @@ use std::io::{self, IsTerminal as _};
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::EnvFilter;
 
+mod released_targets;
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogSettings {
     /// A filter in the syntax of `tracing_subscriber`'s `EnvFilter`.
@@ -53,7 +55,8 @@ fn with_quiet_libraries(filter: &str) -> String {
 /// # Errors
 /// It was called before, or the filter is invalid.
 pub fn start(settings: &LogSettings) -> Result<(), String> {
-    let filter = EnvFilter::try_new(with_quiet_libraries(&settings.filter)).map_err(|error| error.to_string())?;
+    let filter = released_targets::translate(&with_quiet_libraries(&settings.filter));
+    let filter = EnvFilter::try_new(filter).map_err(|error| error.to_string())?;
     let builder = tracing_subscriber::fmt().with_env_filter(filter).with_writer(io::stderr);
     match settings.format {
         LogFormat::Text => builder.with_ansi(io::stderr().is_terminal()).try_init(),
