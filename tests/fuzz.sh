@@ -9,10 +9,7 @@ shift
 
 # Only our own crates are instrumented for libFuzzer. Dependencies are built as usual.
 export RUSTC_WORKSPACE_WRAPPER="$PWD/tests/fuzz/rustc-with-coverage"
-# A short run would be shorter than the optimization.
-optimization=()
-[[ $amount == *s ]] || optimization=(--profile test)
-build --bin fuzz --features quorate-fuzz/libfuzzer "${optimization[@]}"
+build --bin fuzz --features quorate-fuzz/libfuzzer
 unset RUSTC_WORKSPACE_WRAPPER
 
 case $amount in

@@ -32,15 +32,15 @@ git archive "$commit" | tar -x -C "$source"
 # Cargo enables the features of all selected packages, so a package that is never built depends on all current crates.
 cp Cargo.lock "$source"
 sed -i '/^\[profile/,$d; s/^members = \[/&"current", /' "$source/Cargo.toml"
-sed -n '/^\[profile/,$p' Cargo.toml | grep -v '^quorate-node\.' >>"$source/Cargo.toml"
+sed -n '/^\[profile/,$p' Cargo.toml >>"$source/Cargo.toml"
 install -D /dev/null "$source/current/src/lib.rs"
 {
   printf 'package = { name = "current", edition = "2024" }\n[dependencies]\n'
-  for crate in client node operator tests/{bench,harness,kubernetes,simulation}; do
+  for crate in client node operator tests/{bench,fuzz,harness,kubernetes,simulation}; do
     echo "$(sed -n '0,/^name = "\(.*\)"/s//\1/p' "$crate/Cargo.toml") = { path = \"$PWD/$crate\" }"
   done
-  # These two have no library to depend on.
-  sed -n '/dependencies]$/,/^$/s/\.workspace = true//p' tests/{fuzz,system}/Cargo.toml | grep -v '^quorate-' |
+  # It has no library to depend on.
+  sed -n '/dependencies]$/,/^$/s/\.workspace = true//p' tests/system/Cargo.toml | grep -v '^quorate-' |
     while read -r library; do grep "^$library = " Cargo.toml; done
 } >"$source/current/Cargo.toml"
 # With a target directory of its own, it does not replace the programs that other tests are running.

@@ -2,7 +2,7 @@
 //!
 //! Everything runs on one host: the nodes, the servers that they are compared with, and the load. Each [`Part`] measures
 //! its rows in rounds, and reports a row only if every response was as expected. `docs/benchmarks.md` has the results, and
-//! `docs/benchmark-figures.md` the method.
+//! `tests/bench/README.md` the method.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,

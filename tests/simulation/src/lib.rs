@@ -38,8 +38,6 @@ pub mod run;
 pub mod scenarios;
 #[cfg(test)]
 mod storage_suite;
-#[cfg(test)]
-mod tests;
 pub mod totals;
 pub mod wall_clock;
 mod without_traffic;

@@ -7,14 +7,14 @@ use futures::future::join_all;
 use quorate_harness::cluster::figure;
 use quorate_node_platform::Platform as _;
 use quorate_node_replica::admission::Consistency;
-
-use super::scenario_seeds;
-use crate::scenarios::cluster::{
+use quorate_simulation::scenarios::cluster::{
     self, COMMIT_TIME, Cluster, FOLLOWER, HOSTS, LEADER, OTHER_FOLLOWER, TIMEOUT, script, with_policy,
 };
-use crate::scenarios::{locks, slots};
-use crate::workload::{self, Key, Kind, SLOTS};
-use crate::{Sim, chance, clients};
+use quorate_simulation::scenarios::{locks, slots};
+use quorate_simulation::workload::{self, Key, Kind, SLOTS};
+use quorate_simulation::{Sim, chance, clients};
+
+use super::scenario_seeds;
 
 /// A counter that is never used up, so that the cluster decides every request.
 const COUNTER: Key = Key { kind: Kind::Long, client: "a" };

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use quorate_node_platform::Platform as _;
+use quorate_simulation::Sim;
+use quorate_simulation::scenarios::cluster::{self, Cluster, LEADER, script};
+use quorate_simulation::workload::{Key, Kind};
 
 use super::scenario_seeds;
-use crate::Sim;
-use crate::scenarios::cluster::{self, Cluster, LEADER, script};
-use crate::workload::{Key, Kind};
 
 const COUNTER: Key = Key { kind: Kind::Long, client: "a" };
 const SPAN: Duration = Duration::from_secs(6);

@@ -1,15 +1,16 @@
 //! Runs the node's own code in a simulated world on many seeds, and verifies that this catches deliberate bugs.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "test code")]
 
 mod durations;
 mod idle;
 
 use std::ops::Range;
 
-use crate::campaign::{self, Campaign};
-use crate::run::{self, Report};
-use crate::scenarios::{self, openraft_issues, under_load};
 use quorate_harness::cluster::figure;
 use quorate_node_replica::bugs::Bug;
+use quorate_simulation::campaign::{self, Campaign};
+use quorate_simulation::run::{self, Report};
+use quorate_simulation::scenarios::{self, openraft_issues, under_load};
 
 /// A number from an environment variable.
 fn setting(name: &str, unless_set: u64) -> u64 {
