@@ -43,7 +43,7 @@ run_tests() {
       tests/test_failures.py::test_slow_answer_does_not_exceed_the_timeout \
       tests/test_lock.py::test_nodes_unreachable_raise_after_the_wait
     ;;
-  faults) tests/faults.sh clocks:: partitions::node_ partitions::partially_connected_nodes ;;
+  faults) tests/faults.sh clocks:: partitions::node_ partitions::partially_connected_nodes partitions::leaders_link_is_slow ;;
   kubernetes)
     wanted=(
       install::readme_commands_start_a_cluster

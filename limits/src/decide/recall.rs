@@ -1,4 +1,7 @@
 //! Requests that must wait until nodes have returned [leases](crate::policy::leases).
+//!
+//! A refund, a reset, or a request that would be denied gets the outcome `Recalled`. All nodes see that in the log and
+//! return their leases. The request is then sent again.
 
 use smallvec::SmallVec;
 

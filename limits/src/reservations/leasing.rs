@@ -1,4 +1,7 @@
 //! Takes, recalls and ends [leases](crate::policy::leases).
+//!
+//! A lease is a reservation that a node makes for itself. It charges at most half of the remaining quota. The node
+//! settles it with the hits that it used; a lease that is not returned counts as used.
 
 use std::sync::Arc;
 

@@ -1,4 +1,8 @@
 //! Every change of counters and reservations: decisions, resets, reservations, leases and requests with an idempotency key.
+//!
+//! `attempt` returns the stored answer if the request's `id` is known. Otherwise it decides, charges, and records in
+//! the `ReservationTable` what it added to each counter. `lifetime` renews a reservation without touching a counter.
+//! `settlement` refunds or charges the difference. If nobody settles, the leader writes an entry at the expiry.
 
 mod attempt;
 mod charging;

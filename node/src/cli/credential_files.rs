@@ -65,7 +65,7 @@ impl CredentialFiles {
 impl Files {
     fn tls_config(&self) -> Result<Option<Arc<ClientConfig>>, String> {
         let pair = self.cert.as_ref().zip(self.key.as_ref()).map(|(cert, key)| (cert.text.clone(), key.text.clone()));
-        self.ca.as_ref().map(|ca| client_config(&ca.text, pair)).transpose()
+        self.ca.as_ref().map(|ca| client_config(&ca.text, pair)).transpose().map_err(|error| error.to_string())
     }
 }
 

@@ -70,7 +70,7 @@ async fn report(dir: &Path, entries: u64) -> (String, Vec<String>) {
     let snapshot = snapshot(dir).await;
     let covered = snapshot.as_ref().ok().map(|(covered, _)| *covered);
     add(snapshot.map(|(_, text)| text));
-    match LogCopy::open(dir) {
+    match LogCopy::open(dir).map_err(|error| error.to_string()) {
         Ok(Some(copy)) => {
             let state = copy.log.state();
             // A damaged snapshot was reported already.

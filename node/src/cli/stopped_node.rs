@@ -24,7 +24,9 @@ pub(super) async fn replayed(dir: &Path, index: Option<u64>) -> Result<(Option<L
         Some(image) => decode_snapshot(&image).await.map_err(|error| error.to_string())?,
         None => (None, StateMachine::default()),
     };
-    let copy = LogCopy::open(dir)?.ok_or_else(|| format!("there is no log in {}", dir.display()))?;
+    let copy = LogCopy::open(dir)
+        .map_err(|error| error.to_string())?
+        .ok_or_else(|| format!("there is no log in {}", dir.display()))?;
     let Some(last) = copy.log.state().last.max(covered) else {
         return Err(format!("the log in {} is empty: its node has never joined a cluster", dir.display()));
     };

@@ -32,7 +32,7 @@ pub(super) fn run(args: &TokenArgs) -> Result<(), Failure> {
     for domain in args.domains.iter().filter(|domain| domain.parse::<Roles>().is_ok()) {
         eprintln!("note: {domain} is a domain here; roles are separated by commas, as in {},{domain}", args.roles);
     }
-    Tokens::parse(&line).map_err(|error| invalid(&error))?;
+    Tokens::parse(&line).map_err(|error| invalid(&error.to_string()))?;
     eprintln!("The token of {}, which is not shown again:\n{token}\nThe line for TOKENS_FILE:", args.name);
     println!("{line}");
     Ok(())

@@ -36,6 +36,17 @@ pub struct Identity {
     pub removed: bool,
 }
 
+/// A node cannot restore a backup, because it has a cluster.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "node {node} already belongs to cluster {cluster}, and nothing was changed. A restore starts a new cluster: use a node \
+     with an empty DATA_DIR and BOOTSTRAP_EXPECT=0"
+)]
+pub struct AlreadyInCluster {
+    node: String,
+    cluster: ClusterId,
+}
+
 impl Identity {
     /// That of an empty disk at its first start. Frames use the id 0 for an unknown node, so it becomes 1.
     pub fn first(node: u64, name: String, address: Option<String>) -> Self {
@@ -45,15 +56,11 @@ impl Identity {
     /// Succeeds if this node has never belonged to a cluster, nor promised to.
     ///
     /// # Errors
-    /// Its cluster and the remedy, as a message.
-    pub fn check_unused(&self) -> Result<(), String> {
+    /// It has a cluster.
+    pub fn check_unused(&self) -> Result<(), AlreadyInCluster> {
         let Some(cluster) = self.cluster.or(self.promise.as_ref().map(|promise| promise.cluster)) else {
             return Ok(());
         };
-        Err(format!(
-            "node {} already belongs to cluster {cluster}, and nothing was changed. A restore starts a new cluster: use a node \
-             with an empty DATA_DIR and BOOTSTRAP_EXPECT=0",
-            self.name
-        ))
+        Err(AlreadyInCluster { node: self.name.clone(), cluster })
     }
 }

@@ -40,8 +40,8 @@ pub use file_log::FileLog;
 pub use file_snapshot::FileSnapshotStore;
 pub use flushes::FLUSH_SECONDS;
 pub use folder::{DirectoryLock, lock_for_reading};
-pub use identity::{Identity, Promise};
-pub use read_only::{LogCopy, read_identity, read_snapshots};
+pub use identity::{AlreadyInCluster, Identity, Promise};
+pub use read_only::{LogCopy, LogCopyError, read_identity, read_snapshots};
 pub use replace_file::sync_folder_of;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -39,24 +39,35 @@ pub struct LogCopy {
     _folder: TemporaryFolder,
 }
 
+/// Why a log cannot be read from a copy.
+#[derive(Debug, thiserror::Error)]
+pub enum LogCopyError {
+    #[error("cannot copy {from} to {to}: {error}; set TMPDIR to a folder with enough space")]
+    Copy { from: PathBuf, to: PathBuf, error: io::Error },
+    /// The text of an [`OpenError`], with the path of the original instead of the copy.
+    #[error("{0}")]
+    Open(String),
+}
+
 impl LogCopy {
     /// Copies the log in the data folder `folder`; `None` if there is none.
     ///
     /// # Errors
-    /// When the log cannot be copied or is damaged, as a message that names the original file.
-    pub fn open(folder: &Path) -> Result<Option<Self>, String> {
+    /// When the log cannot be copied or is damaged.
+    pub fn open(folder: &Path) -> Result<Option<Self>, LogCopyError> {
         let original = folder.join(LOG_FOLDER);
         if !original.exists() {
             return Ok(None);
         }
         let copy = TemporaryFolder::new();
-        copy.fill(&original).map_err(|error| {
-            let (from, to) = (original.display(), copy.0.display());
-            format!("cannot copy {from} to {to}: {error}; set TMPDIR to a folder with enough space")
+        copy.fill(&original).map_err(|error| LogCopyError::Copy {
+            from: original.clone(),
+            to: copy.0.clone(),
+            error,
         })?;
         let of_original =
             |error: OpenError| error.to_string().replace(&*copy.0.to_string_lossy(), &original.to_string_lossy());
-        let opened = open(&copy.0).map_err(of_original)?;
+        let opened = open(&copy.0).map_err(|error| LogCopyError::Open(of_original(error)))?;
         Ok(opened.map(|(log, torn_bytes)| Self { log, torn_bytes, _folder: copy }))
     }
 }
@@ -174,6 +185,6 @@ mod tests {
         let chunk = chunk_files(&folder.path().join(LOG_FOLDER)).unwrap().pop().unwrap().path;
         fs::write(&chunk, "damaged").unwrap();
         let error = LogCopy::open(folder.path()).err().unwrap();
-        assert!(error.starts_with(&format!("{} is damaged at offset 0: ", chunk.display())), "{error}");
+        assert!(error.to_string().starts_with(&format!("{} is damaged at offset 0: ", chunk.display())), "{error}");
     }
 }

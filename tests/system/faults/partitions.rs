@@ -205,7 +205,7 @@ async fn leaders_link_is_slow_and_lossy_counters_stay_exact() {
     let recovered = wait_until_admitted(&cluster, &[0, 1, 2], client_id, &mut own).await;
     let history = running.stop().await;
     assert_requests_charged(&cluster, &history, &own, client_id).await;
-    assert!(recovered < RECOVERY_MAX, "all nodes decide only {recovered:?} after the repair");
+    documented_duration("a slow link: until all nodes decide after the repair", recovered, RECOVERY_MAX);
     figure(&format!(
         "leader's link at 512 kbit/s and 10 % of packets lost in each direction, for 10 s: {during} admitted during \
          that time, {} unknown, recovered after {recovered:.2?}",

@@ -14,6 +14,8 @@ use chacha20poly1305::{XChaCha20Poly1305, XNonce};
 use quorate_certificates::{GOSSIP_KEY_BYTES, fingerprint};
 use ring::digest::{SHA256, digest};
 
+use super::InvalidCredentials;
+
 const HEAD: [u8; 3] = [b'Q', b's', 1];
 const NONCE_BYTES: usize = 24;
 const TAG_BYTES: usize = 16;
@@ -61,7 +63,7 @@ impl GossipKeys {
     ///
     /// # Errors
     /// Which line is invalid, without its content.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, InvalidCredentials> {
         let lines = quorate_api::text::lines(text);
         let key = |(number, line): (usize, &str)| match line {
             _ if line.eq_ignore_ascii_case("plain") => Ok(None),
@@ -74,9 +76,9 @@ impl GossipKeys {
         };
         let keys = lines.map(key).collect::<Result<Vec<_>, _>>()?;
         match keys.len() {
-            0 => Err("it contains no key".to_owned()),
+            0 => Err("it contains no key".into()),
             1..=KEYS_MAX => Ok(Self { keys, fingerprint: fingerprint([Some(text.as_bytes())]) }),
-            more => Err(format!("it contains {more} keys; at most {KEYS_MAX} are possible")),
+            more => Err(format!("it contains {more} keys; at most {KEYS_MAX} are possible").into()),
         }
     }
 }
@@ -254,7 +256,7 @@ mod tests {
     #[test]
     fn invalid_keys_are_refused_without_quoting_them() {
         for text in ["", "plain\nc2hvcnQ=", "plain\nsecret!", &["plain"; 5].join("\n")] {
-            let error = GossipKeys::parse(text).map(|_| ()).unwrap_err();
+            let error = GossipKeys::parse(text).map(|_| ()).unwrap_err().to_string();
             assert!(!error.contains("c2hv") && !error.contains("secret"), "{error}");
         }
     }

@@ -2,6 +2,7 @@
 
 mod connection;
 mod connection_limiter;
+mod error;
 mod gossip_seal;
 mod own_certificate;
 mod reload;
@@ -12,6 +13,7 @@ mod tokens;
 
 pub use connection::{Connection, Refused, Stream, TlsSource, Trust, accept, connect};
 pub use connection_limiter::{ConnectionLimiter, ConnectionPermit};
+pub use error::InvalidCredentials;
 pub use gossip_seal::{GossipKeys, SEAL_BYTES, Seal, SealError};
 pub use reload::{Contents, watch};
 pub use tls::{Mode, TLS_FILES, Tls, client_config};

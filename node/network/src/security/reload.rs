@@ -10,6 +10,8 @@ use quorate_api::text::{FILE_BYTES_MAX, read_bounded};
 use quorate_node_platform::{Platform as _, Tokio};
 use tokio::sync::watch;
 
+use super::InvalidCredentials;
+
 /// The interval at which the files are read.
 const PERIOD: Duration = Duration::from_secs(1);
 /// The link that Kubernetes replaces when it changes the files of a volume, all at once.
@@ -26,8 +28,8 @@ pub type Contents = Vec<Option<Vec<u8>>>;
 pub fn watch<T: Send + Sync + 'static>(
     folder: PathBuf,
     names: Vec<String>,
-    parse: impl Fn(&Contents, Option<&T>) -> Result<T, String> + Send + 'static,
-) -> Result<watch::Receiver<Arc<T>>, String> {
+    parse: impl Fn(&Contents, Option<&T>) -> Result<T, InvalidCredentials> + Send + 'static,
+) -> Result<watch::Receiver<Arc<T>>, InvalidCredentials> {
     let place = std::path::absolute(&folder).unwrap_or_else(|_| folder.clone()).display().to_string();
     let mut known = read(&folder, &names).map_err(|error| format!("cannot read {place}: {error}"))?;
     let value = parse(&known, None).map_err(|error| format!("{place}: {error}"))?;
@@ -52,7 +54,7 @@ pub fn watch<T: Send + Sync + 'static>(
                         // They are tried again: a certificate becomes valid with time.
                         Err(error) => (Some(Err(error)), known, contents),
                     },
-                    Err(error) => (Some(Err(error.to_string())), known, seen),
+                    Err(error) => (Some(Err(error.to_string().into())), known, seen),
                 };
                 (files, value, known, seen)
             });

@@ -138,7 +138,7 @@ fn certificates_that_nodes_cannot_use_are_refused_with_the_name_of_the_file() {
         (with(3, Some(b"maybe")), "mode must be accept, send or require"),
         (client, "tls.crt must contain a URI like quorate://NAMESPACE/CLUSTER/node"),
     ] {
-        let error = Tls::for_peers(&files).map(|_| ()).unwrap_err();
+        let error = Tls::for_peers(&files).map(|_| ()).unwrap_err().to_string();
         assert!(error.contains(expected) && !error.contains("secret"), "{error}");
         assert!(!error.contains("115, 101, 99"), "nor as bytes: {error}");
     }
@@ -193,14 +193,17 @@ fn certificate_that_others_would_refuse_does_not_replace_a_good_one() {
         (files(&theirs, &node, LEAF_VALID, &[&ours], "require"), "is not issued by an authority in ca.crt", false),
         (files(&ours, &identity("other", Part::Node), LEAF_VALID, &[&ours], "require"), "but this node is", false),
     ] {
-        let replace =
-            |parse: fn(&Contents) -> Result<Tls, String>| parse(&new).unwrap().may_replace(&parse(&good).unwrap());
-        let error = replace(Tls::for_peers).unwrap_err();
+        let replace = |parse: fn(&Contents) -> Result<Tls, InvalidCredentials>| {
+            parse(&new).unwrap().may_replace(&parse(&good).unwrap())
+        };
+        let error = replace(Tls::for_peers).unwrap_err().to_string();
         assert!(error.starts_with("tls.crt ") && error.contains(expected), "{error}");
-        assert_eq!(replace(Tls::for_clients).err(), is_for_all.then_some(error));
+        assert_eq!(replace(Tls::for_clients).err().map(|error| error.to_string()), is_for_all.then_some(error));
     }
     let nameless = Tls::for_clients(&changed_files(&ours, |it| it.subject_alt_names.clear())).unwrap();
-    assert!(nameless.may_replace(&Tls::for_clients(&good).unwrap()).unwrap_err().contains("no subjectAltName"));
+    assert!(
+        nameless.may_replace(&Tls::for_clients(&good).unwrap()).unwrap_err().to_string().contains("no subjectAltName")
+    );
     assert_eq!(nameless.may_replace(&nameless), Ok(()));
     let renewed = Tls::for_peers(&changed_files(&ours, |_| {})).unwrap();
     assert_eq!(renewed.may_replace(&Tls::for_peers(&good).unwrap()), Ok(()));
@@ -213,7 +216,7 @@ async fn refused_files_are_tried_again_without_a_change() {
     let attempts = std::sync::atomic::AtomicU32::new(0);
     let parse = move |contents: &Contents, _: Option<&Contents>| {
         let attempt = attempts.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
-        if attempt == 1 { Err("not valid yet".to_owned()) } else { Ok(contents.clone()) }
+        if attempt == 1 { Err("not valid yet".into()) } else { Ok(contents.clone()) }
     };
     let mut source = watch(folder.path().to_owned(), vec!["file".to_owned()], parse).unwrap();
     fs::write(folder.path().join("file"), "new").unwrap();
@@ -267,6 +270,6 @@ fn pipe_in_place_of_a_file_is_refused_and_not_waited_for() {
     let folder = tempfile::tempdir().unwrap();
     let created = std::process::Command::new("mkfifo").arg(folder.path().join("tokens")).status().unwrap();
     assert!(created.success());
-    let error = watch(folder.path().to_owned(), vec!["tokens".to_owned()], |_, _| Ok(())).unwrap_err();
+    let error = watch(folder.path().to_owned(), vec!["tokens".to_owned()], |_, _| Ok(())).unwrap_err().to_string();
     assert!(error.contains("it is not a file"), "{error}");
 }

@@ -17,6 +17,7 @@ use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 
+use super::InvalidCredentials;
 use super::own_certificate::{check_for_clients, check_for_peers};
 use super::reload::Contents;
 
@@ -140,7 +141,7 @@ fn unusable(error: rustls::Error) -> String {
 ///
 /// # Errors
 /// Which of them is invalid.
-pub fn client_config(ca: &str, pair: Option<(String, String)>) -> Result<Arc<ClientConfig>, String> {
+pub fn client_config(ca: &str, pair: Option<(String, String)>) -> Result<Arc<ClientConfig>, InvalidCredentials> {
     let mut roots = RootCertStore::empty();
     for authority in CertificateDer::pem_slice_iter(ca.as_bytes()) {
         roots
@@ -189,13 +190,13 @@ impl Tls {
     ///
     /// # Errors
     /// Which file is invalid, and why.
-    pub fn for_peers(contents: &Contents) -> Result<Self, String> {
+    pub fn for_peers(contents: &Contents) -> Result<Self, InvalidCredentials> {
         let files = Files::parse(contents)?;
         let identity = files.own.identity.clone().filter(|identity| identity.part == Part::Node);
         let identity = identity.ok_or("tls.crt must contain a URI like quorate://NAMESPACE/CLUSTER/node")?;
         let roots = files.roots()?;
         if roots.is_empty() {
-            return Err("ca.crt is missing: nodes need it to check each other".to_owned());
+            return Err("ca.crt is missing: nodes need it to check each other".into());
         }
         let refusal = check_for_peers(&files.chain, Arc::clone(&roots)).err();
         let clients = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider()).build();
@@ -222,7 +223,7 @@ impl Tls {
     ///
     /// # Errors
     /// Which file is invalid, and why.
-    pub fn for_clients(contents: &Contents) -> Result<Self, String> {
+    pub fn for_clients(contents: &Contents) -> Result<Self, InvalidCredentials> {
         let files = Files::parse(contents)?;
         let roots = files.roots()?;
         let refusal = check_for_clients(&files.chain, &roots).err();
@@ -246,14 +247,14 @@ impl Tls {
     ///
     /// # Errors
     /// Why new connections would fail.
-    pub fn may_replace(&self, older: &Self) -> Result<(), String> {
+    pub fn may_replace(&self, older: &Self) -> Result<(), InvalidCredentials> {
         match (&self.peers, &older.peers) {
             (Some(Peers { identity: new, .. }), Some(Peers { identity: old, .. })) if new != old => Err(format!(
                 "tls.crt is for {new}, but this node is {old}; issue it for this cluster, or restart the node"
             )),
             // They are no worse, and clients may be lenient.
             _ if self.refusal == older.refusal => Ok(()),
-            _ => self.refusal.clone().map_or(Ok(()), Err),
+            _ => self.refusal.clone().map_or(Ok(()), |refusal| Err(refusal.into())),
         }
     }
 

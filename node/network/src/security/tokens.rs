@@ -8,6 +8,8 @@ use std::sync::Arc;
 use quorate_certificates::hex;
 use ring::digest::{SHA256, digest};
 
+use super::InvalidCredentials;
+
 /// The number of bytes of a SHA-256 hash.
 const HASH_BYTES: usize = 32;
 /// The maximum number of lines in the file.
@@ -118,10 +120,10 @@ impl Tokens {
     ///
     /// # Errors
     /// Which line is invalid, without its content.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, InvalidCredentials> {
         let mut tokens = Self::default();
         if text.lines().count() > LINES_MAX {
-            return Err(format!("it has more than {LINES_MAX} lines"));
+            return Err(format!("it has more than {LINES_MAX} lines").into());
         }
         for (number, line) in quorate_api::text::lines(text) {
             tokens.add(line).map_err(|error| format!("line {number}: {error}"))?;
@@ -266,7 +268,7 @@ mod tests {
             ("shop decide äb".to_owned(), "the third word must be"),
             (format!("shop decide {hash}\nother decide {hash}"), "has this token"),
         ] {
-            let error = Tokens::parse(&format!("#\n{line}")).map(|_| ()).unwrap_err();
+            let error = Tokens::parse(&format!("#\n{line}")).map(|_| ()).unwrap_err().to_string();
             assert!(error.starts_with("line ") && error.contains(expected), "{error}");
             assert!(!error.contains(&hash[1..]), "{error}");
         }

@@ -1,4 +1,8 @@
 //! Locks: sends commands, and waits for clients that are in a queue.
+//!
+//! Locks need no policy, so nothing is matched. The entry that frees a lock also grants it to the next waiter, skipping
+//! those of silent nodes. Every node sees a `LockEvent`, and `wait::waiters` wakes the request. Its node then confirms
+//! the grant by renewing the lock.
 
 use std::sync::Arc;
 use std::time::Duration;

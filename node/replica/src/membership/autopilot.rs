@@ -182,7 +182,9 @@ impl<P: Platform> Autopilot<P> {
 
     async fn carry_out(&self, change: Change, view: &View) -> Result<(), String> {
         let change = match change {
-            Change::TransferLeadership { to } => return self.transfer.transfer(Some(to)).await.map(|_| ()),
+            Change::TransferLeadership { to } => {
+                return self.transfer.transfer(Some(to)).await.map(drop).map_err(|error| error.to_string());
+            }
             Change::FinishJoint { retain } => MembershipChange::Finish { retain },
             Change::AddLearner { id, name } => {
                 let address = self.consensus.link().gossip.address_of(id);

@@ -149,7 +149,7 @@ impl<P: Platform> Bootstrap<P> {
     /// Why no backup can be restored here, as a message.
     pub fn begin_restore(&self) -> Result<(), String> {
         let identity = self.identity.lock();
-        identity.check_unused()?;
+        identity.check_unused().map_err(|error| error.to_string())?;
         if self.is_restoring.swap(true, Ordering::SeqCst) {
             return Err("another backup is being restored on this node; wait until that has ended".to_owned());
         }

@@ -16,6 +16,29 @@ use crate::consensus::{Consensus, LeaderQueue};
 pub const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
+/// Why the leadership was not transferred.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum TransferError {
+    #[error("consensus has stopped")]
+    Stopped,
+    #[error("no voter took over in time; the transfer continues")]
+    Continues,
+    #[error("this node is not the leader, and knows no leader at the moment")]
+    NoLeader,
+    #[error("pending proposals did not finish in time; this node remains the leader")]
+    PendingProposals,
+    #[error("no other voter caught up in time; this node remains the leader")]
+    NobodyCaughtUp,
+    #[error("this node is no longer the leader")]
+    LeadershipLost,
+    #[error("there is no other voter that can take over")]
+    NoOtherVoter,
+    #[error("this node is not the leader; send the request to {name} ({leader:016x})")]
+    NotLeader { name: String, leader: u64 },
+    #[error("{0}")]
+    Consensus(String),
+}
+
 pub struct LeadershipTransfer<P: Platform> {
     consensus: Consensus<P>,
     queue: Arc<LeaderQueue<P>>,
@@ -35,7 +58,7 @@ impl<P: Platform> LeadershipTransfer<P> {
     ///
     /// # Errors
     /// When leadership was not transferred, or when no other node leads yet. In the second case the transfer goes on.
-    pub async fn transfer(self: &Arc<Self>, target: Option<u64>) -> Result<u64, String> {
+    pub async fn transfer(self: &Arc<Self>, target: Option<u64>) -> Result<u64, TransferError> {
         if self.consensus.leadership().is_none() {
             return Err(self.not_leader());
         }
@@ -50,30 +73,30 @@ impl<P: Platform> LeadershipTransfer<P> {
         });
         match P::timeout(TRANSFER_TIMEOUT + 2 * self.election_max, end).await {
             Some(Ok(ended)) => ended,
-            Some(Err(_)) => Err("consensus has stopped".to_owned()),
-            None => Err("no voter took over in time; the transfer continues".to_owned()),
+            Some(Err(_)) => Err(TransferError::Stopped),
+            None => Err(TransferError::Continues),
         }
     }
 
     /// Why this node cannot transfer the leadership, and which node can.
-    fn not_leader(&self) -> String {
+    fn not_leader(&self) -> TransferError {
         let me = self.consensus.link().me();
         match self.consensus.leader().filter(|leader| *leader != me) {
             Some(leader) => {
                 let membership = self.consensus.view().membership;
                 let name = membership.name_of(leader);
-                format!("this node is not the leader; send the request to {name} ({leader:016x})")
+                TransferError::NotLeader { name: name.to_string(), leader }
             }
-            None => "this node is not the leader, and knows no leader at the moment".to_owned(),
+            None => TransferError::NoLeader,
         }
     }
 
-    async fn carry_out(&self, target: Option<u64>) -> Result<u64, String> {
+    async fn carry_out(&self, target: Option<u64>) -> Result<u64, TransferError> {
         let me = self.consensus.link().me();
         let until = P::now() + TRANSFER_TIMEOUT;
         let _paused = self.queue.pause();
         if P::timeout(TRANSFER_TIMEOUT, self.queue.idle()).await.is_none() {
-            return Err("pending proposals did not finish in time; this node remains the leader".to_owned());
+            return Err(TransferError::PendingProposals);
         }
         let mut is_notified = false;
         while self.consensus.is_running() && self.consensus.leadership().is_some() {
@@ -81,7 +104,7 @@ impl<P: Platform> LeadershipTransfer<P> {
             match self.successor(target.filter(|_| !is_notified || P::now() < until)) {
                 Ok(Some(successor)) => {
                     info!(to = format!("{successor:016x}"), "transferring leadership");
-                    self.consensus.transfer_leader(successor).await?;
+                    self.consensus.transfer_leader(successor).await.map_err(TransferError::Consensus)?;
                     is_notified = true;
                     let next = self.consensus.leader_other_than(Some(me));
                     if let Some(Some(leader)) = P::timeout(self.election_max * 2, next).await {
@@ -91,21 +114,21 @@ impl<P: Platform> LeadershipTransfer<P> {
                 }
                 Err(reason) if !is_notified => return Err(reason),
                 _ if !is_notified && P::now() >= until => {
-                    return Err("no other voter caught up in time; this node remains the leader".to_owned());
+                    return Err(TransferError::NobodyCaughtUp);
                 }
                 _ => {}
             }
             P::sleep(POLL_INTERVAL).await;
         }
         let leader = self.consensus.leader().filter(|leader| *leader != me);
-        leader.ok_or_else(|| "this node is no longer the leader".to_owned())
+        leader.ok_or(TransferError::LeadershipLost)
     }
 
     /// The voter that can take over because it has the whole log; `None` while there is none.
     ///
     /// # Errors
     /// When there is no other voter, or `target` is not one.
-    pub fn successor(&self, target: Option<u64>) -> Result<Option<u64>, String> {
+    pub fn successor(&self, target: Option<u64>) -> Result<Option<u64>, TransferError> {
         let view = self.consensus.view();
         let leaving = self.consensus.state().read(|state| state.members().leaving().clone());
         let is_wanted = |id: &u64| target.map_or_else(|| !leaving.contains_key(id), |target| *id == target);
@@ -113,7 +136,7 @@ impl<P: Platform> LeadershipTransfer<P> {
         let voters = view.membership.next_voters().into_iter().filter(|id| *id != view.me && is_wanted(id));
         let voters: Vec<u64> = voters.collect();
         if voters.is_empty() {
-            return Err("there is no other voter that can take over".to_owned());
+            return Err(TransferError::NoOtherVoter);
         }
         let has_all = |id: &u64| view.followers.get(id).and_then(|follower| follower.matched) >= view.last;
         let gossip = &self.consensus.link().gossip;

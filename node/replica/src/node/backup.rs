@@ -1,4 +1,10 @@
 //! Takes a copy of this node's state, and starts a new cluster from such a copy.
+//!
+//! A backup freezes the state after the leader has confirmed it, or applies the rest of the log to a copy.
+//! `backup_file` encodes it in pieces, which the command `backup` verifies and stores.
+//!
+//! `StateMachine::restore` clears members and sessions, raises the fencing tokens and pauses locks. An empty node
+//! installs the result as a snapshot, with a new cluster id and itself as the only voter (`consensus::first_snapshot`).
 
 use std::io;
 use std::time::Duration;
@@ -13,9 +19,6 @@ use crate::consensus::{Member, replay};
 
 /// How long the leader may take to confirm the state. Longer than an election.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(4);
-const NO_STATE: &str =
-    "this node has no state: it has not joined a cluster, or has not received its data yet; ask another node";
-const INSTALLING: &str = "this node is installing a snapshot; try again, or ask another node";
 
 pub struct Backup {
     pub cluster: ClusterId,
@@ -24,6 +27,23 @@ pub struct Backup {
     /// How long ago the last entry arrived, or this node started.
     pub age: Duration,
     pub state: Frozen,
+}
+
+/// Why a node cannot take a backup.
+#[derive(Debug, thiserror::Error)]
+pub enum NoBackup {
+    #[error("this node has no state: it has not joined a cluster, or has not received its data yet; ask another node")]
+    NoState,
+    #[error("this node is installing a snapshot; try again, or ask another node")]
+    Installing,
+    #[error(
+        "no leader has confirmed that this node is up to date. Try again, or accept what this node has with --stale"
+    )]
+    Unconfirmed,
+    #[error("cannot read the end of this node's log: {0}; try again")]
+    LogUnreadable(io::Error),
+    #[error("a new leader has replaced the end of this node's log; try again")]
+    LogReplaced,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -44,20 +64,18 @@ impl<P: Platform> Node<P> {
     ///
     /// # Errors
     /// There is no leader, or this node cannot catch up with it.
-    pub async fn backup(&self) -> Result<Backup, String> {
-        let cluster = self.consensus.link().cluster().ok_or(NO_STATE)?;
+    pub async fn backup(&self) -> Result<Backup, NoBackup> {
+        let cluster = self.consensus.link().cluster().ok_or(NoBackup::NoState)?;
         let confirmed = async {
             let read = self.limiter.courier.read(&EncodedCommands::default(), P::now() + CONFIRM_TIMEOUT).await;
             self.consensus.applied(read.ok()?.1).await;
             Some(())
         };
-        P::timeout(CONFIRM_TIMEOUT, confirmed).await.flatten().ok_or(
-            "no leader has confirmed that this node is up to date. Try again, or accept what this node has with --stale",
-        )?;
+        P::timeout(CONFIRM_TIMEOUT, confirmed).await.flatten().ok_or(NoBackup::Unconfirmed)?;
         if !self.rules().is_bootstrapped() {
-            return Err(NO_STATE.to_owned());
+            return Err(NoBackup::NoState);
         }
-        let (last, state) = self.consensus.state().freeze().ok_or(INSTALLING)?;
+        let (last, state) = self.consensus.state().freeze().ok_or(NoBackup::Installing)?;
         Ok(Backup { cluster, last: last.unwrap_or_default(), age: Duration::ZERO, state })
     }
 
@@ -66,20 +84,20 @@ impl<P: Platform> Node<P> {
     ///
     /// # Errors
     /// The node has no state, is installing a snapshot, or its log cannot be read.
-    pub fn stale_backup(&self) -> Result<Backup, String> {
-        let cluster = self.consensus.link().cluster().ok_or(NO_STATE)?;
-        let (applied, state) = self.consensus.state().freeze().ok_or(INSTALLING)?;
-        let (log, end) = (&*self.disk.log, self.disk.log.state().last.max(applied).ok_or(NO_STATE)?);
+    pub fn stale_backup(&self) -> Result<Backup, NoBackup> {
+        let cluster = self.consensus.link().cluster().ok_or(NoBackup::NoState)?;
+        let (applied, state) = self.consensus.state().freeze().ok_or(NoBackup::Installing)?;
+        let (log, end) = (&*self.disk.log, self.disk.log.state().last.max(applied).ok_or(NoBackup::NoState)?);
         let (last, state) = long_work(|| {
             let mut state = state.thaw();
             replay(log, &mut state, applied, end.index).map(|last| (last, state))
         })
-        .map_err(|error| format!("cannot read the end of this node's log: {error}; try again"))?;
+        .map_err(NoBackup::LogUnreadable)?;
         if last != Some(end) {
-            return Err("a new leader has replaced the end of this node's log; try again".to_owned());
+            return Err(NoBackup::LogReplaced);
         }
         if !state.settings().is_bootstrapped() {
-            return Err(NO_STATE.to_owned());
+            return Err(NoBackup::NoState);
         }
         Ok(Backup { cluster, last: end, age: self.consensus.clock().now().since(state.now()), state: state.freeze() })
     }
@@ -118,7 +136,7 @@ impl<P: Platform> Node<P> {
             return Ok(());
         }
         if state.read(|state| state.members().present().is_empty()) {
-            let (_, frozen) = state.freeze().ok_or_else(|| io::Error::other(INSTALLING))?;
+            let (_, frozen) = state.freeze().ok_or_else(|| io::Error::other(NoBackup::Installing))?;
             return self.restore(frozen.thaw()).await.map(drop).map_err(io::Error::other);
         }
         self.bootstrap.end_restore().map(drop)

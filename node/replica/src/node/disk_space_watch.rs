@@ -66,7 +66,7 @@ impl<P: Platform> Node<P> {
                 let transferred = if self.disk.log.waits_for_space() {
                     self.step_down(voter).await
                 } else {
-                    self.transfer_leader(Some(voter)).await
+                    self.transfer_leader(Some(voter)).await.map_err(|error| error.to_string())
                 };
                 match transferred {
                     Ok(_) => return true,
@@ -86,7 +86,7 @@ impl<P: Platform> Node<P> {
     async fn step_down(&self, voter: u64) -> Result<u64, String> {
         let _paused = self.queue.pause();
         let step_down = async {
-            while self.transfer.successor(Some(voter))?.is_none() {
+            while self.transfer.successor(Some(voter)).map_err(|error| error.to_string())?.is_none() {
                 P::sleep(STEP_DOWN_POLL_INTERVAL).await;
             }
             self.consensus.transfer_leader(voter).await?;

@@ -8,6 +8,7 @@ mod figures;
 mod join;
 pub mod on_tokio;
 mod peer_requests;
+mod readiness;
 mod status;
 mod usage;
 
@@ -25,23 +26,24 @@ use quorate_node_network::transport::Transport;
 use quorate_node_platform::Platform;
 use quorate_node_storage::{Disk, DiskSpace, Identity};
 
-pub use backup::{Backup, RestoreError};
+pub use backup::{Backup, NoBackup, RestoreError};
 pub use figures::{Figures, STEPS};
 use futures::future::{AbortHandle, abortable};
 use openraft_rt::{AsyncRuntime, Select2};
-use quorate_limits::{Policy, Rules, Run, StateMachine};
+use quorate_limits::{Policy, Rules, Run};
 use quorate_membership::ReplacementRules;
+pub use readiness::NotReady;
 pub use status::{ClusterStatus, MemberStatus};
 use tokio::sync::{SetOnce, watch};
 use tracing::info;
 pub use usage::ClusterUsage;
 
-use crate::admission::{Courier, Limiter, UnavailableReason};
+use crate::admission::{Courier, Limiter};
 use crate::consensus::{Consensus, LeaderQueue, Tuning};
 use crate::membership::autopilot::Autopilot;
-use crate::membership::bootstrap::Bootstrap;
-use crate::membership::leadership_transfer::LeadershipTransfer;
-use crate::membership::{removal, start};
+use crate::membership::bootstrap::{Bootstrap, JoinDelay};
+use crate::membership::leadership_transfer::{LeadershipTransfer, TransferError};
+use crate::membership::start;
 use crate::peers::Link;
 
 /// How long announcing the departure to other nodes may take. Without it they detect it themselves.
@@ -180,9 +182,9 @@ impl<P: Platform> Node<P> {
     /// `bootstrap_expect` 0. Idempotent for the same members.
     ///
     /// # Errors
-    /// Why not all members have promised, as a message.
-    pub async fn bootstrap(&self, members: BTreeMap<u64, String>) -> Result<(), String> {
-        self.bootstrap.bootstrap(members).await.map_err(|delay| delay.to_string())
+    /// Why not all members have promised.
+    pub async fn bootstrap(&self, members: BTreeMap<u64, String>) -> Result<(), JoinDelay> {
+        self.bootstrap.bootstrap(members).await
     }
 
     /// The rules this node has applied.
@@ -198,77 +200,6 @@ impl<P: Platform> Node<P> {
     /// The identity of this node, as stored on its disk.
     pub fn identity(&self) -> Identity {
         self.bootstrap.identity()
-    }
-
-    /// Succeeds if this node [is a working member](Self::check_member), the policies of its files are in force, and neither
-    /// it nor its cluster waits for a vote that others would count on.
-    ///
-    /// # Errors
-    /// Why it is not ready.
-    pub fn ready(&self) -> Result<(), String> {
-        self.check_member()?;
-        if let Some(voters) = self.consensus.state().read(StateMachine::awaited_voters) {
-            return Err(format!(
-                "the restored cluster waits for {voters} voters; start the other nodes with an empty DATA_DIR and BOOTSTRAP_EXPECT=0"
-            ));
-        }
-        // A disruption budget counts ready pods, and would let a drain take another voter.
-        if self.consensus.view().membership.awaits_vote_of_namesake(self.consensus.link().me()) {
-            return Err("this node replaces a lost disk, and does not vote yet; see REPLACE_LOST_DISK_AFTER".to_owned());
-        }
-        if self.limiter.awaits_policies() { Err(UnavailableReason::AwaitsPolicies.to_string()) } else { Ok(()) }
-    }
-
-    /// Succeeds if this node has caught up since its start, and is neither draining nor leaving its cluster. Fails too
-    /// if it is a cluster by itself, and the nodes with which it was started are another cluster: each of them would
-    /// admit the whole limit.
-    ///
-    /// # Errors
-    /// Why it is not ready.
-    pub fn check_member(&self) -> Result<(), String> {
-        if self.consensus.link().was_removed() {
-            Err(UnavailableReason::Removed.to_string())
-        } else if self.is_draining() {
-            Err("this node is draining".to_owned())
-        } else if removal::is_leaving(&self.consensus) {
-            Err("this node is leaving its cluster".to_owned())
-        } else if let Some(reason) = self.other_cluster() {
-            Err(reason)
-        } else if self.caught_up.load(Ordering::SeqCst) {
-            Ok(())
-        } else if self.consensus.link().cluster().is_some() {
-            Err("this node has not caught up with its cluster yet".to_owned())
-        } else {
-            let not_joined = UnavailableReason::NotJoined;
-            let delay = self.bootstrap.delay();
-            Err(delay.map_or_else(|| not_joined.to_string(), |delay| format!("{not_joined}: {delay}")))
-        }
-    }
-
-    /// Whether this node has applied what was committed when it started.
-    pub fn has_caught_up(&self) -> bool {
-        self.caught_up.load(Ordering::SeqCst)
-    }
-
-    /// What is wrong if this node's data belongs to one cluster, and the nodes with which it was started to another.
-    fn other_cluster(&self) -> Option<String> {
-        let cluster = self.consensus.link().cluster()?;
-        let is_alone = || {
-            if self.caught_up.load(Ordering::SeqCst) {
-                // A cluster that was reduced to one member is valid.
-                let was_larger = self.consensus.state().read(|state| state.members().removed().next().is_some());
-                let expects_others = self.options.bootstrap_expect > 1 && !was_larger;
-                expects_others && self.consensus.view().membership.members.len() == 1
-            } else {
-                self.consensus.link().gossip.peers().len() == 1
-            }
-        };
-        (self.consensus.link().gossip.counts().foreign > 0 && is_alone()).then(|| {
-            format!(
-                "this node's data belongs to cluster {cluster}, but the nodes at CLUSTERS belong to another: correct \
-                 CLUSTERS, or start this node with an empty DATA_DIR to join the other cluster"
-            )
-        })
     }
 
     pub fn is_draining(&self) -> bool {
@@ -292,7 +223,7 @@ impl<P: Platform> Node<P> {
     ///
     /// # Errors
     /// Why the leadership was not transferred.
-    pub async fn transfer_leader(&self, target: Option<u64>) -> Result<u64, String> {
+    pub async fn transfer_leader(&self, target: Option<u64>) -> Result<u64, TransferError> {
         self.transfer.transfer(target).await
     }
 

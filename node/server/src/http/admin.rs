@@ -101,7 +101,7 @@ pub(super) async fn transfer_leader(
     let TransferBody { to } = parse_body(body).map_err(bad_request)?;
     Ok(match doors.node.transfer_leader(to.map(|id| id.0)).await {
         Ok(leader) => answer::json(StatusCode::OK, &TransferAnswer { leader: HexId(leader) }),
-        Err(reason) => answer::error(StatusCode::CONFLICT, reason),
+        Err(reason) => answer::error(StatusCode::CONFLICT, reason.to_string()),
     })
 }
 
@@ -126,7 +126,7 @@ pub(super) async fn bootstrap(
     }
     Ok(match doors.node.bootstrap(members).await {
         Ok(()) => answer::json(StatusCode::OK, &BootstrapAnswer { cluster_id: doors.cluster_id() }),
-        Err(reason) => answer::error(StatusCode::CONFLICT, reason),
+        Err(reason) => answer::error(StatusCode::CONFLICT, reason.to_string()),
     })
 }
 

@@ -27,7 +27,7 @@ pub(super) async fn backup(State(doors): SharedDoors, RawQuery(query): RawQuery)
     let Backup { cluster, last, age, state } =
         match if stale { doors.node.stale_backup() } else { doors.node.backup().await } {
             Ok(backup) => backup,
-            Err(reason) => return unavailable(&reason),
+            Err(reason) => return unavailable(&reason.to_string()),
         };
     let created_at = Utc::now();
     let header = Header {

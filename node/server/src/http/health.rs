@@ -22,8 +22,9 @@ pub(super) async fn health(State(doors): SharedDoors) -> Response<Body> {
 pub(super) async fn ready(State(doors): SharedDoors) -> Response<Body> {
     match doors.node.ready() {
         Ok(()) => answer::raw(StatusCode::OK, r#"{"status":"ready"}"#),
-        Err(reason) => {
-            answer::json(StatusCode::SERVICE_UNAVAILABLE, &json!({ "status": "not ready", "reason": reason }))
-        }
+        Err(reason) => answer::json(
+            StatusCode::SERVICE_UNAVAILABLE,
+            &json!({ "status": "not ready", "reason": reason.to_string() }),
+        ),
     }
 }

@@ -70,7 +70,7 @@ pub(super) async fn restore(
         return Ok(restored(cluster, None));
     }
     if let Err(reason) = doors.node.identity().check_unused() {
-        return Ok(answer::error(StatusCode::CONFLICT, reason));
+        return Ok(answer::error(StatusCode::CONFLICT, reason.to_string()));
     }
     if has_more {
         *upload = Pieces { reader: Some(reader), count: upload.count + 1 };

@@ -3,6 +3,9 @@
 //! `request` splits the input into commands, and `execute` runs them: `greetings` are answered by this node, and
 //! `key_commands` become operations for the cluster. They wait in a `pipeline`, which `rounds` submits as a whole.
 //! `key_replies` renders the answer. `login` knows who the client is, and `memory` bounds all connections together.
+//!
+//! Keys need no policy. A `Keyspace` hashes each key with its domain, and `Limiter::apply_to_keys` sends
+//! a pipeline's `KeyOperation`s in one part. The connection replies in order before it reads more.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,4 +1,5 @@
 //! The supervisor: acquires the lock, runs the job, and releases the lock when no process of the job is left.
+//! It adopts all processes of the command, so the job has ended when the supervisor has no child left.
 
 use std::io;
 use std::pin::pin;

@@ -75,7 +75,8 @@ pub(super) async fn run(args: &ServeArgs) -> Result<(), Failure> {
     let traces = Traces::start(&settings.traces, &settings.node_name);
     let panics = Panics::watch();
     let metrics = Arc::new(Metrics::new().map_err(Failure::of)?);
-    let security = Security::load(&settings.security, &metrics).map_err(|error| Failure::Invalid(vec![error]))?;
+    let security =
+        Security::load(&settings.security, &metrics).map_err(|error| Failure::Invalid(vec![error.to_string()]))?;
     let threads = ClientThreads::start(settings.client_threads)
         .map_err(|error| Failure::Failed(format!("cannot start threads: {error}")))?;
     metrics.client_threads.set(threads.handle.metrics().num_workers().try_into().unwrap_or(i64::MAX));

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
 use prometheus::{IntCounterVec, IntGaugeVec};
-use quorate_node_network::security::{self, Contents, GossipKeys, TLS_FILES, Tls, TlsSource, Tokens};
+use quorate_node_network::security::{
+    self, Contents, GossipKeys, InvalidCredentials, TLS_FILES, Tls, TlsSource, Tokens,
+};
 use quorate_node_server::access::Access;
 use quorate_node_server::http::LoadedKeys;
 use quorate_node_server::metrics::Metrics;
@@ -29,7 +31,7 @@ impl Security {
     ///
     /// # Errors
     /// Which file is missing or invalid.
-    pub(super) fn load(files: &SecurityFiles, metrics: &Metrics) -> Result<Self, String> {
+    pub(super) fn load(files: &SecurityFiles, metrics: &Metrics) -> Result<Self, InvalidCredentials> {
         let tls = |folder: &Option<_>, port, parse| {
             folder.as_deref().map(|folder| tls(folder, port, parse, metrics)).transpose()
         };
@@ -65,9 +67,9 @@ impl Security {
 fn tls(
     folder: &Path,
     port: &'static str,
-    parse: fn(&Contents) -> Result<Tls, String>,
+    parse: fn(&Contents) -> Result<Tls, InvalidCredentials>,
     metrics: &Metrics,
-) -> Result<watch::Receiver<Arc<Tls>>, String> {
+) -> Result<watch::Receiver<Arc<Tls>>, InvalidCredentials> {
     let names = TLS_FILES.map(str::to_owned).into();
     let [expires, lifetime] = [&metrics.certificate_expires, &metrics.certificate_lifetime].map(IntGaugeVec::clone);
     security::watch(folder.to_owned(), names, move |contents, in_use| {
@@ -89,8 +91,8 @@ fn tls(
 /// Watches a single text file.
 fn file<T: Send + Sync + 'static>(
     path: &Path,
-    parse: fn(&str) -> Result<T, String>,
-) -> Result<watch::Receiver<Arc<T>>, String> {
+    parse: fn(&str) -> Result<T, InvalidCredentials>,
+) -> Result<watch::Receiver<Arc<T>>, InvalidCredentials> {
     let name = path.file_name().ok_or_else(|| format!("{} is not a file", path.display()))?;
     let (name, folder) = (name.to_string_lossy().into_owned(), path.parent().unwrap_or(Path::new("")));
     let folder = if folder.as_os_str().is_empty() { Path::new(".") } else { folder };
@@ -98,6 +100,6 @@ fn file<T: Send + Sync + 'static>(
         let content =
             contents.first().and_then(Option::as_ref).ok_or_else(|| format!("{name} does not exist in this folder"))?;
         let text = quorate_api::text::decode(content).map_err(|error| format!("{name} {error}"))?;
-        parse(&text).map_err(|error| format!("{name}: {error}"))
+        parse(&text).map_err(|error| format!("{name}: {error}").into())
     })
 }

@@ -1,5 +1,6 @@
 //! Plans a restore, which takes the place of the bootstrap: the first pod receives a backup, from a Job or from the
 //! plugin, and the others join it. The bootstrap record is created afterwards, so that it names what was restored.
+//! The other half of a restore is in `kubectl/src/restore`.
 
 use quorate_crds::Reason;
 use quorate_crds::cluster_backup::RestorePhase;
