@@ -34,6 +34,9 @@ pub(super) fn remove_leftover(path: &Path) -> io::Result<()> {
 }
 
 /// Makes changes to the folder that contains `path` durable: created, renamed and deleted files.
+///
+/// # Errors
+/// The directory cannot be opened or flushed.
 pub fn sync_folder_of(path: &Path) -> io::Result<()> {
     match path.parent() {
         Some(folder) if !folder.as_os_str().is_empty() => File::open(folder)?.sync_all(),

@@ -251,7 +251,8 @@ impl Tls {
         match (&self.peers, &older.peers) {
             (Some(Peers { identity: new, .. }), Some(Peers { identity: old, .. })) if new != old => Err(format!(
                 "tls.crt is for {new}, but this node is {old}; issue it for this cluster, or restart the node"
-            )),
+            )
+            .into()),
             // They are no worse, and clients may be lenient.
             _ if self.refusal == older.refusal => Ok(()),
             _ => self.refusal.clone().map_or(Ok(()), |refusal| Err(refusal.into())),

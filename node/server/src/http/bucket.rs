@@ -38,6 +38,9 @@ struct NewBucket {
 }
 
 /// The name in the body of `POST /bucket`. Unknown fields are ignored, as in the older program.
+///
+/// # Errors
+/// What is wrong with the body.
 pub fn parse_body(body: &[u8]) -> Result<String, String> {
     let invalid = || "Invalid request payload".to_owned();
     let text = quorate_api::text::decode(body).map_err(|_| invalid())?;

@@ -114,6 +114,9 @@ pub(super) fn commands(input: &[u8], step: usize, bounds: CommandBounds) -> (Vec
 }
 
 /// Everything that a client sends over one connection.
+///
+/// # Panics
+/// The result violates an invariant, which the fuzzer reports.
 #[cfg(feature = "testing")]
 pub fn parse_connection(input: &[u8]) {
     for bounds in [CommandBounds::AUTHENTICATED, CommandBounds::UNAUTHENTICATED] {

@@ -120,6 +120,9 @@ impl RateLimitService for RateLimiter {
 }
 
 /// Parses a message as the service does, for the fuzzer.
+///
+/// # Panics
+/// The result violates an invariant, which the fuzzer reports.
 #[cfg(feature = "testing")]
 pub fn parse_message(bytes: &[u8]) {
     use prost::Message as _;
@@ -135,6 +138,9 @@ pub fn parse_message(bytes: &[u8]) {
 }
 
 /// Parses a `grpc-timeout` as the service does, for the fuzzer.
+///
+/// # Panics
+/// The result violates an invariant, which the fuzzer reports.
 #[cfg(feature = "testing")]
 pub fn parse_timeout(value: &[u8]) {
     use axum::http::{HeaderMap, HeaderValue};

@@ -51,7 +51,7 @@ pub async fn with_slow_disks(options: Options) -> Result<Vec<Figure>, String> {
     if !(0.8 * delay..1.3 * delay).contains(&added.median()) {
         return Err(format!("not reported, because flushes took {:.2} ms longer instead of {delay}", added.median()));
     }
-    figures.extend(rises(&figures, ["slow disks", "Quorate"], FLUSH_DELAY));
+    figures.extend(rises(&figures, ["slow disks", "Quorate"]));
     figures.extend([added, flush_time]);
     Ok(figures)
 }
@@ -68,10 +68,10 @@ pub async fn with_slow_links(options: Options) -> Result<Vec<Figure>, String> {
     let paces = &[LIGHT, BUSY, Pace::OneClient][..];
     let rows = [("no delay", Service::Quorate(&near), paces), ("slow links", Service::Quorate(&far), paces)];
     let mut figures = measure(options, &rows).await?;
-    let [busy, alone] = rises(&figures, ["slow links", "no delay"], 2 * LINK_DELAY);
-    // Every decision needs a round trip to a follower.
-    if alone.median() < 0.5 {
-        return Err(format!("not reported, because one client waited only {:.2} round trips longer", alone.median()));
+    let [busy, alone] = rises(&figures, ["slow links", "no delay"]);
+    // Every decision needs a round trip to a follower, which takes twice the delay.
+    if alone.median() < LINK_DELAY.as_secs_f64() * 1000.0 {
+        return Err(format!("not reported, because one client waited only {:.2} ms longer", alone.median()));
     }
     figures.extend([busy, alone]);
     Ok(figures)
@@ -84,13 +84,13 @@ fn row_name(service: &str, pace: Pace) -> String {
     }
 }
 
-/// How much longer the median response of the first service takes than that of the second, in units of `delay`.
-fn rises(figures: &[Figure], services: [&str; 2], delay: Duration) -> [Figure; 2] {
+/// How much longer the median response of the first service takes than that of the second.
+fn rises(figures: &[Figure], services: [&str; 2]) -> [Figure; 2] {
     [BUSY, Pace::OneClient].map(|pace| {
         let [slow, fast] = services.map(|service| row_name(service, pace));
-        let name = format!("{slow}: rise of p50 in units of {} ms", delay.as_millis());
-        let rise = |slow: f64, fast: f64| (slow - fast) / 1000.0 / delay.as_secs_f64();
-        combine(figures, &name, "ratio", [&format!("{slow}: p50"), &format!("{fast}: p50")], rise)
+        let name = format!("{slow}: rise of p50");
+        let rise = |slow: f64, fast: f64| slow - fast;
+        combine(figures, &name, "ms", [&format!("{slow}: p50"), &format!("{fast}: p50")], rise)
     })
 }
 

@@ -82,6 +82,9 @@ pub(super) async fn decide(doors: &Doors, sender: &Sender, uri: &Uri, headers: &
 
 /// Parses a setting, and a gateway's request by that setting, for the fuzzer. `header` is the value of every header
 /// that the setting names.
+///
+/// # Panics
+/// The result violates an invariant, which the fuzzer reports.
 #[cfg(feature = "testing")]
 pub fn parse(setting: &str, path: &str, header: &[u8]) {
     let Ok(template) = setting.parse::<DescriptorTemplate>() else { return };
