@@ -35,8 +35,8 @@ const VERSION: u8 = 1;
 pub(super) struct Id(pub Arc<Peer>);
 
 impl Id {
-    fn key(&self) -> Key {
-        Key { node: self.0.node, boot: self.0.boot, version: self.0.version }
+    fn key(&self) -> PeerKey {
+        PeerKey { node: self.0.node, boot: self.0.boot, version: self.0.version }
     }
 }
 
@@ -72,7 +72,7 @@ impl foca::Identity for Id {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-struct Key {
+struct PeerKey {
     node: u64,
     boot: u64,
     version: u32,
@@ -176,7 +176,7 @@ pub(super) struct PacketCodec(pub Arc<Mutex<Rules>>);
 struct WireHeader<P> {
     source: P,
     incarnation: Incarnation,
-    receiver: Key,
+    receiver: PeerKey,
     tag: u8,
     probe: u8,
     third: Option<P>,

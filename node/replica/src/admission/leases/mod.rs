@@ -51,7 +51,7 @@ const EXCHANGED_MAX: usize = 1000;
 const COUNTERS_MAX: usize = 16;
 
 pub struct Leases<P: Platform> {
-    shards: Vec<Mutex<Entries<P>>>,
+    shards: Vec<Mutex<LeaseStates<P>>>,
     commits: Arc<Outbox<P>>,
     entries: AtomicUsize,
     /// The keys of the entries of each counter.
@@ -83,10 +83,10 @@ impl Exchange {
 }
 
 /// By a hash of their counters.
-type Entries<P> = BTreeMap<u128, Entry<P>>;
+type LeaseStates<P> = BTreeMap<u128, LeaseState<P>>;
 
 /// What the node knows of one combination of counters.
-struct Entry<P: Platform> {
+struct LeaseState<P: Platform> {
     revision: u64,
     charges: SmallVec<[Charge; 1]>,
     lease: Option<Lease<P>>,
@@ -140,7 +140,7 @@ impl<P: Platform> Lease<P> {
     }
 }
 
-impl<P: Platform> Entry<P> {
+impl<P: Platform> LeaseState<P> {
     fn new(matched: &Matched, now: Instant<P>) -> Self {
         Self {
             revision: matched.revision,
@@ -221,7 +221,7 @@ impl<P: Platform> Leases<P> {
 
     /// Number of leases that this node holds.
     pub fn held(&self) -> usize {
-        let held = |shard: &Mutex<Entries<P>>| shard.lock().values().filter(|entry| entry.lease.is_some()).count();
+        let held = |shard: &Mutex<LeaseStates<P>>| shard.lock().values().filter(|entry| entry.lease.is_some()).count();
         self.shards.iter().map(held).sum()
     }
 
@@ -261,7 +261,7 @@ impl<P: Platform> Leases<P> {
             if self.entries.fetch_add(1, Ordering::Relaxed) == 0 {
                 self.changed.notify_waiters();
             }
-            entries.insert(key, Entry::new(matched, P::now()));
+            entries.insert(key, LeaseState::new(matched, P::now()));
             self.by_counter.lock().extend(counters_of(&matched.charges).map(|counter| (counter, key)));
         }
         if let Some(entry) = entries.get_mut(&key) {
@@ -270,7 +270,13 @@ impl<P: Platform> Leases<P> {
     }
 
     /// Asks for the next lease when it is time.
-    fn note_demand(&self, key: u128, entry: &mut Entry<P>, matched: &Matched, new_id: impl FnOnce() -> ReservationId) {
+    fn note_demand(
+        &self,
+        key: u128,
+        entry: &mut LeaseState<P>,
+        matched: &Matched,
+        new_id: impl FnOnce() -> ReservationId,
+    ) {
         let now = P::now();
         entry.note_request(hits_of(matched), now);
         // A lease serves later requests too, so its match must be checked against the latest overrides.
@@ -287,16 +293,16 @@ impl<P: Platform> Leases<P> {
         }
     }
 
-    fn may_hold(&self, entry: &Entry<P>) -> bool {
+    fn may_hold(&self, entry: &LeaseState<P>) -> bool {
         !self.is_closed.load(Ordering::Relaxed)
             && !counters_of(&entry.charges).any(|counter| self.recalls.may_contain(counter))
     }
 
-    fn shard(&self, key: u128) -> MutexGuard<'_, Entries<P>> {
+    fn shard(&self, key: u128) -> MutexGuard<'_, LeaseStates<P>> {
         self.shards[usize::try_from(key % SHARDS as u128).unwrap_or_default()].lock()
     }
 
-    fn remove(&self, entries: &mut Entries<P>, key: u128) {
+    fn remove(&self, entries: &mut LeaseStates<P>, key: u128) {
         if let Some(entry) = entries.remove(&key) {
             self.entries.fetch_sub(1, Ordering::Relaxed);
             let mut by_counter = self.by_counter.lock();
@@ -411,7 +417,7 @@ impl<P: Platform> Leases<P> {
     }
 
     /// Returns leases that are over, and forgets counters that nobody asks for.
-    fn sweep(&self, entries: &mut Entries<P>) {
+    fn sweep(&self, entries: &mut LeaseStates<P>) {
         let now = P::now();
         let mut idle = Vec::new();
         for (key, entry) in entries.iter_mut() {
@@ -431,7 +437,7 @@ impl<P: Platform> Leases<P> {
     /// Returns all leases, and takes no more: the node is stopping.
     pub async fn close(&self) {
         self.is_closed.store(true, Ordering::Relaxed);
-        let take_all = |shard: &Mutex<Entries<P>>| {
+        let take_all = |shard: &Mutex<LeaseStates<P>>| {
             let mut entries = shard.lock();
             entries.values_mut().filter_map(|entry| Some(entry.lease.take()?.to_return())).collect::<Vec<_>>()
         };

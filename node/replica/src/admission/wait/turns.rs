@@ -13,16 +13,16 @@ use tokio::sync::OwnedMutexGuard;
 use crate::admission::verdict::{QueueKey, queue_keys};
 
 /// tokio's mutex is given to those who wait for it in their order.
-type Queue = Arc<tokio::sync::Mutex<()>>;
+type TurnLock = Arc<tokio::sync::Mutex<()>>;
 
 #[derive(Default)]
-pub struct Turns(Mutex<BTreeMap<QueueKey, Queue>>);
+pub struct Turns(Mutex<BTreeMap<QueueKey, TurnLock>>);
 
 /// A request's place in a queue, until it is dropped.
 pub struct QueuePosition {
     pub key: QueueKey,
     turns: Arc<Turns>,
-    queue: Queue,
+    queue: TurnLock,
     turn: Option<OwnedMutexGuard<()>>,
 }
 
