@@ -176,8 +176,14 @@ impl Reconciler {
         state.api_error = self.records.with(key, |record| record.errors.reported(generation));
         state.capacity = capacity::reconcile(&self.context, desired, &observation, &before, plan.pods.is_some()).await;
         self.remember(key, &before, &observation, &state, &mut plan);
-        let backups =
-            Backups { context: &self.context, desired, observation: &observation, state: &state, plan: &plan };
+        let backups = Backups {
+            context: &self.context,
+            records: &self.records,
+            desired,
+            observation: &observation,
+            state: &state,
+            plan: &plan,
+        };
         let (backup, restore) = Box::pin(backups.reconcile(&before)).await;
         let status = |before: &RateLimitClusterStatus, state: &ClusterState, plan: &Plan| {
             let mut update = status::status(before, generation, desired, &observation, state, plan, &now());

@@ -18,13 +18,14 @@ use kube::{Api, ResourceExt as _};
 use quorate_crds::cluster_backup::{BackupStatus, RestoreStatus, TEXT_CHARS_MAX};
 use quorate_crds::{RateLimitClusterStatus, Reason};
 use serde::Serialize;
-use serde_json::Value;
 use siphasher::sip::SipHasher13;
 
+use super::applied::Intent;
 use super::bootstrap_record::BootstrapRecord;
 use super::observe::Observation;
 use super::ownership::Ownership;
 use super::plan::Plan;
+use super::records::Records;
 use super::state::ClusterState;
 use super::validate::DesiredCluster;
 use crate::context::Context;
@@ -34,13 +35,14 @@ use crate::write_status::Namespaced;
 
 pub(super) use jobs::ANY_JOB;
 
-/// The annotation with a hash of what the operator wrote. It shows that a field was removed since.
+/// The annotation with a hash of what the operator wrote. A Job cannot be changed, so one with another hash is replaced.
 const HASH_ANNOTATION: &str = "quorate.dev/hash";
 
 /// One reconciliation of a cluster's backups. Its errors are messages for the status.
 #[derive(Clone, Copy)]
 pub(super) struct Backups<'a> {
     pub context: &'a Context,
+    pub records: &'a Records,
     pub desired: &'a DesiredCluster,
     pub observation: &'a Observation,
     pub state: &'a ClusterState,
@@ -178,18 +180,21 @@ impl Backups<'_> {
         list.map(|list| list.items).map_err(self.failed::<K>("listing", "*"))
     }
 
-    /// Writes only if the object differs from `found`. The version ensures that it still belongs to this cluster.
+    /// Sends nothing if neither `object` nor `found` has changed since the last apply. The version ensures that it still
+    /// belongs to this cluster.
     async fn apply<K: Namespaced + Serialize>(self, object: K, found: Option<&K>) -> Result<(), String> {
         let mut object = with_hash(object);
-        let json = |object: &K| serde_json::to_value(object).unwrap_or_default();
-        if found.is_some_and(|found| contains(&json(found), &json(&object))) {
+        let (key, name) = (self.desired.key(), object.name_any());
+        let intent = Intent::of(&K::kind(&()), &name, &object);
+        if self.records.with(&key, |record| record.applied.is_current(&intent, found.map(K::meta))) {
             return Ok(());
         }
         object.meta_mut().resource_version = found.and_then(|found| found.meta().resource_version.clone());
         let params = PatchParams { force: found.is_some(), ..PatchParams::apply(CLUSTER_FIELD_MANAGER) };
-        let name = object.name_any();
         let applied = self.api::<K>().patch(&name, &params, &Patch::Apply(&object)).await;
-        applied.map(drop).map_err(self.failed::<K>("applying", &name))
+        let applied = applied.map_err(self.failed::<K>("applying", &name))?;
+        self.records.with(&key, |record| record.applied.insert(intent, applied.meta()));
+        Ok(())
     }
 
     /// Also deletes the pods, which Kubernetes would keep for a Job.
@@ -211,15 +216,6 @@ fn with_hash<K: Namespaced + Serialize>(mut object: K) -> K {
 
 fn hash_of(job: &Job) -> Option<&String> {
     job.annotations().get(HASH_ANNOTATION)
-}
-
-/// Whether `found` has all fields of `wanted`. The API server adds defaults, and omits empty values.
-fn contains(found: &Value, wanted: &Value) -> bool {
-    match wanted {
-        Value::Object(fields) => fields.iter().all(|(name, wanted)| contains(&found[name], wanted)),
-        Value::Array(items) => items.iter().enumerate().all(|(at, wanted)| contains(&found[at], wanted)),
-        _ => found == wanted,
-    }
 }
 
 fn shortened(text: &str) -> String {
