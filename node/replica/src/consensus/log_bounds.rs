@@ -108,7 +108,7 @@ mod tests {
         let disk = 1024 * MIB;
         let bounds = Tuning::default().for_disk(Some(disk));
         assert_eq!((bounds.snapshot_bytes, bounds.keep_bytes_behind_snapshot), (128 * MIB, 64 * MIB));
-        // A chunk is deleted once all of it is purged, and another one is being written. See `storage::file_log`.
+        // A chunk is deleted once all of it is purged, and another one is being written. See `file_log` in storage.
         let chunks = 2 * disk / 32;
         let log = bounds.snapshot_bytes + bounds.keep_bytes_behind_snapshot + chunks;
         // A counter takes at most 80 bytes for each unit of `COUNTERS_MAX` that it counts as.
