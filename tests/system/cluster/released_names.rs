@@ -373,7 +373,10 @@ fn add_log_targets_of(names: &mut Names, path: &Path, module: &str) {
         let text = read(path);
         let code = text.split("\nmod tests {").next().unwrap();
         let calls = ["trace!(", "debug!(", "info!(", "warn!(", "error!(", "event!(", "span!("];
+        // A module that has moved keeps its released target in this constant.
+        let kept = code.split_once("const LOG_TARGET: &str = \"").and_then(|(_, rest)| rest.split('"').next());
         for arguments in calls.into_iter().flat_map(|call| code.split(call).skip(1)) {
+            let module = kept.filter(|_| arguments.trim_start().starts_with("target: LOG_TARGET")).unwrap_or(module);
             match arguments.trim_start().strip_prefix("target: \"") {
                 Some(rest) => names.section("named log targets").insert(rest.split('"').next().unwrap().to_owned()),
                 None => names.section(LOG_TARGETS).insert(module.to_owned()),
