@@ -9,7 +9,7 @@ use quorate_node_network::transport::Transport;
 use quorate_node_platform::Platform;
 use tracing::{error, info};
 
-use super::{End, Node};
+use super::{End, Node, NotReady};
 use crate::admission::UnavailableReason;
 use crate::membership::duplicate_name::duplicate_name;
 use crate::membership::removal;
@@ -36,7 +36,10 @@ impl<P: Platform> Node<P> {
         self.spawn(Arc::clone(&self).keep_date());
         self.catch_up().await;
         self.caught_up.store(true, Ordering::SeqCst);
-        info!("ready: this node has caught up with its cluster");
+        match self.ready() {
+            Err(reason @ NotReady::AwaitsVoters(_)) => info!("this node has caught up, but is not ready yet: {reason}"),
+            _ => info!("ready: this node has caught up with its cluster"),
+        }
     }
 
     async fn keep_session(self: Arc<Self>) {
