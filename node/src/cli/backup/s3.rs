@@ -99,7 +99,8 @@ impl fmt::Display for Object {
     }
 }
 
-/// An object that exists only after [`finish`](Self::finish).
+/// An object that exists only after [`finish`](Self::finish). The library's `BufWriter` cannot replace it: that panics
+/// instead of deleting its parts when it is aborted after a failed finish.
 pub(super) struct NewObject {
     object: Object,
     buffer: Vec<u8>,
