@@ -36,9 +36,10 @@ impl<P: Platform> Node<P> {
         self.spawn(Arc::clone(&self).keep_date());
         self.catch_up().await;
         self.caught_up.store(true, Ordering::SeqCst);
-        match self.ready() {
-            Err(reason @ NotReady::AwaitsVoters(_)) => info!("this node has caught up, but is not ready yet: {reason}"),
-            _ => info!("ready: this node has caught up with its cluster"),
+        if let Err(reason @ NotReady::AwaitsVoters(_)) = self.ready() {
+            info!("this node has caught up, but is not ready yet: {reason}");
+        } else {
+            info!("ready: this node has caught up with its cluster");
         }
     }
 
