@@ -135,6 +135,12 @@ impl Access {
         unfold(tokens, async |mut tokens| tokens.as_mut()?.changed().await.ok().map(|()| ((), tokens)))
     }
 
+    /// Whether `TOKENS_FILE` has been loaded again since the last call.
+    pub(super) fn take_token_change(&mut self) -> bool {
+        let changed = self.tokens.as_mut().filter(|tokens| tokens.has_changed().unwrap_or(false));
+        changed.map(watch::Receiver::mark_unchanged).is_some()
+    }
+
     fn client(&self, token: Option<&HeaderValue>, certificate: Option<&Identity>) -> Result<Arc<Client>, Denied> {
         let Some(token) = token else { return self.of_certificate(certificate) };
         let text = token.to_str().map_err(|_| Denied::UNKNOWN_TOKEN)?;

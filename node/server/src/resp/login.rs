@@ -57,8 +57,12 @@ impl Login {
         self.refresh();
     }
 
-    /// Looks the client up again. Returns whether its line has changed.
-    pub fn refresh(&mut self) -> bool {
+    /// Looks the client up again if `TOKENS_FILE` has been loaded again. Returns whether its line has changed.
+    pub fn follow_tokens(&mut self) -> bool {
+        self.access.take_token_change() && self.refresh()
+    }
+
+    pub(super) fn refresh(&mut self) -> bool {
         let client = match &self.token {
             _ if !self.access.is_required => None,
             Some(token) => self.access.of_token(token).ok(),

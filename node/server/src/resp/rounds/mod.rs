@@ -117,6 +117,8 @@ impl RespConnection {
                 break;
             }
             self.exchange(pause).await?;
+            // Connections get `TokensChanged` one after the other, so commands can arrive before it does.
+            self.follow_tokens();
         }
         self.write_all().await?;
         let _ = timeout(LINGER, async {
@@ -292,18 +294,20 @@ impl RespConnection {
     /// Handles the next event, if one has happened.
     fn poll_event(&mut self, context: &mut Context<'_>) -> bool {
         match self.events.poll_next_unpin(context) {
-            Poll::Ready(Some(Event::TokensChanged)) => {
-                if self.executor.login.refresh() {
-                    self.executor.fail_transaction("the client's line in TOKENS_FILE has changed");
-                    if !self.executor.login.is_authenticated() {
-                        self.close_with("NOAUTH the token or certificate of this connection is no longer valid");
-                    }
-                }
-            }
+            Poll::Ready(Some(Event::TokensChanged)) => self.follow_tokens(),
             Poll::Ready(Some(Event::Ending)) if self.phase == Phase::Open => self.phase = Phase::Draining,
             _ => return false,
         }
         true
+    }
+
+    fn follow_tokens(&mut self) {
+        if self.executor.login.follow_tokens() {
+            self.executor.fail_transaction("the client's line in TOKENS_FILE has changed");
+            if !self.executor.login.is_authenticated() {
+                self.close_with("NOAUTH the token or certificate of this connection is no longer valid");
+            }
+        }
     }
 
     /// When the connection is closed unless the client sends something, and with which error. An idle connection of a

@@ -9,6 +9,7 @@ use super::*;
 use crate::access::Access;
 use crate::http::testing::SingleNode;
 use crate::metrics::Metrics;
+use crate::resp::login::Login;
 use crate::resp::memory::MemoryBudget;
 use crate::{Listener, Server};
 
@@ -139,4 +140,22 @@ async fn pipeline_of_local_commands_lets_other_connections_go_first() {
     other.send("INCR a\n").await;
     assert_eq!(other.line().await, ":1");
     assert!(busy.rest().await.ends_with(":2\r\n+OK\r\n"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn revoked_token_is_refused_before_its_connection_is_notified() {
+    let tokens = |name| Arc::new(Tokens::parse(&Tokens::line(name, "count", name, &[])).unwrap());
+    let (file, loaded) = watch::channel(tokens("shop"));
+    let (alone, access) = (SingleNode::before_bootstrap().await, Access::new(Some(loaded), true));
+    let service = Arc::new(RespService::new(&alone.node, &Metrics::new().unwrap(), &access).unwrap());
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let mut client = TestClient(BufReader::new(TcpStream::connect(listener.local_addr().unwrap()).await.unwrap()));
+    let executor = Executor::new(1, Login::new(access, None), Arc::clone(&service.metrics));
+    let (stream, no_events) = (Box::new(listener.accept().await.unwrap().0), futures::stream::pending().boxed());
+    tokio::spawn(RespConnection::new(service, stream, no_events, executor).serve());
+    client.send("AUTH shop\n").await;
+    assert_eq!(client.line().await, "+OK");
+    file.send_replace(tokens("web"));
+    client.send("PING\nQUIT\n").await;
+    assert_eq!(client.rest().await, "-NOAUTH the token or certificate of this connection is no longer valid\r\n");
 }
