@@ -41,8 +41,11 @@ pub const CLIENT_QUOTAS: u32 = 3;
 /// Counters that the caller defines ([`crate::Command::Key`]).
 pub const KEYSPACES: u32 = 3;
 
+/// No client affects the answers of another, and a restore revives no lock or slot. Snapshots have version 4.
+pub const ISOLATION: u32 = 4;
+
 /// The highest level that this release can apply.
-pub const LATEST: u32 = EXACT_COMBINATIONS;
+pub const LATEST: u32 = ISOLATION;
 
 /// The feature level of a cluster; 0 at the bootstrap. Each method says whether one rule is in force. Where an older rule
 /// needs more than a line, its code is in a module named `legacy`.
@@ -294,5 +297,20 @@ impl Level {
     #[inline]
     pub const fn has_snapshot_version_3(self) -> bool {
         self.0 >= EXACT_COMBINATIONS
+    }
+}
+
+/// Level 4: matching.
+impl Level {
+    /// Where an override is indexed does not depend on the order of its conditions. Before, its first lists were indexed.
+    #[inline]
+    pub const fn indexes_overrides_in_any_order(self) -> bool {
+        self.0 >= ISOLATION
+    }
+
+    /// Conditions see all of a long value from a gateway. Before, they saw only its start.
+    #[inline]
+    pub const fn matches_long_values(self) -> bool {
+        self.0 >= ISOLATION
     }
 }
