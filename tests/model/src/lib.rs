@@ -3,6 +3,8 @@
 //! The [`Model`] keeps lists of charges, reservations and lock holders. It takes only data types from the product, and no
 //! arithmetic. It reads each command with the product's outcome, and reports a [`Violation`] if the documentation allows no
 //! such outcome. [`Generator`] makes random policies and requests, and [`History`] sends them to both.
+//!
+//! The module `relations` needs no model: it compares two runs of the product.
 #![allow(
     missing_docs,
     clippy::unwrap_used,
@@ -18,6 +20,8 @@ mod generator;
 mod golden;
 mod history;
 mod model;
+#[cfg(test)]
+mod relations;
 #[cfg(test)]
 mod tests;
 

@@ -8,7 +8,7 @@ use crate::{History, Violation};
 /// Long enough for several changes of each policy. Reservations stay in the model's lists, so longer ones are slower.
 const HISTORY_STEPS: u64 = 200;
 
-fn setting(name: &str, unless_set: u64) -> u64 {
+pub fn setting(name: &str, unless_set: u64) -> u64 {
     std::env::var(name).map_or(unless_set, |value| value.parse().unwrap())
 }
 

@@ -1,0 +1,378 @@
+//! Performs steps on a state machine, as the only node of a cluster would.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use quorate_limits::{
+    Acquire, Attempt, Attempted, Batch, Charge, ClusterTime, Command, Date, Descriptor, Lease, LockCommand, LockName,
+    LockOutcome, LockQuery, Matched, OnUnavailable, Outcome, Override, OverrideChange, Owner, Part, PartOutcome,
+    Policy, PolicyChange, PolicyName, QuotaOverride, Request, RequestKey, ReservationCommand, ReservationId,
+    ReservationOutcome, Reserve, Restore, Run, SessionId, Settings, StateMachine,
+};
+
+use super::answer::Answer;
+use super::step::{Name, Step};
+
+pub const DOMAIN: &str = "default";
+/// Two minutes before a month ends in UTC, on a Sunday.
+pub const FIRST_DATE: &str = "2027-01-31T23:58:00Z";
+const RUN: Run = Run { boot: 1, name: 1 };
+/// Enough for the clients of a history, and few enough for a crowd to fill a share.
+const COUNTERS_MAX: u64 = 400;
+
+/// What a client has to show for a grant.
+#[derive(Clone)]
+enum Proof {
+    Reservation(ReservationId),
+    Lease(ReservationId, u64),
+    Token(LockName, Arc<str>, u64),
+}
+
+pub struct Cluster {
+    pub machine: StateMachine,
+    now: u64,
+    offset_ns: i64,
+    is_date_wrong: bool,
+    sequence: u64,
+    /// Counts on after a restore, so that no id is used twice.
+    last_id: u64,
+    proofs: BTreeMap<Name, Proof>,
+    overrides: BTreeMap<PolicyName, QuotaOverride>,
+}
+
+pub fn request_of(client: &str, plan: &str, hits: i64) -> Request {
+    Request {
+        domain: DOMAIN.to_owned(),
+        descriptors: vec![Descriptor::of([("client_id", client), ("plan", plan)])],
+        hits,
+    }
+}
+
+impl Cluster {
+    pub fn new(level: u32) -> Self {
+        let mut cluster = Self {
+            machine: StateMachine::default(),
+            now: 0,
+            offset_ns: Date::parse(FIRST_DATE).unwrap().offset_from(ClusterTime(0)),
+            is_date_wrong: false,
+            sequence: 0,
+            last_id: 0,
+            proofs: BTreeMap::new(),
+            overrides: BTreeMap::new(),
+        };
+        let settings = Settings { secret: *b"a test's secret!", counters_max: COUNTERS_MAX };
+        cluster.apply(vec![Part::Bootstrap { settings, policies: Vec::new() }, Part::RaiseFeatureLevel(level)]);
+        cluster.start();
+        cluster
+    }
+
+    fn start(&mut self) {
+        let session = Part::OpenNumberedSession { node: 1, run: RUN, number: 1 };
+        self.apply(vec![session, Part::SetDate(Some(self.offset_ns))]);
+    }
+
+    pub fn copy(&self) -> Self {
+        let (proofs, overrides) = (self.proofs.clone(), self.overrides.clone());
+        Self { machine: self.machine.freeze().thaw(), proofs, overrides, ..*self }
+    }
+
+    /// The cluster that replaces this one. Clients keep their ids and tokens, and the date goes on.
+    pub fn restored_from(&self, backup: &Self, age_ns: u64, wall_clock_us: u64) -> Self {
+        let restore = Restore { backup: 1, age_ns, wall_clock_us, pause_ns: None, voters: 1 };
+        let mut new = Self {
+            machine: StateMachine::decode(&backup.machine.freeze().encode()).unwrap().restore(&restore).unwrap(),
+            offset_ns: backup.offset_ns + age_ns.cast_signed(),
+            last_id: self.last_id,
+            proofs: self.proofs.clone(),
+            ..backup.copy()
+        };
+        new.start();
+        new
+    }
+
+    pub fn now(&self) -> u64 {
+        self.now
+    }
+
+    pub fn is_date_wrong(&self) -> bool {
+        self.is_date_wrong
+    }
+
+    /// What a check without hits would answer. Changes nothing.
+    pub fn read(&self, request: &Request) -> Answer {
+        let Matched { revision, charges, .. } = self.matched(request);
+        let command = Command::Decide { revision, charges: charges.clone() };
+        self.answer(&charges, self.machine.evaluate(ClusterTime(self.now), &command))
+    }
+
+    /// For how long the cluster says that a grant lasts.
+    pub fn left_ns(&self, name: Name) -> Option<u64> {
+        let (query, token) = match self.proofs.get(&name)? {
+            Proof::Reservation(id) | Proof::Lease(id, _) => (ReservationCommand::Find(*id).into(), 0),
+            Proof::Token(lock, _, token) => {
+                (Command::Lock(LockCommand::Read(LockQuery::Find { lock: lock.clone(), token: Some(*token) })), *token)
+            }
+        };
+        match self.machine.evaluate(ClusterTime(self.now), &query) {
+            Outcome::Reservation(ReservationOutcome::Live { left_ns }) => Some(left_ns),
+            Outcome::Lock(LockOutcome::Held(status)) => {
+                status.holder.filter(|holder| holder.token == token).map(|holder| holder.left_ns)
+            }
+            _ => None,
+        }
+    }
+
+    /// Steps of administrators and of time have an empty answer.
+    pub fn perform(&mut self, step: &Step) -> Answer {
+        if self.is_date_wrong && !matches!(step, Step::Wait(_)) {
+            self.set_date(self.offset_ns);
+        }
+        match step {
+            Step::Apply(policy) => self.put(vec![policy.clone()]),
+            Step::Delete(name) => {
+                self.send(vec![Command::ChangePolicies(PolicyChange::Delete(Owner::Api, vec![name.clone()]))]);
+            }
+            Step::AddInline(name, inline) => self.add_inline(name, inline),
+            Step::Write(object) => self.change_overrides(vec![object.clone()], Vec::new()),
+            Step::Remove(name) => self.change_overrides(Vec::new(), vec![name.clone()]),
+            Step::ApplyAgain => {
+                self.send(vec![Command::ChangePolicies(PolicyChange::ReplaceAll(Owner::Api, self.policies()))]);
+                self.change_overrides(self.overrides.values().cloned().collect(), Vec::new());
+            }
+            Step::ToggleOnUnavailable => (0..2).for_each(|_| self.toggle_on_unavailable()),
+            Step::Crowd => self.crowd(),
+            Step::Wait(span_ns) => {
+                self.now += span_ns;
+                self.apply(Vec::new());
+            }
+            Step::MoveDate(by_ns) => {
+                self.offset_ns += by_ns;
+                self.set_date(self.offset_ns);
+            }
+            Step::DateGoesBack(by_ns) => self.set_date(self.offset_ns - by_ns.cast_signed()),
+            Step::Restart => self.machine = StateMachine::decode(&self.machine.freeze().encode()).unwrap(),
+            Step::Backup | Step::Restore { .. } => panic!("{step:?} takes two clusters"),
+            _ => return self.serve(step).unwrap_or_else(|| Answer::of("not sent")),
+        }
+        Answer::default()
+    }
+
+    /// `None` if the client lacks what it needs for the step.
+    fn serve(&mut self, step: &Step) -> Option<Answer> {
+        let matched = match step {
+            Step::Check(request)
+            | Step::Reset(request)
+            | Step::Reserve { request, .. }
+            | Step::Lease { request, .. } => self.matched(request),
+            _ => Matched::default(),
+        };
+        self.last_id += 1;
+        let id = ReservationId(self.machine.rules().id_in(DOMAIN, self.last_id));
+        let command = self.command(step, matched.clone(), id)?;
+        let outcome = self.send(vec![command]).remove(0);
+        self.keep_proof(step, &outcome, id);
+        Some(self.answer(&matched.charges, outcome))
+    }
+
+    fn command(&self, step: &Step, matched: Matched, reservation: ReservationId) -> Option<Command> {
+        let Matched { revision, charges, is_leased, .. } = matched;
+        let name = match step {
+            Step::Settle { name, .. } | Step::Return { name, .. } | Step::Renew { name, .. } | Step::Release(name) => {
+                Some(name)
+            }
+            _ => None,
+        };
+        Some(match (step.clone(), name.and_then(|name| self.proofs.get(name)).cloned()) {
+            (Step::Check(_), _) => Command::Decide { revision, charges },
+            (Step::Reset(_), _) => Command::Reset { revision, charges },
+            (Step::Reserve { name, ttl_ns, owner, has_id, partial, .. }, _) => {
+                let id = self.machine.rules().id_in(DOMAIN, name | 1 << 63);
+                let key = has_id.then_some(RequestKey { id, fingerprint: 0 });
+                let reserve = Some(Reserve { reservation, ttl_ns, slots: 1, wait_ns: 0 });
+                ReservationCommand::Attempt(Box::new(Attempt { revision, charges, partial, key, reserve, owner }))
+                    .into()
+            }
+            (Step::Lease { .. }, _) if is_leased => {
+                ReservationCommand::Lease(Box::new(Lease { reservation, revision, charges })).into()
+            }
+            (Step::Lock { name, lock, permits, owner, ttl_ns }, _) => {
+                let (lock, id) = (LockName { domain: DOMAIN.into(), name: lock }, name.to_string().into());
+                Command::Lock(LockCommand::Acquire(Acquire {
+                    lock,
+                    owner,
+                    id,
+                    ttl_ns,
+                    permits,
+                    delay_ns: 0,
+                    wait: None,
+                }))
+            }
+            (Step::RenewOwner { owner, ttl_ns }, _) => {
+                Command::Lock(LockCommand::RenewOwner { domain: DOMAIN.into(), owner, ttl_ns })
+            }
+            (Step::Settle { hits, .. }, Some(Proof::Reservation(reservation))) => {
+                ReservationCommand::Settle { reservation, hits }.into()
+            }
+            (Step::Renew { ttl_ns, .. }, Some(Proof::Reservation(reservation))) => {
+                ReservationCommand::Renew { reservation, ttl_ns }.into()
+            }
+            (Step::Release(_), Some(Proof::Reservation(reservation))) => {
+                ReservationCommand::Release(reservation).into()
+            }
+            (Step::Return { used_percent, .. }, Some(Proof::Lease(reservation, hits))) => {
+                ReservationCommand::ReturnLease { reservation, used: hits * used_percent / 100 }.into()
+            }
+            (Step::Renew { ttl_ns, .. }, Some(Proof::Token(lock, owner, token))) => {
+                Command::Lock(LockCommand::Renew { lock, owner, token, ttl_ns })
+            }
+            (Step::Release(_), Some(Proof::Token(lock, owner, token))) => {
+                Command::Lock(LockCommand::Release { lock, owner, token })
+            }
+            _ => return None,
+        })
+    }
+
+    fn keep_proof(&mut self, step: &Step, outcome: &Outcome, id: ReservationId) {
+        let reserved = |attempted: &Attempted| attempted.reservation.map(|(id, _)| Proof::Reservation(id));
+        let (name, proof) = match (step, outcome) {
+            (Step::Reserve { name, .. }, Outcome::Reservation(ReservationOutcome::Attempted(it))) => {
+                (name, reserved(it))
+            }
+            (Step::Reserve { name, .. }, Outcome::Reservation(ReservationOutcome::Repeated(it))) => {
+                (name, reserved(&it.attempted))
+            }
+            (Step::Lease { name, .. }, Outcome::Reservation(ReservationOutcome::Leased(leased))) => {
+                (name, (leased.hits > 0).then_some(Proof::Lease(id, leased.hits)))
+            }
+            (Step::Lock { name, lock, owner, .. }, Outcome::Lock(LockOutcome::Acquired(acquired))) => {
+                let lock = LockName { domain: DOMAIN.into(), name: Arc::clone(lock) };
+                (name, Some(Proof::Token(lock, Arc::clone(owner), acquired.token)))
+            }
+            _ => return,
+        };
+        self.proofs.extend(proof.map(|proof| (*name, proof)));
+    }
+
+    fn answer(&self, charges: &[Charge], outcome: Outcome) -> Answer {
+        let rules = self.machine.rules();
+        let attempted = |charges: &[Charge], it: &Attempted| {
+            let answer = Answer::decided(&rules, charges, &it.decision);
+            // A client learns the hits only from a limit that is enforced.
+            let hits = if answer.limits.is_empty() { String::new() } else { format!(" with {} hits", it.hits) };
+            let granted_ns = it.reservation.map(|(_, left_ns)| left_ns);
+            Answer { verdict: format!("{}{hits}", answer.verdict), granted_ns, ..answer }
+        };
+        match outcome {
+            Outcome::Decided(decision) => Answer::decided(&rules, charges, &decision),
+            Outcome::Recalled(decision) => {
+                Answer { verdict: "waits for leases".to_owned(), ..Answer::decided(&rules, charges, &decision) }
+            }
+            Outcome::CountersFull(full) => {
+                let (.., policy) = rules.policies().find(|(id, ..)| *id == full).unwrap();
+                Answer { full: Some(policy.name.name.clone()), ..Answer::of("503, no room") }
+            }
+            Outcome::Reservation(ReservationOutcome::Attempted(it)) => attempted(charges, &it),
+            Outcome::Reservation(ReservationOutcome::Repeated(it)) => {
+                let verdict = format!("repeated with {:?}", it.attempted.decision.limits);
+                Answer { verdict, ..attempted(&[], &it.attempted) }
+            }
+            Outcome::Reservation(ReservationOutcome::Leased(it)) => Answer {
+                verdict: format!("a lease of {} hits", it.hits),
+                granted_ns: Some(it.ttl_ns),
+                ..Answer::decided(&rules, charges, &it.decision)
+            },
+            Outcome::Reservation(ReservationOutcome::Live { left_ns })
+            | Outcome::Lock(LockOutcome::Renewed { left_ns }) => Answer::granted(left_ns),
+            Outcome::Lock(LockOutcome::Acquired(acquired)) => Answer::granted(acquired.left_ns),
+            Outcome::Lock(LockOutcome::Held(it) | LockOutcome::NotHolder(it)) => {
+                Answer::of(format!("refused, {} holders", it.holders))
+            }
+            Outcome::Reservation(other) => Answer::of(format!("{other:?}")),
+            Outcome::Lock(other) => Answer::of(format!("{other:?}")),
+            Outcome::Reset => Answer::of("reset"),
+            other => panic!("a request that was just matched got {other:?}"),
+        }
+    }
+
+    fn matched(&self, request: &Request) -> Matched {
+        let rules = self.machine.rules();
+        let mut matched = rules.match_request(request);
+        rules.resolve_periods(&mut matched, rules.date(ClusterTime(self.now)).unwrap());
+        matched
+    }
+
+    fn policies(&self) -> Vec<Policy> {
+        self.machine.rules().policies().map(|(.., policy)| policy.clone()).collect()
+    }
+
+    fn put(&mut self, policies: Vec<Policy>) {
+        self.send(vec![Command::ChangePolicies(PolicyChange::Put(Owner::Api, policies))]);
+    }
+
+    fn add_inline(&mut self, name: &PolicyName, inline: &Override) {
+        let kinds = |limits: &[quorate_limits::Limit]| -> Vec<_> {
+            limits.iter().map(|it| (it.name.clone(), it.algorithm, it.calendar.as_ref().map(|it| it.period))).collect()
+        };
+        let fits = |policy: &Policy| inline.is_exempt() || kinds(&inline.limits) == kinds(&policy.limits);
+        if let Some(mut policy) = self.policies().into_iter().find(|policy| policy.name == *name && fits(policy)) {
+            policy.overrides.insert(0, inline.clone());
+            self.put(vec![policy]);
+        }
+    }
+
+    fn toggle_on_unavailable(&mut self) {
+        let mut policies = self.policies();
+        for policy in &mut policies {
+            policy.on_unavailable = match policy.on_unavailable {
+                OnUnavailable::Deny => OnUnavailable::Allow,
+                OnUnavailable::Allow => OnUnavailable::Deny,
+            };
+        }
+        self.put(policies);
+    }
+
+    fn override_command(&mut self, put: Vec<QuotaOverride>, delete: Vec<PolicyName>) -> Command {
+        self.overrides.retain(|name, _| !delete.contains(name));
+        self.overrides.extend(put.iter().map(|object| (object.name.clone(), object.clone())));
+        Command::ChangeOverrides(OverrideChange { owner: Owner::Api, put, delete })
+    }
+
+    fn change_overrides(&mut self, put: Vec<QuotaOverride>, delete: Vec<PolicyName>) {
+        let command = self.override_command(put, delete);
+        self.send(vec![command]);
+    }
+
+    /// Applies a policy and changes its overrides in one log entry.
+    pub fn apply_set(&mut self, policy: Policy, put: Vec<QuotaOverride>, delete: Vec<PolicyName>) {
+        let overrides = self.override_command(put, delete);
+        self.send(vec![Command::ChangePolicies(PolicyChange::Put(Owner::Api, vec![policy])), overrides]);
+    }
+
+    fn crowd(&mut self) {
+        let checks = (0..COUNTERS_MAX / 2 + 1).map(|client| {
+            let request = request_of(&format!("new-{}-{client}", self.sequence), "none", 1);
+            let Matched { revision, charges, .. } = self.matched(&request);
+            Command::Decide { revision, charges }
+        });
+        self.send(checks.collect());
+    }
+
+    fn set_date(&mut self, offset_ns: i64) {
+        self.is_date_wrong = offset_ns != self.offset_ns;
+        self.apply(vec![Part::SetDate(Some(offset_ns))]);
+        self.apply(Vec::new());
+    }
+
+    fn send(&mut self, commands: Vec<Command>) -> Vec<Outcome> {
+        self.sequence += 1;
+        let (session, commands) = (SessionId::of(1, RUN, 1), Arc::new(commands));
+        match self.apply(vec![Part::Commands { session, sequence: self.sequence, commands }]).remove(0) {
+            PartOutcome::Applied(outcomes) => outcomes.to_vec(),
+            other => panic!("not applied: {other:?}"),
+        }
+    }
+
+    fn apply(&mut self, parts: Vec<Part>) -> Vec<PartOutcome> {
+        self.machine.apply(&Batch { stamp: ClusterTime(self.now), parts })
+    }
+}

@@ -1,0 +1,50 @@
+//! Runs a history with and without its extra lines, and compares all answers.
+
+use quorate_limits::Request;
+
+use super::answer::Answer;
+use super::cluster::{Cluster, request_of};
+use super::step::{Line, Step};
+use super::story::Asking;
+use super::{Difference, form};
+use crate::generator::{CLIENTS, PLANS};
+
+/// With `has_objects`, the second run also writes inline overrides as objects.
+pub fn difference(history: &[Line], level: u32, has_objects: bool) -> Option<Difference> {
+    let (mut first, mut second) = (Cluster::new(level), Cluster::new(level));
+    // After each line, so that a wrong counter shows at the line that has caused it.
+    let reads = PLANS.map(|plan| request_of(CLIENTS[0], plan, 0));
+    for (line, Line { step, is_extra }) in history.iter().enumerate() {
+        let differs = |what: &str, first: &Answer, second: &Answer| {
+            Some(Difference { line, text: format!("{what}\n  first run:  {first}\n  second run: {second}") })
+        };
+        let answer = if has_objects { form::perform(&mut second, step) } else { second.perform(step) };
+        if !is_extra {
+            // Memory is finite, so a full share may refuse a client that it does not count yet. The runs then differ for good.
+            if answer.full.as_ref().is_some_and(|policy| !is_counted(&first, step, policy)) {
+                return None;
+            }
+            let expected = first.perform(step);
+            if expected != answer {
+                return differs("the answer differs", &expected, &answer);
+            }
+        }
+        // A read is a request too.
+        for read in reads.iter().filter(|_| !second.is_date_wrong()) {
+            let (expected, answer) = (first.read(read), second.read(read));
+            if expected != answer {
+                return differs(&format!("then a check of {} differs", Asking(read)), &expected, &answer);
+            }
+        }
+    }
+    None
+}
+
+fn is_counted(cluster: &Cluster, step: &Step, policy: &str) -> bool {
+    let (Step::Check(request) | Step::Reserve { request, .. } | Step::Lease { request, .. }) = step else {
+        return true;
+    };
+    let mut read = Request { hits: 0, ..request.clone() };
+    read.descriptors.iter_mut().for_each(|descriptor| descriptor.hits = None);
+    cluster.read(&read).limits.iter().any(|quota| quota.policy == policy && quota.is_in_use())
+}

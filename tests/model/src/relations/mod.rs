@@ -1,0 +1,57 @@
+//! Relations between two runs of the state machine. A model can repeat a mistake of the product; a second run cannot.
+//!
+//! A history is a list of things that users do. Its extra lines happen only in the second run, and must change no answer.
+//! A history that shows a difference is shrunk, and printed as a story.
+
+mod answer;
+mod author;
+mod cluster;
+mod comparison;
+mod form;
+mod histories;
+mod memory;
+mod recovery;
+mod shrink;
+mod step;
+mod story;
+mod tests;
+
+use step::Line;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Relation {
+    /// What other clients do, and what is written for them, changes no answer to a client.
+    Isolation,
+    /// An override means the same inline and as an object, in any order of its conditions.
+    Form,
+    /// An edit that changes no terms changes no answer.
+    HarmlessEdits,
+    /// A snapshot and a restart change no answer.
+    Restart,
+    /// A restored cluster has the use of its backup, and never more holders than permits.
+    Recovery,
+    /// A date that goes back and returns, with no request between, changes no answer.
+    Date,
+    /// A counter goes soon after it has stopped counting.
+    Memory,
+}
+
+/// What a user would not expect.
+struct Difference {
+    /// The index of the line at which it shows.
+    line: usize,
+    text: String,
+}
+
+impl Relation {
+    fn difference(self, history: &[Line], level: u32) -> Option<Difference> {
+        match self {
+            Self::Isolation | Self::HarmlessEdits | Self::Restart | Self::Date => {
+                comparison::difference(history, level, false)
+            }
+            Self::Form => comparison::difference(history, level, true),
+            Self::Recovery => recovery::difference(history, level),
+            Self::Memory => memory::difference(history, level),
+        }
+    }
+}

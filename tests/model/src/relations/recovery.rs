@@ -1,0 +1,141 @@
+//! Follows what clients believe that they hold, in real time, while their cluster is lost and restored.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use quorate_limits::{Algorithm, Request};
+
+use super::Difference;
+use super::cluster::{Cluster, request_of};
+use super::step::{Line, Name, Step};
+use super::story::{Asking, Span};
+use crate::generator::{CLIENTS, PLANS};
+
+/// The key of requests for the slots whose holders are counted.
+pub const JOB: &str = "job";
+pub const SLOTS: u32 = 2;
+
+struct Grant {
+    /// A lock, or the slots.
+    of: Arc<str>,
+    permits: u32,
+    owner: Option<Arc<str>>,
+    /// The end of the time that its client was last promised.
+    until: u64,
+    is_released: bool,
+    /// When it ends in a restored cluster that does not know of the release.
+    lingers_until: u64,
+}
+
+struct Clients {
+    cluster: Cluster,
+    /// Real time, which goes on while a backup ages.
+    now: u64,
+    grants: BTreeMap<Name, Grant>,
+    backup: Option<(Cluster, u64)>,
+}
+
+pub fn difference(history: &[Line], level: u32) -> Option<Difference> {
+    let mut clients = Clients { cluster: Cluster::new(level), now: 0, grants: BTreeMap::new(), backup: None };
+    history.iter().enumerate().find_map(|(line, Line { step, .. })| {
+        let text = clients.perform(step).or_else(|| clients.excess()).or_else(|| clients.revived())?;
+        Some(Difference { line, text })
+    })
+}
+
+impl Clients {
+    fn perform(&mut self, step: &Step) -> Option<String> {
+        match step {
+            Step::Backup => self.backup = Some((self.cluster.copy(), self.now)),
+            Step::Restore { wall_clock_us } => return self.restore(*wall_clock_us),
+            // Who has released a grant does not renew it.
+            Step::Renew { name, .. } if self.grants.get(name).is_some_and(|grant| grant.is_released) => {}
+            _ => {
+                let granted_ns = self.cluster.perform(step).granted_ns;
+                self.follow(step, granted_ns.filter(|left_ns| *left_ns > 0));
+            }
+        }
+        None
+    }
+
+    fn follow(&mut self, step: &Step, granted_ns: Option<u64>) {
+        let now = self.now;
+        let grant = |of: &str, permits, owner| {
+            let until = now + granted_ns?;
+            Some(Grant { of: of.into(), permits, owner, until, is_released: false, lingers_until: 0 })
+        };
+        match step {
+            Step::Wait(span_ns) => self.now += span_ns,
+            Step::Reserve { name, request, owner, .. } if self.takes_slots(request) => {
+                self.grants.extend(grant("the slots", SLOTS, owner.clone()).map(|grant| (*name, grant)));
+            }
+            Step::Lock { name, lock, permits, owner, .. } => {
+                self.grants.extend(grant(lock, *permits, Some(Arc::clone(owner))).map(|grant| (*name, grant)));
+            }
+            Step::Renew { name, .. } if let Some(grant) = self.grants.get_mut(name) => {
+                grant.until = now + granted_ns.unwrap_or(0);
+            }
+            Step::Release(name) | Step::Settle { name, .. } if let Some(grant) = self.grants.get_mut(name) => {
+                grant.is_released = true;
+            }
+            Step::RenewOwner { owner, .. } => {
+                for (name, grant) in self.grants.iter_mut().filter(|(_, grant)| grant.owner.as_ref() == Some(owner)) {
+                    grant.until = now + self.cluster.left_ns(*name).unwrap_or(0);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn restore(&mut self, wall_clock_us: u64) -> Option<String> {
+        let (backup, taken_at) = self.backup.as_ref()?;
+        let age_ns = self.now - taken_at;
+        self.cluster = self.cluster.restored_from(backup, age_ns, wall_clock_us);
+        for (name, grant) in &mut self.grants {
+            grant.lingers_until = self.now + self.cluster.left_ns(*name).unwrap_or(0);
+        }
+        // The second run: the cluster of the backup was only switched off for that time.
+        let mut resumed = backup.copy();
+        resumed.perform(&Step::MoveDate(age_ns.cast_signed()));
+        // A restore raises the feature level, as an upgrade does.
+        if resumed.machine.feature_level() != self.cluster.machine.feature_level() {
+            return None;
+        }
+        CLIENTS.iter().flat_map(|client| PLANS.map(|plan| request_of(client, plan, 0))).find_map(|read| {
+            let [expected, answer] = [&resumed, &self.cluster].map(|cluster| {
+                let mut answer = cluster.read(&read);
+                // Slots pause after a restore, and the leases of the old nodes are gone. Both only change the verdict.
+                answer.limits.retain(|quota| quota.algorithm != Algorithm::Concurrency);
+                answer.verdict = "use".to_owned();
+                answer
+            });
+            (expected != answer).then(|| {
+                format!(
+                    "then a check of {} differs\n  in the backup: {expected}\n  restored:      {answer}",
+                    Asking(&read)
+                )
+            })
+        })
+    }
+
+    fn excess(&self) -> Option<String> {
+        let held = || self.grants.iter().filter(|(_, grant)| !grant.is_released && grant.until > self.now);
+        held().find_map(|(_, grant)| {
+            let holders: Vec<_> = held().filter(|(_, other)| other.of == grant.of).map(|(name, _)| name).collect();
+            (holders.len() > grant.permits as usize)
+                .then(|| format!("{holders:?} all hold {}, which has {} permits", grant.of, grant.permits))
+        })
+    }
+
+    fn revived(&self) -> Option<String> {
+        self.grants.iter().filter(|(_, grant)| grant.is_released).find_map(|(name, grant)| {
+            let excess_ns = (self.now + self.cluster.left_ns(*name)?).saturating_sub(grant.lingers_until);
+            (excess_ns > 0).then(|| format!("#{name} was released, and now lasts {} beyond its ttl", Span(excess_ns)))
+        })
+    }
+
+    /// A shrunk history may lack the policy.
+    fn takes_slots(&self, request: &Request) -> bool {
+        request.descriptors[0].value(JOB).is_some() && !self.cluster.read(request).limits.is_empty()
+    }
+}

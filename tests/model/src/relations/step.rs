@@ -1,0 +1,83 @@
+//! What users do. Steps refer to each other by name, so a history stays valid when any of them is left out.
+
+use std::sync::Arc;
+
+use quorate_limits::{Override, Policy, PolicyName, QuotaOverride, Request};
+
+/// The name of a reservation, a lease or an acquisition of a lock.
+pub type Name = u64;
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum Step {
+    Apply(Policy),
+    Delete(PolicyName),
+    /// Adds an inline override to a policy, if it fits.
+    AddInline(PolicyName, Override),
+    Write(QuotaOverride),
+    Remove(PolicyName),
+    /// Sends all policies and overrides again, as they are.
+    ApplyAgain,
+    /// Changes `onUnavailable` of all policies, and changes it back.
+    ToggleOnUnavailable,
+    Check(Request),
+    Reset(Request),
+    /// With `has_id`, a second step with this name is a repetition.
+    Reserve {
+        name: Name,
+        request: Request,
+        ttl_ns: u64,
+        owner: Option<Arc<str>>,
+        has_id: bool,
+        partial: bool,
+    },
+    Settle {
+        name: Name,
+        hits: u64,
+    },
+    Lease {
+        name: Name,
+        request: Request,
+    },
+    Return {
+        name: Name,
+        used_percent: u64,
+    },
+    /// The name is also its id, so a second step with this name is a repetition.
+    Lock {
+        name: Name,
+        lock: Arc<str>,
+        permits: u32,
+        owner: Arc<str>,
+        ttl_ns: u64,
+    },
+    /// Renews a reservation by its id, or a lock by its token.
+    Renew {
+        name: Name,
+        ttl_ns: u64,
+    },
+    Release(Name),
+    RenewOwner {
+        owner: Arc<str>,
+        ttl_ns: u64,
+    },
+    /// New clients send one request each, more than there is room for.
+    Crowd,
+    Wait(u64),
+    /// The date is corrected by so many nanoseconds.
+    MoveDate(i64),
+    /// The date goes back by so many nanoseconds. It returns before the next step that is not a wait.
+    DateGoesBack(u64),
+    Restart,
+    Backup,
+    /// The cluster is lost. A new one starts from the last backup, on a machine with this wall clock.
+    Restore {
+        wall_clock_us: u64,
+    },
+}
+
+#[derive(Clone, Debug)]
+pub struct Line {
+    pub step: Step,
+    /// Whether it happens only in the second run.
+    pub is_extra: bool,
+}

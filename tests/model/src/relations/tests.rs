@@ -1,0 +1,133 @@
+//! `FIRST` is the first seed, and `STEPS` the number of steps of all relations together. `STORIES` is how many differences a
+//! relation collects before it fails, and `LEVEL` the feature level.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use quorate_limits::feature_level::{CLIENT_QUOTAS, LATEST};
+
+use super::Relation;
+use super::histories::LINES;
+use super::shrink::shrink;
+use super::step::{Line, Step};
+use super::story::story;
+use crate::tests::setting;
+
+const RELATIONS: u64 = 7;
+
+struct Finding {
+    relation: Relation,
+    seed: u64,
+    history: Vec<Line>,
+    text: String,
+}
+
+impl Finding {
+    fn of(relation: Relation, seed: u64, level: u32) -> Option<Self> {
+        let mut history = relation.history(seed, level);
+        history.truncate(relation.difference(&history, level)?.line + 1);
+        let history = shrink(history, |history| relation.difference(history, level));
+        let text = relation.difference(&history, level).unwrap().text;
+        Some(Self { relation, seed, history, text })
+    }
+
+    fn has(&self, is_wanted: impl Fn(&Step) -> bool) -> bool {
+        self.history.iter().any(|line| is_wanted(&line.step))
+    }
+
+    /// The kinds of its steps. Stories with the same outline mostly have the same cause.
+    fn outline(&self) -> BTreeSet<(bool, String)> {
+        let verb = |line: &Line| format!("{:?}", std::mem::discriminant(&line.step));
+        self.history.iter().map(|line| (line.is_extra, verb(line))).collect()
+    }
+}
+
+impl fmt::Display for Finding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { relation, seed, history, text } = self;
+        writeln!(f, "{relation:?}, repeat it with FIRST={seed} STEPS=1:\n{}\n=> {text}", story(history))
+    }
+}
+
+fn assert_holds(relation: Relation) {
+    let (first, steps) = (setting("FIRST", 0), setting("STEPS", 350_000).div_ceil(RELATIONS));
+    let level = setting("LEVEL", LATEST.into()).try_into().unwrap();
+    let findings = (first..first + steps.div_ceil(LINES as u64)).filter_map(|seed| Finding::of(relation, seed, level));
+    let mut findings: Vec<_> = findings.take(setting("STORIES", 1).try_into().unwrap()).collect();
+    let (count, mut outlines) = (findings.len(), BTreeSet::new());
+    findings.sort_by_key(|finding| finding.history.len());
+    findings.retain(|finding| outlines.insert(finding.outline()));
+    let stories: Vec<_> = findings.iter().map(Finding::to_string).collect();
+    assert!(count == 0, "{count} differences; lines with + are only in the second run\n\n{}", stories.join("\n"));
+    println!("figure: {steps} steps of the relation {relation:?} without a difference");
+}
+
+#[test]
+#[ignore = "needs the rules of feature level 4"]
+fn other_clients_change_no_answer() {
+    assert_holds(Relation::Isolation);
+}
+
+#[test]
+#[ignore = "needs the rules of feature level 4"]
+fn an_override_means_the_same_inline_and_as_an_object() {
+    assert_holds(Relation::Form);
+}
+
+#[test]
+#[ignore = "needs the rules of feature level 4"]
+fn harmless_edits_change_no_answer() {
+    assert_holds(Relation::HarmlessEdits);
+}
+
+#[test]
+#[ignore = "needs the rules of feature level 4"]
+fn a_restart_changes_no_answer() {
+    assert_holds(Relation::Restart);
+}
+
+#[test]
+#[ignore = "needs the rules of feature level 4"]
+fn a_recovery_keeps_use_and_revives_no_holder() {
+    assert_holds(Relation::Recovery);
+}
+
+#[test]
+#[ignore = "needs the rules of feature level 4"]
+fn a_date_that_goes_back_and_returns_changes_no_answer() {
+    assert_holds(Relation::Date);
+}
+
+#[test]
+#[ignore = "needs the rules of feature level 4"]
+fn counters_go_soon_after_their_use_has_ended() {
+    assert_holds(Relation::Memory);
+}
+
+type Recognize = fn(&Finding) -> bool;
+
+/// Feature level 3 has known defects, so it shows that the relations find them.
+#[test]
+fn defects_of_feature_level_3_are_found_in_random_histories() {
+    let defects: [(&str, Relation, Recognize); 7] = [
+        ("a restore revives a released grant", Relation::Recovery, |it| {
+            it.has(|step| matches!(step, Step::Release(_)))
+        }),
+        ("a date that returns resets a calendar window", Relation::Date, |it| it.text.contains("a check")),
+        ("a full share refuses a client that it counts", Relation::Isolation, |it| it.text.contains("no room")),
+        ("an override of nobody keeps counters", Relation::Memory, |it| story(&it.history).contains("plan=pro")),
+        ("a reset misses the use under an object", Relation::Form, |it| it.has(|step| matches!(step, Step::Reset(_)))),
+        ("an override of others costs a refund", Relation::Isolation, |it| {
+            it.history.iter().any(|line| line.is_extra && matches!(line.step, Step::Write(_)))
+                && it.text.contains("refunded: 0")
+        }),
+        ("an override of others changes the use", Relation::Isolation, |it| {
+            !it.has(|step| matches!(step, Step::Crowd | Step::Reserve { .. } | Step::Lease { .. }))
+        }),
+    ];
+    for (defect, relation, is_it) in defects {
+        let finding = (0..20_000).filter_map(|seed| Finding::of(relation, seed, CLIENT_QUOTAS)).find(is_it);
+        let finding = finding.unwrap_or_else(|| panic!("not found: {defect}"));
+        println!("figure: seed {} finds: {defect}", finding.seed);
+    }
+}
