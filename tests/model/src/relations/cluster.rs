@@ -115,8 +115,8 @@ impl Cluster {
         };
         match self.machine.evaluate(ClusterTime(self.now), &query) {
             Outcome::Reservation(ReservationOutcome::Live { left_ns }) => Some(left_ns),
-            Outcome::Lock(LockOutcome::Held(status)) => {
-                status.holder.filter(|holder| holder.token == token).map(|holder| holder.left_ns)
+            Outcome::Lock(LockOutcome::Locks(found)) => {
+                found[0].holder.as_ref().filter(|holder| holder.token == token).map(|holder| holder.left_ns)
             }
             _ => None,
         }
@@ -349,7 +349,7 @@ impl Cluster {
     }
 
     fn crowd(&mut self) {
-        let checks = (0..COUNTERS_MAX / 2 + 1).map(|client| {
+        let checks = (0..=COUNTERS_MAX / 2).map(|client| {
             let request = request_of(&format!("new-{}-{client}", self.sequence), "none", 1);
             let Matched { revision, charges, .. } = self.matched(&request);
             Command::Decide { revision, charges }

@@ -9,6 +9,7 @@ use super::Difference;
 use super::cluster::{Cluster, request_of};
 use super::step::{Line, Name, Step};
 use super::story::{Asking, Span};
+use crate::SECOND;
 use crate::generator::{CLIENTS, PLANS};
 
 /// The key of requests for the slots whose holders are counted.
@@ -89,6 +90,8 @@ impl Clients {
 
     fn restore(&mut self, wall_clock_us: u64) -> Option<String> {
         let (backup, taken_at) = self.backup.as_ref()?;
+        // Steps take no time here, but no real cluster grants a lock, fails and is restored in no time.
+        self.now += SECOND;
         let age_ns = self.now - taken_at;
         self.cluster = self.cluster.restored_from(backup, age_ns, wall_clock_us);
         for (name, grant) in &mut self.grants {

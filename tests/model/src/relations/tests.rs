@@ -109,9 +109,12 @@ type Recognize = fn(&Finding) -> bool;
 /// Feature level 3 has known defects, so it shows that the relations find them.
 #[test]
 fn defects_of_feature_level_3_are_found_in_random_histories() {
-    let defects: [(&str, Relation, Recognize); 7] = [
-        ("a restore revives a released grant", Relation::Recovery, |it| {
-            it.has(|step| matches!(step, Step::Release(_)))
+    let defects: [(&str, Relation, Recognize); 8] = [
+        ("a restore revives a released lock", Relation::Recovery, |it| {
+            it.has(|step| matches!(step, Step::Lock { .. }))
+        }),
+        ("a restore revives a released slot", Relation::Recovery, |it| {
+            it.has(|step| matches!(step, Step::Reserve { .. }))
         }),
         ("a date that returns resets a calendar window", Relation::Date, |it| it.text.contains("a check")),
         ("a full share refuses a client that it counts", Relation::Isolation, |it| it.text.contains("no room")),
