@@ -3,6 +3,7 @@
 
 use super::StateMachine;
 use super::snapshot::SnapshotError;
+use crate::base::date::Date;
 use crate::base::level::{LATEST, Level};
 use crate::locks::{LockCommand, LockOutcome};
 use crate::log::command::ReservationCommand;
@@ -16,7 +17,8 @@ pub const PAUSE_MIN_NS: u64 = 60_000_000_000;
 pub struct Restore {
     /// Identifies the backup.
     pub backup: u128,
-    /// For how long the old cluster may have continued after this state.
+    /// For how long the old cluster may have continued after this state. Holders of locks and slots whose time ends within it
+    /// are dropped; with [`Self::UNKNOWN_AGE`] all are.
     pub age_ns: u64,
     /// The wall clock in microseconds since 1970. No cluster grants a token every microsecond, so it is above all tokens of
     /// the old cluster, and of earlier restores.
@@ -27,13 +29,44 @@ pub struct Restore {
     pub voters: u64,
 }
 
+impl Restore {
+    pub const UNKNOWN_AGE: u64 = u64::MAX;
+}
+
 impl StateMachine {
+    /// [`restore`](Self::restore) for a cluster of this many members. A lone voter is a majority, so the state records if its
+    /// clock [needs a witness](Self::needs_second_clock). It needs none if the old cluster also had only one clock.
+    ///
+    /// # Errors
+    /// As `restore`.
+    pub fn restore_for_members(mut self, restore: &Restore, members: usize) -> Result<Self, SnapshotError> {
+        if restore.voters == 1 && self.state.date.offset_ns.is_some() {
+            self.state.date.clocks_agree = members == 1 && self.state.members.present().len() <= 1;
+        }
+        self.restore(restore)
+    }
+
+    /// Whether the date is from a backup, or otherwise unproven in a restored cluster, so that one clock must not move it.
+    pub fn needs_second_clock(&self) -> bool {
+        self.state.origin.is_some() && self.state.date.offset_ns.is_some() && !self.state.date.clocks_agree
+    }
+
+    /// The date of the last entry, by the offset that a majority last agreed on. After an outage it may be too early.
+    pub fn last_date(&self) -> Option<Date> {
+        self.state.date.estimate(self.state.now)
+    }
+
     /// The state of a new cluster without members, at the latest feature level. Counters, policies, overrides and cluster time stay.
     ///
     /// # Errors
     /// The state contradicts itself, or is that before a bootstrap.
     pub fn restore(self, restore: &Restore) -> Result<Self, SnapshotError> {
         let pause_ns = restore.pause_ns.unwrap_or_else(|| self.safe_pause_ns());
+        let elapsed_us = match restore.age_ns {
+            // A clock that is behind the state must raise the tokens too.
+            Restore::UNKNOWN_AGE => self.last_date().map_or(0, |date| restore.wall_clock_us.abs_diff(date.0 / 1000)),
+            age_ns => age_ns / 1000,
+        };
         let mut old = self.state;
         if !old.settings.is_bootstrapped() {
             return Err(SnapshotError::Content("the state before a bootstrap"));
@@ -42,7 +75,7 @@ impl StateMachine {
         old.date.is_confirmed = false;
         let ended = old.now.after(restore.age_ns);
         // The first term is the higher one if an earlier restore had a clock that was ahead.
-        let last_token = old.locks.last_token().saturating_add(restore.age_ns / 1000).max(restore.wall_clock_us);
+        let last_token = old.locks.last_token().saturating_add(elapsed_us).max(restore.wall_clock_us);
         old.locks.restore(ended, old.now.after(pause_ns), last_token).map_err(SnapshotError::Content)?;
         old.reservations.restore(ended);
         let origin = Some(Origin { backup: restore.backup, awaited_voters: restore.voters });
@@ -51,12 +84,13 @@ impl StateMachine {
     }
 
     /// How long a cluster that is restored from this state must grant no lock or slot, so that all have ended which the old
-    /// cluster granted later. This assumes that those were not longer than all before. `PAUSE_MIN_NS` without
-    /// [`Level::records_longest_grants`].
+    /// cluster granted later. This assumes that those were not longer than all before. Without
+    /// [`Level::records_longest_grants`], only the slots that are taken in this state are known.
     pub fn safe_pause_ns(&self) -> u64 {
         let pause = self.state.locks.pause();
         let longest_ns = pause.longest_ttl_ns.saturating_add(pause.longest_delay_ns);
-        longest_ns.max(pause.left_ns(self.state.now)).max(PAUSE_MIN_NS)
+        let slots_ns = self.state.reservations.end_of_all_slots().0.saturating_sub(self.state.now.0);
+        longest_ns.max(pause.left_ns(self.state.now)).max(slots_ns).max(PAUSE_MIN_NS)
     }
 
     /// The [backup](Restore::backup) from which this cluster was started.

@@ -6,11 +6,14 @@
 //! ```
 //! The first block is the [`Header`] as JSON. The others together are the state, encoded as in a snapshot.
 
-use std::time::Duration;
+mod restore;
 
 use bytes::Bytes;
 use chrono::{DateTime, Utc};
-use quorate_limits::{Decoder, Frozen, Restore, SnapshotError, StateMachine};
+use quorate_limits::{Date, Decoder, Frozen, SnapshotError, StateMachine};
+use quorate_node_platform::ClusterId;
+use quorate_node_storage::LogId;
+pub use restore::{Restored, restore};
 use ring::digest::{Context, SHA256, SHA256_OUTPUT_LEN, digest};
 use serde::{Deserialize, Serialize};
 
@@ -29,8 +32,9 @@ pub struct Header {
     /// The last log entry that the state reflects.
     pub term: u64,
     pub index: u64,
+    /// By the clock of one machine, so it decides nothing.
     pub created_at: DateTime<Utc>,
-    /// When the node last heard of the cluster, as far as it knows. Earlier than `created_at` if it is `stale`.
+    /// The cluster's date at the last entry, or the start of 1970 if it had none. Release 0.3 wrote the time of one machine.
     pub as_of: DateTime<Utc>,
     /// Whether no leader has confirmed that the state has everything that was acknowledged.
     pub stale: bool,
@@ -38,27 +42,49 @@ pub struct Header {
     pub version: String,
     /// That of the state; 0 if the cluster has never raised it.
     pub feature_level: u32,
+    /// The [id](Self::id) of the backup from which the cluster was started, in hex.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restored_from: Option<String>,
 }
 
 impl Header {
+    /// Describes a `state` that no leader has confirmed. `now` is the wall clock of this machine.
+    pub fn new(cluster: ClusterId, node: String, last: LogId, state: &StateMachine, now: Date) -> Self {
+        let time = |date: Date| DateTime::from_timestamp_nanos(date.0.try_into().unwrap_or(i64::MAX));
+        Self {
+            cluster: cluster.to_string(),
+            node,
+            term: last.term,
+            index: last.index,
+            created_at: time(now),
+            as_of: time(state.last_date().unwrap_or_default()),
+            stale: true,
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            feature_level: state.feature_level(),
+            restored_from: state.restored_from().map(hex),
+        }
+    }
+
+    /// The cluster's date at the last entry, if it had one.
+    pub fn date(&self) -> Option<DateTime<Utc>> {
+        Some(self.as_of).filter(|date| *date != DateTime::UNIX_EPOCH)
+    }
+
+    /// Whether this cluster was started from `other`.
+    pub fn continues(&self, other: &Self) -> bool {
+        self.restored_from.as_ref().is_some_and(|id| *id == hex(other.id()))
+    }
+
     /// Identifies the backup.
     pub fn id(&self) -> u128 {
         let Self { cluster, node, index, created_at, .. } = self;
         let hash = digest(&SHA256, format!("{cluster} {node} {index} {created_at}").as_bytes());
         u128::from_le_bytes(hash.as_ref().first_chunk().copied().unwrap_or_default())
     }
+}
 
-    /// The parameters of a restore of this backup that happens now.
-    pub fn restore_now(&self, voters: usize, pause: Option<Duration>) -> Restore {
-        let (now, nanos) = (Utc::now(), |span: Duration| u64::try_from(span.as_nanos()).unwrap_or(u64::MAX));
-        Restore {
-            backup: self.id(),
-            age_ns: (now - self.as_of).to_std().map_or(0, nanos),
-            wall_clock_us: u64::try_from(now.timestamp_micros()).unwrap_or(0),
-            pause_ns: pause.map(nanos),
-            voters: voters as u64,
-        }
-    }
+fn hex(id: u128) -> String {
+    format!("{id:032x}")
 }
 
 /// The bytes of the file, in order. Counters are released once they are encoded.
@@ -248,7 +274,18 @@ mod tests {
     fn header() -> Header {
         let at = DateTime::from_timestamp(1_800_000_000, 0).unwrap();
         let (cluster, node, version) = ("c1".to_owned(), "a".to_owned(), "9.9.9".to_owned());
-        Header { cluster, node, term: 2, index: 7, created_at: at, as_of: at, stale: false, version, feature_level: 3 }
+        Header {
+            cluster,
+            node,
+            term: 2,
+            index: 7,
+            created_at: at,
+            as_of: at,
+            stale: false,
+            version,
+            feature_level: 3,
+            restored_from: None,
+        }
     }
 
     fn file(level: u32) -> (Vec<u8>, u128) {

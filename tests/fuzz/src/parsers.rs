@@ -55,7 +55,7 @@ fn backup(bytes: &[u8]) {
     if reader.push(bytes).is_ok()
         && let Ok((summary, state)) = reader.finish()
     {
-        drop(state.restore(&summary.header.restore_now(1, None)));
+        drop(backup_file::restore(&summary.header, state, 1, None, quorate_limits::Date::from_seconds(1_800_000_000)));
     }
 }
 

@@ -5,6 +5,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 
 mod authorize;
+mod backup_clocks;
 mod backups;
 mod bad_input;
 mod bad_settings;

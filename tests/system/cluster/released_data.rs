@@ -103,16 +103,21 @@ pub async fn replay(node: &Node, release: &Path, phase: &str, when: &str, has_pa
 }
 
 /// The variables that make the wall clock of a process begin at `date`.
-fn clock(cluster: &Cluster, date: u64) -> [(&'static str, String); 2] {
+pub fn clock(cluster: &Cluster, date: u64) -> [(&'static str, String); 2] {
     [("LD_PRELOAD", cluster.dir().join("wall_clock.so").display().to_string()), ("WALL_CLOCK_START", date.to_string())]
+}
+
+/// Builds the library that [`clock`] preloads.
+pub fn build_clock(cluster: &Cluster) {
+    let (source, library) = (repository_path("tests/releases/wall_clock.c"), cluster.dir().join("wall_clock.so"));
+    let compiled = Command::new("cc").args(["-shared", "-fPIC", "-o"]).args([library, source]).arg("-ldl").status();
+    assert!(compiled.unwrap().success());
 }
 
 /// One node that has not started yet. Its wall clock shows `date` at each start, whichever day it really is.
 async fn cluster_at(date: u64) -> Cluster {
     let cluster = ClusterBuilder::new(1).redis().build().await;
-    let (source, library) = (repository_path("tests/releases/wall_clock.c"), cluster.dir().join("wall_clock.so"));
-    let compiled = Command::new("cc").args(["-shared", "-fPIC", "-o"]).args([library, source]).arg("-ldl").status();
-    assert!(compiled.unwrap().success());
+    build_clock(&cluster);
     for (name, value) in clock(&cluster, date) {
         cluster.node(0).set(name, value);
     }

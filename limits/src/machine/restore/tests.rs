@@ -110,6 +110,37 @@ fn tokens_rise_with_each_restore_even_after_a_clock_was_ahead() {
 }
 
 #[test]
+fn unknown_age_drops_every_holder_and_tokens_rise_with_any_clock() {
+    let first_token = |old: &World, wall_clock_us| {
+        let restore = Restore { age_ns: Restore::UNKNOWN_AGE, wall_clock_us, pause_ns: Some(0), ..RESTORE };
+        let mut new = restored(old, restore);
+        (acquire(&mut new, request(&format!("{wall_clock_us}"), "a", 3600)).unwrap(), new)
+    };
+    let (ahead, mut old) = first_token(&world(policy("p")), 2 * WALL_CLOCK_US);
+    assert_eq!(ahead, 2 * WALL_CLOCK_US + 1);
+    let offset_ns = Date(WALL_CLOCK_US * 1000).offset_from(old.machine.now());
+    old.machine.apply(&old.batch(vec![Part::SetDate(Some(offset_ns))]));
+    for (wall_clock_us, rise) in [(WALL_CLOCK_US + 500, 501), (WALL_CLOCK_US + 900, 901), (WALL_CLOCK_US - 700, 701)] {
+        let (token, mut new) = first_token(&old, wall_clock_us);
+        assert_eq!(token, ahead + rise);
+        let lock = name(&format!("{}", 2 * WALL_CLOCK_US));
+        let renew = LockCommand::Renew { lock, owner: "a".into(), token: ahead, ttl_ns: SECOND };
+        assert!(!matches!(send(&mut new, renew), LockOutcome::Renewed { .. }));
+    }
+}
+
+#[test]
+fn pause_covers_the_slots_of_a_state_without_a_record_of_grants() {
+    let slots = Policy { limits: vec![limit("slots", Algorithm::Concurrency, 5, 600 * SECOND)], ..policy("p") };
+    let mut old = World::new(vec![policy("p")]);
+    old.raise(2);
+    old.put(slots);
+    let reserve = crate::Reserve { ttl_ns: 500 * SECOND, ..ten_seconds(1) };
+    old.attempt(Attempt { reserve: Some(reserve), ..old.attempt_of("a", 1) });
+    assert_eq!(old.machine.safe_pause_ns(), 500 * SECOND);
+}
+
+#[test]
 fn holder_is_kept_unless_the_old_cluster_may_have_passed_its_lock_on() {
     let mut old = world(policy("p"));
     let tokens =

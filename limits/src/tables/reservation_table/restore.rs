@@ -6,6 +6,12 @@ use crate::log::command::ReservationId;
 use crate::policy::OnExpiry;
 
 impl ReservationTable {
+    /// When the last slot becomes free, unless it is renewed.
+    pub fn end_of_all_slots(&self) -> ClusterTime {
+        let open = self.reservations.iter().map(|(_, it)| it).filter(|it| it.ending.is_none());
+        open.filter(|it| it.charges.iter().any(ReservedCharge::takes_slots)).map(|it| it.end).max().unwrap_or_default()
+    }
+
     /// Keeps all hits charged, because the old cluster may have used or refunded them. Forgets leases, whose nodes are gone, and
     /// reservations of slots whose time ends by `ended`: the old cluster may have passed these slots on.
     pub fn restore(&mut self, ended: ClusterTime) {

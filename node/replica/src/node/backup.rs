@@ -9,23 +9,20 @@
 use std::io;
 use std::time::Duration;
 
-use quorate_limits::{EncodedCommands, Frozen, StateMachine};
+use quorate_limits::{Date, EncodedCommands, Frozen, StateMachine};
 use quorate_node_platform::{ClusterId, Platform, long_work};
 use quorate_node_storage::{LogId, is_full};
 use tracing::info;
 
 use super::Node;
+use crate::backup_file::Header;
 use crate::consensus::{Member, replay};
 
 /// How long the leader may take to confirm the state. Longer than an election.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(4);
 
 pub struct Backup {
-    pub cluster: ClusterId,
-    /// The last log entry that the state reflects.
-    pub last: LogId,
-    /// How long ago the last entry arrived, or this node started.
-    pub age: Duration,
+    pub header: Header,
     pub state: Frozen,
 }
 
@@ -75,8 +72,12 @@ impl<P: Platform> Node<P> {
         if !self.rules().is_bootstrapped() {
             return Err(NoBackup::NoState);
         }
+        // Read first, so that its date is not later than that of the state.
+        let (name, now) = (self.options.name.clone(), Date(P::wall_clock()));
+        let header = self.consensus.state().read(|state| Header::new(cluster, name, LogId::default(), state, now));
         let (last, state) = self.consensus.state().freeze().ok_or(NoBackup::Installing)?;
-        Ok(Backup { cluster, last: last.unwrap_or_default(), age: Duration::ZERO, state })
+        let (LogId { term, index }, feature_level) = (last.unwrap_or_default(), state.feature_level());
+        Ok(Backup { header: Header { term, index, stale: false, feature_level, ..header }, state })
     }
 
     /// Everything that this node has, whether there is a leader or not. That includes the end of its log, because a leader may
@@ -99,7 +100,8 @@ impl<P: Platform> Node<P> {
         if !state.settings().is_bootstrapped() {
             return Err(NoBackup::NoState);
         }
-        Ok(Backup { cluster, last: end, age: self.consensus.clock().now().since(state.now()), state: state.freeze() })
+        let header = Header::new(cluster, self.options.name.clone(), end, &state, Date(P::wall_clock()));
+        Ok(Backup { header, state: state.freeze() })
     }
 
     /// The id of this cluster, if it was started from this [backup](quorate_limits::Restore::backup).

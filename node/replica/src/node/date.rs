@@ -81,7 +81,12 @@ impl<P: Platform> Node<P> {
         let Some(Ok(_)) = P::timeout(PROPOSAL_TIMEOUT, self.queue.submit(encoded)).await else { return };
         let now = self.consensus.clock().now();
         let (before, after) = (date.estimate(now), self.rules().date(now));
-        if agreed == Agreement::Missing {
+        if agreed == Agreement::Missing && self.lacks_second_clock(self.consensus.view().membership.members.len()) {
+            warn!(
+                "the date continues from the backup, because one clock does not move the date of a restored cluster; start a \
+                 second node with an empty DATA_DIR and BOOTSTRAP_EXPECT=0"
+            );
+        } else if agreed == Agreement::Missing {
             warn!(
                 "no majority of the voters' clocks agrees within a second, so the date is not corrected; synchronize them \
                  (GET /v1/cluster shows how they differ)"
@@ -94,6 +99,11 @@ impl<P: Platform> Node<P> {
         }
     }
 
+    /// Whether a restored cluster with this many members has only one clock, and needs a second.
+    fn lacks_second_clock(&self, members: usize) -> bool {
+        members < 2 && self.consensus.state().read(StateMachine::needs_second_clock)
+    }
+
     /// `None` if no majority has answered.
     async fn hear_clocks(&self) -> Option<Agreement> {
         #[cfg(feature = "testing")]
@@ -101,6 +111,9 @@ impl<P: Platform> Node<P> {
             return Some(Agreement::On(Date(P::wall_clock()).offset_from(self.consensus.clock().now())));
         }
         let membership = self.consensus.view().membership;
+        if self.lacks_second_clock(membership.members.len()) {
+            return Some(Agreement::Missing);
+        }
         // Three members have one voter while one of them is replaced. Its clock alone must not end any period.
         let (voters, witnesses) = (membership.voters(), membership.members.len().min(2));
         let ids = if voters.len() < witnesses { membership.members.keys().copied().collect() } else { voters };

@@ -8,10 +8,9 @@ use axum::extract::{RawQuery, State};
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::http::{Response, StatusCode};
 use axum::response::IntoResponse as _;
-use chrono::Utc;
 use futures::stream;
 use quorate_node_platform::long_work;
-use quorate_node_replica::backup_file::{self, Header};
+use quorate_node_replica::backup_file;
 use quorate_node_replica::node::Backup;
 
 use super::answer::{BadRequest, HandlerResult, bad_request};
@@ -24,22 +23,9 @@ pub(super) async fn backup(State(doors): SharedDoors, RawQuery(query): RawQuery)
     let Ok(turn) = Arc::clone(&doors.backing_up).try_lock_owned() else {
         return unavailable("this node is sending another backup; try again when that has ended, or ask another node");
     };
-    let Backup { cluster, last, age, state } =
-        match if stale { doors.node.stale_backup() } else { doors.node.backup().await } {
-            Ok(backup) => backup,
-            Err(reason) => return unavailable(&reason.to_string()),
-        };
-    let created_at = Utc::now();
-    let header = Header {
-        cluster: cluster.to_string(),
-        node: doors.node.identity().name,
-        term: last.term,
-        index: last.index,
-        created_at,
-        as_of: created_at - age,
-        stale,
-        version: env!("CARGO_PKG_VERSION").to_owned(),
-        feature_level: state.feature_level(),
+    let Backup { header, state } = match if stale { doors.node.stale_backup() } else { doors.node.backup().await } {
+        Ok(backup) => backup,
+        Err(reason) => return unavailable(&reason.to_string()),
     };
     if is_dry_run {
         return Ok(answer::json(StatusCode::OK, &header));

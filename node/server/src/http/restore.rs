@@ -8,9 +8,9 @@ use axum::body::Body;
 use axum::extract::{RawQuery, State};
 use axum::http::{Response, StatusCode};
 use quorate_api::SET_BYTES_MAX;
-use quorate_membership::voters_of;
-use quorate_node_platform::{ClusterId, long_work};
-use quorate_node_replica::backup_file::{BackupError, Header, Reader};
+use quorate_limits::Date;
+use quorate_node_platform::{ClusterId, Platform as _, Tokio, long_work};
+use quorate_node_replica::backup_file::{self, BackupError, Header, Reader, Restored};
 use quorate_node_replica::membership::bootstrap::NODES_MAX;
 use quorate_node_replica::node::RestoreError;
 use serde::{Deserialize, Serialize};
@@ -78,11 +78,10 @@ pub(super) async fn restore(
         return Ok(answer::json(StatusCode::ACCEPTED, &RestoreAnswer::default()));
     }
     let (summary, state) = long_work(|| reader.finish()).map_err(invalid)?;
-    let restore = summary.header.restore_now(voters_of(members), pause);
-    let pause_ns = restore.pause_ns.unwrap_or_else(|| state.safe_pause_ns());
-    let state = long_work(|| state.restore(&restore)).map_err(bad_request)?;
+    let restore = || backup_file::restore(&summary.header, state, members, pause, Date(Tokio::wall_clock()));
+    let Restored { state, pause_seconds } = long_work(restore).map_err(bad_request)?;
     Ok(match doors.node.restore(state).await {
-        Ok(cluster) => restored(cluster, Some(pause_ns.div_ceil(1_000_000_000))),
+        Ok(cluster) => restored(cluster, Some(pause_seconds)),
         Err(error @ RestoreError::Refused(_)) => answer::error(StatusCode::CONFLICT, error.to_string()),
         Err(error @ RestoreError::NotWritten { is_full: true, .. }) => {
             answer::error(StatusCode::INSUFFICIENT_STORAGE, error.to_string())

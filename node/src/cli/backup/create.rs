@@ -4,17 +4,17 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use chrono::{DateTime, Utc};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use quorate_client::Error;
-use quorate_limits::Frozen;
+use quorate_limits::{Date, Frozen};
+use quorate_node_platform::{Platform as _, Tokio};
 use quorate_node_replica::backup_file::{self, BackupError, Header, Reader, Summary};
 use quorate_node_storage::read_identity;
 use serde_json::json;
 
 use super::describe::header_lines;
-use super::location::{Location, Pieces, Target, Writer, name_of, obsolete, unless_silent};
-use super::unless_stopped;
+use super::location::{Location, Pieces, Target, Writer, unless_silent};
+use super::{series, unless_stopped};
 use crate::cli::admin_client::{ADMIN_PORT, ServerArgs, parse, reason};
 use crate::cli::output::{escaped, print_body};
 use crate::cli::progress::Progress;
@@ -68,7 +68,7 @@ pub async fn create(args: &BackupArgs) -> Result<(), Failure> {
         None => download(args, "").await?,
     };
     let (header, pieces) = peek_header(pieces).await.map_err(Failure::Failed)?;
-    let name = name_of(&header);
+    let name = series::name_of(&header);
     let file = if is_series { location.new_child(&name).map_err(Failure::Failed)? } else { location.clone() };
     let mut writer = file.create().map_err(Failure::Failed)?;
     let summary = match unless_stopped(copy(pieces, &mut writer, &progress)).await {
@@ -79,13 +79,9 @@ pub async fn create(args: &BackupArgs) -> Result<(), Failure> {
         }
     };
     report(&file, &summary, args.json);
-    let (series, Some(keep)) = (location, args.keep) else { return Ok(()) };
+    let Some(keep) = args.keep else { return Ok(()) };
     let not_pruned = |error| Failure::Failed(format!("the backup is complete, but older ones remain: {error}"));
-    for name in obsolete(series.names().await.map_err(not_pruned)?, &name, keep.into()) {
-        series.child(&name).delete().await.map_err(not_pruned)?;
-        eprintln!("deleted {}", series.child(&name));
-    }
-    Ok(())
+    series::prune(&location, &name, keep.into()).await.map_err(not_pruned)
 }
 
 async fn dry_run(args: &BackupArgs) -> Result<(), Failure> {
@@ -163,24 +159,8 @@ async fn read_directory(dir: &Path) -> Result<(Header, Frozen), Failure> {
         || Failure::Failed(format!("{} has no state of a cluster; give the data directory of a member", dir.display()));
     let (cluster, node) = identity.and_then(|identity| Some((identity.cluster?, identity.name))).ok_or_else(unused)?;
     let (last, state) = stopped_node::replayed(dir, None).await.map_err(Failure::Failed)?;
-    let (last, created_at) = (last.filter(|_| state.settings().is_bootstrapped()).ok_or_else(unused)?, Utc::now());
-    let header = Header {
-        cluster: cluster.to_string(),
-        node,
-        term: last.term,
-        index: last.index,
-        created_at,
-        as_of: last_write(&dir.join("log")).unwrap_or(created_at),
-        stale: true,
-        version: env!("CARGO_PKG_VERSION").to_owned(),
-        feature_level: state.feature_level(),
-    };
-    Ok((header, state.freeze()))
-}
-
-fn last_write(dir: &Path) -> Option<DateTime<Utc>> {
-    let times = std::fs::read_dir(dir).ok()?.filter_map(|entry| entry.ok()?.metadata().ok()?.modified().ok());
-    times.max().map(DateTime::from)
+    let last = last.filter(|_| state.settings().is_bootstrapped()).ok_or_else(unused)?;
+    Ok((Header::new(cluster, node, last, &state, Date(Tokio::wall_clock())), state.freeze()))
 }
 
 /// The standard output may have the backup itself.

@@ -9,12 +9,13 @@ use quorate_node_replica::backup_file::{Header, Reader, Summary};
 use serde_json::json;
 
 use super::location::{Location, Target};
+use super::series;
 use crate::cli::output::{escaped, print_body};
 use crate::cli::progress::Progress;
 use crate::cli::{Failure, count, count_objects};
 
 pub async fn inspect(path: &Path, is_json: bool) -> Result<(), Failure> {
-    let file = Target::parse(path)?.newest().await?;
+    let file = series::resolve(Target::parse(path)?).await?;
     let (summary, state) = load(&file).await.map_err(Failure::Failed)?;
     let (policies, counters, locks) = (state.rules().policies().count(), state.counters(), state.locks());
     let overrides = state.rules().overrides().len();
@@ -77,7 +78,8 @@ pub(super) fn what_it_lacks(header: &Header) -> String {
             header.index
         );
     }
-    format!("whatever the cluster decided after {}", time(header.as_of))
+    let last = header.date().map_or_else(|| format!("entry {}", header.index), time);
+    format!("whatever the cluster decided after {last}")
 }
 
 fn time(at: DateTime<Utc>) -> String {

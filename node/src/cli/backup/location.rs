@@ -1,5 +1,4 @@
-//! Where backups are kept: in a file, in S3, or in a pipe. A directory or prefix holds a series of them, named by their time
-//! and their cluster.
+//! Where backups are kept: in a file, in S3, or in a pipe. A directory or prefix holds a [series](super::series) of them.
 
 use std::fmt;
 use std::fs::{self, File};
@@ -9,19 +8,14 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytes::Bytes;
-use chrono::NaiveDateTime;
 use futures::StreamExt as _;
 use futures::stream::{self, BoxStream};
-use quorate_node_replica::backup_file::Header;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
-use super::local_file::{NewFile, PARTIAL};
+use super::local_file::NewFile;
 use super::s3::{NewObject, Object};
 use crate::cli::Failure;
 
-/// Names sort by their time.
-const NAME_FORMAT: &str = "quorate-%Y%m%dT%H%M%S%.3fZ-";
-const EXTENSION: &str = ".backup";
 const PIECE_BYTES: usize = 1 << 20;
 /// How long a server may send nothing.
 pub(super) const SILENCE_MAX: Duration = Duration::from_mins(1);
@@ -55,65 +49,10 @@ impl Target {
         };
         Ok(if is_series || text.ends_with('/') { Self::Series(location) } else { Self::File(location) })
     }
-
-    /// The file, or the newest one of the series.
-    pub async fn newest(self) -> Result<Location, Failure> {
-        let series = match self {
-            Self::File(file) => return Ok(file),
-            Self::Series(series) => series,
-        };
-        let newest = series.names().await.map_err(Failure::Failed)?.into_iter().filter(|name| is_backup(name)).max();
-        let missing = || {
-            Failure::Failed(format!(
-                "{series} has no file with a name like quorate-TIME-CLUSTER{EXTENSION}; give the name of the backup"
-            ))
-        };
-        newest.map(|name| series.child(&name)).ok_or_else(missing)
-    }
 }
 
-/// The name of a backup in a series. It has the time of the node, like the backup itself.
-pub(super) fn name_of(header: &Header) -> String {
-    let cluster = header.cluster.replace(|c: char| !c.is_ascii_hexdigit(), "");
-    format!("{}{cluster}{EXTENSION}", header.created_at.format(NAME_FORMAT))
-}
-
-/// The id of the cluster, if this is the name of a backup in a series.
-fn cluster_of(name: &str) -> Option<&str> {
-    let cluster = NaiveDateTime::parse_and_remainder(name, NAME_FORMAT).ok()?.1.strip_suffix(EXTENSION)?;
-    cluster.bytes().all(|byte| byte.is_ascii_hexdigit()).then_some(cluster)
-}
-
-fn is_backup(name: &str) -> bool {
-    cluster_of(name).is_some()
-}
-
-/// Whether a directory has a series of backups, and is not that of a node.
-pub fn has_backups(dir: &Path) -> bool {
-    !dir.join("node.json").exists() && local_names(dir).is_ok_and(|names| names.iter().any(|name| is_backup(name)))
-}
-
-fn local_names(dir: &Path) -> io::Result<Vec<String>> {
+pub(super) fn local_names(dir: &Path) -> io::Result<Vec<String>> {
     fs::read_dir(dir)?.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
-}
-
-/// The files of a series that are obsolete if `newest` and the `keep - 1` latest others stay. That includes what a killed
-/// process has left before those. Backups of other clusters always stay: a cluster that was started empty by mistake must not
-/// delete those of its predecessor.
-pub(super) fn obsolete(mut names: Vec<String>, newest: &str, keep: usize) -> Vec<String> {
-    let is_backup = |name: &str| cluster_of(name) == cluster_of(newest);
-    names.sort();
-    let others = names.iter().rev().filter(|name| is_backup(name) && *name != newest).take(keep - 1);
-    let kept: Vec<&str> = others.map(String::as_str).chain([newest]).collect();
-    let is_leftover = |name: &str| {
-        let backup = name.strip_suffix(PARTIAL).and_then(|rest| rest.rsplit_once('.')).map(|(backup, _)| backup);
-        backup.is_some_and(|backup| is_backup(backup) && kept.iter().all(|kept| backup < *kept))
-    };
-    names
-        .iter()
-        .filter(|name| (is_backup(name) && !kept.contains(&name.as_str())) || is_leftover(name))
-        .cloned()
-        .collect()
 }
 
 impl Location {
@@ -261,34 +200,5 @@ impl Writer {
         if let Sink::S3(object) = self.sink {
             object.abort().await;
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn day(day: u8) -> String {
-        format!("quorate-202601{day:02}T000000.000Z-c1.backup")
-    }
-
-    #[test]
-    fn only_older_backups_and_leftovers_of_this_cluster_are_obsolete() {
-        let partial = |number| format!("{}.0a1b2c3d.partial", day(number));
-        let names = vec![
-            day(4),
-            day(1),
-            partial(2),
-            day(3),
-            partial(5),
-            "quorate-mine.backup".to_owned(),
-            day(2).replace("c1", "c2"),
-        ];
-        assert_eq!(obsolete(names, &day(4), 2), [day(1), partial(2)]);
-    }
-
-    #[test]
-    fn new_backup_stays_although_the_clock_went_back() {
-        assert_eq!(obsolete(vec![day(1), day(8), day(9)], &day(1), 2), [day(8)]);
     }
 }

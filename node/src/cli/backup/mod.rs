@@ -11,13 +11,14 @@ mod location;
 mod restore;
 mod s3;
 mod s3_connector;
+mod series;
 
 pub use create::BackupArgs;
 pub(super) use create::create;
 pub(super) use describe::inspect;
-pub(super) use location::has_backups;
 pub use restore::RestoreArgs;
 pub(super) use restore::restore;
+pub(super) use series::has_backups;
 use tokio::signal::unix::{SignalKind, signal};
 
 pub(super) const HELP: &str = "\

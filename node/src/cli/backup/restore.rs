@@ -7,14 +7,16 @@ use axum::http::{Method, StatusCode};
 use bytes::BytesMut;
 use futures::TryStreamExt as _;
 use quorate_api::Duration as Span;
+use quorate_limits::Date;
 use quorate_limits::feature_level::Level;
-use quorate_membership::voters_of;
-use quorate_node_replica::backup_file::{Header, Reader};
+use quorate_node_platform::{Platform as _, Tokio};
+use quorate_node_replica::backup_file::{self, Header, Reader, Restored};
 use quorate_node_server::http::RestoreAnswer;
 
 use super::data_directory;
 use super::describe::{load, what_it_lacks};
 use super::location::{Location, Target};
+use super::series;
 use crate::cli::admin_client::{ADMIN_PORT, CHANGE_TIMEOUT, Server, ServerArgs, value};
 use crate::cli::output::escaped;
 use crate::cli::progress::Progress;
@@ -54,7 +56,7 @@ pub async fn restore(args: &RestoreArgs) -> Result<(), Failure> {
         }
         _ => {}
     }
-    let file = Target::parse(&args.file)?.newest().await?;
+    let file = series::resolve(Target::parse(&args.file)?).await?;
     let (header, pause_seconds) = if let Some(dir) = &args.data_dir {
         let restored = into_directory(&file, dir, args).await.map_err(Failure::Failed)?;
         println!(
@@ -132,9 +134,11 @@ async fn into_directory(file: &Location, dir: &Path, args: &RestoreArgs) -> Resu
     data_directory::check_unused(dir)?;
     let (summary, state) = load(file).await?;
     let pause = args.lock_pause.map(|pause| Duration::from_nanos(pause.as_nanos()));
-    let restore = summary.header.restore_now(voters_of(args.members.into()), pause);
-    let pause_seconds = restore.pause_ns.unwrap_or_else(|| state.safe_pause_ns()).div_ceil(1_000_000_000);
-    let state = state.restore(&restore).map_err(|error| format!("{file} cannot be restored: {error}"))?.freeze();
+    let Restored { state, pause_seconds } =
+        backup_file::restore(&summary.header, state, args.members.into(), pause, Date(Tokio::wall_clock()))
+            .map_err(|error| format!("{file} cannot be restored: {error}"))?;
+    let frozen = state.freeze();
+    drop(state);
     let _progress = Progress::of(format!("writing {}", dir.display()));
-    data_directory::create(dir, state).await.map(|()| (summary.header, pause_seconds))
+    data_directory::create(dir, frozen).await.map(|()| (summary.header, pause_seconds))
 }

@@ -6,14 +6,17 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_limits::{LockOutcome, Restore};
+use quorate_limits::{Acquire, Date, LockCommand, LockOutcome, ReservationCommand, ReservationId, ReservationOutcome};
 use quorate_node_platform::Platform as _;
+use quorate_node_replica::backup_file;
 use quorate_node_replica::node::Backup;
 use quorate_node_replica::probe::{self, Step};
 
 use super::cluster::{COMMIT_TIME, Cluster, FOLLOWER, HOSTS, LEADER, OTHER_FOLLOWER, TIMEOUT, config, until};
+use crate::host::HostInstant;
 use crate::run::{Report, run_scenario};
-use crate::workload::{self, Key, Kind};
+use crate::wall_clock::SECOND;
+use crate::workload::{self, Key, Kind, SLOTS};
 use crate::world::{RunningNode, WorldConfig};
 use crate::{Sim, chance, hold_clients};
 
@@ -46,9 +49,9 @@ pub fn lost_quorum(seed: u64) -> Report {
         let backup = survivor.until_crash(async { survivor.node.stale_backup() }).await.unwrap().unwrap();
         cluster.world().disk(LATE).restore(cluster.world().disk(OTHER_FOLLOWER).copy().expect("the disk has data"));
         cluster.world().network().heal();
-        for round in 1..=2 {
+        for _ in 0..2 {
             let began = Sim::now();
-            restore(&cluster, &backup, round * 1000).await;
+            restore(&cluster, &backup, Some(PAUSE), 0).await;
             cluster.start(&[LATE]).await;
             let (node, old) = (cluster.node(chance::index(HOSTS.len())), cluster.node(LATE));
             assert_eq!(charge(&node, 1).await, Some(left - 1), "acknowledged hits are lost or counted twice");
@@ -66,8 +69,133 @@ pub fn lost_quorum(seed: u64) -> Report {
     })
 }
 
-/// Replaces the cluster, and waits until the new one is ready.
-async fn restore(cluster: &Cluster, backup: &Backup, wall_clock_us: u64) {
+fn with_long_slots() -> WorldConfig {
+    let mut config = config();
+    let slots = config.policies.iter_mut().filter(|policy| policy.domain == workload::slot_request().domain);
+    slots.for_each(|policy| policy.limits[0].window_ns = 600 * SECOND);
+    config
+}
+
+/// A follower stops while one client has a lock and all slots. They may pass to a second client before the other nodes are lost.
+/// After a restore from the follower, with any delay and clock, both clients go on renewing, and a third one asks.
+pub fn old_holders_renew(seed: u64) -> Report {
+    run_scenario(seed, None, with_long_slots, |run| async move {
+        let cluster = Cluster { run };
+        cluster.bootstrap().await;
+        cluster.run.check_dates(TIMEOUT).await;
+        let (leader, is_of_0_3, is_passed_on) = (cluster.node(LEADER), seed % 3 == 2, seed % 4 != 2);
+        let mut clients = [Holder::new(30), Holder::new(60), Holder::new(30)];
+        clients[0].ask(&leader).await;
+        Sim::sleep(4 * COMMIT_TIME).await;
+        cluster.world().crash(FOLLOWER);
+        if is_passed_on {
+            // A file of 0.3 keeps the holders whose time has not passed by the clock, so it is safe only after an expiry.
+            if is_of_0_3 || chance::happens(500) {
+                Sim::sleep(Duration::from_secs(32)).await;
+            } else {
+                clients[0].release(&leader).await;
+            }
+            clients[1].ask(&leader).await;
+            assert_eq!(clients[1].holds(), [true; 2], "the lock and the slots are free");
+        }
+        cluster.world().stop_all();
+        cluster.start(&[FOLLOWER]).await;
+        let survivor = cluster.node(FOLLOWER);
+        let mut backup = survivor.until_crash(async { survivor.node.stale_backup() }).await.unwrap().unwrap();
+        Sim::sleep(chance::millis(0, 10_000)).await;
+        let mut error_seconds = [0, -20, -35, -400 * 86_400, 400 * 86_400][chance::index(5)];
+        if is_of_0_3 {
+            (backup.header.version, error_seconds) = ("0.3.0".to_owned(), 0);
+        }
+        restore(&cluster, &backup, None, error_seconds).await;
+
+        let (began, old_token) = (Sim::now(), clients[0].token.max(clients[1].token));
+        while Sim::now() < began + Duration::from_secs(66) {
+            let node = cluster.node(chance::index(HOSTS.len()));
+            clients[0].renew(&node).await;
+            clients[1].renew(&node).await;
+            clients[2].ask(&node).await;
+            for (kind, what) in ["the lock", "the slots"].into_iter().enumerate() {
+                let holds = clients.each_ref().map(|client| client.holds()[kind]);
+                assert!(holds.iter().filter(|it| **it).count() <= 1, "two clients hold {what}: {holds:?}");
+            }
+            Sim::sleep(chance::millis(1000, 3000)).await;
+        }
+        let [first, _, third] = &mut clients;
+        third.ask(&cluster.node(LEADER)).await;
+        if is_of_0_3 && !is_passed_on {
+            assert_eq!(first.holds(), [true; 2], "a young file of 0.3 keeps its holders");
+        } else {
+            assert!(third.holds() == [true; 2] && third.token > old_token, "the new client is not served");
+        }
+    })
+}
+
+/// A client of one lock and of all slots. It believes the cluster about how long it has them.
+struct Holder {
+    request: Acquire,
+    token: Option<u64>,
+    reservation: Option<ReservationId>,
+    /// Of the lock, and of the slots.
+    ends: [HostInstant; 2],
+}
+
+impl Holder {
+    fn new(ttl_seconds: u64) -> Self {
+        let request = hold_clients::acquire("job", Duration::from_secs(ttl_seconds));
+        Self { request, token: None, reservation: None, ends: [Sim::now(); 2] }
+    }
+
+    fn holds(&self) -> [bool; 2] {
+        self.ends.map(|end| Sim::now() < end)
+    }
+
+    /// Asks for what it does not hold.
+    async fn ask(&mut self, running: &RunningNode) {
+        let (limiter, sent, [has_lock, has_slots]) = (running.node.limiter(), Sim::now(), self.holds());
+        if !has_lock
+            && let Some(Ok(LockOutcome::Acquired(acquired))) =
+                running.until_crash(limiter.acquire_lock(self.request.clone(), Duration::ZERO)).await
+        {
+            (self.token, self.ends[0]) = (Some(acquired.token), sent + Duration::from_nanos(acquired.left_ns));
+        }
+        let options = hold_clients::reserve_slots(SLOTS, Duration::from_nanos(self.request.ttl_ns), Duration::ZERO);
+        if !has_slots
+            && let Some(Ok(Ok(verdict))) =
+                running.until_crash(limiter.attempt(&workload::slot_request(), options, TIMEOUT)).await
+            && let Some((id, left)) = verdict.reservation
+        {
+            (self.reservation, self.ends[1]) = (Some(id), sent + left);
+        }
+    }
+
+    /// Renews whatever it has ever held.
+    async fn renew(&mut self, running: &RunningNode) {
+        let (Some(token), Some(reservation)) = (self.token, self.reservation) else { return };
+        let (limiter, sent, Acquire { lock, owner, ttl_ns, .. }) =
+            (running.node.limiter(), Sim::now(), self.request.clone());
+        let renewal = limiter.change_lock(LockCommand::Renew { lock, owner, token, ttl_ns });
+        if let Some(Ok(LockOutcome::Renewed { left_ns })) = running.until_crash(renewal).await {
+            self.ends[0] = sent + Duration::from_nanos(left_ns);
+        }
+        let renewal = limiter.change_reservation(ReservationCommand::Renew { reservation, ttl_ns }, TIMEOUT);
+        if let Some(Ok(ReservationOutcome::Live { left_ns })) = running.until_crash(renewal).await {
+            self.ends[1] = sent + Duration::from_nanos(left_ns);
+        }
+    }
+
+    async fn release(&mut self, running: &RunningNode) {
+        let (limiter, Acquire { lock, owner, .. }) = (running.node.limiter(), self.request.clone());
+        self.ends = [Sim::now(); 2];
+        let release = LockCommand::Release { lock, owner, token: self.token.unwrap() };
+        running.until_crash(limiter.change_lock(release)).await.unwrap().unwrap();
+        let release = ReservationCommand::Release(self.reservation.unwrap());
+        running.until_crash(limiter.change_reservation(release, TIMEOUT)).await.unwrap().unwrap();
+    }
+}
+
+/// Replaces the cluster, and waits until the new one is ready. The restoring machine's clock is ahead by `error_seconds`.
+async fn restore(cluster: &Cluster, backup: &Backup, pause: Option<Duration>, error_seconds: i64) {
     let world = cluster.world();
     world.stop_all();
     world.stop_bootstrapping();
@@ -79,11 +207,11 @@ async fn restore(cluster: &Cluster, backup: &Backup, wall_clock_us: u64) {
         world.disk(host).wipe();
     }
     cluster.start(&HOSTS).await;
-    let restore =
-        Restore { backup: 1, age_ns: 0, wall_clock_us, pause_ns: Some(hold_clients::nanos(PAUSE)), voters: 3 };
     let mut losses = chance::index(4);
-    while cluster.node(LEADER).node.restored_from(restore.backup).is_none() {
-        let (first, state) = (cluster.node(LEADER), backup.state.clone().thaw().restore(&restore).unwrap());
+    while cluster.node(LEADER).node.restored_from(backup.header.id()).is_none() {
+        let now = Date(world.date().saturating_add_signed(error_seconds * SECOND.cast_signed()));
+        let restored = backup_file::restore(&backup.header, backup.state.clone().thaw(), HOSTS.len(), pause, now);
+        let (first, state) = (cluster.node(LEADER), restored.unwrap().state);
         let power_loss = async {
             if losses > 0 {
                 losses -= 1;

@@ -253,6 +253,13 @@ fn assert_passes(scenario: scenarios::Scenario) {
 }
 
 #[test]
+fn old_holders_renew_after_a_restore_there_are_never_more_holders_than_permits() {
+    for report in (0..seeds().max(12)).map(scenarios::restores::old_holders_renew) {
+        assert!(report.violation.is_none(), "{report}");
+    }
+}
+
+#[test]
 fn only_voter_of_two_members_has_a_wrong_clock_nothing_resets() {
     assert_passes(scenarios::dates::only_voters_clock_jumps_a_year);
 }
