@@ -359,6 +359,9 @@ pub struct ClusterAnswer {
     pub leader: Option<HexId>,
     pub term: u64,
     pub revision: u64,
+    /// The cluster's feature level. Absent before the node has joined one. Nodes before 0.4 do not report it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub feature_level: Option<u32>,
     /// The members of the committed configuration.
     pub members: Vec<MemberAnswer>,
     pub intents: Vec<IntentAnswer>,
@@ -495,6 +498,9 @@ pub struct MemberAnswer {
     pub applied_revision: Option<u64>,
     /// Its version of Quorate; `null` when this node cannot know.
     pub version: Option<String>,
+    /// The highest feature level of its version. Absent when this node cannot know.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub supported_feature_level: Option<u32>,
     /// Whether this node sees it as alive.
     pub reachable: bool,
     /// Its wall clock minus the cluster's date. Absent when this node cannot know.

@@ -61,6 +61,9 @@ pub struct RateLimitClusterStatus {
     /// The versions of the members.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<VersionStatus>,
+    /// The feature level: the highest that all members support. Absent while the leader runs a release before 0.4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub feature_level: Option<i64>,
     /// When the certificate that the nodes show each other expires. It is renewed after two thirds of its time, unless no
     /// operator manages the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -128,6 +128,7 @@ fn cluster_answer_is_converted_to_the_documented_json_and_back() {
         version: None,
         reachable: true,
         clock_skew_seconds: None,
+        supported_feature_level: None,
     };
     let answer = ClusterAnswer {
         cluster_id: "0a".to_owned(),
@@ -145,6 +146,7 @@ fn cluster_answer_is_converted_to_the_documented_json_and_back() {
         keys: KeysAnswer { peers: Some("5a".to_owned()), ..KeysAnswer::default() },
         date: None,
         clocks_agree: None,
+        feature_level: None,
     };
     let value = json!({"clusterId":"0a","node":"000000000000000a","leader":"ffffffffffffffff","term":2,"revision":3,"members":[
         {"name":"node-0","id":"00000000000000ff","role":"Voter","lag":0,"appliedRevision":3,"version":null,"reachable":true}

@@ -82,7 +82,9 @@ pub(super) fn describe(cluster: &ClusterAnswer, not_ready: Option<&str>) -> Stri
 }
 
 fn table(cluster: &ClusterAnswer) -> String {
-    let mut text = format!("cluster {}  term {}  revision {}\n", cluster.cluster_id, cluster.term, cluster.revision);
+    let level = cluster.feature_level.map(|level| format!("  feature level {level}")).unwrap_or_default();
+    let mut text =
+        format!("cluster {}  term {}  revision {}{level}\n", cluster.cluster_id, cluster.term, cluster.revision);
     let name_width = cluster.members.iter().map(|member| member.name.len()).max().unwrap_or(0).max(4);
     let mut line = |cells: [&str; 7]| {
         let [name, id, role, reachable, lag, revision, version] = cells;
@@ -101,6 +103,7 @@ fn table(cluster: &ClusterAnswer) -> String {
             member.version.as_deref().unwrap_or("-"),
         ]);
     }
+    text.push_str(&awaited_level(cluster).unwrap_or_default());
     text.push_str(&clocks(cluster));
     text.push_str(&autopilot(cluster));
     if cluster.leases > 0 {
@@ -108,6 +111,19 @@ fn table(cluster: &ClusterAnswer) -> String {
     }
     text.push_str(&no_decisions(cluster).unwrap_or_default());
     text
+}
+
+/// The members that keep the cluster below the feature level of its newest member, if there are any.
+fn awaited_level(cluster: &ClusterAnswer) -> Option<String> {
+    let highest = cluster.members.iter().map(|member| member.supported_feature_level).max()??;
+    let older = cluster.members.iter().filter(|member| member.supported_feature_level < Some(highest));
+    let describe = |member: &MemberAnswer| match member.supported_feature_level {
+        Some(level) => format!("{} supports {level}", escaped(&member.name)),
+        None => format!("{} does not answer", escaped(&member.name)),
+    };
+    let older: Vec<_> = older.map(describe).collect();
+    (cluster.feature_level? < highest && !older.is_empty())
+        .then(|| format!("feature level {highest} waits for all members: {}\n", older.join(", ")))
 }
 
 /// The date of the cluster and the clocks that differ from it, one item a line. Older nodes report neither.
@@ -198,6 +214,7 @@ mod tests {
             version: lag.map(|_| "0.1.0".to_owned()),
             reachable: lag.is_some(),
             clock_skew_seconds: None,
+            supported_feature_level: None,
         };
         let cluster = ClusterAnswer {
             cluster_id: "00000000000000aa".to_owned(),
@@ -222,6 +239,7 @@ mod tests {
             keys: KeysAnswer::default(),
             date: None,
             clocks_agree: None,
+            feature_level: None,
         };
         let expected = "\
 cluster 00000000000000aa  term 3  revision 7
@@ -253,6 +271,15 @@ clock: node-2 is 90 s behind the cluster's date; synchronize its clock
 clock: node-3 is 3600 s ahead of the cluster's date; synchronize its clock
 ";
         assert!(table(&cluster).contains(expected), "{}", table(&cluster));
+
+        for (member, level) in cluster.members.iter_mut().zip([Some(4), None, Some(3)]) {
+            member.supported_feature_level = level;
+        }
+        cluster.feature_level = Some(3);
+        let waits = "\nfeature level 4 waits for all members: node-2 does not answer, node-3 supports 3\n";
+        assert!(table(&cluster).contains("revision 7  feature level 3\n") && table(&cluster).contains(waits));
+        cluster.feature_level = Some(4);
+        assert_eq!(awaited_level(&cluster), None);
     }
 
     #[test]
@@ -266,6 +293,7 @@ clock: node-3 is 3600 s ahead of the cluster's date; synchronize its clock
             version: None,
             reachable,
             clock_skew_seconds: None,
+            supported_feature_level: None,
         };
         let mut cluster = ClusterAnswer {
             cluster_id: "00000000000000aa".to_owned(),
@@ -280,6 +308,7 @@ clock: node-3 is 3600 s ahead of the cluster's date; synchronize its clock
             keys: KeysAnswer::default(),
             date: None,
             clocks_agree: None,
+            feature_level: None,
         };
         assert!(
             table(&cluster)
@@ -306,6 +335,7 @@ clock: node-3 is 3600 s ahead of the cluster's date; synchronize its clock
             keys: KeysAnswer::default(),
             date: None,
             clocks_agree: None,
+            feature_level: None,
         };
         assert_eq!(describe(&cluster, None), "this node has not joined a cluster yet\n");
         assert_eq!(describe(&cluster, Some("it sees no other node")), "not ready: it sees no other node\n");

@@ -17,6 +17,8 @@ pub struct PolledLeader {
     pub keys: KeysAnswer,
     /// See [`clocks_in`].
     pub clocks: String,
+    /// It rises a moment after the last member was upgraded, when no pod changes any more.
+    pub feature_level: Option<u32>,
 }
 
 impl PolledLeader {
@@ -24,7 +26,10 @@ impl PolledLeader {
     pub async fn has_changed(&self, limiters: &Limiters) -> bool {
         limiters.cluster(&self.target).await.map_or(true, |answer| {
             let has_other_clocks = clocks_in(&answer, &self.clocks).is_some_and(|clocks| clocks != self.clocks);
-            answer.keys != self.keys || has_other_clocks || differs(&self.known, &answer)
+            answer.keys != self.keys
+                || answer.feature_level != self.feature_level
+                || has_other_clocks
+                || differs(&self.known, &answer)
         })
     }
 }

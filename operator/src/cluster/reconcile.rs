@@ -236,7 +236,8 @@ impl Reconciler {
             record.leader = state.membership.as_ref().and_then(|membership| {
                 let (target, leader) = (observation.target_of(membership.leader)?, observation.leader()?);
                 let clocks = clocks_in(leader, status::clocks_message(before)).unwrap_or_default();
-                Some(PolledLeader { target, known: membership.clone(), keys: leader.keys.clone(), clocks })
+                let (known, keys) = (membership.clone(), leader.keys.clone());
+                Some(PolledLeader { target, known, keys, clocks, feature_level: leader.feature_level })
             });
         });
     }

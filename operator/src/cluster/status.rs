@@ -80,6 +80,7 @@ pub fn status(
         leader: leader_name.map(|member| member.name.clone()),
         term: leader.map(|leader| i64::try_from(leader.term).unwrap_or(i64::MAX)),
         version: Some(VersionStatus { running: lowest_version(&members), target: desired.spec.version.clone() }),
+        feature_level: leader.map_or(before.feature_level, |leader| leader.feature_level.map(i64::from)),
         members,
         certificate_expires_at: observation.certificate_expires.and_then(time),
         // The controller of policies writes this field.

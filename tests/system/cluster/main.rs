@@ -22,6 +22,7 @@ mod drain;
 mod envoy_rls;
 mod exactness;
 mod failover;
+mod feature_level;
 mod gateway_apis;
 mod holds;
 mod ipv6;

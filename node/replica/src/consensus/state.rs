@@ -9,7 +9,7 @@ use arc_swap::ArcSwap;
 use parking_lot::{Mutex, MutexGuard};
 use prometheus::Histogram;
 use quorate_limits::leases::LEASE_NS_MAX;
-use quorate_limits::{ClusterTime, CounterId, Frozen, LockEvent, ReservationId, Rules, Run, StateMachine};
+use quorate_limits::{ClusterTime, CounterId, Frozen, Level, LockEvent, ReservationId, Rules, Run, StateMachine};
 use quorate_node_platform::step_times::StepMetric;
 use quorate_node_platform::{long_work, wait_until};
 use quorate_node_storage::LogId;
@@ -109,6 +109,11 @@ impl State {
 
     pub async fn rules_other_than(&self, known: &Arc<Rules>) -> Arc<Rules> {
         wait_until(&self.changed, || Some(self.rules()).filter(|rules| !Arc::ptr_eq(rules, known))).await
+    }
+
+    /// Does not wait while a batch is applied.
+    pub fn feature_level(&self) -> Level {
+        Level(self.feature_level.load(Ordering::Relaxed))
     }
 
     pub fn has_reached(&self, level: u32) -> bool {

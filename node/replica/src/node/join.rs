@@ -4,11 +4,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use quorate_limits::{EncodedCommands, EncodedPart, Part, Settings, StateMachine};
+use quorate_limits::{EncodedCommands, EncodedPart, Part, Settings};
 use quorate_node_network::transport::Transport;
 use quorate_node_platform::Platform;
-use tracing::{error, info};
+use tracing::{error, info, warn};
 
+use super::feature_level::NotRaised;
 use super::{End, Node, NotReady};
 use crate::admission::UnavailableReason;
 use crate::membership::duplicate_name::duplicate_name;
@@ -16,9 +17,8 @@ use crate::membership::removal;
 
 /// How long a proposal during the start, or the first read, may take before it is repeated.
 const SETUP_TIMEOUT: Duration = Duration::from_secs(2);
-/// Interval at which the leader polls the members' feature levels, until the cluster has reached the level of this
-/// release.
-const LEVEL_POLL_INTERVAL: Duration = Duration::from_millis(300);
+/// How long a new cluster waits for the feature level of a member before it logs a warning.
+const WARN_AFTER: Duration = Duration::from_secs(5);
 /// Interval at which to poll state that has no notification.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -31,8 +31,7 @@ impl<P: Platform> Node<P> {
             return self.fail(reason);
         }
         self.spawn(Arc::clone(&self).keep_session());
-        self.spawn(Arc::clone(&self).propose_settings());
-        self.spawn(Arc::clone(&self).raise_feature_level());
+        self.spawn(Arc::clone(&self).set_up_cluster());
         self.spawn(Arc::clone(&self).keep_date());
         self.catch_up().await;
         self.caught_up.store(true, Ordering::SeqCst);
@@ -90,38 +89,34 @@ impl<P: Platform> Node<P> {
     }
 
     /// Until the cluster is bootstrapped, the leader proposes its settings and first policies. The first proposal in
-    /// the log wins.
-    async fn propose_settings(self: Arc<Self>) {
+    /// the log wins. Nothing is decided before it, so the feature level is raised first: no request then meets the rules
+    /// of an older release than the members run.
+    async fn set_up_cluster(self: Arc<Self>) {
+        let mut warn_at = Some(P::now() + WARN_AFTER);
         while !self.rules().is_bootstrapped() {
             if self.consensus.leadership().is_some() {
-                let secret = (u128::from(P::random()) | u128::from(P::random()) << 64).to_le_bytes();
-                let settings = Settings { secret, counters_max: self.options.counters_max };
-                let part = Part::Bootstrap { settings, policies: self.options.first_policies.clone() };
-                match EncodedPart::new(&part) {
-                    Ok(part) => drop(P::timeout(SETUP_TIMEOUT, self.queue.submit(part)).await),
-                    Err(too_large) => return self.fail(format!("the first policies are too large: {too_large}")),
+                match self.raise_feature_level().await {
+                    Ok(()) => {
+                        let secret = (u128::from(P::random()) | u128::from(P::random()) << 64).to_le_bytes();
+                        let settings = Settings { secret, counters_max: self.options.counters_max };
+                        let part = Part::Bootstrap { settings, policies: self.options.first_policies.clone() };
+                        match EncodedPart::new(&part) {
+                            Ok(part) => drop(P::timeout(SETUP_TIMEOUT, self.queue.submit(part)).await),
+                            Err(error) => return self.fail(format!("the first policies are too large: {error}")),
+                        }
+                    }
+                    Err(NotRaised::NoAnswer(name)) if warn_at.is_some_and(|at| P::now() >= at) => {
+                        warn!(
+                            "the new cluster decides nothing until {name} reports its feature level; start that node"
+                        );
+                        warn_at = None;
+                    }
+                    Err(_) => {}
                 }
             }
             P::sleep(POLL_INTERVAL).await;
         }
-    }
-
-    /// The leader raises the feature level once every member supports it. Until then, no entry may need the new level,
-    /// because an older release could not apply it.
-    async fn raise_feature_level(self: Arc<Self>) {
-        let own = self.options.tuning.feature_level;
-        while self.consensus.state().read(StateMachine::feature_level) < own {
-            if self.consensus.leadership().is_some() {
-                let members = self.survey().await.members;
-                let all = members
-                    .iter()
-                    .all(|member| member.answer.as_ref().is_some_and(|answer| answer.feature_level >= own));
-                if all && let Ok(part) = EncodedPart::new(&Part::RaiseFeatureLevel(own)) {
-                    P::timeout(SETUP_TIMEOUT, self.queue.submit(part)).await;
-                }
-            }
-            P::sleep(LEVEL_POLL_INTERVAL).await;
-        }
+        self.keep_feature_level().await;
     }
 
     /// Waits until this node has applied everything that was committed when it asked, including an entry that was

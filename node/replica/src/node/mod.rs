@@ -4,6 +4,7 @@
 mod backup;
 mod date;
 mod disk_space_watch;
+mod feature_level;
 mod figures;
 mod join;
 pub mod on_tokio;

@@ -44,6 +44,8 @@ pub struct ClusterStatus {
     pub term: u64,
     /// The policy revision this node has applied.
     pub revision: u64,
+    /// See [`Node::feature_level`].
+    pub feature_level: u32,
     /// Index of the last log entry.
     pub last_log: Option<u64>,
     /// The last entry that this node knows to be committed.
@@ -88,6 +90,7 @@ impl<P: Platform> Node<P> {
             leader: self.consensus.leader(),
             term: view.term,
             revision: self.rules().revision(),
+            feature_level: self.feature_level().0,
             last_log: view.last,
             committed: view.committed,
             applied: view.applied,

@@ -45,6 +45,7 @@ fn to_answer(status: ClusterStatus, keys: &LoadedKeys) -> ClusterAnswer {
         role: if member.voter { Role::Voter } else { Role::Learner },
         lag: member.lag,
         applied_revision: member.answer.as_ref().map(|answer| answer.revision),
+        supported_feature_level: member.answer.as_ref().map(|answer| answer.feature_level),
         version: member.answer.map(|answer| answer.version),
         reachable: member.reachable,
         clock_skew_seconds: member.clock_skew_ns.map(|skew| skew / 1_000_000_000),
@@ -55,6 +56,7 @@ fn to_answer(status: ClusterStatus, keys: &LoadedKeys) -> ClusterAnswer {
         leader: status.leader.map(HexId),
         term: status.term,
         revision: status.revision,
+        feature_level: status.cluster.map(|_| status.feature_level),
         members: members.collect(),
         intents: status
             .leaving

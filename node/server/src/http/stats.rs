@@ -106,6 +106,7 @@ mod tests {
             gossip_peers: 4,
             date: None,
             clocks_agree: true,
+            feature_level: 4,
         }
     }
 

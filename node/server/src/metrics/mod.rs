@@ -275,6 +275,11 @@ fn gauges(figures: &Figures) -> prometheus::Result<Vec<MetricFamily>> {
         ("raft_applied_index", applied, "Index of the last log entry that this node has applied."),
         ("raft_snapshot_index", snapshot, "Index of the last log entry in this node's last snapshot."),
         ("gossip_peers", status.gossip_peers as u64, "Nodes that gossip reports as alive, including this one."),
+        (
+            "feature_level",
+            status.feature_level.into(),
+            "The feature level of the cluster, as this node has applied it.",
+        ),
         ("admission_waiting", figures.waiting as u64, "Commands waiting to be sent to the leader or proposed."),
         ("storage_free_bytes", figures.free.unwrap_or(0), "Free bytes on the disk of the data folder; 0 if unknown."),
         (

@@ -32,6 +32,7 @@ fn status() -> ClusterStatus {
         gossip_peers: 3,
         date: Some(Date::from_seconds(1_800_000_000)),
         clocks_agree: true,
+        feature_level: 4,
     }
 }
 
@@ -151,6 +152,7 @@ fn scrape_shows_the_current_state_of_the_node() {
         "quorate_overrides 0",
         "quorate_date_known 1",
         "quorate_clocks_agree 1",
+        "quorate_feature_level 4",
         "quorate_clock_skew_seconds -2.5",
         "quorate_raft_term 3",
         "quorate_raft_is_leader 1",

@@ -124,6 +124,14 @@ fn answer(ordinal: usize) -> ClusterAnswer {
 }
 
 #[test]
+fn feature_level_is_that_of_the_leader_if_it_reports_one() {
+    let mut cluster = ObservedCluster::running();
+    assert_eq!(cluster.update_at(0).status.feature_level, None);
+    cluster.leader().feature_level = Some(4);
+    assert_eq!(cluster.update_at(1).status.feature_level, Some(4));
+}
+
+#[test]
 fn running_cluster_reports_its_state() {
     let update = ObservedCluster::running().update_at(0);
     let status = update.status;
