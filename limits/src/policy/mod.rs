@@ -5,6 +5,7 @@ pub mod calendar;
 pub mod condition_index;
 pub mod conditions;
 pub mod leases;
+pub mod long_value;
 pub mod quota_override;
 pub mod request;
 pub mod staging;
@@ -163,8 +164,10 @@ impl Policy {
         if uses(Algorithm::Concurrency) || self.options != first_options { RESERVATIONS } else { 0 }
     }
 
-    /// The value of a `count_by` key as it identifies a counter: the network of an address, or the value itself.
+    /// The value of a `count_by` key as it identifies a counter: the network of an address, the counted part of a
+    /// [long value](long_value), or the value itself.
     pub fn counted_value<'a>(&self, key: &str, value: &'a str) -> Cow<'a, str> {
+        let value = long_value::counted(value);
         let addresses = self.options.addresses.iter().find(|addresses| addresses.key == key);
         addresses.map_or(Cow::Borrowed(value), |addresses| addresses.counted(value))
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use quorate_limits::Request;
+use quorate_limits::{Level, Request};
 use quorate_node_platform::Tokio;
 use quorate_node_replica::admission::{Unavailable, Verdict};
 use quorate_node_replica::node::Node;
@@ -20,6 +20,10 @@ impl Caller {
     /// The callers of the API that metrics name `api`.
     pub fn of(api: &'static str, node: &Arc<Node<Tokio>>, metrics: &Metrics) -> Self {
         Self { node: Arc::clone(node), metrics: metrics.door(api) }
+    }
+
+    pub fn feature_level(&self) -> Level {
+        self.node.feature_level()
     }
 
     pub async fn decide(&self, request: &Request, deadline: Duration) -> Result<Verdict, Unavailable> {

@@ -12,6 +12,7 @@ mod accept;
 pub mod access;
 mod caller;
 pub mod connections;
+mod gateway_value;
 mod half_close;
 mod headers;
 pub mod http;

@@ -2,28 +2,13 @@
 
 use std::fmt::Arguments;
 
-use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
 pub use quorate_api::http::{DESCRIPTORS_MAX, ENTRIES_MAX};
 use quorate_limits::{Descriptor, Request};
-use ring::digest::{SHA256, digest};
 
 pub const DOMAIN_BYTES_MAX: usize = 128;
 /// For an entry's key, and for its value.
 pub const ENTRY_BYTES_MAX: usize = 256;
 pub const HITS_MAX: i64 = 1_000_000_000;
-
-/// A value from a client of Envoy, who can make it long or fill it with any bytes. Such a value is replaced by its first
-/// [`ENTRY_BYTES_MAX`] bytes and a hash of all of them. So it matches the same prefixes, and has a counter of its own.
-pub fn gateway_value(bytes: Vec<u8>) -> String {
-    let bytes = match String::from_utf8(bytes) {
-        Ok(text) if text.len() <= ENTRY_BYTES_MAX => return text,
-        Ok(text) => text.into_bytes(),
-        Err(invalid) => invalid.into_bytes(),
-    };
-    let start = String::from_utf8_lossy(&bytes[..bytes.len().min(2 * ENTRY_BYTES_MAX)]);
-    let hash = BASE64_URL_SAFE_NO_PAD.encode(&digest(&SHA256, &bytes).as_ref()[..15]);
-    format!("{}...{hash}", &start[..start.floor_char_boundary(ENTRY_BYTES_MAX)])
-}
 
 /// Checks the part of Envoy's request that only its configuration can get wrong.
 ///
@@ -82,16 +67,6 @@ mod tests {
         let mut request = Request::of_client("a");
         change(&mut request);
         request
-    }
-
-    #[test]
-    fn long_or_binary_value_of_a_gateway_keeps_its_prefix_and_stays_distinct() {
-        let longest = "é".repeat(128);
-        assert_eq!(gateway_value(longest.clone().into_bytes()), longest);
-        let [one, other] = ["a", "b"].map(|end| gateway_value(format!("{}{end}", longest.repeat(40)).into_bytes()));
-        assert!(one != other && one.starts_with(&longest) && one.len() == ENTRY_BYTES_MAX + 23, "{one}");
-        let [one, other] = [0xfe, 0xff].map(|byte| gateway_value(vec![b'a', byte]));
-        assert!(one != other && one.starts_with("a\u{fffd}..."), "{one}");
     }
 
     #[test]

@@ -30,6 +30,7 @@ mod largest_requests;
 mod leases;
 mod lock_command;
 mod locks;
+mod long_values;
 mod lost_quorum;
 mod members;
 mod operator_client;

@@ -100,7 +100,7 @@ impl RateLimitService for RateLimiter {
         if let Some(sender) = asked.extensions().get::<Sender>() {
             sender.check_domain(&asked.get_ref().domain).map_err(|denied| status::of_denied(&denied))?;
         }
-        let request = request::read(asked.into_inner());
+        let request = request::read(asked.into_inner(), self.callers.feature_level());
         check_domain(&request.domain).map_err(Status::invalid_argument)?;
         let descriptors = request.descriptors.len();
         let refused = || Response::new(response::refused(descriptors));
@@ -132,9 +132,9 @@ pub fn parse_message(bytes: &[u8]) {
     let Ok(asked) = RateLimitRequest::decode(bytes) else { return };
     let again = RateLimitRequest::decode(asked.encode_to_vec().as_slice());
     assert!(again.is_ok_and(|again| again == asked), "it changed in a round trip");
-    let request = request::read(asked);
+    let request = request::read(asked, quorate_limits::Level(quorate_limits::feature_level::LATEST));
     let mut values = request.descriptors.iter().flat_map(|descriptor| &descriptor.entries);
-    assert!(values.all(|(_, value)| value.len() < 300), "values are bounded");
+    assert!(values.all(|(_, value)| value.len() < 600), "values are bounded");
 }
 
 /// Parses a `grpc-timeout` as the service does, for the fuzzer.

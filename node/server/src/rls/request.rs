@@ -2,27 +2,28 @@
 
 use std::time::Duration;
 
-use quorate_limits::{Descriptor, GivenLimit, Request};
+use quorate_limits::{Descriptor, GivenLimit, Level, Request};
 
 use super::messages::envoy::extensions::common::ratelimit::v3::RateLimitDescriptor;
 use super::messages::envoy::extensions::common::ratelimit::v3::rate_limit_descriptor::RateLimitOverride;
 use super::messages::envoy::service::ratelimit::v3::RateLimitRequest;
 use super::messages::envoy::service::ratelimit::v3::rate_limit_response::rate_limit::Unit as ResponseUnit;
 use super::messages::envoy::r#type::v3::RateLimitUnit;
-use crate::request_bounds::{HITS_MAX, gateway_value};
+use crate::gateway_value::gateway_value;
+use crate::request_bounds::HITS_MAX;
 
 /// Converts a message to a request. An empty descriptor matches no policy, and keeps its place among the others.
-pub(super) fn read(asked: RateLimitRequest) -> Request {
+pub(super) fn read(asked: RateLimitRequest, level: Level) -> Request {
     let hits = i64::from(asked.hits_addend.max(1));
-    let descriptors = asked.descriptors.into_iter().map(|asked| descriptor(asked, hits)).collect();
+    let descriptors = asked.descriptors.into_iter().map(|asked| descriptor(asked, hits, level)).collect();
     Request { domain: asked.domain, descriptors, hits }
 }
 
-fn descriptor(asked: RateLimitDescriptor, hits: i64) -> Descriptor {
+fn descriptor(asked: RateLimitDescriptor, hits: i64, level: Level) -> Descriptor {
     // A number beyond the range of `i64` is still refused as too large.
     let own = asked.hits_addend.map(|own| i64::try_from(own).unwrap_or(i64::MAX));
     Descriptor {
-        entries: asked.entries.into_iter().map(|entry| (entry.key, gateway_value(entry.value))).collect(),
+        entries: asked.entries.into_iter().map(|entry| (entry.key, gateway_value(entry.value, level))).collect(),
         hits: if asked.is_negative_hits { Some(-own.unwrap_or(hits)) } else { own },
         limit: asked.limit.and_then(given),
     }
@@ -66,14 +67,17 @@ mod tests {
     use super::*;
 
     fn asked(descriptor: RateLimitDescriptor) -> Request {
-        read(RateLimitRequest { domain: "d".to_owned(), descriptors: vec![descriptor], hits_addend: 7 })
+        read(
+            RateLimitRequest { domain: "d".to_owned(), descriptors: vec![descriptor], hits_addend: 7 },
+            Level::default(),
+        )
     }
 
     #[test]
     fn request_without_hits_counts_as_one() {
         for (given, hits) in [(0, 1), (1, 1), (5, 5), (u32::MAX, i64::from(u32::MAX))] {
             let asked = RateLimitRequest { hits_addend: given, ..RateLimitRequest::default() };
-            assert_eq!(read(asked).hits, hits);
+            assert_eq!(read(asked, Level::default()).hits, hits);
         }
     }
 

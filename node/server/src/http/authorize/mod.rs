@@ -16,7 +16,7 @@ use axum::http::{HeaderMap, HeaderValue, Response, StatusCode, Uri};
 use axum::response::IntoResponse as _;
 use axum::routing::any;
 use quorate_api::http::policy_ref;
-use quorate_limits::{OnUnavailable, Request};
+use quorate_limits::{Level, OnUnavailable, Request};
 use quorate_node_replica::admission::{Unavailable, UnavailableReason, Verdict};
 use serde_json::json;
 
@@ -24,8 +24,8 @@ use super::guard::{Callers, refuse};
 use super::query::{BadEncoding, parameter};
 use super::{DECISION_DEADLINE, Doors, SharedDoors, answer};
 use crate::access::Sender;
-use crate::check_bounds;
 use crate::headers;
+use crate::request_bounds::check_domain;
 
 mod template;
 
@@ -67,7 +67,7 @@ pub(super) async fn decide(doors: &Doors, sender: &Sender, uri: &Uri, headers: &
         return refuse(&denied, Callers::Gateways);
     }
     let deny_status = parameters.deny_status;
-    let request = match parameters.request(&doors.settings.authorize, headers) {
+    let request = match parameters.request(&doors.settings.authorize, headers, doors.gateways.feature_level()) {
         Ok(request) => request,
         Err(error) => return refused(deny_status, error),
     };
@@ -92,7 +92,7 @@ pub fn parse(setting: &str, path: &str, header: &[u8]) {
     let (Ok(uri), Ok(value)) = (Uri::try_from(path), HeaderValue::from_bytes(header)) else { return };
     let Ok(parameters) = GatewayParameters::read(&uri) else { return };
     let headers: HeaderMap = template.headers().map(|name| (name.clone(), value.clone())).collect();
-    let _ = parameters.request(&template, &headers);
+    let _ = parameters.request(&template, &headers, Level(quorate_limits::feature_level::LATEST));
 }
 
 impl<'a> GatewayParameters<'a> {
@@ -113,11 +113,11 @@ impl<'a> GatewayParameters<'a> {
         })
     }
 
-    /// The request to count, unless a header is invalid or a value is too long.
-    fn request(&self, template: &DescriptorTemplate, headers: &HeaderMap) -> Result<Request, String> {
-        let descriptor = template.fill(headers, self.original)?;
-        let request = Request { domain: self.domain.clone(), descriptors: vec![descriptor], hits: 1 };
-        check_bounds(&request).map(|()| request)
+    /// The request to count, unless the domain or a header is invalid. The template bounds the rest.
+    fn request(&self, template: &DescriptorTemplate, headers: &HeaderMap, level: Level) -> Result<Request, String> {
+        check_domain(&self.domain)?;
+        let descriptor = template.fill(headers, self.original, level)?;
+        Ok(Request { domain: self.domain.clone(), descriptors: vec![descriptor], hits: 1 })
     }
 }
 

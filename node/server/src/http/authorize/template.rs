@@ -4,8 +4,9 @@ use std::fmt;
 use std::str::FromStr;
 
 use axum::http::{HeaderMap, HeaderName};
-use quorate_limits::Descriptor;
+use quorate_limits::{Descriptor, Level};
 
+use crate::gateway_value::gateway_value;
 use crate::request_bounds::{ENTRIES_MAX, ENTRY_BYTES_MAX};
 
 /// The header in which gateways send the path and query of the original request.
@@ -91,18 +92,20 @@ impl DescriptorTemplate {
     /// limit by leaving it out: all requests without it share one counter.
     ///
     /// # Errors
-    /// A header occurs more than once, or is not UTF-8.
-    pub(super) fn fill(&self, headers: &HeaderMap, original: Option<&str>) -> Result<Descriptor, String> {
+    /// A header occurs more than once, is not UTF-8, or is too long.
+    pub(super) fn fill(&self, headers: &HeaderMap, original: Option<&str>, level: Level) -> Result<Descriptor, String> {
         let value = |source: &Source| match source {
-            Source::Header(name) => header(headers, name),
+            Source::Header(name) => match header(headers, name)? {
+                value if value.len() <= ENTRY_BYTES_MAX => Ok(value.to_owned()),
+                value => Err(format!("the header {name} has {} bytes; give at most {ENTRY_BYTES_MAX}", value.len())),
+            },
             Source::Uri => match original {
-                Some(original) => Ok(path(original)),
-                None => header(headers, &HeaderName::from_static(FORWARDED_URI)).map(path),
+                Some(original) => Ok(path(original, level)),
+                None => header(headers, &HeaderName::from_static(FORWARDED_URI)).map(|uri| path(uri, level)),
             },
         };
-        let entries: Result<Vec<_>, _> =
-            self.0.iter().map(|(key, source)| Ok::<_, String>((key.as_str(), value(source)?))).collect();
-        Ok(Descriptor::of(entries?))
+        let entries = self.0.iter().map(|(key, source)| Ok((key.clone(), value(source)?)));
+        Ok(Descriptor { entries: entries.collect::<Result<_, String>>()?, ..Descriptor::of([]) })
     }
 }
 
@@ -115,9 +118,12 @@ fn header<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<&'a str, Stri
     str::from_utf8(value.as_bytes()).map_err(|_| format!("the header {name} is not UTF-8"))
 }
 
-/// The path without the query, as the gateway sent it. A long path is truncated and not refused, because the client
-/// controls its length.
-fn path(uri: &str) -> &str {
+/// The path without the query, as the gateway sent it. A long path is not refused, because it can be legitimate.
+fn path(uri: &str, level: Level) -> String {
     let path = uri.split(['?', '#']).next().unwrap_or_default();
-    &path[..path.floor_char_boundary(ENTRY_BYTES_MAX)]
+    if level.matches_long_values() {
+        gateway_value(path.into(), level)
+    } else {
+        path[..path.floor_char_boundary(ENTRY_BYTES_MAX)].to_owned()
+    }
 }

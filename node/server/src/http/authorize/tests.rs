@@ -1,4 +1,5 @@
 use axum::http::HeaderName;
+use quorate_limits::feature_level::ISOLATION;
 use quorate_node_replica::testing::{admits, exceeded, policy, verdict};
 
 use super::*;
@@ -20,7 +21,8 @@ fn headers(pairs: &[(&'static str, &'static [u8])]) -> HeaderMap {
 }
 
 fn filled(template: &str, head: &[(&'static str, &'static [u8])], original: Option<&str>) -> Result<String, String> {
-    let descriptor = template.parse::<DescriptorTemplate>().unwrap().fill(&headers(head), original)?;
+    let descriptor =
+        template.parse::<DescriptorTemplate>().unwrap().fill(&headers(head), original, Level(ISOLATION))?;
     Ok(descriptor.entries.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(" "))
 }
 
@@ -72,8 +74,15 @@ fn descriptor_is_filled_from_headers_and_path() {
     ] {
         assert_eq!(filled(template, head, original), Ok(expected.to_owned()));
     }
+}
+
+#[test]
+fn long_path_is_truncated_only_while_older_members_do_so() {
     let long = format!("/{}é", "x".repeat(254));
-    assert_eq!(filled("path=uri", &[], Some(&long)), Ok(format!("path=/{}", "x".repeat(254))), "cut at a character");
+    let template: DescriptorTemplate = "path=uri".parse().unwrap();
+    let path = |level| template.fill(&HeaderMap::new(), Some(&long), Level(level)).unwrap().entries.remove(0).1;
+    assert_eq!(path(ISOLATION - 1), long[..255], "cut at a character");
+    assert!(path(ISOLATION).starts_with(&long[..255]) && path(ISOLATION).ends_with(&long[1..]));
 }
 
 #[test]
@@ -81,6 +90,8 @@ fn header_that_cannot_be_counted_is_an_error() {
     let twice = [("x-client-id", &b"a"[..]), ("x-client-id", b"b")];
     assert!(filled("c=header:X-Client-Id", &twice, None).unwrap_err().contains("more than once"));
     assert!(filled("c=header:X-Client-Id", &[("x-client-id", b"\xff")], None).unwrap_err().contains("not UTF-8"));
+    let long = filled("c=header:X-Client-Id", &[("x-client-id", &[b'x'; 257])], None);
+    assert_eq!(long.unwrap_err(), "the header x-client-id has 257 bytes; give at most 256");
     assert_eq!(filled("c=header:X-Other", &twice, None), Ok("c=".to_owned()), "only what is counted matters");
 }
 
