@@ -15,6 +15,9 @@ use quorate_harness::overrides::{
 use quorate_harness::redis::{Connection, start_cluster};
 use serde_json::{Value, json};
 
+mod levels;
+mod under_load;
+
 const LIMIT: u64 = 10_000_000;
 const ALGORITHMS: [&str; 3] = ["FixedWindow", "SlidingWindow", "TokenBucket"];
 
