@@ -67,6 +67,7 @@ impl ReplicatedState {
         if !self.level.has_reservation_summaries() && level.has_reservation_summaries() {
             legacy::upgrade(&mut self.reservations, self.now);
         }
+        self.overrides.raise(level);
         if level > self.level {
             self.level = level;
             if let Ok(locks) = Locks::from_stored(self.locks.to_stored(), level, self.locks.pause()) {

@@ -47,7 +47,7 @@ pub enum OverrideRefusal {
     NamespaceFull { namespace: String, count: u64, count_max: u64, bytes: u64, bytes_max: u64 },
     #[error(
         "override {}/{} matches the same values as {ALIKE_MAX} others of its policy; give it a condition that tells them \
-         apart, and write that before its other lists; or delete some",
+         apart, or delete some",
         .0.namespace, .0.name
     )]
     TooManyAlike(PolicyName),

@@ -30,6 +30,7 @@ use crate::policy::{Owner, PolicyId};
 use crate::reservations::Ledger;
 use crate::state::ReplicatedState;
 use crate::tables::matcher::Rules;
+use crate::tables::override_table::OverrideTable;
 use crate::tables::policy_table::PolicyTable;
 use crate::tables::reservation_table::LiveReservation;
 
@@ -109,7 +110,8 @@ impl StateMachine {
     /// Replaces the rules if the policies of the `touched` domains, the overrides or the date have changed.
     fn update_rules(&mut self, touched: &BTreeSet<String>) {
         let (ReplicatedState { table, overrides, date, .. }, rules) = (&self.state, &self.rules);
-        if !touched.is_empty() || rules.overrides().revision() != overrides.revision() || rules.cluster_date() != date {
+        let version = |table: &OverrideTable| (table.revision(), table.chooses_lists());
+        if !touched.is_empty() || version(rules.overrides()) != version(overrides) || rules.cluster_date() != date {
             self.rules = Arc::new(rules.updated(Arc::clone(table), touched, overrides, *date));
         }
     }

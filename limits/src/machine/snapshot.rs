@@ -124,7 +124,7 @@ impl Header {
             fast_sweep_steps: self.fast_sweep_steps,
             date: added.exact.date,
             table: Arc::new(table),
-            overrides: OverrideTable::from_stored(added.exact.overrides)?,
+            overrides: OverrideTable::from_stored(added.exact.overrides, Level(self.feature_level))?,
             sessions: Sessions::from_stored(self.sessions, added.session_numbers)?,
             members: Members::from_stored(self.members)?,
             client_names: ClientNames::from_stored(self.client_names)?,

@@ -1,6 +1,6 @@
 //! An index over conditions: finds the sets of [`KeyMatch`]es that may hold for a descriptor.
 //!
-//! Every set is stored under one of its conditions, the one that it shares with the fewest others. A lookup returns
+//! Every set is stored under one of its conditions, the one whose values it shares with the fewest others. A lookup returns
 //! each set whose stored condition holds, once. The caller then checks the rest of the set.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,6 +8,7 @@ use std::hash::BuildHasherDefault;
 
 use siphasher::sip128::SipHasher13;
 
+use crate::base::step_count;
 use crate::policy::addresses::{Network, address_in};
 use crate::policy::{KeyMatch, ValueMatch};
 
@@ -81,16 +82,23 @@ impl KeyIndex {
 impl ConditionIndex {
     /// Indexes every set of conditions; `present` are further keys that must exist.
     pub fn build<'a>(sets: impl Iterator<Item = (u32, &'a [KeyMatch], &'a [String])> + Clone) -> Self {
-        let mut shared: BTreeMap<IndexKey<'_>, usize> = BTreeMap::new();
+        // Lists are counted value by value: two of them may overlap, or differ only in their order.
+        let mut shared: BTreeMap<(&str, Alternative<'_>), usize> = BTreeMap::new();
         for (_, conditions, present) in sets.clone() {
-            for key in index_keys(conditions, present) {
-                *shared.entry(key).or_default() += 1;
+            for (key, value) in index_keys(conditions, present) {
+                for alternative in alternatives(value) {
+                    *shared.entry((key, alternative)).or_default() += 1;
+                }
             }
         }
+        let rank = |&(key, value): &IndexKey<'a>| {
+            let all = alternatives(value);
+            let most = all.iter().filter_map(|alternative| shared.get(&(key, *alternative)).copied()).max();
+            (most, value == &ValueMatch::Any, all, key)
+        };
         let mut index = Self::default();
         for (number, conditions, present) in sets {
-            match index_keys(conditions, present).min_by_key(|key| (shared.get(key), key.1 == &ValueMatch::Any, key.1))
-            {
+            match index_keys(conditions, present).min_by_key(rank) {
                 Some((key, value)) => index.keys.entry_ref(key).or_default().add(number, value),
                 None => index.always.push(number),
             }
@@ -100,6 +108,10 @@ impl ConditionIndex {
 
     /// Calls `found` with each set that may hold, in no particular order.
     pub fn candidates(&self, entries: &[(String, String)], mut found: impl FnMut(u32)) {
+        let mut found = |number| {
+            step_count::add();
+            found(number);
+        };
         self.always.iter().copied().for_each(&mut found);
         for (position, (key, value)) in entries.iter().enumerate() {
             let Some(index) = self.keys.get(key) else { continue };
@@ -117,4 +129,25 @@ fn index_keys<'a>(conditions: &'a [KeyMatch], present: &'a [String]) -> impl Ite
     let positive = conditions.iter().filter(|condition| !matches!(condition.value, ValueMatch::Not(_)));
     let conditions = positive.map(|condition| (condition.key.as_str(), &condition.value));
     conditions.chain(present.iter().map(|key| (key.as_str(), &ValueMatch::Any)))
+}
+
+/// One way in which a condition can hold.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Alternative<'a> {
+    Exact(&'a str),
+    Other(&'a ValueMatch),
+    Network(&'a Network),
+}
+
+/// Sorted, and each once.
+fn alternatives(value: &ValueMatch) -> Vec<Alternative<'_>> {
+    let mut all = match value {
+        ValueMatch::Exact(text) => vec![Alternative::Exact(text)],
+        ValueMatch::In(texts) => texts.iter().map(|text| Alternative::Exact(text)).collect(),
+        ValueMatch::Cidr(networks) => networks.iter().map(Alternative::Network).collect(),
+        other => vec![Alternative::Other(other)],
+    };
+    all.sort_unstable();
+    all.dedup();
+    all
 }

@@ -79,7 +79,7 @@ impl OverrideTable {
         self.last_id += u64::from(id.is_none());
         let (id, revision) = (id.unwrap_or(OverrideId(self.last_id)), self.revision);
         let is_expired = definition.expires_at.is_some_and(|at| Some(at) <= moment.date);
-        let metadata = Metadata { id, revision, owner, is_expired };
+        let metadata = Metadata { id, revision, owner, is_expired, lead: self.index.lead_list(definition) };
         let result = self.index((&OverrideEntry::new(&encoded, metadata), metadata), definition, true);
         self.note_terms(definition, moment);
         result
@@ -125,7 +125,7 @@ impl OverrideTable {
 
         let (mut result, indexed_before) = (Ok(()), self.index.bytes() + self.facts.bytes());
         if !metadata.is_expired {
-            result = self.index.index((policy, id), definition, is_added);
+            result = self.index.index((policy, id, metadata.lead), definition, is_added);
             self.facts.index(policy, definition, is_added);
             definition.expires_at.into_iter().for_each(|at| set_member(&mut self.expiries, (at, id), is_added));
         }
@@ -134,7 +134,7 @@ impl OverrideTable {
             + entry.encoded().len() as u64
             + definition.expires_at.map_or(0, |_| EXPIRY_BYTES);
         let (own, revision) = (digest(entry.encoded()), self.revision);
-        change(&mut self.sum, digest(&codec::encode(&(metadata, own))));
+        change(&mut self.sum, digest(&codec::encode(&(metadata, own))) ^ metadata.lead.map_or(0, |at| !(at as u64)));
         change(&mut self.size.count, 1);
         change(&mut self.size.bytes, bytes);
         update(&mut self.namespaces, namespace.clone(), |size| {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::index::LeadList;
 use crate::base::codec;
 use crate::base::date::Date;
 use crate::policy::quota_override::{LimitValues, OverrideId, QuotaOverride};
@@ -21,6 +22,9 @@ pub(super) struct Metadata {
     pub revision: u64,
     pub owner: Owner,
     pub is_expired: bool,
+    /// Follows the other fields only if there is one, so that entries without it keep the bytes that older releases read.
+    #[serde(skip)]
+    pub lead: LeadList,
 }
 
 /// The fields of a [`QuotaOverride`] in front of its conditions.
@@ -36,6 +40,9 @@ pub(crate) struct OverrideHead<'a> {
 impl OverrideEntry {
     pub fn new(encoded: &[u8], metadata: Metadata) -> Self {
         let mut bytes = codec::append(encoded.to_vec(), &metadata);
+        if let Some(lead) = metadata.lead {
+            bytes = codec::append(bytes, &lead);
+        }
         bytes.push(u8::try_from(bytes.len() - encoded.len()).unwrap_or(u8::MAX));
         Self(bytes.into())
     }
@@ -56,7 +63,11 @@ impl OverrideEntry {
 
     /// `None` only for an entry from damaged bytes, which never enters a table.
     pub fn metadata(&self) -> Option<Metadata> {
-        codec::decode(self.halves()?.1, "metadata of an override").ok()
+        let (metadata, rest) = postcard::take_from_bytes(self.halves()?.1).ok()?;
+        if rest.is_empty() {
+            return Some(metadata);
+        }
+        Some(Metadata { lead: Some(codec::decode(rest, "metadata of an override").ok()?), ..metadata })
     }
 
     /// `None` as for [`metadata`](Self::metadata).

@@ -3,8 +3,11 @@
 //! The *shape* of an override is which part of which values its conditions compare, such as all of `tenant` and the first five
 //! bytes of `path`. An override is stored under a hash of its shape and of these parts. A lookup cuts the descriptor's values
 //! by each shape of the policy. Unlike [`ConditionIndex`](crate::policy::condition_index::ConditionIndex), this is changed in
-//! place, and where an override is stored does not depend on the others.
+//! place, and writing an override never moves another.
+//!
+//! If the lists of an override have too many combinations, only some are indexed, first of all its [`LeadList`].
 
+use std::cmp::Reverse;
 use std::hash::Hasher;
 
 use imbl::{OrdMap, OrdSet};
@@ -12,13 +15,14 @@ use siphasher::sip::SipHasher13;
 
 use crate::base::codec;
 use crate::base::indexes::{change_sum, set_member};
+use crate::base::step_count;
 use crate::log::overrides::{ALIKE_MAX, OverrideRefusal, SHAPES_MAX};
 use crate::policy::PolicyKey;
 use crate::policy::addresses::{Network, address_in};
 use crate::policy::conditions::{KeyMatch, ValueMatch, value_of};
 use crate::policy::quota_override::{OverrideId, QuotaOverride};
 
-/// Under how many hashes one override is stored at most: the product of the lengths of its lists. Later lists are only verified.
+/// Under how many hashes one override is stored at most: the product of the lengths of its lists. Other lists are only verified.
 const HASHES_MAX: usize = 256;
 /// The memory of a hash in the index, of a shape, and of a part of a shape without its key.
 const HASH_BYTES: u64 = 32;
@@ -37,6 +41,10 @@ enum ValueCut {
     Ipv6(u8),
 }
 
+/// The position of the condition by whose list an override is indexed in any case. It is chosen when the override is written and
+/// stored with it. Without one, lists are indexed in the order of the conditions.
+pub(super) type LeadList = Option<usize>;
+
 /// Keys, each with a cut, in order.
 type IndexShape = Vec<(String, ValueCut)>;
 
@@ -46,6 +54,8 @@ pub(super) struct MatchIndex {
     shapes: OrdMap<(PolicyKey, IndexShape), u64>,
     hashes: OrdSet<(u64, OverrideId)>,
     shape_bytes: u64,
+    /// See [`Level::indexes_overrides_in_any_order`](crate::base::level::Level::indexes_overrides_in_any_order).
+    pub chooses_lists: bool,
 }
 
 impl MatchIndex {
@@ -53,20 +63,45 @@ impl MatchIndex {
         self.shape_bytes + self.hashes.len() as u64 * HASH_BYTES
     }
 
+    /// The list under which the fewest other overrides are stored, the longest among equals. `None` if all lists are indexed.
+    pub fn lead_list(&self, definition: &QuotaOverride) -> LeadList {
+        let conditions = &definition.matches;
+        let mut lengths = conditions.iter().map(|condition| list_length(&condition.value)).filter(|length| *length > 1);
+        let first = lengths.next().filter(|_| self.chooses_lists)?;
+        let product = lengths.fold(first, usize::saturating_mul);
+        if product == first || product <= HASHES_MAX {
+            return None;
+        }
+        let policy = PolicyKey::of(&definition.name.namespace, &definition.policy);
+        let (mut best, mut fewest) = (None, ALIKE_MAX + 1);
+        for (position, _) in longest_first(conditions).into_iter().filter(|(_, list)| list.len() > 1) {
+            let mut most = 0;
+            for parts in combinations(conditions, Some(position)) {
+                most = most.max(self.under(hash_of_parts(policy, &parts)).take(fewest).count());
+                if most == fewest {
+                    break;
+                }
+            }
+            if most < fewest {
+                (best, fewest) = (Some(position), most);
+            }
+            if fewest == 0 {
+                break;
+            }
+        }
+        best
+    }
+
     /// Adds an override, or removes it. The error is the bound that it has exceeded; it is added nevertheless.
     pub fn index(
         &mut self,
-        (policy, id): (PolicyKey, OverrideId),
+        (policy, id, lead): (PolicyKey, OverrideId, LeadList),
         definition: &QuotaOverride,
         is_added: bool,
     ) -> Result<(), OverrideRefusal> {
         let mut result = Ok(());
-        for parts in combinations(&definition.matches) {
-            let mut hasher = hasher(policy);
-            for (key, cut, part) in &parts {
-                absorb(&mut hasher, key, *cut, part);
-            }
-            let (hash, shapes) = (hasher.finish(), self.shapes.len());
+        for parts in combinations(&definition.matches, lead) {
+            let (hash, shapes) = (hash_of_parts(policy, &parts), self.shapes.len());
             let shape: IndexShape = parts.iter().map(|(key, cut, _)| ((*key).to_owned(), *cut)).collect();
             let bytes = SHAPE_BYTES + shape.iter().map(|(key, _)| PART_BYTES + key.len() as u64).sum::<u64>();
             change_sum(&mut self.shapes, (policy, shape), 1, is_added);
@@ -91,6 +126,7 @@ impl MatchIndex {
         self.shapes_of(policy)
             .filter_map(move |shape| hash_of(policy, shape, entries))
             .flat_map(|hash| self.under(hash))
+            .inspect(|_| step_count::add())
     }
 
     fn shapes_of(&self, policy: PolicyKey) -> impl Iterator<Item = &IndexShape> {
@@ -107,9 +143,16 @@ impl MatchIndex {
 type ValuePart<'a> = (&'a str, ValueCut, Vec<u8>);
 
 /// Each way in which the indexed conditions can hold, as parts in order.
-fn combinations(conditions: &[KeyMatch]) -> Vec<Vec<ValuePart<'_>>> {
+fn combinations(conditions: &[KeyMatch], lead: LeadList) -> Vec<Vec<ValuePart<'_>>> {
+    let lists: Vec<_> = if lead.is_some() {
+        let mut lists = longest_first(conditions);
+        lists.sort_by_key(|(position, _)| Some(*position) != lead);
+        lists.into_iter().map(|(_, list)| list).collect()
+    } else {
+        conditions.iter().filter_map(alternatives).collect()
+    };
     let mut all = vec![Vec::new()];
-    for list in conditions.iter().filter_map(alternatives) {
+    for list in lists {
         if all.len() > 1 && list.len() > 1 && all.len() * list.len() > HASHES_MAX {
             continue;
         }
@@ -120,6 +163,25 @@ fn combinations(conditions: &[KeyMatch]) -> Vec<Vec<ValuePart<'_>>> {
         parts.sort();
     }
     all
+}
+
+/// The [`alternatives`] of the conditions with their positions, in an order that does not depend on how they were written.
+fn longest_first(conditions: &[KeyMatch]) -> Vec<(usize, Vec<ValuePart<'_>>)> {
+    let mut lists: Vec<_> =
+        conditions.iter().enumerate().filter_map(|(at, it)| Some((at, alternatives(it)?))).collect();
+    for (_, list) in &mut lists {
+        list.sort_unstable();
+    }
+    lists.sort_by(|(_, one), (_, other)| (Reverse(one.len()), one).cmp(&(Reverse(other.len()), other)));
+    lists
+}
+
+fn list_length(value: &ValueMatch) -> usize {
+    match value {
+        ValueMatch::In(values) => values.len(),
+        ValueMatch::Cidr(networks) => networks.len(),
+        _ => 1,
+    }
 }
 
 /// The parts of which a value must have one; `None` for a negation.
@@ -142,6 +204,7 @@ fn alternatives(KeyMatch { key, value }: &KeyMatch) -> Option<Vec<ValuePart<'_>>
 
 /// The hash of a descriptor by a shape; `None` if it lacks one of the parts.
 fn hash_of(policy: PolicyKey, shape: &IndexShape, entries: &[(String, String)]) -> Option<u64> {
+    step_count::add();
     let mut hasher = hasher(policy);
     for (key, cut) in shape {
         let value = value_of(entries, key)?;
@@ -158,6 +221,14 @@ fn hash_of(policy: PolicyKey, shape: &IndexShape, entries: &[(String, String)]) 
         absorb(&mut hasher, key, *cut, part);
     }
     Some(hasher.finish())
+}
+
+fn hash_of_parts(policy: PolicyKey, parts: &[ValuePart<'_>]) -> u64 {
+    let mut hasher = hasher(policy);
+    for (key, cut, part) in parts {
+        absorb(&mut hasher, key, *cut, part);
+    }
+    hasher.finish()
 }
 
 fn hasher(policy: PolicyKey) -> SipHasher13 {

@@ -8,6 +8,8 @@ mod entry;
 mod facts;
 mod index;
 mod listing;
+mod prefilter;
+mod reindex;
 mod stored;
 
 use std::borrow::Cow;
@@ -108,7 +110,8 @@ impl OverrideTable {
         entries: &[(String, String)],
     ) -> impl Iterator<Item = (Specificity, OverrideId, QuotaOverride)> {
         self.index.candidates(row.key, entries).filter_map(move |id| {
-            let definition = self.definition(id).filter(|it| !self.is_expiring(it.expires_at))?;
+            let entry = self.entries.get(id).filter(|entry| prefilter::may_match(entry.encoded(), entries))?;
+            let definition = entry.definition().filter(|it| !self.is_expiring(it.expires_at))?;
             let (rank, policy) = (Specificity::of(&definition.matches, entries)?, &row.policy.name);
             (definition.name.namespace == policy.namespace && definition.policy == policy.name)
                 .then_some((rank, id, definition))

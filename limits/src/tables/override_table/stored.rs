@@ -9,6 +9,7 @@ use super::OverrideTable;
 use super::entry::OverrideEntry;
 use crate::base::codec;
 use crate::base::date::Date;
+use crate::base::level::Level;
 use crate::base::time::ClusterTime;
 use crate::policy::{PolicyId, PolicyKey};
 
@@ -49,10 +50,14 @@ impl OverrideTable {
     }
 
     /// The error says what is inconsistent.
-    pub(crate) fn from_stored(StoredOverrides { rest, entries }: StoredOverrides) -> Result<Self, &'static str> {
+    pub(crate) fn from_stored(
+        StoredOverrides { rest, entries }: StoredOverrides,
+        level: Level,
+    ) -> Result<Self, &'static str> {
         let StoredTableState { revision, last_id, revisions, terms_changed, expiring_until } = rest;
         let terms_changed = terms_changed.into_iter().collect();
         let mut table = Self { revision, last_id, terms_changed, expiring_until, ..Self::default() };
+        table.index.chooses_lists = level.indexes_overrides_in_any_order();
         for (before, entry) in entries.iter().enumerate() {
             let (definition, metadata) =
                 entry.definition().zip(entry.metadata()).ok_or("an override cannot be read")?;

@@ -1,8 +1,9 @@
-use crate::base::level::{LATEST, RESERVATIONS};
+use crate::base::level::{CLIENT_QUOTAS, LATEST, RESERVATIONS};
+use crate::base::step_count;
 use crate::log::overrides::{ALIKE_MAX, SHAPES_MAX};
 use crate::testing::{SECOND, World, client, limit, policy, policy_name, quota_override, request};
 use crate::{
-    Algorithm, Attempt, Command, Date, KeyMatch, Outcome, OverrideChange, OverrideFilter, OverrideOutcome,
+    Algorithm, Attempt, Command, Date, KeyMatch, Outcome, Override, OverrideChange, OverrideFilter, OverrideOutcome,
     OverrideRefusal, Owner, Policy, PolicyName, QuotaOverride, ReservationCommand, ReservationId, ReservationOutcome,
     Reserve, Resolved, StateMachine, ValueMatch,
 };
@@ -184,7 +185,7 @@ fn overrides_that_no_index_tells_apart_are_bounded() {
 }
 
 #[test]
-fn overrides_with_long_lists_are_told_apart_by_the_first() {
+fn overrides_with_long_lists_are_told_apart_by_one_of_them() {
     let list = |key: &str, own: usize, count: usize| KeyMatch {
         key: key.to_owned(),
         value: ValueMatch::In((0..count).map(|it| format!("{own}-{it}")).collect()),
@@ -224,4 +225,97 @@ fn list_is_sorted_and_filtered_and_digests_follow_the_definitions() {
     assert_eq!(rules.overrides().digests(Owner::Direct).map(|(_, it)| it.sum).collect::<Vec<_>>(), [sum]);
     // Operators and nodes of different releases compare it.
     assert_eq!(all[0].digest(), 12_322_491_997_698_675_631);
+}
+
+/// Conditions of a customer: a list of its own and two that all share. `order` shuffles the conditions and their values.
+fn lists(customer: usize, (own, shared): (usize, usize), order: usize) -> Vec<KeyMatch> {
+    let list = |key: &str, prefix: String, count: usize| {
+        let mut values: Vec<_> = (0..count).map(|it| format!("{prefix}{it}")).collect();
+        values.rotate_left(order * customer % count);
+        KeyMatch { key: key.to_owned(), value: ValueMatch::In(values) }
+    };
+    let mut all =
+        vec![list("region", "r".into(), shared), list("plan", "p".into(), 2), list("k", format!("x{customer}-"), own)];
+    all.rotate_left(order % 3);
+    if order % 6 >= 3 {
+        all.reverse();
+    }
+    all
+}
+
+fn customers(count: usize, lengths: (usize, usize), order: usize) -> Vec<QuotaOverride> {
+    let customer =
+        |it: usize| QuotaOverride { matches: lists(it, lengths, order), ..quota_override(&it.to_string(), "p", 99) };
+    (0..count).map(customer).collect()
+}
+
+/// The steps of matching a client without an override. Checks that a client with one gets it.
+fn steps(world: &World) -> u64 {
+    let rules = world.machine.rules();
+    let is_overridden = |k| {
+        let matched =
+            rules.match_request(&request(1, &[&[("client_id", "a"), ("region", "r1"), ("plan", "p1"), ("k", k)]]));
+        rules.override_of(&matched.charges[0]).is_some()
+    };
+    assert!(is_overridden("x7-1"));
+    step_count::take();
+    assert!(!is_overridden("none"));
+    step_count::take()
+}
+
+#[test]
+fn list_that_tells_overrides_apart_is_indexed_in_any_order_and_at_any_length() {
+    for lengths in [(130, 2), (3, 100)] {
+        let measure = |order| {
+            let mut world = world(Algorithm::FixedWindow);
+            world.put_overrides(customers(40, lengths, order));
+            (steps(&world), world.machine.rules().overrides().bytes())
+        };
+        let all: Vec<_> = (0..6).map(measure).collect();
+        assert!(all.iter().all(|it| *it == all[0] && it.0 <= 6), "{lengths:?}: {all:?}");
+    }
+}
+
+#[test]
+fn inline_overrides_and_policies_are_indexed_by_the_list_that_tells_them_apart() {
+    for order in 0..6 {
+        let limits = policy("p").limits;
+        let overrides = (0..40).map(|it| Override { matches: lists(it, (3, 100), order), limits: limits.clone() });
+        let others = (0..40).map(|it| Policy { matches: lists(it, (3, 100), order), ..policy(&format!("q{it}")) });
+        let first = Policy { overrides: overrides.collect(), ..policy("p") };
+        let mut world = World::new(vec![first]);
+        others.for_each(|it| world.put(it));
+        assert!(steps(&world) <= 2, "order {order}");
+    }
+}
+
+#[test]
+fn raising_the_level_moves_overrides_and_snapshots_keep_them_there() {
+    let mut world =
+        World::new(vec![Policy { limits: vec![limit("minute", Algorithm::FixedWindow, 10, SECOND)], ..policy("p") }]);
+    world.raise(CLIENT_QUOTAS);
+    world.put_overrides(customers(40, (130, 2), 0));
+    assert!(steps(&world) > 40);
+    world.raise(LATEST);
+    assert!(steps(&world) <= 6);
+    let restarted = StateMachine::decode(&world.bytes()).unwrap();
+    assert!(restarted.rules().overrides() == world.machine.rules().overrides());
+    (0..40).for_each(|it| delete(&mut world, &it.to_string()));
+    assert_eq!(world.machine.rules().overrides().bytes(), 0);
+}
+
+#[test]
+fn override_that_would_exceed_a_bound_stays_where_it_is_when_the_level_is_raised() {
+    let mut world =
+        World::new(vec![Policy { limits: vec![limit("minute", Algorithm::FixedWindow, 10, SECOND)], ..policy("p") }]);
+    world.raise(CLIENT_QUOTAS);
+    let shaped = |it: usize| {
+        let matches = vec![KeyMatch { key: it.to_string(), value: ValueMatch::Any }];
+        QuotaOverride { matches, ..quota_override(&format!("s{it}"), "p", 1) }
+    };
+    world.put_overrides((1..SHAPES_MAX).map(shaped).chain(customers(10, (130, 2), 0)).collect());
+    world.raise(LATEST);
+    steps(&world);
+    let restarted = StateMachine::decode(&world.bytes()).unwrap();
+    assert!(restarted.rules().overrides() == world.machine.rules().overrides());
 }
