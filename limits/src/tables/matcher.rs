@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::hash::Hasher;
+use std::ops::Range;
 use std::sync::Arc;
 
 use siphasher::sip128::{Hasher128, SipHasher13};
@@ -300,28 +301,47 @@ impl DomainIndex {
     }
 
     fn match_in(&self, index: &ConditionIndex, request: &Request, rules: &Rules) -> Matched {
-        let (mut charges, mut descriptors) = (SmallVec::<[Charge; 1]>::new(), SmallVec::<[usize; 2]>::new());
-        let (mut is_leased, mut needs_date) = (true, false);
-        for (number, descriptor) in request.descriptors.iter().enumerate() {
+        let mut matched = self.begin();
+        self.add(&mut matched, index, (request, 0..request.descriptors.len()), rules);
+        Self::finish(&mut matched);
+        matched
+    }
+
+    fn begin(&self) -> Matched {
+        Matched { revision: self.revision, is_leased: true, ..Matched::default() }
+    }
+
+    /// Adds the charges of some descriptors of a request.
+    fn add(
+        &self,
+        matched: &mut Matched,
+        index: &ConditionIndex,
+        (request, some): (&Request, Range<usize>),
+        rules: &Rules,
+    ) {
+        let Matched { charges, descriptors, is_leased, needs_date, .. } = matched;
+        for (number, descriptor) in (some.start..).zip(request.descriptors.get(some).unwrap_or_default()) {
             let first = charges.len();
             index.candidates(&descriptor.entries, |number| {
                 if let Some(indexed) = self.policies.get(number as usize)
                     && let Some(charge) = indexed.charge(descriptor, request.hits, rules)
                 {
-                    is_leased &= indexed.is_leased && charge.given.is_none();
-                    needs_date |= indexed.has_calendar && !charge.counters.is_empty();
+                    *is_leased &= indexed.is_leased && charge.given.is_none();
+                    *needs_date |= indexed.has_calendar && !charge.counters.is_empty();
                     charges.push(charge);
                 }
             });
             charges[first..].sort_unstable_by_key(|charge| charge.policy);
             descriptors.resize(charges.len(), number);
         }
+    }
+
+    fn finish(Matched { charges, is_leased, .. }: &mut Matched) {
         let hits = charges.first().map_or(0, |charge| charge.hits);
-        let is_leased = is_leased
+        *is_leased = *is_leased
             && hits > 0
             && charges.iter().all(|charge| charge.hits == hits)
             && charges.iter().any(|charge| !charge.counters.is_empty());
-        Matched { revision: self.revision, charges, descriptors, is_leased, needs_date }
     }
 }
 
@@ -409,6 +429,7 @@ fn identity(secret: &[u8; 16], policy: &Policy, limit: &Limit) -> SipHasher13 {
     hasher
 }
 
+mod in_steps;
 mod misses;
 #[cfg(test)]
 mod tests;

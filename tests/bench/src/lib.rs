@@ -42,6 +42,7 @@ mod h2load;
 mod host;
 mod idle;
 mod latency;
+mod lists;
 mod locks;
 mod memory;
 mod neighbours;
@@ -116,6 +117,8 @@ pub enum Part {
     Scrapes,
     /// Latency next to a client with the most expensive requests.
     Neighbours,
+    /// Latency next to the largest batches of a domain whose overrides have long lists.
+    Lists,
     /// The Redis protocol, next to throttlecrab-server and Redis, which must be installed.
     Redis,
     /// Locks, next to those of etcd, which must be installed.
@@ -146,6 +149,7 @@ impl Part {
             Self::Apply => apply::figures(),
             Self::Scrapes => scrapes::measure(options).await,
             Self::Neighbours => neighbours::measure(options).await,
+            Self::Lists => lists::measure(options).await,
             Self::Redis => peers::redis_protocol::measure(options).await,
             Self::Locks => locks::measure(options).await,
             Self::Overrides => overrides::measure(options, sizes.overrides).await,

@@ -14,6 +14,7 @@ mod locks;
 mod override_change;
 mod pipeline;
 mod policy_change;
+mod time_slice;
 mod usage;
 mod verdict;
 mod wait;
@@ -23,6 +24,7 @@ use std::time::Duration;
 pub use decide::{AttemptOptions, AttemptVerdict, Reservation};
 pub use limiter::Limiter;
 pub use pipeline::Courier;
+pub use time_slice::TimeSlice;
 pub use verdict::{Consistency, LimitReport, Unavailable, UnavailableReason, Verdict};
 
 /// The maximum size of the commands of one request, or of one batch of requests, in bytes: 1 MiB, about 60,000

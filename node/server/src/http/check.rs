@@ -4,7 +4,8 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use quorate_api::http::{BatchAnswer, BatchResult, CheckBody, CheckRequest};
 use quorate_limits::OnUnavailable;
-use quorate_node_replica::admission::{Unavailable, UnavailableReason};
+use quorate_node_platform::Tokio;
+use quorate_node_replica::admission::{TimeSlice, Unavailable, UnavailableReason};
 
 use super::answer::{BoundedBody, HandlerResult, bad_request};
 use super::check_json::{allowed, bounded, to_answer};
@@ -74,5 +75,10 @@ async fn check_batch(doors: &Doors, checks: Vec<CheckBody>) -> HandlerResult {
         }
         Err(Unavailable { reason, .. }) => BatchResult::Failed(reason.to_string().into()),
     };
-    Ok(answer::json(StatusCode::OK, &BatchAnswer { results: decisions.into_iter().map(result).collect() }))
+    let (mut results, mut slice) = (Vec::with_capacity(decisions.len()), TimeSlice::<Tokio>::begin());
+    for decision in decisions {
+        results.push(result(decision));
+        slice.yield_if_over().await;
+    }
+    Ok(answer::json(StatusCode::OK, &BatchAnswer { results }))
 }

@@ -11,10 +11,10 @@ use quorate_limits::{
 };
 use quorate_node_platform::{Instant, Platform};
 
-use super::rematch::Corrections;
+use super::rematch::{Corrections, DESCRIPTORS_AT_ONCE, match_yielding};
 use crate::admission::pipeline::Outcomes;
 use crate::admission::wait::WaitingClient;
-use crate::admission::{Consistency, Limiter, REQUEST_BYTES_MAX, Unavailable, UnavailableReason};
+use crate::admission::{Consistency, Limiter, REQUEST_BYTES_MAX, TimeSlice, Unavailable, UnavailableReason};
 
 /// The first and the longest pause before a request is decided again for which leases were recalled.
 const RECALL_PAUSE: Duration = Duration::from_millis(5);
@@ -50,7 +50,7 @@ impl<P: Platform> Limiter<P> {
         action: Action<'_>,
         deadline: Duration,
     ) -> Evaluation {
-        if self.awaits_policies() {
+        if self.awaits_policies() || request.descriptors.len() > DESCRIPTORS_AT_ONCE {
             return self.evaluate_boxed(request, action, (P::now(), deadline)).await;
         }
         let rules = self.consensus.state().rules();
@@ -92,16 +92,19 @@ impl<P: Platform> Limiter<P> {
             matches!(action, Action::Check(Consistency::Local)) || self.policies_in_force(began + deadline).await;
         let mut rules = self.consensus.state().rules();
         if !are_in_force {
-            let refuse =
-                |request| unavailable(UnavailableReason::AwaitsPolicies, &rules, &rules.match_request(request).charges);
-            return requests.iter().map(|request| Err(refuse(request))).collect();
+            let (mut refusals, mut slice) = (Vec::with_capacity(requests.len()), TimeSlice::<P>::begin());
+            for request in requests {
+                let matched = match_yielding(&rules, request, &mut slice).await;
+                refusals.push(Err(unavailable(UnavailableReason::AwaitsPolicies, &rules, &matched.charges)));
+            }
+            return refusals;
         }
         let (until, mut evaluations, mut recall_pause) =
             (began + deadline, all(UnavailableReason::Deadline), RECALL_PAUSE);
         let (mut open, mut corrections) = ((0..requests.len()).collect::<Vec<_>>(), Corrections::default());
         loop {
             let (matched, commands) =
-                match self.prepare(action, (&rules, &corrections), requests, &mut open, &mut evaluations) {
+                match self.prepare(action, (&rules, &corrections), requests, &mut open, &mut evaluations).await {
                     Ok(prepared) if !open.is_empty() => prepared,
                     Ok(_) => return evaluations,
                     Err(too_large) => {
@@ -144,8 +147,10 @@ impl<P: Platform> Limiter<P> {
                 P::timeout(left, self.corrected_rules(&rules, &corrections)).await.filter(|_| !left.is_zero())
             else {
                 let reason = corrections.awaits.unwrap_or(UnavailableReason::Deadline);
+                let mut slice = TimeSlice::<P>::begin();
                 for at in open {
-                    evaluations[at] = Err(unavailable(reason, &rules, &rules.match_request(&requests[at]).charges));
+                    let matched = match_yielding(&rules, &requests[at], &mut slice).await;
+                    evaluations[at] = Err(unavailable(reason, &rules, &matched.charges));
                 }
                 return evaluations;
             };
@@ -167,7 +172,7 @@ impl<P: Platform> Limiter<P> {
     /// # Errors
     /// When the commands take more than [`REQUEST_BYTES_MAX`]. The reported size is that of all commands up to there. The
     /// rest is not even matched, because a few bytes of a request may match thousands of policies.
-    fn prepare(
+    async fn prepare(
         &self,
         action: Action<'_>,
         (rules, corrections): (&Arc<Rules>, &Corrections),
@@ -176,8 +181,9 @@ impl<P: Platform> Limiter<P> {
         evaluations: &mut [Evaluation],
     ) -> Result<(Vec<Matched>, EncodedCommands), TooLarge> {
         let (mut all, mut commands) = (VecDeque::with_capacity(open.len()), EncodedCommands::default());
+        let mut slice = TimeSlice::<P>::begin();
         for at in open.iter() {
-            let matched = self.matched_with(rules, &requests[*at], corrections);
+            let matched = self.resolved(rules, match_yielding(rules, &requests[*at], &mut slice).await, corrections);
             // Nothing of a batch that is too large is decided, not even here.
             if open.len() > 1 {
                 encode(&mut commands, action, &matched)?;

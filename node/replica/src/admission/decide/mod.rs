@@ -14,7 +14,7 @@ pub use self::attempts::{AttemptOptions, AttemptVerdict, Reservation};
 use self::evaluation::{Action, Evaluated};
 use self::local::lease_id;
 use super::known_denials::FORGOTTEN;
-use super::{Consistency, Limiter, Unavailable, Verdict};
+use super::{Consistency, Limiter, TimeSlice, Unavailable, Verdict};
 
 impl<P: Platform> Limiter<P> {
     /// Decides a request. It is charged if it is admitted, and changes nothing if it is denied. With 0 hits it only
@@ -30,11 +30,12 @@ impl<P: Platform> Limiter<P> {
     /// leases are returned, or must be matched again, come after the others.
     pub async fn decide_all(&self, requests: &[Request], deadline: Duration) -> Vec<Result<Verdict, Unavailable>> {
         let answers = self.evaluate(requests, Action::Decide, (P::now(), deadline), &mut None).await;
-        requests
-            .iter()
-            .zip(answers)
-            .map(|(request, answer)| self.to_verdict(Action::Decide, request, answer?))
-            .collect()
+        let (mut verdicts, mut slice) = (Vec::with_capacity(requests.len()), TimeSlice::<P>::begin());
+        for (request, answer) in requests.iter().zip(answers) {
+            verdicts.push(answer.and_then(|answer| self.to_verdict(Action::Decide, request, answer)));
+            slice.yield_if_over().await;
+        }
+        verdicts
     }
 
     /// Evaluates a request without charging it.

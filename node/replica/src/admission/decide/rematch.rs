@@ -5,7 +5,10 @@ use std::sync::Arc;
 use quorate_limits::{Date, Matched, Outcome, Request, Resolved, Rules};
 use quorate_node_platform::Platform;
 
-use crate::admission::{Limiter, UnavailableReason};
+use crate::admission::{Limiter, TimeSlice, UnavailableReason};
+
+/// A request with more descriptors is matched in steps, between which other requests can run.
+pub(super) const DESCRIPTORS_AT_ONCE: usize = 4;
 
 /// What the cluster has said about earlier matches of the same requests.
 #[derive(Default)]
@@ -36,11 +39,11 @@ impl Corrections {
 impl<P: Platform> Limiter<P> {
     /// Matches a request by this node's own estimate of the date.
     pub(super) fn matched(&self, rules: &Rules, request: &Request) -> Matched {
-        self.matched_with(rules, request, &Corrections::default())
+        self.resolved(rules, rules.match_request(request), &Corrections::default())
     }
 
-    pub(super) fn matched_with(&self, rules: &Rules, request: &Request, corrections: &Corrections) -> Matched {
-        let mut matched = rules.match_request(request);
+    /// Adds the periods to a match, and what the cluster has said about earlier ones.
+    pub(super) fn resolved(&self, rules: &Rules, mut matched: Matched, corrections: &Corrections) -> Matched {
         if matched.needs_date
             && let Some(date) = corrections.date.or_else(|| rules.date(self.consensus.clock().now()))
         {
@@ -62,4 +65,19 @@ impl<P: Platform> Limiter<P> {
         }
         self.rules_with_overrides(corrections.overrides.unwrap_or(0)).await
     }
+}
+
+/// Like [`Rules::match_request`], but yields whenever the slice is over.
+pub(super) async fn match_yielding<P: Platform>(rules: &Rules, request: &Request, slice: &mut TimeSlice<P>) -> Matched {
+    slice.yield_if_over().await;
+    if request.descriptors.len() <= DESCRIPTORS_AT_ONCE {
+        return rules.match_request(request);
+    }
+    for step in rules.match_in_steps(request) {
+        match step {
+            Some(matched) => return matched,
+            None => slice.yield_if_over().await,
+        }
+    }
+    rules.match_request(request)
 }

@@ -1,0 +1,53 @@
+//! Matches a request one descriptor at a time, so that the caller can do other work in between.
+
+use super::{DomainIndex, Matched, Rules};
+use crate::policy::request::Request;
+
+impl Rules {
+    /// Each item is one step. The last one has the result of [`match_request`](Self::match_request).
+    pub fn match_in_steps<'a>(&'a self, request: &'a Request) -> impl Iterator<Item = Option<Matched>> + Send + 'a {
+        let (domain, count) = (self.domains.get(&request.domain), request.descriptors.len());
+        let (mut matched, mut next, mut is_done) = (domain.map(|it| it.begin()).unwrap_or_default(), 0, false);
+        std::iter::from_fn(move || {
+            if is_done {
+                return None;
+            }
+            // The descriptors are matched a second time, against the fallbacks, if they have matched nothing.
+            let is_regular = next < count;
+            let is_open = is_regular || (next < 2 * count && (next > count || matched.charges.is_empty()));
+            if let Some(domain) = domain.filter(|_| is_open) {
+                let (index, at) = if is_regular { (&domain.regular, next) } else { (&domain.fallback, next - count) };
+                domain.add(&mut matched, index, (request, at..at + 1), self);
+                next += 1;
+                return Some(None);
+            }
+            is_done = true;
+            DomainIndex::finish(&mut matched);
+            if matched.charges.is_empty() {
+                matched.revision = self.revision();
+            }
+            Some(Some(std::mem::take(&mut matched)))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::Policy;
+    use crate::testing::{World, policy, request};
+
+    #[test]
+    fn steps_end_with_the_match_of_the_whole_request() {
+        let mut fallback = Policy { count_by: vec!["user".to_owned()], ..policy("fallback") };
+        fallback.options.fallback = true;
+        let rules = World::new(vec![policy("p"), fallback]).machine.rules();
+        let kinds: [&[(&str, &str)]; 3] = [&[("client_id", "a")], &[("user", "b")], &[("other", "c")]];
+        for number in 0..27 {
+            let mut request = request(1, &[kinds[number % 3], kinds[number / 3 % 3], kinds[number / 9]]);
+            if number == 5 {
+                request.domain.push('x');
+            }
+            assert_eq!(rules.match_in_steps(&request).flatten().collect::<Vec<_>>(), [rules.match_request(&request)]);
+        }
+    }
+}
