@@ -308,6 +308,12 @@ impl Level {
         self.0 >= ISOLATION
     }
 
+    /// The policies and overrides of a set take effect in one entry. Before, they were separate changes.
+    #[inline]
+    pub const fn commits_sets_whole(self) -> bool {
+        self.0 >= ISOLATION
+    }
+
     /// Conditions see all of a long value from a gateway. Before, they saw only its start.
     #[inline]
     pub const fn matches_long_values(self) -> bool {

@@ -4,6 +4,7 @@
 mod audit;
 mod date;
 pub mod restore;
+mod sets;
 pub mod snapshot;
 mod sweep;
 
@@ -537,6 +538,18 @@ impl StateMachine {
         let (now, is_reached) = (self.state.now, self.state.level.stages_policies());
         let staging = Arc::make_mut(&mut self.state.staging);
         match command {
+            StagingCommand::StageOverrides { .. } | StagingCommand::Commit { .. }
+                if !self.state.level.commits_sets_whole() =>
+            {
+                Outcome::Staged(StagedOutcome::NotYet)
+            }
+            StagingCommand::StageOverrides { set, piece, put, delete } => {
+                Outcome::Staged(staging.stage_overrides(*set, *piece, (put, delete), now))
+            }
+            StagingCommand::Commit { owner, set, pieces, prune } => {
+                let staged = staging.take_with_overrides(*set, *pieces, now);
+                self.commit_set(*owner, staged, *prune, touched)
+            }
             StagingCommand::Stage { .. } if !is_reached => Outcome::Staged(StagedOutcome::NotYet),
             StagingCommand::Stage { set, piece, policies } => {
                 Outcome::Staged(staging.stage(*set, *piece, policies, now))

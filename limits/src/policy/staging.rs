@@ -1,23 +1,28 @@
 //! Policy sets that are too large for one command. They arrive in pieces, which are kept here until all have arrived.
-//! Then they take effect as one change, at one revision.
+//! Then they take effect as one change, at one revision. A set that also changes overrides is staged whatever its size.
 //!
 //! The sender identifies a set by a random number. Pieces may arrive more than once and in any order. A set that is not
 //! completed within [`STAGED_LIFE`] of its last piece is dropped, with the next piece or tick.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::hash::Hasher;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serde::de::{Error, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer, Serialize};
 use siphasher::sip128::{Hasher128, SipHasher13};
 
 use crate::base::codec;
 use crate::base::time::ClusterTime;
-use crate::policy::{Owner, Policy};
+use crate::policy::quota_override::QuotaOverride;
+use crate::policy::{Owner, Policy, PolicyName};
 
 /// Maximum size of all staged pieces, encoded: that of one largest set. A piece beyond it is refused.
 pub const STAGED_BYTES_MAX: u64 = Policy::TABLE_BYTES_MAX;
-/// Maximum number of pieces in a set. A piece has at least one policy.
+/// The same for a piece with overrides. They are sent after the policies of their set.
+const WITH_OVERRIDES_BYTES_MAX: u64 = STAGED_BYTES_MAX + QuotaOverride::TABLE_BYTES_MAX;
+/// Maximum number of pieces in a set. A piece has at least one policy, or changes overrides.
 pub const PIECES_MAX: u32 = Policy::COUNT_MAX;
 pub const STAGED_LIFE: Duration = Duration::from_secs(10);
 
@@ -35,6 +40,10 @@ pub enum StagingCommand {
     },
     /// Replace all policies of the owner with those of the set, which is then dropped.
     ReplaceAll { owner: Owner, set: SetId, pieces: u32 },
+    /// Keep a piece that changes overrides. Needs [`ISOLATION`](crate::base::level::ISOLATION), like the next.
+    StageOverrides { set: SetId, piece: u32, put: Vec<QuotaOverride>, delete: Vec<PolicyName> },
+    /// Write the policies and overrides of the set, both or neither, and drop it. With `prune`, delete the owner's other policies.
+    Commit { owner: Owner, set: SetId, pieces: u32, prune: bool },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,23 +72,61 @@ struct StagedSet {
     pieces: BTreeMap<u32, Piece>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The content of all pieces of a set.
+#[derive(Default)]
+pub(crate) struct WholeSet {
+    pub policies: Vec<Policy>,
+    pub put: Vec<QuotaOverride>,
+    pub delete: Vec<PolicyName>,
+}
+
+/// Has either policies or overrides.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 struct Piece {
-    /// The encoded size of its policies, as [`Policy::encoded_bytes`] returns it.
+    /// The encoded size of its overrides, or of its policies as [`Policy::encoded_bytes`] returns it.
     bytes: u64,
     digest: u128,
     policies: Vec<Policy>,
+    /// Those to write and those to delete, encoded. Stored only in a piece without policies, which older releases never keep.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    overrides: Vec<u8>,
+}
+
+impl<'de> Deserialize<'de> for Piece {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_tuple(4, PieceVisitor)
+    }
+}
+
+struct PieceVisitor;
+
+impl<'de> Visitor<'de> for PieceVisitor {
+    type Value = Piece;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a staged piece")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut fields: A) -> Result<Piece, A::Error> {
+        let missing = || A::Error::custom("a staged piece ends early");
+        let bytes = fields.next_element()?.ok_or_else(missing)?;
+        let digest = fields.next_element()?.ok_or_else(missing)?;
+        let policies: Vec<Policy> = fields.next_element()?.ok_or_else(missing)?;
+        let overrides = if policies.is_empty() { fields.next_element()?.ok_or_else(missing)? } else { Vec::new() };
+        Ok(Piece { bytes, digest, policies, overrides })
+    }
 }
 
 impl Piece {
-    fn new(policies: Vec<Policy>) -> Self {
-        let (mut bytes, mut hasher) = (0, SipHasher13::new());
+    fn new(policies: Vec<Policy>, overrides: Vec<u8>) -> Self {
+        let (mut bytes, mut hasher) = (overrides.len() as u64, SipHasher13::new());
+        hasher.write(&overrides);
         for policy in &policies {
             let encoded = codec::encode(policy);
             hasher.write(&encoded);
             bytes += encoded.len() as u64;
         }
-        Self { bytes, digest: hasher.finish128().as_u128(), policies }
+        Self { bytes, digest: hasher.finish128().as_u128(), policies, overrides }
     }
 }
 
@@ -87,6 +134,21 @@ impl Staging {
     /// Keeps a piece of a set. If it does not fit, the whole set is dropped: its sender gives up, and of several large
     /// sets at the same time one must succeed.
     pub fn stage(&mut self, set: SetId, piece: u32, policies: &[Policy], now: ClusterTime) -> StagedOutcome {
+        self.keep(set, piece, Piece::new(policies.to_vec(), Vec::new()), now)
+    }
+
+    /// Like [`stage`](Self::stage), for overrides to write and to delete.
+    pub fn stage_overrides(
+        &mut self,
+        set: SetId,
+        piece: u32,
+        changes: (&[QuotaOverride], &[PolicyName]),
+        now: ClusterTime,
+    ) -> StagedOutcome {
+        self.keep(set, piece, Piece::new(Vec::new(), codec::encode(&changes)), now)
+    }
+
+    fn keep(&mut self, set: SetId, piece: u32, kept: Piece, now: ClusterTime) -> StagedOutcome {
         self.expire(now);
         if let Some(staged) = self.sets.get_mut(&set)
             && staged.pieces.contains_key(&piece)
@@ -94,9 +156,9 @@ impl Staging {
             staged.last = now;
             return StagedOutcome::Kept;
         }
-        let kept = Piece::new(policies.to_vec());
-        if self.bytes + kept.bytes > STAGED_BYTES_MAX || piece >= PIECES_MAX || policies.is_empty() {
-            let refused = StagedOutcome::NoRoom { waiting: self.bytes, max: STAGED_BYTES_MAX };
+        let max = if kept.overrides.is_empty() { STAGED_BYTES_MAX } else { WITH_OVERRIDES_BYTES_MAX };
+        if self.bytes + kept.bytes > max || piece >= PIECES_MAX || kept.bytes == 0 {
+            let refused = StagedOutcome::NoRoom { waiting: self.bytes, max };
             self.remove(set);
             return refused;
         }
@@ -109,14 +171,28 @@ impl Staging {
 
     /// Removes and returns a set; `None` unless all of its pieces have arrived.
     pub fn take(&mut self, set: SetId, pieces: u32, now: ClusterTime) -> Option<Vec<Policy>> {
+        Some(self.take_with_overrides(set, pieces, now)?.policies)
+    }
+
+    /// Like [`take`](Self::take).
+    pub fn take_with_overrides(&mut self, set: SetId, pieces: u32, now: ClusterTime) -> Option<WholeSet> {
         self.expire(now);
         let is_whole = |staged: &StagedSet| {
             staged.pieces.len() == pieces as usize
                 && staged.pieces.keys().zip(0..pieces).all(|(at, wanted)| *at == wanted)
         };
         self.sets.get(&set).filter(|staged| is_whole(staged))?;
-        let staged = self.remove(set)?;
-        Some(staged.pieces.into_values().flat_map(|piece| piece.policies).collect())
+        let mut whole = WholeSet::default();
+        for piece in self.remove(set)?.pieces.into_values() {
+            whole.policies.extend(piece.policies);
+            if !piece.overrides.is_empty() {
+                let (put, delete): (Vec<QuotaOverride>, Vec<PolicyName>) =
+                    codec::decode(&piece.overrides, "staged overrides").ok()?;
+                whole.put.extend(put);
+                whole.delete.extend(delete);
+            }
+        }
+        Some(whole)
     }
 
     pub fn is_empty(&self) -> bool {
@@ -153,7 +229,7 @@ impl Staging {
     pub fn from_stored(stored: Self) -> Result<Self, &'static str> {
         let mut bytes = 0;
         for piece in stored.sets.values().flat_map(|staged| staged.pieces.values()) {
-            if Piece::new(piece.policies.clone()) != *piece {
+            if Piece::new(piece.policies.clone(), piece.overrides.clone()) != *piece {
                 return Err("staged policies that do not match their hash");
             }
             bytes += piece.bytes;
@@ -161,7 +237,13 @@ impl Staging {
         if bytes != stored.bytes {
             return Err("staged policies that do not match their size");
         }
-        if bytes <= STAGED_BYTES_MAX { Ok(stored) } else { Err("too many staged policies") }
+        let pieces = stored.sets.values().flat_map(|staged| staged.pieces.values());
+        let of_overrides: u64 = pieces.map(|piece| piece.overrides.len() as u64).sum();
+        if bytes - of_overrides <= STAGED_BYTES_MAX && bytes <= WITH_OVERRIDES_BYTES_MAX {
+            Ok(stored)
+        } else {
+            Err("too many staged policies")
+        }
     }
 }
 

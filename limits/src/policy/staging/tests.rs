@@ -166,7 +166,7 @@ fn cluster_with_older_members_stages_nothing() {
 
 #[test]
 fn stored_pieces_beyond_the_bound_are_refused() {
-    let piece = Piece::new(vec![large("a", usize::try_from(STAGED_BYTES_MAX).unwrap() / 8 * 9)]);
+    let piece = Piece::new(vec![large("a", usize::try_from(STAGED_BYTES_MAX).unwrap() / 8 * 9)], Vec::new());
     let bytes = piece.bytes;
     let set = StagedSet { last: ClusterTime(0), pieces: BTreeMap::from([(0, piece)]) };
     let stored = Staging { sets: BTreeMap::from([(SET, set)]), bytes };

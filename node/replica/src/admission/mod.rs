@@ -14,6 +14,7 @@ mod locks;
 mod override_change;
 mod pipeline;
 mod policy_change;
+mod set_change;
 mod time_slice;
 mod usage;
 mod verdict;

@@ -80,7 +80,7 @@ impl<P: Platform> Limiter<P> {
     }
 
     /// Rules that contain every change that was acknowledged before, of a cluster that has overrides.
-    async fn current_rules(&self, deadline: Duration) -> Result<Arc<Rules>, UnavailableReason> {
+    pub(super) async fn current_rules(&self, deadline: Duration) -> Result<Arc<Rules>, UnavailableReason> {
         self.check_joined(&self.consensus.state().rules())?;
         if !self.reaches(CLIENT_QUOTAS).await {
             return Err(UnavailableReason::OlderMembers);
@@ -92,7 +92,7 @@ impl<P: Platform> Limiter<P> {
         applied.map(|()| self.consensus.state().rules()).ok_or(UnavailableReason::Deadline)
     }
 
-    async fn write_overrides(
+    pub(super) async fn write_overrides(
         &self,
         rules: &Rules,
         change: OverrideChange,
@@ -116,6 +116,12 @@ impl<P: Platform> Limiter<P> {
                 refused @ OverrideOutcome::Refused(_) => return Ok(refused),
             }
         }
+        self.older_overrides_end(revision, is_leased, deadline).await;
+        Ok(OverrideOutcome::Applied { revision })
+    }
+
+    /// Waits until no node decides by overrides from before this revision.
+    pub(super) async fn older_overrides_end(&self, revision: u64, is_leased: bool, deadline: Duration) {
         let forgotten = P::now() + if is_leased { Duration::from_nanos(LEASE_NS_MAX) } else { FORGOTTEN };
         P::timeout(deadline, self.rules_with_overrides(revision)).await;
         let left = forgotten.saturating_duration_since(P::now());
@@ -125,7 +131,6 @@ impl<P: Platform> Limiter<P> {
         } else {
             self.others_forget(left).await;
         }
-        Ok(OverrideOutcome::Applied { revision })
     }
 
     /// The commands for a change. The error is the refusal that it would get as a whole.
@@ -157,7 +162,7 @@ fn differences(rules: &Rules, owner: Owner, mut wanted: Vec<QuotaOverride>, prun
 }
 
 /// Whether nodes may hold leases by the overrides before a change.
-fn concerns_leases(rules: &Rules, change: &OverrideChange) -> bool {
+pub(super) fn concerns_leases(rules: &Rules, change: &OverrideChange) -> bool {
     let is_leased = |it: &QuotaOverride| rules.find(&it.policy_name()).is_some_and(|(.., policy)| policy.is_leased());
     let names = change.delete.iter().chain(change.put.iter().map(|it| &it.name));
     rules.has_leases()

@@ -39,12 +39,17 @@ impl<P: Platform> Limiter<P> {
             change => self.change(change, until).await?,
         };
         if let PolicyOutcome::Applied { revision } = outcome {
-            self.follow(revision, until.max(P::now() + FOLLOW_TIME_MIN)).await;
-            let state = self.consensus.state();
-            let settled = state.older_leases_end().max(state.policies_changed() + FORGOTTEN);
-            self.others_forget(settled.since(self.consensus.clock().now())).await;
+            self.older_policies_end(revision, until).await;
         }
         Ok(outcome)
+    }
+
+    /// Waits until no node decides by policies from before this revision.
+    pub(super) async fn older_policies_end(&self, revision: u64, until: Instant<P>) {
+        self.follow(revision, until.max(P::now() + FOLLOW_TIME_MIN)).await;
+        let state = self.consensus.state();
+        let settled = state.older_leases_end().max(state.policies_changed() + FORGOTTEN);
+        self.others_forget(settled.since(self.consensus.clock().now())).await;
     }
 
     async fn change(&self, change: PolicyChange, until: Instant<P>) -> Result<PolicyOutcome, UnavailableReason> {
@@ -80,7 +85,7 @@ impl<P: Platform> Limiter<P> {
         until: Instant<P>,
     ) -> Result<PolicyOutcome, UnavailableReason> {
         let set = SetId(P::random());
-        let pieces = pieces(policies);
+        let pieces = pieces(policies, Policy::encoded_bytes);
         let count = u32::try_from(pieces.len()).unwrap_or(u32::MAX);
         stream::iter((0..).zip(pieces))
             .map(|(piece, policies)| self.stage(StagingCommand::Stage { set, piece, policies }, until))
@@ -95,7 +100,7 @@ impl<P: Platform> Limiter<P> {
         }
     }
 
-    async fn stage(&self, piece: StagingCommand, until: Instant<P>) -> Result<(), UnavailableReason> {
+    pub(super) async fn stage(&self, piece: StagingCommand, until: Instant<P>) -> Result<(), UnavailableReason> {
         match self.one(&self.commits, "to stage policies", Command::Staging(piece), until).await? {
             StagedOutcome::Kept => Ok(()),
             // Other sets are being staged.
@@ -106,18 +111,18 @@ impl<P: Platform> Limiter<P> {
     }
 }
 
-/// Policies in pieces of about 256 KiB, each of at least one policy.
-fn pieces(policies: Vec<Policy>) -> Vec<Vec<Policy>> {
+/// Objects in pieces of about 256 KiB, each of at least one object.
+pub(super) fn pieces<T>(objects: Vec<T>, encoded_bytes: impl Fn(&T) -> usize) -> Vec<Vec<T>> {
     let (mut pieces, mut piece, mut bytes) = (Vec::new(), Vec::new(), 0);
-    for policy in policies {
-        let size = policy.encoded_bytes();
+    for object in objects {
+        let size = encoded_bytes(&object);
         if bytes + size > BATCH_BYTES_TARGET && !piece.is_empty() {
             pieces.push(std::mem::take(&mut piece));
             bytes = 0;
         }
         bytes += size;
-        piece.push(policy);
+        piece.push(object);
     }
-    pieces.push(piece);
+    pieces.extend(Some(piece).filter(|piece| !piece.is_empty()));
     pieces
 }

@@ -16,7 +16,7 @@ use quorate_node_replica::membership::bootstrap::NODES_MAX;
 
 use super::admin_requests::{check_same_name, in_turn, is_yaml, other_cluster, unknown};
 use super::answer::{BoundedBody, HandlerResult, PathParts, bad_body, bad_request};
-use super::overrides::changes::{apply_set, plan_set};
+use super::overrides::changes::{apply_set, plan_set, refuse_set};
 use super::{CHANGE_DEADLINE, Doors, SharedDoors, answer};
 
 /// `PUT /v1/policies/{ns}/{name}`: creates or replaces one policy of owner `api`.
@@ -42,8 +42,8 @@ pub(super) async fn delete_policy(
     change(&doors, PolicyChange::Delete(Owner::Api, vec![PolicyName { namespace, name }])).await
 }
 
-/// `POST /v1/policies:apply`: replaces all policies of an owner, or adds to them, in one revision. Then it does the
-/// same with the owner's overrides, if the set has any.
+/// `POST /v1/policies:apply`: replaces all policies of an owner, or adds to them, in one revision. It does the same
+/// with the owner's overrides, if the set has any: together with the policies, or after them if a member is older.
 pub(super) async fn apply_policies(
     State(doors): SharedDoors,
     BoundedBody(body): BoundedBody<SET_BYTES_MAX>,
@@ -66,8 +66,19 @@ pub(super) async fn apply_policies(
         Ok(change) => change,
         Err(refusal) => return Ok(*refusal),
     };
-    let wanted = if prune && !has_only_overrides { PolicyChange::ReplaceAll } else { PolicyChange::Put };
-    Ok(match (doors.node.limiter().change_policies(wanted(owner, policies), CHANGE_DEADLINE).await, overrides) {
+    let (limiter, prune) = (doors.node.limiter(), prune && !has_only_overrides);
+    let overrides = match overrides {
+        Some(overrides) if limiter.commits_sets_whole() => {
+            return Ok(match limiter.change_set(policies, prune, overrides, CHANGE_DEADLINE).await {
+                Ok(Ok(outcome)) => to_response(&outcome),
+                Ok(Err(refusal)) => refuse_set(&refusal),
+                Err(unavailable) => unknown(unavailable.reason),
+            });
+        }
+        overrides => overrides,
+    };
+    let wanted = if prune { PolicyChange::ReplaceAll } else { PolicyChange::Put };
+    Ok(match (limiter.change_policies(wanted(owner, policies), CHANGE_DEADLINE).await, overrides) {
         (Ok(PolicyOutcome::Applied { revision }), Some(overrides)) => apply_set(&doors, overrides, revision).await,
         (Ok(outcome), _) => to_response(&outcome),
         (Err(unavailable), _) => unknown(unavailable.reason),

@@ -89,9 +89,15 @@ pub(super) async fn run(args: &ApplyArgs) -> Result<(), Failure> {
     let mut set = Set::new(policy_changes.with_kept(&policies, args.prune), args.prune);
     let all_overrides = override_changes.with_kept(&overrides, args.prune);
     let override_count = all_overrides.len();
-    set.overrides = Some(all_overrides).filter(|all| has_overrides && fits_set && all.len() <= BATCH_MAX);
-    if set.overrides.is_some() && overrides_before.is_some() && set.json()?.len() > SET_BYTES_MAX {
+    // Only what is in one request takes effect together.
+    set.overrides = Some(all_overrides).filter(|_| has_overrides);
+    if has_overrides && (overrides_before.is_some() || !fits_set) && set.json()?.len() > SET_BYTES_MAX {
         set.overrides = None;
+        warn(&[format!(
+            "the files take more than {} MiB as JSON, so their changes take effect in several steps; to apply them \
+             together, use a POLICIES directory",
+            SET_BYTES_MAX >> 20
+        )]);
     }
     let state = if args.prune { "of owner api in force" } else { "applied" };
     if has_policies {
@@ -102,8 +108,10 @@ pub(super) async fn run(args: &ApplyArgs) -> Result<(), Failure> {
         println!("{} {state}, revision {revision}", count(set.policies.policies.len(), "policy", "policies"));
     }
     if has_overrides {
-        if set.overrides.is_none() {
-            overrides::send_in_batches(&server, &override_changes).await?;
+        match &set.overrides {
+            None => overrides::send_in_batches(&server, &override_changes).await?,
+            Some(all) if !has_policies => overrides::send_as_set(&server, all, args.prune).await?,
+            Some(_) => {}
         }
         if overrides_before.is_some() {
             print!("{}", first_lines(&override_changes.lines(args.prune)));

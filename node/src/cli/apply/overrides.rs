@@ -35,6 +35,22 @@ pub(super) async fn in_force(server: &Server, only_own: bool) -> Result<Vec<Over
     }
 }
 
+/// Sends a set that has only overrides, and so leaves the policies unchanged.
+pub(super) async fn send_as_set(server: &Server, all: &[&OverrideDocument], prune: bool) -> Result<(), Failure> {
+    #[derive(serde::Serialize)]
+    struct Set<'a> {
+        overrides: &'a [&'a OverrideDocument],
+        prune: bool,
+    }
+    let json = serde_json::to_vec(&Set { overrides: all, prune }).map_err(Failure::of)?;
+    let answer = server.post("/v1/policies:apply", json.into()).await;
+    match answer.and_then(|(status, body)| value::<PolicyChanged>(server, status, &body)) {
+        Ok(_) => Ok(()),
+        Err(why) if why.contains("overrides: is not a known field") => Err(Failure::Failed(too_old(server))),
+        Err(why) => Err(Failure::Failed(why)),
+    }
+}
+
 /// Deletes last, so that a client whose override was renamed always has one.
 pub(super) async fn send_in_batches(server: &Server, changes: &Changes<'_, OverrideDocument>) -> Result<(), Failure> {
     let (written, deleted): (Vec<_>, Vec<_>) = (changes.written().collect(), changes.deleted().collect());

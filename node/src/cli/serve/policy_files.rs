@@ -107,6 +107,9 @@ pub(super) fn propose(node: &Arc<Node<Tokio>>, path: &Path) -> PolicyProposal {
 
 /// Returns whether no further attempt is needed.
 async fn try_propose(node: &Node<Tokio>, files: PolicyFiles) -> bool {
+    if node.limiter().commits_sets_whole() && long_work(|| digest(&files.overrides)) != digest_in_force(&node.rules()) {
+        return propose_set(node, files).await != Attempt::Unavailable;
+    }
     let attempt = match propose_policies(node, &files.policies).await {
         Attempt::InForce => propose_overrides(node, files.overrides).await,
         other => other,
@@ -119,6 +122,27 @@ enum Attempt {
     InForce,
     Refused,
     Unavailable,
+}
+
+/// Proposes policies and overrides so that they take effect together.
+async fn propose_set(node: &Node<Tokio>, files: PolicyFiles) -> Attempt {
+    let (limiter, policies, overrides) = (node.limiter(), files.policies.len(), files.overrides.len());
+    let outcome = match limiter.plan_overrides(Owner::Files, files.overrides, true, CHANGE_DEADLINE).await {
+        Ok(Ok(change)) => limiter.change_set(files.policies, true, change, CHANGE_DEADLINE).await,
+        Ok(Err(refusal)) => Ok(Err(refusal)),
+        Err(unavailable) => Err(unavailable),
+    };
+    match outcome {
+        Ok(Ok(PolicyOutcome::Applied { revision })) => {
+            tracing::info!(policies, revision, "the policies of the files are in force");
+            let revision = node.rules().overrides().revision();
+            tracing::info!(overrides, revision, "the overrides of the files are in force");
+            Attempt::InForce
+        }
+        Ok(Ok(PolicyOutcome::Conflict(conflict))) => refused("policies", &conflict_text(&conflict)),
+        Ok(Err(refusal)) => refused("overrides", &format!("{refusal}; their policies were not applied either")),
+        Err(Unavailable { reason, .. }) => undecided(node, "policies", reason),
+    }
 }
 
 async fn propose_policies(node: &Node<Tokio>, policies: &[Policy]) -> Attempt {

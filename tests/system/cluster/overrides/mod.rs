@@ -3,6 +3,7 @@
 mod administration;
 mod decisions;
 mod protocols;
+mod sets;
 
 use quorate_harness::client::{limit, policy};
 use quorate_harness::cluster::{Cluster, ClusterBuilder, Node};

@@ -76,6 +76,11 @@ pub(in crate::http) async fn plan_set(
     }
 }
 
+/// The response to a set whose overrides were refused although their plan was not: another write came in between.
+pub(in crate::http) fn refuse_set(refusal: &OverrideRefusal) -> Response<Body> {
+    answer::error(status_of(refusal), refusal.to_string())
+}
+
 /// The second half of `POST /v1/policies:apply`, whose policies are in force from `revision` on.
 pub(in crate::http) async fn apply_set(doors: &Doors, change: OverrideChange, revision: u64) -> Response<Body> {
     let (status, why) = match send(doors, change).await {
