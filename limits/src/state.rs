@@ -67,6 +67,9 @@ impl ReplicatedState {
         if !self.level.has_reservation_summaries() && level.has_reservation_summaries() {
             legacy::upgrade(&mut self.reservations, self.now);
         }
+        if !self.level.has_variants() && level.has_variants() && self.counters.len() > 0 {
+            Arc::make_mut(&mut self.table).inherit_counters(self.now, |row| self.overrides.varying_life_ns(row));
+        }
         self.overrides.raise(level);
         if level > self.level {
             self.level = level;
@@ -146,6 +149,9 @@ impl ReplicatedState {
             hasher.write(&codec::encode(&(self.table.traceable_since(), self.reservations.additions())));
             hasher.write(&codec::encode(&(self.locks.pause(), self.origin, self.date, &self.keyspaces)));
             self.overrides.hash(&mut hasher);
+        }
+        if self.level.has_snapshot_version_4() {
+            hasher.write(&codec::encode(&self.table.edits()));
         }
         hasher.write_u64(self.counters.len());
         HashOfRest { hasher, cursor: self.counters.cursor }

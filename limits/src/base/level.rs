@@ -121,9 +121,10 @@ impl Level {
     }
 
     /// Each view of a limit has its own counter next to the shared one. Before, there was only the shared one.
+    /// [Variants](Self::has_variants) replace them.
     #[inline]
     pub const fn has_view_counters(self) -> bool {
-        self.0 >= EXACT_COMBINATIONS
+        self.0 == EXACT_COMBINATIONS
     }
 
     /// A limit that comes with a request is compared with the window that the policy states. Before, it was compared
@@ -293,7 +294,7 @@ impl Level {
         self.0 >= RESTORES
     }
 
-    /// Snapshots have version 3, and the state hash includes what that version adds.
+    /// Snapshots have at least version 3, and the state hash includes what that version adds.
     #[inline]
     pub const fn has_snapshot_version_3(self) -> bool {
         self.0 >= EXACT_COMBINATIONS
@@ -317,6 +318,52 @@ impl Level {
     /// Conditions see all of a long value from a gateway. Before, they saw only its start.
     #[inline]
     pub const fn matches_long_values(self) -> bool {
+        self.0 >= ISOLATION
+    }
+}
+
+/// Level 4: counters, shares and refunds.
+impl Level {
+    /// A counter has a variant for each set of terms that its client uses, and is dropped when none of them counts. Before,
+    /// its policy's overrides decided which counters a client had, how long they lived, and what was refunded.
+    #[inline]
+    pub const fn has_variants(self) -> bool {
+        self.0 >= ISOLATION
+    }
+
+    /// A full share refuses only clients that the policy does not count yet. Before, it refused every new counter.
+    #[inline]
+    pub const fn shares_admit_clients(self) -> bool {
+        self.0 >= ISOLATION
+    }
+
+    /// A settlement after a refund at expiry charges again only what was refunded. Before, it charged all hits again.
+    #[inline]
+    pub const fn recharges_only_refunds(self) -> bool {
+        self.0 >= ISOLATION
+    }
+
+    /// Reservations in a deleted policy keep no hits in a new one with the same name.
+    #[inline]
+    pub const fn keeps_hits_by_policy(self) -> bool {
+        self.0 >= ISOLATION
+    }
+
+    /// The answer to a settlement leaves out shadow policies, like all other answers.
+    #[inline]
+    pub const fn hides_shadow_settlements(self) -> bool {
+        self.0 >= ISOLATION
+    }
+
+    /// An exempt client can reserve for as long as any other. Before, it got at most a minute.
+    #[inline]
+    pub const fn grants_ttl_to_exempt(self) -> bool {
+        self.0 >= ISOLATION
+    }
+
+    /// Snapshots have version 4, and the state hash includes what that version adds.
+    #[inline]
+    pub const fn has_snapshot_version_4(self) -> bool {
         self.0 >= ISOLATION
     }
 }

@@ -4,11 +4,13 @@ use std::borrow::Cow;
 
 use super::DecisionContext;
 use super::writes::{Write, Writes};
+use crate::base::time::ClusterTime;
 use crate::log::command::{Charge, CounterId};
 use crate::log::outcome::LimitState;
-use crate::policy::{Limit, Overdraft};
+use crate::policy::{Limit, Overdraft, PolicyId};
 use crate::tables::algorithm::calendar_window::OpenWindow;
 use crate::tables::algorithm::{self, CounterValue, Evaluation, legacy};
+use crate::tables::counters::Label;
 use crate::tables::policy_table::PolicyRow;
 use crate::tables::views;
 
@@ -40,6 +42,18 @@ impl DecisionContext<'_> {
         Cow::Owned(views)
     }
 
+    /// The label of a limit's counters.
+    #[inline]
+    pub fn label(&self, limit: &Limit) -> Label {
+        if self.level.has_variants() { Label::of(&limit.name, limit.algorithm) } else { Label::default() }
+    }
+
+    /// The hits in a counter that reservations have charged since this time, and that no other refund may give back.
+    pub fn kept(&self, (id, policy): (CounterId, PolicyId), since: ClusterTime) -> u64 {
+        let charges = &self.reservations.charges;
+        if self.level.keeps_hits_by_policy() { charges.kept_in(id, policy, since) } else { charges.kept(id, since) }
+    }
+
     /// The open window of a calendar limit for a charge; `None` for any other limit.
     pub fn open_window(&self, charge: &Charge, limit: &Limit, counter: Option<&CounterValue>) -> Option<OpenWindow> {
         limit.calendar.as_ref()?;
@@ -60,6 +74,22 @@ impl DecisionContext<'_> {
     ) -> LimitState {
         let overdraft = if self.forgoes_overdraft { Overdraft::Deny } else { row.policy.options.overdraft };
         let (policy, checked) = (charge.policy, Admission::Checked(overdraft));
+        let label = self.label(limit);
+        if self.level.has_variants() && limit.has_variants() {
+            let stored = self.counters.get_labelled(id, policy);
+            if self.stays_plain(row, charge, stored.as_ref()) && (!may_repeat || writes.get(id).is_none()) {
+                let (value, algorithm, hits) = (stored.map(|(value, _)| value), limit.algorithm, charge.hits);
+                let (Evaluation { charged, limit_state }, forgiven) =
+                    self.evaluate(value.as_ref(), checked, (limit, &[]), (id, policy), hits);
+                let weight = value.map_or(0, |value| value.weight());
+                let write = Write { charged, id, policy, algorithm, label, hits, forgiven, weight, repeated: false };
+                writes.put(write, may_repeat);
+                return limit_state;
+            }
+            if let Some(site) = self.site((id, policy), limit) {
+                return self.charge_variants(&site, (charge, limit, overdraft), may_repeat, writes);
+            }
+        }
         let earlier = writes.get(id).map_or(0, |write| write.hits);
         let (hits, shared, views) = (charge.hits.saturating_add(earlier), id, &*self.views(row, limit));
         let write = |id: CounterId, limit: &Limit, admission: Admission, writes: &mut Writes| {
@@ -67,18 +97,21 @@ impl DecisionContext<'_> {
             let value = self.counters.get(id, policy);
             let (Evaluation { charged, limit_state }, forgiven) = match self.open_window(charge, limit, value.as_ref())
             {
-                None => self.evaluate(value.as_ref(), admission, (limit, sharing), id, hits),
-                Some(window) => (self.evaluate_in(&window, admission, id, hits), 0),
+                None => self.evaluate(value.as_ref(), admission, (limit, sharing), (id, policy), hits),
+                Some(window) => (self.evaluate_in(&window, admission, (id, policy), hits), 0),
             };
             let (algorithm, weight) = (limit.algorithm, value.map_or(0, |value| value.weight()));
-            writes.put(Write { charged, id, policy, algorithm, hits, forgiven, weight, repeated: false }, may_repeat);
+            writes.put(
+                Write { charged, id, policy, algorithm, label, hits, forgiven, weight, repeated: false },
+                may_repeat,
+            );
             limit_state
         };
         let mut state = write(id, limit, checked, writes);
         for view in views {
             let id = id.of_view(view);
             if view.terms() == limit.terms() {
-                state = tighter(state, write(id, limit, checked, writes));
+                state = state.tighter(write(id, limit, checked, writes));
             } else if writes.get(id).is_some()
                 || algorithm::used(self.counters.get(id, policy).as_ref(), self.now, view) > 0
             {
@@ -100,19 +133,28 @@ impl DecisionContext<'_> {
         id: CounterId,
         writes: Option<&Writes>,
     ) -> LimitState {
+        if let Some(site) = self.site((id, charge.policy), limit) {
+            return self.variants_state(&site, (charge, limit), writes);
+        }
         let read = |id: CounterId| {
             let written = writes.and_then(|writes| writes.get(id)?.charged.clone());
             let value = written.or_else(|| self.counters.get(id, charge.policy));
             match self.open_window(charge, limit, value.as_ref()) {
                 None => self.evaluate_plain(value.as_ref(), limit, 0).limit_state,
-                Some(window) => self.evaluate_in(&window, Admission::Unchecked, id, 0).limit_state,
+                Some(window) => self.evaluate_in(&window, Admission::Unchecked, (id, charge.policy), 0).limit_state,
             }
         };
         let has_views = self.table.row(charge.policy).is_some_and(|row| !self.views(row, limit).is_empty());
-        if has_views { tighter(read(id), read(id.of_view(limit))) } else { read(id) }
+        if has_views { read(id).tighter(read(id.of_view(limit))) } else { read(id) }
     }
 
-    fn evaluate_in(&self, window: &OpenWindow, admission: Admission, id: CounterId, hits: i64) -> Evaluation {
+    fn evaluate_in(
+        &self,
+        window: &OpenWindow,
+        admission: Admission,
+        id: (CounterId, PolicyId),
+        hits: i64,
+    ) -> Evaluation {
         let (Evaluation { charged, limit_state }, _) =
             self.evaluate(window.counter.as_ref(), admission, (&window.limit, &[]), id, hits);
         Evaluation {
@@ -127,7 +169,7 @@ impl DecisionContext<'_> {
         value: Option<&CounterValue>,
         admission: Admission,
         (limit, sharing): (&Limit, &[Limit]),
-        id: CounterId,
+        id: (CounterId, PolicyId),
         hits: i64,
     ) -> (Evaluation, u64) {
         let (now, size) = (self.now, hits.unsigned_abs());
@@ -136,7 +178,7 @@ impl DecisionContext<'_> {
             charged: Some(charged),
         };
         if let Some(value) = value.filter(|_| hits < 0) {
-            let kept = self.reservations.charges.kept(id, algorithm::counts_since(value, now, limit));
+            let kept = self.kept(id, algorithm::counts_since(value, now, limit));
             if kept > 0 {
                 let refund = if self.level.refunds_keep_reserved_hits() { algorithm::refund } else { legacy::refund };
                 return (written(refund(value, now, limit, size, kept)), 0);
@@ -170,15 +212,5 @@ impl DecisionContext<'_> {
             return legacy::evaluate(value, self.now, limit, hits, self.level);
         }
         algorithm::evaluate(value, self.now, limit, hits)
-    }
-}
-
-fn tighter(one: LimitState, other: LimitState) -> LimitState {
-    LimitState {
-        remaining: one.remaining.min(other.remaining),
-        reset_ns: one.reset_ns.max(other.reset_ns),
-        retry_ns: one.retry_ns.max(other.retry_ns),
-        exceeded: one.exceeded || other.exceeded,
-        ..one
     }
 }

@@ -5,6 +5,7 @@ mod outdated;
 mod recall;
 mod shares;
 pub mod slots;
+mod variants;
 mod writes;
 
 use std::borrow::Cow;
@@ -12,6 +13,7 @@ use std::collections::BTreeSet;
 
 use smallvec::SmallVec;
 
+pub(crate) use self::variants::applied;
 pub(crate) use self::writes::Writes;
 use crate::base::date::ClusterDate;
 use crate::base::level::Level;
@@ -63,7 +65,8 @@ impl DecisionContext<'_> {
         for charge in charges {
             let Some(row) = self.table.row(charge.policy) else { continue };
             let shadow = row.policy.enforcement == Enforcement::Shadow;
-            let may_repeat = charges.len() > 1 || row.has_views() || charge.resolved.overrides_revision > 0;
+            let may_repeat = charges.len() > 1
+                || (!self.level.has_variants() && (row.has_views() || charge.resolved.overrides_revision > 0));
             for (limit, id) in self.limits_of(row, charge) {
                 step_count::add();
                 let limit_state = if limit.algorithm == Algorithm::Concurrency {
@@ -85,7 +88,7 @@ impl DecisionContext<'_> {
         }
         // A shadow policy that would have denied the request is not charged, as if it were enforced.
         writes.drop_policies(&uncharged);
-        if let Some(policy) = self.find_full(writes, &mut uncharged) {
+        if let Some(policy) = self.find_full(charges, writes, &mut uncharged) {
             writes.clear();
             return Outcome::CountersFull(policy);
         }

@@ -7,15 +7,21 @@ use smallvec::SmallVec;
 use super::DecisionContext;
 use super::writes::Writes;
 use crate::base::key_positions::KeyPositions;
+use crate::log::command::{Charge, CounterId};
 use crate::policy::{Enforcement, PolicyId};
 use crate::tables::algorithm::CounterValue;
-use crate::tables::counters::PolicyWeight;
+use crate::tables::counters::{Label, PolicyWeight};
 
 impl DecisionContext<'_> {
     /// Returns a policy whose share is too full for the new counters that it needs. A shadow policy with a full share
-    /// is not charged instead, because it must not deny a request. An existing counter is never refused: if it cannot
-    /// grow, its bins are merged.
-    pub(super) fn find_full(&self, writes: &mut Writes, uncharged: &mut BTreeSet<PolicyId>) -> Option<PolicyId> {
+    /// is not charged instead, because it must not deny a request. A client that the policy already counts is never refused:
+    /// if its counters cannot grow, their bins are merged.
+    pub(super) fn find_full(
+        &self,
+        charges: &[Charge],
+        writes: &mut Writes,
+        uncharged: &mut BTreeSet<PolicyId>,
+    ) -> Option<PolicyId> {
         let mut positions = KeyPositions::default();
         let mut needs: SmallVec<[CounterDemand; 2]> = SmallVec::new();
         for write in &writes.list {
@@ -41,6 +47,11 @@ impl DecisionContext<'_> {
             let left = room.min(self.share_left(policy));
             if new + growth <= left {
                 room -= new + growth;
+            } else if self.level.shares_admit_clients() && self.new_clients(charges, policy, writes) <= left {
+                room = room.saturating_sub(new + growth);
+                if self.is_far_beyond_share(policy, new + growth) {
+                    squeezed.insert(policy);
+                }
             } else if new <= left {
                 room -= new;
                 squeezed.insert(policy);
@@ -54,9 +65,37 @@ impl DecisionContext<'_> {
         None
     }
 
+    /// The weight of the new counters of those clients that have neither a counter nor a slot in the policy yet.
+    fn new_clients(&self, charges: &[Charge], policy: PolicyId, writes: &Writes) -> u64 {
+        let is_known = |id: &CounterId| {
+            self.counters.get(*id, policy).is_some() || self.reservations.charges.slots_in_use(*id, self.now) > 0
+        };
+        let new = charges.iter().filter(|charge| charge.policy == policy && !charge.counters.iter().any(is_known));
+        let ids: BTreeSet<CounterId> = new.flat_map(|charge| charge.counters.iter().copied()).collect();
+        ids.into_iter().filter_map(|id| writes.find(id)?.charged.as_ref()).map(CounterValue::weight).sum()
+    }
+
+    /// Whether the counters of a policy would be so far beyond their share that its clients must count less precisely. Only
+    /// their own growth leads there, because new clients are refused at the share.
+    pub fn is_far_beyond_share(&self, policy: PolicyId, growth: u64) -> bool {
+        let weight = self.counters.weights.of(policy);
+        let share = self.share(weight);
+        weight.own + growth > share + share / 2
+    }
+
     fn share_left(&self, policy: PolicyId) -> u64 {
         let weight = self.counters.weights.of(policy);
-        self.share(weight).saturating_sub(weight.own)
+        self.share(weight).saturating_sub(weight.own + self.promised(policy))
+    }
+
+    /// The counters that a policy's clients may need again. A client keeps its place as long as one of its limits counts, so
+    /// each limit has room for as many counters as the one with the most.
+    fn promised(&self, policy: PolicyId) -> u64 {
+        let row = self.table.row(policy).filter(|row| row.labels.len() > 1);
+        let labels = row.map_or(&[][..], |row| &row.labels);
+        let sharing = |label: &Label| labels.iter().filter(|other| *other == label).count() as u64;
+        let counts = || labels.iter().map(|label| self.counters.weights.count(policy, *label) / sharing(label));
+        counts().max().unwrap_or(0) * labels.len() as u64 - counts().sum::<u64>()
     }
 
     /// The weight that the counters of a policy may have: half of what the other policies leave free.

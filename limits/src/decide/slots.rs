@@ -8,6 +8,7 @@ use super::writes::{Write, Writes};
 use crate::log::command::{Charge, CounterId, Reserve};
 use crate::log::outcome::LimitState;
 use crate::policy::Limit;
+use crate::tables::counters::Label;
 
 /// Maximum number of slots that one reservation takes.
 pub const SLOTS_MAX: u64 = 1_000_000;
@@ -41,7 +42,17 @@ impl DecisionContext<'_> {
         };
         let (policy, algorithm, hits) = (charge.policy, limit.algorithm, taken.cast_signed());
         writes.put(
-            Write { charged: None, id, policy, algorithm, hits, forgiven: 0, weight: 0, repeated: false },
+            Write {
+                charged: None,
+                id,
+                policy,
+                algorithm,
+                label: Label::default(),
+                hits,
+                forgiven: 0,
+                weight: 0,
+                repeated: false,
+            },
             may_repeat,
         );
         state

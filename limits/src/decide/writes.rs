@@ -1,12 +1,16 @@
 //! The changes of counters that a decision would make.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+
+use smallvec::SmallVec;
 
 use crate::base::key_positions::KeyPositions;
 use crate::base::step_count;
 use crate::log::command::CounterId;
 use crate::policy::{Algorithm, PolicyId};
-use crate::tables::algorithm::{CounterValue, sliding_bins};
+use crate::tables::algorithm::CounterValue;
+use crate::tables::counters::{Counters, Label};
+use crate::tables::variants::{self, Applied};
 
 #[derive(Debug)]
 pub(super) struct Write {
@@ -15,6 +19,7 @@ pub(super) struct Write {
     pub id: CounterId,
     pub policy: PolicyId,
     pub algorithm: Algorithm,
+    pub label: Label,
     /// The sum of all charges on the counter so far, or the slots taken. 0 if they are not charged after all.
     pub hits: i64,
     /// Those of them that a bucket did not add, because it owes its burst.
@@ -31,6 +36,15 @@ impl Write {
     }
 }
 
+/// What a counter with variants needs beyond its [`Write`].
+#[derive(Debug)]
+pub(super) struct SharedCounter {
+    /// The limits under which the request has charged it so far.
+    pub limits: SmallVec<[Applied; 1]>,
+    /// The [inherited counters](crate::tables::variants::CounterSite::inherited_views) that it replaces.
+    pub views: SmallVec<[CounterId; 2]>,
+}
+
 /// Above this capacity, the list's memory is freed after the decision.
 const WRITES_KEPT: usize = 4096;
 
@@ -40,6 +54,7 @@ pub(crate) struct Writes {
     pub(super) list: Vec<Write>,
     /// The position of each counter's write, when the request has several charges.
     positions: KeyPositions<CounterId>,
+    pub(super) shared: BTreeMap<CounterId, SharedCounter>,
     /// Whether counters had to merge bins because they could not grow.
     pub squeezed: bool,
 }
@@ -49,13 +64,18 @@ impl Writes {
         self.list.clear();
         self.positions.clear();
         self.squeezed = false;
+        if !self.shared.is_empty() {
+            self.shared.clear();
+        }
     }
 
-    /// Removes the writes and passes the changed counters to `put`.
-    pub fn take(&mut self, mut put: impl FnMut(CounterId, PolicyId, Algorithm, CounterValue)) {
-        for Write { charged, id, policy, algorithm, .. } in self.list.drain(..) {
-            if let Some(value) = charged {
-                put(id, policy, algorithm, value);
+    /// Makes the changes, and removes the writes.
+    pub fn take(&mut self, counters: &mut Counters) {
+        for Write { charged, id, policy, algorithm, label, .. } in self.list.drain(..) {
+            let Some(value) = charged else { continue };
+            variants::put(counters, (id, policy), algorithm, (value, label));
+            if let Some(shared) = self.shared.get(&id) {
+                shared.views.iter().for_each(|view| counters.remove(*view, policy));
             }
         }
         if self.list.capacity() > WRITES_KEPT {
@@ -74,7 +94,7 @@ impl Writes {
         self.find(id)?.charged.as_ref()
     }
 
-    fn find(&self, id: CounterId) -> Option<&Write> {
+    pub(super) fn find(&self, id: CounterId) -> Option<&Write> {
         // A request with a single charge has few writes, and no positions.
         self.get(id).or_else(|| self.list.iter().find(|write| write.id == id))
     }
@@ -102,7 +122,7 @@ impl Writes {
         for write in self.list.iter_mut().filter(|write| write.weight > 0 && policies.contains(&write.policy)) {
             step_count::add();
             if let Some(charged) = &mut write.charged {
-                sliding_bins::squeeze(charged, write.weight);
+                variants::squeeze(charged, write.weight);
             }
         }
         self.squeezed = !policies.is_empty();

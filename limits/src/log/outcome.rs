@@ -212,6 +212,17 @@ impl LimitState {
         (self.end_minute > 0).then(|| Date::from_seconds(u64::from(self.end_minute) * 60))
     }
 
+    /// The state of a limit that both of two counters must admit.
+    pub(crate) fn tighter(self, other: Self) -> Self {
+        Self {
+            remaining: self.remaining.min(other.remaining),
+            reset_ns: self.reset_ns.max(other.reset_ns),
+            retry_ns: self.retry_ns.max(other.retry_ns),
+            exceeded: self.exceeded || other.exceeded,
+            ..self
+        }
+    }
+
     pub(crate) fn ending_at(self, seconds: u64) -> Self {
         Self { end_minute: seconds.div_ceil(60).try_into().unwrap_or(u32::MAX), ..self }
     }

@@ -525,10 +525,14 @@ impl StateMachine {
     }
 
     fn change_policies(&mut self, change: &PolicyChange, touched: &mut BTreeSet<String>) -> PolicyOutcome {
-        let (bytes_max, before) = (self.state.table_bytes_max(), self.revision());
-        let outcome = Arc::make_mut(&mut self.state.table).change(change, bytes_max, touched);
+        let (bytes_max, before) = (self.state.table_bytes_max(), Arc::clone(&self.state.table));
+        let table = Arc::make_mut(&mut self.state.table);
+        let outcome = table.change(change, bytes_max, touched);
+        if self.state.level.has_variants() {
+            table.record_edits(&before, self.state.now);
+        }
         self.state.index_domains();
-        if self.revision() != before {
+        if self.revision() != before.revision() {
             self.state.overrides.follow_policies(&self.state.table, self.state.now);
         }
         outcome

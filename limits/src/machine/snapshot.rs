@@ -5,7 +5,8 @@
 //!     | state hash: u128
 //! ```
 //! Version 2 adds counters in bins, each followed by its older bins (length: u16 | bins). Its header ends with the
-//! `HeaderAdditions`, and that of version 3 then with `ExactAdditions`.
+//! `HeaderAdditions`, and that of version 3 then with `ExactAdditions`. Version 4 adds the edits of limits to the header, a label
+//! of 1 byte to each counter, and counters with variants, which follow their counter like older bins.
 //!
 //! Integers are little-endian. The same state always gives the same bytes. The hash covers the whole state, so there is
 //! no other checksum.
@@ -31,18 +32,19 @@ use crate::policy::staging::Staging;
 use crate::policy::{Algorithm, PolicyId};
 use crate::state::{HashOfRest, Origin, ReplicatedState};
 use crate::tables::algorithm::{CounterLayout, CounterValue, CounterWords, sliding_bins};
-use crate::tables::counters::{self, Counter, CounterKind, CounterShard, Counters};
+use crate::tables::counters::{self, Counter, CounterKind, CounterShard, Counters, Label};
+use crate::tables::edits::Edits;
 use crate::tables::keyspaces::KeyspaceTable;
 use crate::tables::override_table::{OverrideTable, StoredOverrides};
 use crate::tables::policy_table::{PolicyTable, StoredTable};
 use crate::tables::reservation_table::{ReservationAdditions, ReservationTable, StoredReservations};
 use crate::tables::slot_queues::{SlotQueues, StoredSlotQueues};
+use crate::tables::variants;
 
-/// The versions of a snapshot: the second with [`Level::has_snapshot_version_2`], the third with
-/// [`Level::has_snapshot_version_3`]. All can be read.
-pub const VERSIONS: [u8; 3] = [1, 2, 3];
+/// The versions of a snapshot: the second with [`Level::has_snapshot_version_2`], and so on. All can be read.
+pub const VERSIONS: [u8; 4] = [1, 2, 3, 4];
 
-/// One counter: id, three words, policy, algorithm.
+/// One counter: id, three words, policy, algorithm. From version 4 on its label follows.
 const COUNTER_BYTES: usize = 16 + 3 * 8 + 4 + 1;
 /// Marks a sliding window in bins, in place of the algorithm.
 const BINNED: u8 = 3;
@@ -53,7 +55,7 @@ const HASH_BYTES: usize = 16;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotError {
-    #[error("the snapshot has version {0}, but this release reads only versions 1 to 3; run the release that wrote it")]
+    #[error("the snapshot has version {0}, but this release reads only versions 1 to 4; run the release that wrote it")]
     Version(u8),
     /// Truncated, or not a snapshot at all.
     #[error("the snapshot is truncated after {0} bytes; fetch it from another member")]
@@ -84,6 +86,8 @@ struct HeaderAdditions {
     slot_queues: StoredSlotQueues,
     #[serde(skip)]
     exact: ExactAdditions,
+    #[serde(skip)]
+    edits: Vec<Edits>,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -117,6 +121,7 @@ impl Header {
         counters.cursor = self.cursor;
         let mut table = PolicyTable::from_stored(self.table)?;
         table.set_traceable_since(&added.exact.traceable_since);
+        table.set_edits(added.edits);
         Ok(ReplicatedState {
             settings: self.settings,
             now: self.now,
@@ -141,7 +146,9 @@ impl Header {
 
 /// The version of a state's snapshot.
 fn version_of(state: &ReplicatedState) -> u8 {
-    VERSIONS[usize::from(state.level.has_snapshot_version_2()) + usize::from(state.level.has_snapshot_version_3())]
+    let level = state.level;
+    let later = [level.has_snapshot_version_2(), level.has_snapshot_version_3(), level.has_snapshot_version_4()];
+    VERSIONS[later.into_iter().map(usize::from).sum::<usize>()]
 }
 
 /// The state at one instant, independent of the running machine. Keeps the counters of that instant in memory until it
@@ -207,6 +214,7 @@ impl Frozen {
                 reservations: state.reservations.to_stored(),
                 slot_queues: state.slot_queues.to_stored(),
                 exact: ExactAdditions::default(),
+                edits: Vec::new(),
             };
             header = codec::append(header, &added);
         }
@@ -220,12 +228,15 @@ impl Frozen {
                 &ExactAdditions { traceable_since, reservations, pause, origin, date, overrides, keyspaces },
             );
         }
+        if version > VERSIONS[2] {
+            header = codec::append(header, &state.table.edits());
+        }
         let mut piece = vec![version];
         piece.extend((header.len() as u64).to_le_bytes());
         piece.extend(header);
         piece.extend(state.counters.len().to_le_bytes());
         let (rest, shards) = (Some(state.hash_of_rest()), state.counters.into_shards().into_iter());
-        PieceEncoder { piece_bytes, piece, shards, shard: None, rest, sum: 0 }
+        PieceEncoder { version, piece_bytes, piece, shards, shard: None, rest, sum: 0 }
     }
 
     pub fn feature_level(&self) -> u32 {
@@ -239,6 +250,7 @@ impl Frozen {
 }
 
 struct PieceEncoder {
+    version: u8,
     piece_bytes: usize,
     piece: Vec<u8>,
     shards: vec::IntoIter<Arc<CounterShard>>,
@@ -261,7 +273,7 @@ impl Iterator for PieceEncoder {
                 for counter in counters {
                     let value = shard.value(counter);
                     self.sum = self.sum.wrapping_add(counters::hash(counter, &value));
-                    encode_counter(counter, &value, &mut self.piece);
+                    encode_counter(counter, &value, self.version, &mut self.piece);
                 }
                 *next += 1;
             } else if let Some(shard) = self.shards.next() {
@@ -280,19 +292,19 @@ impl Iterator for PieceEncoder {
     }
 }
 
-fn encode_counter(counter: &Counter, value: &CounterValue, out: &mut Vec<u8>) {
+fn encode_counter(counter: &Counter, value: &CounterValue, version: u8, out: &mut Vec<u8>) {
     out.extend(counter.id.0);
     out.extend(counter.words().0.into_iter().flat_map(u64::to_le_bytes));
     out.extend(counter.policy().0.to_le_bytes());
-    match &value.layout {
-        CounterLayout::Words => out.push(counter.code()),
-        CounterLayout::Bins(older) => {
-            let older = older.as_deref().unwrap_or(&[]);
-            out.push(BINNED);
-            debug_assert!(u16::try_from(older.len()).is_ok(), "there are at most 129 bins of 20 bytes");
-            out.extend(u16::try_from(older.len()).unwrap_or(u16::MAX).to_le_bytes());
-            out.extend(older);
-        }
+    out.push(if counter.has_bins() { BINNED } else { counter.code() });
+    if version > VERSIONS[2] {
+        out.push(counter.label().0);
+    }
+    if value.layout != CounterLayout::Words {
+        let older = value.layout.extension().map_or(&[][..], |bytes| bytes);
+        debug_assert!(u16::try_from(older.len()).is_ok(), "there are at most 8 variants with 129 bins of 20 bytes");
+        out.extend(u16::try_from(older.len()).unwrap_or(u16::MAX).to_le_bytes());
+        out.extend(older);
     }
 }
 
@@ -336,13 +348,13 @@ enum Section {
 
 impl Section {
     /// The number of bytes that must have arrived to decode its next part.
-    fn bytes(self) -> usize {
+    fn bytes(self, version: u8) -> usize {
         match self {
             Self::Start => START_BYTES,
             Self::Header(length) | Self::Older(_, length) => length,
             Self::CounterCount => 8,
             Self::Counters(0) | Self::End => 0,
-            Self::Counters(_) => COUNTER_BYTES,
+            Self::Counters(_) => COUNTER_BYTES + usize::from(version > VERSIONS[2]),
             Self::OlderLength(_) => OLDER_BYTES,
             Self::Hash => HASH_BYTES,
         }
@@ -367,7 +379,7 @@ impl Decoder {
         self.ahead.extend_from_slice(bytes);
         let mut ahead = std::mem::take(&mut self.ahead);
         let mut rest = ahead.as_slice();
-        while let Some((step, behind)) = rest.split_at_checked(self.section.bytes()) {
+        while let Some((step, behind)) = rest.split_at_checked(self.section.bytes(self.version)) {
             rest = behind;
             self.section = match self.section {
                 Section::Start => Section::Header(usize::try_from(number(&step[1..])).unwrap_or(usize::MAX)),
@@ -383,7 +395,7 @@ impl Decoder {
                         return Err(SnapshotError::Content("counters out of order"));
                     }
                     self.last = Some(counter.id);
-                    if counter.has_bins() {
+                    if matches!(counter.kind(), CounterKind::Bins | CounterKind::Variants) {
                         self.binned = Some(counter);
                         Section::OlderLength(left - 1)
                     } else {
@@ -394,10 +406,13 @@ impl Decoder {
                 Section::OlderLength(left) => Section::Older(left, usize::from(u16::from_le_bytes(array(step)))),
                 Section::Older(left, _) => {
                     if let Some(counter) = self.binned.take() {
-                        if !sliding_bins::are_older_bins(counter.words(), step) {
+                        if !counter.has_bins() && !variants::are_variants(step) {
+                            return Err(SnapshotError::Content("variants that cannot be read"));
+                        }
+                        if counter.has_bins() && !sliding_bins::are_older_bins(counter.words(), step) {
                             return Err(SnapshotError::Content("bins that do not match their counter"));
                         }
-                        self.put(counter, CounterLayout::Bins((!step.is_empty()).then(|| step.into())));
+                        self.put(counter, counter.with_older((!step.is_empty()).then(|| step.into())).layout);
                     }
                     Section::Counters(left)
                 }
@@ -435,7 +450,9 @@ impl Decoder {
             return Err(SnapshotError::Truncated(self.length));
         };
         let state = header.into_state(added, self.counters).map_err(SnapshotError::Content)?;
-        if version_of(&state) < self.version || (state.level.has_snapshot_version_3() && self.version < VERSIONS[2]) {
+        if version_of(&state) < self.version
+            || (state.level.has_snapshot_version_3() && self.version < version_of(&state))
+        {
             return Err(SnapshotError::Content("a version that does not fit its feature level"));
         }
         if state.hash_of_rest().with(self.sum) == self.hash {
@@ -456,6 +473,9 @@ fn decode_header(bytes: &[u8], version: u8) -> Result<(Header, HeaderAdditions),
     if version > VERSIONS[1] {
         (added.exact, rest) = postcard::take_from_bytes(rest).map_err(unreadable)?;
     }
+    if version > VERSIONS[2] {
+        (added.edits, rest) = postcard::take_from_bytes(rest).map_err(unreadable)?;
+    }
     if rest.is_empty() { Ok((header, added)) } else { Err(SnapshotError::Content("extra bytes after the header")) }
 }
 
@@ -467,11 +487,18 @@ fn decode_counter(bytes: &[u8], version: u8) -> Result<Counter, SnapshotError> {
         2 => CounterKind::Words(Algorithm::TokenBucket),
         4 if version > VERSIONS[1] => CounterKind::Words(Algorithm::CalendarWindow),
         Counter::KEY_CODE if version > VERSIONS[1] => CounterKind::Key,
+        Counter::VARIANTS_CODE if version > VERSIONS[2] => CounterKind::Variants,
         _ => return Err(SnapshotError::Content("an unknown algorithm")),
     };
     let words = CounterWords([number(&bytes[16..24]), number(&bytes[24..32]), number(&bytes[32..40])]);
     let policy = PolicyId(u32::from_le_bytes(array(&bytes[40..44])));
-    Ok(Counter::new(CounterId(array(&bytes[..16])), words, policy, kind))
+    Ok(Counter::new(
+        CounterId(array(&bytes[..16])),
+        words,
+        policy,
+        kind,
+        Label(bytes.get(COUNTER_BYTES).copied().unwrap_or(0)),
+    ))
 }
 
 fn number(bytes: &[u8]) -> u64 {

@@ -3,10 +3,16 @@
 use std::sync::Arc;
 
 use super::StateMachine;
+use crate::base::level::Level;
+use crate::base::time::ClusterTime;
 use crate::keys::KeyEntry;
 use crate::policy::Algorithm;
 use crate::state::ReplicatedState;
 use crate::tables::algorithm::calendar_window;
+use crate::tables::counters::{Counter, CounterKind};
+use crate::tables::override_table::OverrideTable;
+use crate::tables::policy_table::PolicyRow;
+use crate::tables::variants;
 
 /// Each batch checks this many counters for expiry, whatever it contains.
 const SWEEP_BATCH: u64 = 256;
@@ -30,24 +36,35 @@ impl StateMachine {
         let fast_steps = state.fast_sweep_steps.min(SWEEP_FAST);
         state.fast_sweep_steps -= fast_steps;
         let steps = if tick { SWEEP_TICK } else { SWEEP_BATCH } + created.saturating_mul(SWEEP_CREATED) + fast_steps;
-        let has_debts = state.level.keeps_use_beyond_burst();
-        let ReplicatedState { now, date, table, overrides, counters, keyspaces, .. } = state;
-        counters.sweep(*now, steps, |policy, counter| {
-            let Some(algorithm) = counter.algorithm() else {
-                let is_kept = !KeyEntry::from(counter.words()).has_ended(*now) && keyspaces.ids().contains(&policy);
-                return is_kept.then_some(u64::MAX);
-            };
-            let row = table.row(policy)?;
-            if algorithm == Algorithm::CalendarWindow {
-                let has_expired = calendar_window::has_expired(counter.words(), row.longest_period()?, *now, date);
-                return (!has_expired).then_some(u64::MAX);
+        let ReplicatedState { now, level, date, table, overrides, counters, keyspaces, .. } = state;
+        counters.sweep(steps, |shard, counter| {
+            if counter.kind() == CounterKind::Key {
+                return KeyEntry::from(counter.words()).has_ended(*now) || !keyspaces.ids().contains(&counter.policy());
             }
-            let life_ns =
-                row.life_ns(algorithm).saturating_mul(1 + u64::from(has_debts && row.may_be_in_debt(counter)));
-            let may_live_longer = algorithm == Algorithm::TokenBucket
-                && !overrides.is_empty()
-                && now.0.saturating_sub(counter.words().0[0]) >= life_ns;
-            Some(if may_live_longer { life_ns.max(overrides.bucket_life_ns(row)) } else { life_ns })
+            let Some(row) = table.row(counter.policy()) else { return true };
+            match counter.algorithm() {
+                Some(Algorithm::CalendarWindow) => row
+                    .longest_period()
+                    .is_none_or(|period| calendar_window::has_expired(counter.words(), period, *now, date)),
+                Some(algorithm) if !level.has_variants() => {
+                    has_outlived_policy((counter, algorithm), (row, overrides), *now, *level)
+                }
+                _ => variants::has_expired(shard, counter, row, *now),
+            }
         });
     }
+}
+
+/// The rule without [`Level::has_variants`]: a counter lives as long as by the slowest of its policy's limits and overrides.
+fn has_outlived_policy(
+    (counter, algorithm): (&Counter, Algorithm),
+    (row, overrides): (&PolicyRow, &OverrideTable),
+    now: ClusterTime,
+    level: Level,
+) -> bool {
+    let is_in_debt = level.keeps_use_beyond_burst() && row.may_be_in_debt(counter);
+    let life_ns = row.life_ns(algorithm).saturating_mul(1 + u64::from(is_in_debt));
+    let age_ns = now.0.saturating_sub(counter.words().0[0]);
+    age_ns >= if counter.has_bins() { life_ns / 2 } else { life_ns }
+        && (algorithm != Algorithm::TokenBucket || overrides.is_empty() || age_ns >= overrides.bucket_life_ns(row))
 }

@@ -125,6 +125,12 @@ impl Limit {
         }
     }
 
+    /// Whether its counters have [variants](crate::tables::variants). All requests share a calendar window, and slots have no
+    /// counter.
+    pub(crate) fn has_variants(&self) -> bool {
+        !matches!(self.algorithm, Algorithm::Concurrency | Algorithm::CalendarWindow)
+    }
+
     /// Whether a bucket refills more slowly than another.
     pub(crate) fn is_slower_than(&self, other: &Self) -> bool {
         u128::from(self.limit) * u128::from(other.window_ns) < u128::from(other.limit) * u128::from(self.window_ns)

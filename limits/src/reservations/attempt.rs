@@ -15,7 +15,7 @@ use crate::policy::{Algorithm, Enforcement};
 use crate::tables::reservation_table::Reservation;
 use crate::tables::slot_queues::SlotWaiter;
 
-/// The longest time of a reservation to which no limit applies.
+/// The longest time of a reservation that no policy matches.
 const UNCHARGED_NS_MAX: u64 = 60_000_000_000;
 /// A request with more counters than this is tried only twice with fewer hits.
 const OFTEN_TRIED_MAX: usize = 1024;
@@ -90,10 +90,10 @@ impl Ledger<'_> {
         full.or(has_too_many.then_some(ReservationOutcome::TooManyOfOwner { max }))
     }
 
-    /// The longest time for which a reservation is made or renewed. Without any limit it only takes memory.
+    /// The longest time for which a reservation is made or renewed. Without any policy it only takes memory.
     fn timeout_ns(&self, charges: &[Charge]) -> u64 {
-        let unlimited =
-            if charges.iter().all(|charge| charge.counters.is_empty()) { UNCHARGED_NS_MAX } else { u64::MAX };
+        let is_exempt = |charge: &Charge| charge.counters.is_empty() && !self.state.level.grants_ttl_to_exempt();
+        let unlimited = if charges.iter().all(is_exempt) { UNCHARGED_NS_MAX } else { u64::MAX };
         self.state.table.hold_timeout(charges, Enforcement::Enforce).unwrap_or(unlimited)
     }
 
@@ -189,7 +189,7 @@ fn decide_part<'a>(
     };
     // All up to `fits` are admitted, and none above `most`. No counter is charged more often than there are charges, so
     // the second guess fits unless a counter is missing.
-    let (mut fits, mut most) = (0, most);
+    let (mut fits, wanted, mut most) = (0, most, most);
     let mut guesses = [most, most / i64::try_from(charges.len()).unwrap_or(i64::MAX).max(1)].into_iter();
     let counters: usize = charges.iter().map(|charge| charge.counters.len()).sum();
     let mut rounds = if counters > OFTEN_TRIED_MAX { 2 } else { u32::MAX };
@@ -202,6 +202,12 @@ fn decide_part<'a>(
     // Once more, because the last attempt may have been too large.
     if let Some(outcome) = (fits > 0).then(|| try_it(fits)).flatten() {
         return (Cow::Owned(with(fits)), outcome);
+    }
+    if fits == 0 && wanted > 0 && context.level.shares_admit_clients() {
+        // Some hits are left, so a full share has refused them.
+        if let full @ Outcome::CountersFull(_) = context.decide(revision, &with(1), writes) {
+            return (Cow::Owned(with(1)), full);
+        }
     }
     // It can be sent again as soon as one hit fits.
     let is_for_several = context.level.partial_retries_for_one_hit() && charges.iter().any(|charge| charge.hits > 1);

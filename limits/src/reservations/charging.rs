@@ -5,11 +5,13 @@ use std::sync::Arc;
 use super::Ledger;
 use crate::base::key_positions::KeyPositions;
 use crate::base::time::ClusterTime;
+use crate::decide::applied;
 use crate::log::command::{Charge, CounterId, Reserve};
 use crate::log::outcome::{Decision, Outcome};
 use crate::policy::{Algorithm, Limit};
 use crate::tables::algorithm::{self, calendar_window};
 use crate::tables::reservation_table::{Reservation, ReservedCharge, Summary, legacy};
+use crate::tables::variants::Variants;
 
 /// How many different times reservations in one window are counted under.
 const KEPT_SLICES: u64 = 32;
@@ -25,7 +27,7 @@ impl Ledger<'_> {
     /// Writes what a decision charges.
     pub(super) fn charge(&mut self, charges: &[Charge], outcome: &Outcome) {
         let state = &mut *self.state;
-        self.writes.take(|id, policy, algorithm, value| state.counters.put(id, policy, algorithm, value));
+        self.writes.take(&mut state.counters);
         if matches!(outcome, Outcome::CountersFull(_)) || self.writes.squeezed {
             state.fast_sweep_steps = state.counters.round_steps();
         }
@@ -60,17 +62,22 @@ impl Ledger<'_> {
 
     fn reset_counter(&mut self, id: CounterId, charge: &Charge, limit: &Limit) {
         let (now, policy, algorithm) = (self.state.now, charge.policy, limit.algorithm);
+        if self.change_variants((id, policy), limit, &applied(charge, limit), Variants::reset).is_some() {
+            return;
+        }
+        let label = self.state.decision_context(now).label(limit);
         let stored = self.state.counters.get(id, policy);
         let window = self.state.decision_context(now).open_window(charge, limit, stored.as_ref());
         let (value, limit) = window.as_ref().map_or((&stored, limit), |window| (&window.counter, &window.limit));
         let Some(value) = value else { return self.state.counters.remove(id, policy) };
-        let rest = match self.state.reservations.charges.kept(id, algorithm::counts_since(value, now, limit)) {
+        let rest = match self.state.decision_context(now).kept((id, policy), algorithm::counts_since(value, now, limit))
+        {
             0 => return self.state.counters.remove(id, policy),
             kept if self.state.level.refunds_keep_reserved_hits() => algorithm::reset(value, now, limit, kept),
             kept => algorithm::legacy::refund(value, now, limit, u64::MAX, kept),
         };
         let rest = window.map(|window| window.stored(&rest)).unwrap_or(rest);
-        self.state.counters.put(id, policy, algorithm, rest);
+        self.state.counters.put_labelled(id, policy, (algorithm, label), rest);
     }
 
     /// The counters that the present writes charge, each once.

@@ -66,9 +66,18 @@ impl Ledger<'_> {
 
     /// The hits of a counter that are in use and not in a reservation or lease, of which some may be given back.
     fn used_for_certain(&self, charge: &ReservedCharge) -> Option<u64> {
-        let (now, limit) = (self.state.now, charge.limit_in(&self.state.table, &self.state.overrides)?);
-        let (mut value, index) =
-            (self.state.counters.get(charge.counter, charge.policy)?, &self.state.reservations.charges);
+        let (now, index) = (self.state.now, &self.state.reservations.charges);
+        let (mut value, limit) =
+            match self.state.decision_context(now).site((charge.counter, charge.policy), &charge.own_limit()) {
+                Some(site) => {
+                    let own = super::variants::applied(charge);
+                    (site.load(&own, now).value(&own.limit)?.clone(), charge.own_limit())
+                }
+                None => (
+                    self.state.counters.get(charge.counter, charge.policy)?,
+                    charge.limit_in(&self.state.table, &self.state.overrides)?,
+                ),
+            };
         if !self.state.level.keeps_use_beyond_burst() {
             value = algorithm::legacy::viewed(&value, now, &limit);
         }

@@ -118,12 +118,15 @@ impl Ledger<'_> {
         let now = self.state.now;
         let has_expired = reservation.end <= now;
         let is_refunded = |charge: &ReservedCharge| has_expired && charge.is_refunded_at_end();
+        // What stays charged, so that a late settlement need not charge it again.
+        let mut left = Vec::new();
         for charge in reservation.charges.iter().filter(|charge| is_refunded(charge)) {
-            self.give_back(&reservation, charge, 0);
+            let refunded = self.give_back(&reservation, charge, 0).unwrap_or(0).div_ceil(charge.times.into());
+            left.push(if self.state.level.recharges_only_refunds() { charge.hits.saturating_sub(refunded) } else { 0 });
         }
         let state = &mut *self.state;
         state.reservations.change_charges(id, |reservation, charges| {
-            charges.iter_mut().filter(|charge| is_refunded(charge)).for_each(|charge| charge.hits = 0);
+            charges.iter_mut().filter(|charge| is_refunded(charge)).zip(left).for_each(|(it, left)| it.hits = left);
             let Some(Summary { hits, renewed_at, timeout_ns, .. }) = reservation.summary else { return };
             let is_freed = |charge: &ReservedCharge| {
                 #[cfg(feature = "testing")]

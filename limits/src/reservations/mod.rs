@@ -12,6 +12,7 @@ mod lifetime;
 mod settlement;
 #[cfg(test)]
 pub mod tests;
+mod variants;
 
 use crate::decide::Writes;
 use crate::log::command::CounterId;

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 
 use super::{Ledger, legacy};
 use crate::log::outcome::Settled;
-use crate::policy::{Algorithm, Limit};
+use crate::policy::{Algorithm, Enforcement, Limit};
 use crate::tables::algorithm::calendar_window::OpenWindow;
 use crate::tables::algorithm::{self, CounterValue, sliding_bins};
 use crate::tables::reservation_table::{Reservation, ReservedCharge};
@@ -21,10 +21,11 @@ impl Ledger<'_> {
             let more = hits.saturating_sub(reservation.covered(charge));
             if more > 0 {
                 overdrawn = self.overdraw(reservation, charge, charge.total(more)).unwrap_or(0).div_ceil(times);
-            } else if hits < charge.hits {
+            } else if hits < charge.hits && !reservation.is_refunded(charge) {
                 refunded = self.give_back(reservation, charge, hits).unwrap_or(0) / times;
             }
-            if !charge.is_of_view() {
+            let row = self.state.table.row(charge.policy).filter(|_| self.state.level.hides_shadow_settlements());
+            if !charge.is_of_view() && row.is_none_or(|row| row.policy.enforcement == Enforcement::Enforce) {
                 (settled.refunded, settled.overdrawn) =
                     (settled.refunded.max(refunded), settled.overdrawn.max(overdrawn));
             }
@@ -34,6 +35,9 @@ impl Ledger<'_> {
 
     /// Charges more hits to a counter, and returns how many of them are beyond its limit. `None` if the limit is gone.
     fn overdraw(&mut self, reservation: &Reservation, charge: &ReservedCharge, hits: u64) -> Option<u64> {
+        if self.has_variants(charge) {
+            return if charge.is_of_view() { None } else { self.overdraw_variants(charge, hits) };
+        }
         if !self.state.level.settles_by_any_override() {
             return legacy::overdraw(self.state, charge, hits);
         }
@@ -55,18 +59,26 @@ impl Ledger<'_> {
         for limit in &possible {
             algorithm::keep_open(&mut after, now, limit);
         }
-        let state = &mut *self.state;
         // These hits cannot be refused, so a counter is created even without room. But none grows then.
-        let room = state.decision_context(now).room(charge.policy);
+        let room = self.state.decision_context(now).room(charge.policy);
         if charge.algorithm == Algorithm::SlidingWindow {
             sliding_bins::squeeze(&mut after, before.map_or(0, |before| before.weight()) + room);
         }
         // A bucket without a burst can owe nothing, and sees none of the stored use. One that a larger view has filled takes
         // no more hits, but must not look refilled to smaller views.
         if added > 0 || used > 0 || (has_views && algorithm::used(Some(&after), now, limit) > 0) {
-            state.counters.put(charge.counter, charge.policy, charge.algorithm, after);
+            self.put(charge, after);
         }
         Some(used.saturating_add(hits).saturating_sub(charge.capacity).min(hits))
+    }
+
+    fn has_variants(&self, charge: &ReservedCharge) -> bool {
+        self.state.level.has_variants() && charge.algorithm != Algorithm::CalendarWindow
+    }
+
+    fn put(&mut self, charge: &ReservedCharge, value: CounterValue) {
+        let label = self.state.decision_context(self.state.now).label(&charge.own_limit());
+        self.state.counters.put_labelled(charge.counter, charge.policy, (charge.algorithm, label), value);
     }
 
     fn open_window(&self, limit: &Limit, counter: Option<&CounterValue>) -> Option<OpenWindow> {
@@ -112,6 +124,9 @@ impl Ledger<'_> {
 
     /// Gives back all but `used` hits of a charge, and returns how many still counted. `None` if that is not known.
     pub(super) fn give_back(&mut self, reservation: &Reservation, charge: &ReservedCharge, used: u64) -> Option<u64> {
+        if self.has_variants(charge) {
+            return if charge.is_of_view() { None } else { self.give_back_variants(reservation, charge, used) };
+        }
         let (now, charged_at) = (self.state.now, reservation.charged_at);
         let limit = charge.limit_in(&self.state.table, &self.state.overrides)?;
         let mut before = self.state.counters.get(charge.counter, charge.policy)?;
@@ -140,7 +155,7 @@ impl Ledger<'_> {
             }
         };
         if refunded > 0 {
-            self.state.counters.put(charge.counter, charge.policy, charge.algorithm, after);
+            self.put(charge, after);
         }
         Some(refunded)
     }

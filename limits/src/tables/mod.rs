@@ -2,6 +2,7 @@
 
 pub mod algorithm;
 pub mod counters;
+pub mod edits;
 pub mod keyspaces;
 pub mod matcher;
 pub mod override_table;
@@ -9,4 +10,5 @@ pub mod policy_table;
 pub mod reservation_table;
 pub mod slot_queues;
 pub mod text_hash;
+pub mod variants;
 pub mod views;

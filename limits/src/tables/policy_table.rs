@@ -9,13 +9,15 @@ use serde::{Deserialize, Serialize};
 use siphasher::sip128::{Hasher128, SipHasher13};
 
 use crate::base::codec;
+use crate::base::time::ClusterTime;
 use crate::log::command::{Charge, PolicyChange};
 use crate::log::outcome::{PolicyConflict, PolicyOutcome};
 use crate::policy::calendar::Period;
 use crate::policy::leases;
 use crate::policy::{Algorithm, Consistency, Enforcement, Limit, Owner, Policy, PolicyId, PolicyKey, PolicyName};
 use crate::tables::algorithm;
-use crate::tables::counters::Counter;
+use crate::tables::counters::{Counter, Label};
+use crate::tables::edits::{Edits, Inherited};
 use crate::tables::views::{self, Variants};
 
 #[derive(Clone, Debug, PartialEq)]
@@ -37,6 +39,9 @@ pub(crate) struct PolicyRow {
     pub calendars: usize,
     /// Hits that were charged at this revision or later can be given back; see [`views::stays_traceable`].
     pub traceable_since: u64,
+    pub edits: Edits,
+    /// The labels of its limits that have counters.
+    pub labels: Vec<Label>,
     /// A bucket whose use is above this may be in debt.
     smallest_burst: u64,
     /// The longest life of a counter of each algorithm, in nanoseconds.
@@ -79,6 +84,8 @@ impl PolicyRow {
             splits_counters: views::splits_counters(&policy),
             key: PolicyKey::of(&policy.name.namespace, &policy.name.name),
             calendars: policy.limits.iter().filter(|limit| limit.calendar.is_some()).count(),
+            edits: Edits::default(),
+            labels: with_counters(&policy.limits).map(|limit| Label::of(&limit.name, limit.algorithm)).collect(),
             policy,
             counted,
             views,
@@ -161,6 +168,13 @@ impl PolicyRow {
         if self.counted.is_empty() { stated.clone() } else { leases::counted(stated) }
     }
 
+    /// The limits without an override to which a counter with this label may belong, and with this algorithm if that is known.
+    pub fn limits_with(&self, label: Label, algorithm: Option<Algorithm>) -> impl Iterator<Item = &Limit> {
+        let labelled = with_counters(self.limits(None).unwrap_or_default()).zip(&self.labels);
+        let labelled = labelled.filter(move |(_, own)| label == Label::default() || label.limit() == **own);
+        labelled.map(|(limit, _)| limit).filter(move |limit| algorithm.is_none_or(|it| it == limit.algorithm))
+    }
+
     /// The longest period of its calendar limits.
     pub fn longest_period(&self) -> Option<Period> {
         self.policy.limits.iter().filter_map(|limit| Some(limit.calendar.as_ref()?.period)).max()
@@ -174,6 +188,10 @@ impl PolicyRow {
     pub fn may_be_in_debt(&self, counter: &Counter) -> bool {
         counter.algorithm() == Some(Algorithm::TokenBucket) && counter.words().0[1] > self.smallest_burst
     }
+}
+
+fn with_counters(limits: &[Limit]) -> impl Iterator<Item = &Limit> {
+    limits.iter().filter(|limit| limit.algorithm != Algorithm::Concurrency)
 }
 
 /// See [`PolicyRow::counting`]. Reservations keep it in the replicated state, so all releases must compute the same.
@@ -378,6 +396,33 @@ impl PolicyTable {
             hasher.write(&row.digest.to_le_bytes());
             hasher.write_u64(row.domain_revision);
         }
+    }
+
+    /// Records how the last change has edited the limits that the table had `before`.
+    pub fn record_edits(&mut self, before: &Self, now: ClusterTime) {
+        for (id, row) in self.rows.iter_mut().filter(|(_, row)| row.revision > before.revision) {
+            let Some(before) = before.rows.get(id) else { continue };
+            let mut edits = before.edits.clone();
+            let limits = (before.limits(None).unwrap_or_default(), row.limits(None).unwrap_or_default());
+            row.traceable_since = edits.record(limits, row.revision, now).unwrap_or(before.traceable_since);
+            row.edits = edits;
+        }
+    }
+
+    /// Notes when counters get variants. `life_ns` is the longest life of a policy's counters, if its terms vary.
+    pub fn inherit_counters(&mut self, at: ClusterTime, life_ns: impl Fn(&PolicyRow) -> Option<u64>) {
+        for row in self.rows.values_mut() {
+            row.edits.inherited = life_ns(row).map(|life_ns| Inherited { at, life_ns });
+        }
+    }
+
+    /// [`PolicyRow::edits`] of each row. Snapshots have them from version 4 on.
+    pub fn edits(&self) -> Vec<Edits> {
+        self.rows.values().map(|row| row.edits.clone()).collect()
+    }
+
+    pub fn set_edits(&mut self, edits: Vec<Edits>) {
+        self.rows.values_mut().zip(edits).for_each(|(row, edits)| row.edits = edits);
     }
 
     /// [`PolicyRow::traceable_since`] of each row. Snapshots have it from version 3 on.

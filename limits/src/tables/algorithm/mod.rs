@@ -18,28 +18,32 @@ mod two_windows;
 
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
+
 use crate::base::time::ClusterTime;
 use crate::log::outcome::LimitState;
 use crate::policy::{Algorithm, Limit};
 
 /// The words of a counter. The first is an instant of cluster time in nanoseconds, from which the counter's life is
 /// measured ([`life_ns`]). The algorithm defines the others.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CounterWords(pub [u64; 3]);
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CounterValue {
     pub words: CounterWords,
     pub layout: CounterLayout,
 }
 
 /// How to interpret a counter's words.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CounterLayout {
     /// As its algorithm defines them; for a sliding window, as [`two_windows`] does.
     Words,
     /// As [`sliding_bins`] defines them, with the older bins, if there are any.
     Bins(Option<Arc<[u8]>>),
+    /// As [`variants`](super::variants) defines them, with the encoded variants. No algorithm reads such a counter.
+    Variants(Arc<[u8]>),
 }
 
 /// Bytes per unit of weight: about the size of a counter without bins.
@@ -56,7 +60,19 @@ impl CounterValue {
     pub fn weight(&self) -> u64 {
         match &self.layout {
             CounterLayout::Bins(Some(older)) => 1 + (OLDER_BYTES + older.len() as u64).div_ceil(WEIGHT_BYTES),
+            // Rounded to the nearest, so that the usual counter with one override counts as two.
+            CounterLayout::Variants(bytes) => 1 + (OLDER_BYTES + bytes.len() as u64 + WEIGHT_BYTES / 2) / WEIGHT_BYTES,
             CounterLayout::Words | CounterLayout::Bins(None) => 1,
+        }
+    }
+}
+
+impl CounterLayout {
+    /// What a counter stores beside its words.
+    pub fn extension(&self) -> Option<&Arc<[u8]>> {
+        match self {
+            Self::Words | Self::Bins(None) => None,
+            Self::Bins(Some(bytes)) | Self::Variants(bytes) => Some(bytes),
         }
     }
 }
@@ -107,6 +123,33 @@ pub fn used(counter: Option<&CounterValue>, now: ClusterTime, limit: &Limit) -> 
         Algorithm::SlidingWindow => sliding_bins::used(counter, now.0, limit),
         Algorithm::TokenBucket => token_bucket::used(words, now.0, limit),
         Algorithm::Concurrency => 0,
+    }
+}
+
+/// A counter without hits that begins now.
+pub fn unused(limit: &Limit, now: ClusterTime) -> CounterValue {
+    let has_bins = limit.algorithm == Algorithm::SlidingWindow;
+    let layout = if has_bins { CounterLayout::Bins(None) } else { CounterLayout::Words };
+    CounterValue { words: CounterWords([now.0, 0, 0]), layout }
+}
+
+/// From when a counter is equivalent to one that was never used, unless it is charged again.
+pub fn end(counter: &CounterValue, limit: &Limit) -> ClusterTime {
+    let CounterWords([at, hits, _]) = counter.words;
+    ClusterTime(at).after(match (limit.algorithm, &counter.layout) {
+        (Algorithm::TokenBucket, _) => token_bucket::left_ns(counter.words, limit),
+        (Algorithm::SlidingWindow, CounterLayout::Bins(_)) if hits == 0 => 0,
+        (Algorithm::SlidingWindow, CounterLayout::Bins(_)) => limit.window_ns,
+        _ => life_ns(limit),
+    })
+}
+
+/// A counter without the hits that no longer count at `now`. Another limit can go on from there.
+pub fn aged(counter: &CounterValue, now: ClusterTime, limit: &Limit) -> CounterValue {
+    match (limit.algorithm, &counter.layout) {
+        (Algorithm::TokenBucket, _) => token_bucket::aged(counter.words, now.0, limit),
+        (Algorithm::SlidingWindow, CounterLayout::Bins(_)) => sliding_bins::leave(counter, now.0, limit, u64::MAX),
+        _ => counter.clone(),
     }
 }
 

@@ -67,7 +67,7 @@ impl Bins {
                     bins.extend(latest.map(|(at, hits)| Bin { at, hits }).into_iter().filter(|bin| bin.hits > 0));
                 }
             }
-            None => {}
+            Some(CounterValue { layout: CounterLayout::Variants(_), .. }) | None => {}
         }
         Self { bins, window }
     }

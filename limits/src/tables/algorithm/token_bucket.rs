@@ -104,6 +104,20 @@ pub fn used(counter: Option<CounterWords>, now: u64, limit: &Limit) -> u64 {
     Bucket::at(counter, now, limit).used
 }
 
+/// The time from a counter's instant until it has refilled. One that refills nothing is kept for a window.
+pub fn left_ns(counter @ CounterWords([at, used, _]): CounterWords, limit: &Limit) -> u64 {
+    if limit.limit == 0 && used > 0 {
+        limit.window_ns
+    } else {
+        Bucket::at(Some(counter), at, limit).refill_ns(0, limit)
+    }
+}
+
+/// Keeps use beyond what this limit can owe, because the next limit may be larger.
+pub fn aged(counter: CounterWords, now: u64, limit: &Limit) -> CounterValue {
+    Bucket::at_most(counter, now, limit, u64::MAX).to_value(now)
+}
+
 pub fn hides_use(CounterWords([_, used, _]): CounterWords, limit: &Limit) -> bool {
     used > used_max(limit)
 }

@@ -1,13 +1,13 @@
-//! One shard of the counters. The older bins are stored separately, because only a few counters have some.
+//! One shard of the counters. Older bins and variants are stored separately, because only a few counters have some.
 
 use std::sync::Arc;
 
 use super::sorted_table::{Record, SortedTable};
 use crate::log::command::CounterId;
-use crate::policy::{Algorithm, PolicyId};
+use crate::policy::{Algorithm, Limit, PolicyId};
 use crate::tables::algorithm::{CounterLayout, CounterValue, CounterWords};
 
-/// A counter without its older bins. Packed, because there are millions of them.
+/// A counter without its [extension](CounterLayout::extension). Packed, because there are millions of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(Rust, packed)]
 pub(crate) struct Counter {
@@ -15,6 +15,7 @@ pub(crate) struct Counter {
     words: CounterWords,
     policy: PolicyId,
     kind: CounterKind,
+    label: Label,
 }
 
 /// How to interpret a counter's words.
@@ -24,16 +25,52 @@ pub(crate) enum CounterKind {
     Words(Algorithm),
     /// As [`CounterLayout::Bins`]. Only a sliding window has them.
     Bins,
+    /// As [`CounterLayout::Variants`].
+    Variants,
     /// As a key of the Redis protocol. Its `policy` is the id of a keyspace.
     Key,
+}
+
+/// What a counter's id does not reveal: a short hash of its limit, and whether it was charged under an override. It is 0 for
+/// keys, and for counters from below [`ISOLATION`](crate::base::level::ISOLATION).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Label(pub u8);
+
+impl Label {
+    const OVERRIDDEN: u8 = 128;
+
+    pub fn of(name: &str, algorithm: Algorithm) -> Self {
+        let hash = name.bytes().fold(algorithm as u32, |hash, byte| hash.wrapping_mul(31).wrapping_add(byte.into()));
+        Self(1 + (hash % 127) as u8)
+    }
+
+    /// Whether a counter with this label, and this algorithm if that is known, may belong to a limit.
+    pub fn may_be_of(self, limit: &Limit, algorithm: Option<Algorithm>) -> bool {
+        algorithm.is_none_or(|algorithm| algorithm == limit.algorithm)
+            && (self == Self::default() || self.limit() == Self::of(&limit.name, limit.algorithm))
+    }
+
+    pub fn overridden(self, is_overridden: bool) -> Self {
+        Self(self.0 | if is_overridden { Self::OVERRIDDEN } else { 0 })
+    }
+
+    pub fn is_overridden(self) -> bool {
+        self.0 & Self::OVERRIDDEN != 0
+    }
+
+    /// The label without the mark of an override. Two limits of a policy may have the same.
+    pub fn limit(self) -> Self {
+        Self(self.0 & !Self::OVERRIDDEN)
+    }
 }
 
 impl Counter {
     /// Leaves the lower numbers to further algorithms.
     pub const KEY_CODE: u8 = 64;
+    pub const VARIANTS_CODE: u8 = 65;
 
-    pub fn new(id: CounterId, words: CounterWords, policy: PolicyId, kind: CounterKind) -> Self {
-        Self { id, words, policy, kind }
+    pub fn new(id: CounterId, words: CounterWords, policy: PolicyId, kind: CounterKind, label: Label) -> Self {
+        Self { id, words, policy, kind, label }
     }
 
     pub fn words(&self) -> CounterWords {
@@ -44,31 +81,45 @@ impl Counter {
         self.policy
     }
 
-    /// `None` for a key.
+    pub fn kind(&self) -> CounterKind {
+        self.kind
+    }
+
+    pub fn label(&self) -> Label {
+        self.label
+    }
+
+    /// `None` for a key, and for a counter with variants.
     pub fn algorithm(&self) -> Option<Algorithm> {
         match self.kind {
             CounterKind::Words(algorithm) => Some(algorithm),
             CounterKind::Bins => Some(Algorithm::SlidingWindow),
-            CounterKind::Key => None,
+            CounterKind::Variants | CounterKind::Key => None,
         }
     }
 
-    /// The number of its algorithm in snapshots and hashes, or [`Self::KEY_CODE`].
+    /// The number of its algorithm in snapshots and hashes, [`Self::KEY_CODE`] or [`Self::VARIANTS_CODE`].
     pub fn code(&self) -> u8 {
-        self.algorithm().map_or(Self::KEY_CODE, |algorithm| algorithm as u8)
+        let other = if self.kind == CounterKind::Key { Self::KEY_CODE } else { Self::VARIANTS_CODE };
+        self.algorithm().map_or(other, |algorithm| algorithm as u8)
     }
 
     pub fn has_bins(&self) -> bool {
         self.kind == CounterKind::Bins
     }
 
-    /// Whether the shard keeps older bins for it.
+    /// Whether the shard keeps an extension for it.
     fn has_older(&self) -> bool {
-        self.has_bins() && self.words().0[2] > 0
+        (self.has_bins() && self.words().0[2] > 0) || self.kind == CounterKind::Variants
     }
 
-    fn with_older(&self, older: Option<Arc<[u8]>>) -> CounterValue {
-        let layout = if self.has_bins() { CounterLayout::Bins(older) } else { CounterLayout::Words };
+    /// Its value with this extension.
+    pub fn with_older(&self, older: Option<Arc<[u8]>>) -> CounterValue {
+        let layout = match self.kind {
+            CounterKind::Bins => CounterLayout::Bins(older),
+            CounterKind::Variants => CounterLayout::Variants(older.unwrap_or_default()),
+            CounterKind::Words(_) | CounterKind::Key => CounterLayout::Words,
+        };
         CounterValue { words: self.words, layout }
     }
 }
@@ -102,7 +153,7 @@ impl FromIterator<(Counter, CounterValue)> for CounterShard {
     fn from_iter<I: IntoIterator<Item = (Counter, CounterValue)>>(counters: I) -> Self {
         let mut older = Vec::new();
         let counters = counters.into_iter().map(|(counter, value)| {
-            if let CounterLayout::Bins(Some(bins)) = value.layout {
+            if let CounterLayout::Bins(Some(bins)) | CounterLayout::Variants(bins) = value.layout {
                 older.push(OlderBins { id: counter.id, bins });
             }
             counter
@@ -119,17 +170,11 @@ impl CounterShard {
     }
 
     /// Inserts a counter, or replaces and returns the one with its id.
-    pub fn put(
-        &mut self,
-        id: CounterId,
-        policy: PolicyId,
-        kind: CounterKind,
-        value: CounterValue,
-    ) -> Option<(Counter, CounterValue)> {
-        let before = self.counters.put(Counter::new(id, value.words, policy, kind));
+    pub fn put(&mut self, counter: Counter, layout: CounterLayout) -> Option<(Counter, CounterValue)> {
+        let (id, before) = (counter.id, self.counters.put(counter));
         let had_older = before.is_some_and(|before| before.has_older());
-        let older = match value.layout {
-            CounterLayout::Bins(Some(bins)) => self.older.put(OlderBins { id, bins }),
+        let older = match layout {
+            CounterLayout::Bins(Some(bins)) | CounterLayout::Variants(bins) => self.older.put(OlderBins { id, bins }),
             _ if had_older => self.older.remove(id),
             _ => None,
         };

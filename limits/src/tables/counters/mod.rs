@@ -14,10 +14,9 @@ use std::sync::Arc;
 
 use siphasher::sip128::{Hasher128, SipHasher13};
 
-pub(crate) use self::counter_shard::{Counter, CounterKind, CounterShard};
+pub(crate) use self::counter_shard::{Counter, CounterKind, CounterShard, Label};
 pub(crate) use self::weights::PolicyWeight;
 use self::weights::Weights;
-use crate::base::time::ClusterTime;
 use crate::log::command::CounterId;
 use crate::policy::{Algorithm, PolicyId};
 use crate::tables::algorithm::{CounterLayout, CounterValue, CounterWords};
@@ -68,9 +67,14 @@ impl Counters {
 
     /// A counter, if it belongs to this policy and not to a deleted one of the same name.
     pub fn get(&self, id: CounterId, policy: PolicyId) -> Option<CounterValue> {
+        self.get_labelled(id, policy).map(|(value, _)| value)
+    }
+
+    #[inline]
+    pub fn get_labelled(&self, id: CounterId, policy: PolicyId) -> Option<(CounterValue, Label)> {
         let shard = &self.shards[shard_of(id)];
         let counter = shard.counters.get(id)?;
-        (counter.policy() == policy).then(|| shard.value(counter))
+        (counter.policy() == policy).then(|| (shard.value(counter), counter.label()))
     }
 
     /// Loads counters that are about to be used into the processor's cache. With a million counters nearly every access
@@ -80,27 +84,40 @@ impl Counters {
     }
 
     pub fn put(&mut self, id: CounterId, policy: PolicyId, algorithm: Algorithm, value: CounterValue) {
+        self.put_labelled(id, policy, (algorithm, Label::default()), value);
+    }
+
+    pub fn put_labelled(
+        &mut self,
+        id: CounterId,
+        policy: PolicyId,
+        (algorithm, label): (Algorithm, Label),
+        value: CounterValue,
+    ) {
         let kind = match value.layout {
             CounterLayout::Words => CounterKind::Words(algorithm),
             CounterLayout::Bins(_) => CounterKind::Bins,
+            CounterLayout::Variants(_) => CounterKind::Variants,
         };
-        self.put_of_kind(id, policy, kind, value);
+        self.insert(Counter::new(id, value.words, policy, kind, label), value);
     }
 
     pub fn put_key(&mut self, id: CounterId, keyspace: PolicyId, words: CounterWords) {
-        self.put_of_kind(id, keyspace, CounterKind::Key, CounterValue { words, layout: CounterLayout::Words });
+        let key = Counter::new(id, words, keyspace, CounterKind::Key, Label::default());
+        self.insert(key, CounterValue { words, layout: CounterLayout::Words });
     }
 
-    fn put_of_kind(&mut self, id: CounterId, policy: PolicyId, kind: CounterKind, value: CounterValue) {
-        let weight = value.weight();
-        if let Some((before, value)) = Arc::make_mut(&mut self.shards[shard_of(id)]).put(id, policy, kind, value) {
-            if before.policy() == policy && value.weight() == weight {
+    fn insert(&mut self, counter: Counter, value: CounterValue) {
+        let (policy, weight) = (counter.policy(), value.weight());
+        let shard = Arc::make_mut(&mut self.shards[shard_of(counter.id)]);
+        if let Some((before, value)) = shard.put(counter, value.layout) {
+            if before.policy() == policy && value.weight() == weight && before.label() == counter.label() {
                 return;
             }
-            self.forget(before.policy(), value.weight());
+            self.forget(&before, value.weight());
         }
         self.len += 1;
-        self.weights.add(policy, weight);
+        self.weights.add(policy, counter.label(), weight);
     }
 
     /// Fills an empty shard with all its counters, in order.
@@ -109,22 +126,22 @@ impl Counters {
         let shard = shard_of(first.id);
         self.len += counters.len() as u64;
         for (counter, value) in &counters {
-            self.weights.add(counter.policy(), value.weight());
+            self.weights.add(counter.policy(), counter.label(), value.weight());
         }
         self.shards[shard] = Arc::new(counters.into_iter().collect());
     }
 
     pub fn remove(&mut self, id: CounterId, policy: PolicyId) {
         if self.shards[shard_of(id)].counters.get(id).is_some_and(|counter| counter.policy() == policy)
-            && let Some((_, value)) = Arc::make_mut(&mut self.shards[shard_of(id)]).remove(id)
+            && let Some((counter, value)) = Arc::make_mut(&mut self.shards[shard_of(id)]).remove(id)
         {
-            self.forget(policy, value.weight());
+            self.forget(&counter, value.weight());
         }
     }
 
-    fn forget(&mut self, policy: PolicyId, weight: u64) {
+    fn forget(&mut self, counter: &Counter, weight: u64) {
         self.len -= 1;
-        self.weights.subtract(policy, weight);
+        self.weights.subtract(counter.policy(), counter.label(), weight);
     }
 
     /// The number of steps after which a sweep has visited every counter.
@@ -132,14 +149,8 @@ impl Counters {
         self.len + SHARDS as u64 * SHARD_STEPS
     }
 
-    /// Continues the sweep by this many `steps`, at most one full round, and drops expired counters. `life_ns` returns
-    /// how long a counter lives; `None` drops it.
-    pub fn sweep(&mut self, now: ClusterTime, mut steps: u64, life_ns: impl Fn(PolicyId, &Counter) -> Option<u64>) {
-        let expired = |counter: &&Counter| {
-            let age = now.0.saturating_sub(counter.words().0[0]);
-            let life_ns = life_ns(counter.policy(), counter);
-            life_ns.is_none_or(|life| age >= if counter.has_bins() { life / 2 } else { life })
-        };
+    /// Continues the sweep by this many `steps`, at most one full round, and drops the counters that have expired.
+    pub fn sweep(&mut self, mut steps: u64, has_expired: impl Fn(&CounterShard, &Counter) -> bool) {
         let mut dropped = Vec::new();
         for _ in 0..SHARDS {
             let shard = shard_of(self.cursor);
@@ -147,7 +158,8 @@ impl Counters {
             let within = usize::try_from(steps).unwrap_or(usize::MAX);
             let mut looked_at = 0;
             let looked = ahead.by_ref().take(within).inspect(|_| looked_at += 1);
-            dropped.extend(looked.filter(expired).map(|counter| (counter.id, counter.policy())));
+            let expired = looked.filter(|counter| has_expired(&self.shards[shard], counter));
+            dropped.extend(expired.map(|counter| (counter.id, counter.policy())));
             steps -= looked_at;
             self.cursor = ahead.next().map_or_else(|| start_of(shard + 1), |counter| counter.id);
             drop(ahead);
@@ -189,12 +201,12 @@ pub(crate) fn hash(counter: &Counter, value: &CounterValue) -> u128 {
     let mut hasher = SipHasher13::new();
     hasher.write(&counter.id.0);
     value.words.0.iter().for_each(|word| hasher.write_u64(*word));
-    let kind = u64::from(counter.policy().0) << 8 | u64::from(counter.code());
+    let kind = u64::from(counter.label().0) << 40 | u64::from(counter.policy().0) << 8 | u64::from(counter.code());
     match &value.layout {
         CounterLayout::Words => hasher.write_u64(kind),
-        CounterLayout::Bins(older) => {
+        CounterLayout::Bins(_) | CounterLayout::Variants(_) => {
             hasher.write_u64(kind | 1 << 7);
-            hasher.write(older.as_deref().unwrap_or(&[]));
+            hasher.write(value.layout.extension().map_or(&[], |bytes| bytes));
         }
     }
     hasher.finish128().as_u128()

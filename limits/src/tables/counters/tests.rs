@@ -99,11 +99,11 @@ proptest! {
                 }
                 CounterChange::Sweep(now, steps) => {
                     let before = counters.len();
-                    counters.sweep(ClusterTime(now + 1), steps, |policy, _| (policy.0 > 0).then_some(2));
-                    let life = |value: &CounterValue| if value.layout == CounterLayout::Words { 2 } else { 1 };
+                                        let life = |value: &CounterValue| if value.layout == CounterLayout::Words { 2 } else { 1 };
                     let expired = |policy: PolicyId, value: &CounterValue| {
                         policy.0 == 0 || value.words.0[0] + life(value) <= now + 1
                     };
+                    counters.sweep(steps, |shard, counter| expired(counter.policy(), &shard.value(counter)));
                     // The next test checks which ones were visited. Here it only matters that none but expired ones are
                     // dropped.
                     let left = all(&counters);
@@ -138,14 +138,14 @@ proptest! {
             grown.remove(*id, PolicyId(1));
         }
         let visited = std::cell::Cell::new(0);
-        let visit = |_: PolicyId, _: &Counter| {
+        let visit = |_: &CounterShard, _: &Counter| {
             visited.set(visited.get() + 1);
-            Some(u64::MAX)
+            false
         };
         let mut last = CounterId([0; 16]);
         for _ in 0..=ids.len() + SHARDS {
-            fresh.sweep(ClusterTime(5), stretch, visit);
-            grown.sweep(ClusterTime(5), stretch, |_, _| Some(u64::MAX));
+            fresh.sweep(stretch, visit);
+            grown.sweep(stretch, |_, _| false);
             prop_assert_eq!(fresh.cursor, grown.cursor);
             if fresh.cursor <= last {
                 prop_assert!(visited.get() >= ids.len(), "one round visited {} of {}", visited.get(), ids.len());
@@ -163,7 +163,7 @@ proptest! {
             put(&mut counters, *id, PolicyId(1), value(0, 0));
         }
         counters.cursor = from;
-        counters.sweep(ClusterTime(5), counters.round_steps(), |_, _| Some(1));
+        counters.sweep(counters.round_steps(), |_, _| true);
         // Those before the cursor in its own shard come last.
         let left = ids.iter().filter(|id| **id < from && shard_of(**id) == shard_of(from)).count();
         prop_assert_eq!(counters.len(), left as u64);
@@ -172,7 +172,7 @@ proptest! {
 
 #[test]
 fn counter_takes_45_bytes_and_a_free_place_no_more() {
-    assert_eq!((size_of::<Counter>(), size_of::<Option<Counter>>()), (45, 45));
+    assert_eq!((size_of::<Counter>(), size_of::<Option<Counter>>()), (46, 46));
 }
 
 #[test]
@@ -209,14 +209,14 @@ fn counters_stay_near_their_home_when_they_come_and_go_in_order() {
     let kind = CounterKind::Words(Algorithm::FixedWindow);
     let counter = |id: &CounterId| {
         let policy = PolicyId(u32::from(id.0[9] > 230));
-        (Counter::new(*id, CounterWords([0; 3]), policy, kind), value(0, 0))
+        (Counter::new(*id, CounterWords([0; 3]), policy, kind, Label::default()), value(0, 0))
     };
     let mut counters = Counters::default();
     counters.fill_shard(ids.iter().map(counter).collect());
     counters.cursor = start_of(7);
     while counters.cursor < start_of(8) {
         assert!(counters.shards[7].counters.farthest() < 200, "{} at {:?}", counters.len(), counters.cursor);
-        counters.sweep(ClusterTime(5), 256, |policy, _| (policy.0 > 0).then_some(u64::MAX));
+        counters.sweep(256, |_, counter| counter.policy().0 == 0);
     }
     assert!(counters.len() < 3000 && !counters.shards[7].counters.is_sparse());
     assert!(counters.shards[7].counters.farthest() < 200);

@@ -183,6 +183,14 @@ impl OverrideTable {
         buckets.map(|bucket| self.facts.life_ns(row.key, bucket)).max().unwrap_or(0).saturating_mul(2)
     }
 
+    /// The longest life of a policy's counters by the rules without variants; `None` if all its requests have the same terms.
+    pub(crate) fn varying_life_ns(&self, row: &PolicyRow) -> Option<u64> {
+        let varying = row.policy.limits.iter().filter(|limit| limit.has_variants() && self.varies(row, limit));
+        // A bucket in debt lives twice as long.
+        let longest = varying.map(|limit| row.life_ns(limit.algorithm)).max()?.saturating_mul(2);
+        Some(longest.max(self.bucket_life_ns(row)))
+    }
+
     pub(crate) fn next_expiry(&self) -> Option<Date> {
         self.expiries.get_min().map(|(date, _)| *date)
     }

@@ -15,7 +15,7 @@ use crate::policy::PolicyId;
 pub struct ChargeIndex {
     /// The hits that no other refund may give back, and the slots in use, by counter and by
     /// [`ReservedCharge::kept_at`](super::ReservedCharge::kept_at).
-    kept: OrdMap<(CounterId, ClusterTime), u64>,
+    kept: OrdMap<(CounterId, ClusterTime, PolicyId), u64>,
     /// The slots of all clients together, by `kept_at` and by their limit.
     slots: OrdMap<(ClusterTime, PolicyId, Arc<str>), u64>,
     /// The reservations that take slots of each counter.
@@ -39,7 +39,7 @@ impl ChargeIndex {
                 self.leased_limits = if is_added { self.leased_limits + limits } else { self.leased_limits - limits };
                 continue;
             }
-            change_sum(&mut self.kept, (counter, charge.kept_at), total, is_added);
+            change_sum(&mut self.kept, (counter, charge.kept_at, charge.policy), total, is_added);
             if charge.takes_slots() {
                 change_sum(
                     &mut self.slots,
@@ -57,12 +57,24 @@ impl ChargeIndex {
         self.kept_since(counter, since).fold(0, |sum: u64, (_, hits)| sum.saturating_add(hits))
     }
 
+    /// The same without the reservations of a deleted policy, whose counters had the same ids.
+    pub fn kept_in(&self, counter: CounterId, policy: PolicyId, since: ClusterTime) -> u64 {
+        let own = self.kept_since(counter, since).filter(|((_, other), _)| *other == policy);
+        own.fold(0, |sum: u64, (_, hits)| sum.saturating_add(hits))
+    }
+
+    /// Whether a reservation or lease may give hits back to this counter.
+    pub fn has_any(&self, counter: CounterId) -> bool {
+        self.leased(counter) > 0 || self.kept_since(counter, ClusterTime(0)).next().is_some()
+    }
+
     fn kept_since(
         &self,
         counter: CounterId,
         since: ClusterTime,
-    ) -> impl DoubleEndedIterator<Item = (ClusterTime, u64)> {
-        self.kept.range((counter, since)..=(counter, ClusterTime::NEVER)).map(|((_, at), hits)| (*at, *hits))
+    ) -> impl DoubleEndedIterator<Item = ((ClusterTime, PolicyId), u64)> {
+        let range = (counter, since, PolicyId(0))..=(counter, ClusterTime::NEVER, PolicyId(u32::MAX));
+        self.kept.range(range).map(|((_, at, policy), hits)| ((*at, *policy), *hits))
     }
 
     pub fn slots_in_use(&self, counter: CounterId, now: ClusterTime) -> u64 {
@@ -71,7 +83,7 @@ impl ChargeIndex {
 
     /// The `kept_at` of the slots that are in use, in order.
     pub fn slot_ends(&self, counter: CounterId, now: ClusterTime) -> impl DoubleEndedIterator<Item = ClusterTime> {
-        self.kept_since(counter, now.after(1)).map(|(end, _)| end)
+        self.kept_since(counter, now.after(1)).map(|((end, _), _)| end)
     }
 
     pub(super) fn slot_holders(&self, counter: CounterId) -> impl Iterator<Item = ReservationId> {

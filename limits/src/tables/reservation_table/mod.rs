@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
 
-use self::charges::ChargeIndex;
+pub(crate) use self::charges::ChargeIndex;
 use self::idempotency::IdempotencyRecord;
 pub(crate) use self::owners::OwnerKey;
 use self::owners::Owners;

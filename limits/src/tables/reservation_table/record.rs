@@ -140,6 +140,11 @@ impl Reservation {
         unrefunded.map_or(0, |summary| summary.hits).max(charge.hits)
     }
 
+    /// Whether a charge was given back at the expiry, as far as that was possible.
+    pub fn is_refunded(&self, charge: &ReservedCharge) -> bool {
+        charge.on_expiry == OnExpiry::Refund && self.summary.is_some_and(|summary| summary.has_expired)
+    }
+
     /// Keeps it in force until `until`, as far as its timeout allows at `now`.
     pub(super) fn extend(&mut self, now: ClusterTime, until: ClusterTime) {
         if let Some(summary) = &mut self.summary {

@@ -63,43 +63,36 @@ fn assert_holds(relation: Relation) {
 }
 
 #[test]
-#[ignore = "needs the rules of feature level 4"]
 fn other_clients_change_no_answer() {
     assert_holds(Relation::Isolation);
 }
 
 #[test]
-#[ignore = "needs the rules of feature level 4"]
 fn an_override_means_the_same_inline_and_as_an_object() {
     assert_holds(Relation::Form);
 }
 
 #[test]
-#[ignore = "needs the rules of feature level 4"]
 fn harmless_edits_change_no_answer() {
     assert_holds(Relation::HarmlessEdits);
 }
 
 #[test]
-#[ignore = "needs the rules of feature level 4"]
 fn a_restart_changes_no_answer() {
     assert_holds(Relation::Restart);
 }
 
 #[test]
-#[ignore = "needs the rules of feature level 4"]
 fn a_recovery_keeps_use_and_revives_no_holder() {
     assert_holds(Relation::Recovery);
 }
 
 #[test]
-#[ignore = "needs the rules of feature level 4"]
 fn a_date_that_goes_back_and_returns_changes_no_answer() {
     assert_holds(Relation::Date);
 }
 
 #[test]
-#[ignore = "needs the rules of feature level 4"]
 fn counters_go_soon_after_their_use_has_ended() {
     assert_holds(Relation::Memory);
 }

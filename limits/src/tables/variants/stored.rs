@@ -1,0 +1,265 @@
+//! Reads the variants of a counter, and chooses how to store them.
+//!
+//! A counter that has only the plain variant is stored as its algorithm defines it. Any other has the layout
+//! [`CounterLayout::Variants`]. Its words are its end, the revision of the policy by which it was written, and its algorithm.
+
+use serde::{Deserialize, Serialize};
+use smallvec::SmallVec;
+
+use super::{Applied, VARIANTS_MAX, Variant, Variants, unnamed};
+use crate::base::codec;
+use crate::base::time::ClusterTime;
+use crate::log::command::CounterId;
+use crate::policy::{Algorithm, Limit, PolicyId};
+use crate::tables::algorithm::{self, CounterLayout, CounterValue, CounterWords, sliding_bins};
+use crate::tables::counters::{Counter, CounterKind, CounterShard, Counters, Label};
+use crate::tables::edits::is_same_limit;
+use crate::tables::policy_table::PolicyRow;
+use crate::tables::reservation_table::ChargeIndex;
+
+/// A counter, and all that is needed to read it.
+pub(crate) struct CounterSite<'a> {
+    pub id: CounterId,
+    pub policy: PolicyId,
+    pub row: &'a PolicyRow,
+    /// Its limit without an override, as it is counted.
+    pub plain: &'a Limit,
+    pub counters: &'a Counters,
+    pub reserved: &'a ChargeIndex,
+}
+
+#[derive(Serialize, Deserialize)]
+struct StoredVariant {
+    /// The window, the limit and the burst.
+    terms: [u64; 3],
+    is_overridden: bool,
+    /// How long before the counter's end its own is.
+    ends_before_ns: u64,
+    refunds_from: ClusterTime,
+    value: CounterValue,
+}
+
+fn decode(bytes: &[u8]) -> Vec<StoredVariant> {
+    postcard::from_bytes(bytes).unwrap_or_default()
+}
+
+impl<'a> CounterSite<'a> {
+    /// `None` if the policy has no such limit.
+    pub fn of(
+        (id, policy): (CounterId, PolicyId),
+        row: &'a PolicyRow,
+        limit: &Limit,
+        (counters, reserved): (&'a Counters, &'a ChargeIndex),
+    ) -> Option<Self> {
+        let plain = row.limits(None)?.iter().find(|plain| is_same_limit(plain, limit))?;
+        Some(Self { id, policy, row, plain, counters, reserved })
+    }
+
+    /// The plain limit as it was at a revision of the policies.
+    pub fn plain_at(&self, revision: u64) -> &Limit {
+        self.row.edits.of(self.plain).find(|edit| edit.revision > revision).map_or(self.plain, |edit| &edit.before)
+    }
+
+    /// The variants, as a request with this limit finds them.
+    pub fn load(&self, applied: &Applied, now: ClusterTime) -> Variants {
+        let mut variants = match self.counters.get_labelled(self.id, self.policy) {
+            None => Variants { list: SmallVec::new(), now },
+            Some((value, label)) if label == Label::default() && self.row.edits.is_inherited(instant(&value), now) => {
+                Variants { list: [Variant::new(applied.clone(), value)].into_iter().collect(), now }
+            }
+            Some((value, label)) => Variants::read(value, label, (self.row, self.plain), now),
+        };
+        variants.drop_if_expired();
+        for (id, view) in self.inherited_views(&applied.limit, now) {
+            let value = self.counters.get(id, self.policy).filter(|value| algorithm::end(value, view) > now);
+            variants.merge(value.map(|value| Variant::new(Applied::new(view, true), value)));
+        }
+        variants
+    }
+
+    /// The variants of a counter that [`Self::store`] has returned.
+    pub fn read(&self, (value, label): (CounterValue, Label), now: ClusterTime) -> Variants {
+        let mut variants = Variants::read(value, label, (self.row, self.plain), now);
+        variants.drop_if_expired();
+        variants
+    }
+
+    /// The counters of [views](crate::tables::views) that [`Self::load`] takes over. They must be removed when it is stored.
+    pub fn inherited_views(&self, limit: &'a Limit, now: ClusterTime) -> impl Iterator<Item = (CounterId, &'a Limit)> {
+        let views = self.row.edits.has_inherited(now).then(|| self.row.inline_views(self.plain).iter());
+        views.into_iter().flat_map(move |views| views.chain([self.plain, limit])).map(|it| (self.id.of_view(it), it))
+    }
+
+    pub fn store(&self, mut variants: Variants) -> (CounterValue, Label) {
+        variants.drop_if_expired();
+        variants.list.sort_by_key(|variant| std::cmp::Reverse(variant.own_end));
+        variants.list.truncate(VARIANTS_MAX);
+        let (now, label) = (variants.now, Label::of(&self.plain.name, self.plain.algorithm));
+        match variants.list.as_slice() {
+            [only] if self.needs_no_extension(only, now) => (only.value.clone(), label.overridden(only.is_overridden)),
+            _ => {
+                let end = variants.end();
+                let stored = variants.list.into_iter().map(|it| StoredVariant {
+                    terms: [it.limit.window_ns, it.limit.limit, it.limit.burst],
+                    is_overridden: it.is_overridden,
+                    ends_before_ns: end.0 - it.own_end.0,
+                    refunds_from: it.refunds_from,
+                    value: it.value,
+                });
+                let layout = CounterLayout::Variants(codec::encode(&stored.collect::<Vec<_>>()).into());
+                let words = CounterWords([end.0, self.row.revision, self.plain.algorithm as u64]);
+                (CounterValue { words, layout }, label)
+            }
+        }
+    }
+
+    /// Whether the value of a counter's only variant says everything about it.
+    fn needs_no_extension(&self, only: &Variant, now: ClusterTime) -> bool {
+        let is_read_alike = || {
+            let read = Variants::read(only.value.clone(), Label::default(), (self.row, self.plain), now);
+            read.list.first().is_some_and(|read| read.value == only.value)
+        };
+        only.has_terms_of(self.plain)
+            && only.own_end == algorithm::end(&only.value, self.plain)
+            && (only.refunds_from == ClusterTime(0) || !self.reserved.has_any(self.id))
+            && (!self.row.edits.may_affect(instant(&only.value)) || is_read_alike())
+    }
+}
+
+fn instant(value: &CounterValue) -> ClusterTime {
+    ClusterTime(value.words.0[0])
+}
+
+impl Variants {
+    /// The variants of a stored counter, after the edits that it has not seen.
+    fn read(value: CounterValue, label: Label, (row, plain): (&PolicyRow, &Limit), now: ClusterTime) -> Self {
+        let (CounterWords([at, revision, _]), is_extended) =
+            (value.words, matches!(value.layout, CounterLayout::Variants(_)));
+        let edits =
+            row.edits.of(plain).filter(|edit| if is_extended { edit.revision > revision } else { edit.at.0 >= at });
+        let list = if let CounterLayout::Variants(bytes) = &value.layout {
+            let variant = |StoredVariant {
+                               terms: [window_ns, limit, burst],
+                               is_overridden,
+                               ends_before_ns,
+                               refunds_from,
+                               value,
+                           }| {
+                let limit = Limit { window_ns, limit, burst, ..unnamed(plain) };
+                Variant {
+                    limit,
+                    is_overridden,
+                    own_end: ClusterTime(at.saturating_sub(ends_before_ns)),
+                    refunds_from,
+                    value,
+                }
+            };
+            decode(bytes).into_iter().map(variant).collect()
+        } else {
+            let first = edits.clone().next().map_or(plain, |edit| &edit.before);
+            [Variant::new(Applied::new(first, label.is_overridden()), value)].into_iter().collect()
+        };
+        let mut variants = Self { list, now };
+        let next_limits = edits.clone().skip(1).map(|edit| &edit.before).chain([plain]);
+        for (edit, next) in edits.zip(next_limits) {
+            variants.follow_edit(edit.at, &edit.before, next);
+        }
+        variants
+    }
+
+    /// Moves the plain variant to the policy's next terms, unless the counter had expired by then.
+    fn follow_edit(&mut self, at: ClusterTime, before: &Limit, next: &Limit) {
+        if self.end() <= at {
+            return self.list.clear();
+        }
+        let Some(position) = self.list.iter().position(|variant| variant.has_terms_of(before)) else { return };
+        let plain = self.list[position].clone();
+        if !plain.is_overridden {
+            self.list.remove(position);
+        }
+        if plain.own_end > at {
+            let moved =
+                Variant::new(Applied::new(next, plain.is_overridden), algorithm::aged(&plain.value, at, before));
+            self.merge(Some(Variant { refunds_from: plain.refunds_from, ..moved }));
+        }
+    }
+
+    /// Adds a variant. Of two with the same terms, the one with the higher use stays.
+    fn merge(&mut self, variant: Option<Variant>) {
+        let Some(mut variant) = variant else { return };
+        let Some(position) = self.list.iter().position(|other| other.has_terms_of(&variant.limit)) else {
+            return self.list.push(variant);
+        };
+        let other = &mut self.list[position];
+        let height = |it: &Variant| (algorithm::used(Some(&it.value), self.now, &it.limit), it.own_end);
+        if height(&variant) > height(other) {
+            std::mem::swap(other, &mut variant);
+        }
+        other.own_end = other.own_end.max(variant.own_end);
+        other.is_overridden |= variant.is_overridden;
+    }
+
+    fn drop_if_expired(&mut self) {
+        if self.end() <= self.now {
+            self.list.clear();
+        }
+    }
+}
+
+/// Whether the counter of a window or bucket can be dropped: every request would find it unused.
+pub(crate) fn has_expired(shard: &CounterShard, counter: &Counter, row: &PolicyRow, now: ClusterTime) -> bool {
+    let (CounterWords([at, revision, _]), label) = (counter.words(), counter.label());
+    let is_extended = counter.kind() == CounterKind::Variants;
+    if is_extended && !row.edits.has_any_after(revision) {
+        return at <= now.0;
+    }
+    if label == Label::default() && row.edits.is_inherited(ClusterTime(at), now) {
+        return false;
+    }
+    if !is_extended && !row.edits.may_affect(ClusterTime(at)) {
+        let value = counter.with_older(None);
+        return row.limits_with(label, counter.algorithm()).all(|limit| algorithm::end(&value, limit) <= now);
+    }
+    let removed = row.edits.removed_since(ClusterTime(if is_extended { 0 } else { at }));
+    let removed = removed.filter(|limit| label.may_be_of(limit, counter.algorithm()));
+    let mut limits = row.limits_with(label, counter.algorithm()).chain(removed);
+    limits.all(|limit| Variants::read(shard.value(counter), label, (row, limit), now).end() <= now)
+}
+
+/// Writes a counter, or removes it if it has no variant left.
+#[inline]
+pub(crate) fn put(
+    counters: &mut Counters,
+    (id, policy): (CounterId, PolicyId),
+    algorithm: Algorithm,
+    (value, label): (CounterValue, Label),
+) {
+    if matches!(value.layout, CounterLayout::Variants(_)) && value.words.0[0] == 0 {
+        return counters.remove(id, policy);
+    }
+    counters.put_labelled(id, policy, (algorithm, label), value);
+}
+
+/// Merges the bins of a sliding window until it weighs about `weight`. Each variant keeps at least one.
+pub(crate) fn squeeze(counter: &mut CounterValue, weight: u64) {
+    let CounterLayout::Variants(bytes) = &counter.layout else { return sliding_bins::squeeze(counter, weight) };
+    if counter.weight() > weight && counter.words.0[2] == Algorithm::SlidingWindow as u64 {
+        let mut variants = decode(bytes);
+        let each = weight / variants.len().max(1) as u64;
+        variants.iter_mut().for_each(|variant| sliding_bins::squeeze(&mut variant.value, each));
+        counter.layout = CounterLayout::Variants(codec::encode(&variants).into());
+    }
+}
+
+/// Whether bytes from a snapshot are valid variants.
+pub(crate) fn are_variants(bytes: &[u8]) -> bool {
+    let is_valid = |variant: &StoredVariant| match &variant.value.layout {
+        CounterLayout::Words => true,
+        CounterLayout::Bins(older) => {
+            sliding_bins::are_older_bins(variant.value.words, older.as_deref().unwrap_or(&[]))
+        }
+        CounterLayout::Variants(_) => false,
+    };
+    let variants = postcard::from_bytes::<Vec<StoredVariant>>(bytes);
+    variants.is_ok_and(|variants| variants.len() <= VARIANTS_MAX && variants.iter().all(is_valid))
+}
