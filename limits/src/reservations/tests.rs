@@ -261,7 +261,7 @@ fn partial_request_gets_what_is_left() {
 }
 
 #[test]
-fn partial_request_that_no_counter_is_left_for_is_denied_after_a_few_attempts() {
+fn partial_request_that_no_counter_is_left_for_is_refused_after_a_few_attempts() {
     let limits = vec![limit("main", Algorithm::FixedWindow, 100_000, 60 * SECOND)];
     let settings = Settings { counters_max: 4, ..settings() };
     let mut world = World::with(settings, vec![Policy { limits, ..policy("p") }]);
@@ -270,7 +270,8 @@ fn partial_request_that_no_counter_is_left_for_is_denied_after_a_few_attempts() 
     world.decide(&client("c", 1));
     let partial = Attempt { partial: true, ..world.attempt_of("b", 200_000) };
     step_count::take();
-    assert!(!world.attempt(partial).decision.admitted);
+    let outcome = world.send(vec![ReservationCommand::Attempt(Box::new(partial)).into()]).remove(0);
+    assert!(matches!(outcome, Outcome::CountersFull(_)), "{outcome:?}");
     let steps = step_count::take();
     assert!(steps < 1000, "{steps} steps");
 }
@@ -481,7 +482,9 @@ fn unsettled_reservation_is_given_back_if_the_policy_says_so() {
         assert!(world.remaining("a") >= 949, "{algorithm:?}: {}", world.remaining("a"));
         let before = world.remaining("a");
         assert_eq!(world.settle(1, 600), Settled { charged: 600, refunded: 0, overdrawn: 0 }, "{algorithm:?}");
-        assert_eq!(world.remaining("a"), before - 600, "{algorithm:?}: a late settlement charges everything");
+        // The hits that a bucket had refilled were not given back, so they are not charged again.
+        let again = if algorithm == Algorithm::TokenBucket { 600 - 166 } else { 600 };
+        assert_eq!(world.remaining("a"), before - again, "{algorithm:?}");
         assert!(world.reserve(3, "a", 100));
         world.pass(100 * SECOND).tick();
         assert_eq!(world.remaining("a"), LIMIT, "{algorithm:?}");

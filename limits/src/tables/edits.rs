@@ -55,7 +55,7 @@ impl Edits {
     }
 
     /// The changes of a limit, the oldest first.
-    pub fn of<'a>(&'a self, limit: &'a Limit) -> impl Iterator<Item = &'a Edit> + Clone {
+    pub fn of<'a>(&'a self, limit: &'a Limit) -> impl DoubleEndedIterator<Item = &'a Edit> + Clone {
         self.list.iter().filter(move |edit| !edit.is_removed && is_same_limit(&edit.before, limit))
     }
 

@@ -251,7 +251,7 @@ fn settlement_does_not_grow_a_counter_beyond_the_bound() {
     world.raise(LATEST);
     assert!((0..20).all(|id| world.reserve(id, ["a", "b"][id as usize % 2], 1)));
     (0..20).for_each(|id| _ = world.pass(SECOND).settle(id, 2));
-    assert_eq!((world.machine.counters(), world.remaining("a")), (2, 80));
+    assert_eq!((world.machine.counters(), world.remaining("a")), (3, 80), "one and a half shares");
 }
 
 #[test]

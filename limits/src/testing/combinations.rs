@@ -176,11 +176,11 @@ fn small_sliding_window_stays_exact_next_to_a_large_override_of_its_length() {
 }
 
 #[test]
-fn policy_whose_overrides_share_counters_has_room_for_half_as_many_clients() {
-    for (key, clients) in [("plan", 1000), ("client_id", 2000)] {
+fn override_takes_no_room_from_clients_that_do_not_use_it() {
+    for key in ["plan", "client_id"] {
         let mut world = world(overridden(of(Algorithm::TokenBucket, 100, DAY), (key, "x"), 10, DAY));
         let is_decided = |number: &u32| matches!(world.decide(&client(&number.to_string(), 1)), Outcome::Decided(_));
-        assert_eq!((0..3000).filter(is_decided).count(), clients, "{key}");
+        assert_eq!((0..3000).filter(is_decided).count(), 2000, "{key}");
     }
 }
 
@@ -204,11 +204,11 @@ fn settlement_after_the_window_was_shorter_for_a_while_gives_back_no_later_hits(
 }
 
 #[test]
-fn settlement_after_a_shorter_override_has_dropped_its_hits_and_was_removed_gives_back_no_later_hits() {
+fn settlement_after_a_shorter_override_was_used_and_removed_gives_back_only_its_own_hits() {
     let mut world = world(overridden(of(Algorithm::SlidingWindow, 100, DAY), TRIAL, 100, SECOND));
     assert!(world.reserve(1, "a", 80) && world.pass(2 * SECOND).admits(&on_trial(4)));
     world.put(of(Algorithm::SlidingWindow, 100, DAY));
-    assert_eq!((world.settle(1, 0).refunded, world.remaining("a")), (0, 96));
+    assert_eq!((world.settle(1, 0).refunded, world.remaining("a")), (80, 96));
 }
 
 #[test]

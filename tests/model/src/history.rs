@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quorate_limits::feature_level::{CLIENT_QUOTAS, ELASTIC_SHARES, KEYSPACES, RESTORES};
+use quorate_limits::feature_level::{CLIENT_QUOTAS, ELASTIC_SHARES, ISOLATION, KEYSPACES, RESTORES};
 use quorate_limits::{
-    Attempt, Batch, ClusterTime, Command, Date, Descriptor, Lease, LockCommand, LockName, LockOutcome, Matched,
-    Outcome, OverrideChange, Owner, Part, PartOutcome, PolicyChange, Request, RequestKey, ReservationCommand,
+    Attempt, Batch, ClusterTime, Command, Date, Descriptor, Enforcement, Lease, LockCommand, LockName, LockOutcome,
+    Matched, Outcome, OverrideChange, Owner, Part, PartOutcome, PolicyChange, Request, RequestKey, ReservationCommand,
     ReservationId, ReservationOutcome, Reserve, Restore, Rules, Run, SessionId, Settings, StateMachine,
 };
 
@@ -84,7 +84,7 @@ impl History {
         }
         let (name, checked) = if self.changes_date() {
             ("a date", self.change_date())
-        } else if self.machine.feature_level() >= KEYSPACES && self.generator.happens(4) {
+        } else if self.machine.feature_level() >= KEYSPACES && !self.is_memory_short() && self.generator.happens(4) {
             ("operations on keys", self.use_keys())
         } else {
             let (name, command) = self.command();
@@ -103,6 +103,17 @@ impl History {
             self.apply(Some(Command::Key(keyspace.command(operation))))?;
         }
         Ok(())
+    }
+
+    /// Not with a shadow policy: no answer shows whether it has left a new client uncounted.
+    fn may_fill_shares(&self) -> bool {
+        let rules = self.machine.rules();
+        let has_shadow = rules.policies().any(|(.., policy)| policy.enforcement == Enforcement::Shadow);
+        self.machine.feature_level() >= ISOLATION && !has_shadow
+    }
+
+    fn is_memory_short(&self) -> bool {
+        self.machine.settings().counters_max < 100_000
     }
 
     fn changes_date(&mut self) -> bool {
@@ -174,6 +185,7 @@ impl History {
         let (reservation, hits) = (self.recent(|memory| &memory.reservations), self.generator.hits());
         let (reservation, id) = (reservation.unwrap_or(ReservationId(0)), self.new_id());
         let (name, command) = match kind {
+            0..5 if self.is_memory_short() => ("a new maximum", Command::SetCountersMax(100_000)),
             0..5 => ("a policy change", Command::ChangePolicies(self.policy_change())),
             5..22 => {
                 let request = self.generator.check();
@@ -205,6 +217,9 @@ impl History {
                 assert_eq!(self.machine.stale_index(&rebuilt), None, "an index differs from its rebuild");
                 self.machine = rebuilt;
                 return ("a restart", None);
+            }
+            85 | 90..92 if self.may_fill_shares() => {
+                ("a low maximum", Command::SetCountersMax(4 + self.generator.below(12)))
             }
             85 if self.machine.feature_level() >= ELASTIC_SHARES => {
                 ("a new maximum", Command::SetCountersMax(100_000 + self.generator.below(100_000)))

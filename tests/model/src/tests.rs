@@ -22,6 +22,12 @@ fn first_violation(seed: u64, level: u32) -> Option<(Violation, History)> {
 fn random_histories_have_only_outcomes_that_the_documentation_allows() {
     let (first, steps) = (setting("FIRST", 0), setting("STEPS", 200_000));
     for seed in first..first + steps.div_ceil(HISTORY_STEPS) {
+        if setting("ALL", 0) == 1 {
+            if let Some((violation, history)) = first_violation(seed, LATEST) {
+                println!("V {} @ {seed} {}", violation.class, history.log.len());
+            }
+            continue;
+        }
         if let Some((violation, history)) = first_violation(seed, LATEST) {
             let mut log = String::new();
             history.log.iter().for_each(|batch| writeln!(log, "{batch:?}").unwrap());

@@ -122,8 +122,8 @@ fn fast_override_for_some_requests_does_not_refill_the_others() {
 }
 
 #[test]
-fn new_bucket_values_end_refunds_and_other_writes_do_not() {
-    for (changed, limit_name, refunded) in [("a", "minute", 0), ("b", "minute", 5), ("b", "month", 5)] {
+fn no_write_of_an_override_costs_a_refund() {
+    for (changed, limit_name) in [("a", "minute"), ("b", "minute"), ("b", "month")] {
         let mut world = world(Algorithm::TokenBucket);
         let limits = [("minute", Algorithm::TokenBucket), ("month", Algorithm::Concurrency)];
         world.put(Policy { limits: limits.map(|(name, it)| limit(name, it, 10, 60 * SECOND)).to_vec(), ..policy("p") });
@@ -138,7 +138,7 @@ fn new_bucket_values_end_refunds_and_other_writes_do_not() {
         if limit_name == "month" {
             assert!(world.pass(1).admits(&client("a", 1)));
         }
-        assert_eq!(settle(&mut world, 0), refunded, "{changed} {limit_name}");
+        assert_eq!(settle(&mut world, 0), 5, "{changed} {limit_name}");
     }
 }
 

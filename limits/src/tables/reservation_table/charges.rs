@@ -30,7 +30,7 @@ pub struct ChargeIndex {
 impl ChargeIndex {
     /// Adds the charges of a reservation, or removes them.
     pub(super) fn index(&mut self, id: ReservationId, reservation: &Reservation, is_added: bool) {
-        for charge in reservation.charges.iter().filter(|charge| charge.hits > 0) {
+        for charge in reservation.charges.iter().filter(|charge| charge.hits > 0 && !reservation.is_refunded(charge)) {
             let (counter, total) = (charge.counter, charge.total(charge.hits));
             if reservation.is_lease {
                 set_member(&mut self.leases, (counter, reservation.end, id), is_added);

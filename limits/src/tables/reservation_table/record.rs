@@ -142,7 +142,7 @@ impl Reservation {
 
     /// Whether a charge was given back at the expiry, as far as that was possible.
     pub fn is_refunded(&self, charge: &ReservedCharge) -> bool {
-        charge.on_expiry == OnExpiry::Refund && self.summary.is_some_and(|summary| summary.has_expired)
+        charge.is_refunded_at_end() && self.summary.is_some_and(|summary| summary.has_expired)
     }
 
     /// Keeps it in force until `until`, as far as its timeout allows at `now`.

@@ -29,7 +29,7 @@ impl ReservationTable {
             }
             self.change_charges(id, |reservation, charges| {
                 // No policy can trace a charge of revision 0, so it is never given back.
-                for charge in charges.iter_mut().filter(|charge| charge.hits > 0) {
+                for charge in charges.iter_mut().filter(|charge| charge.hits > 0 && !reservation.is_refunded(charge)) {
                     (charge.revision, charge.on_expiry) = (0, OnExpiry::Keep);
                 }
                 reservation.summary.iter_mut().for_each(|summary| summary.has_refund = false);

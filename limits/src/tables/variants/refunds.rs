@@ -55,16 +55,17 @@ impl Variants {
         let mut most = 0;
         for variant in self.list.iter_mut().filter(|variant| variant.refunds_from <= charged_at) {
             let (value, limit, is_plain) = (&variant.value, &variant.limit, variant.has_terms_of(site.plain));
-            let (after, refunded) = if variant.has_terms_of(&refund.applied.limit) && edits.is_empty() {
-                algorithm::give_back(value, now, limit, hits, refund.others, charged_at)
-            } else {
-                let by_charge =
-                    if was_plain && (is_plain || !refund.applied.is_overridden) { by_plain } else { by_own };
-                let by_variant = if is_plain { by_plain } else { still_counting(refund, &[], limit, now) };
-                // What a bucket has refilled is subtracted already.
-                let since = if limit.algorithm == Algorithm::TokenBucket { now } else { charged_at };
-                algorithm::give_back(value, now, limit, by_charge.min(by_variant), 0, since)
-            };
+            let (after, refunded) =
+                if variant.has_terms_of(&refund.applied.limit) && (edits.is_empty() || refund.applied.is_overridden) {
+                    algorithm::give_back(value, now, limit, hits, refund.others, charged_at)
+                } else {
+                    let by_charge =
+                        if was_plain && (is_plain || !refund.applied.is_overridden) { by_plain } else { by_own };
+                    let by_variant = if is_plain { by_plain } else { still_counting(refund, &[], limit, now) };
+                    // What a bucket has refilled is subtracted already.
+                    let since = if limit.algorithm == Algorithm::TokenBucket { now } else { charged_at };
+                    algorithm::give_back(value, now, limit, by_charge.min(by_variant), 0, since)
+                };
             if refunded > 0 {
                 variant.set_refunded(after);
             }
@@ -77,11 +78,16 @@ impl Variants {
 impl Variant {
     /// The hits of open reservations that may still be given back.
     fn kept(&self, site: &CounterSite<'_>, now: ClusterTime) -> u64 {
-        let since = algorithm::counts_since(&self.value, now, &self.limit);
-        // A bucket may have refilled more slowly before an edit.
-        let was_edited = self.limit.algorithm == Algorithm::TokenBucket
-            && site.row.edits.of(site.plain).any(|edit| edit.at >= since);
-        site.reserved.kept_in(site.id, site.policy, if was_edited { ClusterTime(0) } else { since })
+        let mut since = algorithm::counts_since(&self.value, now, &self.limit);
+        if self.limit.algorithm == Algorithm::TokenBucket && self.has_terms_of(site.plain) {
+            // It may have refilled more slowly before an edit.
+            for edit in site.row.edits.of(site.plain).rev() {
+                if edit.at >= since {
+                    since = since.min(algorithm::counts_since(&self.value, edit.at, &edit.before));
+                }
+            }
+        }
+        site.reserved.kept_in(site.id, site.policy, since)
     }
 }
 

@@ -116,8 +116,13 @@ impl<'a> CounterSite<'a> {
     /// Whether the value of a counter's only variant says everything about it.
     fn needs_no_extension(&self, only: &Variant, now: ClusterTime) -> bool {
         let is_read_alike = || {
-            let read = Variants::read(only.value.clone(), Label::default(), (self.row, self.plain), now);
-            read.list.first().is_some_and(|read| read.value == only.value)
+            let read = Variants::read(
+                only.value.clone(),
+                Label::default().overridden(only.is_overridden),
+                (self.row, self.plain),
+                now,
+            );
+            matches!(read.list.as_slice(), [read] if read.value == only.value)
         };
         only.has_terms_of(self.plain)
             && only.own_end == algorithm::end(&only.value, self.plain)
@@ -191,7 +196,9 @@ impl Variants {
             return self.list.push(variant);
         };
         let other = &mut self.list[position];
-        let height = |it: &Variant| (algorithm::used(Some(&it.value), self.now, &it.limit), it.own_end);
+        let height = |it: &Variant| {
+            (algorithm::used(Some(&it.value), self.now, &it.limit), algorithm::end(&it.value, &it.limit))
+        };
         if height(&variant) > height(other) {
             std::mem::swap(other, &mut variant);
         }

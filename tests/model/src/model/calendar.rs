@@ -165,6 +165,11 @@ impl Model {
         window.used = (window.used.0 + hits, window.used.1 + hits);
     }
 
+    /// So many hits of the last charge may not have been made.
+    pub(super) fn doubt_hits_in_window(&mut self, key: CounterKey, hits: u64) {
+        self.windows.get_mut(&key).into_iter().for_each(|window| window.used.0 = window.used.0.saturating_sub(hits));
+    }
+
     /// Unused hits go back to their own window only. After a change of the policy they need not.
     pub(super) fn give_back_to_window(&mut self, key: CounterKey, id: ReservationId, hits: u64, is_changed: bool) {
         let today = self.today();

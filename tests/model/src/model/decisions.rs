@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_limits::{
     Algorithm, Bounds, Charge, Consistency, Decision, Enforcement, LimitState, Overdraft, Overridden, Period, Policy,
+    PolicyId,
 };
 
 use super::counter::Counter;
@@ -34,12 +35,11 @@ impl Model {
         for charge in charges {
             let policy = &self.policies[&charge.policy];
             let (overridden, mut periods) = (charge.resolved.overridden, charge.resolved.periods.iter().copied());
-            let view = if let Overridden::Object(_) = overridden { View::of_object } else { View::of };
             let limits = self.limits(policy, overridden).unwrap_or_default();
             lines.extend(limits.iter().zip(&charge.counters).map(|(limit, id)| Line {
                 key: (charge.policy, *id),
                 name: limit.name.clone(),
-                view: view(policy, limit, charge.given),
+                view: View { is_overridden: overridden != Overridden::None, ..View::of(policy, limit, charge.given) },
                 period: limit.calendar.as_ref().and_then(|calendar| Some((calendar.period, periods.next()?))),
                 charge: charge.clone(),
                 is_enforced: policy.enforcement == Enforcement::Enforce,
@@ -94,16 +94,6 @@ impl Model {
 
     fn charge(&mut self, lines: &[Line], request: Option<SlotRequest>) -> Result<u64, Violation> {
         let (first, hits) = (&lines[0], lines.iter().map(|line| line.charge.hits).sum::<i64>());
-        // Private terms count their own hits, although the request takes them back under other terms.
-        let is_mixed = lines.iter().any(|line| line.view.terms != first.view.terms);
-        if is_mixed && lines.iter().any(|line| line.view.is_private) && lines.iter().any(|line| line.charge.hits < 0) {
-            let views: Vec<View> = lines.iter().map(|line| line.view).collect();
-            let charged = lines.iter().map(|line| line.charge.hits.max(0).unsigned_abs()).sum();
-            self.counters
-                .entry(first.key)
-                .or_insert_with(|| Counter::new(&first.name))
-                .may_charge(self.now, &views, charged);
-        }
         if hits == 0 || first.view.terms.algorithm == Algorithm::Concurrency {
             return Ok(0);
         }
@@ -115,13 +105,21 @@ impl Model {
             self.charge_window(first, period, hits.unsigned_abs(), request.map(|request| request.id));
             return Ok(hits.unsigned_abs());
         }
-        let all = self.views(first.key.0, &first.name);
-        let may_overdraw = self.policies[&first.key.0].options.overdraft == Overdraft::Allow;
         let counter = self.counters.entry(first.key).or_insert_with(|| Counter::new(&first.name));
-        if may_overdraw && views.iter().any(|view| view.terms.is_bucket() && counter.may_hide_use(view.terms)) {
-            counter.see(&all);
+        let hits = hits.unsigned_abs();
+        let added = counter.charge(self.now, &views, (hits, hits), request.map(|request| request.id));
+        if self.is_memory_short {
+            counter.may_merge_bins(self.now);
         }
-        Ok(counter.charge(self.now, &views, hits.unsigned_abs(), may_overdraw, request.map(|request| request.id)))
+        Ok(added)
+    }
+
+    /// Checks that a full share refuses only a client that its policy does not count.
+    pub(super) fn check_full(&self, charges: &[Charge], policy: PolicyId) -> Checked {
+        let is_counted = |line: &Line| self.used(line, 0).0 > 0 || self.slots_in_use(line.key.1).0 > 0;
+        let is_new = |charge: &Charge| !self.lines(std::slice::from_ref(charge)).iter().any(is_counted);
+        let has_new = charges.iter().any(|charge| charge.policy == policy && is_new(charge));
+        ensure(self.is_memory_short && has_new, "a client is refused for space", || format!("{charges:?}"))
     }
 
     fn refund(&mut self, line: &Line, views: &[View], hits: u64) -> Checked {
@@ -187,15 +185,16 @@ impl Model {
         let circumstances = [
             (options.overdraft == Overdraft::Allow, " with overdraft"),
             (options.consistency == Consistency::Leased && line.charge.given.is_some(), " leased with a given limit"),
-            (counter.is_some_and(|counter| counter.is_shared), " shared by overrides"),
-            (counter.is_some_and(|counter| counter.is_changed), " after a policy change"),
+            (counter.is_some_and(Counter::has_mixed_terms), " shared by overrides"),
+            (counter.is_some_and(Counter::was_edited), " after a policy change"),
         ];
         let circumstances: String = circumstances.iter().filter(|(is, _)| *is).map(|(_, text)| *text).collect();
         let class = format!("{:?}{circumstances} {what}", line.view.terms.algorithm);
         let used = self.used(line, 0);
         ensure(false, &class, || {
             format!(
-                "{state:?} of {:?}, but {used:?} are used: {counter:?} {:?}",
+                "{:?}: {state:?} of {:?}, but {used:?} are used: {counter:?} {:?}",
+                line.key,
                 line.view,
                 self.windows.get(&line.key)
             )

@@ -14,7 +14,7 @@ mod terms;
 use std::collections::BTreeMap;
 use std::fmt;
 
-use quorate_limits::{Command, CounterId, LockEvent, Outcome, Policy, PolicyId, PolicyName, ReservationId};
+use quorate_limits::{Algorithm, Command, CounterId, LockEvent, Outcome, Policy, PolicyId, PolicyName, ReservationId};
 
 use self::calendar::Window;
 use self::counter::Counter;
@@ -23,7 +23,7 @@ use self::locks::Holder;
 use self::overrides::Object;
 use self::reservations::{FirstAnswer, Reservation};
 use self::slots::Waiter;
-use self::terms::View;
+use self::terms::{Terms, View};
 
 /// An outcome that the documentation does not allow.
 #[derive(Clone, Debug)]
@@ -45,6 +45,9 @@ pub fn ensure(holds: bool, class: &str, detail: impl FnOnce() -> String) -> Chec
     if holds { Ok(()) } else { Err(Violation { class: class.to_owned(), detail: detail() }) }
 }
 
+/// No history fills a share of this many counters.
+const SHORT_MEMORY: u64 = 1000;
+
 /// A policy that is deleted and created again has another id, and counts from zero.
 type CounterKey = (PolicyId, CounterId);
 
@@ -52,12 +55,13 @@ type CounterKey = (PolicyId, CounterId);
 pub struct Model {
     now: u64,
     policies: BTreeMap<PolicyId, Policy>,
-    /// How often the terms of each policy have changed.
-    changes: BTreeMap<PolicyId, u64>,
-    /// The `QuotaOverride`s, how many ids they have got, and when those of each policy have last changed.
+    /// The last terms of each limit, also of one that was removed and may come back.
+    plain_terms: BTreeMap<(PolicyId, String, Algorithm), Terms>,
+    /// The `QuotaOverride`s, and how many ids they have got.
     objects: BTreeMap<PolicyName, Object>,
     object_ids: u64,
-    objects_changed: BTreeMap<PolicyId, u64>,
+    /// Whether the maximum of counters is so low that shares may be full.
+    is_memory_short: bool,
     /// The date minus cluster time, and whether the present leader has confirmed it.
     offset: Option<i64>,
     is_confirmed: bool,
@@ -95,49 +99,23 @@ impl Model {
 
     /// Replaces all policies.
     pub fn set_policies(&mut self, policies: BTreeMap<PolicyId, Policy>) {
-        let terms = |policy: &Policy| {
-            let views = policy.limits.iter().flat_map(|limit| View::inline(policy, &limit.name));
-            let names: Vec<_> = policy.limits.iter().map(|limit| limit.name.clone()).collect();
-            let matches: Vec<_> =
-                policy.overrides.iter().map(|over| (over.matches.clone(), over.is_exempt())).collect();
-            (
-                names,
-                matches,
-                (policy.count_by.clone(), policy.options.addresses.clone()),
-                views.map(|view| view.terms).collect::<Vec<_>>(),
-            )
-        };
         self.counters.retain(|(policy, _), _| policies.contains_key(policy));
         self.windows.retain(|(policy, _), _| policies.contains_key(policy));
         for (id, new) in &policies {
-            let before = self.policies.get(id);
-            if before == Some(new) {
-                continue;
-            }
-            if before.is_some_and(|before| terms(before) != terms(new)) {
-                *self.changes.entry(*id).or_default() += 1;
-                self.change_terms(*id, |_| true);
+            if self.policies.get(id).is_some_and(|before| before != new) {
                 self.change_calendars(*id, new);
             }
-            if self.objects.values().any(|object| object.definition.policy_name() == new.name) {
-                self.change_objects_of(&new.name);
-                self.objects_changed.insert(*id, self.now);
+            for limit in &new.limits {
+                let after = View::of(new, limit, None);
+                let before = self.plain_terms.insert((*id, limit.name.clone(), limit.algorithm), after.terms);
+                let Some(before) = before.filter(|before| *before != after.terms) else { continue };
+                let own = self.counters.iter_mut().filter(|((policy, _), counter)| {
+                    policy == id && counter.limit == limit.name && counter.algorithm() == Some(limit.algorithm)
+                });
+                own.for_each(|(_, counter)| counter.edit(self.now, before, after));
             }
         }
         self.policies = policies;
-    }
-
-    /// The terms of a policy are about to change, for those limits whose present views `are_affected`.
-    fn change_terms(&mut self, policy: PolicyId, are_affected: impl Fn(&[View]) -> bool) {
-        let keys: Vec<CounterKey> = self.counters.keys().copied().filter(|(other, _)| *other == policy).collect();
-        for key in keys {
-            let mut views = self.views(policy, &self.counters[&key].limit);
-            let counter = self.counters.get_mut(&key).unwrap();
-            views.retain(|view| Some(view.terms.algorithm) == counter.algorithm());
-            if are_affected(&views) {
-                counter.change_terms(self.now, &views);
-            }
-        }
     }
 
     /// Checks the outcome of a command that was matched against the current policies, and follows it.
@@ -154,12 +132,12 @@ impl Model {
             (Command::Reservation(command), _) => self.apply_to_reservations(command, outcome),
             (Command::Key(command), Outcome::Key(reply)) => self.keys.apply(self.now, command, *reply),
             (Command::Lock(command), Outcome::Lock(outcome)) => self.apply_to_locks(command, outcome),
-            // The caller follows these with `set_policies`. Client names have no effect on quotas, nor has a maximum of
-            // counters that is not reached.
-            (
-                Command::ChangePolicies(_) | Command::Staging(_) | Command::ClientName(_) | Command::SetCountersMax(_),
-                _,
-            ) => Ok(()),
+            (Command::SetCountersMax(max), _) => {
+                self.is_memory_short = *max < SHORT_MEMORY;
+                Ok(())
+            }
+            // The caller follows these with `set_policies`. Client names have no effect on quotas.
+            (Command::ChangePolicies(_) | Command::Staging(_) | Command::ClientName(_), _) => Ok(()),
             (Command::ChangeOverrides(change), Outcome::Overrides(outcome)) => self.change_objects(change, outcome),
             (Command::Decide { charges, .. } | Command::Reset { charges, .. }, _) => {
                 self.check_outdated(charges, outcome)

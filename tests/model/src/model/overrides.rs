@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 
 use quorate_limits::{
     Algorithm, Charge, Limit, Outcome, Overridden, OverrideChange, OverrideId, OverrideOutcome, OverrideRefusal, Owner,
-    Policy, PolicyId, PolicyName, QuotaOverride, Resolved,
+    Policy, QuotaOverride, Resolved,
 };
 
-use super::terms::View;
 use super::{Checked, Model, ensure, unexpected};
 
 pub struct Object {
@@ -30,19 +29,18 @@ impl Model {
             _ => return unexpected(change, outcome),
         };
         for name in &change.delete {
-            self.remove_object(name);
+            self.objects.remove(name);
         }
         for definition in &change.put {
             if self.objects.get(&definition.name).is_some_and(|object| object.definition == *definition) {
                 continue;
             }
-            let before = self.remove_object(&definition.name);
+            let before = self.objects.remove(&definition.name);
             let same = before.filter(|it| {
                 (&it.definition.policy, &it.definition.matches) == (&definition.policy, &definition.matches)
             });
             self.object_ids += u64::from(same.is_none());
             let id = same.map_or(OverrideId(self.object_ids), |object| object.id);
-            self.change_objects_of(&definition.policy_name());
             let object =
                 Object { definition: definition.clone(), id, owner: change.owner, revision, is_expired: false };
             self.objects.insert(definition.name.clone(), object);
@@ -51,35 +49,14 @@ impl Model {
         Ok(())
     }
 
-    fn remove_object(&mut self, name: &PolicyName) -> Option<Object> {
-        if let Some(object) = self.objects.get(name).filter(|object| !object.is_expired) {
-            self.change_objects_of(&object.definition.policy_name());
-        }
-        self.objects.remove(name)
-    }
-
     /// An override expires for good, whatever the date does afterwards.
     pub(super) fn expire_objects(&mut self) {
         let Some(date) = self.date() else { return };
         let is_due = |object: &Object| !object.is_expired && object.definition.expires_at.is_some_and(|at| at <= date);
         let due: Vec<_> = self.objects.values().filter(|it| is_due(it)).map(|it| it.definition.clone()).collect();
         for definition in due {
-            self.change_objects_of(&definition.policy_name());
             self.objects.get_mut(&definition.name).unwrap().is_expired = true;
         }
-    }
-
-    /// The overrides of a policy are about to change. Limits whose terms are the same for all clients must not notice.
-    pub(super) fn change_objects_of(&mut self, policy: &PolicyName) {
-        if let Some(id) = self.policies.iter().find_map(|(id, it)| (it.name == *policy).then_some(*id)) {
-            self.objects_changed.insert(id, self.now);
-            self.change_terms(id, may_vary);
-        }
-    }
-
-    /// Whether a client of a limit with these views may have come under other terms since this time.
-    pub(super) fn may_have_other_terms(&self, policy: PolicyId, views: &[View], since: u64) -> bool {
-        self.objects_changed.get(&policy).is_some_and(|changed| *changed >= since) && may_vary(views)
     }
 
     /// Compares the overrides that have not expired.
@@ -105,14 +82,6 @@ impl Model {
         }
     }
 
-    /// The limit of this name without an override, and then with each override of both kinds.
-    pub(super) fn views(&self, policy: PolicyId, name: &str) -> Vec<View> {
-        let Some(policy) = self.policies.get(&policy) else { return Vec::new() };
-        let limits = self.objects_of(policy).filter_map(|object| applied(&object.definition, policy)).flatten();
-        let of_objects = limits.filter(|limit| limit.name == name).map(|limit| View::of_object(policy, &limit, None));
-        View::inline(policy, name).into_iter().chain(of_objects).collect()
-    }
-
     /// Checks that a request may be decided as it was matched.
     pub(super) fn check_current(&self, charges: &[Charge]) -> Checked {
         for charge in charges {
@@ -130,6 +99,7 @@ impl Model {
     pub(super) fn check_outdated(&self, charges: &[Charge], outcome: &Outcome) -> Checked {
         match outcome {
             Outcome::OverridesChanged { .. } => Ok(()),
+            Outcome::CountersFull(policy) => self.check_full(charges, *policy),
             Outcome::OtherDate(date) if *date == self.date() && charges.iter().any(|it| self.needs_other_date(it)) => {
                 Ok(())
             }
@@ -148,10 +118,6 @@ impl Model {
         periods.len() != calendars
             || periods.iter().any(|it| today.is_none_or(|today| today < it.start || it.end <= today))
     }
-}
-
-fn may_vary(views: &[View]) -> bool {
-    views.iter().any(|view| view.terms.is_bucket() || view.terms != views[0].terms)
 }
 
 /// `None` if an override names a limit that the policy lacks, or a value that the limit cannot have.

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use quorate_limits::{
-    Algorithm, Attempt, Attempted, Charge, CounterId, KeyMatch, Lease, Leased, LimitState, OnExpiry, Outcome,
-    Overridden, ReservationCommand, ReservationId, ReservationOutcome, Settled,
+    Algorithm, Attempt, Attempted, Charge, CounterId, Enforcement, Lease, Leased, LimitState, OnExpiry, Outcome,
+    ReservationCommand, ReservationId, ReservationOutcome, Settled,
 };
 
 use super::counter::{Counter, OpenCharge};
@@ -49,13 +49,10 @@ struct Part {
     on_expiry: OnExpiry,
     /// False after a restore.
     is_refundable: bool,
-    /// The conditions of the policy's inline overrides, and whether they exempt. If they change, it is unknown which override applies.
-    overrides: Vec<(Vec<KeyMatch>, bool)>,
-    /// How often the policy's terms had changed.
-    changes: u64,
-    was_shared: bool,
-    /// The views of its limit at that time. They count again if the policy is changed back.
-    views: Vec<View>,
+    /// Whether it was given back at the expiry. `hits` and `added` are then what has stayed charged.
+    is_refunded: bool,
+    /// Whether it had the policy's own terms.
+    was_plain: bool,
 }
 
 pub struct FirstAnswer {
@@ -163,7 +160,7 @@ impl Model {
             self.note_wait(&charges, request, reserve.wait_ns, answer)?;
             let lines = self.lines(&charges).into_iter();
             let slots = lines.filter(|line| line.is_enforced && line.view.terms.algorithm == Algorithm::Concurrency);
-            let longest = if charges.iter().all(|charge| charge.counters.is_empty()) { MINUTE } else { u64::MAX };
+            let longest = if charges.is_empty() { MINUTE } else { u64::MAX };
             let timeout = slots.map(|line| line.view.terms.window).fold(longest, u64::min);
             let expected = is_admitted.then_some((request.id, reserve.ttl_ns.min(timeout)));
             ensure(answer.reservation == expected, "a reservation has a wrong time", || format!("{answer:?}"))?;
@@ -218,23 +215,20 @@ impl Model {
         let (mut parts, mut taken) = (Vec::new(), Vec::new());
         for Charged { mut lines, added } in charged {
             let (times, line) = (lines.len() as u64, lines.swap_remove(0));
-            let key = line.key;
             let (policy, hits) = (&self.policies[&line.key.0], line.charge.hits.unsigned_abs());
             if line.view.terms.algorithm == Algorithm::Concurrency {
                 taken.push((line.key.1, slots * times, line.view.terms.window));
             } else {
-                let overrides = policy.overrides.iter().map(|over| (over.matches.clone(), over.is_exempt())).collect();
+                let plain = View::plain(policy, &line.name, line.view.terms.algorithm);
                 parts.push(Part {
-                    views: self.views(key.0, &line.name),
+                    was_plain: plain.is_some_and(|plain| plain.terms == line.view.terms),
                     line,
                     times,
                     hits,
                     added: added / times,
                     on_expiry: policy.options.on_expiry,
                     is_refundable: true,
-                    overrides,
-                    was_shared: self.counters.get(&key).is_some_and(|counter| !counter.is_exact()),
-                    changes: self.changes.get(&key.0).copied().unwrap_or(0),
+                    is_refunded: false,
                 });
             }
         }
@@ -272,10 +266,12 @@ impl Model {
     }
 
     fn settle(&mut self, id: ReservationId, used: u64, settled: Settled) -> Checked {
-        let parts = || self.reservations[&id].parts.iter();
-        let unused =
-            parts().filter(|part| part.is_refundable).map(|part| part.hits.saturating_sub(used)).max().unwrap_or(0);
-        let beyond = parts().map(|part| used.saturating_sub(part.hits)).max().unwrap_or(0);
+        let is_shown =
+            |part: &&Part| self.policies.get(&part.line.key.0).is_some_and(|it| it.enforcement == Enforcement::Enforce);
+        let parts = || self.reservations[&id].parts.iter().filter(is_shown);
+        let refundable = parts().filter(|part| part.is_refundable && !part.is_refunded);
+        let unused = refundable.map(|part| part.hits.saturating_sub(used)).max().unwrap_or(0);
+        let beyond = parts().map(|part| part.beyond(used).1).max().unwrap_or(0);
         let is_possible = settled.charged == used && settled.refunded <= unused && settled.overdrawn <= beyond;
         ensure(is_possible, "a settlement reports wrong hits", || format!("{settled:?} for {used}"))?;
         self.replace_hits(id, used, |_| true);
@@ -287,60 +283,50 @@ impl Model {
     fn replace_hits(&mut self, id: ReservationId, used: u64, of: impl Fn(&Part) -> bool) {
         let mut reservation = self.reservations.remove(&id).unwrap();
         for part in reservation.parts.iter_mut().filter(|part| of(part)) {
-            self.replace_hits_of(part, (id, reservation.charged_at), used);
-            (part.hits, part.added) = (0, 0);
+            let (least, most) = self.give_back(part, (id, reservation.charged_at), used);
+            self.charge_beyond(part, used);
+            (part.hits, part.added, part.is_refunded) = (part.hits - least, part.added.saturating_sub(most), true);
         }
         self.reservations.insert(id, reservation);
     }
 
-    fn replace_hits_of(&mut self, part: &Part, (id, at): (ReservationId, u64), used: u64) {
+    /// The limit of a part without an override. A limit with another name or algorithm has other counters.
+    fn plain_view(&self, Part { line, .. }: &Part) -> Option<View> {
+        View::plain(self.policies.get(&line.key.0)?, &line.name, line.view.terms.algorithm)
+    }
+
+    /// Returns the hits of the request that are given back: at least, and at most.
+    fn give_back(&mut self, part: &Part, (id, at): (ReservationId, u64), used: u64) -> (u64, u64) {
         let &Part { ref line, times, hits, added, .. } = part;
-        let mut all = self.views(line.key.0, &line.name);
-        // A limit with another name or algorithm has other counters.
-        all.retain(|view| view.terms.algorithm == line.view.terms.algorithm);
-        let Some(policy) = self.policies.get(&line.key.0).filter(|_| !all.is_empty()) else { return };
-        let is_changed = self.changes.get(&line.key.0).is_some_and(|changes| *changes > part.changes);
+        if used >= hits || !part.is_refundable || part.is_refunded || self.plain_view(part).is_none() {
+            return (0, 0);
+        }
         if line.period.is_some() {
-            let unused = if part.is_refundable { hits.saturating_sub(used) } else { 0 };
-            self.give_back_to_window(line.key, id, unused * times, is_changed);
-            return self.charge_more_to_window(line, used.saturating_sub(hits) * times, all[0].terms);
+            let before = self.used(line, 0);
+            self.give_back_to_window(line.key, id, (hits - used) * times, false);
+            return ((before.1 - self.used(line, 0).1).min(before.0) / times, hits - used);
         }
-        let overridden = line.charge.resolved.overridden;
-        let is_same = policy.overrides.iter().map(|it| (it.matches.clone(), it.is_exempt())).eq(part.overrides.clone());
-        let limits = self.limits(policy, overridden).filter(|_| is_same || matches!(overridden, Overridden::Object(_)));
-        let own = limits.into_iter().flatten().find(|limit| limit.name == line.name);
-        let own = own.map(|limit| View::of_object(policy, &limit, None));
-        let is_unsure = self.may_have_other_terms(line.key.0, &all, at);
-        let views = match own.filter(|_| !is_unsure) {
-            Some(own) => vec![own],
-            None if is_unsure => [&all[..], &[line.view]].concat(),
-            None => all.clone(),
-        };
-        let objects = self.objects.values().map(|it| &it.definition).filter(|it| it.policy_name() == policy.name);
-        let mut values = objects.flat_map(|it| &it.limits).filter(|it| it.name == line.name);
-        let has_other_values = values.any(|it| it.limit.or(it.burst).is_some());
+        let charge = OpenCharge { id, at, terms: line.view.terms, hits: (added * times, hits * times) };
         let counter = self.counters.entry(line.key).or_insert_with(|| Counter::new(&line.name));
-        if is_unsure {
-            counter.change_terms(self.now, &all);
+        let (least, most) = counter.give_back(self.now, &charge, used * times);
+        (least / times, most.div_ceil(times))
+    }
+
+    /// Charges what was used beyond a reservation, under the terms that it had.
+    fn charge_beyond(&mut self, part: &Part, used: u64) {
+        let ((least, most), line) = (part.beyond(used), &part.line);
+        let Some(plain) = self.plain_view(part).filter(|_| most > 0) else { return };
+        if line.period.is_some() {
+            self.charge_more_to_window(line, most * part.times, plain.terms);
+            return self.doubt_hits_in_window(line.key, (most - least) * part.times);
         }
-        if used < hits && part.is_refundable {
-            let charge = OpenCharge { id, at, terms: line.view.terms, hits: (added * times, hits * times) };
-            counter.give_back(self.now, views[0], &charge, used * times);
-        }
-        if used > hits {
-            if is_unsure && line.view.terms.is_bucket() {
-                counter.refill_unsurely(self.now, &[line.view, own.unwrap_or(line.view)]);
-            }
-            let is_changed = is_changed || is_unsure;
-            let others = if is_changed || part.was_shared || counter.may_hide_use(views[0].terms) {
-                [&all[..], &part.views].concat()
-            } else {
-                views.clone()
-            };
-            counter.charge_more(self.now, (&views, &others), is_changed, (used - hits) * times);
-            if is_unsure && line.view.terms.is_bucket() && !has_other_values {
-                counter.may_forgive(&all);
-            }
+        let plain = View { is_overridden: line.view.is_overridden, ..plain };
+        let views = [line.view.is_overridden.then_some(line.view), part.was_plain.then_some(plain)];
+        let views: Vec<View> = views.into_iter().flatten().collect();
+        let counter = self.counters.entry(line.key).or_insert_with(|| Counter::new(&line.name));
+        counter.charge(self.now, &views, (least * part.times, most * part.times), None);
+        if self.is_memory_short {
+            counter.may_merge_bins(self.now);
         }
     }
 
@@ -425,8 +411,7 @@ impl Model {
             .iter()
             .filter(|(_, it)| !it.is_lease && matches!(it.state, State::InForce | State::Expired));
         let parts = open.flat_map(|(id, it)| it.parts.iter().map(move |part| (*id, it.charged_at, part)));
-        // A policy that was deleted and created again has the same counter ids.
-        let parts = parts.filter(|(.., part)| part.line.key.1 == key.1 && part.hits > 0);
+        let parts = parts.filter(|(.., part)| part.line.key == key && part.hits > 0 && !part.is_refunded);
         let hits = |part: &Part| (part.added * part.times, part.hits * part.times);
         parts.map(|(id, at, part)| OpenCharge { id, at, terms: part.line.view.terms, hits: hits(part) }).collect()
     }
@@ -446,6 +431,13 @@ impl Model {
         for counter in charges.into_iter().flat_map(|charge| &charge.counters) {
             self.reservations.retain(|_, it| !(it.is_lease && it.state == State::Expired && it.has(*counter)));
         }
+    }
+}
+
+impl Part {
+    /// The hits that a settlement must add: at least, and at most. What was not given back is not charged again.
+    fn beyond(&self, used: u64) -> (u64, u64) {
+        (used.saturating_sub(self.hits), used.saturating_sub(if self.is_refunded { self.added } else { self.hits }))
     }
 }
 

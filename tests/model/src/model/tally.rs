@@ -51,9 +51,9 @@ impl Tally {
         self.units().div_ceil(HIT).try_into().unwrap()
     }
 
-    /// Whether a bucket holds at least one hit more than these terms can owe.
+    /// Whether a bucket holds more than these terms can owe.
     pub fn exceeds_debt_max(&self, terms: Terms) -> bool {
-        terms.is_bucket() && self.units() >= debt_max(terms) + HIT
+        terms.is_bucket() && self.units() > debt_max(terms)
     }
 
     /// A copy without what no longer counts.
@@ -76,13 +76,23 @@ impl Tally {
             return;
         }
         self.forgive(terms);
+        self.drain(now, terms);
+    }
+
+    /// Removes what has expired or refilled, but keeps what a bucket cannot owe.
+    pub fn age_without_forgiving(&mut self, now: u64, terms: Terms) {
+        self.change_window(terms);
+        if terms.is_bucket() { self.drain(now, terms) } else { self.expire(now, terms) }
+    }
+
+    fn drain(&mut self, now: u64, terms: Terms) {
         self.take_oldest(self.refill(now - self.refilled_at, terms), |_| true);
         self.entries.retain(|entry| entry.units > 0);
         self.refilled_at = now;
     }
 
     /// Removes what a bucket cannot owe.
-    pub fn forgive(&mut self, terms: Terms) {
+    fn forgive(&mut self, terms: Terms) {
         self.take_oldest(self.units().saturating_sub(debt_max(terms)), |_| true);
     }
 

@@ -18,8 +18,7 @@ pub struct Terms {
 pub struct View {
     pub terms: Terms,
     pub capacity: u64,
-    /// Whether only a `QuotaOverride` has these terms. It sees the hits of other terms only as far as those have left them.
-    pub is_private: bool,
+    pub is_overridden: bool,
 }
 
 impl View {
@@ -31,27 +30,21 @@ impl View {
             let refill = (limit * lease).div_ceil(window);
             let burst = if refill <= burst / 2 { burst - refill } else { burst };
             let capacity = if limit == 0 { 0 } else { burst };
-            return Self { terms: Terms { algorithm, window, rate: limit, burst }, capacity, is_private: false };
+            return Self { terms: Terms { algorithm, window, rate: limit, burst }, capacity, is_overridden: false };
         }
         let given = given.filter(|given| given.window_ns == window && algorithm != Algorithm::Concurrency);
         let window = if algorithm == Algorithm::SlidingWindow { window + lease } else { window };
         Self {
             terms: Terms { algorithm, window, rate: 0, burst: 0 },
             capacity: given.map_or(limit, |given| given.hits),
-            is_private: false,
+            is_overridden: false,
         }
     }
 
-    /// A limit as a `QuotaOverride` states it.
-    pub fn of_object(policy: &Policy, stated: &Limit, given: Option<GivenLimit>) -> Self {
-        let view = Self::of(policy, stated, given);
-        Self { is_private: Self::inline(policy, &stated.name).iter().all(|other| other.terms != view.terms), ..view }
-    }
-
-    /// The limit of this name without an override, and then with each inline override that is no exemption.
-    pub fn inline(policy: &Policy, name: &str) -> Vec<Self> {
-        let lists = std::iter::once(&policy.limits).chain(policy.overrides.iter().map(|over| &over.limits));
-        lists.flatten().filter(|limit| limit.name == name).map(|limit| Self::of(policy, limit, None)).collect()
+    /// The limit with this name and algorithm, without an override.
+    pub fn plain(policy: &Policy, name: &str, algorithm: Algorithm) -> Option<Self> {
+        let limit = policy.limits.iter().find(|limit| limit.name == name && limit.algorithm == algorithm)?;
+        Some(Self::of(policy, limit, None))
     }
 }
 

@@ -86,6 +86,14 @@ fn isolation(author: &mut Author) {
     // A dry run must see each request, so nodes take no leases for those that it matches. No client asks for a lease.
     if has_shadows {
         author.lines.retain(|line| !matches!(line.step, Step::Lease { .. }));
+        // A client that no policy matches is not counted, and reserves for at most a minute.
+        for line in &mut author.lines {
+            if let Step::Reserve { ttl_ns, .. } | Step::Renew { ttl_ns, .. } | Step::RenewOwner { ttl_ns, .. } =
+                &mut line.step
+            {
+                *ttl_ns = (*ttl_ns).min(60 * SECOND);
+            }
+        }
     }
 }
 
