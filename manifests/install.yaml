@@ -3108,6 +3108,11 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              featureLevel:
+                description: 'The feature level: the highest that all members support. Absent while the leader runs a release before 0.4.'
+                format: int64
+                nullable: true
+                type: integer
               leader:
                 description: The leader's pod.
                 maxLength: 63

@@ -26,6 +26,8 @@ thread_local! {
     pub static REFUND_INTO_NEXT_WINDOW: Cell<bool> = const { Cell::new(false) };
     /// A new leader goes on with the date of the one before it.
     pub static DATE_OF_EARLIER_LEADER: Cell<bool> = const { Cell::new(false) };
+    /// A restored lock or slot is renewed like any other: by its owner, and at any date.
+    pub static RESTORED_HOLDERS_TRUSTED: Cell<bool> = const { Cell::new(false) };
     /// A request for slots passes those that wait.
     pub static SLOT_QUEUE_IGNORED: Cell<bool> = const { Cell::new(false) };
 }

@@ -57,6 +57,7 @@ pub use log::resolved::Resolved;
 pub use log::{encoded, sessions};
 pub use machine::StateMachine;
 pub use machine::restore::{PAUSE_MIN_NS, Restore};
+pub use machine::restored_holders::{DATE_ERROR_NS, age_ns};
 pub use machine::snapshot::{Decoder, Frozen, SnapshotError};
 pub use members::{DecommissionOutcome, Members};
 pub use policy::addresses::{AddressKey, Network};

@@ -48,6 +48,8 @@ pub(crate) struct ReplicatedState {
     pub counters: Counters,
     pub keyspaces: Arc<KeyspaceTable>,
     pub origin: Option<Origin>,
+    /// See [`StateMachine::awaits_age`](crate::StateMachine::awaits_age).
+    pub awaits_age: bool,
 }
 
 /// The backup from which a cluster was started.
@@ -152,6 +154,7 @@ impl ReplicatedState {
         }
         if self.level.has_snapshot_version_4() {
             hasher.write(&codec::encode(&self.table.edits()));
+            hasher.write(&codec::encode(&(self.awaits_age, self.locks.restored(), self.reservations.restored())));
         }
         hasher.write_u64(self.counters.len());
         HashOfRest { hasher, cursor: self.counters.cursor }

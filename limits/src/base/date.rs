@@ -1,4 +1,4 @@
-//! The date of a cluster: cluster time plus an offset from the log. Only calendar windows and the expiry of overrides read it.
+//! The date of a cluster: cluster time plus an offset from the log. Calendar windows, expiries and restores read it.
 
 use std::fmt;
 

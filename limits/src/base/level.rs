@@ -301,6 +301,16 @@ impl Level {
     }
 }
 
+/// Level 4: restores.
+impl Level {
+    /// The state marks the holders that a restore has kept, and only their own tokens and ids renew them. Before, they were
+    /// like all others, and those of an earlier restore stay so.
+    #[inline]
+    pub const fn marks_restored_holders(self) -> bool {
+        self.0 >= ISOLATION
+    }
+}
+
 /// Level 4: matching.
 impl Level {
     /// Where an override is indexed does not depend on the order of its conditions. Before, its first lists were indexed.

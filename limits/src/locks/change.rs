@@ -39,6 +39,22 @@ impl Locks {
         }
     }
 
+    /// Takes their locks from the restored holders whose time ends by `ended`. Nobody gets one sooner because of that.
+    pub fn drop_restored(&mut self, ended: ClusterTime, now: ClusterTime, events: &mut Vec<LockEvent>) {
+        let restored = self.0.restored.clone();
+        let is_over = |holder: &Holder| holder.until <= ended && restored.contains(&holder.token);
+        let locks = self.0.locks.iter().filter(|(_, lock)| lock.holders.iter().any(is_over));
+        let names: Vec<LockName> = locks.map(|(name, _)| name.clone()).collect();
+        let mut change = Change { tables: Arc::make_mut(&mut self.0), now, events };
+        for name in names {
+            change.update(&name, |change, lock| {
+                while let Some(at) = lock.holders.iter().position(is_over) {
+                    change.lose(&name, lock, at, lock.holders[at].until);
+                }
+            });
+        }
+    }
+
     /// A deliberate bug: tokens continue after the highest one that is held.
     #[cfg(feature = "testing")]
     pub fn forget_released_tokens(&mut self) {
@@ -158,10 +174,7 @@ impl Change<'_> {
                 at += 1;
                 continue;
             }
-            let holder = lock.holders.remove(at);
-            lock.free_at = lock.free_at.max(ClusterTime(end.0.saturating_add(holder.delay_ns)));
-            self.leave(name, &holder.owner, LeaveReason::Lost);
-            self.events.push(LockEvent { lock: name.clone(), granted: None });
+            self.lose(name, lock, at, end);
         }
         lock.queue.retain(|waiter| {
             let stays = waiter.leaves_at() > self.now;
@@ -170,6 +183,15 @@ impl Change<'_> {
             }
             stays
         });
+    }
+
+    /// Removes a holder that has not released the lock, and whose time has this `end`.
+    fn lose(&mut self, name: &LockName, lock: &mut Lock, at: usize, end: ClusterTime) {
+        let holder = lock.holders.remove(at);
+        lock.free_at = lock.free_at.max(end.after(holder.delay_ns));
+        self.tables.restored.remove(&holder.token);
+        self.leave(name, &holder.owner, LeaveReason::Lost);
+        self.events.push(LockEvent { lock: name.clone(), granted: None });
     }
 
     fn leave_queue(&mut self, name: &LockName, lock: &mut Lock, at: usize) {
@@ -271,7 +293,7 @@ impl Change<'_> {
         if self.tables.level.kept_places_give_way() && place.is_none() {
             self.drop_kept_place(name, lock);
         }
-        if let Some(at) = lock.repeated(acquire) {
+        if let Some(at) = lock.repeated(acquire).filter(|at| !self.tables.restored.contains(&lock.holders[*at].token)) {
             let holder = &mut lock.holders[at];
             if self.tables.level.merges_repeated_acquires() {
                 (holder.permits, holder.delay_ns) = (holder.permits.min(*permits), holder.delay_ns.max(*delay_ns));
@@ -386,6 +408,7 @@ impl Change<'_> {
             };
             let holder = &mut lock.holders[at];
             holder.until = holder.until.max(change.after(ttl_ns));
+            change.tables.restored.remove(&token);
             LockOutcome::Renewed { left_ns: change.tables.end_of(&name.domain, holder).0 - change.now.0 }
         })
     }
@@ -405,6 +428,7 @@ impl Change<'_> {
 
     fn remove_holder(&mut self, name: &LockName, lock: &mut Lock, at: usize) {
         let holder = lock.holders.remove(at);
+        self.tables.restored.remove(&holder.token);
         self.leave(name, &holder.owner, LeaveReason::Released);
         self.events.push(LockEvent { lock: name.clone(), granted: None });
     }
@@ -429,11 +453,12 @@ impl Change<'_> {
             self.locks_of(name);
         }
         let (until, last_token) = (self.after(ttl_ns), self.tables.last_token);
+        let first_end = self.tables.first_restored_end(name).map_or(until, |end| end.min(until));
         let owner = self.tables.owners.get_mut(name).filter(|owner| !owner.locks.is_empty()).map(Arc::make_mut);
         match owner {
             Some(owner) if owner.until <= until => {
-                (owner.until, owner.last_renewed, owner.first_end) = (until, last_token, until);
-                let left_ns = if owner.held == 0 { 0 } else { ttl_ns };
+                (owner.until, owner.last_renewed, owner.first_end) = (until, last_token, first_end);
+                let left_ns = if owner.held == 0 { 0 } else { ttl_ns.saturating_sub(until.0 - first_end.0) };
                 let lost = owner.losses.known(self.now).map_or(0, |losses| losses.count);
                 return LockOutcome::Owner(OwnerStatus { held: owner.held, left_ns, lost, ..OwnerStatus::default() });
             }
@@ -442,10 +467,11 @@ impl Change<'_> {
             // Its older locks have more time, and the others must not get that too.
             Some(owner) => {
                 let last_renewed = owner.last_renewed;
-                owner.first_end = until;
+                owner.first_end = first_end;
                 for lock_name in self.locks_of(name) {
-                    self.update(&lock_name, |_, lock| {
+                    self.update(&lock_name, |change, lock| {
                         let newer = lock.holders.iter_mut().filter(|it| it.owner == name.1 && it.token > last_renewed);
+                        let newer = newer.filter(|it| !change.tables.restored.contains(&it.token));
                         newer.for_each(|holder| holder.until = holder.until.max(until));
                     });
                 }

@@ -121,7 +121,7 @@ pub enum LockOutcome {
         max: u32,
     },
     Noted,
-    /// Some members do not support locks yet.
+    /// Some members do not support locks yet, or a restored cluster [cannot renew](crate::StateMachine::awaits_age) this one yet.
     NotYet,
 }
 

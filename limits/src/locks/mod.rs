@@ -75,6 +75,8 @@ struct LockTables {
     bytes: DomainMemory<Arc<str>>,
     last_token: u64,
     pause: Pause,
+    /// The tokens of the holders that a restore has kept, until they are renewed by them.
+    restored: OrdSet<u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -175,8 +177,9 @@ impl LockTables {
     /// When the holder loses the lock.
     fn end_of(&self, domain: &Arc<str>, holder: &Holder) -> ClusterTime {
         let owner = self.owners.get(&(Arc::clone(domain), Arc::clone(&holder.owner)));
-        // A lock that the owner got later was not renewed with the others.
-        let renewed = owner.filter(|owner| holder.token <= owner.last_renewed);
+        // A lock that the owner got later was not renewed with the others, and a restored one never is.
+        let renewed =
+            owner.filter(|owner| holder.token <= owner.last_renewed && !self.restored.contains(&holder.token));
         renewed.map_or(holder.until, |owner| owner.until.max(holder.until))
     }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use imbl::OrdSet;
 use serde::{Deserialize, Serialize};
 use siphasher::sip128::SipHasher13;
 
@@ -21,6 +22,9 @@ pub(crate) struct StoredLocks {
     pub(super) locks: Vec<(LockName, Arc<Lock>)>,
     /// The owners that have more than their locks.
     owners: Vec<StoredOwner>,
+    /// Snapshots store it separately.
+    #[serde(skip)]
+    pub(super) restored: OrdSet<u64>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -40,11 +44,12 @@ impl Locks {
     }
 
     pub fn to_stored(&self) -> StoredLocks {
-        let LockTables { locks, owners, heard, last_token, .. } = &*self.0;
+        let LockTables { locks, owners, heard, last_token, restored, .. } = &*self.0;
         let more = owners.iter().filter(|(_, owner)| owner.until.0 > 0 || !owner.losses.is_empty());
         StoredLocks {
             last_token: *last_token,
             heard: heard.clone(),
+            restored: restored.clone(),
             locks: locks.iter().map(|(name, lock)| (name.clone(), Arc::clone(lock))).collect(),
             owners: more
                 .map(|((domain, name), owner)| StoredOwner {
@@ -61,8 +66,8 @@ impl Locks {
 
     /// The error says what is inconsistent.
     pub fn from_stored(stored: StoredLocks, level: Level, pause: Pause) -> Result<Self, &'static str> {
-        let StoredLocks { last_token, heard, locks, owners } = stored;
-        let mut tables = LockTables { level, heard, last_token, pause, ..LockTables::default() };
+        let StoredLocks { last_token, heard, locks, owners, restored } = stored;
+        let mut tables = LockTables { level, heard, last_token, pause, restored, ..LockTables::default() };
         for (name, mut lock) in locks {
             if tables.locks.get_max().is_some_and(|(last, _)| *last >= name) {
                 return Err("locks out of order");

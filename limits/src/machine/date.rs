@@ -23,6 +23,8 @@ impl StateMachine {
 
     pub(super) fn set_date(&mut self, offset_ns: Option<i64>) {
         if self.state.level.has_date() {
+            let now = self.state.now;
+            self.check_restored_holders(offset_ns.map(|offset_ns| Date(now.0.saturating_add_signed(offset_ns))));
             self.state.date.set(offset_ns, self.state.now);
             self.expire_overrides();
         }

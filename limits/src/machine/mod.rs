@@ -4,6 +4,7 @@
 mod audit;
 mod date;
 pub mod restore;
+pub mod restored_holders;
 mod sets;
 pub mod snapshot;
 mod sweep;
@@ -439,6 +440,8 @@ impl StateMachine {
             Command::Reservation(_) if !self.state.level.has_reservations() => {
                 Outcome::Reservation(ReservationOutcome::NotYet)
             }
+            Command::Lock(_) if self.must_await_age(command) => Outcome::Lock(LockOutcome::NotYet),
+            Command::Reservation(_) if self.must_await_age(command) => Outcome::Reservation(ReservationOutcome::NotYet),
             Command::Reservation(command) => {
                 let outcome = self.apply_to_reservations(node, command);
                 self.note_slot_grant(command, &outcome);
@@ -499,7 +502,7 @@ impl StateMachine {
         {
             let owner = self.rules.owner_key(domain, owner);
             if let LockCommand::RenewOwner { ttl_ns, .. } = command {
-                self.ledger().renew_owned(owner.clone(), *ttl_ns);
+                self.ledger().renew_owned(&owner, *ttl_ns);
             }
             status.add(&self.state.reservations.owners.status(&owner, now));
             if let LockCommand::ReleaseOwner { .. } = command {

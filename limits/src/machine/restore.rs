@@ -18,7 +18,7 @@ pub struct Restore {
     /// Identifies the backup.
     pub backup: u128,
     /// For how long the old cluster may have continued after this state. Holders of locks and slots whose time ends within it
-    /// are dropped; with [`Self::UNKNOWN_AGE`] all are.
+    /// are dropped; with [`Self::UNKNOWN_AGE`] all are. The others are [checked again](StateMachine::check_restored_holders).
     pub age_ns: u64,
     /// The wall clock in microseconds since 1970. No cluster grants a token every microsecond, so it is above all tokens of
     /// the old cluster, and of earlier restores.
@@ -78,6 +78,12 @@ impl StateMachine {
         let last_token = old.locks.last_token().saturating_add(elapsed_us).max(restore.wall_clock_us);
         old.locks.restore(ended, old.now.after(pause_ns), last_token).map_err(SnapshotError::Content)?;
         old.reservations.restore(ended);
+        #[cfg(feature = "testing")]
+        if crate::bugs::RESTORED_HOLDERS_TRUSTED.get() {
+            old.locks.set_restored(Vec::new());
+            old.reservations.set_restored(Vec::new());
+        }
+        old.awaits_age = !old.locks.restored().is_empty() || !old.reservations.restored().is_empty();
         let origin = Some(Origin { backup: restore.backup, awaited_voters: restore.voters });
         let ReplicatedState { sessions, members, staging, slot_queues, .. } = ReplicatedState::default();
         Ok(Self::from_state(ReplicatedState { sessions, members, staging, slot_queues, origin, ..old }))

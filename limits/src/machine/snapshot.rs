@@ -27,6 +27,7 @@ use crate::locks::{Locks, Pause, StoredLocks};
 use crate::log::command::CounterId;
 use crate::log::sessions::{Sessions, StoredSessions};
 use crate::machine::StateMachine;
+use crate::machine::restored_holders::RestoredHolders;
 use crate::members::Members;
 use crate::policy::staging::Staging;
 use crate::policy::{Algorithm, PolicyId};
@@ -88,6 +89,8 @@ struct HeaderAdditions {
     exact: ExactAdditions,
     #[serde(skip)]
     edits: Vec<Edits>,
+    #[serde(skip)]
+    restored: RestoredHolders,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -122,7 +125,7 @@ impl Header {
         let mut table = PolicyTable::from_stored(self.table)?;
         table.set_traceable_since(&added.exact.traceable_since);
         table.set_edits(added.edits);
-        Ok(ReplicatedState {
+        let state = ReplicatedState {
             settings: self.settings,
             now: self.now,
             level: Level(self.feature_level),
@@ -140,7 +143,9 @@ impl Header {
             counters,
             keyspaces: added.exact.keyspaces,
             origin: added.exact.origin,
-        })
+            awaits_age: false,
+        };
+        Ok(added.restored.add_to(state))
     }
 }
 
@@ -213,8 +218,7 @@ impl Frozen {
                 locks: state.locks.to_stored(),
                 reservations: state.reservations.to_stored(),
                 slot_queues: state.slot_queues.to_stored(),
-                exact: ExactAdditions::default(),
-                edits: Vec::new(),
+                ..HeaderAdditions::default()
             };
             header = codec::append(header, &added);
         }
@@ -229,7 +233,7 @@ impl Frozen {
             );
         }
         if version > VERSIONS[2] {
-            header = codec::append(header, &state.table.edits());
+            header = codec::append(header, &(state.table.edits(), RestoredHolders::of(&state)));
         }
         let mut piece = vec![version];
         piece.extend((header.len() as u64).to_le_bytes());
@@ -465,7 +469,7 @@ impl Decoder {
 
 fn decode_header(bytes: &[u8], version: u8) -> Result<(Header, HeaderAdditions), SnapshotError> {
     let unreadable = |_| SnapshotError::Content("the header cannot be read");
-    let (header, mut rest) = postcard::take_from_bytes(bytes).map_err(unreadable)?;
+    let (header, mut rest): (Header, _) = postcard::take_from_bytes(bytes).map_err(unreadable)?;
     let mut added = HeaderAdditions::default();
     if version > VERSIONS[0] {
         (added, rest) = postcard::take_from_bytes(rest).map_err(unreadable)?;
@@ -474,7 +478,7 @@ fn decode_header(bytes: &[u8], version: u8) -> Result<(Header, HeaderAdditions),
         (added.exact, rest) = postcard::take_from_bytes(rest).map_err(unreadable)?;
     }
     if version > VERSIONS[2] {
-        (added.edits, rest) = postcard::take_from_bytes(rest).map_err(unreadable)?;
+        ((added.edits, added.restored), rest) = postcard::take_from_bytes(rest).map_err(unreadable)?;
     }
     if rest.is_empty() { Ok((header, added)) } else { Err(SnapshotError::Content("extra bytes after the header")) }
 }

@@ -26,11 +26,11 @@ impl Ledger<'_> {
         }
     }
 
-    pub fn renew_owned(&mut self, owner: OwnerKey, ttl_ns: u64) {
+    pub fn renew_owned(&mut self, owner: &OwnerKey, ttl_ns: u64) {
         if !self.state.level.renews_in_constant_time() {
-            return self.owned(&owner).into_iter().for_each(|id| legacy::renew(self.state, id, ttl_ns));
+            return self.owned(owner).into_iter().for_each(|id| legacy::renew(self.state, id, ttl_ns));
         }
-        self.state.reservations.owners.renew(owner, self.state.now, self.state.now.after(ttl_ns));
+        self.state.reservations.renew_owned(owner, self.state.now, self.state.now.after(ttl_ns));
     }
 
     pub fn release_owned(&mut self, owner: &OwnerKey) {

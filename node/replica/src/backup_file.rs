@@ -32,7 +32,7 @@ pub struct Header {
     /// The last log entry that the state reflects.
     pub term: u64,
     pub index: u64,
-    /// By the clock of one machine, so it decides nothing.
+    /// By the clock of one machine. A restore at an earlier time keeps no holder of a lock or slot.
     pub created_at: DateTime<Utc>,
     /// The cluster's date at the last entry, or the start of 1970 if it had none. Release 0.3 wrote the time of one machine.
     pub as_of: DateTime<Utc>,

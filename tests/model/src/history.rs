@@ -170,7 +170,13 @@ impl History {
         let parts = vec![Part::OpenNumberedSession { node: 1, run: RUN, number: 1 }];
         self.machine.apply(&Batch { stamp: ClusterTime(self.now), parts });
         (self.session, self.sequence) = (SessionId::of(1, RUN, 1), 0);
-        self.model.restore(pause_ns.unwrap_or(safe_pause), safe_pause).and_then(|()| self.read())
+        let offset = self.machine.rules().cluster_date().offset_ns;
+        self.model.restore(pause_ns.unwrap_or(safe_pause), safe_pause)?;
+        self.read()?;
+        // The backup turns out to have no age, or an unknown one.
+        let offset = offset.filter(|_| self.generator.happens(90));
+        self.model.check_restored_holders(offset.is_some());
+        self.apply_parts(vec![Part::SetDate(offset)], None)
     }
 
     fn command(&mut self) -> (&'static str, Option<Command>) {

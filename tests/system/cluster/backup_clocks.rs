@@ -1,4 +1,4 @@
-//! No clock, start of a process or time of a file decides which backup is restored, who holds a lock, or when a month ends.
+//! No wrong clock, start of a process or time of a file decides which backup is restored, who holds a lock, or when a month ends.
 
 use std::fs;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -27,7 +27,7 @@ fn set_clock(cluster: &Cluster, node: &Node, date: Option<u64>) {
     }
 }
 
-fn restore(file: &str, members: u8, node: &Node) -> Invocation {
+pub fn restore(file: &str, members: u8, node: &Node) -> Invocation {
     Invocation::of(&format!("restore {file} --members {members} --data-dir {}", node.data_dir().display()))
 }
 
@@ -147,4 +147,22 @@ async fn first_node_of_a_restored_cluster_is_40_days_ahead_no_month_ends() {
         if status["clocksAgree"] == true { Ok(()) } else { Err(status.to_string()) }
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nodes_start_a_day_after_the_restore_no_holder_can_renew() {
+    let cluster = paid_cluster(ClusterBuilder::new(3)).await;
+    build_clock(&cluster);
+    let node = cluster.node(0);
+    date(node).await;
+    let (_, held) = lock(node, Method::POST, json!({"owner": "a", "ttl": "10m"})).await;
+    let file = Invocation::of(&format!("backup - --server {}", node.admin())).bytes().await;
+    for members in [1, 3] {
+        wipe(&cluster);
+        restore("-", members, node).input(&file).text().await;
+        cluster.nodes().iter().for_each(|node| set_clock(&cluster, node, Some(now() + DAY)));
+        cluster.start_nodes(..usize::from(members)).await;
+        let renewal = json!({"owner": "a", "token": held["token"], "ttl": "10m"});
+        assert_eq!(lock(node, Method::PUT, renewal).await.0, 409, "--members {members}");
+    }
 }

@@ -58,7 +58,7 @@ async fn two_of_three_disks_lost_the_survivor_starts_a_cluster_with_all_it_had()
     let leader = cluster.leader().await;
     let [survivor, lagging, leader] = [1, 2, 0].map(|next| cluster.node((leader + next) % 3));
     let old_id = cluster_id(leader).await;
-    token(leader, "held").await;
+    let old_token = token(leader, "held").await;
     lagging.kill();
     // The survivor has acknowledged this, and may not learn that it was committed.
     assert_eq!(charge(leader, "paid-a", 7).await, 93);
@@ -87,7 +87,7 @@ async fn two_of_three_disks_lost_the_survivor_starts_a_cluster_with_all_it_had()
     assert_ne!(cluster_id(lagging).await, old_id);
     assert_eq!(charge(lagging, "paid-a", 1).await, 92);
     let held: Value = survivor.client().get("/v1/locks/held").await.unwrap().json();
-    assert_eq!(held["held"], false, "{held}");
+    assert_eq!(held["token"], old_token, "{held}");
     let (status, paused) = acquire(survivor, "unknown", "b", "1s").await;
     assert!(status == 409 && paused["delayedSeconds"].as_f64() > Some(0.0), "{paused}");
 

@@ -6,6 +6,7 @@
 
 mod authorize;
 mod backup_clocks;
+mod backup_holders;
 mod backups;
 mod bad_input;
 mod bad_settings;

@@ -1,3 +1,5 @@
+mod holders;
+
 use super::*;
 use crate::locks::{Acquire, Acquired, LockName, Wait};
 use crate::log::command::{Attempt, Command, Part, Run, SessionId};
@@ -12,11 +14,24 @@ const RESTORE: Restore = Restore { backup: 7, age_ns: 0, wall_clock_us: WALL_CLO
 fn world(policy: Policy) -> World {
     let mut world = World::new(vec![policy]);
     world.raise(LATEST);
+    set_date(&mut world, Some(0));
     world
+}
+
+/// The voters agree on a date that is so many seconds ahead of that of the first cluster, or on none.
+fn set_date(world: &mut World, seconds: Option<i64>) {
+    let offset_ns = seconds.map(|seconds| (WALL_CLOCK_US * 1000).cast_signed() + seconds * SECOND.cast_signed());
+    world.machine.apply(&world.batch(vec![Part::SetDate(offset_ns)]));
 }
 
 /// A new cluster from the state of `old`, which continues.
 fn restored(old: &World, restore: Restore) -> World {
+    let mut new = without_date(old, restore);
+    set_date(&mut new, Some(0));
+    new
+}
+
+fn without_date(old: &World, restore: Restore) -> World {
     let machine = old.machine.freeze().thaw().restore(&restore).unwrap();
     let rebuilt = StateMachine::decode(&machine.freeze().encode()).unwrap();
     assert_eq!(machine.stale_index(&rebuilt), None);
@@ -116,7 +131,7 @@ fn unknown_age_drops_every_holder_and_tokens_rise_with_any_clock() {
         let mut new = restored(old, restore);
         (acquire(&mut new, request(&format!("{wall_clock_us}"), "a", 3600)).unwrap(), new)
     };
-    let (ahead, mut old) = first_token(&world(policy("p")), 2 * WALL_CLOCK_US);
+    let (ahead, mut old) = first_token(&World::new(vec![policy("p")]), 2 * WALL_CLOCK_US);
     assert_eq!(ahead, 2 * WALL_CLOCK_US + 1);
     let offset_ns = Date(WALL_CLOCK_US * 1000).offset_from(old.machine.now());
     old.machine.apply(&old.batch(vec![Part::SetDate(Some(offset_ns))]));

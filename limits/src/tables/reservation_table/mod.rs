@@ -51,6 +51,8 @@ pub(crate) struct ReservationTable {
     pub owners: Owners,
     /// The memory of each domain's records, by [`domain_of`] their ids.
     bytes: DomainMemory<u64>,
+    /// The reservations of slots that a restore has kept, until they are renewed by their ids.
+    restored: OrdSet<ReservationId>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -79,7 +81,7 @@ impl ReservationTable {
     /// Applies the pending renewal of its owner to a reservation.
     fn catch_up(&self, id: ReservationId, reservation: &mut Reservation) {
         let renewal = owner_of(id, reservation).and_then(|owner| self.owners.renewals.get(&owner).copied());
-        if let Some(renewal) = renewal.filter(|renewal| renewal.covers(reservation)) {
+        if let Some(renewal) = renewal.filter(|renewal| renewal.covers(reservation) && !self.is_restored(id)) {
             reservation.extend(renewal.at, renewal.until);
         }
     }
@@ -125,7 +127,9 @@ impl ReservationTable {
             return None;
         }
         let record = self.records.get(&key.id).filter(|record| now < record.until)?;
-        Some(record.repeat(key.fingerprint, record.attempted.reservation.and_then(|(id, _)| self.left_ns(id, now))))
+        // A restored one may have been released, and a new request with the same id must not get its slots.
+        let reservation = record.attempted.reservation.filter(|(id, _)| !self.is_restored(*id));
+        Some(record.repeat(key.fingerprint, reservation.and_then(|(id, _)| self.left_ns(id, now))))
     }
 
     /// The refusal of a request with this id, if its domain has used up its share of `bytes_max`.
@@ -142,6 +146,7 @@ impl ReservationTable {
 
     pub fn forget(&mut self, id: ReservationId) {
         if let Some(reservation) = self.reservations.remove(&id) {
+            self.restored.remove(&id);
             self.index_charges(id, &reservation, false);
             self.index_times(id, &reservation, false);
         }
@@ -165,6 +170,16 @@ impl ReservationTable {
     /// Keeps a reservation in force for `ttl_ns`. Its cost does not depend on the charges.
     pub fn renew(&mut self, id: ReservationId, now: ClusterTime, ttl_ns: u64) {
         self.change_times(id, |reservation| reservation.extend(now, now.after(ttl_ns)));
+        self.restored.remove(&id);
+    }
+
+    /// Keeps the reservations of an owner in force until `until`, except restored ones.
+    pub fn renew_owned(&mut self, owner: &OwnerKey, now: ClusterTime, until: ClusterTime) {
+        self.owners.renew(owner.clone(), now, until);
+        // The status of an owner assumes that a pending renewal extends all of them.
+        if self.has_restored(owner) {
+            self.apply_renewal(owner, &mut 0);
+        }
     }
 
     /// Changes a reservation, but not its charges. Applies its owner's pending renewal first.

@@ -70,7 +70,11 @@ impl<P: Platform> Limiter<P> {
         if !self.reaches(RESERVATIONS).await {
             return Ok(LockOutcome::NotYet);
         }
-        self.one(outbox, "about a lock", Command::Lock(command), P::now() + LOCK_DEADLINE).await
+        match self.one(outbox, "about a lock", Command::Lock(command), P::now() + LOCK_DEADLINE).await? {
+            // At this feature level, only the renewal of a restored holder has to wait.
+            LockOutcome::NotYet => Err(UnavailableReason::NoDate),
+            outcome => Ok(outcome),
+        }
     }
 
     /// Acquires a lock, and waits up to `wait` for it. The outcome is [`LockOutcome::Acquired`], or why not.

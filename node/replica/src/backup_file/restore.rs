@@ -1,17 +1,11 @@
-//! Decides how the state of a backup is restored, and in particular whether holders of locks and slots survive.
-//!
-//! None does. The old cluster may have passed each of them on, and only a clock could tell that it had no time to. A clock that
-//! is behind looks the same as a backup that is young.
+//! Decides how the state of a backup is restored, and in particular how old it is.
 
 use std::time::Duration;
 
-use quorate_limits::{Date, Restore, SnapshotError, StateMachine};
+use quorate_limits::{Date, Restore, SnapshotError, StateMachine, age_ns};
 use quorate_membership::voters_of;
 
 use super::Header;
-
-/// How far a right clock may be behind the date of a cluster: 2 s.
-const DATE_ERROR_NS: u64 = 2_000_000_000;
 
 /// The first state of a new cluster.
 pub struct Restored {
@@ -32,9 +26,10 @@ pub fn restore(
     now: Date,
 ) -> Result<Restored, SnapshotError> {
     let pause_ns = pause.map_or_else(|| state.safe_pause_ns(), |pause| pause.as_nanos().try_into().unwrap_or(u64::MAX));
+    let created = header.created_at.timestamp_nanos_opt().map_or(u64::MAX, |ns| ns.try_into().unwrap_or(0));
     let restore = Restore {
         backup: header.id(),
-        age_ns: age_ns(&header.version, state.last_date(), now).unwrap_or(Restore::UNKNOWN_AGE),
+        age_ns: age_of(state.last_date(), Date(created), now).unwrap_or(Restore::UNKNOWN_AGE),
         wall_clock_us: now.0 / 1000,
         pause_ns: Some(pause_ns),
         voters: voters_of(members) as u64,
@@ -43,10 +38,10 @@ pub fn restore(
     Ok(Restored { state, pause_seconds: pause_ns.div_ceil(1_000_000_000) })
 }
 
-/// Release 0.3 promised to keep the holders whose time has not passed, so its files have an age, unless that is impossible. It
-/// is counted from the state's own date, because the times in their headers can be too late.
-fn age_ns(release: &str, date: Option<Date>, now: Date) -> Option<u64> {
-    now.0.saturating_add(DATE_ERROR_NS).checked_sub(date.filter(|_| release.starts_with("0.3."))?.0)
+/// The age of a state with this `date`, unless it is unknown or impossible. The time at which its file was `created` can be much
+/// later, so that only shows that a clock is wrong.
+fn age_of(date: Option<Date>, created: Date, now: Date) -> Option<u64> {
+    age_ns(created, now).and(age_ns(date?, now))
 }
 
 #[cfg(test)]
@@ -54,12 +49,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_file_of_0_3_with_a_date_in_the_past_has_an_age() {
+    fn age_counts_from_the_date_of_the_state_unless_the_clock_is_behind_that_or_the_file() {
         let (at, second) = (Date::from_seconds, 1_000_000_000);
-        assert_eq!(age_ns("0.3.0", Some(at(100)), at(160)), Some(62 * second));
-        assert_eq!(age_ns("0.3.0", Some(at(100)), at(99)), Some(second));
-        assert_eq!(age_ns("0.3.0", Some(at(100)), at(97)), None);
-        assert_eq!(age_ns("0.3.0", None, at(160)), None);
-        assert_eq!(age_ns("0.30.0", Some(at(100)), at(160)), None);
+        assert_eq!(age_of(Some(at(100)), at(150), at(160)), Some(62 * second));
+        assert_eq!(age_of(Some(at(100)), at(100), at(99)), Some(second));
+        assert_eq!(age_of(Some(at(100)), at(90), at(97)), None);
+        assert_eq!(age_of(Some(at(100)), at(150), at(147)), None);
+        assert_eq!(age_of(None, at(150), at(160)), None);
     }
 }

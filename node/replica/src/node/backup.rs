@@ -114,8 +114,12 @@ impl<P: Platform> Node<P> {
     ///
     /// # Errors
     /// See [`RestoreError`].
-    pub async fn restore(&self, state: StateMachine) -> Result<ClusterId, RestoreError> {
+    pub async fn restore(&self, mut state: StateMachine) -> Result<ClusterId, RestoreError> {
         self.bootstrap.begin_restore().map_err(RestoreError::Refused)?;
+        // This node will confirm the date of the backup, which says nothing about its age. Its clock may still end holders.
+        if state.awaited_voters() == Some(1) && state.needs_second_clock() {
+            state.check_restored_holders(Some(Date(P::wall_clock())));
+        }
         let me = Member { name: self.options.name.clone(), address: self.options.raft_address.clone() };
         let snapshot =
             self.consensus.write_first_snapshot(&*self.disk.snapshots, state, me).await.map_err(|error| {

@@ -47,6 +47,9 @@ impl<P: Platform> Node<P> {
         if let Some(voters) = self.consensus.state().read(StateMachine::awaited_voters) {
             return Err(NotReady::AwaitsVoters(voters));
         }
+        if self.consensus.state().read(StateMachine::awaits_age) {
+            return Err(NotReady::Unavailable(UnavailableReason::NoDate));
+        }
         // A disruption budget counts ready pods, and would let a drain take another voter.
         if self.consensus.view().membership.awaits_vote_of_namesake(self.consensus.link().me()) {
             return Err(NotReady::AwaitsVote);

@@ -58,7 +58,7 @@ pub async fn restore(args: &RestoreArgs) -> Result<(), Failure> {
     }
     let file = series::resolve(Target::parse(&args.file)?).await?;
     let (header, pause_seconds) = if let Some(dir) = &args.data_dir {
-        let restored = into_directory(&file, dir, args).await.map_err(Failure::Failed)?;
+        let restored = Box::pin(into_directory(&file, dir, args)).await.map_err(Failure::Failed)?;
         println!(
             "restored {file} into {}; a node that starts there is the first member of a new cluster",
             dir.display()

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_limits::{Acquire, Acquired, LockCommand, LockEvent, LockName, LockOutcome};
+use quorate_limits::{Acquire, Acquired, DATE_ERROR_NS, LockCommand, LockEvent, LockName, LockOutcome};
 
 use super::{Checked, Model, ensure, unexpected};
 
@@ -15,6 +15,10 @@ pub struct Holder {
     end: u64,
     /// The request that has got it, if that is the only one.
     ask: Option<u64>,
+    /// For a restored holder, until when its owner was renewed. That counts only once its own token has renewed it.
+    owner_end: Option<u64>,
+    /// Whether it may have lost the lock in a restore. Then nobody gets the lock until its end.
+    may_be_dropped: bool,
 }
 
 /// A request that was put into a queue.
@@ -52,7 +56,8 @@ impl Model {
             (LockCommand::Renew { lock, owner, token, ttl_ns }, LockOutcome::Renewed { left_ns }) => {
                 let at = self.holder(lock, owner, *token)?;
                 let holder = &mut self.holders[at];
-                (holder.promised, holder.end) = (now + left_ns, holder.end.max(now + ttl_ns));
+                let end = holder.end.max(now + ttl_ns).max(holder.owner_end.take().unwrap_or(0));
+                (holder.promised, holder.end, holder.may_be_dropped) = (now + left_ns, end, false);
                 ensure(left_ns >= ttl_ns && holder.promised <= holder.end, "a lock has a wrong time", || {
                     format!("{outcome:?}")
                 })
@@ -107,7 +112,15 @@ impl Model {
             ensure(!self.holders.iter().any(is_delayed), "a lock is granted during its delay", || format!("{token}"))?;
             ensure(!self.is_paused(), "a lock is granted during the pause", || format!("{token}"))?;
             let ask = request.wait.map(|wait| wait.ask);
-            self.holders.push(Holder { request: request.clone(), token, promised: end, end, ask });
+            self.holders.push(Holder {
+                request: request.clone(),
+                token,
+                promised: end,
+                end,
+                ask,
+                owner_end: None,
+                may_be_dropped: false,
+            });
             self.last_token = token;
         }
         let holders = || self.holders.iter().filter(|it| it.request.lock == request.lock && now < it.promised);
@@ -120,7 +133,8 @@ impl Model {
     fn check_not_free(&self, request: &Acquire) -> Checked {
         let holders = || self.holders.iter().filter(|holder| holder.request.lock == request.lock);
         let permits = holders().map(|holder| holder.request.permits).fold(request.permits, u32::min);
-        let is_delayed = holders().any(|holder| holder.promised <= self.now && holder.request.delay_ns > 0);
+        let is_delayed = holders()
+            .any(|holder| holder.promised <= self.now && (holder.request.delay_ns > 0 || holder.may_be_dropped));
         let is_awaited = self.lock_waits.iter().any(|wait| wait.request.lock == request.lock && self.now < wait.until);
         ensure(
             holders().count() >= permits as usize || is_delayed || is_awaited || self.is_paused(),
@@ -139,7 +153,17 @@ impl Model {
         self.lock_waits.clear();
         for holder in &mut self.holders {
             (holder.ask, holder.request.id) = (None, "restored".into());
+            holder.owner_end.get_or_insert(0);
         }
+    }
+
+    /// Follows the first date after a restore that took no time. Holders stay if it is known that their time has not ended.
+    pub fn check_restored_holders(&mut self, is_age_known: bool) {
+        let ended = if is_age_known { self.now + DATE_ERROR_NS } else { u64::MAX };
+        for holder in self.holders.iter_mut().filter(|holder| holder.promised <= ended) {
+            (holder.promised, holder.may_be_dropped) = (holder.promised.min(self.now), true);
+        }
+        self.drop_restored_reservations(ended);
     }
 
     /// Follows the grants to those who wait.
@@ -159,7 +183,8 @@ impl Model {
         let (now, mut times) = (self.now, self.change_owned(owner, ttl));
         let mut certain = times.len();
         for holder in self.holders.iter_mut().filter(|it| it.request.owner == *owner && now < it.end) {
-            holder.end = holder.end.max(now + ttl.unwrap_or(0));
+            let end = holder.owner_end.as_mut().unwrap_or(&mut holder.end);
+            *end = (*end).max(now + ttl.unwrap_or(0));
             times.push(holder.end - now);
             if now < holder.promised {
                 certain += 1;
@@ -167,6 +192,10 @@ impl Model {
             }
         }
         if ttl.is_none() {
+            // A lock that it has lost stays blocked.
+            for holder in self.holders.iter_mut().filter(|it| it.request.owner == *owner && it.may_be_dropped) {
+                (holder.request.owner, holder.promised) = ("".into(), 0);
+            }
             self.holders.retain(|holder| holder.request.owner != *owner || holder.end <= now);
             self.lock_waits.retain(|wait| wait.request.owner != *owner);
         }

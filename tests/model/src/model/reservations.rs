@@ -28,6 +28,8 @@ pub struct Reservation {
     slots: Vec<(CounterId, u64, u64)>,
     state: State,
     is_lease: bool,
+    /// Whether it has had slots since before a restore, so that only its own id renews it.
+    is_restored: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,6 +63,8 @@ pub struct FirstAnswer {
     hits: i64,
     reservation: Option<ReservationId>,
     limits: Vec<LimitState>,
+    /// Even if its reservation is gone.
+    kept_until: u64,
 }
 
 impl Model {
@@ -173,7 +177,8 @@ impl Model {
             let states = self.lines(&charges).into_iter().zip(&answer.decision.limits);
             let limits = states.filter(|(line, _)| line.is_enforced).map(|(_, state)| *state).collect();
             let reservation = answer.reservation.map(|(id, _)| id);
-            let first = FirstAnswer { fingerprint: key.fingerprint, at: self.now, hits, reservation, limits };
+            let first =
+                FirstAnswer { fingerprint: key.fingerprint, at: self.now, hits, reservation, limits, kept_until: 0 };
             self.answers.insert(key.id, first);
         }
         Ok(())
@@ -197,7 +202,7 @@ impl Model {
         let left = |id| {
             if let Some(ReservationOutcome::Live { left_ns }) = self.live(id) { Some((id, left_ns)) } else { None }
         };
-        let reservation = first.reservation.and_then(left);
+        let reservation = first.reservation.filter(|id| !self.is_restored(*id)).and_then(left);
         let is_first = match outcome {
             _ if fingerprint != first.fingerprint => *outcome == ReservationOutcome::OtherRequest,
             _ if reservation.is_none() && first.reservation.is_some() => *outcome == ReservationOutcome::Ended,
@@ -243,6 +248,7 @@ impl Model {
             slots: taken,
             state,
             is_lease: false,
+            is_restored: false,
         }
     }
 
@@ -339,6 +345,7 @@ impl Model {
     fn renew(&mut self, id: ReservationId, ttl: u64) {
         if let Some(live) = self.reservations.get_mut(&id).filter(|reservation| reservation.state == State::InForce) {
             (live.renewed_at, live.end) = (self.now, live.end.max(self.now + ttl.min(live.timeout)));
+            live.is_restored = false;
         }
     }
 
@@ -349,7 +356,9 @@ impl Model {
         let ids: Vec<ReservationId> = live.map(|(id, _)| *id).collect();
         let mut left = Vec::new();
         for id in ids {
-            self.renew(id, ttl.unwrap_or(0));
+            if !self.is_restored(id) {
+                self.renew(id, ttl.unwrap_or(0));
+            }
             left.push(self.reservations[&id].end - self.now);
             if ttl.is_none() {
                 self.end(id, State::Released);
@@ -376,7 +385,7 @@ impl Model {
         let is_kept = |first: &FirstAnswer| {
             first.reservation.map_or(now < first.at + MINUTE, |id| self.reservations.contains_key(&id))
         };
-        self.answers.retain(|_, first| is_kept(first));
+        self.answers.retain(|_, first| is_kept(first) || now < first.kept_until);
     }
 
     /// Until when clients rely on their slots.
@@ -390,6 +399,22 @@ impl Model {
         self.reservations.retain(|_, reservation| !reservation.is_lease);
         for part in self.reservations.values_mut().flat_map(|reservation| &mut reservation.parts) {
             (part.is_refundable, part.on_expiry) = (false, OnExpiry::Keep);
+        }
+        for it in self.reservations.values_mut() {
+            it.is_restored = it.state == State::InForce && !it.slots.is_empty() && it.timeout < u64::MAX;
+        }
+    }
+
+    fn is_restored(&self, id: ReservationId) -> bool {
+        self.reservations.get(&id).is_some_and(|reservation| reservation.is_restored)
+    }
+
+    /// Forgets those whose time ends by `ended`. A repetition still learns that they have ended.
+    pub(super) fn drop_restored_reservations(&mut self, ended: u64) {
+        for (id, over) in self.reservations.extract_if(.., |_, it| it.is_restored && it.end <= ended) {
+            if let Some(first) = self.answers.values_mut().find(|first| first.reservation == Some(id)) {
+                first.kept_until = over.end + MINUTE;
+            }
         }
     }
 

@@ -21,7 +21,7 @@ const RUN: Run = Run { boot: 1, name: 1 };
 const COUNTERS_MAX: u64 = 400;
 
 /// What a client has to show for a grant.
-#[derive(Clone)]
+#[derive(Clone, PartialEq)]
 enum Proof {
     Reservation(ReservationId),
     Lease(ReservationId, u64),
@@ -76,9 +76,13 @@ impl Cluster {
         Self { machine: self.machine.freeze().thaw(), proofs, overrides, ..*self }
     }
 
-    /// The cluster that replaces this one. Clients keep their ids and tokens, and the date goes on.
-    pub fn restored_from(&self, backup: &Self, age_ns: u64, wall_clock_us: u64) -> Self {
-        let restore = Restore { backup: 1, age_ns, wall_clock_us, pause_ns: None, voters: 1 };
+    /// The cluster that replaces this one. Clients keep their ids and tokens, and the date goes on. Only the clock of
+    /// the machine that restores is wrong.
+    pub fn restored_from(&self, backup: &Self, age_ns: u64, clock_error_ns: i64) -> Self {
+        let date = backup.machine.last_date().unwrap();
+        let clock = Date((date.0 + age_ns).saturating_add_signed(clock_error_ns));
+        let seen_ns = quorate_limits::age_ns(date, clock).unwrap_or(Restore::UNKNOWN_AGE);
+        let restore = Restore { backup: 1, age_ns: seen_ns, wall_clock_us: clock.0 / 1000, pause_ns: None, voters: 1 };
         let mut new = Self {
             machine: StateMachine::decode(&backup.machine.freeze().encode()).unwrap().restore(&restore).unwrap(),
             offset_ns: backup.offset_ns + age_ns.cast_signed(),
@@ -103,6 +107,11 @@ impl Cluster {
         let Matched { revision, charges, .. } = self.matched(request);
         let command = Command::Decide { revision, charges: charges.clone() };
         self.answer(&charges, self.machine.evaluate(ClusterTime(self.now), &command))
+    }
+
+    /// Whether a client has not got its grant anew since `earlier`.
+    pub fn has_same_proof(&self, earlier: &Self, name: Name) -> bool {
+        self.proofs.get(&name) == earlier.proofs.get(&name)
     }
 
     /// For how long the cluster says that a grant lasts.

@@ -163,8 +163,8 @@ fn recovery(author: &mut Author) {
     let old = go_on(author, 16);
     // Now and then twice from the same backup.
     for _ in 0..author.generator.one_of(&[1, 1, 1, 2]) {
-        let wall_clock_us = author.generator.one_of(&[0, 1_800_000_000_000_000]);
-        author.push(Step::Restore { wall_clock_us }, false);
+        let seconds = author.generator.one_of(&[0, 0, 0, -3, -20, -60, 20, -1_700_000_000, 400 * 86_400]);
+        author.push(Step::Restore { clock_error_ns: seconds * SECOND.cast_signed() }, false);
         for ask in &old {
             let first = author.generator.below(3);
             for way in first..first + 3 {

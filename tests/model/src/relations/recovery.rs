@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quorate_limits::{Algorithm, Request};
+use quorate_limits::{Algorithm, DATE_ERROR_NS, Request};
 
 use super::Difference;
 use super::cluster::{Cluster, request_of};
@@ -48,7 +48,7 @@ impl Clients {
     fn perform(&mut self, step: &Step) -> Option<String> {
         match step {
             Step::Backup => self.backup = Some((self.cluster.copy(), self.now)),
-            Step::Restore { wall_clock_us } => return self.restore(*wall_clock_us),
+            Step::Restore { clock_error_ns } => return self.restore(*clock_error_ns),
             // Who has released a grant does not renew it.
             Step::Renew { name, .. } if self.grants.get(name).is_some_and(|grant| grant.is_released) => {}
             _ => {
@@ -88,14 +88,20 @@ impl Clients {
         }
     }
 
-    fn restore(&mut self, wall_clock_us: u64) -> Option<String> {
+    fn restore(&mut self, clock_error_ns: i64) -> Option<String> {
         let (backup, taken_at) = self.backup.as_ref()?;
         // Steps take no time here, but no real cluster grants a lock, fails and is restored in no time.
         self.now += SECOND;
         let age_ns = self.now - taken_at;
-        self.cluster = self.cluster.restored_from(backup, age_ns, wall_clock_us);
+        self.cluster = self.cluster.restored_from(backup, age_ns, clock_error_ns);
         for (name, grant) in &mut self.grants {
             grant.lingers_until = self.now + self.cluster.left_ns(*name).unwrap_or(0);
+        }
+        // A holder with time to spare survives a restore with right clocks.
+        let has_time = |name: &&Name| backup.left_ns(**name).is_some_and(|left_ns| left_ns > age_ns + DATE_ERROR_NS);
+        let mut kept = self.grants.keys().filter(has_time).filter(|name| self.cluster.has_same_proof(backup, **name));
+        if let Some(name) = kept.find(|name| clock_error_ns == 0 && self.cluster.left_ns(**name).is_none()) {
+            return Some(format!("#{name} is lost, although its time has not ended"));
         }
         // The second run: the cluster of the backup was only switched off for that time.
         let mut resumed = backup.copy();

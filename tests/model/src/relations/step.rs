@@ -69,9 +69,9 @@ pub enum Step {
     DateGoesBack(u64),
     Restart,
     Backup,
-    /// The cluster is lost. A new one starts from the last backup, on a machine with this wall clock.
+    /// The cluster is lost. A new one starts from the last backup, on a machine whose clock is ahead by so many nanoseconds.
     Restore {
-        wall_clock_us: u64,
+        clock_error_ns: i64,
     },
 }
 

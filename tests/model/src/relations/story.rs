@@ -82,7 +82,14 @@ fn sentence(step: &Step) -> String {
         Step::DateGoesBack(by_ns) => format!("the date is {} behind, until the next request", Span(*by_ns)),
         Step::Restart => "restart from a snapshot".to_owned(),
         Step::Backup => "back up".to_owned(),
-        Step::Restore { wall_clock_us } => format!("restore, with the clock at {}", Span(wall_clock_us * 1000)),
+        Step::Restore { clock_error_ns: 0 } => "restore".to_owned(),
+        Step::Restore { clock_error_ns: error } => {
+            format!(
+                "restore, with a clock {} {}",
+                Span(error.unsigned_abs()),
+                if *error < 0 { "behind" } else { "ahead" }
+            )
+        }
     }
 }
 

@@ -121,6 +121,8 @@ fn defects_of_feature_level_3_are_found_in_random_histories() {
             !it.has(|step| matches!(step, Step::Crowd | Step::Reserve { .. } | Step::Lease { .. }))
         }),
     ];
+    // A restore raises the feature level, so its defects need a switch.
+    quorate_limits::bugs::RESTORED_HOLDERS_TRUSTED.set(true);
     for (defect, relation, is_it) in defects {
         let finding = (0..20_000).filter_map(|seed| Finding::of(relation, seed, CLIENT_QUOTAS)).find(is_it);
         let finding = finding.unwrap_or_else(|| panic!("not found: {defect}"));

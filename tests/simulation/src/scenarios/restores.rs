@@ -83,14 +83,13 @@ pub fn old_holders_renew(seed: u64) -> Report {
         let cluster = Cluster { run };
         cluster.bootstrap().await;
         cluster.run.check_dates(TIMEOUT).await;
-        let (leader, is_of_0_3, is_passed_on) = (cluster.node(LEADER), seed % 3 == 2, seed % 4 != 2);
+        let (leader, is_passed_on) = (cluster.node(LEADER), seed % 3 != 2);
         let mut clients = [Holder::new(30), Holder::new(60), Holder::new(30)];
         clients[0].ask(&leader).await;
         Sim::sleep(4 * COMMIT_TIME).await;
         cluster.world().crash(FOLLOWER);
         if is_passed_on {
-            // A file of 0.3 keeps the holders whose time has not passed by the clock, so it is safe only after an expiry.
-            if is_of_0_3 || chance::happens(500) {
+            if seed % 3 == 1 {
                 Sim::sleep(Duration::from_secs(32)).await;
             } else {
                 clients[0].release(&leader).await;
@@ -103,10 +102,9 @@ pub fn old_holders_renew(seed: u64) -> Report {
         let survivor = cluster.node(FOLLOWER);
         let mut backup = survivor.until_crash(async { survivor.node.stale_backup() }).await.unwrap().unwrap();
         Sim::sleep(chance::millis(0, 10_000)).await;
-        let mut error_seconds = [0, -20, -35, -400 * 86_400, 400 * 86_400][chance::index(5)];
-        if is_of_0_3 {
-            (backup.header.version, error_seconds) = ("0.3.0".to_owned(), 0);
-        }
+        let error_seconds = if is_passed_on { [0, -20, -35, -400 * 86_400, 400 * 86_400][chance::index(5)] } else { 0 };
+        // Nothing in the file shows that the clock is behind.
+        backup.header.created_at = backup.header.as_of;
         restore(&cluster, &backup, None, error_seconds).await;
 
         let (began, old_token) = (Sim::now(), clients[0].token.max(clients[1].token));
@@ -123,10 +121,10 @@ pub fn old_holders_renew(seed: u64) -> Report {
         }
         let [first, _, third] = &mut clients;
         third.ask(&cluster.node(LEADER)).await;
-        if is_of_0_3 && !is_passed_on {
-            assert_eq!(first.holds(), [true; 2], "a young file of 0.3 keeps its holders");
-        } else {
+        if is_passed_on {
             assert!(third.holds() == [true; 2] && third.token > old_token, "the new client is not served");
+        } else {
+            assert_eq!(first.holds(), [true; 2], "a young backup keeps its holders");
         }
     })
 }
@@ -169,11 +167,13 @@ impl Holder {
         }
     }
 
-    /// Renews whatever it has ever held.
+    /// Renews its owner, and whatever it has held and not released.
     async fn renew(&mut self, running: &RunningNode) {
-        let (Some(token), Some(reservation)) = (self.token, self.reservation) else { return };
         let (limiter, sent, Acquire { lock, owner, ttl_ns, .. }) =
             (running.node.limiter(), Sim::now(), self.request.clone());
+        let of_owner = LockCommand::RenewOwner { domain: lock.domain.clone(), owner: owner.clone(), ttl_ns };
+        running.until_crash(limiter.change_lock(of_owner)).await;
+        let (Some(token), Some(reservation)) = (self.token, self.reservation) else { return };
         let renewal = limiter.change_lock(LockCommand::Renew { lock, owner, token, ttl_ns });
         if let Some(Ok(LockOutcome::Renewed { left_ns })) = running.until_crash(renewal).await {
             self.ends[0] = sent + Duration::from_nanos(left_ns);
@@ -189,7 +189,7 @@ impl Holder {
         self.ends = [Sim::now(); 2];
         let release = LockCommand::Release { lock, owner, token: self.token.unwrap() };
         running.until_crash(limiter.change_lock(release)).await.unwrap().unwrap();
-        let release = ReservationCommand::Release(self.reservation.unwrap());
+        let release = ReservationCommand::Release(self.reservation.take().unwrap());
         running.until_crash(limiter.change_reservation(release, TIMEOUT)).await.unwrap().unwrap();
     }
 }

@@ -131,7 +131,9 @@ pub fn long_queues(seed: u64, bug: Option<Bug>) -> Report {
 
 /// Waits for a leader of a cluster that has reached the feature level of this release.
 async fn upgraded_leader(run: &Run) -> Option<RunningNode> {
-    run.world().eventually(TIMEOUT, |world| world.leader().filter(|_| run.is_upgraded())).await.ok()
+    // A new cluster has its feature level before its policies.
+    let have_policies = || run.world().all_running().iter().all(|running| running.node.rules().is_bootstrapped());
+    run.world().eventually(TIMEOUT, |world| world.leader().filter(|_| run.is_upgraded() && have_policies())).await.ok()
 }
 
 /// Slightly longer than a node waits for the opening of its session before it opens the next one.

@@ -254,6 +254,10 @@ impl<P: Platform> Limiter<P> {
             return Ok(ReservationOutcome::NotYet);
         }
         let outbox = if matches!(command, ReservationCommand::Find(_)) { &self.reads } else { &self.commits };
-        Ok(self.one(outbox, "about a reservation", Command::Reservation(command), P::now() + deadline).await?)
+        match self.one(outbox, "about a reservation", Command::Reservation(command), P::now() + deadline).await? {
+            // At this feature level, only the renewal of a restored holder has to wait.
+            ReservationOutcome::NotYet => Err(UnavailableReason::NoDate.into()),
+            outcome => Ok(outcome),
+        }
     }
 }
