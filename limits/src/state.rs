@@ -94,7 +94,10 @@ impl ReplicatedState {
 
     /// The overrides, and what they need to know when they change.
     pub fn overrides_now(&mut self) -> (&mut OverrideTable, Moment<'_>) {
-        (&mut self.overrides, Moment { policies: &self.table, now: self.now, date: self.date.at(self.now) })
+        (
+            &mut self.overrides,
+            Moment { policies: &self.table, now: self.now, date: self.date.at(self.now), level: self.level },
+        )
     }
 
     /// Maximum size of all policies in bytes; older releases have no maximum.

@@ -6,6 +6,8 @@ use jiff::fmt::temporal::Pieces;
 use jiff::{Timestamp, civil};
 use serde::{Deserialize, Serialize};
 
+use crate::base::level::Level;
+use crate::base::set_backs::SetBacks;
 use crate::base::time::ClusterTime;
 
 const SECOND_NS: u64 = 1_000_000_000;
@@ -61,8 +63,7 @@ pub struct ClusterDate {
     pub is_confirmed: bool,
     /// Whether a majority agreed when the leader last wrote about it.
     pub clocks_agree: bool,
-    /// When the date was last moved back, and to which date.
-    pub(crate) set_back: Option<(ClusterTime, Date)>,
+    pub(crate) set_backs: SetBacks,
 }
 
 impl ClusterDate {
@@ -87,13 +88,26 @@ impl ClusterDate {
         self.offset_ns.is_some() && !self.is_confirmed
     }
 
+    /// The first moment `since` a time at which the date went back to before this second, unless it has returned. The result
+    /// is that moment by the present offset.
+    pub(crate) fn went_back_before(&self, seconds: u64, since: ClusterTime) -> Option<Date> {
+        let mut steps = self.set_backs.results(self.offset_ns?);
+        let (at, _) = steps
+            .find(|(at, offset_ns)| *at >= since && at.0.saturating_add_signed(*offset_ns) / SECOND_NS < seconds)?;
+        self.estimate(at)
+    }
+
     /// Applies [`Part::SetDate`](crate::Part::SetDate).
-    pub(crate) fn set(&mut self, offset_ns: Option<i64>, now: ClusterTime) {
-        let before = self.estimate(now);
+    pub(crate) fn set(&mut self, offset_ns: Option<i64>, now: ClusterTime, level: Level) {
+        let (before, before_ns) = (self.estimate(now), self.offset_ns);
         (self.offset_ns, self.is_confirmed, self.clocks_agree) =
             (offset_ns.or(self.offset_ns), true, offset_ns.is_some());
-        if let Some(after) = self.estimate(now).filter(|after| Some(*after) < before) {
-            self.set_back = Some((now, after));
+        if level.keeps_calendar_ends() {
+            if let Some((before_ns, after_ns)) = before_ns.zip(offset_ns) {
+                self.set_backs.note(now, before_ns, after_ns);
+            }
+        } else if let Some(after) = self.estimate(now).filter(|after| Some(*after) < before) {
+            self.set_backs = SetBacks::Last(now, after);
         }
     }
 }

@@ -311,6 +311,29 @@ impl Level {
     }
 }
 
+/// Level 4: the date.
+impl Level {
+    /// No date that goes back and no change of the time zone adds a period, and a settlement is charged to the period in
+    /// which it is made. Before, each of them could move the end of a window for good.
+    #[inline]
+    pub const fn keeps_calendar_ends(self) -> bool {
+        self.0 >= ISOLATION
+    }
+
+    /// Without a confirmed date, enforced policies that need it wait, shadow policies do not count, and no expired override
+    /// returns. Before, shadow policies waited too, and an override never expired while the date had not been set.
+    #[inline]
+    pub const fn has_one_rule_without_date(self) -> bool {
+        self.0 >= ISOLATION
+    }
+
+    /// A denial's retry time takes the expiry of its override into account. Before, the override seemed to last for ever.
+    #[inline]
+    pub const fn retries_after_expiry(self) -> bool {
+        self.0 >= ISOLATION
+    }
+}
+
 /// Level 4: matching.
 impl Level {
     /// Where an override is indexed does not depend on the order of its conditions. Before, its first lists were indexed.

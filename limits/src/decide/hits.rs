@@ -59,7 +59,7 @@ impl DecisionContext<'_> {
         limit.calendar.as_ref()?;
         let calendars = self.table.row(charge.policy)?.policy.limits.iter().filter(|it| it.calendar.is_some());
         let bounds = calendars.zip(&charge.resolved.periods).find(|(it, _)| it.name == limit.name);
-        OpenWindow::of(counter, limit, bounds.map(|(_, bounds)| *bounds), (self.now, self.date))
+        OpenWindow::of(counter, limit, bounds.map(|(_, bounds)| *bounds), (self.now, self.date, self.level))
     }
 
     /// Evaluates one charge on one limit, after the earlier charges of the request, and records the writes.

@@ -1,5 +1,6 @@
 //! Decides a request over several counters: either all charges are made or none.
 
+mod expiring;
 mod hits;
 mod outdated;
 mod recall;
@@ -65,6 +66,9 @@ impl DecisionContext<'_> {
         for charge in charges {
             let Some(row) = self.table.row(charge.policy) else { continue };
             let shadow = row.policy.enforcement == Enforcement::Shadow;
+            if shadow && self.awaits_date(row, charge) {
+                uncharged.insert(charge.policy);
+            }
             let may_repeat = charges.len() > 1
                 || (!self.level.has_variants() && (row.has_views() || charge.resolved.overrides_revision > 0));
             for (limit, id) in self.limits_of(row, charge) {
@@ -84,6 +88,7 @@ impl DecisionContext<'_> {
         if denied {
             writes.clear();
             self.restate_uncharged(charges, &mut limits, |_| true);
+            self.retry_after_expiry(charges, &mut limits);
             return Outcome::Decided(Decision { admitted: false, limits });
         }
         // A shadow policy that would have denied the request is not charged, as if it were enforced.

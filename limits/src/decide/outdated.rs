@@ -38,16 +38,31 @@ impl DecisionContext<'_> {
         if charge.counters.len() != if head.limits.is_empty() { 0 } else { row.policy.limits.len() } {
             return changed();
         }
-        // It may have expired during an outage.
-        (head.expires_at.is_some() && self.date.is_doubted()).then_some(Outcome::OtherDate(None))
+        let is_doubted = head.expires_at.is_some() && self.date.is_doubted();
+        (is_doubted && !self.level.has_one_rule_without_date()).then_some(Outcome::OtherDate(None))
     }
 
     fn other_date(&self, row: &PolicyRow, charge: &Charge) -> Option<Outcome> {
+        if self.awaits_date(row, charge) {
+            return (row.policy.enforcement != Enforcement::Shadow).then_some(Outcome::OtherDate(None));
+        }
         if row.calendars == 0 || charge.counters.is_empty() {
             return None;
         }
         let (date, periods) = (self.date.at(self.now), &charge.resolved.periods);
         let is_present = date.is_some_and(|date| periods.iter().all(|period| period.contains(date)));
         (!is_present || periods.len() != row.calendars).then_some(Outcome::OtherDate(date))
+    }
+
+    /// Whether a charge depends on the date, and there is no confirmed one: its period is unknown, or its override may have
+    /// expired. An enforced policy then waits, and a shadow policy is not charged.
+    pub(super) fn awaits_date(&self, row: &PolicyRow, charge: &Charge) -> bool {
+        let expires = || match charge.resolved.overridden {
+            Overridden::Object(id) => self.overrides.in_force_for(row, id).is_some_and(|it| it.expires_at.is_some()),
+            _ => false,
+        };
+        self.date.at(self.now).is_none()
+            && self.level.has_one_rule_without_date()
+            && ((row.calendars > 0 && !charge.counters.is_empty()) || expires())
     }
 }

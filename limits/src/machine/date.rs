@@ -25,7 +25,7 @@ impl StateMachine {
         if self.state.level.has_date() {
             let now = self.state.now;
             self.check_restored_holders(offset_ns.map(|offset_ns| Date(now.0.saturating_add_signed(offset_ns))));
-            self.state.date.set(offset_ns, self.state.now);
+            self.state.date.set(offset_ns, self.state.now, self.state.level);
             self.expire_overrides();
         }
     }

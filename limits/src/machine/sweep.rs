@@ -43,9 +43,10 @@ impl StateMachine {
             }
             let Some(row) = table.row(counter.policy()) else { return true };
             match counter.algorithm() {
-                Some(Algorithm::CalendarWindow) => row
-                    .longest_period()
-                    .is_none_or(|period| calendar_window::has_expired(counter.words(), period, *now, date)),
+                Some(Algorithm::CalendarWindow) => {
+                    let varies = |limit: &_| overrides.varies_calendar(row, limit);
+                    calendar_window::has_expired(counter.words(), &row.policy.limits, varies, (*now, date, *level))
+                }
                 Some(algorithm) if !level.has_variants() => {
                     has_outlived_policy((counter, algorithm), (row, overrides), *now, *level)
                 }

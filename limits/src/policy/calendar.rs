@@ -1,4 +1,4 @@
-//! The periods of a `CalendarWindow`. Apply never computes them, because two releases may have different time zone
+//! The periods of a `CalendarWindow`. Apply never looks up a time zone, because two releases may have different
 //! databases: the node that matches a request does, and the command carries the result.
 
 use std::sync::{Arc, LazyLock};
@@ -12,6 +12,12 @@ use crate::base::date::Date;
 const MINUTE: u64 = 60;
 const HOUR: u64 = 60 * MINUTE;
 const DAY: u64 = 24 * HOUR;
+/// How far clocks are ahead of UTC at most, and behind it.
+const AHEAD_MAX: u64 = 14 * HOUR;
+const BEHIND_MAX: u64 = 12 * HOUR;
+/// A midnight alone does not tell +14:00 from -10:00. Zones up to this offset are taken to be ahead of UTC. No zone's
+/// daylight saving time crosses it.
+const DATE_LINE: u64 = 13 * HOUR + 50 * MINUTE;
 
 /// Never the host's database, so that all nodes of one release agree.
 static ZONES: LazyLock<TimeZoneDatabase> = LazyLock::new(TimeZoneDatabase::bundled);
@@ -47,6 +53,45 @@ impl Period {
             Self::Month => 31 * DAY,
             Self::Year => 366 * DAY,
         }
+    }
+
+    /// The latest time at which the period with this end ends in any time zone. In seconds since 1970, as below.
+    pub(crate) fn last_end_like(self, end: u64) -> u64 {
+        let last = |length: u64, ahead: u64| end + (length - 1 - (end + ahead) % length);
+        match self {
+            Self::Minute => end,
+            Self::Hour => last(HOUR, HOUR / 2 - 1),
+            Self::Day => last(DAY, DATE_LINE),
+            Self::Week | Self::Month | Self::Year => end + AHEAD_MAX + BEHIND_MAX,
+        }
+    }
+
+    /// Whether these are the ends of the same hour, day or longer period in two time zones.
+    pub(crate) fn ends_alike(self, one: u64, other: u64) -> bool {
+        one.max(other) <= self.last_end_like(one.min(other))
+    }
+
+    /// The period that contains `date` in a time zone where one ends at `known`, if its clocks have not changed in between.
+    pub(crate) fn bounds_in_step_with(self, known: u64, starts_on: u8, date: u64) -> Bounds {
+        if !matches!(self, Self::Month | Self::Year) {
+            let length = self.longest_seconds();
+            let end = date + length - (date + length - known % length) % length;
+            return Bounds { start: end.saturating_sub(length), end };
+        }
+        let calendar = Calendar { period: self, time_zone: Arc::default(), starts_on };
+        let bounds = |ahead: i64, at: u64| {
+            let local = Date::from_seconds(at.saturating_add_signed(ahead)).timestamp();
+            let seconds = |at: Timestamp| (at.as_second() - ahead).max(0).unsigned_abs();
+            let days = calendar.days(&TimeZone::UTC, local);
+            days.map_or(Bounds { start: at, end: at + 1 }, |(start, end)| Bounds {
+                start: seconds(start),
+                end: seconds(end),
+            })
+        };
+        // Of the two offsets that make it a midnight, at most one makes it the first day.
+        let behind = -(known % DAY).cast_signed();
+        let ahead = behind + DAY.cast_signed();
+        bounds(if bounds(ahead, known).start == known { ahead } else { behind }, date)
     }
 
     /// The highest [`Calendar::starts_on`]; `None` if its start cannot be chosen.
@@ -196,6 +241,21 @@ mod tests {
             for (zone, date) in [("Pacific/Kiritimati", 0), ("Africa/Monrovia", 0), ("Mars/Olympus", u64::MAX)] {
                 let bounds = Calendar { period, time_zone: zone.into(), starts_on: 255 }.bounds(Date(date));
                 assert!(bounds.contains(Date(date)), "{period:?} in {zone}: {bounds:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn later_periods_follow_from_one_end_without_the_zone() {
+        let (first, later) =
+            (Date::parse("2027-01-20T12:00:00Z").unwrap(), Date::parse("2028-03-01T05:00:00Z").unwrap());
+        for period in [Period::Minute, Period::Hour, Period::Day, Period::Week, Period::Month, Period::Year] {
+            for zone in ["UTC", "Asia/Kathmandu", "Pacific/Kiritimati", "Pacific/Honolulu", "Pacific/Pago_Pago"] {
+                for starts_on in [1, 7, 31] {
+                    let calendar = Calendar { period, time_zone: zone.into(), starts_on };
+                    let found = period.bounds_in_step_with(calendar.bounds(first).end, starts_on, later.seconds());
+                    assert_eq!(found, calendar.bounds(later), "{calendar:?}");
+                }
             }
         }
     }

@@ -49,7 +49,8 @@ impl Ledger<'_> {
             // The limit sets the precision, and that of the client's override may be far below the policy's.
             limit.limit = limit.limit.min(charge.capacity);
         }
-        let window = self.open_window(&limit, before.as_ref());
+        let today = (now, &self.state.date, self.state.level);
+        let window = OpenWindow::of_settlement(before.as_ref(), &limit, charge.window_ns, today);
         let (counter, limit) = window.as_ref().map_or((&before, &limit), |window| (&window.counter, &window.limit));
         let used = algorithm::used(counter.as_ref(), now, limit);
         let has_views = window.is_none() && !charge.is_of_view();
@@ -79,10 +80,6 @@ impl Ledger<'_> {
     fn put(&mut self, charge: &ReservedCharge, value: CounterValue) {
         let label = self.state.decision_context(self.state.now).label(&charge.own_limit());
         self.state.counters.put_labelled(charge.counter, charge.policy, (charge.algorithm, label), value);
-    }
-
-    fn open_window(&self, limit: &Limit, counter: Option<&CounterValue>) -> Option<OpenWindow> {
-        OpenWindow::of(counter, limit, None, (self.state.now, &self.state.date))
     }
 
     /// The limits of which one counts in the counter of a charge now.
@@ -146,11 +143,11 @@ impl Ledger<'_> {
         let give_back = |counter: &CounterValue, limit: &Limit| {
             algorithm::give_back(counter, now, limit, charge.total(charge.hits - used), others, charged_at)
         };
-        let (after, refunded) = match self.open_window(&limit, Some(&before)) {
+        let today = (now, &self.state.date, self.state.level);
+        let (after, refunded) = match OpenWindow::of_refund(&before, &limit, charge.window_ns, today) {
             None => give_back(&before, &limit),
             Some(window) => {
-                let own = window.counter.as_ref().filter(|_| window.end() == Some(charge.window_ns))?;
-                let (after, refunded) = give_back(own, &window.limit);
+                let (after, refunded) = give_back(window.counter.as_ref()?, &window.limit);
                 (window.stored(&after), refunded)
             }
         };

@@ -12,6 +12,7 @@ use smallvec::SmallVec;
 
 use crate::base::date::{ClusterDate, Date};
 use crate::base::domain_memory::domain_of;
+use crate::base::level::{LATEST, Level};
 use crate::base::settings::Settings;
 use crate::base::time::ClusterTime;
 use crate::log::command::{Charge, CounterId, RequestKey};
@@ -157,7 +158,8 @@ impl Rules {
 
     /// The outcome that a change would have now. Changes nothing.
     pub fn evaluate_overrides(&self, change: &OverrideChange, now: ClusterTime) -> OverrideOutcome {
-        self.overrides.clone().change(change, Moment { policies: &self.table, now, date: self.date.at(now) })
+        let moment = Moment { policies: &self.table, now, date: self.date.at(now), level: Level(LATEST) };
+        self.overrides.clone().change(change, moment)
     }
 
     /// The limits of a charge's counters, with the override applied, as the policy states them.

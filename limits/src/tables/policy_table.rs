@@ -12,7 +12,6 @@ use crate::base::codec;
 use crate::base::time::ClusterTime;
 use crate::log::command::{Charge, PolicyChange};
 use crate::log::outcome::{PolicyConflict, PolicyOutcome};
-use crate::policy::calendar::Period;
 use crate::policy::leases;
 use crate::policy::{Algorithm, Consistency, Enforcement, Limit, Owner, Policy, PolicyId, PolicyKey, PolicyName};
 use crate::tables::algorithm;
@@ -173,11 +172,6 @@ impl PolicyRow {
         let labelled = with_counters(self.limits(None).unwrap_or_default()).zip(&self.labels);
         let labelled = labelled.filter(move |(_, own)| label == Label::default() || label.limit() == **own);
         labelled.map(|(limit, _)| limit).filter(move |limit| algorithm.is_none_or(|it| it == limit.algorithm))
-    }
-
-    /// The longest period of its calendar limits.
-    pub fn longest_period(&self) -> Option<Period> {
-        self.policy.limits.iter().filter_map(|limit| Some(limit.calendar.as_ref()?.period)).max()
     }
 
     /// See [`algorithm::life_ns`]; for any counter of this policy, whichever of its limits and overrides it belongs to.

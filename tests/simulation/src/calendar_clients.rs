@@ -42,7 +42,7 @@ impl CalendarPolicy {
         workload::policy_in(DOMAIN, name, limit, consistency)
     }
 
-    fn request(self, client: &str, hits: u64) -> Request {
+    pub fn request(self, client: &str, hits: u64) -> Request {
         let descriptors = vec![Descriptor::of([("kind", self.name), ("client_id", client)])];
         Request { domain: DOMAIN.to_owned(), descriptors, hits: hits.cast_signed() }
     }

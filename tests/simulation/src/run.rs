@@ -495,6 +495,7 @@ fn random_config(is_large: bool) -> WorldConfig {
         policies,
         tuning,
         replacing,
+        counters_max: quorate_limits::Settings::COUNTERS_MAX_DEFAULT,
         slow_disks_permille,
         first_feature_level,
         is_large,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future::{BoxFuture, FutureExt as _, Shared};
 use openraft_rt::{AsyncRuntime as _, Select2};
 use parking_lot::{Mutex, MutexGuard};
-use quorate_limits::{Policy, Settings};
+use quorate_limits::Policy;
 use quorate_membership::ReplacementRules;
 use quorate_node_platform::Platform as _;
 use quorate_node_replica::consensus::{FEATURE_LEVEL, Role, Tuning};
@@ -41,6 +41,7 @@ pub struct WorldConfig {
     pub first_date: u64,
     /// The policies with which the cluster is bootstrapped.
     pub policies: Vec<Policy>,
+    pub counters_max: u64,
     /// Timing and sizes for consensus.
     pub tuning: Tuning,
     /// When autopilot replaces a member whose disk is lost.
@@ -211,7 +212,7 @@ impl World {
             raft_address: self.network.raft_address(host),
             bootstrap_expect: if *self.may_bootstrap.lock() { self.config.bootstrap_hosts } else { 0 },
             first_policies: self.config.policies.clone(),
-            counters_max: Settings::COUNTERS_MAX_DEFAULT,
+            counters_max: self.config.counters_max,
             disk_reserve: DISK_RESERVE,
             tuning: Tuning { feature_level: self.level(host), ..self.config.tuning.clone() },
             replacing: self.config.replacing,

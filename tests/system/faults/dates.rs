@@ -141,3 +141,17 @@ async fn all_nodes_are_down_across_midnight_the_first_answer_is_in_the_new_day()
     assert_eq!(first_answers_after_outage(MIDNIGHT - 600).await, vec![(false, TODAY_ENDS.to_owned()); 3]);
     assert_eq!(first_answers_after_outage(MIDNIGHT + 5).await, vec![(true, TOMORROW_ENDS.to_owned()); 3]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn clocks_never_agree_a_shadow_policy_refuses_nothing() {
+    let cluster = wall_clocks::start([0, DAY_SECONDS, 2 * DAY_SECONDS], false).await;
+    let limit = json!({"name": "only", "algorithm": "CalendarWindow", "limit": LIMIT, "period": "Day"});
+    let mut calendar = policy("calendar", "", &json!([limit]));
+    let (node, body) = (cluster.node(0), check_body(&[("client_id", "a")], 1));
+    for (enforcement, status) in [("Shadow", 200), ("Enforce", 503)] {
+        calendar["spec"]["enforcement"] = json!(enforcement);
+        node.admin_client().put_policy(&calendar).await.unwrap();
+        let response = node.client().post("/v1/check", &body).await.unwrap();
+        assert_eq!(response.status, status, "{enforcement}: {}", response.text());
+    }
+}

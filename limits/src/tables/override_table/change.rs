@@ -7,6 +7,7 @@ use super::{OverrideTable, OverridesSize};
 use crate::base::codec;
 use crate::base::date::Date;
 use crate::base::indexes::set_member;
+use crate::base::level::Level;
 use crate::base::step_count;
 use crate::base::time::ClusterTime;
 use crate::log::overrides::{OverrideChange, OverrideOutcome, OverrideRefusal};
@@ -26,6 +27,7 @@ pub(crate) struct Moment<'a> {
     pub policies: &'a PolicyTable,
     pub now: ClusterTime,
     pub date: Option<Date>,
+    pub level: Level,
 }
 
 impl OverrideTable {
@@ -59,10 +61,14 @@ impl OverrideTable {
             }
             sizes_before.entry(&name.namespace).or_insert_with(|| self.size_of(&name.namespace));
             let before =
-                before.and_then(|(entry, metadata)| Some((metadata.id, self.remove((&entry, metadata), moment)?)));
+                before.and_then(|(entry, metadata)| Some((metadata, self.remove((&entry, metadata), moment)?)));
             if let Some((definition, encoded)) = definition.zip(encoded) {
+                // The date may be unknown now, or have gone back, but it has been this late.
+                let expired =
+                    before.as_ref().filter(|(it, _)| it.is_expired && moment.level.has_one_rule_without_date());
+                let moment = Moment { date: moment.date.max(expired.and_then(|(_, it)| it.expires_at)), ..moment };
                 let same = before.filter(|(_, it)| it.policy == definition.policy && it.matches == definition.matches);
-                self.put((definition, encoded), same.map(|(id, _)| id), *owner, moment)?;
+                self.put((definition, encoded), same.map(|(it, _)| it.id), *owner, moment)?;
             }
         }
         sizes_before.iter().try_for_each(|(namespace, before)| self.check_share(namespace, *before))?;
@@ -127,6 +133,7 @@ impl OverrideTable {
         if !metadata.is_expired {
             result = self.index.index((policy, id, metadata.lead), definition, is_added);
             self.facts.index(policy, definition, is_added);
+            self.calendars.index(policy, definition, is_added);
             definition.expires_at.into_iter().for_each(|at| set_member(&mut self.expiries, (at, id), is_added));
         }
         let bytes = indexed_before.abs_diff(self.index.bytes() + self.facts.bytes())

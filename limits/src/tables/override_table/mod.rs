@@ -3,6 +3,7 @@
 //! They name their policy and do not depend on it: one that does not [fit](quota_override::check) is skipped when it is read.
 
 mod by_id;
+mod calendars;
 mod change;
 mod entry;
 mod facts;
@@ -17,6 +18,7 @@ use std::borrow::Cow;
 use imbl::{OrdMap, OrdSet};
 
 use self::by_id::EntriesById;
+use self::calendars::Calendars;
 pub(crate) use self::change::Moment;
 use self::entry::{EntryByName, OverrideHead};
 use self::facts::Facts;
@@ -42,10 +44,11 @@ pub struct OverrideTable {
     terms_changed: OrdMap<PolicyId, ClusterTime>,
     /// While many entries are marked as expired, a few with each log entry: the date by which all of them are.
     expiring_until: Option<Date>,
-    /// These three have only entries that are not marked as expired.
+    /// These four have only entries that are not marked as expired.
     expiries: OrdSet<(Date, OverrideId)>,
     index: MatchIndex,
     facts: Facts,
+    calendars: Calendars,
     namespaces: OrdMap<String, OverridesSize>,
     digests: OrdMap<(Owner, String), Digest>,
     size: OverridesSize,
@@ -189,6 +192,12 @@ impl OverrideTable {
         // A bucket in debt lives twice as long.
         let longest = varying.map(|limit| row.life_ns(limit.algorithm)).max()?.saturating_mul(2);
         Some(longest.max(self.bucket_life_ns(row)))
+    }
+
+    /// Whether an override of either kind gives a limit of the policy another time zone or first day.
+    pub(crate) fn varies_calendar(&self, row: &PolicyRow, limit: &Limit) -> bool {
+        let mut inline = row.policy.overrides.iter().flat_map(|inline| &inline.limits);
+        self.calendars.vary(row.key, limit) || inline.any(|it| it.name == limit.name && it.calendar != limit.calendar)
     }
 
     pub(crate) fn next_expiry(&self) -> Option<Date> {

@@ -70,7 +70,7 @@ pub(crate) struct ReservedCharge {
     pub overridden: Overridden,
     pub limit: Arc<str>,
     pub algorithm: Algorithm,
-    /// For a `CalendarWindow`, its end in seconds since 1970 instead.
+    /// For a `CalendarWindow`, its [end](crate::tables::algorithm::calendar_window::end_of) instead.
     pub window_ns: u64,
     /// The most hits that the limit admitted.
     pub capacity: u64,

@@ -2,63 +2,63 @@
 
 use std::collections::BTreeSet;
 
-use quorate_limits::{Bounds, Date, LimitState, Period, Policy, PolicyId, ReservationId};
+use quorate_limits::{Bounds, Calendar, Date, LimitState, Period, Policy, PolicyId, ReservationId};
 
 use super::counter::OpenCharge;
 use super::decisions::Line;
-use super::terms::Terms;
 use super::{CounterKey, Model};
 use crate::SECOND;
+
+const HOUR: u64 = 3600;
+const DAY: u64 = 24 * HOUR;
 
 /// The last window of a counter. All dates are in seconds.
 #[derive(Clone, Debug)]
 pub struct Window {
     limit: String,
-    period: Period,
+    calendar: Calendar,
     /// The hits in it: at least, and at most.
     used: (u64, u64),
-    end: End,
-    /// The end that a correction of the date has replaced. Another correction may bring it back.
-    replaced_end: u64,
+    /// Its latest end, if it is not sure.
+    end: u64,
+    /// It is not once it may have been dropped, or if a settlement could not know the period.
+    is_sure: bool,
+    /// Whether a settlement has opened it, and no request has confirmed its end.
+    is_settled: bool,
+    /// The cluster time at which the date went back so far that it ends with the period of that time instead.
+    corrected_at: Option<u64>,
     /// The reservations that were charged to it.
     reservations: BTreeSet<ReservationId>,
 }
 
-#[derive(Clone, Copy, Debug)]
-enum End {
-    /// The least use counts until the first date, and the most until the second.
-    Between(u64, u64),
-    /// It ends with the period that contains this date.
-    WithPeriodOf(u64),
+/// Two periods.
+fn far(period: Period) -> u64 {
+    2 * (period.nominal_ns() / SECOND + DAY * u64::from(matches!(period, Period::Month | Period::Year)))
+}
+
+/// Whether two time zones end the same hour, day or longer period at these times.
+fn is_same_period(period: Period, one: u64, other: u64) -> bool {
+    match period {
+        Period::Minute => one == other,
+        Period::Hour => (one + HOUR / 2 - 1) / HOUR == (other + HOUR / 2 - 1) / HOUR,
+        Period::Day => (one + DAY / 2) / DAY == (other + DAY / 2) / DAY,
+        Period::Week | Period::Month | Period::Year => one.abs_diff(other) <= 26 * HOUR,
+    }
 }
 
 impl Window {
-    /// Two periods.
-    fn far(&self) -> u64 {
-        let days = if self.period == Period::Month { 2 } else { u64::from(self.period == Period::Year) * 2 };
-        2 * self.period.nominal_ns() / SECOND + days * 86_400
-    }
-
-    /// The earliest and the latest end for a request with these bounds.
-    fn end_for(&self, bounds: Bounds) -> (u64, u64) {
-        match self.end {
-            End::Between(earliest, latest) => (earliest, latest),
-            End::WithPeriodOf(date) if date >= bounds.start => (bounds.end, bounds.end),
-            End::WithPeriodOf(_) => (0, 0),
-        }
+    fn new(line: &Line, calendar: Calendar, end: u64) -> Self {
+        let (limit, reservations) = (line.name.clone(), BTreeSet::new());
+        Self { limit, calendar, used: (0, 0), end, is_sure: true, is_settled: false, corrected_at: None, reservations }
     }
 
     /// It may be gone, or last until `latest`.
     fn become_unsure(&mut self, latest: u64) {
-        let own = match self.end {
-            End::Between(_, latest) => latest,
-            End::WithPeriodOf(date) => date + self.far(),
-        };
-        (self.used.0, self.end) = (0, End::Between(0, latest.max(own).max(self.replaced_end)));
+        (self.used.0, self.is_sure, self.end, self.corrected_at) = (0, false, self.end.max(latest), None);
     }
 
-    fn is_sure(&self, today: u64) -> bool {
-        matches!(self.end, End::Between(earliest, latest) if today < earliest && earliest == latest)
+    fn add(&mut self, hits: u64) {
+        self.used = (if self.is_sure { self.used.0 + hits } else { 0 }, self.used.1 + hits);
     }
 }
 
@@ -81,23 +81,35 @@ impl Model {
         self.is_confirmed = false;
     }
 
-    /// Follows `Part::SetDate`.
+    /// Follows `Part::SetDate`. No end changes, so a date that returns finds all windows as they were.
     pub fn set_date(&mut self, offset: Option<i64>) {
-        let (before, is_set_back) = (self.today(), offset.is_some() && offset < self.offset);
+        let is_set_back = offset.is_some() && offset < self.offset;
         (self.offset, self.is_confirmed) = (offset.or(self.offset), true);
+        let (now, offset) = (self.now, self.offset.unwrap_or(0));
+        for window in self.windows.values_mut().filter(|window| window.is_sure) {
+            let is_far =
+                |at: &u64| window.end > at.saturating_add_signed(offset) / SECOND + far(window.calendar.period);
+            window.corrected_at = window.corrected_at.filter(is_far).or(is_set_back.then_some(now).filter(is_far));
+        }
         self.expire_objects();
+    }
+
+    /// A window is kept for a minute after its end, and while its period lasts in a time zone of its policy.
+    pub(super) fn expire_windows(&mut self) {
         let today = self.today();
-        for window in self.windows.values_mut().filter(|_| is_set_back) {
-            match window.end {
-                // A date that goes back resets nothing. An ended window is kept for a minute.
-                End::Between(end, latest) if end == latest && before < end + 60 => {
-                    if end > today + window.far() {
-                        (window.end, window.replaced_end) = (End::WithPeriodOf(today), end);
-                        window.reservations.clear();
-                    }
-                }
-                _ => window.become_unsure(today + window.far()),
+        let may_be_gone = |(policy, _): &CounterKey, window: &Window| {
+            if let Some(corrected) = self.corrected_date(window) {
+                return today >= corrected + far(window.calendar.period);
             }
+            let lasts = |it: &Calendar| {
+                it.period == window.calendar.period
+                    && is_same_period(it.period, window.end, it.bounds(Date(self.today_ns())).end)
+            };
+            today >= window.end + 60 && !self.calendars(*policy, &window.limit).iter().any(lasts)
+        };
+        let gone = self.windows.iter().filter(|(key, window)| window.is_sure && may_be_gone(key, window));
+        for key in gone.map(|(key, _)| *key).collect::<Vec<_>>() {
+            self.windows.get_mut(&key).unwrap().become_unsure(0);
         }
     }
 
@@ -105,64 +117,105 @@ impl Model {
     pub(super) fn change_calendars(&mut self, id: PolicyId, policy: &Policy) {
         for (_, window) in self.windows.iter_mut().filter(|((other, _), _)| *other == id) {
             let own = policy.limits.iter().find(|limit| limit.name == window.limit);
-            if own.and_then(|limit| limit.calendar.as_ref()).is_none_or(|calendar| calendar.period != window.period) {
+            if own.and_then(|limit| limit.calendar.as_ref()).is_none_or(|it| it.period != window.calendar.period) {
                 window.become_unsure(0);
             }
         }
     }
 
+    fn corrected_date(&self, window: &Window) -> Option<u64> {
+        Some(window.corrected_at?.saturating_add_signed(self.offset?) / SECOND)
+    }
+
+    /// The end for a request with these bounds; 0 if that is before them.
+    fn end_for(&self, window: &Window, bounds: Bounds) -> u64 {
+        let is_same = |other: u64| is_same_period(window.calendar.period, window.end, other);
+        match self.corrected_date(window) {
+            Some(corrected) if corrected >= bounds.start => bounds.end,
+            Some(_) => 0,
+            None if window.end <= bounds.start => 0,
+            None if !window.is_sure => window.end.max(bounds.end),
+            None if is_same(bounds.end) && (window.end <= bounds.end || window.is_settled) => bounds.end,
+            None if is_same(bounds.start) && window.is_settled => 0,
+            None => window.end,
+        }
+    }
+
+    /// The key's window if it may be open for a request with these bounds, which it then follows.
+    fn take_open(&mut self, key: CounterKey, bounds: Bounds, calendar: &Calendar) -> Option<Window> {
+        let end = self.end_for(self.windows.get(&key)?, bounds);
+        let mut window = (self.today() < end).then(|| self.windows.remove(&key))??;
+        if window.corrected_at.is_none() && (end != window.end || (window.is_settled && end == bounds.end)) {
+            (window.end, window.calendar, window.is_settled) = (end, calendar.clone(), false);
+        }
+        Some(window)
+    }
+
     pub(super) fn used_in_window(&self, key: CounterKey, bounds: Bounds, span: u64) -> (u64, u64) {
-        let Some(window) = self.windows.get(&key) else { return (0, 0) };
-        let (date, (earliest, latest)) = (self.today_ns().saturating_add(span) / SECOND, window.end_for(bounds));
-        (if date < earliest { window.used.0 } else { 0 }, if date < latest { window.used.1 } else { 0 })
+        let date = self.today_ns().saturating_add(span) / SECOND;
+        self.windows.get(&key).filter(|window| date < self.end_for(window, bounds)).map_or((0, 0), |window| window.used)
     }
 
     /// Whether an answer names the end of the open window, or else that of the period.
     pub(super) fn is_end_of_window(&self, key: CounterKey, bounds: Bounds, state: &LimitState) -> bool {
-        let (earliest, latest) = self.windows.get(&key).map_or((0, 0), |window| window.end_for(bounds));
         let Some(end) = state.reset_at().filter(|end| end.0 == self.today_ns() + state.reset_ns) else { return false };
-        (earliest.max(self.today() + 1)..=latest).contains(&end.seconds())
-            || (earliest <= self.today() && end.seconds() == bounds.end)
+        let open = self.windows.get(&key).map(|window| (window.is_sure, self.end_for(window, bounds)));
+        match open.filter(|(_, own)| self.today() < *own) {
+            Some((true, own)) => end.seconds() == own,
+            Some((false, latest)) => end.seconds() <= latest,
+            None => end.seconds() == bounds.end,
+        }
     }
 
     pub(super) fn charge_window(
         &mut self,
         line: &Line,
-        (period, bounds): (Period, Bounds),
+        (_, bounds): (Period, Bounds),
         hits: u64,
         reservation: Option<ReservationId>,
     ) {
-        let today = self.today();
-        let open = self.windows.remove(&line.key).filter(|window| today < window.end_for(bounds).1);
-        let mut window = open.unwrap_or_else(|| new_window(line, period, End::Between(bounds.end, bounds.end)));
-        let (earliest, latest) = window.end_for(bounds);
-        (window.end, window.replaced_end) = (End::Between(earliest, latest), 0);
-        if earliest <= today {
-            (window.used.0, window.end) = (0, End::Between(0, latest.max(bounds.end)));
-        }
-        window.used = (window.used.0 + hits, window.used.1 + hits);
+        let new = Window::new(line, self.calendar_of(line).unwrap(), bounds.end);
+        let mut window = self.take_open(line.key, bounds, &new.calendar).unwrap_or(new);
+        window.add(hits);
         window.reservations.extend(reservation);
+        if let Some(id) = reservation.filter(|_| window.is_sure) {
+            self.reserved_ends.insert((id, line.key), (window.calendar.clone(), window.end));
+        }
         self.windows.insert(line.key, window);
     }
 
-    /// Charges what was used beyond a reservation. `terms` are those of the limit with its name now.
-    pub(super) fn charge_more_to_window(&mut self, line: &Line, hits: u64, terms: Terms) {
-        let (today, Some((period, _))) = (self.today(), line.period.filter(|_| hits > 0)) else { return };
-        let new = new_window(line, period, End::WithPeriodOf(today));
-        let window = self.windows.entry(line.key).or_insert_with(|| new.clone());
-        match window.end {
-            _ if terms.window != period.nominal_ns() => window.become_unsure(today + window.far()),
-            End::Between(..) if window.is_sure(today) => {}
-            End::Between(_, latest) if latest <= today => *window = new,
-            End::Between(..) => window.become_unsure(today + window.far()),
-            End::WithPeriodOf(date) => {
-                // The earlier hits count on unless they are two periods old, although their period may have ended.
-                let least = if date == today { window.used.0 } else { 0 };
-                let most = if date + window.far() <= today { 0 } else { window.used.1 };
-                *window = Window { used: (least, most), ..new };
-            }
+    /// Charges what was used beyond a reservation, in the period that contains the date. Which one that is, is open if the
+    /// time zone or its offset may have changed since the reservation.
+    pub(super) fn charge_more_to_window(&mut self, line: &Line, id: ReservationId, hits: u64) {
+        let (today, Some((period, reserved))) = (self.today(), line.period.filter(|_| hits > 0)) else { return };
+        let calendars = self.calendars(line.key.0, &line.name);
+        let calendar = Calendar { period, ..calendars[0].clone() };
+        let bounds = calendar.bounds(Date(self.today_ns()));
+        let known = self.reserved_ends.get(&(id, line.key)).cloned();
+        let length = (period.nominal_ns() / SECOND).min(DAY);
+        let is_known = calendars.iter().all(|other| *other == calendar)
+            && known.as_ref().is_some_and(|(own, end)| {
+                *own == calendar
+                    && [bounds.start, bounds.end, reserved.end].iter().all(|it| it % length == end % length)
+            });
+        let is_settled =
+            period != Period::Minute && &*calendar.time_zone != "UTC" && known.is_none_or(|it| it.1 != bounds.end);
+        let open = if is_known {
+            let is_confirmed = self.windows.get(&line.key).is_some_and(|it| !it.is_settled && it.end == bounds.end);
+            let open = self.take_open(line.key, bounds, &calendar);
+            open.map(|it| Window {
+                is_settled: it.is_settled || (is_settled && !is_confirmed && it.end == bounds.end),
+                ..it
+            })
+        } else {
+            self.windows.remove(&line.key)
+        };
+        let mut window = open.unwrap_or_else(|| Window { is_settled, ..Window::new(line, calendar, bounds.end) });
+        if !is_known {
+            window.become_unsure(today + far(period));
         }
-        window.used = (window.used.0 + hits, window.used.1 + hits);
+        window.add(hits);
+        self.windows.insert(line.key, window);
     }
 
     /// So many hits of the last charge may not have been made.
@@ -170,43 +223,33 @@ impl Model {
         self.windows.get_mut(&key).into_iter().for_each(|window| window.used.0 = window.used.0.saturating_sub(hits));
     }
 
-    /// Unused hits go back to their own window only. After a change of the policy they need not.
-    pub(super) fn give_back_to_window(&mut self, key: CounterKey, id: ReservationId, hits: u64, is_changed: bool) {
+    /// Unused hits go back to their own window only.
+    pub(super) fn give_back_to_window(&mut self, key: CounterKey, id: ReservationId, hits: u64) {
         let today = self.today();
         let Some(window) = self.windows.get_mut(&key).filter(|window| window.reservations.contains(&id)) else {
             return;
         };
-        let has_ended = matches!(window.end, End::Between(_, latest) if latest <= today);
-        window.used.0 = window.used.0.saturating_sub(if has_ended { 0 } else { hits });
-        if window.is_sure(today) && !is_changed {
+        window.used.0 = window.used.0.saturating_sub(hits);
+        if window.is_sure && today < window.end {
             window.used.1 = window.used.1.saturating_sub(hits);
         }
     }
 
     /// Applies negative hits, or a reset with `u64::MAX`. Both leave the hits of `open` reservations.
-    pub(super) fn refund_in_window(&mut self, key: CounterKey, bounds: Bounds, hits: u64, open: &[OpenCharge]) {
-        let (today, is_reset) = (self.today(), hits == u64::MAX);
-        let Some(window) = self.windows.get_mut(&key) else { return };
-        let (earliest, latest) = window.end_for(bounds);
-        if is_reset && (open.is_empty() || latest <= today) {
-            return drop(self.windows.remove(&key));
-        }
-        if latest <= today {
-            return;
-        }
-        window.end = End::Between(earliest, latest);
+    pub(super) fn refund_in_window(&mut self, line: &Line, bounds: Bounds, hits: u64, open: &[OpenCharge]) {
+        let (key, calendar, is_reset) = (line.key, self.calendar_of(line).unwrap(), hits == u64::MAX);
+        let Some(mut window) = self.take_open(key, bounds, &calendar).filter(|_| !is_reset || !open.is_empty()) else {
+            return self.windows.retain(|other, _| !is_reset || *other != key);
+        };
         let own = open.iter().filter(|charge| window.reservations.contains(&charge.id));
         let kept = (own.map(|charge| charge.hits.0).sum::<u64>(), open.iter().map(|charge| charge.hits.1).sum());
         let left = |used: u64, kept: u64| used.saturating_sub(hits).max(used.min(kept));
         // A window that has ended gets nothing back, and a date that goes back may open it again.
-        let most = if today < earliest { left(window.used.1, kept.1) } else { window.used.1 };
+        let most = if window.is_sure { left(window.used.1, kept.1) } else { window.used.1 };
         window.used = (left(window.used.0, kept.0), most);
         if is_reset && kept.0 == 0 {
             window.become_unsure(0);
         }
+        self.windows.insert(key, window);
     }
-}
-
-fn new_window(line: &Line, period: Period, end: End) -> Window {
-    Window { limit: line.name.clone(), period, used: (0, 0), end, replaced_end: 0, reservations: BTreeSet::new() }
 }

@@ -67,7 +67,8 @@ impl Model {
         let lines = self.lines(charges);
         ensure(lines.len() == decision.limits.len(), "a limit is missing", || format!("{decision:?}"))?;
         let states = || lines.iter().zip(&decision.limits);
-        for (at, (line, state)) in states().enumerate() {
+        let undated: BTreeSet<_> = charges.iter().filter(|it| self.awaits_date(it)).map(|it| it.policy).collect();
+        for (at, (line, state)) in states().enumerate().filter(|(_, (line, _))| !undated.contains(&line.key.0)) {
             let earlier = lines[..=at].iter().filter(|other| other.key == line.key);
             if line.view.terms.algorithm == Algorithm::Concurrency {
                 self.check_slots(line, request, earlier.count() as u64, state)?;
@@ -79,6 +80,7 @@ impl Model {
         ensure(is_denied != decision.admitted, "the verdict contradicts the limits", || format!("{decision:?}"))?;
         // A shadow policy is charged only if it would admit the request itself.
         let exceeded: BTreeSet<_> = states().filter(|(_, state)| state.exceeded).map(|(line, _)| line.key.0).collect();
+        let exceeded = &exceeded | &undated;
         let mut by_counter = BTreeMap::<CounterKey, Vec<Line>>::new();
         for line in self.lines(charges).into_iter().filter(|line| !is_denied && !exceeded.contains(&line.key.0)) {
             by_counter.entry(line.key).or_default().push(line);
@@ -88,7 +90,8 @@ impl Model {
             counters.push(Charged { added: self.charge(&lines, request)?, lines });
         }
         self.forget_leases(charges.iter().filter(|charge| charge.hits < 0 && !is_denied));
-        states().try_for_each(|(line, state)| self.check_remaining(line, state))?;
+        let mut dated = states().filter(|(line, _)| !undated.contains(&line.key.0));
+        dated.try_for_each(|(line, state)| self.check_remaining(line, state))?;
         Ok(counters)
     }
 
@@ -125,8 +128,11 @@ impl Model {
     fn refund(&mut self, line: &Line, views: &[View], hits: u64) -> Checked {
         ensure(!self.is_leased(line.key.1), "a refund does not wait for leases", || format!("{:?}", line.key))?;
         let open = self.open_reservations(line.key);
-        if let Some((_, bounds)) = line.period {
-            self.refund_in_window(line.key, bounds, hits, &open);
+        if self.date().is_none() && self.calendar_of(line).is_some() {
+            // Only a shadow policy is reset without a date.
+            self.windows.remove(&line.key);
+        } else if let Some((_, bounds)) = line.period {
+            self.refund_in_window(line, bounds, hits, &open);
         } else if let Some(counter) = self.counters.get_mut(&line.key) {
             counter.refund(self.now, views, hits, &open);
         }
@@ -149,6 +155,9 @@ impl Model {
             return self.ensure_of(line, fits(least), "admits too much", state);
         }
         self.ensure_of(line, !fits(most), "admits too little", state)?;
+        if let Some(checked) = self.check_retry_after_expiry(line, needed, state) {
+            return checked;
+        }
         if state.retry_ns == u64::MAX {
             return self.ensure_of(line, !fits(0), "reports that a request never fits", state);
         }

@@ -68,6 +68,8 @@ pub struct Model {
     counters: BTreeMap<CounterKey, Counter>,
     /// The counters of calendar limits.
     windows: BTreeMap<CounterKey, Window>,
+    /// The calendar and the end of the window that each reservation was charged to.
+    reserved_ends: BTreeMap<(ReservationId, CounterKey), (quorate_limits::Calendar, u64)>,
     keys: Keys,
     reservations: BTreeMap<ReservationId, Reservation>,
     answers: BTreeMap<u128, FirstAnswer>,

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use quorate_limits::{
-    Algorithm, Charge, Limit, Outcome, Overridden, OverrideChange, OverrideId, OverrideOutcome, OverrideRefusal, Owner,
-    Policy, QuotaOverride, Resolved,
+    Algorithm, Calendar, Charge, Date, Enforcement, Limit, LimitState, Outcome, Overridden, OverrideChange, OverrideId,
+    OverrideOutcome, OverrideRefusal, Owner, Policy, PolicyId, QuotaOverride, Resolved,
 };
 
+use super::decisions::Line;
 use super::{Checked, Model, ensure, unexpected};
 
 pub struct Object {
@@ -36,13 +37,14 @@ impl Model {
                 continue;
             }
             let before = self.objects.remove(&definition.name);
+            let expired = before.as_ref().filter(|it| it.is_expired).and_then(|it| it.definition.expires_at);
+            let is_expired = definition.expires_at.is_some() && definition.expires_at <= expired;
             let same = before.filter(|it| {
                 (&it.definition.policy, &it.definition.matches) == (&definition.policy, &definition.matches)
             });
             self.object_ids += u64::from(same.is_none());
             let id = same.map_or(OverrideId(self.object_ids), |object| object.id);
-            let object =
-                Object { definition: definition.clone(), id, owner: change.owner, revision, is_expired: false };
+            let object = Object { definition: definition.clone(), id, owner: change.owner, revision, is_expired };
             self.objects.insert(definition.name.clone(), object);
         }
         self.expire_objects();
@@ -51,6 +53,7 @@ impl Model {
 
     /// An override expires for good, whatever the date does afterwards.
     pub(super) fn expire_objects(&mut self) {
+        self.expire_windows();
         let Some(date) = self.date() else { return };
         let is_due = |object: &Object| !object.is_expired && object.definition.expires_at.is_some_and(|at| at <= date);
         let due: Vec<_> = self.objects.values().filter(|it| is_due(it)).map(|it| it.definition.clone()).collect();
@@ -107,11 +110,53 @@ impl Model {
         }
     }
 
+    /// Whether a charge has a calendar limit or an override that may have expired, while the date is unknown.
+    pub(super) fn awaits_date(&self, charge: &Charge) -> bool {
+        let mut limits = self.policies[&charge.policy].limits.iter().take(charge.counters.len());
+        self.date().is_none() && (self.expiry_of(charge).is_some() || limits.any(|it| it.calendar.is_some()))
+    }
+
+    fn expiry_of(&self, charge: &Charge) -> Option<Date> {
+        let mut objects = self.objects_of(&self.policies[&charge.policy]);
+        objects.find(|it| Overridden::Object(it.id) == charge.resolved.overridden)?.definition.expires_at
+    }
+
+    /// Checks a retry time that reaches the expiry of the override; `None` for any other. The policy's limit applies then.
+    pub(super) fn check_retry_after_expiry(&self, line: &Line, needed: u64, state: &LimitState) -> Option<Checked> {
+        let (expires_in, retry) = (self.expiry_of(&line.charge)?.0 - self.date()?.0, state.retry_ns);
+        if retry < expires_in || !line.is_enforced {
+            return None;
+        }
+        let resolved = Resolved { overridden: Overridden::None, ..line.charge.resolved.clone() };
+        let later = self.lines(&[Charge { resolved, ..line.charge.clone() }]);
+        let later = later.iter().find(|it| it.name == line.name)?;
+        if retry == u64::MAX {
+            let fits = needed <= line.view.capacity.max(later.view.capacity);
+            return Some(ensure(!fits, "a request that fits after an expiry never does", || format!("{state:?}")));
+        }
+        let may_fit = |line: &Line| self.used(line, retry).0 + needed <= line.view.capacity;
+        let has_fit = |line: &Line| self.used(line, retry - 1).1 + needed <= line.view.capacity;
+        let is_right = (may_fit(line) || may_fit(later)) && !has_fit(line) && (retry == expires_in || !has_fit(later));
+        Some(ensure(is_right, "a retry ignores the expiry of an override", || format!("{state:?}, {expires_in}")))
+    }
+
+    pub(super) fn calendar_of(&self, line: &Line) -> Option<Calendar> {
+        let limits = self.limits(&self.policies[&line.key.0], line.charge.resolved.overridden)?;
+        limits.into_iter().find(|limit| limit.name == line.name)?.calendar
+    }
+
+    /// The calendars of the limit with this name, without an override and with each.
+    pub(super) fn calendars(&self, policy: PolicyId, name: &str) -> Vec<Calendar> {
+        let Some(policy) = self.policies.get(&policy) else { return Vec::new() };
+        let stated = policy.limits.iter().chain(policy.overrides.iter().flat_map(|it| &it.limits)).cloned();
+        let of_objects = self.objects_of(policy).filter_map(|object| applied(&object.definition, policy)).flatten();
+        stated.chain(of_objects).filter(|limit| limit.name == name).filter_map(|limit| limit.calendar).collect()
+    }
+
     fn needs_other_date(&self, charge: &Charge) -> bool {
-        let (policy, Resolved { overridden, periods, .. }) = (&self.policies[&charge.policy], &charge.resolved);
-        let expires = |it: &Object| Overridden::Object(it.id) == *overridden && it.definition.expires_at.is_some();
-        if self.offset.is_some() && !self.is_confirmed && self.objects_of(policy).any(expires) {
-            return true;
+        let (policy, periods) = (&self.policies[&charge.policy], &charge.resolved.periods);
+        if self.awaits_date(charge) {
+            return policy.enforcement == Enforcement::Enforce;
         }
         let calendars = policy.limits.iter().take(charge.counters.len()).filter(|it| it.calendar.is_some()).count();
         let today = self.date().map(quorate_limits::Date::seconds);

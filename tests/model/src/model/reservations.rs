@@ -290,7 +290,7 @@ impl Model {
         let mut reservation = self.reservations.remove(&id).unwrap();
         for part in reservation.parts.iter_mut().filter(|part| of(part)) {
             let (least, most) = self.give_back(part, (id, reservation.charged_at), used);
-            self.charge_beyond(part, used);
+            self.charge_beyond(part, id, used);
             (part.hits, part.added, part.is_refunded) = (part.hits - least, part.added.saturating_sub(most), true);
         }
         self.reservations.insert(id, reservation);
@@ -309,7 +309,7 @@ impl Model {
         }
         if line.period.is_some() {
             let before = self.used(line, 0);
-            self.give_back_to_window(line.key, id, (hits - used) * times, false);
+            self.give_back_to_window(line.key, id, (hits - used) * times);
             return ((before.1 - self.used(line, 0).1).min(before.0) / times, hits - used);
         }
         let charge = OpenCharge { id, at, terms: line.view.terms, hits: (added * times, hits * times) };
@@ -319,11 +319,11 @@ impl Model {
     }
 
     /// Charges what was used beyond a reservation, under the terms that it had.
-    fn charge_beyond(&mut self, part: &Part, used: u64) {
+    fn charge_beyond(&mut self, part: &Part, id: ReservationId, used: u64) {
         let ((least, most), line) = (part.beyond(used), &part.line);
         let Some(plain) = self.plain_view(part).filter(|_| most > 0) else { return };
         if line.period.is_some() {
-            self.charge_more_to_window(line, most * part.times, plain.terms);
+            self.charge_more_to_window(line, id, most * part.times);
             return self.doubt_hits_in_window(line.key, (most - least) * part.times);
         }
         let plain = View { is_overridden: line.view.is_overridden, ..plain };

@@ -2,7 +2,7 @@
 
 use quorate_limits::Request;
 
-use super::answer::Answer;
+use super::answer::{Answer, Quota};
 use super::cluster::{Cluster, request_of};
 use super::step::{Line, Step};
 use super::story::Asking;
@@ -22,6 +22,12 @@ pub fn difference(history: &[Line], level: u32, has_objects: bool) -> Option<Dif
         if !is_extra {
             // Memory is finite, so a full share may refuse a client that it does not count yet. The runs then differ for good.
             if answer.full.as_ref().is_some_and(|policy| !is_counted(&first, step, policy)) {
+                return None;
+            }
+            // For the same reason its node may get no lease. That answer does not name the full policy.
+            let is_crowded = history[..line].iter().any(|line| matches!(line.step, Step::Crowd));
+            let is_new = |quota: &Quota| !is_counted(&first, step, &quota.policy);
+            if is_crowded && matches!(step, Step::Lease { .. }) && answer.limits.iter().any(is_new) {
                 return None;
             }
             let expected = first.perform(step);

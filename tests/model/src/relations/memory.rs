@@ -1,5 +1,7 @@
 //! No counter is left soon after the last reset that the cluster has announced to a client.
 
+use quorate_limits::Period;
+
 use super::Difference;
 use super::cluster::{Cluster, request_of};
 use super::step::{Line, Step};
@@ -31,7 +33,7 @@ pub fn difference(history: &[Line], level: u32) -> Option<Difference> {
             continue;
         }
         let (mut idle, left_ns) = (cluster.copy(), last_reset.saturating_sub(cluster.now()));
-        idle.perform(&Step::Wait(left_ns));
+        idle.perform(&Step::Wait(left_ns.saturating_add(other_zones_ns(&history[..=line]))));
         for _ in 0..TICKS {
             if idle.machine.counters() > 0 {
                 idle.perform(&Step::Wait(GRACE_NS / TICKS));
@@ -44,4 +46,28 @@ pub fn difference(history: &[Line], level: u32) -> Option<Difference> {
         }
     }
     None
+}
+
+/// How much later a period may end than any answer has said. A window is kept for that time if a request can come with another
+/// calendar, or if a settlement has opened it, which does not know whether the clocks have changed.
+fn other_zones_ns(history: &[Line]) -> u64 {
+    let steps = || history.iter().map(|line| &line.step);
+    let policies = steps().filter_map(|step| if let Step::Apply(policy) = step { Some(policy) } else { None });
+    let limits = policies.flat_map(|policy| policy.limits.iter().map(move |limit| (policy, limit)));
+    let later = limits.filter_map(|(policy, limit)| {
+        let calendar = limit.calendar.as_ref()?;
+        let mut inline = policy.overrides.iter().flat_map(|inline| &inline.limits);
+        let may_move = |step: &Step| match step {
+            Step::Write(object) => object.limits.iter().any(|it| it.time_zone.is_some() || it.starts_on.is_some()),
+            Step::Settle { hits, .. } => *hits > 0 && &*calendar.time_zone != "UTC",
+            _ => false,
+        };
+        let varies = inline.any(|it| it.name == limit.name && it.calendar != limit.calendar) || steps().any(may_move);
+        varies.then_some(match calendar.period {
+            Period::Minute => 0,
+            Period::Hour => 1,
+            _ => 26,
+        })
+    });
+    later.max().unwrap_or(0) * 3600 * SECOND
 }

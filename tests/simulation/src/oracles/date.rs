@@ -34,6 +34,7 @@ pub struct DateCheck {
     is_excused: bool,
     /// When that last ended.
     excused_until: u64,
+    has_wrong_majority: bool,
 }
 
 impl DateCheck {
@@ -73,13 +74,19 @@ impl DateCheck {
         self.is_excused = true;
     }
 
+    /// While a script gives a majority the same wrong clock, no date is a violation.
+    pub fn set_wrong_majority(&mut self, is_wrong: bool) {
+        self.has_wrong_majority = is_wrong;
+    }
+
     /// Checks the date after an entry that was stamped `at`.
     ///
     /// # Errors
     /// It is too far from the true date.
     pub fn entered(&self, date: u64, at: u64) -> Result<(), String> {
         let drifted = at.saturating_sub(self.confirmed_at) * self.drift / TRUE_RATE;
-        if date <= at + AHEAD_MAX + drifted && (at <= date + BEHIND_MAX + drifted || self.is_excused) {
+        let is_right = date <= at + AHEAD_MAX + drifted && (at <= date + BEHIND_MAX + drifted || self.is_excused);
+        if is_right || self.has_wrong_majority {
             return Ok(());
         }
         let direction = if date > at { "ahead" } else { "behind" };

@@ -418,6 +418,8 @@ impl Ledger {
                 self.counts.lock_waits += u64::from(*outcome == LockOutcome::Queued);
                 Ok(())
             }
+            // The script checks who is refused.
+            (Command::Decide { charges, .. }, Outcome::CountersFull(_)) if self.is_in("shares", charges) => Ok(()),
             (_, Outcome::Rematch) => {
                 self.counts.rematches += 1;
                 Ok(())

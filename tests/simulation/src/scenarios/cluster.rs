@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_limits::Policy;
+use quorate_limits::{Policy, Settings};
 use quorate_membership::ReplacementRules;
 use quorate_node_platform::Platform as _;
 use quorate_node_replica::bugs::Bug;
@@ -42,6 +42,7 @@ pub fn config() -> WorldConfig {
         policies: workload::first_policies(false),
         tuning: Tuning::default(),
         replacing: ReplacementRules { lost_after: Duration::from_secs(1), interval: Duration::from_millis(500) },
+        counters_max: Settings::COUNTERS_MAX_DEFAULT,
         slow_disks_permille: 0,
         first_feature_level: FEATURE_LEVEL,
         is_large: false,

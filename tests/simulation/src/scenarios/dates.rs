@@ -8,13 +8,14 @@ use quorate_node_replica::bugs::Bug;
 use super::cluster::{
     COMMIT_TIME, Cluster, FOLLOWER, HOSTS, LEADER, OTHER_FOLLOWER, TIMEOUT, config, script, sleep_ms, until,
 };
-use crate::Sim;
 use crate::calendar_clients::{CalendarPolicy, LEASED_DAY, MINUTE, MONTH, ensure_calendar_policies, settle};
 use crate::run::Report;
 use crate::wall_clock::{MIDNIGHT, SECOND};
 use crate::world::WorldConfig;
+use crate::{Sim, chance};
 
-const YEAR: i64 = 365 * 86_400 * SECOND.cast_signed();
+const DAY: i64 = 86_400 * SECOND.cast_signed();
+const YEAR: i64 = 365 * DAY;
 
 /// The leader's clock jumps a year ahead. Later another node fails, so that no majority agrees.
 pub fn leaders_clock_jumps_a_year(seed: u64, bug: Option<Bug>) -> Report {
@@ -43,6 +44,46 @@ pub fn only_voters_clock_jumps_a_year(seed: u64, bug: Option<Bug>) -> Report {
         // It returns as a new node.
         cluster.world().crash(OTHER_FOLLOWER);
     })
+}
+
+/// A month is used up. Then the clocks of a majority go back or forward by hundreds of days and return, several times. Only a
+/// date that is later than all before may begin a period.
+pub fn majority_of_the_clocks_is_wrong(seed: u64, bug: Option<Bug>) -> Report {
+    let mid_month = || WorldConfig { first_date: MIDNIGHT.saturating_add_signed(10 * DAY), ..config() };
+    script(seed, bug, mid_month, async |cluster| {
+        use_up(cluster, MONTH).await;
+        let is_admitted = async |hits| {
+            let (running, request) = (cluster.node(chance::index(HOSTS.len())), MONTH.request("a", hits));
+            running.until_crash(running.node.limiter().decide(&request, TIMEOUT)).await.unwrap().unwrap().admitted
+        };
+        cluster.run.ledger().dates_mut().set_wrong_majority(true);
+        for round in 0..3 {
+            let (error, spared) = ((100 + chance::below(400).cast_signed()) * DAY, chance::index(HOSTS.len() + 1));
+            if round == 1 && seed.is_multiple_of(2) {
+                move_date(cluster, error, spared).await;
+                assert!(is_admitted(MONTH.limit).await, "a later month has its own quota");
+            } else {
+                move_date(cluster, -error, spared).await;
+                assert!(chance::happens(600) || !is_admitted(1).await, "the date goes back, and adds quota");
+            }
+            move_date(cluster, 0, HOSTS.len()).await;
+            assert!(!is_admitted(1).await, "the date returns, and adds quota");
+        }
+        cluster.run.ledger().dates_mut().set_wrong_majority(false);
+    })
+}
+
+/// Gives all clocks but that of host `spared` this error, and waits until the date has followed.
+async fn move_date(cluster: &Cluster, error: i64, spared: usize) {
+    for host in HOSTS.into_iter().filter(|host| *host != spared) {
+        cluster.run.set_wall_clock(host, error);
+    }
+    let is_moved = |date: u64| date.abs_diff(cluster.world().date().saturating_add_signed(error)) < 3 * SECOND;
+    until("the date follows", COMMIT_TIME, || {
+        HOSTS.iter().all(|host| cluster.node(*host).date().is_some_and(is_moved))
+    })
+    .await;
+    sleep_ms(chance::below(3000)).await;
 }
 
 /// All nodes are down across the end of a month. A request waits for them when they return.

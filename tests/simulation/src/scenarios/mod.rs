@@ -15,6 +15,7 @@ pub mod openraft_issues;
 pub mod overrides;
 pub mod requests;
 pub mod restores;
+pub mod shares;
 pub mod slots;
 pub mod snapshots;
 pub mod under_load;

@@ -260,6 +260,16 @@ fn old_holders_renew_after_a_restore_there_are_never_more_holders_than_permits()
 }
 
 #[test]
+fn majority_of_the_clocks_is_wrong_going_back_adds_no_quota() {
+    assert_passes(scenarios::dates::majority_of_the_clocks_is_wrong);
+}
+
+#[test]
+fn share_is_full_clients_that_are_counted_are_never_refused() {
+    assert_passes(scenarios::shares::new_clients_fill_the_share);
+}
+
+#[test]
 fn only_voter_of_two_members_has_a_wrong_clock_nothing_resets() {
     assert_passes(scenarios::dates::only_voters_clock_jumps_a_year);
 }
