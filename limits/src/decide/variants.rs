@@ -55,12 +55,12 @@ impl<'a> DecisionContext<'a> {
         limits.push(applied);
         // With an overdraft it is denied only when nothing is left, and then even with 0 hits.
         let mut state = variants.state(limit, if overdraft == Overdraft::Allow && hits >= 0 { 1 } else { hits });
-        let (mut stored, mut forgiven, size) = (None, 0, hits.unsigned_abs());
+        let (mut stored, mut forgiven, amount) = (None, 0, hits.unsigned_abs());
         if !state.exceeded && (hits > 0 || (hits < 0 && !variants.is_empty())) {
             if hits > 0 {
-                forgiven = size - variants.charge(&limits, size);
+                forgiven = amount - variants.charge(&limits, amount);
             } else {
-                variants.refund(site, &limits, size);
+                variants.refund(site, &limits, amount);
             }
             state = variants.state(limit, 0);
             stored = Some(site.store(variants));

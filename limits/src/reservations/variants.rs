@@ -28,7 +28,9 @@ impl Ledger<'_> {
             variants::squeeze(&mut value, before);
         }
         let views: Vec<_> = site.inherited_views(&applied.limit, now).map(|(view, _)| view).collect();
-        views.into_iter().for_each(|view| self.state.counters.remove(view, policy));
+        for view in views {
+            self.state.counters.remove(view, policy);
+        }
         variants::put(&mut self.state.counters, counter, limit.algorithm, (value, label));
         Some(result)
     }

@@ -1,3 +1,5 @@
+//! Only for logs of feature level 3; [variants](super::variants) replace views.
+//!
 //! The *views* of a limit: the different [terms](Limit::terms) that it has with and without overrides.
 //!
 //! A charge removes from a counter what no longer counts by the request's own view. If another view reads the same

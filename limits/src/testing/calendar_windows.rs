@@ -34,7 +34,9 @@ fn world(period: Period, date: &str) -> World {
 fn before_and_now<T>(policy: &Policy, date: Option<&str>, story: impl Fn(&mut World) -> T) -> [T; 2] {
     [CLIENT_QUOTAS, LATEST].map(|level| {
         let mut world = world_at(level, policy.clone());
-        date.into_iter().for_each(|date| world.set_date(date));
+        if let Some(date) = date {
+            world.set_date(date);
+        }
         story(&mut world)
     })
 }

@@ -5,6 +5,7 @@ mod calendar_windows;
 mod combinations;
 mod decision_cost;
 pub mod history;
+mod isolation;
 mod known_pitfalls;
 mod shares;
 

@@ -22,12 +22,6 @@ fn first_violation(seed: u64, level: u32) -> Option<(Violation, History)> {
 fn random_histories_have_only_outcomes_that_the_documentation_allows() {
     let (first, steps) = (setting("FIRST", 0), setting("STEPS", 200_000));
     for seed in first..first + steps.div_ceil(HISTORY_STEPS) {
-        if setting("ALL", 0) == 1 {
-            if let Some((violation, history)) = first_violation(seed, LATEST) {
-                println!("V {} @ {seed} {}", violation.class, history.log.len());
-            }
-            continue;
-        }
         if let Some((violation, history)) = first_violation(seed, LATEST) {
             let mut log = String::new();
             history.log.iter().for_each(|batch| writeln!(log, "{batch:?}").unwrap());
@@ -47,10 +41,9 @@ fn defects_of_feature_level_2_are_found_in_random_histories() {
         "SlidingWindow leased with a given limit admits too much, at a check",
         // A refund under an override erases what was used without it.
         "TokenBucket shared by overrides has too much left, at a check",
-        // A refund goes to hits of a later window.
-        "SlidingWindow after a policy change has too much left, at a settlement",
-        // Further hits are reported as charged, but are not.
-        "TokenBucket after a policy change has too much left, at a settlement",
+        // A settlement leaves fewer hits than were used.
+        "SlidingWindow has too much left, at a settlement",
+        "TokenBucket has too much left, at a settlement",
         "a lock has too many holders, at a lock command",
         "a repeated request gets another answer, at an attempt",
         // An override with a short window erases what was used in the long one.

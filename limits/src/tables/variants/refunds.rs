@@ -30,7 +30,9 @@ impl Variants {
                 0 => algorithm::evaluate(Some(value), now, limit, 0_i64.saturating_sub_unsigned(hits)).charged,
                 kept => Some(algorithm::refund(value, now, limit, hits, kept)),
             };
-            refunded.into_iter().for_each(|value| variant.set_refunded(value));
+            if let Some(value) = refunded {
+                variant.set_refunded(value);
+            }
         }
     }
 

@@ -150,7 +150,7 @@ impl Variants {
                                refunds_from,
                                value,
                            }| {
-                let limit = Limit { window_ns, limit, burst, ..unnamed(plain) };
+                let limit = Limit { limit, window_ns, burst, ..unnamed(plain) };
                 Variant {
                     limit,
                     is_overridden,
@@ -253,7 +253,9 @@ pub(crate) fn squeeze(counter: &mut CounterValue, weight: u64) {
     if counter.weight() > weight && counter.words.0[2] == Algorithm::SlidingWindow as u64 {
         let mut variants = decode(bytes);
         let each = weight / variants.len().max(1) as u64;
-        variants.iter_mut().for_each(|variant| sliding_bins::squeeze(&mut variant.value, each));
+        for variant in &mut variants {
+            sliding_bins::squeeze(&mut variant.value, each);
+        }
         counter.layout = CounterLayout::Variants(codec::encode(&variants).into());
     }
 }

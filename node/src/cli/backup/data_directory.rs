@@ -118,14 +118,14 @@ mod tests {
             let (disk, _lock) = Disk::open(dir).unwrap();
             let disk = Disk { snapshots: Arc::new(Stalled), ..disk };
             assert!(write(&disk, 7, state()).now_or_never().is_none());
-            assert_eq!(create(dir, state()).await, Err(not_empty(dir)), "the first restore still runs");
+            assert_eq!(Box::pin(create(dir, state())).await, Err(not_empty(dir)), "the first restore still runs");
         }
         assert_eq!(read_identity(dir).unwrap().unwrap().refused.as_deref(), Some(UNFINISHED));
 
-        create(dir, state()).await.unwrap();
+        Box::pin(create(dir, state())).await.unwrap();
         assert_eq!(read_identity(dir).unwrap().unwrap().refused, None);
         assert!(read_snapshots(dir).last().await.unwrap().is_some());
-        assert_eq!(create(dir, state()).await, Err(not_empty(dir)));
+        assert_eq!(Box::pin(create(dir, state())).await, Err(not_empty(dir)));
         assert!(read_identity(dir).unwrap().is_some(), "the refusal removed the finished restore");
     }
 }

@@ -140,5 +140,5 @@ async fn into_directory(file: &Location, dir: &Path, args: &RestoreArgs) -> Resu
     let frozen = state.freeze();
     drop(state);
     let _progress = Progress::of(format!("writing {}", dir.display()));
-    data_directory::create(dir, frozen).await.map(|()| (summary.header, pause_seconds))
+    Box::pin(data_directory::create(dir, frozen)).await.map(|()| (summary.header, pause_seconds))
 }
