@@ -1,6 +1,6 @@
 //! Keeps the counters of each policy within its share of the memory.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use smallvec::SmallVec;
 
@@ -42,12 +42,17 @@ impl DecisionContext<'_> {
             }
         }
         let mut room = self.counters_max.saturating_sub(self.counters.weight());
-        let mut squeezed = BTreeSet::new();
+        let (mut squeezed, mut new_clients) = (BTreeSet::new(), None);
         for CounterDemand { policy, new, growth } in needs {
             let left = room.min(self.share_left(policy));
             if new + growth <= left {
                 room -= new + growth;
-            } else if self.level.shares_admit_clients() && self.new_clients(charges, policy, writes) <= left {
+            } else if self.level.shares_admit_clients()
+                && new_clients
+                    .get_or_insert_with(|| self.new_clients(charges, writes))
+                    .get(&policy)
+                    .is_none_or(|it| *it <= left)
+            {
                 room = room.saturating_sub(new + growth);
                 if self.is_far_beyond_share(policy, new + growth) {
                     squeezed.insert(policy);
@@ -65,14 +70,19 @@ impl DecisionContext<'_> {
         None
     }
 
-    /// The weight of the new counters of those clients that have neither a counter nor a slot in the policy yet.
-    fn new_clients(&self, charges: &[Charge], policy: PolicyId, writes: &Writes) -> u64 {
-        let is_known = |id: &CounterId| {
-            self.counters.get(*id, policy).is_some() || self.reservations.charges.slots_in_use(*id, self.now) > 0
-        };
-        let new = charges.iter().filter(|charge| charge.policy == policy && !charge.counters.iter().any(is_known));
-        let ids: BTreeSet<CounterId> = new.flat_map(|charge| charge.counters.iter().copied()).collect();
-        ids.into_iter().filter_map(|id| writes.find(id)?.charged.as_ref()).map(CounterValue::weight).sum()
+    /// For each policy, the weight of the new counters of those clients that have neither a counter nor a slot in it yet.
+    fn new_clients(&self, charges: &[Charge], writes: &Writes) -> BTreeMap<PolicyId, u64> {
+        let (mut weights, mut seen) = (BTreeMap::new(), BTreeSet::new());
+        for Charge { policy, counters, .. } in charges {
+            let is_known = |id: &CounterId| {
+                self.counters.get(*id, *policy).is_some() || self.reservations.charges.slots_in_use(*id, self.now) > 0
+            };
+            if !counters.iter().any(is_known) {
+                let new = counters.iter().filter(|id| seen.insert(**id)).filter_map(|id| writes.charged(*id));
+                *weights.entry(*policy).or_default() += new.map(CounterValue::weight).sum::<u64>();
+            }
+        }
+        weights
     }
 
     /// Whether the counters of a policy would be so far beyond their share that its clients must count less precisely. Only

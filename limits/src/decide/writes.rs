@@ -94,7 +94,7 @@ impl Writes {
         self.find(id)?.charged.as_ref()
     }
 
-    pub(super) fn find(&self, id: CounterId) -> Option<&Write> {
+    fn find(&self, id: CounterId) -> Option<&Write> {
         // A request with a single charge has few writes, and no positions.
         self.get(id).or_else(|| self.list.iter().find(|write| write.id == id))
     }

@@ -119,6 +119,18 @@ impl Ledger<'_> {
             && has_several()
     }
 
+    /// Whether a counter without variants may have lost the hits of a charge: a faster bucket may have refilled them, and later
+    /// ones have taken their place.
+    pub(super) fn is_untraceable(
+        &self,
+        reservation: &Reservation,
+        charge: &ReservedCharge,
+        counter: &CounterValue,
+    ) -> bool {
+        self.may_have_other_override(reservation, charge)
+            && (charge.algorithm != Algorithm::TokenBucket || is_charged_since(counter, reservation))
+    }
+
     /// Gives back all but `used` hits of a charge, and returns how many still counted. `None` if that is not known.
     pub(super) fn give_back(&mut self, reservation: &Reservation, charge: &ReservedCharge, used: u64) -> Option<u64> {
         if self.has_variants(charge) {
@@ -130,9 +142,7 @@ impl Ledger<'_> {
         if self.state.level.traces_refunds() {
             // The window may have grown since, but the shorter one has dropped the hits by now.
             let is_dropped = charge.algorithm == Algorithm::SlidingWindow && now >= charged_at.after(charge.window_ns);
-            // A faster bucket may have refilled the hits, and later ones have taken their place.
-            let is_untraceable = self.may_have_other_override(reservation, charge)
-                && (charge.algorithm != Algorithm::TokenBucket || is_charged_since(&before, reservation));
+            let is_untraceable = self.is_untraceable(reservation, charge, &before);
             if is_dropped || charge.revision < self.state.table.row(charge.policy)?.traceable_since || is_untraceable {
                 return None;
             }

@@ -64,7 +64,7 @@ impl Ledger<'_> {
         let (charged_at, row) = (reservation.charged_at, self.state.table.row(charge.policy)?);
         // Before variants, a counter did not record which overrides had charged it.
         let is_untraceable = row.edits.inherited.is_some_and(|inherited| charged_at <= inherited.at)
-            && self.state.overrides.has_changed_terms(charge.policy, charged_at);
+            && self.is_untraceable(reservation, charge, &self.state.counters.get(charge.counter, charge.policy)?);
         if is_untraceable || charge.revision < row.traceable_since {
             return None;
         }
