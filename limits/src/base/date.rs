@@ -1,13 +1,15 @@
 //! The date of a cluster: cluster time plus an offset from the log. Calendar windows, expiries and restores read it.
 
+mod set_backs;
+
 use std::fmt;
 
 use jiff::fmt::temporal::Pieces;
 use jiff::{Timestamp, civil};
 use serde::{Deserialize, Serialize};
 
+use self::set_backs::SetBacks;
 use crate::base::level::Level;
-use crate::base::set_backs::SetBacks;
 use crate::base::time::ClusterTime;
 
 const SECOND_NS: u64 = 1_000_000_000;

@@ -6,7 +6,6 @@ pub mod domain_memory;
 pub mod indexes;
 pub mod key_positions;
 pub mod level;
-pub mod set_backs;
 pub mod settings;
 pub mod small_vec;
 pub mod step_count;

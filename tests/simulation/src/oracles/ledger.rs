@@ -88,6 +88,9 @@ pub struct Ledger {
     counts: LogCounts,
 }
 
+/// The domain whose share of the counters a scenario fills.
+pub const SHARES_DOMAIN: &str = "shares";
+
 /// An error describes the violation.
 type CheckResult = Result<(), String>;
 
@@ -418,8 +421,8 @@ impl Ledger {
                 self.counts.lock_waits += u64::from(*outcome == LockOutcome::Queued);
                 Ok(())
             }
-            // The script checks who is refused.
-            (Command::Decide { charges, .. }, Outcome::CountersFull(_)) if self.is_in("shares", charges) => Ok(()),
+            // The script checks who is refused, and its clients report to no witness.
+            (Command::Decide { charges, .. }, Outcome::CountersFull(_)) if self.is_in(SHARES_DOMAIN, charges) => Ok(()),
             (_, Outcome::Rematch) => {
                 self.counts.rematches += 1;
                 Ok(())
@@ -481,8 +484,9 @@ impl Ledger {
             let verdict = if decision.admitted { "admitted" } else { "denied" };
             format!("{verdict} although {left:?} hits were left for {charges:?} at {} ns", self.now)
         })?;
+        let (is_witnessed, mut unwitnessed) = (!self.is_in(SHARES_DOMAIN, charges), Tally::default());
         for (limit, id, hits) in &matched {
-            let tally = self.tallies.entry(*id).or_default();
+            let tally = if is_witnessed { self.tallies.entry(*id).or_default() } else { &mut unwitnessed };
             if !decision.admitted {
                 tally.denied += 1;
             } else if *hits < 0 {

@@ -6,12 +6,12 @@ use quorate_node_replica::bugs::Bug;
 
 use super::cluster::{Cluster, HOSTS, TIMEOUT, config, script, sleep_ms, with_policy};
 use crate::chance;
+use crate::oracles::ledger::SHARES_DOMAIN as DOMAIN;
 use crate::run::Report;
 use crate::wall_clock::SECOND;
 use crate::workload::policy_in;
 use crate::world::WorldConfig;
 
-const DOMAIN: &str = "shares";
 const COUNTERS_MAX: u64 = 200;
 const CUSTOMERS: u64 = 20;
 

@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::date::Date;
-use super::time::ClusterTime;
+use super::Date;
+use crate::base::time::ClusterTime;
 
 /// Beyond this number, the smallest step is forgotten.
 const STEPS_MAX: usize = 8;
