@@ -44,8 +44,8 @@ async fn limit_is_renamed_in_a_policy_and_its_overrides_together() {
         apply_set(cluster.node(0), &json!({"policies": [policy], "overrides": overrides})).await.expect_status(200);
     };
     apply("first", 0).await;
-    assert_eq!(admitted_during(&cluster, apply("second", 0)).await, 0, "a small set");
-    assert_eq!(admitted_during(&cluster, apply("third", 1200)).await, 0, "a large set");
+    assert_eq!(Box::pin(admitted_during(&cluster, apply("second", 0))).await, 0, "a small set");
+    assert_eq!(Box::pin(admitted_during(&cluster, apply("third", 1200))).await, 0, "a large set");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -57,7 +57,7 @@ async fn renamed_override_blocks_throughout_a_large_set_with_the_same_policies()
         apply_set(cluster.node(0), &json!({"policies": [policy], "overrides": overrides})).await.expect_status(200);
     };
     apply(0, "old").await;
-    assert_eq!(admitted_during(&cluster, apply(1200, "new")).await, 0);
+    assert_eq!(Box::pin(admitted_during(&cluster, apply(1200, "new"))).await, 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -85,5 +85,5 @@ async fn policies_and_overrides_of_files_take_effect_together() {
         node.signal(Signal::HUP);
         in_force("second").await;
     };
-    assert_eq!(admitted_during(&cluster, reload).await, 0);
+    assert_eq!(Box::pin(admitted_during(&cluster, reload)).await, 0);
 }
