@@ -27,7 +27,9 @@ pub async fn wait_for_level(nodes: &[Node], level: u32) {
 async fn new_cluster_with_an_older_founder_has_its_level_until_that_is_upgraded() {
     let cluster = old_nodes().build().await;
     let (new, old) = (&cluster.nodes()[..2], cluster.node(2));
-    new.iter().for_each(|node| node.set_program(None));
+    for node in new {
+        node.set_program(None);
+    }
     cluster.start_nodes(..).await;
     let supported = eventually(TIMEOUT, "the older member reports its level", async || {
         let status = status(&new[0]).await?;
