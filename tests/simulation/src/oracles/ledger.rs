@@ -9,9 +9,9 @@ use std::sync::Arc;
 use quorate_limits::encoded::{BATCH_BYTES_MAX, BATCH_BYTES_TARGET};
 use quorate_limits::feature_level::SLIDING_BINS;
 use quorate_limits::{
-    Batch, Charge, Command, CounterId, Decision, Limit, LockOutcome, Outcome, Overridden, Owner, Part, PartOutcome,
-    Policy, PolicyChange, PolicyConflict, PolicyId, PolicyOutcome, ReservationId, Sequence, SessionId, SetId,
-    StagedOutcome, StagingCommand, StateMachine,
+    Algorithm, Batch, Charge, Command, CounterId, Decision, Limit, LockOutcome, Outcome, Overridden, Owner, Part,
+    PartOutcome, Policy, PolicyChange, PolicyConflict, PolicyId, PolicyOutcome, ReservationId, Sequence, SessionId,
+    SetId, StagedOutcome, StagingCommand, StateMachine,
 };
 use quorate_node_replica::probe::Step;
 use quorate_node_storage::LogId;
@@ -83,6 +83,8 @@ pub struct Ledger {
     charges: BTreeMap<CounterId, reference::Charges>,
     level: u32,
     tallies: BTreeMap<CounterId, Tally>,
+    /// The policy of each counter in `charges`.
+    policy_of: BTreeMap<CounterId, PolicyId>,
     members: BTreeSet<u64>,
     leaving: BTreeSet<u64>,
     counts: LogCounts,
@@ -323,7 +325,12 @@ impl Ledger {
                 self.last_policy += 1;
                 PolicyId(self.last_policy)
             });
-            self.policies.insert(id, (owner, policy.clone()));
+            let Some((_, before)) = self.policies.insert(id, (owner, policy.clone())) else { continue };
+            let is_edited = |it: &&Limit| it.algorithm == Algorithm::TokenBucket && !policy.limits.contains(it);
+            if let Some(bucket) = before.limits.first().filter(is_edited) {
+                let own = self.charges.iter_mut().filter(|(counter, _)| self.policy_of.get(counter) == Some(&id));
+                own.for_each(|(_, charges)| charges.edit_bucket(bucket, self.level, self.now));
+            }
         }
     }
 
@@ -474,6 +481,7 @@ impl Ledger {
 
     fn decided(&mut self, charges: &[Charge], decision: &Decision) -> CheckResult {
         let matched = self.matched_limits(charges)?;
+        self.policy_of.extend(charges.iter().flat_map(|charge| charge.counters.iter().map(|id| (*id, charge.policy))));
         let left = |ledger: &Self, limit: &Limit, id: &CounterId| {
             let charges = ledger.charges.get(id).cloned().unwrap_or_default();
             charges.remaining(limit, ledger.level, ledger.now)

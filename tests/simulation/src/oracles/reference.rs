@@ -1,7 +1,7 @@
 //! A second implementation of the algorithms. It calculates everything from the full list of charges: slow, but
 //! obviously correct.
 
-use quorate_limits::feature_level::{EXACT_COMBINATIONS, SLIDING_BINS};
+use quorate_limits::feature_level::{EXACT_COMBINATIONS, ISOLATION, SLIDING_BINS};
 use quorate_limits::{Algorithm, Limit};
 
 /// A charge: cluster time in nanoseconds, and hits. Negative hits are a refund.
@@ -16,6 +16,8 @@ pub struct Charges {
     since: Vec<Charge>,
     /// All changes of a token bucket.
     changes: Vec<BucketChange>,
+    /// The edits of a token bucket from [`ISOLATION`] on: their time, and the rate until then.
+    edits: Vec<(u64, u64)>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -39,6 +41,26 @@ impl Charges {
         } else {
             self.since.push(charge);
         }
+    }
+
+    /// The rate of a bucket changes. From [`ISOLATION`] on, it has drained at the rate `before` until now.
+    pub fn edit_bucket(&mut self, before: &Limit, level: u32, now: u64) {
+        if level >= ISOLATION {
+            self.change_bucket(before, level, now, 0);
+            self.edits.push((now, before.limit));
+        }
+    }
+
+    /// What has drained since a charge, in units. Across edits, it is rounded up to whole hits for each rate.
+    fn drained_since(&self, limit: &Limit, charged_at: u64, now: u64) -> u128 {
+        let mut spans: Vec<_> = self.edits.iter().copied().filter(|(at, _)| *at > charged_at).collect();
+        let step = if spans.is_empty() { 1 } else { u128::from(limit.window_ns) };
+        spans.push((now, limit.limit));
+        let mut from = charged_at;
+        let drained = |(until, rate): (u64, u64)| {
+            (u128::from(until - std::mem::replace(&mut from, until)) * u128::from(rate)).next_multiple_of(step)
+        };
+        spans.into_iter().map(drained).sum()
     }
 
     fn change_bucket(&mut self, limit: &Limit, level: u32, at: u64, units: i128) {
@@ -100,7 +122,7 @@ impl Charges {
             }
             Algorithm::TokenBucket => {
                 let window = u128::from(limit.window_ns);
-                let drained = u128::from(now - charged_at) * u128::from(limit.limit);
+                let drained = self.drained_since(limit, charged_at, now);
                 let units = (u128::from(hits) * window).saturating_sub(drained).min(self.bucket_use(limit, level, now));
                 // From this level on, a refund does not fix the rate at which the bucket has drained since the last charge.
                 let at = self.changes.last().filter(|_| level >= EXACT_COMBINATIONS).map_or(now, |last| last.at);
