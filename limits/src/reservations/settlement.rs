@@ -121,12 +121,7 @@ impl Ledger<'_> {
 
     /// Whether a counter without variants may have lost the hits of a charge: a faster bucket may have refilled them, and later
     /// ones have taken their place.
-    pub(super) fn is_untraceable(
-        &self,
-        reservation: &Reservation,
-        charge: &ReservedCharge,
-        counter: &CounterValue,
-    ) -> bool {
+    fn is_untraceable(&self, reservation: &Reservation, charge: &ReservedCharge, counter: &CounterValue) -> bool {
         self.may_have_other_override(reservation, charge)
             && (charge.algorithm != Algorithm::TokenBucket || is_charged_since(counter, reservation))
     }
@@ -134,7 +129,16 @@ impl Ledger<'_> {
     /// Gives back all but `used` hits of a charge, and returns how many still counted. `None` if that is not known.
     pub(super) fn give_back(&mut self, reservation: &Reservation, charge: &ReservedCharge, used: u64) -> Option<u64> {
         if self.has_variants(charge) {
-            return if charge.is_of_view() { None } else { self.give_back_variants(reservation, charge, used) };
+            // Before variants, a counter did not record which overrides had charged it.
+            let inherited = self.state.table.row(charge.policy)?.edits.inherited;
+            let is_lost = charge.is_of_view()
+                || (inherited.is_some_and(|inherited| reservation.charged_at <= inherited.at)
+                    && self.is_untraceable(
+                        reservation,
+                        charge,
+                        &self.state.counters.get(charge.counter, charge.policy)?,
+                    ));
+            return if is_lost { None } else { self.give_back_variants(reservation, charge, used) };
         }
         let (now, charged_at) = (self.state.now, reservation.charged_at);
         let limit = charge.limit_in(&self.state.table, &self.state.overrides)?;

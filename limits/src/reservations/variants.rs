@@ -62,10 +62,7 @@ impl Ledger<'_> {
         used: u64,
     ) -> Option<u64> {
         let (charged_at, row) = (reservation.charged_at, self.state.table.row(charge.policy)?);
-        // Before variants, a counter did not record which overrides had charged it.
-        let is_untraceable = row.edits.inherited.is_some_and(|inherited| charged_at <= inherited.at)
-            && self.is_untraceable(reservation, charge, &self.state.counters.get(charge.counter, charge.policy)?);
-        if is_untraceable || charge.revision < row.traceable_since {
+        if charge.revision < row.traceable_since {
             return None;
         }
         let others = if reservation.is_lease { charge.used_before.saturating_add(charge.total(used)) } else { 0 };
