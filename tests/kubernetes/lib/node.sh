@@ -69,7 +69,8 @@ clusterDNS: [$dns_address]
 clusterDomain: cluster.local
 resolvConf: ""
 failSwapOn: false
-evictionHard: {memory.available: 100Mi, nodefs.available: 1%, imagefs.available: 1%}
+# In bytes, because a percentage of a large disk stops all pods while gigabytes are still free.
+evictionHard: {memory.available: 100Mi, nodefs.available: 50Mi, imagefs.available: 50Mi}
 imageGCHighThresholdPercent: 100
 nodeLeaseDurationSeconds: 16
 nodeStatusUpdateFrequency: 4s
