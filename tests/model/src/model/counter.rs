@@ -214,6 +214,10 @@ impl Counter {
         self.least.extend(opened.into_iter().filter(|_| hits.0 > 0));
         for (terms, least) in &mut self.least {
             least.all.age(now, *terms);
+            if terms.is_bucket() && least.all.units() < least.own.at(now, *terms).units() {
+                // What a bucket has forgiven is gone, even if it was charged under these terms.
+                least.own = least.all.clone();
+            }
             least.all.add(*terms, entry);
             least.is_dated = hits.0 > 0;
             if hits.0 > 0 && views.iter().any(|view| view.terms == *terms) {
