@@ -7,7 +7,7 @@ use std::error::Error;
 use quorate_limits::{
     Algorithm, Batch, ClusterTime, Command, EncodedCommands, EncodedPart, Enforcement, Limit, Matched, OnUnavailable,
     Owner, Part, PartOutcome, PartPacker, Policy, PolicyChange, PolicyName, PolicyOptions, Request, Run, SessionId,
-    Settings, StateMachine,
+    Settings, StateMachine, feature_level,
 };
 
 /// The session of the one node.
@@ -56,6 +56,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     machine.set_members([(1, "node-1".to_owned())].into());
     let open = Part::OpenSession { node: 1, run: Run { boot: 1, name: 1 }, session: SESSION };
     apply(&mut machine, EncodedPart::new(&open)?, 1)?;
+    apply(&mut machine, EncodedPart::new(&Part::RaiseFeatureLevel(feature_level::LATEST))?, 1)?;
     let put = Command::ChangePolicies(PolicyChange::Put(Owner::Api, vec![policy()]));
     let mut commands = EncodedCommands::from_iter([put]);
     for batch in 0..=requests / BATCH {

@@ -91,11 +91,14 @@ impl DecisionContext<'_> {
             self.retry_after_expiry(charges, &mut limits);
             return Outcome::Decided(Decision { admitted: false, limits });
         }
-        // A shadow policy that would have denied the request is not charged, as if it were enforced.
-        writes.drop_policies(&uncharged);
-        if let Some(policy) = self.find_full(charges, writes, &mut uncharged) {
-            writes.clear();
-            return Outcome::CountersFull(policy);
+        // Most requests charge all their policies, and need no more memory.
+        if !uncharged.is_empty() || writes.list.iter().any(|write| write.growth() > 0) {
+            // A shadow policy that would have denied the request is not charged, as if it were enforced.
+            writes.drop_policies(&uncharged);
+            if let Some(policy) = self.find_full(charges, writes, &mut uncharged) {
+                writes.clear();
+                return Outcome::CountersFull(policy);
+            }
         }
         if !uncharged.is_empty() {
             writes.drop_policies(&uncharged);

@@ -17,7 +17,7 @@ impl DecisionContext<'_> {
         charges.iter().find_map(|charge| {
             let row = self.table.row(charge.policy).filter(|row| {
                 row.domain_revision == revision
-                    && *domain.get_or_insert(&row.policy.domain) == &row.policy.domain
+                    && domain.replace(&row.policy.domain).is_none_or(|earlier| *earlier == row.policy.domain)
                     && row.policy.enforcement != Enforcement::Disabled
             });
             let Some(row) = row else { return Some(Outcome::Rematch) };
@@ -61,8 +61,8 @@ impl DecisionContext<'_> {
             Overridden::Object(id) => self.overrides.in_force_for(row, id).is_some_and(|it| it.expires_at.is_some()),
             _ => false,
         };
-        self.date.at(self.now).is_none()
+        ((row.calendars > 0 && !charge.counters.is_empty()) || expires())
             && self.level.has_one_rule_without_date()
-            && ((row.calendars > 0 && !charge.counters.is_empty()) || expires())
+            && self.date.at(self.now).is_none()
     }
 }

@@ -25,8 +25,7 @@ impl DecisionContext<'_> {
         let mut positions = KeyPositions::default();
         let mut needs: SmallVec<[CounterDemand; 2]> = SmallVec::new();
         for write in &writes.list {
-            let weight = write.charged.as_ref().map_or(0, CounterValue::weight);
-            let growth = weight.saturating_sub(write.weight);
+            let growth = write.growth();
             if growth == 0 {
                 continue;
             }
@@ -103,8 +102,8 @@ impl DecisionContext<'_> {
     fn promised(&self, policy: PolicyId) -> u64 {
         let row = self.table.row(policy).filter(|row| row.labels.len() > 1);
         let labels = row.map_or(&[][..], |row| &row.labels);
-        let sharing = |label: &Label| labels.iter().filter(|other| *other == label).count() as u64;
-        let counts = || labels.iter().map(|label| self.counters.weights.count(policy, *label) / sharing(label));
+        let sharing = |label: &Label| labels.iter().filter(|(other, _)| other == label).count() as u64;
+        let counts = || labels.iter().map(|(label, _)| self.counters.weights.count(policy, *label) / sharing(label));
         counts().max().unwrap_or(0) * labels.len() as u64 - counts().sum::<u64>()
     }
 

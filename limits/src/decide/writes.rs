@@ -31,6 +31,10 @@ pub(super) struct Write {
 }
 
 impl Write {
+    pub fn growth(&self) -> u64 {
+        self.charged.as_ref().map_or(0, CounterValue::weight).saturating_sub(self.weight)
+    }
+
     fn is_charge(&self) -> bool {
         self.hits > 0 && (self.charged.is_some() || self.algorithm == Algorithm::Concurrency)
     }

@@ -122,10 +122,12 @@ impl Rules {
         let Some(domain) = self.domains.get(&request.domain) else {
             return Matched { revision: self.revision(), ..Matched::default() };
         };
-        let mut matched = domain.match_in(&domain.regular, request, self);
+        let (mut matched, all) = (domain.begin(), 0..request.descriptors.len());
+        domain.add(&mut matched, &domain.regular, (request, all.clone()), self);
         if matched.charges.is_empty() {
-            matched = domain.match_in(&domain.fallback, request, self);
+            domain.add(&mut matched, &domain.fallback, (request, all), self);
         }
+        DomainIndex::finish(&mut matched);
         if matched.charges.is_empty() {
             matched.revision = self.revision();
         }
@@ -302,13 +304,6 @@ impl DomainIndex {
         Some(Self { revision, regular: index(false), fallback: index(true), policies })
     }
 
-    fn match_in(&self, index: &ConditionIndex, request: &Request, rules: &Rules) -> Matched {
-        let mut matched = self.begin();
-        self.add(&mut matched, index, (request, 0..request.descriptors.len()), rules);
-        Self::finish(&mut matched);
-        matched
-    }
-
     fn begin(&self) -> Matched {
         Matched { revision: self.revision, is_leased: true, ..Matched::default() }
     }
@@ -324,17 +319,17 @@ impl DomainIndex {
         let Matched { charges, descriptors, is_leased, needs_date, .. } = matched;
         for (number, descriptor) in (some.start..).zip(request.descriptors.get(some).unwrap_or_default()) {
             let first = charges.len();
-            index.candidates(&descriptor.entries, |number| {
-                if let Some(indexed) = self.policies.get(number as usize)
+            index.candidates(&descriptor.entries, |candidate| {
+                if let Some(indexed) = self.policies.get(candidate as usize)
                     && let Some(charge) = indexed.charge(descriptor, request.hits, rules)
                 {
                     *is_leased &= indexed.is_leased && charge.given.is_none();
                     *needs_date |= indexed.has_calendar && !charge.counters.is_empty();
                     charges.push(charge);
+                    descriptors.push(number);
                 }
             });
             charges[first..].sort_unstable_by_key(|charge| charge.policy);
-            descriptors.resize(charges.len(), number);
         }
     }
 

@@ -39,8 +39,8 @@ pub(crate) struct PolicyRow {
     /// Hits that were charged at this revision or later can be given back; see [`views::stays_traceable`].
     pub traceable_since: u64,
     pub edits: Edits,
-    /// The labels of its limits that have counters.
-    pub labels: Vec<Label>,
+    /// The label and the position of each limit that has counters.
+    pub labels: Vec<(Label, usize)>,
     /// A bucket whose use is above this may be in debt.
     smallest_burst: u64,
     /// The longest life of a counter of each algorithm, in nanoseconds.
@@ -84,7 +84,7 @@ impl PolicyRow {
             key: PolicyKey::of(&policy.name.namespace, &policy.name.name),
             calendars: policy.limits.iter().filter(|limit| limit.calendar.is_some()).count(),
             edits: Edits::default(),
-            labels: with_counters(&policy.limits).map(|limit| Label::of(&limit.name, limit.algorithm)).collect(),
+            labels: labels(&policy.limits),
             policy,
             counted,
             views,
@@ -169,9 +169,11 @@ impl PolicyRow {
 
     /// The limits without an override to which a counter with this label may belong, and with this algorithm if that is known.
     pub fn limits_with(&self, label: Label, algorithm: Option<Algorithm>) -> impl Iterator<Item = &Limit> {
-        let labelled = with_counters(self.limits(None).unwrap_or_default()).zip(&self.labels);
-        let labelled = labelled.filter(move |(_, own)| label == Label::default() || label.limit() == **own);
-        labelled.map(|(limit, _)| limit).filter(move |limit| algorithm.is_none_or(|it| it == limit.algorithm))
+        let limits = self.limits(None).unwrap_or_default();
+        let labelled = self.labels.iter().filter(move |(own, _)| label.limit() == *own || label == Label::default());
+        labelled
+            .filter_map(|(_, at)| limits.get(*at))
+            .filter(move |limit| algorithm.is_none_or(|it| it == limit.algorithm))
     }
 
     /// See [`algorithm::life_ns`]; for any counter of this policy, whichever of its limits and overrides it belongs to.
@@ -184,8 +186,9 @@ impl PolicyRow {
     }
 }
 
-fn with_counters(limits: &[Limit]) -> impl Iterator<Item = &Limit> {
-    limits.iter().filter(|limit| limit.algorithm != Algorithm::Concurrency)
+fn labels(limits: &[Limit]) -> Vec<(Label, usize)> {
+    let with_counters = limits.iter().zip(0..).filter(|(limit, _)| limit.algorithm != Algorithm::Concurrency);
+    with_counters.map(|(limit, at)| (Label::of(&limit.name, limit.algorithm), at)).collect()
 }
 
 /// See [`PolicyRow::counting`]. Reservations keep it in the replicated state, so all releases must compute the same.

@@ -154,15 +154,18 @@ impl Counters {
         let mut dropped = Vec::new();
         for _ in 0..SHARDS {
             let shard = shard_of(self.cursor);
-            let mut ahead = self.shards[shard].counters.from(self.cursor);
-            let within = usize::try_from(steps).unwrap_or(usize::MAX);
-            let mut looked_at = 0;
-            let looked = ahead.by_ref().take(within).inspect(|_| looked_at += 1);
-            let expired = looked.filter(|counter| has_expired(&self.shards[shard], counter));
-            dropped.extend(expired.map(|counter| (counter.id, counter.policy())));
-            steps -= looked_at;
-            self.cursor = ahead.next().map_or_else(|| start_of(shard + 1), |counter| counter.id);
-            drop(ahead);
+            let current = &*self.shards[shard];
+            let next = current.counters.from(self.cursor).find(|counter| {
+                if steps == 0 {
+                    return true;
+                }
+                steps -= 1;
+                if has_expired(current, counter) {
+                    dropped.push((counter.id, counter.policy()));
+                }
+                false
+            });
+            self.cursor = next.map_or_else(|| start_of(shard + 1), |counter| counter.id);
             for (id, policy) in dropped.drain(..) {
                 self.remove(id, policy);
             }
