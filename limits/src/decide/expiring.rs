@@ -8,29 +8,36 @@ use crate::policy::quota_override::Overridden;
 use crate::policy::{Algorithm, Enforcement};
 
 impl DecisionContext<'_> {
-    /// Lowers the retry times of a denial that last beyond the expiry of an override. From then on the policy's own limit is
-    /// assumed, because apply cannot match another override. Slots are left out: a finite time would let the request queue.
+    /// Corrects the retry times of a denial that last beyond the expiry of an override. From then on, all limits of the override
+    /// beneath it or of the policy must admit the request. Slots are left out: a finite time would let the request queue.
     pub(super) fn retry_after_expiry(&self, charges: &[Charge], limits: &mut [LimitState]) {
-        if !self.level.retries_after_expiry() || charges.iter().all(|charge| self.expires_in_ns(charge).is_none()) {
+        if !self.has_expiring_override(charges) {
             return;
         }
         let (mut states, mut writes) = (limits.iter_mut(), Writes::default());
         for charge in charges {
             let Some(row) = self.table.row(charge.policy) else { continue };
-            let expires_in_ns = self.expires_in_ns(charge).filter(|_| !charge.counters.is_empty());
-            let overridden = if expires_in_ns.is_some() { Overridden::None } else { charge.resolved.overridden };
-            let later = Charge { resolved: Resolved { overridden, ..charge.resolved.clone() }, ..charge.clone() };
-            for ((limit, id), state) in self.limits_of(row, &later).zip(states.by_ref()) {
-                if limit.algorithm == Algorithm::Concurrency {
-                    continue;
-                }
-                // Also for other charges, whose hits count if they share the counter.
-                let retry_ns = self.charge_hits(row, &later, &limit, id, true, &mut writes).retry_ns;
-                if let Some(expires_in_ns) = expires_in_ns {
-                    state.retry_ns = state.retry_ns.min(expires_in_ns.max(retry_ns));
+            let (expires_in_ns, now) = (self.expires_in_ns(charge), &charge.resolved);
+            let overridden = if expires_in_ns.is_some() { now.after_expiry } else { now.overridden };
+            let later = Charge { resolved: Resolved { overridden, ..now.clone() }, ..charge.clone() };
+            let is_exempt = self.overrides.stated_limits(row, overridden).is_some_and(|limits| limits.is_empty());
+            let on_hits =
+                self.limits_of(row, &later).filter(|(it, _)| !is_exempt && it.algorithm != Algorithm::Concurrency);
+            // Also for other charges, whose hits count if they share the counter.
+            let later_ns =
+                on_hits.map(|(it, id)| self.charge_hits(row, &later, &it, id, true, &mut writes).retry_ns).max();
+            for ((limit, _), state) in self.limits_of(row, charge).zip(states.by_ref()) {
+                if let Some(expires_in_ns) = expires_in_ns.filter(|it| *it <= state.retry_ns)
+                    && limit.algorithm != Algorithm::Concurrency
+                {
+                    state.retry_ns = expires_in_ns.max(later_ns.unwrap_or(0));
                 }
             }
         }
+    }
+
+    pub(super) fn has_expiring_override(&self, charges: &[Charge]) -> bool {
+        self.level.retries_after_expiry() && charges.iter().any(|charge| self.expires_in_ns(charge).is_some())
     }
 
     /// At least 1, because the override applies until an entry ends it.

@@ -26,8 +26,10 @@ impl DecisionContext<'_> {
         match self.decide(revision, charges, writes) {
             Outcome::Decided(decision) if !decision.admitted && self.reservations.charges.leases() > 0 => {
                 let exceeded = enforced(self, charges, &decision).filter(|(_, _, state)| state.exceeded);
+                // What never fits after the expiry of its override may fit now.
+                let expires = self.has_expiring_override(charges);
                 let leased = exceeded.map(|(_, counter, state)| {
-                    (state.retry_ns < u64::MAX && self.reservations.charges.is_leased(counter, self.now))
+                    ((state.retry_ns < u64::MAX || expires) && self.reservations.charges.is_leased(counter, self.now))
                         .then_some(counter)
                 });
                 let Some(counters) = leased.collect::<Option<SmallVec<[CounterId; 2]>>>() else {

@@ -14,8 +14,8 @@ use crate::tables::counters::{Label, PolicyWeight};
 
 impl DecisionContext<'_> {
     /// Returns a policy whose share is too full for the new counters that it needs. A shadow policy with a full share
-    /// is not charged instead, because it must not deny a request. A client that the policy already counts is never refused:
-    /// if its counters cannot grow, their bins are merged.
+    /// is not charged instead, because it must not deny a request. Clients that the policy already counts may grow
+    /// beyond the share: first their bins are merged, and only at the [hard limit](Self::hard_room) are they refused.
     pub(super) fn find_full(
         &self,
         charges: &[Charge],
@@ -41,24 +41,27 @@ impl DecisionContext<'_> {
             }
         }
         let mut room = self.counters_max.saturating_sub(self.counters.weight());
-        let (mut squeezed, mut new_clients) = (BTreeSet::new(), None);
+        let (mut squeezed, mut new_clients, mut least_growth) = (BTreeSet::new(), None, None);
         for CounterDemand { policy, new, growth } in needs {
             let left = room.min(self.share_left(policy));
-            if new + growth <= left {
-                room -= new + growth;
-            } else if self.level.shares_admit_clients()
-                && new_clients
-                    .get_or_insert_with(|| self.new_clients(charges, writes))
-                    .get(&policy)
-                    .is_none_or(|it| *it <= left)
+            let mut is_counted = || {
+                let new_clients = new_clients.get_or_insert_with(|| self.new_clients(charges, writes));
+                new_clients.get(&policy).is_none_or(|it| *it <= left)
+            };
+            let (needed, most) = if new + growth <= left {
+                (new + growth, left)
+            } else if !self.level.shares_admit_clients() || !is_counted() {
+                (new, left)
+            } else if new + growth > room.min(self.hard_room(policy)) || self.is_far_beyond_share(policy, new + growth)
             {
-                room = room.saturating_sub(new + growth);
-                if self.is_far_beyond_share(policy, new + growth) {
-                    squeezed.insert(policy);
-                }
-            } else if new <= left {
-                room -= new;
-                squeezed.insert(policy);
+                let least = least_growth.get_or_insert_with(|| writes.growth_if_squeezed()).get(&policy);
+                (least.copied().unwrap_or(0), room.min(self.hard_room(policy)))
+            } else {
+                (new + growth, room)
+            };
+            if needed <= most {
+                room -= needed;
+                squeezed.extend((needed < new + growth).then_some(policy));
             } else if self.table.row(policy).is_some_and(|row| row.policy.enforcement == Enforcement::Shadow) {
                 uncharged.insert(policy);
             } else {
@@ -92,6 +95,14 @@ impl DecisionContext<'_> {
         weight.own + growth > share + share / 2
     }
 
+    /// The weight by which the clients that a policy counts may grow. Whatever overrides and limits they get, they leave a
+    /// sixteenth of the domain's room to its other policies.
+    fn hard_room(&self, policy: PolicyId) -> u64 {
+        let weight = self.counters.weights.of(policy);
+        let of_domain = self.room_in_domain(weight);
+        (of_domain - of_domain / 16).saturating_sub(weight.own)
+    }
+
     fn share_left(&self, policy: PolicyId) -> u64 {
         let weight = self.counters.weights.of(policy);
         self.share(weight).saturating_sub(weight.own + self.promised(policy))
@@ -111,13 +122,22 @@ impl DecisionContext<'_> {
     ///
     /// With enough policies one domain could take everything that way. So a domain leaves an eighth of what the other domains
     /// leave free, and each of its policies leaves a quarter of the rest to the next.
-    fn share(&self, PolicyWeight { own, domain }: PolicyWeight) -> u64 {
+    fn share(&self, weight: PolicyWeight) -> u64 {
         if !self.level.has_elastic_shares() {
             return (self.counters_max / 4).max(1);
         }
-        let free_of = |weight: u64| self.counters_max.saturating_sub(self.counters.weight() - weight);
-        let of_domain = free_of(own).saturating_sub(free_of(domain) / 8);
-        (free_of(own) / 2).min(of_domain - of_domain / 4).max(1)
+        let of_domain = self.room_in_domain(weight);
+        (self.free_of(weight.own) / 2).min(of_domain - of_domain / 4).max(1)
+    }
+
+    /// What the other policies of a domain leave of its share.
+    fn room_in_domain(&self, PolicyWeight { own, domain }: PolicyWeight) -> u64 {
+        self.free_of(own).saturating_sub(self.free_of(domain) / 8)
+    }
+
+    /// What all counters but those of this weight leave free.
+    fn free_of(&self, weight: u64) -> u64 {
+        self.counters_max.saturating_sub(self.counters.weight() - weight)
     }
 
     /// The weight by which the counters of a policy may grow.

@@ -32,7 +32,7 @@ pub(super) struct Write {
 
 impl Write {
     pub fn growth(&self) -> u64 {
-        self.charged.as_ref().map_or(0, CounterValue::weight).saturating_sub(self.weight)
+        self.charged.as_ref().map_or(0, variants::weight).saturating_sub(self.weight)
     }
 
     fn is_charge(&self) -> bool {
@@ -119,6 +119,19 @@ impl Writes {
             Some(earlier) => *earlier = Write { repeated: true, ..write },
             None => self.list.push(write),
         }
+    }
+
+    /// The weight by which the counters of each policy would grow even after [`Self::squeeze`].
+    pub(super) fn growth_if_squeezed(&self) -> BTreeMap<PolicyId, u64> {
+        let mut growth = BTreeMap::new();
+        for write in &self.list {
+            let Some(mut charged) = write.charged.clone() else { continue };
+            if write.weight > 0 {
+                variants::squeeze(&mut charged, write.weight);
+            }
+            *growth.entry(write.policy).or_default() += variants::weight(&charged).saturating_sub(write.weight);
+        }
+        growth
     }
 
     /// Merges bins of existing counters of these policies, so that none gets heavier than before.

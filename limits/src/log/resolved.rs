@@ -13,6 +13,8 @@ pub struct Resolved {
     pub overrides_revision: u64,
     /// The present period of each calendar limit, in the policy's order.
     pub periods: Box<[Bounds]>,
+    /// The override that applies when `overridden` has expired. It only times retries, so apply does not verify it.
+    pub after_expiry: Overridden,
 }
 
 impl Resolved {
@@ -27,6 +29,8 @@ enum StoredResolved<Periods> {
     Plain,
     Inline(u16),
     Whole(Overridden, u64, Periods),
+    /// Since [`ISOLATION`](crate::base::level::ISOLATION).
+    Expiring(Overridden, u64, Periods, Overridden),
 }
 
 impl Serialize for Resolved {
@@ -34,7 +38,12 @@ impl Serialize for Resolved {
         match (self.overridden, self.overrides_revision, &*self.periods) {
             (Overridden::None, 0, []) => StoredResolved::Plain,
             (Overridden::Inline(index), 0, []) => StoredResolved::Inline(index),
-            (overridden, revision, periods) => StoredResolved::Whole(overridden, revision, periods),
+            (overridden, revision, periods) if self.after_expiry == Overridden::None => {
+                StoredResolved::Whole(overridden, revision, periods)
+            }
+            (overridden, revision, periods) => {
+                StoredResolved::Expiring(overridden, revision, periods, self.after_expiry)
+            }
         }
         .serialize(serializer)
     }
@@ -46,7 +55,10 @@ impl From<StoredResolved<Box<[Bounds]>>> for Resolved {
             StoredResolved::Plain => Self::default(),
             StoredResolved::Inline(index) => Self { overridden: Overridden::Inline(index), ..Self::default() },
             StoredResolved::Whole(overridden, overrides_revision, periods) => {
-                Self { overridden, overrides_revision, periods }
+                Self { overridden, overrides_revision, periods, after_expiry: Overridden::None }
+            }
+            StoredResolved::Expiring(overridden, overrides_revision, periods, after_expiry) => {
+                Self { overridden, overrides_revision, periods, after_expiry }
             }
         }
     }

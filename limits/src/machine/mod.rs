@@ -32,7 +32,6 @@ use crate::policy::{Owner, PolicyId};
 use crate::reservations::Ledger;
 use crate::state::ReplicatedState;
 use crate::tables::matcher::Rules;
-use crate::tables::override_table::OverrideTable;
 use crate::tables::policy_table::PolicyTable;
 use crate::tables::reservation_table::LiveReservation;
 
@@ -71,7 +70,12 @@ impl StateMachine {
 
     pub(crate) fn from_state(mut state: ReplicatedState) -> Self {
         state.index_domains();
-        let rules = Arc::new(Rules::new(&state.settings, Arc::clone(&state.table), &state.overrides, state.date));
+        let rules = Arc::new(Rules::new(
+            &state.settings,
+            Arc::clone(&state.table),
+            &state.overrides,
+            (state.date, state.level),
+        ));
         let (lock_events, called_waiters, recalled_leases) = (Vec::new(), Vec::new(), Vec::new());
         Self { state, rules, writes: Writes::default(), lock_events, called_waiters, recalled_leases }
     }
@@ -111,10 +115,10 @@ impl StateMachine {
 
     /// Replaces the rules if the policies of the `touched` domains, the overrides or the date have changed.
     fn update_rules(&mut self, touched: &BTreeSet<String>) {
-        let (ReplicatedState { table, overrides, date, .. }, rules) = (&self.state, &self.rules);
-        let version = |table: &OverrideTable| (table.revision(), table.chooses_lists());
-        if !touched.is_empty() || version(rules.overrides()) != version(overrides) || rules.cluster_date() != date {
-            self.rules = Arc::new(rules.updated(Arc::clone(table), touched, overrides, *date));
+        let (ReplicatedState { table, overrides, date, level, .. }, rules) = (&self.state, &self.rules);
+        let known = (rules.overrides().revision(), rules.cluster_date(), rules.level());
+        if !touched.is_empty() || known != (overrides.revision(), date, *level) {
+            self.rules = Arc::new(rules.updated(Arc::clone(table), touched, overrides, (*date, *level)));
         }
     }
 
@@ -377,8 +381,8 @@ impl StateMachine {
                 if !self.state.settings.is_bootstrapped() {
                     self.state.settings = settings.clone();
                     self.change_policies(&PolicyChange::Put(Owner::Builtin, policies.clone()), touched);
-                    let ReplicatedState { settings, table, overrides, date, .. } = &self.state;
-                    self.rules = Arc::new(Rules::new(settings, Arc::clone(table), overrides, *date));
+                    let ReplicatedState { settings, table, overrides, date, level, .. } = &self.state;
+                    self.rules = Arc::new(Rules::new(settings, Arc::clone(table), overrides, (*date, *level)));
                 }
                 PartOutcome::Done
             }

@@ -76,6 +76,7 @@ pub struct Rules {
     domains: Arc<BTreeMap<String, Arc<DomainIndex>>>,
     overrides: OverrideTable,
     date: ClusterDate,
+    level: Level,
 }
 
 impl Rules {
@@ -83,7 +84,7 @@ impl Rules {
         settings: &Settings,
         table: Arc<PolicyTable>,
         overrides: &OverrideTable,
-        date: ClusterDate,
+        (date, level): (ClusterDate, Level),
     ) -> Self {
         let (settings, all) = (settings.clone(), table.domains().cloned().collect());
         let empty = Self {
@@ -92,8 +93,9 @@ impl Rules {
             domains: Arc::default(),
             overrides: OverrideTable::default(),
             date,
+            level,
         };
-        empty.updated(table, &all, overrides, date)
+        empty.updated(table, &all, overrides, (date, level))
     }
 
     /// The rules for a table that differs only in the `touched` domains. The indexes of all others are shared.
@@ -102,7 +104,7 @@ impl Rules {
         table: Arc<PolicyTable>,
         touched: &BTreeSet<String>,
         overrides: &OverrideTable,
-        date: ClusterDate,
+        (date, level): (ClusterDate, Level),
     ) -> Self {
         let mut domains = Arc::clone(&self.domains);
         for name in touched {
@@ -111,7 +113,7 @@ impl Rules {
                 None => Arc::make_mut(&mut domains).remove(name),
             };
         }
-        Self { settings: self.settings.clone(), table, domains, overrides: overrides.clone(), date }
+        Self { settings: self.settings.clone(), table, domains, overrides: overrides.clone(), date, level }
     }
 
     /// The policies that apply to a request, and the counters to charge.
@@ -152,6 +154,10 @@ impl Rules {
 
     pub fn cluster_date(&self) -> &ClusterDate {
         &self.date
+    }
+
+    pub(crate) fn level(&self) -> Level {
+        self.level
     }
 
     pub fn overrides(&self) -> &OverrideTable {
@@ -394,17 +400,20 @@ impl IndexedPolicy {
                 best = Some((rank, own, over.is_exempt()));
             }
         });
-        let mut overrides_revision = 0;
-        if let Some(row) = (!rules.overrides.is_empty()).then(|| rules.table.row(self.id)).flatten() {
-            overrides_revision = rules.overrides.revision_of(row);
-            if let Some((rank, id, is_exempt)) = rules.overrides.best(row, entries)
-                && best.is_none_or(|(other, ..)| rank > other)
-            {
-                best = Some((rank, Overridden::Object(id), is_exempt));
-            }
+        let (inline_rank, (_, inline, is_exempt)) = (best.map(|(rank, ..)| rank), best.unwrap_or_default());
+        let mut resolved = Resolved { overridden: inline, ..Resolved::default() };
+        let Some(row) = (!rules.overrides.is_empty()).then(|| rules.table.row(self.id)).flatten() else {
+            return (resolved, is_exempt);
+        };
+        resolved.overrides_revision = rules.overrides.revision_of(row);
+        let best_object =
+            |after| rules.overrides.best(row, entries, after).filter(|(rank, ..)| Some(*rank) > inline_rank);
+        let Some((_, id, object)) = best_object(None) else { return (resolved, is_exempt) };
+        resolved.overridden = Overridden::Object(id);
+        if object.expires_at.is_some() && rules.level.retries_after_expiry() {
+            resolved.after_expiry = best_object(object.expires_at).map_or(inline, |(_, id, _)| Overridden::Object(id));
         }
-        let (_, overridden, is_exempt) = best.unwrap_or_default();
-        (Resolved { overridden, overrides_revision, periods: Box::default() }, is_exempt)
+        (resolved, object.is_exempt())
     }
 }
 

@@ -4,10 +4,12 @@ mod bounds;
 mod calendar_windows;
 mod combinations;
 mod decision_cost;
+mod expiring_overrides;
 pub mod history;
 mod isolation;
 mod known_pitfalls;
 mod shares;
+mod variants;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -356,7 +356,7 @@ impl History {
         let batch = Batch { stamp: ClusterTime(self.now), parts };
         let outcomes = self.machine.apply(&batch);
         self.log.push(batch);
-        let (events, called) = (self.machine.take_lock_events(), self.machine.take_called_waiters());
+        let (mut events, called) = (self.machine.take_lock_events(), self.machine.take_called_waiters());
         for (ask, acquired) in events.iter().filter_map(|event| event.granted) {
             let (lock, owner) = self.memory.asks[&ask].clone();
             self.memory.locks.push((lock, owner, acquired.token));
@@ -379,6 +379,10 @@ impl History {
             self.model.set_policies(rules.policies().map(|(id, .., policy)| (id, policy.clone())).collect());
         }
         self.model.heard();
+        if let Command::Lock(LockCommand::RenewOwner { .. }) = command {
+            // It frees nothing, so its grants were due before it, and its answer may count them.
+            self.model.granted(&std::mem::take(&mut events))?;
+        }
         self.model.apply(&command, outcome)?;
         self.model.end_entry(&events, &called)
     }

@@ -13,7 +13,7 @@ pub mod calendar_window;
 mod fixed_window;
 pub mod legacy;
 pub mod sliding_bins;
-mod token_bucket;
+pub mod token_bucket;
 mod two_windows;
 
 use std::sync::Arc;

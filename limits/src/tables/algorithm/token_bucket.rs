@@ -73,7 +73,7 @@ impl Bucket {
 }
 
 /// Hits in units of 1/`window_ns` of a hit, because a single hit refills little between two requests.
-fn units(hits: u64, limit: &Limit) -> u128 {
+pub fn units(hits: u64, limit: &Limit) -> u128 {
     u128::from(hits) * u128::from(limit.window_ns.max(1))
 }
 
@@ -153,6 +153,11 @@ pub fn give_back(
 ) -> (CounterValue, u64) {
     let refilled = u128::from(now.saturating_sub(charged_at)) * u128::from(limit.limit);
     let unrefilled = units(hits, limit).saturating_sub(refilled.saturating_sub(units(others, limit)));
+    give_back_units(counter, now, limit, unrefilled)
+}
+
+/// Gives back the [`units`] of a charge that have not refilled.
+pub fn give_back_units(counter: CounterWords, now: u64, limit: &Limit, unrefilled: u128) -> (CounterValue, u64) {
     let given_back = unrefilled.min(Bucket::at(Some(counter), now, limit).units(limit));
     (subtract(counter, limit, given_back), saturate(given_back.div_ceil(units(1, limit))))
 }

@@ -94,16 +94,16 @@ impl OverrideTable {
         if self.is_empty() { 0 } else { self.policies.get(&row.key).map_or(0, |of_policy| of_policy.revision) }
     }
 
-    /// The most specific override of a policy that matches, the first by name among equals.
+    /// The most specific override of a policy that matches and lasts beyond `after`, the first by name among equals.
     pub(crate) fn best(
         &self,
         row: &PolicyRow,
         entries: &[(String, String)],
-    ) -> Option<(Specificity, OverrideId, bool)> {
-        let matching =
-            self.matching(row, entries).filter(|(.., it)| quota_override::check(&it.limits, &row.policy).is_ok());
-        let best = matching.max_by(|one, other| one.0.cmp(&other.0).then_with(|| other.2.name.cmp(&one.2.name)));
-        best.map(|(rank, id, definition)| (rank, id, definition.is_exempt()))
+        after: Option<Date>,
+    ) -> Option<(Specificity, OverrideId, QuotaOverride)> {
+        let lasting = self.matching(row, entries).filter(|(.., it)| it.expires_at.is_none() || it.expires_at > after);
+        let fitting = lasting.filter(|(.., it)| quota_override::check(&it.limits, &row.policy).is_ok());
+        fitting.max_by(|one, other| one.0.cmp(&other.0).then_with(|| other.2.name.cmp(&one.2.name)))
     }
 
     /// The overrides of a policy that match and have not expired, whether they fit it or not. Some may repeat.

@@ -22,10 +22,6 @@ impl OverrideTable {
         self.policies = policies;
     }
 
-    pub(crate) fn chooses_lists(&self) -> bool {
-        self.index.chooses_lists
-    }
-
     fn with_lead_list(&self, entry: &OverrideEntry) -> Option<Self> {
         let (metadata, definition) = (entry.metadata().filter(|it| !it.is_expired)?, entry.definition()?);
         // Most overrides have nothing to choose.

@@ -6,19 +6,20 @@
 //!
 //! A variant is *plain* if it has the policy's own terms; it follows their [edits](super::edits).
 
+mod merging;
 mod refunds;
 mod stored;
 
 use smallvec::SmallVec;
 
 pub(crate) use self::refunds::Refund;
-pub(crate) use self::stored::{CounterSite, are_variants, has_expired, put, squeeze};
+pub(crate) use self::stored::{CounterSite, are_variants, has_expired, put, squeeze, weight};
 use super::algorithm::{self, CounterValue};
 use crate::base::time::ClusterTime;
 use crate::log::outcome::LimitState;
 use crate::policy::Limit;
 
-/// Beyond this number, the variant whose own hits end first is dropped.
+/// Beyond this number, variants are [combined](Variants::bound).
 const VARIANTS_MAX: usize = 8;
 
 /// A limit as it applies to a request.

@@ -3,7 +3,7 @@
 use super::{Applied, CounterSite, Variant, Variants};
 use crate::base::time::ClusterTime;
 use crate::policy::{Algorithm, Limit};
-use crate::tables::algorithm;
+use crate::tables::algorithm::{self, token_bucket};
 use crate::tables::edits::Edit;
 
 /// The unused hits of a reservation.
@@ -51,8 +51,6 @@ impl Variants {
     pub fn give_back(&mut self, site: &CounterSite<'_>, refund: &Refund) -> u64 {
         let (now, &Refund { hits, charged_at, .. }) = (self.now, refund);
         let edits: Vec<&Edit> = site.row.edits.of(site.plain).filter(|edit| edit.revision > refund.revision).collect();
-        let by_plain = still_counting(refund, &edits, site.plain, now);
-        let by_own = still_counting(refund, &[], &refund.applied.limit, now);
         let was_plain = site.plain_at(refund.revision).terms() == refund.applied.limit.terms();
         let mut most = 0;
         for variant in self.list.iter_mut().filter(|variant| variant.refunds_from <= charged_at) {
@@ -61,12 +59,16 @@ impl Variants {
                 if variant.has_terms_of(&refund.applied.limit) && (edits.is_empty() || refund.applied.is_overridden) {
                     algorithm::give_back(value, now, limit, hits, refund.others, charged_at)
                 } else {
+                    let counting = |edits, by| still_counting(refund, (edits, by), limit, now);
+                    let is_by_plain = was_plain && (is_plain || !refund.applied.is_overridden);
                     let by_charge =
-                        if was_plain && (is_plain || !refund.applied.is_overridden) { by_plain } else { by_own };
-                    let by_variant = if is_plain { by_plain } else { still_counting(refund, &[], limit, now) };
-                    // What a bucket has refilled is subtracted already.
-                    let since = if limit.algorithm == Algorithm::TokenBucket { now } else { charged_at };
-                    algorithm::give_back(value, now, limit, by_charge.min(by_variant), 0, since)
+                        if is_by_plain { counting(&edits, site.plain) } else { counting(&[], &refund.applied.limit) };
+                    let units = by_charge.min(counting(if is_plain { &edits } else { &[] }, limit));
+                    if limit.algorithm == Algorithm::TokenBucket {
+                        token_bucket::give_back_units(value.words, now.0, limit, units)
+                    } else {
+                        algorithm::give_back(value, now, limit, if units == 0 { 0 } else { hits }, 0, charged_at)
+                    }
                 };
             if refunded > 0 {
                 variant.set_refunded(after);
@@ -93,22 +95,29 @@ impl Variant {
     }
 }
 
-/// The hits of a refund that have not expired or refilled by a limit, which had the terms of `edits` before.
-fn still_counting(refund: &Refund, edits: &[&Edit], limit: &Limit, now: ClusterTime) -> u64 {
+/// What of a refund has not expired or refilled by a limit, which had the terms of `edits` before. The result is in the
+/// [units](token_bucket::units) of `variant`.
+fn still_counting(refund: &Refund, (edits, limit): (&[&Edit], &Limit), variant: &Limit, now: ClusterTime) -> u128 {
     let spans = edits.iter().map(|edit| (edit.at, &edit.before)).chain([(now, limit)]);
-    let (mut hits, mut from) = (refund.hits, refund.charged_at);
+    let (mut units, mut from) = (token_bucket::units(refund.hits, variant), refund.charged_at);
     for (until, limit) in spans {
         match limit.algorithm {
             Algorithm::SlidingWindow if until >= refund.charged_at.after(limit.window_ns) => return 0,
             Algorithm::TokenBucket => {
                 let refilled = u128::from(until.0.saturating_sub(from.0)) * u128::from(limit.limit);
-                let refilled = refilled.div_ceil(u128::from(limit.window_ns.max(1)));
-                hits = hits.saturating_sub(u64::try_from(refilled).unwrap_or(u64::MAX));
+                let (own_hit, hit) = (token_bucket::units(1, limit), token_bucket::units(1, variant));
+                // Beyond its largest debt the charge was forgiven, so the counter may have ended and hold only later hits.
+                let is_blocked = limit.burst == 0 && until < from.after(limit.window_ns);
+                if refilled >= token_bucket::units(limit.burst, limit).saturating_mul(2) && !is_blocked {
+                    return 0;
+                }
+                let fraction = (refilled % own_hit * hit).div_ceil(own_hit);
+                units = units.saturating_sub((refilled / own_hit).saturating_mul(hit)).saturating_sub(fraction);
             }
             // A fixed window knows itself whether it began before the charge.
             _ => {}
         }
         from = until;
     }
-    hits
+    units
 }

@@ -70,9 +70,16 @@ impl<'a> CounterSite<'a> {
             Some((value, label)) => Variants::read(value, label, (self.row, self.plain), now),
         };
         variants.drop_if_expired();
+        let mut taken_over = Vec::new();
         for (id, view) in self.inherited_views(&applied.limit, now) {
-            let value = self.counters.get(id, self.policy).filter(|value| algorithm::end(value, view) > now);
-            variants.merge(value.map(|value| Variant::new(Applied::new(view, true), value)));
+            if let Some(own) = self.counters.get(id, self.policy).filter(|own| algorithm::end(own, view) > now) {
+                // A view's counter lacks the hits from before its first request, which the shared one has.
+                let values = [Some(own), variants.value(view).cloned()].into_iter().flatten();
+                taken_over.extend(values.map(|value| Variant::new(Applied::new(view, true), value)));
+            }
+        }
+        for variant in taken_over {
+            variants.merge(Some(variant));
         }
         variants
     }
@@ -92,8 +99,8 @@ impl<'a> CounterSite<'a> {
 
     pub fn store(&self, mut variants: Variants) -> (CounterValue, Label) {
         variants.drop_if_expired();
+        variants.bound();
         variants.list.sort_by_key(|variant| std::cmp::Reverse(variant.own_end));
-        variants.list.truncate(VARIANTS_MAX);
         let (now, label) = (variants.now, Label::of(&self.plain.name, self.plain.algorithm));
         match variants.list.as_slice() {
             [only] if self.needs_no_extension(only, now) => (only.value.clone(), label.overridden(only.is_overridden)),
@@ -172,38 +179,37 @@ impl Variants {
         variants
     }
 
-    /// Moves the plain variant to the policy's next terms, unless the counter had expired by then.
+    /// Moves variants to the policy's next terms, unless the counter had expired by then. An override may have taken any of its
+    /// values from the policy, or have the same by chance. So its variant goes on in both ways.
     fn follow_edit(&mut self, at: ClusterTime, before: &Limit, next: &Limit) {
         if self.end() <= at {
             return self.list.clear();
         }
-        let Some(position) = self.list.iter().position(|variant| variant.has_terms_of(before)) else { return };
-        let plain = self.list[position].clone();
-        if !plain.is_overridden {
-            self.list.remove(position);
+        let follow = |own: u64, before: u64, next: u64| if own == before { next } else { own };
+        let moved = self.list.iter().filter(|variant| variant.own_end > at).filter_map(|variant| {
+            let own = &variant.limit;
+            let limit = if variant.has_terms_of(before) {
+                unnamed(next)
+            } else if own.algorithm == Algorithm::TokenBucket {
+                Limit {
+                    window_ns: follow(own.window_ns, before.window_ns, next.window_ns),
+                    limit: follow(own.limit, before.limit, next.limit),
+                    burst: follow(own.burst, before.burst, next.burst),
+                    ..own.clone()
+                }
+            } else {
+                return None;
+            };
+            let applied = Applied { limit, is_overridden: variant.is_overridden };
+            let moved = Variant::new(applied, algorithm::aged(&variant.value, at, own));
+            (!moved.has_terms_of(own)).then_some(Variant { refunds_from: variant.refunds_from, ..moved })
+        });
+        let moved: SmallVec<[Variant; 2]> = moved.collect();
+        self.list.retain(|variant| variant.is_overridden || !variant.has_terms_of(before));
+        for variant in moved {
+            self.merge(Some(variant));
         }
-        if plain.own_end > at {
-            let moved =
-                Variant::new(Applied::new(next, plain.is_overridden), algorithm::aged(&plain.value, at, before));
-            self.merge(Some(Variant { refunds_from: plain.refunds_from, ..moved }));
-        }
-    }
-
-    /// Adds a variant. Of two with the same terms, the one with the higher use stays.
-    fn merge(&mut self, variant: Option<Variant>) {
-        let Some(mut variant) = variant else { return };
-        let Some(position) = self.list.iter().position(|other| other.has_terms_of(&variant.limit)) else {
-            return self.list.push(variant);
-        };
-        let other = &mut self.list[position];
-        let height = |it: &Variant| {
-            (algorithm::used(Some(&it.value), self.now, &it.limit), algorithm::end(&it.value, &it.limit))
-        };
-        if height(&variant) > height(other) {
-            std::mem::swap(other, &mut variant);
-        }
-        other.own_end = other.own_end.max(variant.own_end);
-        other.is_overridden |= variant.is_overridden;
+        self.bound();
     }
 
     fn drop_if_expired(&mut self) {
@@ -233,6 +239,16 @@ pub(crate) fn has_expired(shard: &CounterShard, counter: &Counter, row: &PolicyR
     limits.all(|limit| Variants::read(shard.value(counter), label, (row, limit), now).end() <= now)
 }
 
+fn is_empty(value: &CounterValue) -> bool {
+    matches!(value.layout, CounterLayout::Variants(_)) && value.words.0[0] == 0
+}
+
+/// The weight of a counter after [`put`].
+#[inline]
+pub(crate) fn weight(value: &CounterValue) -> u64 {
+    if is_empty(value) { 0 } else { value.weight() }
+}
+
 /// Writes a counter, or removes it if it has no variant left.
 #[inline]
 pub(crate) fn put(
@@ -241,7 +257,7 @@ pub(crate) fn put(
     algorithm: Algorithm,
     (value, label): (CounterValue, Label),
 ) {
-    if matches!(value.layout, CounterLayout::Variants(_)) && value.words.0[0] == 0 {
+    if is_empty(&value) {
         return counters.remove(id, policy);
     }
     counters.put_labelled(id, policy, (algorithm, label), value);

@@ -29,6 +29,8 @@ pub struct Window {
     corrected_at: Option<u64>,
     /// The reservations that were charged to it.
     reservations: BTreeSet<ReservationId>,
+    /// The hits of the window before, at most, if this one may never have been charged. A date that goes back finds them then.
+    earlier: u64,
 }
 
 /// Two periods.
@@ -49,7 +51,17 @@ fn is_same_period(period: Period, one: u64, other: u64) -> bool {
 impl Window {
     fn new(line: &Line, calendar: Calendar, end: u64) -> Self {
         let (limit, reservations) = (line.name.clone(), BTreeSet::new());
-        Self { limit, calendar, used: (0, 0), end, is_sure: true, is_settled: false, corrected_at: None, reservations }
+        Self {
+            limit,
+            calendar,
+            used: (0, 0),
+            end,
+            is_sure: true,
+            is_settled: false,
+            corrected_at: None,
+            reservations,
+            earlier: 0,
+        }
     }
 
     /// It may be gone, or last until `latest`.
@@ -86,6 +98,10 @@ impl Model {
         let is_set_back = offset.is_some() && offset < self.offset;
         (self.offset, self.is_confirmed) = (offset.or(self.offset), true);
         let (now, offset) = (self.now, self.offset.unwrap_or(0));
+        for window in self.windows.values_mut().filter(|window| is_set_back && window.earlier > 0) {
+            window.become_unsure(0);
+            window.used.1 = window.used.1.max(window.earlier);
+        }
         for window in self.windows.values_mut().filter(|window| window.is_sure) {
             let is_far =
                 |at: &u64| window.end > at.saturating_add_signed(offset) / SECOND + far(window.calendar.period);
@@ -177,6 +193,7 @@ impl Model {
         let new = Window::new(line, self.calendar_of(line).unwrap(), bounds.end);
         let mut window = self.take_open(line.key, bounds, &new.calendar).unwrap_or(new);
         window.add(hits);
+        window.earlier = 0;
         window.reservations.extend(reservation);
         if let Some(id) = reservation.filter(|_| window.is_sure) {
             self.reserved_ends.insert((id, line.key), (window.calendar.clone(), window.end));
@@ -186,7 +203,7 @@ impl Model {
 
     /// Charges what was used beyond a reservation, in the period that contains the date. Which one that is, is open if the
     /// time zone or its offset may have changed since the reservation.
-    pub(super) fn charge_more_to_window(&mut self, line: &Line, id: ReservationId, hits: u64) {
+    fn charge_more_to_window(&mut self, line: &Line, id: ReservationId, hits: u64) {
         let (today, Some((period, reserved))) = (self.today(), line.period.filter(|_| hits > 0)) else { return };
         let calendars = self.calendars(line.key.0, &line.name);
         let calendar = Calendar { period, ..calendars[0].clone() };
@@ -218,9 +235,14 @@ impl Model {
         self.windows.insert(line.key, window);
     }
 
-    /// So many hits of the last charge may not have been made.
-    pub(super) fn doubt_hits_in_window(&mut self, key: CounterKey, hits: u64) {
-        self.windows.get_mut(&key).into_iter().for_each(|window| window.used.0 = window.used.0.saturating_sub(hits));
+    /// Like [`Self::charge_more_to_window`], for at least and at most so many hits.
+    pub(super) fn charge_beyond_to_window(&mut self, line: &Line, id: ReservationId, (least, most): (u64, u64)) {
+        let earlier = self.windows.get(&line.key).map_or(0, |window| window.used.1.max(window.earlier));
+        self.charge_more_to_window(line, id, most);
+        if let Some(window) = self.windows.get_mut(&line.key) {
+            window.used.0 = window.used.0.saturating_sub(most - least);
+            window.earlier = if least == 0 { earlier } else { 0 };
+        }
     }
 
     /// Unused hits go back to their own window only.

@@ -84,6 +84,11 @@ impl Counter {
         self.seen.len() > 1
     }
 
+    /// Whether a request may make it more than a plain counter.
+    pub fn may_need_variant(&self, view: View) -> bool {
+        view.is_overridden || self.is_overridden || self.was_edited() || self.seen.iter().any(|it| *it != view.terms)
+    }
+
     pub fn was_edited(&self) -> bool {
         !self.edits.is_empty()
     }
@@ -111,20 +116,23 @@ impl Counter {
 
     /// The policy's own terms change. What counts now goes on counting by the new ones.
     pub fn edit(&mut self, now: u64, before: Terms, after: View) {
-        if let Some(mut least) = self.least.remove(&before) {
-            if least.is_overridden {
-                // The override may have terms of its own, which have not changed.
-                self.least.insert(before, least.clone());
-            }
-            if least.counts(now, before) && !self.least.contains_key(&after.terms) {
-                least.tallies().into_iter().for_each(|tally| tally.age_without_forgiving(now, before));
-                self.least.insert(after.terms, least);
-            }
+        let mut moved = Vec::new();
+        for (terms, least) in self.least.iter().filter(|(terms, least)| least.counts(now, **terms)) {
+            let mut least = least.clone();
+            least.tallies().into_iter().for_each(|tally| tally.age_without_forgiving(now, *terms));
+            moved.push((terms.following(before, after.terms), least));
         }
-        if !self.seen.contains(&before) {
+        // An override may have terms of its own, which have not changed.
+        self.least.retain(|terms, least| *terms != before || least.is_overridden);
+        for (terms, least) in moved {
+            self.least.entry(terms).or_insert(least);
+        }
+        let following = self.seen.iter().map(|terms| (*terms, terms.following(before, after.terms)));
+        let following: Vec<_> = following.filter(|(terms, next)| terms != next).collect();
+        if following.is_empty() {
             return;
         }
-        let is_only = !self.has_mixed_terms() && !self.is_overridden;
+        let is_only = !self.has_mixed_terms() && !self.is_overridden && self.seen.contains(&before);
         if is_only && self.most.at(now, before).units() == 0 && before.rate > 0 {
             self.most.entries.clear();
         }
@@ -135,8 +143,10 @@ impl Counter {
             // Other terms start with the use as of the last request.
             self.most.skip_refill(now);
         }
-        self.edits.push((now, before));
-        self.see(&[after]);
+        for (earlier, terms) in following {
+            self.edits.push((now, earlier));
+            self.see(&[View { terms, ..after }]);
+        }
         self.note_debt();
     }
 
@@ -150,7 +160,11 @@ impl Counter {
     /// Begins a charge by a request with these views.
     fn touch(&mut self, now: u64, views: &[View]) {
         self.see(views);
-        self.most.expire(now, self.slowest());
+        match self.slowest() {
+            // A blocked client keeps its use for the time after the block.
+            blocked if blocked.is_bucket() && blocked.burst == 0 => self.most.age_without_forgiving(now, blocked),
+            slowest => self.most.expire(now, slowest),
+        }
         if self.seen.iter().any(|terms| terms.window != views[0].terms.window) {
             self.most.forget_window();
         }
@@ -214,9 +228,9 @@ impl Counter {
         self.least.extend(opened.into_iter().filter(|_| hits.0 > 0));
         for (terms, least) in &mut self.least {
             least.all.age(now, *terms);
-            if terms.is_bucket() && least.all.units() < least.own.at(now, *terms).units() {
+            if terms.is_bucket() {
                 // What a bucket has forgiven is gone, even if it was charged under these terms.
-                least.own = least.all.clone();
+                least.own = std::cmp::min_by_key(least.own.at(now, *terms), least.all.clone(), Tally::units);
             }
             least.all.add(*terms, entry);
             least.is_dated = hits.0 > 0;

@@ -117,12 +117,16 @@ impl Model {
         Ok(added)
     }
 
-    /// Checks that a full share refuses only a client that its policy does not count.
+    /// Checks that only a request that needs more memory is refused for space. The isolation relation demands more.
     pub(super) fn check_full(&self, charges: &[Charge], policy: PolicyId) -> Checked {
         let is_counted = |line: &Line| self.used(line, 0).0 > 0 || self.slots_in_use(line.key.1).0 > 0;
-        let is_new = |charge: &Charge| !self.lines(std::slice::from_ref(charge)).iter().any(is_counted);
-        let has_new = charges.iter().any(|charge| charge.policy == policy && is_new(charge));
-        ensure(self.is_memory_short && has_new, "a client is refused for space", || format!("{charges:?}"))
+        // The short maximum is below what is stored already, so there may be no room even for a counted client's next counter.
+        let may_grow = |line: &Line| {
+            !is_counted(line) || self.counters.get(&line.key).is_some_and(|it| it.may_need_variant(line.view))
+        };
+        let grows = |charge: &Charge| self.lines(std::slice::from_ref(charge)).iter().any(may_grow);
+        let needs_room = charges.iter().any(|charge| charge.policy == policy && grows(charge));
+        ensure(self.is_memory_short && needs_room, "a client is refused for space", || format!("{charges:?}"))
     }
 
     fn refund(&mut self, line: &Line, views: &[View], hits: u64) -> Checked {
@@ -135,6 +139,9 @@ impl Model {
             self.refund_in_window(line, bounds, hits, &open);
         } else if let Some(counter) = self.counters.get_mut(&line.key) {
             counter.refund(self.now, views, hits, &open);
+            if self.is_memory_short {
+                counter.may_merge_bins(self.now);
+            }
         }
         Ok(())
     }

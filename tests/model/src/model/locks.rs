@@ -167,7 +167,7 @@ impl Model {
     }
 
     /// Follows the grants to those who wait.
-    pub(super) fn granted(&mut self, events: &[LockEvent]) -> Checked {
+    pub fn granted(&mut self, events: &[LockEvent]) -> Checked {
         for (ask, acquired) in events.iter().filter_map(|event| event.granted) {
             let is_it = |wait: &Wait| wait.request.wait.is_some_and(|wait| wait.ask == ask) && self.now < wait.until;
             let at = self.lock_waits.iter().position(is_it);

@@ -121,23 +121,27 @@ impl Model {
         objects.find(|it| Overridden::Object(it.id) == charge.resolved.overridden)?.definition.expires_at
     }
 
-    /// Checks a retry time that reaches the expiry of the override; `None` for any other. The policy's limit applies then.
+    /// Checks a retry time that reaches the expiry of the override; `None` for any other. All limits of the next override, or of
+    /// the policy, must admit the request then.
     pub(super) fn check_retry_after_expiry(&self, line: &Line, needed: u64, state: &LimitState) -> Option<Checked> {
         let (expires_in, retry) = (self.expiry_of(&line.charge)?.0 - self.date()?.0, state.retry_ns);
         if retry < expires_in || !line.is_enforced {
             return None;
         }
-        let resolved = Resolved { overridden: Overridden::None, ..line.charge.resolved.clone() };
-        let later = self.lines(&[Charge { resolved, ..line.charge.clone() }]);
-        let later = later.iter().find(|it| it.name == line.name)?;
-        if retry == u64::MAX {
-            let fits = needed <= line.view.capacity.max(later.view.capacity);
-            return Some(ensure(!fits, "a request that fits after an expiry never does", || format!("{state:?}")));
-        }
-        let may_fit = |line: &Line| self.used(line, retry).0 + needed <= line.view.capacity;
-        let has_fit = |line: &Line| self.used(line, retry - 1).1 + needed <= line.view.capacity;
-        let is_right = (may_fit(line) || may_fit(later)) && !has_fit(line) && (retry == expires_in || !has_fit(later));
-        Some(ensure(is_right, "a retry ignores the expiry of an override", || format!("{state:?}, {expires_in}")))
+        let resolved = Resolved { overridden: line.charge.resolved.after_expiry, ..line.charge.resolved.clone() };
+        let mut later = self.lines(&[Charge { resolved, ..line.charge.clone() }]);
+        later.retain(|it| it.view.terms.algorithm != Algorithm::Concurrency);
+        let fits = |line: &Line, used: u64| used + needed <= line.view.capacity;
+        let is_right = if retry == u64::MAX {
+            !later.iter().all(|it| fits(it, 0))
+        } else {
+            later.iter().all(|it| fits(it, self.used(it, retry).0))
+                && (retry == expires_in || !later.iter().all(|it| fits(it, self.used(it, retry - 1).1)))
+        };
+        let has_fit = fits(line, self.used(line, expires_in.saturating_sub(1)).1);
+        Some(ensure(is_right && !has_fit, "a retry ignores the expiry of an override", || {
+            format!("{state:?}, {expires_in}")
+        }))
     }
 
     pub(super) fn calendar_of(&self, line: &Line) -> Option<Calendar> {

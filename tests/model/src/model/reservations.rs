@@ -323,8 +323,7 @@ impl Model {
         let ((least, most), line) = (part.beyond(used), &part.line);
         let Some(plain) = self.plain_view(part).filter(|_| most > 0) else { return };
         if line.period.is_some() {
-            self.charge_more_to_window(line, id, most * part.times);
-            return self.doubt_hits_in_window(line.key, (most - least) * part.times);
+            return self.charge_beyond_to_window(line, id, (least * part.times, most * part.times));
         }
         let plain = View { is_overridden: line.view.is_overridden, ..plain };
         let views = [line.view.is_overridden.then_some(line.view), part.was_plain.then_some(plain)];

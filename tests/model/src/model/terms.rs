@@ -53,6 +53,17 @@ impl Terms {
         self.algorithm == Algorithm::TokenBucket
     }
 
+    /// These terms after an edit of the policy's, if they have taken from it all the values that are equal.
+    pub fn following(self, before: Self, after: Self) -> Self {
+        let follow = |own: u64, before: u64, after: u64| if own == before { after } else { own };
+        Self {
+            window: follow(self.window, before.window, after.window),
+            rate: follow(self.rate, before.rate, after.rate),
+            burst: follow(self.burst, before.burst, after.burst),
+            ..self
+        }
+    }
+
     /// Terms by which a hit counts at least as long as by either.
     pub fn slowest(self, other: Self) -> Self {
         let pace = |one: Self, other: Self| u128::from(one.rate) * u128::from(other.window);
