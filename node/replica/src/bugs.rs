@@ -48,6 +48,8 @@ pub enum Bug {
     LeaderTrustsItsClock,
     /// A new leader goes on with the date of the one before it, without waiting for the clocks of a majority.
     DateOfEarlierLeader,
+    /// A new leader compares the wall clocks with its cluster time before it has applied the entries of earlier leaders.
+    DateBeforeLogIsApplied,
     /// A leader sets the date once, and lets it drift from then on.
     DateNeverCorrected,
     /// A request is decided although the overrides have changed since it was matched.

@@ -10,6 +10,10 @@
 //! the difference comes from entries that never reached the log. And a leader must not restart its estimate from its
 //! own stamps when they are appended: each time it would lose the time between stamp and append, which adds up under
 //! load.
+//!
+//! A node that has restarted does not know the stamps at the end of its log until it applies them. If it leads by then,
+//! its first stamps are too low, and its estimate jumps forward. Once a leader has applied the first entry of its term,
+//! its estimate no longer jumps, because no estimate is ever below the time of the applied state.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -30,6 +34,8 @@ pub struct ClusterClock<P: Platform> {
 struct ClockState<P: Platform> {
     stamp: ClusterTime,
     received: Instant<P>,
+    /// The time of the applied state.
+    applied: ClusterTime,
     /// Stamps made by this node that are not in the log yet, or never will be.
     made: VecDeque<ClusterTime>,
 }
@@ -45,14 +51,14 @@ impl<P: Platform> ClockState<P> {
     }
 
     fn continue_from(&mut self, stamp: ClusterTime) {
-        (self.stamp, self.received) = (stamp, P::now());
+        (self.stamp, self.received) = (stamp.max(self.applied), P::now());
     }
 }
 
 impl<P: Platform> Default for ClusterClock<P> {
     fn default() -> Self {
         let (stamp, received) = (ClusterTime::default(), P::now());
-        Self { state: Mutex::new(ClockState { stamp, received, made: VecDeque::new() }) }
+        Self { state: Mutex::new(ClockState { stamp, received, applied: stamp, made: VecDeque::new() }) }
     }
 }
 
@@ -79,13 +85,16 @@ impl<P: Platform> ClusterClock<P> {
 
     /// Resets the estimate to the time of a snapshot that replaced the log before it.
     pub fn installed(&self, time: ClusterTime) {
-        self.state.lock().continue_from(time);
+        let mut state = self.state.lock();
+        state.applied = time;
+        state.continue_from(time);
     }
 
     /// Observes the time of the applied state. Entries that are read from disk at startup are applied, but not
     /// appended.
     pub fn applied(&self, time: ClusterTime) {
         let mut state = self.state.lock();
+        state.applied = time;
         if time > state.now() {
             state.continue_from(time);
         }
@@ -130,6 +139,16 @@ mod tests {
             clock.appended(HOUR);
             Virtual::sleep(SECOND).await;
             assert_eq!(clock.now(), HOUR + SECOND);
+        });
+    }
+
+    #[test]
+    fn stamp_of_a_restarted_leader_is_below_the_applied_time_the_estimate_is_not() {
+        in_virtual_time(async |clock| {
+            clock.applied(HOUR + 5 * SECOND);
+            clock.appended(HOUR);
+            Virtual::sleep(SECOND).await;
+            assert_eq!(clock.now(), HOUR + 6 * SECOND);
         });
     }
 

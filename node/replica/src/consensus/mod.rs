@@ -273,6 +273,24 @@ impl<P: Platform> Consensus<P> {
         Some(Leadership(self.raft.as_leader().ok()?.to_committed_leader_id()))
     }
 
+    /// This node's leadership, once it has applied the first entry of its term, and so all entries of earlier leaders.
+    /// Until then its state may be outdated, and its [clock](Self::clock) may jump forward. `None` if it does not lead.
+    pub async fn established_leadership(&self) -> Option<Leadership> {
+        let leadership = self.leadership()?;
+        #[cfg(feature = "testing")]
+        if crate::bugs::active(crate::bugs::Bug::DateBeforeLogIsApplied) {
+            return Some(leadership);
+        }
+        let mut metrics = self.raft.metrics();
+        while self.leadership() == Some(leadership) {
+            if metrics.borrow_watched().last_applied.is_some_and(|id| *id.committed_leader_id() == leadership.0) {
+                return Some(leadership);
+            }
+            metrics.changed().await.ok()?;
+        }
+        None
+    }
+
     /// Proposes a batch under a leadership. Returns as soon as the batch is queued; the returned future waits for the
     /// outcome. The log contains batches in the order in which they were proposed. `traced` are the requests in it that are
     /// traced.

@@ -13,6 +13,7 @@ use quorate_node_platform::Platform;
 use tracing::{info, warn};
 
 use super::Node;
+use crate::consensus::Leadership;
 
 /// How often the leader asks for the clocks, and how often while the date is not confirmed.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -51,9 +52,12 @@ impl<P: Platform> Node<P> {
         let state = self.consensus.state();
         state.reached(CLIENT_QUOTAS).await;
         loop {
-            // The first node of a restored cluster is a majority by itself, and its clock must not end any period.
-            if self.consensus.leadership().is_some() && state.read(StateMachine::awaited_voters).is_none() {
-                self.correct_date().await;
+            // An offset is relative to cluster time. If that jumped forward after the measurement, the date would too.
+            if let Some(leadership) = self.consensus.established_leadership().await
+                // The first node of a restored cluster is a majority by itself, and its clock must not end any period.
+                && state.read(StateMachine::awaited_voters).is_none()
+            {
+                self.correct_date(leadership).await;
             }
             let mut rules = state.rules();
             if !rules.cluster_date().is_confirmed {
@@ -69,12 +73,11 @@ impl<P: Platform> Node<P> {
         }
     }
 
-    async fn correct_date(&self) {
-        let leadership = self.consensus.leadership();
+    async fn correct_date(&self, leadership: Leadership) {
         let Some(agreed) = self.hear_clocks().await else { return };
         let date = *self.rules().cluster_date();
         // Cluster time may have stood still under another leader, so an offset holds only within one term.
-        let Some(part) = correction(&date, agreed).filter(|_| self.consensus.leadership() == leadership) else {
+        let Some(part) = correction(&date, agreed).filter(|_| self.consensus.leadership() == Some(leadership)) else {
             return;
         };
         let Ok(encoded) = EncodedPart::new(&part) else { return };

@@ -111,6 +111,11 @@ impl Ledger {
         self.tallies.iter().map(|(counter, tally)| (*counter, *tally))
     }
 
+    /// Cluster time, in nanoseconds.
+    pub fn now(&self) -> u64 {
+        self.now
+    }
+
     pub fn level(&self) -> u32 {
         self.level
     }

@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use quorate_node_platform::Platform as _;
 use quorate_node_replica::bugs::Bug;
+use quorate_node_replica::consensus::Role;
 
 use super::cluster::{
-    COMMIT_TIME, Cluster, FOLLOWER, HOSTS, LEADER, OTHER_FOLLOWER, TIMEOUT, config, script, sleep_ms, until,
+    COMMIT_TIME, Cluster, DELAY_MIN, FOLLOWER, HOSTS, LEADER, OTHER_FOLLOWER, TIMEOUT, config, script, sleep_ms, until,
 };
 use crate::calendar_clients::{CalendarPolicy, LEASED_DAY, MINUTE, MONTH, ensure_calendar_policies, settle};
 use crate::run::Report;
@@ -94,6 +95,39 @@ pub fn outage_across_midnight(seed: u64, bug: Option<Bug>) -> Report {
         sleep_until(cluster, MIDNIGHT + 5 * SECOND).await;
         cluster.start(&HOSTS).await;
         expect(cluster, FOLLOWER, MONTH, true).await;
+    })
+}
+
+/// All nodes restart 15 s before midnight. Their logs end with an entry that they do not know to be committed, and whose
+/// stamp is 40 s after the one before. The new leader can read a majority of the clocks before it can apply that entry.
+pub fn restart_with_a_late_stamp_before_midnight(seed: u64, bug: Option<Bug>) -> Report {
+    let early = || WorldConfig { first_date: MIDNIGHT - 60 * SECOND, ..config() };
+    script(seed, bug, early, async |cluster| {
+        use_up(cluster, MONTH).await;
+        for host in HOSTS {
+            cluster.run.world_handle().pause(host, Duration::from_mins(1));
+        }
+        sleep_until(cluster, MIDNIGHT - 15 * SECOND).await;
+        let late = cluster.run.ledger().now() + 40 * SECOND;
+        cluster.world().resume_all();
+        until("the next entry", DELAY_MIN, || cluster.run.ledger().now() > late).await;
+        for host in HOSTS {
+            cluster.world().lose_power(host);
+        }
+        // A frame that is still on its way would tell a restarted node the stamp.
+        Sim::sleep(COMMIT_TIME).await;
+
+        let pair = [LEADER, FOLLOWER];
+        cluster.start(&pair).await;
+        let elected = || pair.into_iter().find(|host| cluster.node(*host).status().role == Role::Leader);
+        until("the election", DELAY_MIN, || elected().is_some()).await;
+        let leader = elected().unwrap();
+        // Its entries reach the other node, but none is committed. It reads the clocks every second.
+        cluster.world().disk(leader).stall_flushes();
+        sleep_ms(1100).await;
+        cluster.world().lose_power(leader);
+        cluster.start(&[leader]).await;
+        expect(cluster, LEADER, MONTH, false).await;
     })
 }
 

@@ -52,6 +52,9 @@ pub fn revealing(bug: Bug) -> (Scenario, &'static str) {
         Bug::RefillNotCounted => (leases::burst_at_the_end_of_a_lease, "a TokenBucket of 1000 hits admitted"),
         Bug::LeaderTrustsItsClock => (dates::leaders_clock_jumps_a_year, "the cluster's date is ahead"),
         Bug::DateOfEarlierLeader => (dates::outage_across_midnight, "the cluster's date is behind"),
+        Bug::DateBeforeLogIsApplied => {
+            (dates::restart_with_a_late_stamp_before_midnight, "the cluster's date is ahead")
+        }
         Bug::DateNeverCorrected => (dates::cluster_time_drifts, "has the date"),
         Bug::StaleOverrideMatch => (overrides::request_through_a_node_that_lags, "decided by the limit Some(6)"),
         Bug::OverrideAnsweredEarly => (overrides::override_changes_during_a_lease, "decided by the limit Some(1000)"),

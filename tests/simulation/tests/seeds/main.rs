@@ -231,6 +231,11 @@ fn new_leader_that_does_not_wait_for_the_clocks_is_caught() {
 }
 
 #[test]
+fn new_leader_that_sets_the_date_before_it_has_applied_its_log_is_caught() {
+    assert_caught(Bug::DateBeforeLogIsApplied);
+}
+
+#[test]
 fn date_that_drifts_uncorrected_is_caught() {
     assert_caught(Bug::DateNeverCorrected);
 }
