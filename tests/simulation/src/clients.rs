@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_limits::feature_level::ISOLATION;
 use quorate_limits::{
     ClientNameOutcome, CounterId, Owner, Policy, PolicyChange, PolicyOutcome, Request, ReservationCommand,
 };
@@ -71,7 +72,10 @@ pub async fn client(run: Arc<Run>) {
             70..82 => check(&run, running, Consistency::Linearizable).await,
             82..87 => create_or_delete_name(&run, running).await,
             87..89 => find_name(&run, running).await,
-            89..91 => put_policy(&run, running, workload::changed_policy(), any_deadline()).await,
+            89..91 => {
+                let level = run.ledger().level();
+                put_policy(&run, running, workload::changed_policy(level), any_deadline()).await;
+            }
             91..93 => reset(&run, running).await,
             93..95 => use_lock(&run, running).await,
             95..97 => use_slots(&run, running).await,
@@ -243,7 +247,11 @@ pub(super) async fn send_check(run: &Run, running: &RunningNode, sent: &SentRequ
 
 async fn reset(run: &Run, running: &RunningNode) {
     let kinds = [Kind::Loose, Kind::Reserved, Kind::Short, Kind::Sliding, Kind::Bucket];
-    let sent = SentRequest::new(run, running, vec![Key::any(kinds[chance::index(kinds.len())])], 1);
+    reset_counter(run, running, Key::any(kinds[chance::index(kinds.len())])).await;
+}
+
+pub async fn reset_counter(run: &Run, running: &RunningNode, key: Key) {
+    let sent = SentRequest::new(run, running, vec![key], 1);
     let what = format!("reset {}", names_of(&sent.keys));
     let call = running.node.limiter().reset(&sent.request, sent.deadline);
     send(run, running, &what, sent.deadline, call, |()| "done".to_owned()).await;
@@ -277,12 +285,26 @@ async fn find_name(run: &Run, running: &RunningNode) {
     }
 }
 
-/// Reserves hits under an id, and settles them later. Each request is sent again, through any node, until it is answered.
 async fn reserve(run: &Run, running: &RunningNode) {
     let hits = 1 + i64::try_from(chance::below(8)).unwrap();
     let kind = workload::KINDS[chance::index(workload::KINDS.len())];
     let kind = if kind == Kind::Long { Kind::Reserved } else { kind };
-    let mut sent = SentRequest::new(run, running, vec![Key::any(kind)], hits);
+    let reserving = reserve_and_settle(run, running, Key::any(kind), hits);
+    if kind == Kind::Bucket && run.ledger().level() >= ISOLATION {
+        // The edits of other clients hardly ever come before the reserved hits have refilled.
+        let editing = async {
+            Sim::sleep(chance::millis(0, 50)).await;
+            put_policy(run, running, workload::changed_bucket(), any_deadline()).await;
+        };
+        futures::future::join(reserving, editing).await;
+    } else {
+        reserving.await;
+    }
+}
+
+/// Reserves hits under an id, and settles them later. Each request is sent again, through any node, until it is answered.
+pub async fn reserve_and_settle(run: &Run, running: &RunningNode, key: Key, hits: i64) {
+    let mut sent = SentRequest::new(run, running, vec![key], hits);
     if sent.counters.is_empty() {
         // This node has not joined yet, so it does not know the policies.
         return;

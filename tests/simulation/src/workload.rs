@@ -3,6 +3,7 @@
 use std::fmt;
 
 use quorate_api::http::DESCRIPTORS_MAX;
+use quorate_limits::feature_level::ISOLATION;
 use quorate_limits::{
     Algorithm, Consistency, Descriptor, Enforcement, KeyMatch, Limit, OnUnavailable, Override, Policy, PolicyName,
     PolicyOptions, Request, ValueMatch,
@@ -84,15 +85,22 @@ impl Kind {
     }
 }
 
-/// A policy of any algorithm with another limit.
-pub fn changed_policy() -> Policy {
+/// A policy of any algorithm with another limit, for a cluster that has reached this feature level.
+pub fn changed_policy(level: u32) -> Policy {
     match chance::below(5) {
         0 => Kind::Short.policy(5 + chance::below(10)),
         1 => Kind::Sliding.policy(5 + chance::below(10)),
-        // Only faster: for a slower bucket, the reference would have to know which counters were already dropped.
+        2 if level >= ISOLATION => changed_bucket(),
+        // Only faster: below that level a slower bucket revives hits, unless their counter was already dropped.
         2 => Kind::Bucket.policy(20),
         _ => Kind::Changing.policy(10 + chance::below(80)),
     }
+}
+
+/// The token bucket with any rate, faster or slower than before.
+pub fn changed_bucket() -> Policy {
+    // Often so slow that it has not refilled when a reservation is settled.
+    Kind::Bucket.policy(1 + chance::below(if chance::happens(500) { 3 } else { 20 }))
 }
 
 /// How many clients may have a slot at the same time.

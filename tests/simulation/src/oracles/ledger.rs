@@ -331,6 +331,9 @@ impl Ledger {
                 PolicyId(self.last_policy)
             });
             let Some((_, before)) = self.policies.insert(id, (owner, policy.clone())) else { continue };
+            if before.limits != policy.limits {
+                self.edit_reserved(id);
+            }
             let is_edited = |it: &&Limit| it.algorithm == Algorithm::TokenBucket && !policy.limits.contains(it);
             if let Some(bucket) = before.limits.first().filter(is_edited) {
                 let own = self.charges.iter_mut().filter(|(counter, _)| self.policy_of.get(counter) == Some(&id));

@@ -51,9 +51,14 @@ impl Charges {
         }
     }
 
+    /// How many edits of a token bucket there have been from [`ISOLATION`] on.
+    pub fn edits(&self) -> usize {
+        self.edits.len()
+    }
+
     /// What has drained since a charge, in units. Across edits, it is rounded up to whole hits for each rate.
-    fn drained_since(&self, limit: &Limit, charged_at: u64, now: u64) -> u128 {
-        let mut spans: Vec<_> = self.edits.iter().copied().filter(|(at, _)| *at > charged_at).collect();
+    fn drained_since(&self, limit: &Limit, (charged_at, earlier_edits): (u64, usize), now: u64) -> u128 {
+        let mut spans = self.edits[earlier_edits..].to_vec();
         let step = if spans.is_empty() { 1 } else { u128::from(limit.window_ns) };
         spans.push((now, limit.limit));
         let mut from = charged_at;
@@ -80,7 +85,7 @@ impl Charges {
     /// Forgets all hits except for the `kept` newest.
     pub fn reset(&mut self, limit: &Limit, level: u32, now: u64, kept: u64) {
         match limit.algorithm {
-            _ if kept == 0 => *self = Self::default(),
+            _ if kept == 0 => *self = Self { edits: std::mem::take(&mut self.edits), ..Self::default() },
             Algorithm::FixedWindow => self.refund(limit, SLIDING_BINS, (now, u64::MAX), kept),
             Algorithm::SlidingWindow => {
                 let used = last_window(limit, &self.before, &self.since, now);
@@ -101,15 +106,24 @@ impl Charges {
     pub fn counts_since(&self, limit: &Limit, now: u64) -> u64 {
         match limit.algorithm {
             Algorithm::FixedWindow => fixed_window(limit.window_ns, &self.all(), now).0,
-            Algorithm::TokenBucket => (now + 1).saturating_sub((limit.burst * limit.window_ns).div_ceil(limit.limit)),
+            Algorithm::TokenBucket => {
+                let refilled_before =
+                    |at: u64, rate| (at + 1).saturating_sub((limit.burst * limit.window_ns).div_ceil(rate));
+                // What counted at an edit may count for as long as a charge that was made then.
+                self.edits.iter().rev().fold(refilled_before(now, limit.limit), |since, (at, rate)| {
+                    if *at >= since { since.min(refilled_before(*at, *rate)) } else { since }
+                })
+            }
             Algorithm::SlidingWindow | Algorithm::Concurrency | Algorithm::CalendarWindow => {
                 (now + 1).saturating_sub(limit.window_ns)
             }
         }
     }
 
-    /// Gives back `hits` of a reservation that was charged at `charged_at`. Returns how many of them still counted.
-    pub fn give_back(&mut self, limit: &Limit, level: u32, hits: u64, charged_at: u64, now: u64) -> u64 {
+    /// Gives back `hits` of a reservation that was `charged` at a time, after a number of [edits](Self::edits). Returns how
+    /// many of them still counted.
+    pub fn give_back(&mut self, limit: &Limit, level: u32, hits: u64, charged: (u64, usize), now: u64) -> u64 {
+        let (charged_at, _) = charged;
         match limit.algorithm {
             Algorithm::FixedWindow => {
                 let (start, used) = fixed_window(limit.window_ns, &self.all(), now);
@@ -122,7 +136,7 @@ impl Charges {
             }
             Algorithm::TokenBucket => {
                 let window = u128::from(limit.window_ns);
-                let drained = self.drained_since(limit, charged_at, now);
+                let drained = self.drained_since(limit, charged, now);
                 let units = (u128::from(hits) * window).saturating_sub(drained).min(self.bucket_use(limit, level, now));
                 // From this level on, a refund does not fix the rate at which the bucket has drained since the last charge.
                 let at = self.changes.last().filter(|_| level >= EXACT_COMBINATIONS).map_or(now, |last| last.at);

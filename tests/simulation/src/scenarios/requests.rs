@@ -2,17 +2,17 @@
 
 use std::time::Duration;
 
-use quorate_limits::ReservationCommand;
+use quorate_limits::{ReservationCommand, ReservationOutcome};
 use quorate_node_platform::Platform as _;
 use quorate_node_replica::admission::{AttemptOptions, AttemptVerdict, Consistency};
 use quorate_node_replica::bugs::Bug;
 
 use super::cluster::{COMMIT_TIME, Cluster, FOLLOWER, LEADER, OTHER_FOLLOWER, TIMEOUT, config, script, sleep_ms};
-use crate::Sim;
 use crate::clients::{self, SentRequest};
 use crate::hold_clients::reserve_slots;
 use crate::run::Report;
 use crate::workload::{self, Key, Kind};
+use crate::{Sim, chance};
 
 const COUNTER: Key = Key { kind: Kind::Long, client: "a" };
 
@@ -90,4 +90,44 @@ async fn attempt(cluster: &Cluster, host: usize, key: Key, hits: i64, options: A
     let (running, request) = (cluster.node(host), workload::request(&[key], hits));
     let response = running.until_crash(running.node.limiter().attempt(&request, options, TIMEOUT)).await;
     response.unwrap().expect("the cluster decides").expect("the outcome is a verdict")
+}
+
+/// A token bucket becomes faster and slower while clients reserve, settle and reset. Random clients rarely do that to one
+/// counter before it has refilled.
+pub fn reservations_across_edits_of_a_bucket(seed: u64, bug: Option<Bug>) -> Report {
+    script(seed, bug, config, async |cluster| {
+        let (run, leader) = (&cluster.run, &cluster.node(LEADER));
+        let counter = Key { kind: Kind::Bucket, client: "a" };
+        clients::put_policy(run, leader, Kind::Bucket.policy(2), TIMEOUT).await;
+        let sent = SentRequest::new(run, leader, vec![counter], 8);
+        let AttemptVerdict { verdict, reservation, .. } = attempt(cluster, LEADER, counter, 8, reservation()).await;
+        sent.report_decision(run, Some(Ok(verdict)));
+        let settle = ReservationCommand::Settle { reservation: reservation.expect("the hits are reserved").0, hits: 0 };
+        let settling = async {
+            // The edit takes effect long before it is answered.
+            Sim::sleep(COMMIT_TIME).await;
+            leader.until_crash(leader.node.limiter().change_reservation(settle, TIMEOUT)).await
+        };
+        let slowing = clients::put_policy(run, leader, Kind::Bucket.policy(1), TIMEOUT);
+        let ((), settled) = futures::future::join(slowing, settling).await;
+        // Less than a hit has refilled at each of the two rates. The ledger checks the exact refund.
+        assert!(matches!(settled, Some(Ok(ReservationOutcome::Settled(it))) if it.refunded >= 6), "{settled:?}");
+
+        let clients = (0..60).map(|_| async {
+            sleep_ms(chance::below(6000)).await;
+            let key = Key::any(Kind::Bucket);
+            if chance::happens(150) {
+                clients::reset_counter(run, leader, key).await;
+            } else {
+                clients::reserve_and_settle(run, leader, key, 8).await;
+            }
+        });
+        let edits = async {
+            for _ in 0..14 {
+                sleep_ms(chance::below(800)).await;
+                clients::put_policy(run, leader, workload::changed_bucket(), TIMEOUT).await;
+            }
+        };
+        futures::future::join(futures::future::join_all(clients), edits).await;
+    })
 }

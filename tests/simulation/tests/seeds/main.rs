@@ -270,6 +270,13 @@ fn majority_of_the_clocks_is_wrong_going_back_adds_no_quota() {
 }
 
 #[test]
+fn bucket_becomes_faster_and_slower_reservations_get_their_refund() {
+    for report in (0..seeds()).map(|seed| scenarios::requests::reservations_across_edits_of_a_bucket(seed, None)) {
+        assert!(report.violation.is_none(), "{report}");
+    }
+}
+
+#[test]
 fn share_is_full_clients_that_are_counted_are_never_refused() {
     assert_passes(scenarios::shares::new_clients_fill_the_share);
 }

@@ -1,22 +1,26 @@
 //! The ledger's checks of reservations, slots and leases.
 
-use quorate_limits::feature_level::EXACT_COMBINATIONS;
+use quorate_limits::feature_level::{EXACT_COMBINATIONS, ISOLATION};
 use quorate_limits::{
-    Algorithm, Charge, CounterId, Limit, ReservationCommand, ReservationId, ReservationOutcome, Settled,
+    Algorithm, Charge, CounterId, Limit, PolicyId, ReservationCommand, ReservationId, ReservationOutcome, Settled,
 };
 
 use super::{CheckResult, Ledger, ensure};
 
 /// How long after its end a reservation can be settled.
 const SETTLED_WITHIN_NS: u64 = 60_000_000_000;
+/// After more edits of a policy's limits than this, the documentation promises no refund.
+const EDITS_MAX: usize = 16;
 
 /// Hits that were charged until they are settled. Times are nanoseconds of cluster time.
 #[derive(Clone)]
 pub(super) struct Reserved {
     charge: Charge,
-    /// The limit then.
-    limit: Limit,
     level: u32,
+    /// Whether its limit has been edited below [`ISOLATION`].
+    has_early_edit: bool,
+    /// How many edits of its token bucket came before it, from that level on.
+    earlier_edits: usize,
     charged_at: u64,
     end: u64,
     settled: Option<Settled>,
@@ -44,9 +48,18 @@ impl Ledger {
                 if let Some((id, left_ns)) = attempted.reservation {
                     self.counts.reservations += 1;
                     let (charge, end) = (attempt.charges[0].clone(), self.now + left_ns);
-                    let limit = self.matched_limits(&attempt.charges)?.remove(0).0;
+                    let earlier_edits = self.charges[&charge.counters[0]].edits();
                     let (level, charged_at) = (self.level, self.now);
-                    self.holds.insert(id, Reserved { charge, limit, level, charged_at, end, settled: None });
+                    let reserved = Reserved {
+                        charge,
+                        level,
+                        has_early_edit: false,
+                        earlier_edits,
+                        charged_at,
+                        end,
+                        settled: None,
+                    };
+                    self.holds.insert(id, reserved);
                 }
                 Ok(())
             }
@@ -83,6 +96,13 @@ impl Ledger {
         }
     }
 
+    /// The limits of a policy have changed.
+    pub(super) fn edit_reserved(&mut self, policy: PolicyId) {
+        if self.level < ISOLATION {
+            self.holds.values_mut().filter(|it| it.charge.policy == policy).for_each(|it| it.has_early_edit = true);
+        }
+    }
+
     /// Replaces the reserved hits by those that were used.
     fn settle(&mut self, reservation: ReservationId, used: u64, settled: Settled) -> CheckResult {
         let reserved =
@@ -92,22 +112,22 @@ impl Ledger {
                 format!("{reservation:?} was settled as {first:?}, and then as {settled:?}")
             });
         }
-        let Reserved { charge, limit: limit_then, level, charged_at, .. } = reserved.clone();
+        let Reserved { charge, level, has_early_edit, earlier_edits, charged_at, .. } = reserved.clone();
         // Below this level the state does not record what a change of the policy was, so the upgrade cannot know it.
         let is_upgraded_since = level < EXACT_COMBINATIONS && self.level >= EXACT_COMBINATIONS;
         let (limit, counter, hits) = self.matched_limits(&[charge])?.remove(0);
         let (charges, more) = (self.charges.entry(counter).or_default(), used.cast_signed() - hits);
+        let edits = charges.edits() - earlier_edits;
+        // An early edit leaves no record of the rate that a bucket had before it.
+        let may_lose_refund =
+            (has_early_edit && (limit.algorithm == Algorithm::TokenBucket || is_upgraded_since)) || edits > EDITS_MAX;
         let refunded = if more > 0 {
             charges.add(&limit, self.level, (self.now, more));
             0
-        } else if (limit.algorithm == Algorithm::TokenBucket || is_upgraded_since)
-            && limit != limit_then
-            && settled.refunded == 0
-        {
-            // After several changes, the product does not know whether the bucket was slower in between.
+        } else if may_lose_refund && settled.refunded == 0 {
             0
         } else {
-            charges.give_back(&limit, self.level, more.unsigned_abs(), charged_at, self.now)
+            charges.give_back(&limit, self.level, more.unsigned_abs(), (charged_at, earlier_edits), self.now)
         };
         ensure((settled.charged, settled.refunded) == (used, refunded), || {
             let algorithm = limit.algorithm;
