@@ -56,15 +56,13 @@ impl Charges {
         self.edits.len()
     }
 
-    /// What has drained since a charge, in units. Across edits, it is rounded up to whole hits for each rate.
+    /// What has drained since a charge, in units.
     fn drained_since(&self, limit: &Limit, (charged_at, earlier_edits): (u64, usize), now: u64) -> u128 {
         let mut spans = self.edits[earlier_edits..].to_vec();
-        let step = if spans.is_empty() { 1 } else { u128::from(limit.window_ns) };
         spans.push((now, limit.limit));
         let mut from = charged_at;
-        let drained = |(until, rate): (u64, u64)| {
-            (u128::from(until - std::mem::replace(&mut from, until)) * u128::from(rate)).next_multiple_of(step)
-        };
+        let drained =
+            |(until, rate): (u64, u64)| u128::from(until - std::mem::replace(&mut from, until)) * u128::from(rate);
         spans.into_iter().map(drained).sum()
     }
 
