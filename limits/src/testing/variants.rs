@@ -90,15 +90,25 @@ fn override_that_has_the_policys_window_follows_its_edit() {
 }
 
 #[test]
-fn edit_of_a_bucket_rounds_no_refund_down() {
-    for (hits, window_ns) in [(200, DAY), (99, DAY), (100, 2 * DAY)] {
+fn edit_of_a_buckets_limit_rounds_no_refund_down() {
+    for hits in [200, 99] {
         let mut world = world(vec![of(Algorithm::TokenBucket, 100, DAY)], LATEST);
         world.attempt(Attempt { reserve: Some(ten_seconds(1)), ..world.attempt_for(&client("a", 60)) });
-        world.pass(SECOND).put(of(Algorithm::TokenBucket, hits, window_ns));
+        world.pass(SECOND).put(of(Algorithm::TokenBucket, hits, DAY));
         assert_eq!(world.pass(SECOND).settle(1, 10).refunded, 50);
         world.pass(10 * SECOND).tick();
         assert_eq!(world.remaining("a"), hits - 10);
     }
+}
+
+#[test]
+fn refund_after_an_edit_of_the_window_frees_no_part_of_a_later_hit() {
+    let mut world = world(vec![of(Algorithm::TokenBucket, 3, 60 * SECOND)], LATEST);
+    world.attempt(Attempt { reserve: Some(ten_seconds(1)), ..world.attempt_for(&client("a", 1)) });
+    world.pass(2 * SECOND).put(of(Algorithm::TokenBucket, 100, 2 * SECOND));
+    assert!(world.pass(SECOND / 250).admits(&client("a", 1)));
+    world.settle(1, 0);
+    assert_eq!(world.decision(&client("a", 0)).limits[0].reset_ns, SECOND / 50);
 }
 
 #[test]

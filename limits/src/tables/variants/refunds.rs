@@ -111,8 +111,9 @@ fn still_counting(refund: &Refund, (edits, limit): (&[&Edit], &Limit), variant: 
                 if refilled >= token_bucket::units(limit.burst, limit).saturating_mul(2) && !is_blocked {
                     return 0;
                 }
-                let fraction = (refilled % own_hit * hit).div_ceil(own_hit);
-                units = units.saturating_sub((refilled / own_hit).saturating_mul(hit)).saturating_sub(fraction);
+                // Under another window, the hit that was refilling may have left the counter at once.
+                let gone = if own_hit == hit { refilled } else { refilled.div_ceil(own_hit).saturating_mul(hit) };
+                units = units.saturating_sub(gone);
             }
             // A fixed window knows itself whether it began before the charge.
             _ => {}
