@@ -137,6 +137,22 @@ fn ended_window_is_swept_a_minute_later() {
 }
 
 #[test]
+fn limit_that_comes_back_within_its_window_finds_its_use() {
+    let daily = calendar_policy(10, Period::Day, "UTC");
+    let found = before_and_now(&daily, Some("2027-01-31T12:00:00Z"), |world| {
+        assert!(world.admits(&client("a", 4)));
+        world.put(policy("p"));
+        world.pass(HOUR).tick();
+        world.put(daily.clone());
+        let left = world.remaining("a");
+        world.put(policy("p"));
+        world.pass(12 * HOUR).tick();
+        (left, world.machine.counters())
+    });
+    assert_eq!(found, [(10, 0), (6, 0)]);
+}
+
+#[test]
 fn date_that_goes_far_back_and_returns_adds_no_period() {
     for has_request in [false, true] {
         let left = before_and_now(&calendar_policy(10, Period::Month, "UTC"), Some("2027-03-10T00:00:00Z"), |world| {

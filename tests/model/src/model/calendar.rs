@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_limits::{Bounds, Calendar, Date, LimitState, Period, Policy, PolicyId, ReservationId};
+use quorate_limits::{Bounds, Calendar, Date, LimitState, Period, ReservationId};
 
 use super::counter::OpenCharge;
 use super::decisions::Line;
@@ -126,16 +126,6 @@ impl Model {
         let gone = self.windows.iter().filter(|(key, window)| window.is_sure && may_be_gone(key, window));
         for key in gone.map(|(key, _)| *key).collect::<Vec<_>>() {
             self.windows.get_mut(&key).unwrap().become_unsure(0);
-        }
-    }
-
-    /// The counters of a limit that is gone may be dropped, and are found again if it comes back.
-    pub(super) fn change_calendars(&mut self, id: PolicyId, policy: &Policy) {
-        for (_, window) in self.windows.iter_mut().filter(|((other, _), _)| *other == id) {
-            let own = policy.limits.iter().find(|limit| limit.name == window.limit);
-            if own.and_then(|limit| limit.calendar.as_ref()).is_none_or(|it| it.period != window.calendar.period) {
-                window.become_unsure(0);
-            }
         }
     }
 

@@ -104,9 +104,6 @@ impl Model {
         self.counters.retain(|(policy, _), _| policies.contains_key(policy));
         self.windows.retain(|(policy, _), _| policies.contains_key(policy));
         for (id, new) in &policies {
-            if self.policies.get(id).is_some_and(|before| before != new) {
-                self.change_calendars(*id, new);
-            }
             for limit in &new.limits {
                 let after = View::of(new, limit, None);
                 let before = self.plain_terms.insert((*id, limit.name.clone(), limit.algorithm), after.terms);

@@ -177,12 +177,13 @@ pub fn has_expired(
     (now, date, level): Today<'_>,
 ) -> bool {
     let calendars = || limits.iter().filter_map(|limit| Some((limit, limit.calendar.as_ref()?)));
-    let Some(longest) = calendars().map(|(_, calendar)| calendar.period).max() else { return true };
+    let (stored, longest) = (StoredEnd(counter.0[2]), || calendars().map(|(_, calendar)| calendar.period).max());
     if !level.keeps_calendar_ends() {
-        return legacy::has_expired(counter, longest, now, date);
+        return longest().is_none_or(|longest| legacy::has_expired(counter, longest, now, date));
     }
-    let (stored, Some(today)) = (StoredEnd(counter.0[2]), date.at(now)) else { return false };
-    let period = stored.period().unwrap_or(longest);
+    // The window of a removed limit ends as planned, in case the limit comes back.
+    let Some(period) = stored.period().or_else(longest) else { return true };
+    let Some(today) = date.at(now) else { return false };
     let has_passed = |end: u64| today.seconds() >= end + KEPT_SECONDS;
     // Late enough for the stored end too, in case the date returns.
     if let Some(within) = corrected_date(counter, period, date).or(stored.is_unplaced().then_some(stored.seconds())) {
