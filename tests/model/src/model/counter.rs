@@ -53,7 +53,9 @@ pub struct Counter {
 
 impl Least {
     fn counts(&self, now: u64, terms: Terms) -> bool {
-        self.own.at(now, terms).units() > 0
+        // A bucket with a limit of 0 never refills, and keeps its use for one window.
+        let is_kept = |last: &Entry| !terms.is_bucket() || terms.rate > 0 || now - last.at < terms.window;
+        self.own.entries.last().is_some_and(is_kept) && self.own.at(now, terms).units() > 0
     }
 
     fn tallies(&mut self) -> [&mut Tally; 2] {

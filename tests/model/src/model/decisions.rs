@@ -18,6 +18,8 @@ pub struct Line {
     pub name: String,
     pub view: View,
     pub charge: Charge,
+    /// That of its charge in the request.
+    pub position: usize,
     pub is_enforced: bool,
     /// Of a calendar limit.
     pub period: Option<(Period, Bounds)>,
@@ -32,7 +34,7 @@ pub struct Charged {
 impl Model {
     pub(super) fn lines(&self, charges: &[Charge]) -> Vec<Line> {
         let mut lines = Vec::new();
-        for charge in charges {
+        for (position, charge) in charges.iter().enumerate() {
             let policy = &self.policies[&charge.policy];
             let (overridden, mut periods) = (charge.resolved.overridden, charge.resolved.periods.iter().copied());
             let limits = self.limits(policy, overridden).unwrap_or_default();
@@ -42,6 +44,7 @@ impl Model {
                 view: View { is_overridden: overridden != Overridden::None, ..View::of(policy, limit, charge.given) },
                 period: limit.calendar.as_ref().and_then(|calendar| Some((calendar.period, periods.next()?))),
                 charge: charge.clone(),
+                position,
                 is_enforced: policy.enforcement == Enforcement::Enforce,
             }));
         }
@@ -69,11 +72,11 @@ impl Model {
         let states = || lines.iter().zip(&decision.limits);
         let undated: BTreeSet<_> = charges.iter().filter(|it| self.awaits_date(it)).map(|it| it.policy).collect();
         for (at, (line, state)) in states().enumerate().filter(|(_, (line, _))| !undated.contains(&line.key.0)) {
-            let earlier = lines[..=at].iter().filter(|other| other.key == line.key);
             if line.view.terms.algorithm == Algorithm::Concurrency {
+                let earlier = lines[..=at].iter().filter(|other| other.key == line.key);
                 self.check_slots(line, request, earlier.count() as u64, state)?;
             } else {
-                self.check_verdict(line, earlier.map(|line| line.charge.hits).sum(), state)?;
+                self.check_verdict(&lines[..=at], charges, state)?;
             }
         }
         let is_denied = states().any(|(line, state)| state.exceeded && line.is_enforced);
@@ -121,12 +124,15 @@ impl Model {
     pub(super) fn check_full(&self, charges: &[Charge], policy: PolicyId) -> Checked {
         let is_counted = |line: &Line| self.used(line, 0).0 > 0 || self.slots_in_use(line.key.1).0 > 0;
         // The short maximum is below what is stored already, so there may be no room even for a counted client's next counter.
-        let may_grow = |line: &Line| {
-            !is_counted(line) || self.counters.get(&line.key).is_some_and(|it| it.may_need_variant(line.view))
-        };
+        let may_grow = |line: &Line| !is_counted(line) || self.may_need_variant(line);
         let grows = |charge: &Charge| self.lines(std::slice::from_ref(charge)).iter().any(may_grow);
         let needs_room = charges.iter().any(|charge| charge.policy == policy && grows(charge));
         ensure(self.is_memory_short && needs_room, "a client is refused for space", || format!("{charges:?}"))
+    }
+
+    pub(super) fn may_need_variant(&self, line: &Line) -> bool {
+        let is_new_variant = line.view.is_overridden && line.period.is_none();
+        self.counters.get(&line.key).map_or(is_new_variant, |it| it.may_need_variant(line.view))
     }
 
     fn refund(&mut self, line: &Line, views: &[View], hits: u64) -> Checked {
@@ -152,17 +158,24 @@ impl Model {
         self.lines(charges).iter().try_for_each(|line| self.refund(line, &[line.view], u64::MAX))
     }
 
-    /// Checks whether a limit is exceeded by the request's `hits` on its counter so far, and when it no longer is.
-    fn check_verdict(&self, line: &Line, hits: i64, state: &LimitState) -> Checked {
-        let overdraft = self.policies[&line.key.0].options.overdraft == Overdraft::Allow && !self.is_partial;
-        let needed = if overdraft && hits >= 0 { 1 } else { hits.max(0).unsigned_abs() };
+    /// The hits that a limit must have left for the last of these lines, which includes those of the others on its counter.
+    pub(super) fn needed(&self, lines: &[Line]) -> u64 {
+        let key = lines.last().unwrap().key;
+        let hits: i64 = lines.iter().filter(|line| line.key == key).map(|line| line.charge.hits).sum();
+        let overdraft = self.policies[&key.0].options.overdraft == Overdraft::Allow && !self.is_partial;
+        if overdraft && hits >= 0 { 1 } else { hits.max(0).unsigned_abs() }
+    }
+
+    /// Checks whether the last of these lines of a request is exceeded, and when it no longer is.
+    fn check_verdict(&self, lines: &[Line], charges: &[Charge], state: &LimitState) -> Checked {
+        let (line, needed) = (lines.last().unwrap(), self.needed(lines));
         let fits = |used: u64| needed == 0 || used + needed <= line.view.capacity;
         let (least, most) = self.used(line, 0);
         if !state.exceeded {
             return self.ensure_of(line, fits(least), "admits too much", state);
         }
         self.ensure_of(line, !fits(most), "admits too little", state)?;
-        if let Some(checked) = self.check_retry_after_expiry(line, needed, state) {
+        if let Some(checked) = self.check_retry_after_expiry(line, needed, &charges[..=line.position], state) {
             return checked;
         }
         if state.retry_ns == u64::MAX {

@@ -122,23 +122,35 @@ impl Model {
     }
 
     /// Checks a retry time that reaches the expiry of the override; `None` for any other. All limits of the next override, or of
-    /// the policy, must admit the request then.
-    pub(super) fn check_retry_after_expiry(&self, line: &Line, needed: u64, state: &LimitState) -> Option<Checked> {
+    /// the policy, must admit the request then. `charges` end with that of the line.
+    pub(super) fn check_retry_after_expiry(
+        &self,
+        line: &Line,
+        needed: u64,
+        charges: &[Charge],
+        state: &LimitState,
+    ) -> Option<Checked> {
         let (expires_in, retry) = (self.expiry_of(&line.charge)?.0 - self.date()?.0, state.retry_ns);
         if retry < expires_in || !line.is_enforced {
             return None;
         }
-        let resolved = Resolved { overridden: line.charge.resolved.after_expiry, ..line.charge.resolved.clone() };
-        let mut later = self.lines(&[Charge { resolved, ..line.charge.clone() }]);
+        let mut charges = charges.to_vec();
+        for charge in charges.iter_mut().filter(|charge| self.expiry_of(charge).is_some()) {
+            charge.resolved.overridden = charge.resolved.after_expiry;
+        }
+        let mut later = self.lines(&charges);
         later.retain(|it| it.view.terms.algorithm != Algorithm::Concurrency);
-        let fits = |line: &Line, used: u64| used + needed <= line.view.capacity;
-        let is_right = if retry == u64::MAX {
-            !later.iter().all(|it| fits(it, 0))
-        } else {
-            later.iter().all(|it| fits(it, self.used(it, retry).0))
-                && (retry == expires_in || !later.iter().all(|it| fits(it, self.used(it, retry - 1).1)))
+        let fits = |line: &Line, needed: u64, used: u64| needed == 0 || used + needed <= line.view.capacity;
+        let all_fit = |used: &dyn Fn(&Line) -> u64| {
+            let mut own = later.iter().enumerate().filter(|(_, it)| it.position == line.position);
+            own.all(|(at, it)| fits(it, self.needed(&later[..=at]), used(it)))
         };
-        let has_fit = fits(line, self.used(line, expires_in.saturating_sub(1)).1);
+        let is_right = if retry == u64::MAX {
+            !all_fit(&|_| 0)
+        } else {
+            all_fit(&|it| self.used(it, retry).0) && (retry == expires_in || !all_fit(&|it| self.used(it, retry - 1).1))
+        };
+        let has_fit = fits(line, needed, self.used(line, expires_in.saturating_sub(1)).1);
         Some(ensure(is_right && !has_fit, "a retry ignores the expiry of an override", || {
             format!("{state:?}, {expires_in}")
         }))

@@ -193,9 +193,10 @@ impl Model {
             let is_slots = line.view.terms.algorithm == Algorithm::Concurrency;
             line.is_enforced && if is_slots { state.exceeded } else { self.used(line, 0).1 + more > line.view.capacity }
         };
-        ensure(lines.iter().zip(&answer.decision.limits).any(is_full), "a partial request gets too little", || {
-            format!("{answer:?}")
-        })
+        // More hits can make a variant a byte longer, for which there may be no room.
+        let lacks_memory = self.is_memory_short && lines.iter().any(|line| self.may_need_variant(line));
+        let is_all = lines.iter().zip(&answer.decision.limits).any(is_full) || lacks_memory;
+        ensure(is_all, "a partial request gets too little", || format!("{answer:?}"))
     }
 
     fn check_repetition(&self, first: &FirstAnswer, fingerprint: u128, outcome: &ReservationOutcome) -> Checked {

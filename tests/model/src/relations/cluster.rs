@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use quorate_limits::{
     Acquire, Attempt, Attempted, Batch, Charge, ClusterTime, Command, Date, Descriptor, Lease, LockCommand, LockName,
-    LockOutcome, LockQuery, Matched, OnUnavailable, Outcome, Override, OverrideChange, Owner, Part, PartOutcome,
-    Policy, PolicyChange, PolicyName, QuotaOverride, Request, RequestKey, ReservationCommand, ReservationId,
-    ReservationOutcome, Reserve, Restore, Run, SessionId, Settings, StateMachine,
+    LockOutcome, LockQuery, Matched, OnExpiry, OnUnavailable, Outcome, Override, OverrideChange, Owner, Part,
+    PartOutcome, Policy, PolicyChange, PolicyName, QuotaOverride, Request, RequestKey, ReservationCommand,
+    ReservationId, ReservationOutcome, Reserve, Restore, Run, SessionId, Settings, StateMachine,
 };
 
 use super::answer::Answer;
@@ -46,6 +46,12 @@ pub fn request_of(client: &str, plan: &str, hits: i64) -> Request {
         descriptors: vec![Descriptor::of([("client_id", client), ("plan", plan)])],
         hits,
     }
+}
+
+pub fn without_hits(request: &Request) -> Request {
+    let mut read = Request { hits: 0, ..request.clone() };
+    read.descriptors.iter_mut().for_each(|descriptor| descriptor.hits = None);
+    read
 }
 
 impl Cluster {
@@ -129,6 +135,16 @@ impl Cluster {
             }
             _ => None,
         }
+    }
+
+    /// Whether a reservation expires within this time, while a calendar limit may give its hits back.
+    pub fn refunds_on_expiry_within(&self, span_ns: u64) -> bool {
+        let refunds = |policy: &Policy| {
+            policy.options.on_expiry == OnExpiry::Refund && policy.limits.iter().any(|limit| limit.calendar.is_some())
+        };
+        let mut reservations = self.proofs.iter().filter(|(_, proof)| matches!(proof, Proof::Reservation(_)));
+        self.policies().iter().any(refunds)
+            && reservations.any(|(name, _)| self.left_ns(*name).is_some_and(|left_ns| left_ns <= span_ns))
     }
 
     /// Steps of administrators and of time have an empty answer.

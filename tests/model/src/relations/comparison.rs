@@ -1,9 +1,7 @@
 //! Runs a history with and without its extra lines, and compares all answers.
 
-use quorate_limits::Request;
-
 use super::answer::{Answer, Quota};
-use super::cluster::{Cluster, request_of};
+use super::cluster::{Cluster, request_of, without_hits};
 use super::step::{Line, Step};
 use super::story::Asking;
 use super::{Difference, form};
@@ -18,6 +16,10 @@ pub fn difference(history: &[Line], level: u32, has_objects: bool) -> Option<Dif
         let differs = |what: &str, first: &Answer, second: &Answer| {
             Some(Difference { line, text: format!("{what}\n  first run:  {first}\n  second run: {second}") })
         };
+        // Such a refund is a request during the wrong date, and goes to the window that is open by that date.
+        if matches!(step, Step::Wait(span_ns) if second.is_date_wrong() && second.refunds_on_expiry_within(*span_ns)) {
+            return None;
+        }
         let answer = if has_objects { form::perform(&mut second, step) } else { second.perform(step) };
         if !is_extra {
             // Memory is finite, so a full share may refuse a client that it does not count yet. The runs then differ for good.
@@ -50,7 +52,5 @@ fn is_counted(cluster: &Cluster, step: &Step, policy: &str) -> bool {
     let (Step::Check(request) | Step::Reserve { request, .. } | Step::Lease { request, .. }) = step else {
         return true;
     };
-    let mut read = Request { hits: 0, ..request.clone() };
-    read.descriptors.iter_mut().for_each(|descriptor| descriptor.hits = None);
-    cluster.read(&read).limits.iter().any(|quota| quota.policy == policy && quota.is_in_use())
+    cluster.read(&without_hits(request)).limits.iter().any(|quota| quota.policy == policy && quota.is_in_use())
 }

@@ -3,7 +3,8 @@
 use quorate_limits::Period;
 
 use super::Difference;
-use super::cluster::{Cluster, request_of};
+use super::answer::Answer;
+use super::cluster::{Cluster, request_of, without_hits};
 use super::step::{Line, Step};
 use super::story::Span;
 use crate::SECOND;
@@ -20,6 +21,7 @@ pub fn difference(history: &[Line], level: u32) -> Option<Difference> {
     for (line, Line { step, .. }) in history.iter().enumerate() {
         let answer = cluster.perform(step);
         let answers = reads.iter().map(|read| cluster.read(read)).chain([answer]);
+        let answers = answers.chain(under_replaced_terms(&history[..=line], level));
         for quota in answers.flat_map(|answer| answer.limits).filter(|quota| quota.is_in_use() || quota.state.exceeded)
         {
             last_reset = cluster.now().saturating_add(quota.state.reset_ns).max(last_reset);
@@ -46,6 +48,24 @@ pub fn difference(history: &[Line], level: u32) -> Option<Difference> {
         }
     }
     None
+}
+
+/// A settlement is charged under the terms of its reservation, which no answer shows once an override has replaced them. So
+/// this is what a check of the reserving client would answer if no override had been written in between.
+fn under_replaced_terms(history: &[Line], level: u32) -> Option<Answer> {
+    let Step::Settle { name: settled, hits: 1.. } = history.last()?.step else { return None };
+    let (reserved_at, request) = history.iter().enumerate().find_map(|(at, line)| match &line.step {
+        Step::Reserve { name, request, .. } if *name == settled => Some((at, request)),
+        _ => None,
+    })?;
+    let (before, since) = history.split_at(reserved_at);
+    let is_write = |line: &Line| matches!(line.step, Step::Write(_));
+    since.iter().find(|line| is_write(line))?;
+    let mut cluster = Cluster::new(level);
+    for line in before.iter().chain(since.iter().filter(|line| !is_write(line))) {
+        cluster.perform(&line.step);
+    }
+    Some(cluster.read(&without_hits(request)))
 }
 
 /// How much later a period may end than any answer has said. A window is kept for that time if a request can come with another
