@@ -74,11 +74,11 @@ impl DecisionContext<'_> {
     ) -> LimitState {
         let overdraft = if self.forgoes_overdraft { Overdraft::Deny } else { row.policy.options.overdraft };
         let (policy, checked) = (charge.policy, Admission::Checked(overdraft));
-        let label = self.label(limit);
         if self.level.has_variants() && limit.has_variants() {
             let stored = self.counters.get_labelled(id, policy);
             if self.stays_plain(row, charge, stored.as_ref()) && (!may_repeat || writes.get(id).is_none()) {
-                let (value, algorithm, hits) = (stored.map(|(value, _)| value), limit.algorithm, charge.hits);
+                let ((value, label), algorithm, hits) = (stored.unzip(), limit.algorithm, charge.hits);
+                let label = label.filter(|label| *label != Label::default()).unwrap_or_else(|| self.label(limit));
                 let (Evaluation { charged, limit_state }, forgiven) =
                     self.evaluate(value.as_ref(), checked, (limit, &[]), (id, policy), hits);
                 let weight = value.map_or(0, |value| value.weight());
@@ -90,7 +90,7 @@ impl DecisionContext<'_> {
                 return self.charge_variants(&site, (charge, limit, overdraft), may_repeat, writes);
             }
         }
-        let earlier = writes.get(id).map_or(0, |write| write.hits);
+        let (earlier, label) = (writes.get(id).map_or(0, |write| write.hits), self.label(limit));
         let (hits, shared, views) = (charge.hits.saturating_add(earlier), id, &*self.views(row, limit));
         let write = |id: CounterId, limit: &Limit, admission: Admission, writes: &mut Writes| {
             let sharing = if id == shared { views } else { &[] };

@@ -118,7 +118,7 @@ impl DecisionContext<'_> {
     ) -> impl Iterator<Item = (Cow<'a, Limit>, CounterId)> + use<'a> {
         let inline = charge.resolved.overridden.inline();
         let counted = row.limits(inline).unwrap_or_default();
-        let stated = if self.level.matches_given_limit_as_stated() {
+        let stated = if charge.given.is_some() && self.level.matches_given_limit_as_stated() {
             row.stated_limits(inline).unwrap_or_default()
         } else {
             counted

@@ -19,12 +19,15 @@ impl DecisionContext<'_> {
         writes: &mut Writes,
         recalled: &mut Vec<CounterId>,
     ) -> Outcome {
+        if self.reservations.charges.leases() == 0 {
+            return self.decide(revision, charges, writes);
+        }
         if self.recall(charges.iter().filter(|charge| charge.hits < 0), recalled) {
             writes.clear();
             return Outcome::Recalled(Decision::default());
         }
         match self.decide(revision, charges, writes) {
-            Outcome::Decided(decision) if !decision.admitted && self.reservations.charges.leases() > 0 => {
+            Outcome::Decided(decision) if !decision.admitted => {
                 let exceeded = enforced(self, charges, &decision).filter(|(_, _, state)| state.exceeded);
                 // What never fits after the expiry of its override may fit now.
                 let expires = self.has_expiring_override(charges);

@@ -52,12 +52,14 @@ impl DecisionContext<'_> {
                 (new + growth, left)
             } else if !self.level.shares_admit_clients() || !is_counted() {
                 (new, left)
-            } else if new + growth > room.min(self.hard_room(policy)) || self.is_far_beyond_share(policy, new + growth)
-            {
-                let least = least_growth.get_or_insert_with(|| writes.growth_if_squeezed()).get(&policy);
-                (least.copied().unwrap_or(0), room.min(self.hard_room(policy)))
             } else {
-                (new + growth, room)
+                let most = room.min(self.hard_room(policy));
+                if new + growth > most || self.is_far_beyond_share(policy, new + growth) {
+                    let least = least_growth.get_or_insert_with(|| writes.growth_if_squeezed()).get(&policy);
+                    (least.copied().unwrap_or(0), most)
+                } else {
+                    (new + growth, most)
+                }
             };
             if needed <= most {
                 room -= needed;

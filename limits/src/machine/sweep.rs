@@ -37,11 +37,16 @@ impl StateMachine {
         state.fast_sweep_steps -= fast_steps;
         let steps = if tick { SWEEP_TICK } else { SWEEP_BATCH } + created.saturating_mul(SWEEP_CREATED) + fast_steps;
         let ReplicatedState { now, level, date, table, overrides, counters, keyspaces, .. } = state;
+        // Most counters belong to the same policy as the one before.
+        let mut last = None;
         counters.sweep(steps, |shard, counter| {
             if counter.kind() == CounterKind::Key {
                 return KeyEntry::from(counter.words()).has_ended(*now) || !keyspaces.ids().contains(&counter.policy());
             }
-            let Some(row) = table.row(counter.policy()) else { return true };
+            if last.is_none_or(|(policy, _)| policy != counter.policy()) {
+                last = Some((counter.policy(), table.row(counter.policy())));
+            }
+            let Some((_, Some(row))) = last else { return true };
             match counter.algorithm() {
                 Some(Algorithm::CalendarWindow) => {
                     let varies = |limit: &_| overrides.varies_calendar(row, limit);

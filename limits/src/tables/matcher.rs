@@ -367,22 +367,20 @@ impl IndexedPolicy {
         if !all_hold(&policy.matches, entries) {
             return None;
         }
-        let mut hashers = SmallVec::<[SipHasher13; 2]>::from_slice(&self.identities);
+        let mut values = SmallVec::<[Cow<'_, str>; 2]>::new();
         for key in &policy.count_by {
-            let value = policy.counted_value(key, value_of(entries, key)?);
-            hashers.iter_mut().for_each(|hasher| absorb(hasher, &value));
+            values.push(policy.counted_value(key, value_of(entries, key)?));
         }
-        let (resolved, is_exempt) = self.resolve(entries, rules);
-        if is_exempt {
-            hashers.clear();
+        let ((resolved, is_exempt), mut counters) = (self.resolve(entries, rules), SmallVec::new());
+        for identity in if is_exempt { &[] } else { self.identities.as_slice() } {
+            let mut hasher = *identity;
+            for value in &values {
+                absorb(&mut hasher, value);
+            }
+            counters.push(CounterId(hasher.finish128().as_bytes()));
         }
-        Some(Charge {
-            policy: self.id,
-            resolved,
-            hits: descriptor.hits.unwrap_or(hits),
-            counters: hashers.iter().map(|hasher| CounterId(hasher.finish128().as_bytes())).collect(),
-            given: descriptor.limit,
-        })
+        let hits = descriptor.hits.unwrap_or(hits);
+        Some(Charge { policy: self.id, resolved, hits, counters, given: descriptor.limit })
     }
 
     /// Finds the most specific override that matches, and whether that is an exemption. Among equals, inline overrides come

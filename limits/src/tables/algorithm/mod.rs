@@ -135,11 +135,15 @@ pub fn unused(limit: &Limit, now: ClusterTime) -> CounterValue {
 
 /// From when a counter is equivalent to one that was never used, unless it is charged again.
 pub fn end(counter: &CounterValue, limit: &Limit) -> ClusterTime {
-    let CounterWords([at, hits, _]) = counter.words;
-    ClusterTime(at).after(match (limit.algorithm, &counter.layout) {
-        (Algorithm::TokenBucket, _) => token_bucket::left_ns(counter.words, limit),
-        (Algorithm::SlidingWindow, CounterLayout::Bins(_)) if hits == 0 => 0,
-        (Algorithm::SlidingWindow, CounterLayout::Bins(_)) => limit.window_ns,
+    end_of_words(counter.words, matches!(counter.layout, CounterLayout::Bins(_)), limit)
+}
+
+/// Like [`end`], which does not depend on older bins.
+pub fn end_of_words(words @ CounterWords([at, hits, _]): CounterWords, has_bins: bool, limit: &Limit) -> ClusterTime {
+    ClusterTime(at).after(match limit.algorithm {
+        Algorithm::TokenBucket => token_bucket::left_ns(words, limit),
+        Algorithm::SlidingWindow if has_bins && hits == 0 => 0,
+        Algorithm::SlidingWindow if has_bins => limit.window_ns,
         _ => life_ns(limit),
     })
 }

@@ -150,7 +150,7 @@ impl Counters {
     }
 
     /// Continues the sweep by this many `steps`, at most one full round, and drops the counters that have expired.
-    pub fn sweep(&mut self, mut steps: u64, has_expired: impl Fn(&CounterShard, &Counter) -> bool) {
+    pub fn sweep(&mut self, mut steps: u64, mut has_expired: impl FnMut(&CounterShard, &Counter) -> bool) {
         let mut dropped = Vec::new();
         for _ in 0..SHARDS {
             let shard = shard_of(self.cursor);

@@ -120,11 +120,11 @@ impl<T: Record> SortedTable<T> {
 
     /// The place of a record, or the one where it belongs.
     fn find(&self, id: CounterId) -> Result<usize, usize> {
-        let mut place = self.home(id);
+        let (mut place, wanted) = (self.home(id), u128::from_be_bytes(id.0));
         loop {
-            match self.at(place) {
-                Some(record) if record.id() < id => place += 1,
-                Some(record) if record.id() == id => return Ok(place),
+            match self.at(place).map(|record| u128::from_be_bytes(record.id().0)) {
+                Some(found) if found < wanted => place += 1,
+                Some(found) if found == wanted => return Ok(place),
                 _ => return Err(place),
             }
         }
@@ -141,11 +141,14 @@ impl<T: Record> SortedTable<T> {
     }
 
     fn at_mut(&mut self, place: usize) -> &mut Option<T> {
-        self.reach(place);
+        if self.segments.len() <= place / SEGMENT {
+            self.reach(place);
+        }
         &mut Arc::make_mut(&mut self.segments[place / SEGMENT])[place % SEGMENT]
     }
 
     /// Adds segments until the table has this place.
+    #[cold]
     fn reach(&mut self, place: usize) {
         while self.segments.len() <= place / SEGMENT {
             self.segments.push(Arc::new([const { None }; SEGMENT]));

@@ -230,8 +230,8 @@ pub(crate) fn has_expired(shard: &CounterShard, counter: &Counter, row: &PolicyR
         return false;
     }
     if !is_extended && !row.edits.may_affect(ClusterTime(at)) {
-        let value = counter.with_older(None);
-        return row.limits_with(label, counter.algorithm()).all(|limit| algorithm::end(&value, limit) <= now);
+        let has_ended = |limit| algorithm::end_of_words(counter.words(), counter.has_bins(), limit) <= now;
+        return row.limits_with(label, counter.algorithm()).all(has_ended);
     }
     let removed = row.edits.removed_since(ClusterTime(if is_extended { 0 } else { at }));
     let removed = removed.filter(|limit| label.may_be_of(limit, counter.algorithm()));
