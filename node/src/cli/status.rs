@@ -126,10 +126,17 @@ fn awaited_level(cluster: &ClusterAnswer) -> Option<String> {
         .then(|| format!("feature level {highest} waits for all members: {}\n", older.join(", ")))
 }
 
+const AWAITS_SECOND_CLOCK: &str = "clocks: one clock does not move the date of a restored cluster; start a second node with an \
+                                   empty DATA_DIR and BOOTSTRAP_EXPECT=0\n";
+
 /// The date of the cluster and the clocks that differ from it, one item a line. Older nodes report neither.
 fn clocks(cluster: &ClusterAnswer) -> String {
     let mut text = cluster.date.as_ref().map(|date| format!("date: {}\n", escaped(date))).unwrap_or_default();
     if cluster.clocks_agree == Some(false) && cluster.leader.is_some() {
+        // One clock always agrees with itself, so the cluster was restored. Its date is behind by the age of the backup.
+        if cluster.members.len() == 1 {
+            return text + AWAITS_SECOND_CLOCK;
+        }
         text.push_str(if cluster.date.is_some() {
             "clocks: no majority of the voters agrees, so the date is not corrected; synchronize their clocks\n"
         } else {
@@ -271,6 +278,9 @@ clock: node-2 is 90 s behind the cluster's date; synchronize its clock
 clock: node-3 is 3600 s ahead of the cluster's date; synchronize its clock
 ";
         assert!(table(&cluster).contains(expected), "{}", table(&cluster));
+        let members = cluster.members[2..].to_vec();
+        let restored = clocks(&ClusterAnswer { clocks_agree: Some(false), members, ..cluster.clone() });
+        assert!(restored.contains("start a second node") && !restored.contains("synchronize"), "{restored}");
 
         for (member, level) in cluster.members.iter_mut().zip([Some(4), None, Some(3)]) {
             member.supported_feature_level = level;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use quorate_limits::{EncodedPart, Level, Part, PartOutcome};
 use quorate_node_platform::Platform;
+use tracing::info;
 
 use super::Node;
 
@@ -37,6 +38,7 @@ impl<P: Platform> Node<P> {
             }
             P::sleep(POLL_INTERVAL).await;
         }
+        info!("the cluster is at feature level {}, the highest that this node supports", self.feature_level().0);
     }
 
     /// On the leader, succeeds once the cluster has the highest level that all members support.

@@ -133,6 +133,10 @@ pub(super) async fn attempt(
     let since = since + wait.min(since.elapsed());
     let (verdict, hits, hold) = match outcome {
         Ok(Ok(AttemptVerdict { verdict, hits, reservation, .. })) => (verdict, hits, reservation),
+        Ok(Err(ReservationOutcome::Ended)) => {
+            let text = "this reservation has ended, or was made before a restore; make a new one, with a new id";
+            return Ok(answer::error(StatusCode::CONFLICT, text));
+        }
         Ok(Err(outcome)) => return Ok(respond(&outcome)),
         Err(unavailable) => {
             let answer = if is_reservation {
