@@ -49,8 +49,15 @@ impl StateMachine {
             let Some((_, Some(row))) = last else { return true };
             match counter.algorithm() {
                 Some(Algorithm::CalendarWindow) => {
+                    let is_own = |limit: &_| counter.label().may_be_of(limit, None);
                     let varies = |limit: &_| overrides.varies_calendar(row, limit);
-                    calendar_window::has_expired(counter.words(), &row.policy.limits, varies, (*now, date, *level))
+                    calendar_window::has_expired(
+                        counter.words(),
+                        &row.policy.limits,
+                        is_own,
+                        varies,
+                        (*now, date, *level),
+                    )
                 }
                 Some(algorithm) if !level.has_variants() => {
                     has_outlived_policy((counter, algorithm), (row, overrides), *now, *level)

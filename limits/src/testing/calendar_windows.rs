@@ -153,6 +153,22 @@ fn limit_that_comes_back_within_its_window_finds_its_use() {
 }
 
 #[test]
+fn counter_goes_at_its_own_end_next_to_a_limit_in_another_time_zone() {
+    let mut two_zones = calendar_policy(10, Period::Day, "Asia/Tokyo");
+    let later = calendar_policy(10, Period::Day, "America/Los_Angeles").limits.remove(0);
+    two_zones.limits.push(Limit { name: "later".to_owned(), ..later });
+    let mut world = world_at(LATEST, two_zones);
+    // The day ends in 3 hours in Tokyo, and in 20 hours in Los Angeles.
+    world.set_date("2027-01-31T12:00:00Z");
+    assert!(world.admits(&client("a", 1)));
+    let left = [2, 2, 17].map(|hours| {
+        world.pass(hours * HOUR).tick();
+        world.machine.counters()
+    });
+    assert_eq!(left, [2, 1, 0]);
+}
+
+#[test]
 fn date_that_goes_far_back_and_returns_adds_no_period() {
     for has_request in [false, true] {
         let left = before_and_now(&calendar_policy(10, Period::Month, "UTC"), Some("2027-03-10T00:00:00Z"), |world| {

@@ -168,11 +168,12 @@ pub fn end_of(counter: &CounterValue) -> u64 {
     counter.words.0[2]
 }
 
-/// Whether a counter can be dropped. `limits` are those of its policy, and `varies` tells whether an override gives one of
-/// them another calendar.
+/// Whether a counter can be dropped. `limits` are those of its policy. `is_own` tells whether the counter may belong to one of
+/// them, and `varies` whether an override gives it another calendar.
 pub fn has_expired(
     counter: CounterWords,
     limits: &[Limit],
+    is_own: impl Fn(&Limit) -> bool,
     varies: impl Fn(&Limit) -> bool,
     (now, date, level): Today<'_>,
 ) -> bool {
@@ -190,7 +191,9 @@ pub fn has_expired(
         return has_passed(period.last_end_like(within + 2 * period.longest_seconds()));
     }
     let may_move = |(limit, calendar): (&Limit, &Calendar)| {
-        stored.period().is_none_or(|period| period == calendar.period) && (!stored.is_by(calendar) || varies(limit))
+        is_own(limit)
+            && stored.period().is_none_or(|period| period == calendar.period)
+            && (!stored.is_by(calendar) || varies(limit))
     };
     has_passed(stored.seconds()) && (has_passed(period.last_end_like(stored.seconds())) || !calendars().any(may_move))
 }
