@@ -108,6 +108,21 @@ async fn oversized_batches_are_refused_with_the_limit() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn large_batch_takes_several_log_entries_and_keeps_its_order() {
+    let cluster = with_many_counters(ClusterBuilder::new(1)).await;
+    let mut client = cluster.node(0).client().with_timeout(TIMEOUT);
+    let applied = async || cluster.node(0).client().stats().await.unwrap()["applied_index"].parse::<u64>().unwrap();
+    let check = json!({"descriptors": [[{"key": "k0", "value": "same"}]], "hits": 2000});
+    let before = applied().await;
+    let answer = client.post("/v1/check", &json!({"checks": vec![check; 600]})).await.unwrap().expect_status(200);
+    assert!(applied().await - before >= 8, "other requests would wait for the whole batch");
+    let results = answer.json::<Value>()["results"].take();
+    let decided = |result: &Value| (result["admitted"].as_bool(), result["limits"][0]["remaining"].as_u64());
+    let expected = (1..=600_u64).map(|number| (Some(number <= 500), Some(1_000_000_u64.saturating_sub(2000 * number))));
+    assert_eq!(results.as_array().unwrap().iter().map(decided).collect::<Vec<_>>(), expected.collect::<Vec<_>>());
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn largest_batches_are_decided_or_refused_with_a_reason() {
     let cluster = with_many_counters(ClusterBuilder::new(3).exclusive()).await;
     // Just below one mebibyte: 1000 checks that match 36 counters each, and one check that matches all.

@@ -9,28 +9,28 @@ use serde_json::{Value, json};
 
 /// The speed of a slow link: 610 KiB/s.
 const KILOBITS: u32 = 5000;
-/// Bodies with this number of checks, each charged to so many limits, result in entries of about 230 KiB, which take 0.4 s
-/// on such a link.
-const CHECKS: usize = 1000;
-const LIMITS: usize = 14;
+/// A check with this number of descriptors, each charged to so many policies and limits, results in an entry of about 230 KiB,
+/// which takes 0.4 s on such a link. A batch would be sent in smaller entries.
+const DESCRIPTORS: usize = 16;
+const POLICIES: usize = 55;
+const LIMITS: usize = 16;
 const INTERVAL: Duration = Duration::from_secs(4);
 const INTERVALS: usize = 5;
 
 fn body(turn: usize) -> Value {
-    let check =
-        |check: usize| json!({"descriptors": [[{"key": "client_id", "value": format!("slow-{turn}-{check}")}]]});
-    json!({ "checks": (0..CHECKS).map(check).collect::<Vec<_>>() })
+    let descriptor = |number: usize| json!([{"key": "client_id", "value": format!("slow-{turn}-{number}")}]);
+    json!({ "descriptors": (0..DESCRIPTORS).map(descriptor).collect::<Vec<_>>() })
 }
 
 /// In shadow mode a policy is charged, but responses do not list its limits. Otherwise a response would be six times as
 /// long as the entry, and this would be a test of clients that use up the link.
-fn many_limits() -> Value {
+fn many_limits(number: usize) -> Value {
     let limits = (0..LIMITS).map(|number| {
         let mut limit = limit("FixedWindow", 100_000_000, "24h");
         limit["name"] = json!(format!("limit-{number}"));
         limit
     });
-    let mut policy = policy("slow", "slow-", &limits.collect());
+    let mut policy = policy(&format!("slow-{number}"), "slow-", &limits.collect());
     policy["spec"]["enforcement"] = json!("Shadow");
     policy
 }
@@ -39,8 +39,7 @@ fn many_limits() -> Value {
 async fn count_decided(client: &mut Client, turn: usize) -> usize {
     let Ok(response) = client.post("/v1/check", &body(turn)).await else { return 0 };
     let response: Value = serde_json::from_slice(&response.body).unwrap_or_default();
-    let results = response["results"].as_array();
-    results.map_or(0, |results| results.iter().filter(|result| result["admitted"].is_boolean()).count())
+    response["admitted"].is_boolean().into()
 }
 
 async fn applied_index(cluster: &Cluster, node: usize) -> u64 {
@@ -51,7 +50,9 @@ async fn applied_index(cluster: &Cluster, node: usize) -> u64 {
 async fn send_batches_over_slow_links(slow: fn(usize) -> Vec<usize>, pause_time: Duration, what: &str) {
     let net = TestNetwork::of(3);
     let cluster = ClusterBuilder::new(3).at_locations(net.locations()).under_load().start().await;
-    cluster.node(0).admin_client().put_policy(&many_limits()).await.unwrap();
+    for number in 0..POLICIES {
+        cluster.node(0).admin_client().put_policy(&many_limits(number)).await.unwrap();
+    }
     let leader = cluster.leader().await;
     for host in slow(leader) {
         net.limit_bandwidth(host, KILOBITS);

@@ -21,6 +21,10 @@ const RECALL_PAUSE: Duration = Duration::from_millis(5);
 const PAUSE_MAX: Duration = Duration::from_millis(50);
 /// How often a request looks whether the policies of a node that has just started are in force.
 const POLICIES_PAUSE: Duration = Duration::from_millis(10);
+/// A batch with more bytes of commands, about 1,700 counters, is sent in turns.
+const TURN_BYTES_MIN: usize = 32 << 10;
+/// Each turn takes a round trip and a flush, and all must fit into the deadline.
+const TURNS_MAX: usize = 8;
 
 #[derive(Clone, Copy)]
 pub enum Action<'a> {
@@ -114,7 +118,14 @@ impl<P: Platform> Limiter<P> {
                         return evaluations;
                     }
                 };
+            let mut missing = UnavailableReason::Internal;
             let outcomes = match client.take() {
+                None if matched.len() > 1 && commands.bytes() > TURN_BYTES_MIN => {
+                    let mut outcomes = Outcomes::new();
+                    let sent = self.send_in_turns(action, (&matched, commands), until, &mut outcomes).await;
+                    missing = sent.err().unwrap_or(missing);
+                    Ok(outcomes)
+                }
                 None => self.send(action, &matched, commands, until).await,
                 Some(waiting) => waiting.send(commands, until).await.map(|(outcomes, waiting)| {
                     *client = Some(waiting);
@@ -125,7 +136,7 @@ impl<P: Platform> Limiter<P> {
             (corrections.awaits, corrections.is_outdated) = (None, false);
             for (at, matched) in std::mem::take(&mut open).into_iter().zip(matched) {
                 let outcomes = outcomes.as_mut().map_err(|reason| *reason);
-                let outcome = outcomes.and_then(|outcomes| outcomes.next().ok_or(UnavailableReason::Internal));
+                let outcome = outcomes.and_then(|outcomes| outcomes.next().ok_or(missing));
                 if let Ok(outcome) = &outcome {
                     corrections.note(outcome);
                 }
@@ -207,6 +218,36 @@ impl<P: Platform> Limiter<P> {
 
     fn outcome_here(&self, action: Action<'_>, rules: &Rules, request: &Request, matched: &Matched) -> Option<Outcome> {
         matches!(action, Action::Decide).then(|| self.decide_here(rules, request, matched))?.map(Outcome::Decided)
+    }
+
+    /// Sends a large batch in several log entries, one after the other, so that other requests wait for only one of them.
+    ///
+    /// # Errors
+    /// Why the requests after those with `outcomes` have none.
+    async fn send_in_turns(
+        &self,
+        action: Action<'_>,
+        (mut matched, all): (&[Matched], EncodedCommands),
+        until: Instant<P>,
+        outcomes: &mut Outcomes,
+    ) -> Result<(), UnavailableReason> {
+        let (turn_bytes, mut turns) = (TURN_BYTES_MIN.max(all.bytes() / TURNS_MAX), VecDeque::<EncodedCommands>::new());
+        drop(all);
+        for command in matched.iter().map(|matched| command(action, matched)) {
+            match turns.back_mut().filter(|turn| turn.bytes() <= turn_bytes) {
+                Some(turn) => turn.push(&command),
+                None => turns.push_back([command].into_iter().collect()),
+            }
+        }
+        for commands in self.commits.keep(turns)? {
+            let turn = matched.split_off(..commands.count()).ok_or(UnavailableReason::Internal)?;
+            let answered = self.send(action, turn, commands, until).await?;
+            if answered.len() != turn.len() {
+                return Err(UnavailableReason::Internal);
+            }
+            outcomes.extend(answered);
+        }
+        Ok(())
     }
 
     async fn send(

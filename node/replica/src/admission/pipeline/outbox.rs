@@ -89,11 +89,7 @@ impl<P: Platform> Outbox<P> {
         let (reply, outcomes) = oneshot::channel();
         {
             let mut waiting = self.waiting.lock();
-            let (count, bytes) = (waiting.commands + commands.count(), waiting.bytes + commands.bytes());
-            if count > WAITING_COMMANDS_MAX || bytes > WAITING_BYTES_MAX {
-                return Err(UnavailableReason::Overloaded);
-            }
-            (waiting.commands, waiting.bytes) = (count, bytes);
+            waiting.enter(commands.count(), commands.bytes())?;
             waiting.items.push_back(Item { commands, until, reply, span: Span::current() });
             self.begin_part(waiting);
         }
@@ -103,6 +99,16 @@ impl<P: Platform> Outbox<P> {
             // The node is shutting down, or the deadline has passed.
             Some(Err(_)) | None => Err(UnavailableReason::Deadline),
         }
+    }
+
+    /// Counts commands as waiting while their caller keeps them, so that the same bound limits their memory.
+    ///
+    /// # Errors
+    /// When too many commands wait already.
+    pub fn keep(&self, turns: VecDeque<EncodedCommands>) -> Result<KeptCommands<'_, P>, UnavailableReason> {
+        let (count, bytes) = (turns.iter().map(EncodedCommands::count), turns.iter().map(EncodedCommands::bytes));
+        self.waiting.lock().enter(count.sum(), bytes.sum())?;
+        Ok(KeptCommands { outbox: self, turns })
     }
 
     /// Begins to collect the next part, if items wait.
@@ -172,7 +178,36 @@ impl<P: Platform> Outbox<P> {
     }
 }
 
+/// Commands that count as waiting until they are taken or dropped.
+pub struct KeptCommands<'a, P: Platform> {
+    outbox: &'a Outbox<P>,
+    turns: VecDeque<EncodedCommands>,
+}
+
+impl<P: Platform> Iterator for KeptCommands<'_, P> {
+    type Item = EncodedCommands;
+
+    fn next(&mut self) -> Option<EncodedCommands> {
+        self.turns.pop_front().inspect(|commands| self.outbox.waiting.lock().leave(commands))
+    }
+}
+
+impl<P: Platform> Drop for KeptCommands<'_, P> {
+    fn drop(&mut self) {
+        self.for_each(drop);
+    }
+}
+
 impl<I> WaitingItems<I> {
+    fn enter(&mut self, commands: usize, bytes: usize) -> Result<(), UnavailableReason> {
+        let (commands, bytes) = (self.commands + commands, self.bytes + bytes);
+        if commands > WAITING_COMMANDS_MAX || bytes > WAITING_BYTES_MAX {
+            return Err(UnavailableReason::Overloaded);
+        }
+        (self.commands, self.bytes) = (commands, bytes);
+        Ok(())
+    }
+
     fn leave(&mut self, commands: &EncodedCommands) {
         self.commands -= commands.count();
         self.bytes -= commands.bytes();
