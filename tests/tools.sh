@@ -113,7 +113,7 @@ typescript() {
   ln -sf "$folder/node_modules/.bin/tsc" "$tools/bin/"
 }
 
-# envoyproxy/ratelimit, as `service_cmd`. It has no releases; this is the commit that Envoy Gateway 1.9 runs.
+# envoyproxy/ratelimit, as `service_cmd`. It has no releases; this is the commit that Envoy Gateway 1.7.0 runs.
 ratelimit() {
   local version=v1.4.1-0.20260122083618-3fb702589d36
   local folder=$tools/ratelimit-$version
