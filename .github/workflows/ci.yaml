@@ -17,7 +17,7 @@ jobs:
     - uses: actions/setup-go@v6
       with: {go-version-file: tests/kubernetes/go/go.mod, cache: false}
     # The tests get most of their tools from conda-forge.
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: mamba-org/setup-micromamba@v3
       with: {micromamba-binary-path: /usr/local/bin/micromamba}
     # The tests of faults, gateways and Kubernetes need root.
     - run: sudo --preserve-env=PATH,HOME .ci/run

@@ -46,7 +46,7 @@ jobs:
           skopeo copy --dest-creds "$USER_AND_TOKEN" "docker-archive:target/images/$image.tar" \
             "docker://$REGISTRY/$image:${TAG#v}-$ARCHITECTURE"
         done
-    - uses: actions/upload-artifact@v5
+    - uses: actions/upload-artifact@v7
       with: {name: 'programs-${{ matrix.architecture }}', path: target/dist/*.tar.gz, if-no-files-found: error}
 
   publish:
@@ -57,7 +57,7 @@ jobs:
     steps:
     - uses: actions/checkout@v5
     - uses: sigstore/cosign-installer@v3
-    - uses: actions/download-artifact@v6
+    - uses: actions/download-artifact@v8
       with: {pattern: programs-*, merge-multiple: true, path: target/archives}
     - run: release/dist
       env:
