@@ -79,16 +79,23 @@ pub(super) fn not_limits_and_exempt() -> Value {
     })
 }
 
-/// A rule for the spec of a policy: no limit `l` of an inline override makes `mistake` true together with the policy's
-/// limit `b` of the same name.
-pub(super) fn no_override_with(mistake: &str, message: &str) -> Value {
-    for_each_limit(&format!("!self.limits.exists(b, b.name == l.name && {mistake})"), message)
+/// A rule for the spec of a policy: no limit `l` of an inline override fulfils `of_override` while the policy's limit `b` of the
+/// same name fulfils `of_policy`.
+///
+/// The API server evaluates all rules for each write, also of the status, and one step of a loop takes it about 20 µs. Sets of
+/// names avoid a loop over overrides × limits × limits.
+pub(super) fn no_override_with(of_override: &str, of_policy: &str, message: &str) -> Value {
+    let names = format!("o.limits.map(l, {of_override}, l.name), self.limits.map(b, {of_policy}, b.name)");
+    let condition = format!("!o.limits.exists(l, {of_override}) || !sets.intersects({names})");
+    for_each_override(of_policy, &condition, message)
 }
 
-/// A rule for the spec of a policy: `condition` holds for each limit `l` of its inline overrides.
-pub(super) fn for_each_limit(condition: &str, message: &str) -> Value {
+/// A rule for the spec of a policy: if one of its limits `b` fulfils `of_policy`, `condition` holds for each inline override `o`
+/// that has limits.
+pub(super) fn for_each_override(of_policy: &str, condition: &str, message: &str) -> Value {
+    let all = format!("self.overrides.all(o, !has(o.limits) || {condition})");
     json!({
-        "rule": format!("!has(self.overrides) || self.overrides.all(o, !has(o.limits) || o.limits.all(l, {condition}))"),
+        "rule": format!("!has(self.overrides) || !self.limits.exists(b, {of_policy}) || {all}"),
         "message": message,
         "fieldPath": ".overrides",
     })

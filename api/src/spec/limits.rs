@@ -134,7 +134,7 @@ fn period(_: &mut SchemaGenerator) -> Schema {
 }
 
 /// The rule fails to evaluate for a zone that the API server does not know. The pattern excludes offsets, which CEL
-/// would accept.
+/// would accept. So would it accept `Local`, and other files of the API server's machine, which begin in lower case.
 pub(super) fn time_zone(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "string",
@@ -142,8 +142,8 @@ pub(super) fn time_zone(_: &mut SchemaGenerator) -> Schema {
         "maxLength": 64,
         "pattern": "^[A-Za-z][-+/_A-Za-z0-9]*$",
         "x-kubernetes-validations": [{
-            "rule": "timestamp('2000-01-01T00:00:00Z').getHours(self) >= 0",
-            "message": "is not a known time zone; give an IANA name such as Europe/Berlin or UTC",
+            "rule": "self != 'Local' && self < 'a' && timestamp('2000-01-01T00:00:00Z').getHours(self) >= 0",
+            "message": "is not a known time zone; give an IANA name in its exact case, such as Europe/Berlin or UTC",
         }],
     })
 }

@@ -10,7 +10,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
 pub use self::inline_overrides::{OverrideLimit, OverrideSpec};
-use self::inline_overrides::{for_each_limit, no_override_with};
+use self::inline_overrides::{for_each_override, no_override_with};
 pub use self::limits::LimitSpec;
 pub use self::matches::{AddressSpec, Match};
 use self::matches::{distinct_matches, valid_networks};
@@ -53,6 +53,9 @@ pub struct PolicyMetadata {
     pub namespace: Option<String>,
 }
 
+const STARTS_ON_UNFIT: &str =
+    "an override's startsOn does not fit the period; give 1 to 7 for Week, 1 to 31 for Month, and none for others";
+
 /// How many requests a client may make, and what happens beyond that.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object with `limits`")]
@@ -63,34 +66,39 @@ pub struct PolicyMetadata {
         "message": "a key is not in countBy; add it there, or remove it from addresses",
         "fieldPath": ".addresses",
     },
-    for_each_limit(
-        "self.limits.exists(b, b.name == l.name)",
+    for_each_override(
+        "true",
+        "sets.contains(self.limits.map(b, b.name), o.limits.map(l, l.name))",
         "an override's limit is not a limit of this policy; name one of spec.limits",
     ),
     no_override_with(
-        "has(l.burst) && b.algorithm != 'TokenBucket'",
+        "has(l.burst)",
+        "b.algorithm != 'TokenBucket'",
         "an override's burst is only valid for TokenBucket; leave it out of other limits",
     ),
-    no_override_with(
-        "has(l.burst) && l.burst == 0 && (has(l.limit) ? l.limit : b.limit) > 0",
+    for_each_override(
+        "b.algorithm == 'TokenBucket'",
+        "o.limits.all(l, !has(l.burst) || l.burst > 0 || \
+         (has(l.limit) ? l.limit == 0 : !self.limits.exists(b, b.name == l.name && b.limit > 0)))",
         "a burst of 0 would admit nothing; give at least 1, or set limit to 0 to deny everything",
     ),
     no_override_with(
-        "has(l.window) && b.algorithm == 'Concurrency'",
+        "has(l.window)",
+        "b.algorithm == 'Concurrency'",
         "an override's window is not valid for Concurrency; only its limit can be changed",
     ),
     no_override_with(
-        "has(l.window) && has(b.period)",
+        "has(l.window)",
+        "has(b.period)",
         "an override's window is not valid for CalendarWindow; only its limit, timeZone and startsOn can be changed",
     ),
     no_override_with(
-        "(has(l.timeZone) || has(l.startsOn)) && !has(b.period)",
+        "has(l.timeZone) || has(l.startsOn)",
+        "!has(b.period)",
         "an override's timeZone and startsOn are only valid for CalendarWindow; leave them out of other limits",
     ),
-    no_override_with(
-        "has(l.startsOn) && has(b.period) && b.period != 'Month' && (b.period != 'Week' || l.startsOn > 7)",
-        "an override's startsOn does not fit the period; give 1 to 7 for Week, 1 to 31 for Month, and none for others",
-    ),
+    no_override_with("has(l.startsOn)", "has(b.period) && b.period != 'Month' && b.period != 'Week'", STARTS_ON_UNFIT),
+    no_override_with("has(l.startsOn) && l.startsOn > 7", "has(b.period) && b.period == 'Week'", STARTS_ON_UNFIT),
 ]))]
 pub struct QuotaPolicySpec {
     /// The cluster that enforces the policy. A cluster in another namespace must admit the policy's namespace. Ignored

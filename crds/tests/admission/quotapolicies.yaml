@@ -446,6 +446,14 @@
   spec: {clusterRef: {name: edge}, limits: [{name: c, algorithm: CalendarWindow, limit: 100, period: Day, timeZone: Europe/Atlantis}]}
   refused: 'is not a known time zone'
   refusedByNode: '"Europe/Atlantis" is not a known time zone'
+- name: time_zone_is_that_of_the_api_server
+  spec: {clusterRef: {name: edge}, limits: [{name: c, algorithm: CalendarWindow, limit: 100, period: Day, timeZone: Local}]}
+  refused: 'is not a known time zone'
+  refusedByNode: '"Local" is not a known time zone'
+- name: time_zone_is_a_file_of_the_api_server
+  spec: {clusterRef: {name: edge}, limits: [{name: c, algorithm: CalendarWindow, limit: 100, period: Day, timeZone: posix/Europe/Berlin}]}
+  refused: 'is not a known time zone'
+  refusedByNode: 'is not a known time zone'
 - name: time_zone_is_an_offset
   spec: {clusterRef: {name: edge}, limits: [{name: c, algorithm: CalendarWindow, limit: 100, period: Day, timeZone: '+01:00'}]}
   refused: 'spec.limits[0].timeZone'
