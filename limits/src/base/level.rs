@@ -382,6 +382,12 @@ impl Level {
         self.0 >= ISOLATION
     }
 
+    /// The use of a policy with `keepUseFor` outlives it. Before, deleting a policy always deleted its counters.
+    #[inline]
+    pub const fn keeps_use_of_deleted_policies(self) -> bool {
+        self.0 >= ISOLATION
+    }
+
     /// The answer to a settlement leaves out shadow policies, like all other answers.
     #[inline]
     pub const fn hides_shadow_settlements(self) -> bool {
