@@ -123,7 +123,7 @@ fn first_errors(invalid: InvalidPolicy) -> Vec<FieldError> {
 /// Kubernetes gives a field without a value its default. Other such fields stay, and are reported as unknown: in
 /// `{limit: 10,000}` and `{exact: a,b}` they are the rest of a value.
 fn without_empty_fields(document: &mut Value) {
-    const WITH_DEFAULT: [&str; 10] = [
+    const WITH_DEFAULT: [&str; 11] = [
         "domain",
         "match",
         "countBy",
@@ -134,6 +134,7 @@ fn without_empty_fields(document: &mut Value) {
         "overdraft",
         "onExpiry",
         "consistency",
+        "keepUseFor",
     ];
     if let Some(spec) = document.get_mut("spec").and_then(Value::as_mapping_mut) {
         spec.retain(|key, value| !(value.is_null() && WITH_DEFAULT.iter().any(|field| key == field)));

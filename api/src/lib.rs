@@ -34,4 +34,4 @@ pub use sets::{ParsedBatch, ParsedSet, SetError, parse_override_batch, parse_pol
 pub use spec::{OverrideDocument, PolicyDocument, PolicyMetadata, QuotaOverrideSpec, QuotaPolicySpec};
 pub use tree::{DOCUMENTS_MAX, SET_BYTES_MAX, TEXT_BYTES_MAX};
 pub use unreachable::{PolicyIndex, unreachable_limits};
-pub use warnings::{override_warnings, warnings};
+pub use warnings::{long_limit, override_warnings, warnings};

@@ -1,10 +1,11 @@
-//! Finds what is valid in a policy or override, but most likely never matches. Released versions accept it, so it only
-//! warns.
+//! Finds what is valid in a policy or override, but most likely never matches, or loses much use by one slip.
+//! Released versions accept it, so it only warns.
 
-use quorate_limits::KeyMatch;
+use quorate_limits::{KeyMatch, Period};
 
 use crate::conditions::exclude_each_other;
 use crate::convert::condition;
+use crate::duration::Duration;
 use crate::error::{FieldError, quoted};
 use crate::spec::{Match, QuotaOverrideSpec, QuotaPolicySpec};
 
@@ -22,7 +23,29 @@ pub fn warnings(spec: &QuotaPolicySpec) -> Vec<FieldError> {
     for (i, key) in spec.count_by.iter().enumerate() {
         found.add(format!("spec.countBy[{i}]"), odd_key(key));
     }
+    found.add("spec.keepUseFor".to_owned(), unprotected_use(spec));
     found.0
+}
+
+/// The limit that counts for longest, with that time in days rounded up, if it is more than a day.
+pub fn long_limit(spec: &QuotaPolicySpec) -> Option<(&str, u64)> {
+    let days = |window: Option<Duration>| window.map_or(0, |it| it.as_nanos().div_ceil(Period::Day.nominal_ns()));
+    let own = spec.limits.iter().map(|limit| match limit.period {
+        Some(Period::Week) => (&limit.name, 7),
+        Some(Period::Month) => (&limit.name, 31),
+        Some(Period::Year) => (&limit.name, 366),
+        Some(Period::Minute | Period::Hour | Period::Day) | None => (&limit.name, days(limit.window)),
+    });
+    let inline = spec.overrides.iter().flat_map(|it| &it.limits).map(|limit| (&limit.name, days(limit.window)));
+    own.chain(inline).map(|(name, days)| (name.as_str(), days)).filter(|(_, days)| *days > 1).max_by_key(|it| it.1)
+}
+
+fn unprotected_use(spec: &QuotaPolicySpec) -> Option<String> {
+    let (name, days) = long_limit(spec).filter(|_| spec.keep_use_for.is_none())?;
+    Some(format!(
+        "is not set, so deleting the policy even for a moment resets the limit {name} for all clients; set it to \
+         {days}d, or to 0s if that is intended (needs version 0.4 on all members)"
+    ))
 }
 
 /// The likely mistakes of a valid spec. An expiry in the past is none: the object stays until its owner deletes it.
@@ -176,6 +199,33 @@ mod tests {
         ] {
             let found = found(fields);
             assert!(found.len() == 1 && found[0].starts_with(expected), "{fields}: {found:?}");
+        }
+    }
+
+    #[test]
+    fn limit_longer_than_a_day_asks_for_keep_use_for() {
+        let inline = "overrides: [{match: [{key: k, exact: a}], limits: [{name: a, window: 2d}]}]";
+        for (limit, more, advice) in [
+            ("algorithm: CalendarWindow, period: Month", "", Some("31d")),
+            ("algorithm: CalendarWindow, period: Week", "", Some("7d")),
+            ("algorithm: CalendarWindow, period: Year", "", Some("366d")),
+            ("algorithm: SlidingWindow, window: 24h1ms", "", Some("2d")),
+            ("algorithm: FixedWindow, window: 1h", inline, Some("2d")),
+            ("algorithm: CalendarWindow, period: Day", "", None),
+            ("algorithm: TokenBucket, window: 24h", "", None),
+            ("algorithm: Concurrency, holdTimeout: 24h", "", None),
+            ("algorithm: CalendarWindow, period: Month", "keepUseFor: 1h", None),
+            ("algorithm: CalendarWindow, period: Month", "keepUseFor: 0s", None),
+        ] {
+            let spec = serde_yaml::from_str(&format!("{{limits: [{{name: a, limit: 1, {limit}}}], {more}}}")).unwrap();
+            let found: Vec<_> = warnings(&spec).iter().map(ToString::to_string).collect();
+            let expected = advice.map(|days| {
+                format!(
+                    "spec.keepUseFor: is not set, so deleting the policy even for a moment resets the limit a for all \
+                     clients; set it to {days}, or to 0s if that is intended (needs version 0.4 on all members)"
+                )
+            });
+            assert_eq!(found, Vec::from_iter(expected), "{limit} {more}");
         }
     }
 

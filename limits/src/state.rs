@@ -1,5 +1,6 @@
 //! The replicated state: everything that the log determines, and that a snapshot contains.
 
+use std::collections::BTreeMap;
 use std::hash::Hasher;
 use std::sync::Arc;
 
@@ -84,10 +85,15 @@ impl ReplicatedState {
     /// Must follow every change of the policies, and every batch that changes the keyspaces.
     pub fn index_domains(&mut self) {
         let (table, keyspaces) = (&self.table, &self.keyspaces);
-        let domains = table.domains().filter_map(|name| {
+        // Kept use stays in its domain's share, or deleting policies would let a domain take more.
+        let mut kept = BTreeMap::<_, Vec<_>>::new();
+        table.kept_rows().for_each(|(id, row)| kept.entry(&row.policy.domain).or_default().push(id));
+        let only_kept = kept.keys().copied().filter(|name| table.domain(name).is_none());
+        let domains = table.domains().chain(only_kept).map(|name| {
             let has_keys = !keyspaces.ids().is_empty();
             let keys = has_keys.then(|| keyspaces.id_of(domain_hash(&self.settings, name))).flatten();
-            Some(table.domain(name)?.1.map(|(id, _)| id).chain(keys))
+            let in_force = table.domain(name).into_iter().flat_map(|(_, rows)| rows).map(|(id, _)| id);
+            in_force.chain(kept.get(name).into_iter().flatten().copied()).chain(keys)
         });
         self.counters.weights.set_domains(domains);
     }

@@ -3,13 +3,14 @@
 
 use std::collections::BTreeSet;
 
-use quorate_limits::{Policy, PolicyName, PolicyOptions};
+use quorate_limits::{Limit, Policy, PolicyName, PolicyOptions};
 
 use self::checks::{Errors, TEXT_BYTES_MAX, metadata, object_name};
 use self::inline_overrides::{override_spec, overrides};
 use self::limits::{limit_spec, limits};
 pub(crate) use self::matches::condition;
 use self::matches::{address_keys, address_spec, key_matches, match_spec};
+use crate::duration::Duration;
 use crate::error::{InvalidPolicy, quoted};
 use crate::spec::{PolicyDocument, PolicyMetadata, QuotaPolicySpec};
 
@@ -38,6 +39,9 @@ impl TryFrom<&PolicyDocument> for Policy {
         let addresses = address_keys(&spec.addresses, &spec.count_by, &mut errors);
         let limits = limits(&spec.limits, &mut errors);
         let overrides = overrides(&spec.overrides, &spec.limits, &limits, &mut errors);
+        if let Some(long) = spec.keep_use_for.filter(|time| time.as_nanos() > Limit::WINDOW_NS_MAX) {
+            errors.add("spec.keepUseFor", format!("{long} is too long; give at most 8784h (366 days)"));
+        }
         errors.finish()?;
         let fallback = FALLBACKS.contains(&(&name.namespace, &name.name));
         Ok(Self {
@@ -55,6 +59,7 @@ impl TryFrom<&PolicyDocument> for Policy {
                 on_expiry: spec.on_expiry,
                 consistency: spec.consistency,
                 addresses,
+                keep_use_ns: spec.keep_use_for.map(Duration::as_nanos),
             },
         })
     }
@@ -96,6 +101,7 @@ impl From<&Policy> for PolicyDocument {
             overdraft: policy.options.overdraft,
             on_expiry: policy.options.on_expiry,
             consistency: policy.options.consistency,
+            keep_use_for: policy.options.keep_use_ns.and_then(Duration::from_nanos),
         };
         Self::new(metadata(&policy.name), spec)
     }

@@ -444,6 +444,7 @@ fn policy() -> impl Strategy<Value = Policy> {
                     options: PolicyOptions {
                         overdraft: if options & 1 == 0 { Overdraft::Deny } else { Overdraft::Allow },
                         on_expiry: if options & 2 == 0 { OnExpiry::Keep } else { OnExpiry::Refund },
+                        keep_use_ns: [None, Some(0), Some(Limit::WINDOW_NS_MAX)][enforcement],
                         ..PolicyOptions::default()
                     },
                 }

@@ -16,6 +16,7 @@ pub use self::matches::{AddressSpec, Match};
 use self::matches::{distinct_matches, valid_networks};
 pub(crate) use self::quota_override::{NO_WINDOW, ONLY_NEGATED};
 pub use self::quota_override::{OVERRIDE_KIND, ObjectLimit, OverrideDocument, PolicyRef, QuotaOverrideSpec};
+use crate::duration::Duration;
 
 mod inline_overrides;
 mod limits;
@@ -163,6 +164,14 @@ pub struct QuotaPolicySpec {
     #[serde(default, skip_serializing_if = "is_default")]
     #[schemars(schema_with = "consistency")]
     pub consistency: Consistency,
+    /// For how long the cluster keeps what clients have used after the policy is deleted, up to 366d. A policy with the same
+    /// name that is created in that time continues from there. Without it, or with 0s, deleting the policy resets all its
+    /// clients. Needs version 0.4 on all members.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("x-kubernetes-validations" = [
+        {"rule": Duration::rule("self", "0s", "8784h"), "message": "is out of bounds; give at most 8784h (366 days)"},
+    ]))]
+    pub keep_use_for: Option<Duration>,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {

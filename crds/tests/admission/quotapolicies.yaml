@@ -548,3 +548,19 @@
   spec: {clusterRef: {name: edge}, limits: [{name: daily, algorithm: FixedWindow, limit: 100, window: 24h}], addresses: [{key: client_id, ipv4Prefix: 33}]}
   refused: 'spec.addresses[0].ipv4Prefix'
   refusedByNode: '33 is out of bounds; give 0 to 32'
+- name: use_kept_for_366_days
+  spec: {clusterRef: {name: edge}, limits: [{name: a, algorithm: FixedWindow, limit: 1, window: 1h}], keepUseFor: 366d}
+- name: use_kept_for_no_time
+  spec: {clusterRef: {name: edge}, limits: [{name: a, algorithm: FixedWindow, limit: 1, window: 1h}], keepUseFor: 0s}
+- name: use_kept_for_367_days
+  spec: {clusterRef: {name: edge}, limits: [{name: a, algorithm: FixedWindow, limit: 1, window: 1h}], keepUseFor: 367d}
+  refused: 'spec.keepUseFor'
+  refusedByNode: 'spec.keepUseFor'
+- name: use_kept_beyond_8784h
+  spec: {clusterRef: {name: edge}, limits: [{name: a, algorithm: FixedWindow, limit: 1, window: 1h}], keepUseFor: 8784h1ms}
+  refused: 'spec.keepUseFor'
+  refusedByNode: 'spec.keepUseFor'
+- name: use_kept_without_unit
+  spec: {clusterRef: {name: edge}, limits: [{name: a, algorithm: FixedWindow, limit: 1, window: 1h}], keepUseFor: '35'}
+  refused: 'spec.keepUseFor'
+  refusedByNode: 'spec.keepUseFor'

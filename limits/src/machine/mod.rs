@@ -94,6 +94,9 @@ impl StateMachine {
         self.recalled_leases.clear();
         self.state.locks.advance(self.state.now, &mut self.lock_events);
         self.expire_overrides();
+        if self.state.table.has_ended_use(self.state.now) {
+            self.end_kept_use();
+        }
         self.ledger().expire();
         // Also ends waits whose time is over, which must not block the requests of this batch.
         self.called_waiters =
@@ -538,11 +541,21 @@ impl StateMachine {
         if self.state.level.has_variants() {
             table.record_edits(&before, self.state.now);
         }
+        if self.state.level.keeps_use_of_deleted_policies() {
+            table.keep_deleted(&before, self.state.now);
+        }
         self.state.index_domains();
         if self.revision() != before.revision() {
             self.state.overrides.follow_policies(&self.state.table, self.state.now);
         }
         outcome
+    }
+
+    /// Changes no revision, because no request matches these policies.
+    #[cold]
+    fn end_kept_use(&mut self) {
+        Arc::make_mut(&mut self.state.table).end_kept_use(self.state.now);
+        self.state.index_domains();
     }
 
     fn stage(&mut self, command: &StagingCommand, touched: &mut BTreeSet<String>) -> Outcome {

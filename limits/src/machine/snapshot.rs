@@ -5,8 +5,8 @@
 //!     | state hash: u128
 //! ```
 //! Version 2 adds counters in bins, each followed by its older bins (length: u16 | bins). Its header ends with the
-//! `HeaderAdditions`, and that of version 3 then with `ExactAdditions`. Version 4 adds the edits of limits to the header, a label
-//! of 1 byte to each counter, and counters with variants, which follow their counter like older bins.
+//! `HeaderAdditions`, and that of version 3 then with `ExactAdditions`. Version 4 adds the edits of limits and the ends of kept use
+//! to the header, a label of 1 byte to each counter, and counters with variants, which follow their counter like older bins.
 //!
 //! Integers are little-endian. The same state always gives the same bytes. The hash covers the whole state, so there is
 //! no other checksum.
@@ -37,7 +37,7 @@ use crate::tables::counters::{self, Counter, CounterKind, CounterShard, Counters
 use crate::tables::edits::Edits;
 use crate::tables::keyspaces::KeyspaceTable;
 use crate::tables::override_table::{OverrideTable, StoredOverrides};
-use crate::tables::policy_table::{PolicyTable, StoredTable};
+use crate::tables::policy_table::{KeptUntil, PolicyTable, StoredTable};
 use crate::tables::reservation_table::{ReservationAdditions, ReservationTable, StoredReservations};
 use crate::tables::slot_queues::{SlotQueues, StoredSlotQueues};
 use crate::tables::variants;
@@ -91,6 +91,8 @@ struct HeaderAdditions {
     edits: Vec<Edits>,
     #[serde(skip)]
     restored: RestoredHolders,
+    #[serde(skip)]
+    kept: KeptUntil,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -122,7 +124,7 @@ impl Header {
     /// The state with this header and these counters. The error says what is inconsistent.
     fn into_state(self, added: HeaderAdditions, mut counters: Counters) -> Result<ReplicatedState, &'static str> {
         counters.cursor = self.cursor;
-        let mut table = PolicyTable::from_stored(self.table)?;
+        let mut table = PolicyTable::from_stored(self.table, added.kept)?;
         table.set_traceable_since(&added.exact.traceable_since);
         table.set_edits(added.edits);
         let state = ReplicatedState {
@@ -233,7 +235,8 @@ impl Frozen {
             );
         }
         if version > VERSIONS[2] {
-            header = codec::append(header, &(state.table.edits(), RestoredHolders::of(&state)));
+            header =
+                codec::append(header, &(state.table.edits(), RestoredHolders::of(&state), state.table.kept_until()));
         }
         let mut piece = vec![version];
         piece.extend((header.len() as u64).to_le_bytes());
@@ -478,7 +481,7 @@ fn decode_header(bytes: &[u8], version: u8) -> Result<(Header, HeaderAdditions),
         (added.exact, rest) = postcard::take_from_bytes(rest).map_err(unreadable)?;
     }
     if version > VERSIONS[2] {
-        ((added.edits, added.restored), rest) = postcard::take_from_bytes(rest).map_err(unreadable)?;
+        ((added.edits, added.restored, added.kept), rest) = postcard::take_from_bytes(rest).map_err(unreadable)?;
     }
     if rest.is_empty() { Ok((header, added)) } else { Err(SnapshotError::Content("extra bytes after the header")) }
 }

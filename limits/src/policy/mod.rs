@@ -20,7 +20,7 @@ use self::calendar::Calendar;
 pub use self::conditions::{KeyMatch, ValueMatch};
 use self::stored::StoredLimit;
 use crate::base::codec;
-use crate::base::level::{CLIENT_QUOTAS, RESERVATIONS};
+use crate::base::level::{CLIENT_QUOTAS, ISOLATION, RESERVATIONS};
 
 /// The name of a policy or of an override: a namespace and a name, both DNS labels or subdomains of at most 253 bytes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -30,7 +30,8 @@ pub struct PolicyName {
     pub name: String,
 }
 
-/// The number of a policy in the replicated state. Never reused for another policy.
+/// The number of a policy in the replicated state. Never reused, except by a policy that continues the
+/// [kept use](PolicyOptions::keep_use_ns) of one with its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct PolicyId(pub u32);
 
@@ -157,6 +158,9 @@ impl Policy {
 
     /// The lowest feature level of a cluster whose members can all read it.
     pub fn feature_level(&self) -> u32 {
+        if self.options.keep_use_ns.is_some() {
+            return ISOLATION;
+        }
         let uses = |algorithm| self.limits.iter().any(|limit| limit.algorithm == algorithm);
         let mut conditions = self.matches.iter().chain(self.overrides.iter().flat_map(|over| &over.matches));
         if uses(Algorithm::CalendarWindow)
@@ -257,6 +261,9 @@ pub struct PolicyOptions {
     pub on_expiry: OnExpiry,
     pub consistency: Consistency,
     pub addresses: Vec<AddressKey>,
+    /// For how long its use outlives it, at most [`Limit::WINDOW_NS_MAX`]. A policy with its name that is created in that
+    /// time continues. Needs [`ISOLATION`].
+    pub keep_use_ns: Option<u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

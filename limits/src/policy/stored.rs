@@ -4,6 +4,7 @@
 use std::fmt;
 
 use serde::de::{self, SeqAccess, Visitor};
+use serde::ser::SerializeTuple as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::policy::calendar::Calendar;
@@ -63,28 +64,37 @@ const REFUND: u8 = 4;
 const LEASED: u8 = 8;
 /// The addresses follow the byte.
 const ADDRESSES: u8 = 16;
+/// The time for which use is kept comes last.
+const KEEPS_USE: u8 = 32;
 
 impl Serialize for PolicyOptions {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Self { fallback, overdraft, on_expiry, consistency, addresses } = self;
+        let Self { fallback, overdraft, on_expiry, consistency, addresses, keep_use_ns } = self;
         let bits = [
             (FALLBACK, *fallback),
             (OVERDRAFT, *overdraft == Overdraft::Allow),
             (REFUND, *on_expiry == OnExpiry::Refund),
             (LEASED, *consistency == Consistency::Leased),
+            (ADDRESSES, !addresses.is_empty()),
+            (KEEPS_USE, keep_use_ns.is_some()),
         ];
         let byte: u8 = bits.into_iter().filter_map(|(bit, is_set)| is_set.then_some(bit)).sum();
-        if addresses.is_empty() {
-            (byte,).serialize(serializer)
-        } else {
-            (byte | ADDRESSES, addresses).serialize(serializer)
+        let length = 1 + usize::from(!addresses.is_empty()) + usize::from(keep_use_ns.is_some());
+        let mut fields = serializer.serialize_tuple(length)?;
+        fields.serialize_element(&byte)?;
+        if !addresses.is_empty() {
+            fields.serialize_element(addresses)?;
         }
+        if let Some(keep_use_ns) = keep_use_ns {
+            fields.serialize_element(keep_use_ns)?;
+        }
+        fields.end()
     }
 }
 
 impl<'de> Deserialize<'de> for PolicyOptions {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_tuple(2, OptionsVisitor)
+        deserializer.deserialize_tuple(3, OptionsVisitor)
     }
 }
 
@@ -99,7 +109,7 @@ impl<'de> Visitor<'de> for OptionsVisitor {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut fields: A) -> Result<PolicyOptions, A::Error> {
         let unknown = || de::Error::custom("a policy has options that this release does not know");
-        let byte = fields.next_element::<u8>()?.filter(|byte| *byte < 2 * ADDRESSES).ok_or_else(unknown)?;
+        let byte = fields.next_element::<u8>()?.filter(|byte| *byte < 2 * KEEPS_USE).ok_or_else(unknown)?;
         let is_set = |bit: u8| byte & bit != 0;
         Ok(PolicyOptions {
             fallback: is_set(FALLBACK),
@@ -107,6 +117,7 @@ impl<'de> Visitor<'de> for OptionsVisitor {
             on_expiry: if is_set(REFUND) { OnExpiry::Refund } else { OnExpiry::Keep },
             consistency: if is_set(LEASED) { Consistency::Leased } else { Consistency::Exact },
             addresses: if is_set(ADDRESSES) { fields.next_element()?.ok_or_else(unknown)? } else { Vec::new() },
+            keep_use_ns: if is_set(KEEPS_USE) { Some(fields.next_element()?.ok_or_else(unknown)?) } else { None },
         })
     }
 }
@@ -130,10 +141,13 @@ mod tests {
     }
 
     #[test]
-    fn addresses_follow_the_byte() {
+    fn addresses_and_kept_use_follow_the_byte() {
         let addresses = vec![AddressKey { key: "a".to_owned(), ipv4_prefix: 24, ipv6_prefix: 64 }];
         let options = PolicyOptions { fallback: true, addresses, ..PolicyOptions::default() };
         assert_eq!(codec::encode(&options), [17, 1, 1, b'a', 24, 64]);
-        assert_eq!(codec::decode(&codec::encode(&options), "options"), Ok(options));
+        assert_eq!(codec::decode(&codec::encode(&options), "options"), Ok(options.clone()));
+        let keeping = PolicyOptions { keep_use_ns: Some(5), ..options };
+        assert_eq!(codec::encode(&keeping), [49, 1, 1, b'a', 24, 64, 5]);
+        assert_eq!(codec::decode(&codec::encode(&keeping), "options"), Ok(keeping));
     }
 }

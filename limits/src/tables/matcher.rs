@@ -207,8 +207,14 @@ impl Rules {
         })
     }
 
+    /// The policy of a charge. It may have been deleted since; see [`Rules::policy_in_force`].
     pub fn policy(&self, id: PolicyId) -> Option<&Policy> {
         Some(&self.table.row(id)?.policy)
+    }
+
+    /// `None` for a deleted policy, even while its use is kept.
+    pub fn policy_in_force(&self, id: PolicyId) -> Option<&Policy> {
+        self.policy(id).filter(|_| !self.table.is_kept(id))
     }
 
     /// All policies by id, each with its owner and the revision at which it last changed.

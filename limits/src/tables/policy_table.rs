@@ -1,6 +1,8 @@
 //! The policies in the replicated state: their owners, the revisions at which they changed, and how a change is
 //! applied.
 
+mod kept;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hasher;
 use std::sync::Arc;
@@ -8,6 +10,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use siphasher::sip128::{Hasher128, SipHasher13};
 
+use self::kept::Kept;
+pub(crate) use self::kept::KeptUntil;
 use crate::base::codec;
 use crate::base::time::ClusterTime;
 use crate::log::command::{Charge, PolicyChange};
@@ -216,10 +220,12 @@ struct Domain {
 pub(crate) struct PolicyTable {
     revision: u64,
     next_id: u32,
+    /// The policies in force, and the [`kept`] ones.
     rows: BTreeMap<PolicyId, PolicyRow>,
+    kept: Kept,
     names: BTreeMap<PolicyName, PolicyId>,
     domains: BTreeMap<String, Domain>,
-    /// The encoded size of all policies.
+    /// The encoded size of all policies in force.
     bytes: u64,
 }
 
@@ -228,12 +234,14 @@ impl PolicyTable {
         self.revision
     }
 
+    /// Also that of a deleted policy whose use is [`kept`].
     pub fn row(&self, id: PolicyId) -> Option<&PolicyRow> {
         self.rows.get(&id)
     }
 
+    /// The policies in force.
     pub fn rows(&self) -> impl Iterator<Item = (PolicyId, &PolicyRow)> {
-        self.rows.iter().map(|(id, row)| (*id, row))
+        self.rows.iter().filter(|(id, _)| !self.is_kept(**id)).map(|(id, row)| (*id, row))
     }
 
     /// The shortest `holdTimeout` among the policies of these charges that have this enforcement, in nanoseconds.
@@ -277,6 +285,7 @@ impl PolicyTable {
                 self.put(id, row, &mut domains);
             }
             self.revise(&domains);
+            self.index_kept();
             touched.append(&mut domains);
         }
         PolicyOutcome::Applied { revision: self.revision }
@@ -305,7 +314,7 @@ impl PolicyTable {
         }
         let new = puts.keys().filter(|name| !self.names.contains_key(**name)).count();
         let ids_left = usize::try_from(u32::MAX - self.next_id).unwrap_or(usize::MAX);
-        if self.rows.len() - deletes.len() + new > Policy::COUNT_MAX as usize || new > ids_left {
+        if self.names.len() - deletes.len() + new > Policy::COUNT_MAX as usize || new > ids_left {
             return Err(PolicyConflict::TooMany { max: Policy::COUNT_MAX });
         }
         let differs = |policy: &Policy| {
@@ -313,7 +322,8 @@ impl PolicyTable {
         };
         let mut last_id = self.next_id;
         let row = |policy: &Policy| {
-            let id = self.names.get(&policy.name).copied().unwrap_or_else(|| {
+            let known = self.names.get(&policy.name).or_else(|| self.kept.names.get(&policy.name));
+            let id = known.copied().unwrap_or_else(|| {
                 last_id += 1;
                 PolicyId(last_id)
             });
@@ -331,6 +341,7 @@ impl PolicyTable {
 
     fn bytes_after(&self, plan: &Plan) -> u64 {
         let replaced = plan.deletes.iter().chain(plan.puts.iter().map(|(id, _)| id));
+        let replaced = replaced.filter(|id| !self.is_kept(**id));
         let removed: u64 = replaced.filter_map(|id| self.rows.get(id)).map(|row| row.bytes).sum();
         let added: u64 = plan.puts.iter().map(|(_, row)| row.bytes).sum();
         (self.bytes + added).saturating_sub(removed)
@@ -348,7 +359,8 @@ impl PolicyTable {
         let policy = Arc::clone(&row.policy);
         self.next_id = self.next_id.max(id.0);
         self.bytes += row.bytes;
-        if let Some(before) = self.rows.insert(id, row) {
+        let comes_back = self.kept.until.remove(&id).is_some();
+        if let Some(before) = self.rows.insert(id, row).filter(|_| !comes_back) {
             self.bytes -= before.bytes;
             self.leave_domain(id, &before.policy.domain, touched);
         }
@@ -393,6 +405,10 @@ impl PolicyTable {
             hasher.write(&row.digest.to_le_bytes());
             hasher.write_u64(row.domain_revision);
         }
+        for (id, until) in &self.kept.until {
+            hasher.write_u32(id.0);
+            hasher.write_u64(until.0);
+        }
     }
 
     /// Records how the last change has edited the limits that the table had `before`.
@@ -435,8 +451,8 @@ impl PolicyTable {
     }
 
     pub fn to_stored(&self) -> StoredTable {
-        let rows = self.rows().map(|(id, row)| StoredPolicy {
-            id,
+        let rows = self.rows.iter().map(|(id, row)| StoredPolicy {
+            id: *id,
             owner: row.owner,
             revision: row.revision,
             domain_revision: row.domain_revision,
@@ -446,14 +462,18 @@ impl PolicyTable {
     }
 
     /// Restores the table from a snapshot. The error says what is inconsistent.
-    pub fn from_stored(stored: StoredTable) -> Result<Self, &'static str> {
+    pub fn from_stored(stored: StoredTable, kept: KeptUntil) -> Result<Self, &'static str> {
         let mut table = Self { revision: stored.revision, next_id: stored.next_id, ..Self::default() };
-        if stored.rows.len() > Policy::COUNT_MAX as usize {
+        if stored.rows.len().saturating_sub(kept.len()).max(kept.len()) > Policy::COUNT_MAX as usize {
             return Err("too many policies");
         }
         for StoredPolicy { id, owner, revision, domain_revision, policy } in stored.rows {
             if id.0 > stored.next_id || table.rows.last_key_value().is_some_and(|(last, _)| *last >= id) {
                 return Err("policies out of order");
+            }
+            if kept.contains_key(&id) {
+                table.rows.insert(id, PolicyRow { domain_revision, ..PolicyRow::new(id, owner, revision, policy) });
+                continue;
             }
             if table.names.contains_key(&policy.name) {
                 return Err("two policies with the same name");
@@ -468,6 +488,12 @@ impl PolicyTable {
             let row = PolicyRow { domain_revision, ..PolicyRow::new(id, owner, revision, policy) };
             table.bytes += row.bytes;
             table.rows.insert(id, row);
+        }
+        table.kept.until = kept;
+        table.index_kept();
+        let Kept { until, names, .. } = &table.kept;
+        if names.len() != until.len() || names.keys().any(|name| table.names.contains_key(name)) {
+            return Err("kept use that has no deleted policy of its own");
         }
         Ok(table)
     }

@@ -7,6 +7,7 @@ mod decision_cost;
 mod expiring_overrides;
 pub mod history;
 mod isolation;
+mod kept_use;
 mod known_pitfalls;
 mod shares;
 mod variants;

@@ -8,6 +8,7 @@ metadata:
 spec:
   domain: search
   countBy: [client_id]
+  keepUseFor: 1d    # deleting the policy by mistake resets no client
   limits:
   - {name: burst, algorithm: TokenBucket, limit: 10, window: 1s, burst: 20}
   - {name: daily, algorithm: FixedWindow, limit: 10000, window: 24h}

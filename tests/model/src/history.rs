@@ -376,7 +376,7 @@ impl History {
         let Some((command, outcome)) = applied else { return self.model.end_entry(&events, &called) };
         if let Command::ChangePolicies(_) = command {
             let rules = self.machine.rules();
-            self.model.set_policies(rules.policies().map(|(id, .., policy)| (id, policy.clone())).collect());
+            self.model.set_policies(rules.policies().map(|(id, .., policy)| (id, policy.clone())).collect())?;
         }
         self.model.heard();
         if let Command::Lock(LockCommand::RenewOwner { .. }) = command {

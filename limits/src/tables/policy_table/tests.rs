@@ -173,7 +173,7 @@ fn stored_table_that_contradicts_itself_is_refused() {
     let refusal = |spoil: fn(&mut StoredTable)| {
         let mut stored = table.table.to_stored();
         spoil(&mut stored);
-        PolicyTable::from_stored(stored).err()
+        PolicyTable::from_stored(stored, KeptUntil::new()).err()
     };
     assert_eq!(refusal(|_| ()), None);
     assert_eq!(refusal(|stored| stored.rows.swap(0, 1)), Some("policies out of order"));
@@ -183,4 +183,40 @@ fn stored_table_that_contradicts_itself_is_refused() {
         refusal(|stored| stored.rows[1].policy = stored.rows[0].policy.clone()),
         Some("two policies with the same name")
     );
+}
+
+#[test]
+fn namespace_that_keeps_the_most_use_gives_way_with_what_ends_first() {
+    let keeping = |namespace: &str, name: &str, keep_ns| Policy {
+        name: PolicyName { namespace: namespace.to_owned(), name: name.to_owned() },
+        options: PolicyOptions { keep_use_ns: Some(keep_ns), ..PolicyOptions::default() },
+        ..policy(name)
+    };
+    let all = [keeping("big", "a", 30), keeping("big", "b", 20), keeping("big", "c", 40), keeping("one", "d", 10)];
+    let bytes = all[0].encoded_bytes() as u64 + 1;
+    for maxima in [(3, u64::MAX), (usize::MAX, 3 * bytes)] {
+        let mut table = Table::new();
+        table.put(Owner::Api, &all);
+        let before = table.table.clone();
+        table.change(&PolicyChange::ReplaceAll(Owner::Api, Vec::new()));
+        table.table.keep_deleted(&before, ClusterTime(0));
+        table.table.bound_kept(maxima);
+        let kept: Vec<_> = table.table.kept_rows().map(|(_, row)| row.policy.name.name.as_str()).collect();
+        assert_eq!((kept, table.table.rows.len(), table.table.bytes), (vec!["a", "c", "d"], 3, 0));
+    }
+}
+
+#[test]
+fn kept_use_takes_no_room_from_policies_and_is_bounded_itself() {
+    let options = PolicyOptions { keep_use_ns: Some(1), ..PolicyOptions::default() };
+    let mut table = Table::new();
+    for round in 0..3 {
+        let one = |number| Policy { options: options.clone(), ..policy(&format!("p{round}-{number}")) };
+        let before = table.table.clone();
+        let outcome = table.change(&PolicyChange::ReplaceAll(Owner::Api, (0..Policy::COUNT_MAX).map(one).collect()));
+        assert_eq!(outcome, Applied { revision: round + 1 });
+        table.table.keep_deleted(&before, ClusterTime(round));
+    }
+    assert_eq!(table.table.rows.len(), 2 * Policy::COUNT_MAX as usize);
+    assert!(table.table.kept_rows().all(|(_, row)| row.policy.name.name.starts_with("p1-")));
 }

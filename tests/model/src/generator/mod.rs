@@ -7,7 +7,7 @@ mod keys;
 
 use std::sync::Arc;
 
-use quorate_limits::feature_level::{CLIENT_QUOTAS, RESERVATIONS};
+use quorate_limits::feature_level::{CLIENT_QUOTAS, ISOLATION, RESERVATIONS};
 use quorate_limits::{
     Acquire, AddressKey, Algorithm, Calendar, Consistency, Date, Descriptor, Enforcement, GivenLimit, KeyMatch, Limit,
     LimitValues, LockName, OnExpiry, OnUnavailable, Overdraft, Override, Period, Policy, PolicyName, PolicyOptions,
@@ -38,6 +38,7 @@ pub struct Generator {
     newer: u64,
     /// The same for calendar windows, exemptions, addresses and the conditions that came with them.
     newest: u64,
+    has_kept_use: bool,
 }
 
 impl Generator {
@@ -47,6 +48,7 @@ impl Generator {
             domain,
             newer: u64::from(feature_level >= RESERVATIONS),
             newest: u64::from(feature_level >= CLIENT_QUOTAS),
+            has_kept_use: feature_level >= ISOLATION,
         }
     }
 
@@ -96,6 +98,8 @@ impl Generator {
                 addresses: (self.happens_in_newest(10).then(|| "client_id".to_owned()).into_iter())
                     .map(|key| AddressKey { key, ipv4_prefix: 24, ipv6_prefix: 64 })
                     .collect(),
+                keep_use_ns: (self.has_kept_use && self.happens(50))
+                    .then(|| self.one_of(&[0, 10 * SECOND, 3600 * SECOND, Limit::WINDOW_NS_MAX])),
             },
         }
     }

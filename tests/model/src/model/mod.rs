@@ -48,13 +48,16 @@ pub fn ensure(holds: bool, class: &str, detail: impl FnOnce() -> String) -> Chec
 /// No history fills a share of this many counters.
 const SHORT_MEMORY: u64 = 1000;
 
-/// A policy that is deleted and created again has another id, and counts from zero.
+/// A policy that is deleted and created again has another id, and counts from zero, unless its use was kept.
 type CounterKey = (PolicyId, CounterId);
 
 #[derive(Default)]
 pub struct Model {
     now: u64,
+    /// Those in force, and the deleted ones in `kept_until`.
     policies: BTreeMap<PolicyId, Policy>,
+    /// When the use of each deleted policy with `keepUseFor` ends.
+    kept_until: BTreeMap<PolicyId, u64>,
     /// The last terms of each limit, also of one that was removed and may come back.
     plain_terms: BTreeMap<(PolicyId, String, Algorithm), Terms>,
     /// The `QuotaOverride`s, and how many ids they have got.
@@ -89,6 +92,10 @@ impl Model {
     /// Advances cluster time, at the beginning of a log entry.
     pub fn advance(&mut self, now: u64) {
         self.now = now;
+        let ended: Vec<_> = self.kept_until.extract_if(.., |_, until| *until <= now).map(|(id, _)| id).collect();
+        for id in ended {
+            self.forget_policy(id);
+        }
         self.forget_uncalled();
         self.expire_objects();
         self.expire_reservations();
@@ -99,10 +106,20 @@ impl Model {
         self.heard_until = self.now + 3 * crate::SECOND;
     }
 
-    /// Replaces all policies.
-    pub fn set_policies(&mut self, policies: BTreeMap<PolicyId, Policy>) {
-        self.counters.retain(|(policy, _), _| policies.contains_key(policy));
-        self.windows.retain(|(policy, _), _| policies.contains_key(policy));
+    /// Replaces all policies in force.
+    pub fn set_policies(&mut self, policies: BTreeMap<PolicyId, Policy>) -> Checked {
+        self.kept_until.retain(|id, _| !policies.contains_key(id));
+        let missing = self.policies.iter().filter(|(id, _)| !policies.contains_key(id));
+        for (id, keep_ns) in missing.map(|(id, policy)| (*id, policy.options.keep_use_ns)).collect::<Vec<_>>() {
+            match keep_ns {
+                None | Some(0) => self.forget_policy(id),
+                Some(keep_ns) => drop(self.kept_until.entry(id).or_insert(self.now + keep_ns)),
+            }
+        }
+        for name in self.kept_until.keys().map(|id| &self.policies[id].name) {
+            let is_back = policies.values().any(|policy| policy.name == *name);
+            ensure(!is_back, "a policy that comes back does not find its use", || format!("{name:?}"))?;
+        }
         for (id, new) in &policies {
             for limit in &new.limits {
                 let after = View::of(new, limit, None);
@@ -114,7 +131,14 @@ impl Model {
                 own.for_each(|(_, counter)| counter.edit(self.now, before, after));
             }
         }
-        self.policies = policies;
+        self.policies.extend(policies);
+        Ok(())
+    }
+
+    fn forget_policy(&mut self, id: PolicyId) {
+        self.policies.remove(&id);
+        self.counters.retain(|(policy, _), _| *policy != id);
+        self.windows.retain(|(policy, _), _| *policy != id);
     }
 
     /// Checks the outcome of a command that was matched against the current policies, and follows it.

@@ -90,6 +90,8 @@ impl Model {
         for charge in charges {
             let (policy, Resolved { overridden, overrides_revision, .. }) =
                 (&self.policies[&charge.policy], &charge.resolved);
+            let is_deleted = self.kept_until.contains_key(&charge.policy);
+            ensure(!is_deleted, "a request is decided by a deleted policy", || format!("{charge:?}"))?;
             let has_missed = self.objects_of(policy).any(|object| object.revision > *overrides_revision);
             let has_limits = self.limits(policy, *overridden).is_some_and(|it| it.len() == charge.counters.len());
             ensure(has_limits && !has_missed, "a request is decided by outdated overrides", || format!("{charge:?}"))?;

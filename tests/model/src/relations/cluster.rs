@@ -38,6 +38,8 @@ pub struct Cluster {
     last_id: u64,
     proofs: BTreeMap<Name, Proof>,
     overrides: BTreeMap<PolicyName, QuotaOverride>,
+    /// The policies that are [deleted for a while](Step::DeleteForAWhile).
+    absent: Vec<Policy>,
 }
 
 pub fn request_of(client: &str, plan: &str, hits: i64) -> Request {
@@ -65,6 +67,7 @@ impl Cluster {
             last_id: 0,
             proofs: BTreeMap::new(),
             overrides: BTreeMap::new(),
+            absent: Vec::new(),
         };
         let settings = Settings { secret: *b"a test's secret!", counters_max: COUNTERS_MAX };
         cluster.apply(vec![Part::Bootstrap { settings, policies: Vec::new() }, Part::RaiseFeatureLevel(level)]);
@@ -79,7 +82,7 @@ impl Cluster {
 
     pub fn copy(&self) -> Self {
         let (proofs, overrides) = (self.proofs.clone(), self.overrides.clone());
-        Self { machine: self.machine.freeze().thaw(), proofs, overrides, ..*self }
+        Self { machine: self.machine.freeze().thaw(), proofs, overrides, absent: self.absent.clone(), ..*self }
     }
 
     /// The cluster that replaces this one. Clients keep their ids and tokens, and the date goes on. Only the clock of
@@ -106,6 +109,10 @@ impl Cluster {
 
     pub fn is_date_wrong(&self) -> bool {
         self.is_date_wrong
+    }
+
+    pub fn lacks_policies(&self) -> bool {
+        !self.absent.is_empty()
     }
 
     /// What a check without hits would answer. Changes nothing.
@@ -152,7 +159,18 @@ impl Cluster {
         if self.is_date_wrong && !matches!(step, Step::Wait(_)) {
             self.set_date(self.offset_ns);
         }
+        let is_follow_up =
+            matches!(step, Step::Settle { .. } | Step::Return { .. } | Step::Renew { .. } | Step::Release(_));
+        if self.lacks_policies() && !is_follow_up && !matches!(step, Step::Wait(_) | Step::MoveDate(_) | Step::Restart)
+        {
+            let absent = std::mem::take(&mut self.absent);
+            self.put(absent);
+        }
         match step {
+            Step::DeleteForAWhile => {
+                self.absent = self.policies();
+                self.send(vec![Command::ChangePolicies(PolicyChange::ReplaceAll(Owner::Api, Vec::new()))]);
+            }
             Step::Apply(policy) => self.put(vec![policy.clone()]),
             Step::Delete(name) => {
                 self.send(vec![Command::ChangePolicies(PolicyChange::Delete(Owner::Api, vec![name.clone()]))]);

@@ -38,7 +38,7 @@ pub fn difference(history: &[Line], level: u32, has_objects: bool) -> Option<Dif
             }
         }
         // A read is a request too.
-        for read in reads.iter().filter(|_| !second.is_date_wrong()) {
+        for read in reads.iter().filter(|_| !second.is_date_wrong() && !second.lacks_policies()) {
             let (expected, answer) = (first.read(read), second.read(read));
             if expected != answer {
                 return differs(&format!("then a check of {} differs", Asking(read)), &expected, &answer);

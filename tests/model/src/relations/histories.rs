@@ -21,6 +21,7 @@ impl Relation {
             Self::Isolation => count_each_client,
             Self::Memory => show_all_use,
             Self::Form => form::restrict,
+            Self::KeptUse => |policy: &mut Policy| policy.options.keep_use_ns = Some(Limit::WINDOW_NS_MAX),
             Self::HarmlessEdits | Self::Restart | Self::Recovery | Self::Date => |_: &mut Policy| {},
         };
         let mut author = Author::new(seed, level, restrict);
@@ -33,6 +34,9 @@ impl Relation {
             Self::Restart => mix(&mut author, Who::Anybody, 10, |_| Step::Restart),
             Self::Date => mix(&mut author, Who::Anybody, 15, |author| {
                 Step::DateGoesBack(author.generator.date_jump().unsigned_abs())
+            }),
+            Self::KeptUse => mix(&mut author, Who::Anybody, 20, |author| {
+                author.generator.one_of(&[Step::DeleteForAWhile, Step::DeleteForAWhile, Step::Restart])
             }),
             Self::Recovery => recovery(&mut author),
             Self::Memory => memory(&mut author),

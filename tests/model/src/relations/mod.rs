@@ -32,6 +32,8 @@ enum Relation {
     Recovery,
     /// A date that goes back and returns, with no request between, changes no answer.
     Date,
+    /// Deleting policies and applying them again within their `keepUseFor` changes no answer.
+    KeptUse,
     /// A counter goes soon after it has stopped counting.
     Memory,
 }
@@ -46,7 +48,7 @@ struct Difference {
 impl Relation {
     fn difference(self, history: &[Line], level: u32) -> Option<Difference> {
         match self {
-            Self::Isolation | Self::HarmlessEdits | Self::Restart | Self::Date => {
+            Self::Isolation | Self::HarmlessEdits | Self::Restart | Self::Date | Self::KeptUse => {
                 comparison::difference(history, level, false)
             }
             Self::Form => comparison::difference(history, level, true),

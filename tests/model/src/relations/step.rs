@@ -17,6 +17,8 @@ pub enum Step {
     Remove(PolicyName),
     /// Sends all policies and overrides again, as they are.
     ApplyAgain,
+    /// All policies are deleted. They are applied again before the next step that needs them.
+    DeleteForAWhile,
     /// Changes `onUnavailable` of all policies, and changes it back.
     ToggleOnUnavailable,
     Check(Request),

@@ -57,6 +57,7 @@ fn sentence(step: &Step) -> String {
         Step::Write(it) => format!("write {}", object(it)),
         Step::Remove(name) => format!("delete override {}", name.name),
         Step::ApplyAgain => "apply the same set again".to_owned(),
+        Step::DeleteForAWhile => "all policies are deleted, until the next step that needs them".to_owned(),
         Step::ToggleOnUnavailable => "change onUnavailable, and change it back".to_owned(),
         Step::Check(request) => format!("check {}", Asking(request)),
         Step::Reset(request) => format!("reset {}", Asking(request).to_string().replace("0 hits for ", "")),
@@ -105,6 +106,7 @@ fn policy(policy: &Policy) -> String {
         (options.overdraft == Overdraft::Allow, "overdraft".to_owned()),
         (options.on_expiry == OnExpiry::Refund, "refunds on expiry".to_owned()),
         (options.consistency == Consistency::Leased, "Leased".to_owned()),
+        (options.keep_use_ns.is_some(), format!("keeps use for {}", Span(options.keep_use_ns.unwrap_or(0)))),
     ];
     let unusual = unusual.into_iter().filter_map(|(is_set, text)| is_set.then_some(text));
     let parts = [limits(&policy.limits)].into_iter().chain(unusual).chain(policy.overrides.iter().map(inline));

@@ -13,7 +13,7 @@ use super::step::{Line, Step};
 use super::story::story;
 use crate::tests::setting;
 
-const RELATIONS: u64 = 7;
+const RELATIONS: u64 = 8;
 
 struct Finding {
     relation: Relation,
@@ -50,7 +50,7 @@ impl fmt::Display for Finding {
 }
 
 fn assert_holds(relation: Relation) {
-    let (first, steps) = (setting("FIRST", 0), setting("STEPS", 350_000).div_ceil(RELATIONS));
+    let (first, steps) = (setting("FIRST", 0), setting("STEPS", 400_000).div_ceil(RELATIONS));
     let level = setting("LEVEL", LATEST.into()).try_into().unwrap();
     let findings = (first..first + steps.div_ceil(LINES as u64)).filter_map(|seed| Finding::of(relation, seed, level));
     let mut findings: Vec<_> = findings.take(setting("STORIES", 1).try_into().unwrap()).collect();
@@ -93,6 +93,11 @@ fn a_date_that_goes_back_and_returns_changes_no_answer() {
 }
 
 #[test]
+fn policies_that_are_deleted_and_come_back_in_time_change_no_answer() {
+    assert_holds(Relation::KeptUse);
+}
+
+#[test]
 fn counters_go_soon_after_their_use_has_ended() {
     assert_holds(Relation::Memory);
 }
@@ -102,7 +107,8 @@ type Recognize = fn(&Finding) -> bool;
 /// Feature level 3 has known defects, so it shows that the relations find them.
 #[test]
 fn defects_of_feature_level_3_are_found_in_random_histories() {
-    let defects: [(&str, Relation, Recognize); 8] = [
+    let defects: [(&str, Relation, Recognize); 9] = [
+        ("a deletion resets a policy", Relation::KeptUse, |it| it.has(|step| *step == Step::DeleteForAWhile)),
         ("a restore revives a released lock", Relation::Recovery, |it| {
             it.has(|step| matches!(step, Step::Lock { .. }))
         }),

@@ -68,6 +68,8 @@ pub struct Ledger {
     override_versions: OverrideVersions,
     first_outcomes: BTreeMap<(SessionId, Sequence), Arc<Vec<Outcome>>>,
     policies: BTreeMap<PolicyId, (Owner, Policy)>,
+    /// Deleted policies with `keepUseFor`, and when that ends.
+    kept: BTreeMap<PolicyId, (Policy, u64)>,
     /// The highest id of any policy so far.
     last_policy: u32,
     /// The staged pieces of policy sets.
@@ -325,6 +327,8 @@ impl Ledger {
         let mut policies: Vec<&Policy> = policies.iter().collect();
         policies.sort_by(|a, b| a.name.cmp(&b.name));
         for policy in policies {
+            let back = self.kept.extract_if(.., |_, (kept, until)| kept.name == policy.name && *until > self.now);
+            self.policies.extend(back.map(|(id, (kept, _))| (id, (owner, kept))));
             let known = self.policies.iter().find(|(_, (_, known))| known.name == policy.name).map(|(id, _)| *id);
             let id = known.unwrap_or_else(|| {
                 self.last_policy += 1;
@@ -344,8 +348,14 @@ impl Ledger {
 
     fn replace(&mut self, owner: Owner, policies: &[Policy]) {
         let names: BTreeSet<_> = policies.iter().map(|policy| &policy.name).collect();
-        self.policies.retain(|_, (its, policy)| *its != owner || names.contains(&policy.name));
+        self.delete(|its, policy| its == owner && !names.contains(&policy.name));
         self.put(owner, policies);
+    }
+
+    fn delete(&mut self, is_deleted: impl Fn(Owner, &Policy) -> bool) {
+        for (id, (_, policy)) in self.policies.extract_if(.., |_, (owner, policy)| is_deleted(*owner, policy)) {
+            self.kept.extend(policy.options.keep_use_ns.map(|keep_ns| (id, (policy, self.now + keep_ns))));
+        }
     }
 
     fn staging(&mut self, command: &StagingCommand, outcome: &Outcome) -> CheckResult {
@@ -417,12 +427,9 @@ impl Ledger {
                 match change {
                     PolicyChange::Put(owner, policies) => self.put(*owner, policies),
                     PolicyChange::ReplaceAll(owner, policies) => self.replace(*owner, policies),
-                    PolicyChange::Delete(_, names) => {
-                        self.policies.retain(|_, (_, policy)| !names.contains(&policy.name));
-                    }
+                    PolicyChange::Delete(_, names) => self.delete(|_, policy| names.contains(&policy.name)),
                 }
-                self.model.set_policies(&self.policies);
-                Ok(())
+                self.model.set_policies(&self.policies)
             }
             (Command::Staging(command), outcome) => self.staging(command, outcome),
             (Command::ClientName(command), Outcome::ClientName(outcome)) => {

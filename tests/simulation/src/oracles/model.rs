@@ -27,10 +27,11 @@ impl ModelCheck {
         self.model.advance(now);
     }
 
-    pub fn set_policies(&mut self, all: &BTreeMap<PolicyId, (Owner, Policy)>) {
+    pub fn set_policies(&mut self, all: &BTreeMap<PolicyId, (Owner, Policy)>) -> Result<(), String> {
         let own = all.iter().filter(|(_, (_, policy))| DOMAINS.contains(&policy.domain.as_str()));
         self.policies.extend(own.clone().map(|(id, _)| *id));
-        self.model.set_policies(own.map(|(id, (_, policy))| (*id, policy.clone())).collect());
+        let policies = own.map(|(id, (_, policy))| (*id, policy.clone())).collect();
+        self.model.set_policies(policies).map_err(|violation| violation.to_string())
     }
 
     pub fn check_overrides(&self, in_force: &BTreeMap<OverrideId, QuotaOverride>) -> Result<(), String> {

@@ -168,7 +168,7 @@ impl<P: Platform> Usage<P> {
         let mut used = HashMap::<_, (&Policy, Vec<_>)>::new();
         for (id, counted) in periods.iter().flatten() {
             // Otherwise the policy was deleted, or counts by other keys now.
-            if let Some(known) = rules.policy(*id)
+            if let Some(known) = rules.policy_in_force(*id)
                 && policy.is_none_or(|wanted| *wanted == known.name)
                 && counted.lock().keys == known.count_by
             {
@@ -208,7 +208,7 @@ impl Totals {
 impl<P: Platform> Periods<P> {
     /// Forgets deleted policies, and gives the sketches to the busiest.
     fn reassign(&mut self, rules: &Rules) {
-        self.now.retain(|id, _| rules.policy(*id).is_some());
+        self.now.retain(|id, _| rules.policy_in_force(*id).is_some());
         let mut policies: Vec<_> = self.now.iter().collect();
         // A sketch moves only to a policy with twice the hits. Similar policies would take it from each other in turns.
         policies.sort_by_cached_key(|(id, counted)| {
