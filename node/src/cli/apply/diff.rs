@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorate_api::http::Owner;
-use quorate_api::{OverrideDocument, PolicyDocument, PolicyMetadata};
+use quorate_api::{OverrideDocument, PolicyDocument, PolicyMetadata, long_limit};
 use quorate_limits::{OverrideRefusal, Policy, PolicyConflict, PolicyName};
 use quorate_node_server::http::conflict_text;
 use serde_json::Value;
@@ -21,6 +21,10 @@ pub(super) trait Document: PartialEq {
     fn owned_by(name: PolicyName, owner: Owner) -> String;
     /// Why a cluster refuses to have so many, if that depends only on their number.
     fn too_many(count: usize) -> Option<String>;
+    /// What its deletion does to the use of clients, if that is worth a note.
+    fn deletion_note(&self) -> Option<String> {
+        None
+    }
 }
 
 impl Document for PolicyDocument {
@@ -40,6 +44,15 @@ impl Document for PolicyDocument {
 
     fn too_many(count: usize) -> Option<String> {
         (count > Policy::COUNT_MAX as usize).then(|| conflict_text(&PolicyConflict::TooMany { max: Policy::COUNT_MAX }))
+    }
+
+    fn deletion_note(&self) -> Option<String> {
+        match self.spec.keep_use_for.filter(|time| time.as_nanos() > 0) {
+            Some(time) => Some(format!(", whose use is kept for {time}")),
+            None => {
+                long_limit(&self.spec).map(|(name, _)| format!(", and what its clients have used of the limit {name}"))
+            }
+        }
     }
 }
 
@@ -89,7 +102,8 @@ impl<D: Document> Change<'_, D> {
         };
         let note =
             if self.is_built_in { ", which is then no longer built in: a later apply can delete it" } else { "" };
-        format!("{verb} {}{}{note}", D::LABEL, self.name)
+        let of_use = self.before.filter(|_| self.after.is_none()).and_then(D::deletion_note).unwrap_or_default();
+        format!("{verb} {}{}{note}{of_use}", D::LABEL, self.name)
     }
 }
 

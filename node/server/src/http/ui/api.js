@@ -9,7 +9,8 @@
  * @typedef {{match: Condition[], limits?: Limit[], exempt?: boolean, expiresAt?: string}} Override
  * @typedef {{domain: string, match?: Condition[], countBy: string[], limits: Limit[], enforcement: string,
  *   overrides?: Override[], onUnavailable: string, consistency?: string, overdraft?: string,
- *   onExpiry?: string, addresses?: {key: string, ipv4Prefix?: number, ipv6Prefix?: number}[]}} Spec
+ *   onExpiry?: string, keepUseFor?: string,
+ *   addresses?: {key: string, ipv4Prefix?: number, ipv6Prefix?: number}[]}} Spec
  * @typedef {{spec: Spec, owner: string, revision: number}} Policy
  * @typedef {{client: Client, hits: number, denied: number, nearLimit: number}} ClientUsage
  * @typedef {{policy: string, domain: string, hits: number, denied: number, clients: ClientUsage[]}} PolicyUsage

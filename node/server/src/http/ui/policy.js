@@ -42,6 +42,7 @@ function facts(name, { spec, owner, revision }) {
     ["Consistency", [[spec.consistency ?? "Exact"]]],
     ["Overdraft", spec.overdraft ? [[spec.overdraft]] : []],
     ["On expiry", spec.onExpiry ? [[spec.onExpiry]] : []],
+    ["Use kept after deletion", spec.keepUseFor ? [[spec.keepUseFor]] : []],
     ["Owner", [[`${owner}, since revision ${revision}`]]],
   ];
   return terms.filter(([, lines]) => lines.length > 0)
