@@ -68,6 +68,13 @@ impl Events {
         self.send(about, type_, reason, note, "Counting").await;
     }
 
+    /// Publishes that deleting policies has reset their clients.
+    pub async fn publish_lost_use(&self, about: &ObjectReference, mut note: String, is_serious: bool) {
+        note.truncate(note.floor_char_boundary(NOTE_BYTES_MAX));
+        let type_ = if is_serious { EventType::Warning } else { EventType::Normal };
+        self.send(about, type_, "UseDeleted", note, "DeletingPolicies").await;
+    }
+
     async fn publish(&self, about: &ObjectReference, finding: &Finding, type_: EventType) {
         let note = note(&finding.message, finding.reason);
         self.send(about, type_, finding.reason.as_str(), note, finding.condition.as_str()).await;

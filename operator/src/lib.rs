@@ -25,4 +25,5 @@ mod ports;
 #[cfg(test)]
 mod testing;
 mod version;
+mod watch_backoff;
 mod write_status;

@@ -4,9 +4,11 @@
 //! The [`cache`] has a summary of each resource. Each cluster has a task, a [`PolicyReconciler`], and gets the names of its
 //! changed resources through an [`inbox`](mod@inbox). It reconciles the [`policies`] within what [`admission`] and
 //! [`shares`] allow, and then their [`overrides`]. [`status_writer`] writes the status of both.
+//! Neither is deleted because its [`definitions`] are.
 
 pub mod admission;
 pub mod cache;
+pub mod definitions;
 pub mod fair_queue;
 pub mod inbox;
 pub mod missing_clusters;

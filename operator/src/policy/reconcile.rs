@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
+use kube::Resource as _;
 use quorate_api::spec::Enforcement;
 use quorate_crds::cluster_status::PoliciesStatus;
 use quorate_crds::{RateLimitCluster, Reason};
@@ -19,9 +20,10 @@ use tokio::time::Instant;
 
 use super::CONTROLLER;
 use super::admission::Admission;
-use super::cache::index::Lookup;
+use super::cache::index::PolicyLookup;
 use super::cache::policy_summary::PolicySummary;
 use super::cache::{ObjectCache, cluster_id};
+use super::definitions::{OF_POLICIES, are_being_removed};
 use super::fair_queue::FairQueue;
 use super::inbox::{ChangedNames, Inbox};
 use super::overrides::reconcile::{ClusterInputs, OverrideReconciler};
@@ -63,8 +65,10 @@ pub struct PolicyReconciler {
     spreading: BTreeSet<PolicyName>,
     /// The policies that wait for capacity.
     too_many: BTreeSet<PolicyName>,
-    /// Since when policies are disabled because they are no longer admitted.
+    /// Since when policies are disabled because they are no longer admitted, or have moved.
     disabled: HashMap<PolicyName, Timestamp>,
+    /// The stored policies whose resources name another cluster. This task is not notified of their changes.
+    elsewhere: BTreeSet<PolicyName>,
     overrides: OverrideReconciler,
     unreachable: UnreachableLimits,
     tally: Tally,
@@ -93,6 +97,7 @@ impl PolicyReconciler {
             spreading: BTreeSet::new(),
             too_many: BTreeSet::new(),
             disabled: HashMap::new(),
+            elsewhere: BTreeSet::new(),
             overrides: OverrideReconciler::default(),
             unreachable: UnreachableLimits::default(),
             tally: Tally::default(),
@@ -126,6 +131,7 @@ impl PolicyReconciler {
         // Even if its resource was deleted again, it has been seen.
         changed.names.iter().for_each(|name| self.retained.release(name));
         self.add_pending(changed);
+        self.pending.append(&mut self.elsewhere);
         let Some(cluster) = self.cache.active_cluster(&self.key) else { return true };
         if !["spec.allowedNamespaces", "spec.tenants", "spec.paused"].iter().all(|field| cluster.has_read(field)) {
             tracing::warn!(cluster = %self.key, "cannot parse the RateLimitCluster, so its policies are not changed");
@@ -134,6 +140,10 @@ impl PolicyReconciler {
         }
         let (admission, pods) = (Admission::of(&cluster), self.cache.pods(&self.key));
         let (result, view) = self.push(&cluster, &admission, &pods).await;
+        if let Some(lost) = std::mem::take(&mut self.pusher.lost).report() {
+            tracing::info!(cluster = %self.key, "{}", lost.note);
+            self.context.events.publish_lost_use(&cluster.object_ref(&()), lost.note, lost.is_serious).await;
+        }
         if let Some(problem) = result.problem.as_ref().filter(|_| !self.pending.is_empty()) {
             tracing::info!(cluster = %self.key, "the policies do not match the desired set yet: {problem}");
         }
@@ -187,9 +197,11 @@ impl PolicyReconciler {
                 }
             };
             let view = latest.insert(view);
-            let changes = self.plan(cluster, admission, is_outdated);
+            let mut changes = self.plan(cluster, admission, is_outdated);
+            let postponed = self.confirm_deletions(&mut changes).await.err();
             problem = (cluster.spec.paused && !changes.is_empty())
-                .then(|| "the cluster's spec.paused is true, so its policies are not changed".to_owned());
+                .then(|| "the cluster's spec.paused is true, so its policies are not changed".to_owned())
+                .or(postponed);
             if changes.is_empty() || cluster.spec.paused {
                 break;
             }
@@ -240,10 +252,31 @@ impl PolicyReconciler {
         self.add_pending(ChangedNames { names, is_all, ..ChangedNames::default() });
         let resource = |name| (name, self.cache.policies().lookup(&self.key, name));
         let policies: Vec<_> = self.pending.iter().map(resource).collect();
-        for (name, _) in policies.iter().filter(|(_, resource)| matches!(resource, Lookup::Present(_))) {
+        for (name, _) in policies.iter().filter(|(_, resource)| matches!(resource, PolicyLookup::Present(_))) {
             self.retained.release(name);
         }
         self.planner(admission).plan(policies)
+    }
+
+    /// Removes the deletions of resources that nobody has asked for, or of which that is not known yet.
+    async fn confirm_deletions(&mut self, changes: &mut Changes) -> Result<(), String> {
+        let is_gone = |name: &PolicyName, change: &mut Change| {
+            *change == Change::Delete && self.cache.policies().get(name).is_none()
+        };
+        let mut gone: Changes = changes.extract_if(.., is_gone).collect();
+        if gone.is_empty() {
+            return Ok(());
+        }
+        self.heartbeat.beat();
+        if are_being_removed(&self.context.client, OF_POLICIES).await? {
+            tracing::warn!(cluster = %self.key, "the CRDs are being removed, so {} policies are retained", gone.len());
+            for name in gone.into_keys() {
+                self.retained.retain(name);
+            }
+        } else {
+            changes.append(&mut gone);
+        }
+        Ok(())
     }
 
     fn planner<'a>(&'a self, admission: &'a Admission) -> PolicyPlanner<'a> {
@@ -295,7 +328,10 @@ impl PolicyReconciler {
         let changed = self.denials.refresh(&self.context.limiters, pods).await;
         self.add_pending(changed);
         for (name, news) in self.denials.take_news() {
-            if matches!(self.cache.policies().lookup(&self.key, &name), Lookup::Absent) {
+            if matches!(
+                self.cache.policies().lookup(&self.key, &name),
+                PolicyLookup::Absent | PolicyLookup::Elsewhere { .. }
+            ) {
                 continue;
             }
             self.use_events.add(&self.cache, name, news);
@@ -326,7 +362,11 @@ impl PolicyReconciler {
         let resource = self.cache.policies().lookup(&self.key, name);
         let decision = self.planner(admission).decide(name, &resource);
         self.record(name, &decision);
-        let Lookup::Present(policy) = resource else {
+        let is_stored = self.pusher.stored.as_ref().is_some_and(|stored| stored.own(name).is_some());
+        if is_stored && !self.retained.contains(name) && matches!(resource, PolicyLookup::Elsewhere { .. }) {
+            self.elsewhere.insert(name.clone());
+        }
+        let PolicyLookup::Present(policy) = resource else {
             self.tally.remove(name);
             self.denials.forget(name);
             self.pusher.refusals.remove(name);

@@ -107,6 +107,24 @@ async fn policies_work_without_the_crd_of_overrides_or_its_permissions() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn list_without_its_crd_backs_off_to_30_s_and_notices_the_crd() {
+    let (kubernetes, context) = serving().await;
+    for _ in 0..9 {
+        kubernetes.respond_once("GET /apis/quorate.dev/v1alpha1/quotaoverrides?", 404, failure(404, "NotFound"));
+    }
+    let (mut watch, mut last, mut delays_ms) =
+        (watch_summaries(&context, WatchEvent::Override), Instant::now(), vec![]);
+    loop {
+        match watch.next().await.unwrap() {
+            Ok(WatchEvent::Override(_, Event::InitDone)) => break,
+            Ok(_) => delays_ms.push(std::mem::replace(&mut last, Instant::now()).elapsed().as_millis() / 100 * 100),
+            Err(failed) => assert!(failed.is_not_installed()),
+        }
+    }
+    assert_eq!(delays_ms, [0, 800, 1600, 3200, 6400, 12_800, 25_600, 30_000, 30_000, 30_000]);
+}
+
 #[tokio::test]
 async fn operator_that_cannot_list_policies_yet_removes_none() {
     let (kubernetes, context) = serving().await;
@@ -152,14 +170,15 @@ async fn policy_of_a_missing_cluster_is_enforced_once_it_is_created() {
 }
 
 #[tokio::test]
-async fn policy_that_names_another_cluster_is_removed_from_the_first() {
+async fn policy_that_names_another_cluster_is_disabled_in_the_first() {
     let (kubernetes, context) = serving().await;
     apply(&kubernetes, "shop/a", "edge", 1);
     let running = Running::start(kubernetes, context);
     running.until_reported("shop/a", ENFORCED).await;
     apply(&running.kubernetes, "shop/a", "other", 1);
     running.until_reported("shop/a", "Accepted=False ClusterNotFound, Enforced=False ClusterNotFound").await;
-    running.until_policies_are(&[]).await;
+    let is_disabled = |it: &FakeKubernetes| (it.policy_spec("shop/a")["enforcement"] == "Disabled").then_some(());
+    running.kubernetes.until("the policy to be disabled", is_disabled).await;
 }
 
 #[tokio::test]

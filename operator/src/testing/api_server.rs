@@ -109,6 +109,14 @@ impl Inner {
     }
 
     fn read(&self, path: &str) -> (u16, Value) {
+        if path == "/apis/quorate.dev/v1alpha1" {
+            let resource = |name| {
+                let verbs = if self.terminating.contains(&name) { &["list"][..] } else { &["list", "create"] };
+                json!({"name": name, "singularName": "", "kind": "", "namespaced": true, "verbs": verbs})
+            };
+            let resources = ["ratelimitclusters", "quotapolicies", "quotaoverrides"].map(resource);
+            return (200, json!({"groupVersion": "quorate.dev/v1alpha1", "resources": resources}));
+        }
         if split(path).is_none() {
             let version = self.version.to_string();
             return (200, json!({"metadata": {"resourceVersion": version}, "items": self.list(path)}));

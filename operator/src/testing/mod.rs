@@ -58,6 +58,8 @@ struct Inner {
     reads: Vec<String>,
     /// Status fields that the CRDs do not declare.
     undeclared: Vec<&'static str>,
+    /// The plural names of the definitions that are being deleted.
+    terminating: Vec<&'static str>,
     /// Prepared responses: the start of method and path, and the response. Each is used once.
     instead: Vec<(String, u16, Value)>,
     /// The response of each pod's node, by the last number of its address.
@@ -200,6 +202,11 @@ impl FakeKubernetes {
     /// Simulates an older CRD that does not declare this status field, so the API server rejects it.
     pub fn undeclare(&self, field: &'static str) {
         self.inner().undeclared.push(field);
+    }
+
+    /// Sets which CRDs are being deleted, by their plural names.
+    pub fn set_terminating(&self, plurals: &[&'static str]) {
+        self.inner().terminating = plurals.to_vec();
     }
 
     /// Adds these fields to every spec that the nodes return, as newer nodes would.

@@ -25,7 +25,7 @@ pub fn warnings_text(spec: &QuotaPolicySpec) -> String {
     text
 }
 
-/// A summary of the limits: `100/1m, 10/1s burst 20 (2 overrides, shadow)`.
+/// A summary of the limits: `100/1m, 10000/Month, 10/1s burst 20 (2 overrides, shadow)`.
 pub fn limits_text(spec: &QuotaPolicySpec) -> String {
     let mut text = String::new();
     for (i, limit) in spec.limits.iter().enumerate() {
@@ -54,9 +54,22 @@ pub fn limits_text(spec: &QuotaPolicySpec) -> String {
 }
 
 fn limit_text(limit: &LimitSpec) -> String {
-    let Some(window) = limit.window else { return format!("{} at once", limit.limit) };
-    match limit.burst {
-        Some(burst) if burst != limit.limit => format!("{}/{window} burst {burst}", limit.limit),
-        _ => format!("{}/{window}", limit.limit),
+    let mut text = limit.limit.to_string();
+    let _ = match (limit.algorithm, limit.period, limit.window) {
+        (Algorithm::Concurrency, ..) => write!(text, " at once"),
+        (Algorithm::CalendarWindow, Some(period), _) => write!(text, "/{period:?}"),
+        (_, _, Some(window)) => write!(text, "/{window}"),
+        // It is invalid, and its condition says why.
+        (_, _, None) => Ok(()),
+    };
+    if let Some(burst) = limit.burst.filter(|burst| *burst != limit.limit) {
+        let _ = write!(text, " burst {burst}");
     }
+    if let Some(zone) = limit.time_zone.as_ref().filter(|zone| *zone != "UTC") {
+        let _ = write!(text, " {}", zone.escape_debug());
+    }
+    if let Some(day) = limit.starts_on.filter(|day| *day != 1) {
+        let _ = write!(text, " from day {day}");
+    }
+    text
 }

@@ -18,9 +18,23 @@ pub type PolicyIndex = Index<PolicySummary>;
 #[derive(Clone, Debug)]
 pub enum Lookup<S = PolicySummary> {
     Present(Arc<S>),
-    /// It does not exist or is being deleted. For a cluster, also a policy that names another one.
+    /// It does not exist or is being deleted.
     Absent,
-    /// Its namespace was not listed completely. For a cluster, also a policy whose `clusterRef` cannot be parsed.
+    /// Its namespace was not listed completely.
+    Unknown,
+}
+
+/// The resource of a policy, as one cluster sees it.
+#[derive(Clone, Debug)]
+pub enum PolicyLookup {
+    Present(Arc<PolicySummary>),
+    /// It names another cluster. Until that has accepted it, this may be a typing error.
+    Elsewhere {
+        is_accepted: bool,
+    },
+    /// It does not exist or is being deleted.
+    Absent,
+    /// Its namespace was not listed completely, or its `clusterRef` cannot be parsed.
     Unknown,
 }
 
@@ -80,14 +94,21 @@ impl<S> Default for NamespaceEntries<S> {
 
 impl PolicyIndex {
     /// The resource of a policy, as one cluster sees it.
-    pub fn lookup(&self, cluster: &ClusterKey, name: &PolicyName) -> Lookup {
-        match self.find(name) {
+    pub fn lookup(&self, cluster: &ClusterKey, name: &PolicyName) -> PolicyLookup {
+        PolicyLookup::of(cluster, self.find(name))
+    }
+}
+
+impl PolicyLookup {
+    pub fn of(cluster: &ClusterKey, resource: Lookup) -> Self {
+        match resource {
             Lookup::Present(policy) => match &policy.cluster {
-                Some(named) if named == cluster => Lookup::Present(policy),
-                Some(_) => Lookup::Absent,
-                None => Lookup::Unknown,
+                Some(named) if named == cluster => Self::Present(policy),
+                Some(_) => Self::Elsewhere { is_accepted: policy.is_reported_as_accepted() },
+                None => Self::Unknown,
             },
-            other => other,
+            Lookup::Absent => Self::Absent,
+            Lookup::Unknown => Self::Unknown,
         }
     }
 }

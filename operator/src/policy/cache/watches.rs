@@ -20,6 +20,7 @@ use super::watched::{SummarizedResource, Summary};
 use super::{ObjectCache, Scope};
 use crate::context::{ClusterObject, Context};
 use crate::names::ANY_CLUSTER;
+use crate::watch_backoff::WatchBackoff;
 
 /// A page of a list is in memory as a whole, and each resource in it may have 1.5 MiB.
 const PAGE_SIZE: u32 = 20;
@@ -79,7 +80,7 @@ pub fn watch_objects(context: &Context) -> (Arc<ObjectCache>, WatchEvents) {
     let (pods, pod_changes) = reflect(context.apis(), &config, |pod: &mut Pod| pod.spec = None, WatchEvent::Pod);
     let cache = Arc::new(ObjectCache::new(clusters, pods));
     let namespaces = if context.namespaces.is_empty() {
-        let events = watcher(Api::all(context.client.clone()), Config::default()).default_backoff();
+        let events = watcher(Api::all(context.client.clone()), Config::default()).backoff(WatchBackoff::default());
         changes(None, events, WatchEvent::Namespace)
     } else {
         poll_namespaces(context.client.clone(), context.namespaces.clone(), Arc::clone(&cache))
@@ -94,7 +95,7 @@ pub fn watch_summaries<S: Summary>(
 ) -> WatchEvents {
     select_all(context.apis::<SummarizedResource<S>>().into_iter().map(|api| {
         let namespace = api.namespace().map(ToOwned::to_owned);
-        let events = watcher(api, Config::default().page_size(PAGE_SIZE)).default_backoff();
+        let events = watcher(api, Config::default().page_size(PAGE_SIZE)).backoff(WatchBackoff::default());
         changes(namespace.clone(), events, move |event| change(namespace.clone(), event))
     }))
 }
@@ -138,7 +139,7 @@ where
     let one = |api: Api<K>| {
         let namespace = api.namespace().map(ToOwned::to_owned);
         let (objects, writer) = store();
-        let events = watcher(api, config.clone()).default_backoff().modify(move |object: &mut K| {
+        let events = watcher(api, config.clone()).backoff(WatchBackoff::default()).modify(move |object: &mut K| {
             object.meta_mut().managed_fields = None;
             trim(object);
         });

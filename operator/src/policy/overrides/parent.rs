@@ -9,7 +9,7 @@ use quorate_limits::{Policy, PolicyName};
 
 use crate::names::ClusterKey;
 use crate::policy::admission::Rejection;
-use crate::policy::cache::index::Lookup;
+use crate::policy::cache::index::{Lookup, PolicyLookup};
 use crate::policy::policies::plan::PolicyPlanner;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -30,7 +30,9 @@ pub enum Parent {
     },
     /// It does not exist. The cluster keeps the overrides that it has, and gets their new versions.
     Missing,
-    /// The cluster must have no overrides of it, for example because it names another cluster.
+    /// It names another cluster, and this one still has its own version. The overrides of that version stay as they are.
+    Elsewhere,
+    /// The cluster must have no overrides of it, for example because it has moved to another cluster.
     Foreign,
     /// Nothing may be changed.
     Unknown,
@@ -42,12 +44,14 @@ impl Parent {
         let stored = policies.stored.own(name);
         // Nobody has admitted overrides for a policy from files or from the admin API.
         let has_other_owner = policies.stored.other_owner(name).is_some();
+        let resource = &PolicyLookup::of(cluster, resource.clone());
         match resource {
-            Lookup::Present(policy) if policy.cluster.as_ref() == Some(cluster) => {}
-            Lookup::Present(policy) if policy.cluster.is_some() => return Self::Foreign,
-            Lookup::Present(_) | Lookup::Unknown => return Self::Unknown,
-            Lookup::Absent if has_other_owner => return Self::Foreign,
-            Lookup::Absent => {
+            PolicyLookup::Present(_) => {}
+            PolicyLookup::Elsewhere { .. } if stored.is_some() => return Self::Elsewhere,
+            PolicyLookup::Elsewhere { .. } => return Self::Foreign,
+            PolicyLookup::Unknown => return Self::Unknown,
+            PolicyLookup::Absent if has_other_owner => return Self::Foreign,
+            PolicyLookup::Absent => {
                 return match policies.admit(name, stored.and_then(|stored| stored.domain.as_deref())) {
                     Ok(()) => Self::Missing,
                     Err(_) if stored.is_some() => Self::Unknown,

@@ -52,7 +52,7 @@ pub fn decide(
         |rejection: &Rejection, has_previous| OverrideState::Rejected { rejection: rejection.clone(), has_previous };
     let has_previous = stored.is_some_and(|stored| !stored.is_expired);
     let (write, state) = match (parent, &summary.content) {
-        (Parent::Unknown, _) => (None, None),
+        (Parent::Unknown | Parent::Elsewhere, _) => (None, None),
         (Parent::Foreign, _) => (delete, None),
         (Parent::Missing, _) => (put.filter(|_| stored.is_some()), None),
         (Parent::Rejected { rejection, keeps }, _) => (delete.filter(|_| !keeps), Some(rejected(rejection, false))),

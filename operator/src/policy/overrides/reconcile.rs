@@ -27,6 +27,7 @@ use crate::policy::admission::Rejection;
 use crate::policy::cache::ObjectCache;
 use crate::policy::cache::index::Lookup;
 use crate::policy::cache::override_summary::OverrideSummary;
+use crate::policy::definitions::{OF_OVERRIDES, are_being_removed};
 use crate::policy::fair_queue::FairQueue;
 use crate::policy::inbox::Inbox;
 use crate::policy::policies::cluster_view::ClusterView;
@@ -198,8 +199,9 @@ impl OverrideReconciler {
             consume_budget().await;
         }
         self.pending = pending;
+        let postponed = self.confirm_deletions(inputs, &mut writes).await.err();
         let Some(stored) = self.stored.as_mut().filter(|_| !writes.is_empty() && !inputs.cluster.spec.paused) else {
-            return Ok(None);
+            return postponed.map_or(Ok(None), Err);
         };
         if let Err(error) = (OverridePusher { node, stored, refusals: &mut self.refusals }).send(writes).await {
             return match &error.failure {
@@ -212,6 +214,31 @@ impl OverrideReconciler {
         }
         // One that has expired already is never reported as enforced.
         self.read(inputs, node, &view.cluster_id).await.map(|()| None)
+    }
+
+    /// Removes the deletions of resources that nobody has asked for, or of which that is not known yet.
+    async fn confirm_deletions(
+        &mut self,
+        inputs: &ClusterInputs<'_>,
+        writes: &mut Vec<(PolicyName, OverrideWrite)>,
+    ) -> Result<(), String> {
+        let is_gone = |(name, write): &(PolicyName, OverrideWrite)| {
+            *write == OverrideWrite::Delete && inputs.cache.overrides().get(name).is_none()
+        };
+        let mut gone: Vec<_> = writes.extract_if(.., |write| is_gone(write)).collect();
+        if gone.is_empty() {
+            return Ok(());
+        }
+        inputs.heartbeat.beat();
+        if are_being_removed(&inputs.context.client, OF_OVERRIDES).await? {
+            tracing::warn!(cluster = %inputs.key, "the CRDs are being removed, so {} overrides are retained", gone.len());
+            for (name, _) in gone {
+                self.retained.retain(name);
+            }
+        } else {
+            writes.append(&mut gone);
+        }
+        Ok(())
     }
 
     async fn read(&mut self, inputs: &ClusterInputs<'_>, node: &NodeCalls<'_>, cluster_id: &str) -> Result<(), String> {
@@ -239,7 +266,7 @@ impl OverrideReconciler {
     ) -> (Option<Arc<OverrideSummary>>, OverrideDecision) {
         let resource = inputs.cache.overrides().find(name);
         let stored = self.stored.as_ref().and_then(|stored| stored.get(name));
-        if stored.is_none() || matches!(resource, Lookup::Present(_)) {
+        if stored.is_none() {
             self.retained.release(name);
         }
         let Lookup::Present(summary) = resource else {
@@ -250,6 +277,10 @@ impl OverrideReconciler {
         let parent = summary.policy.as_ref().map_or(&Parent::Unknown, |policy| {
             self.parents.entry(policy.clone()).or_insert_with(|| inputs.parent(policy))
         });
+        // A copy that was restored next to the original does not follow the original's resources.
+        if *parent != Parent::Elsewhere {
+            self.retained.release(name);
+        }
         let mut decision = decide(&summary, parent, stored, self.refusals.get(name));
         if self.stored.is_none() {
             // All are decided again once the cluster's overrides were read.

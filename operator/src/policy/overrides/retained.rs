@@ -1,4 +1,5 @@
-//! The overrides that a cluster already had when its resource adopted or restored it. Pure.
+//! The overrides that a cluster already had when its resource adopted or restored it, and those whose resources
+//! were deleted with their definition. Pure.
 //!
 //! Their resources may be applied much later than their policy, and clients would have its limits in the meantime. So each
 //! stays in force until its resource was seen once, or a person prunes them together with the retained policies.
@@ -52,6 +53,11 @@ impl RetainedOverrides {
     /// Records that the override's resource was seen, or that the cluster no longer has it.
     pub fn release(&mut self, name: &PolicyName) {
         self.names.remove(name);
+    }
+
+    /// Records that the override's resource has gone together with its definition.
+    pub fn retain(&mut self, name: PolicyName) {
+        self.names.insert(name);
     }
 
     pub fn contains(&self, name: &PolicyName) -> bool {

@@ -10,6 +10,8 @@ use crate::version::numbers;
 
 /// The first version whose nodes know overrides as objects, calendar windows and further conditions.
 const CLIENT_QUOTAS_SINCE: [u64; 2] = [0, 3];
+/// The first version whose nodes know `keepUseFor`.
+const KEPT_USE_SINCE: [u64; 2] = [0, 4];
 /// The first version whose nodes know `"prune":false`.
 const SINGLE_POLICIES_SINCE: [u64; 2] = [0, 3];
 
@@ -68,7 +70,16 @@ impl ClusterView {
 
     /// The version of a live member that keeps the cluster below the feature level `CLIENT_QUOTAS`.
     pub fn version_without_client_quotas(&self) -> Option<&str> {
-        self.versions.iter().map(String::as_str).find(|version| numbers(version)[..] < CLIENT_QUOTAS_SINCE[..])
+        self.version_before(CLIENT_QUOTAS_SINCE)
+    }
+
+    /// The version of a live member that does not know `keepUseFor`.
+    pub fn version_without_kept_use(&self) -> Option<&str> {
+        self.version_before(KEPT_USE_SINCE)
+    }
+
+    fn version_before(&self, first: [u64; 2]) -> Option<&str> {
+        self.versions.iter().map(String::as_str).find(|version| numbers(version)[..] < first[..])
     }
 }
 

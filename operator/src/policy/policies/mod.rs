@@ -1,12 +1,14 @@
 //! The stages by which the `QuotaPolicies` of one cluster are reconciled. They do not depend on those of the overrides.
 //!
 //! The reconciler makes a [`plan`] from the [`stored`] and [`retained`] policies (all pure). [`push`] sends each [`change`],
-//! and [`report`] and [`status`] compute the result. [`denials`] and [`use_events`] report how clients use the policies.
+//! and [`report`] and [`status`] compute the result. [`denials`] and [`use_events`] report how clients use the policies,
+//! and [`lost_use`] what a deletion has reset.
 
 pub mod change;
 pub mod cluster_view;
 pub mod denials;
 pub mod documents;
+pub mod lost_use;
 pub mod outlines;
 pub mod plan;
 pub mod push;

@@ -13,12 +13,12 @@ use super::change::{Change, Changes};
 use super::retained::RetainedPolicies;
 use super::stored::StoredPolicies;
 use crate::policy::admission::{Admission, Rejection};
-use crate::policy::cache::index::Lookup;
+use crate::policy::cache::index::PolicyLookup;
 use crate::policy::cache::namespace_labels::NamespaceLabels;
 use crate::policy::cache::policy_summary::PolicySummary;
 use crate::policy::shares::{PolicySize, Shares};
 
-/// How long a policy that is no longer admitted stays in the cluster, disabled, which keeps its counters.
+/// How long a policy that is no longer admitted, or has moved, stays in the cluster, disabled, which keeps its counters.
 pub const DISABLED_FOR: SignedDuration = SignedDuration::from_hours(24);
 
 /// The digests of policies that the limiters refused, and why.
@@ -30,7 +30,7 @@ pub struct Decision {
     pub change: Option<Change>,
     /// Why the cluster does not get the current version.
     pub rejection: Option<Rejection>,
-    /// Since when the cluster's version is disabled because it is no longer admitted.
+    /// Since when the cluster's version is disabled because it is no longer admitted, or has moved.
     pub disabled_since: Option<Timestamp>,
 }
 
@@ -49,12 +49,12 @@ pub struct PolicyPlanner<'a> {
 
 impl PolicyPlanner<'_> {
     /// The changes of these policies. What frees capacity comes first; then the oldest policy may grow first.
-    pub fn plan(&self, mut policies: Vec<(&PolicyName, Lookup)>) -> Changes {
+    pub fn plan(&self, mut policies: Vec<(&PolicyName, PolicyLookup)>) -> Changes {
         policies.sort_by_cached_key(|(name, resource)| match resource {
-            Lookup::Present(policy) => {
+            PolicyLookup::Present(policy) => {
                 (policy.content.as_ref().is_ok_and(|it| it.size.exceeds(self.stored.size(name))), policy.created)
             }
-            Lookup::Absent | Lookup::Unknown => (false, None),
+            PolicyLookup::Elsewhere { .. } | PolicyLookup::Absent | PolicyLookup::Unknown => (false, None),
         });
         let mut shares = Shares::new(&self.stored.usage, self.home);
         let mut changes = Changes::new();
@@ -70,22 +70,23 @@ impl PolicyPlanner<'_> {
     }
 
     /// Decides about one policy, as if no other changed.
-    pub fn decide(&self, name: &PolicyName, resource: &Lookup) -> Decision {
+    pub fn decide(&self, name: &PolicyName, resource: &PolicyLookup) -> Decision {
         self.decide_within(name, resource, &mut Shares::new(&self.stored.usage, self.home))
     }
 
-    fn decide_within(&self, name: &PolicyName, resource: &Lookup, shares: &mut Shares<'_>) -> Decision {
+    fn decide_within(&self, name: &PolicyName, resource: &PolicyLookup, shares: &mut Shares<'_>) -> Decision {
         match resource {
-            Lookup::Present(policy) => match self.check(policy, shares) {
+            PolicyLookup::Present(policy) => match self.check(policy, shares) {
                 Ok(change) => Decision { change, ..Decision::default() },
                 Err(rejection) if rejection.reason == Reason::NamespaceNotAllowed => {
-                    self.disable(name, Some(policy), rejection)
+                    self.disable(name, Some(policy), Some(rejection))
                 }
                 Err(rejection) => self.keep(name, Some(policy), Some(rejection)),
             },
             _ if self.stored.own(name).is_none() || self.retained.contains(name) => Decision::default(),
-            Lookup::Unknown => self.keep(name, None, None),
-            Lookup::Absent => Decision { change: Some(Change::Delete), ..Decision::default() },
+            PolicyLookup::Unknown => self.keep(name, None, None),
+            PolicyLookup::Elsewhere { is_accepted } => self.leave(name, *is_accepted),
+            PolicyLookup::Absent => Decision { change: Some(Change::Delete), ..Decision::default() },
         }
     }
 
@@ -112,13 +113,22 @@ impl PolicyPlanner<'_> {
     /// Leaves the cluster's version in force, as long as that version is admitted.
     fn keep(&self, name: &PolicyName, policy: Option<&PolicySummary>, rejection: Option<Rejection>) -> Decision {
         match self.stored.own(name).map(|stored| self.admit(name, stored.domain.as_deref())) {
-            Some(Err(refused)) if refused.reason == Reason::NamespaceNotAllowed => self.disable(name, policy, refused),
+            Some(Err(refused)) if refused.reason == Reason::NamespaceNotAllowed => {
+                self.disable(name, policy, Some(refused))
+            }
             _ => Decision { rejection, ..Decision::default() },
         }
     }
 
-    fn disable(&self, name: &PolicyName, policy: Option<&PolicySummary>, rejection: Rejection) -> Decision {
-        let rejection = Some(rejection);
+    /// Disables a policy that names another cluster. Its day begins only when that has accepted it, so a typing error
+    /// loses nothing however late it is noticed. A namespace that is not admitted cannot hold capacity that way.
+    fn leave(&self, name: &PolicyName, is_accepted: bool) -> Decision {
+        let decision = self.disable(name, None, None);
+        let is_refused = || self.keep(name, None, None).rejection.is_some();
+        if is_accepted || decision.disabled_since.is_none() || is_refused() { decision } else { Decision::default() }
+    }
+
+    fn disable(&self, name: &PolicyName, policy: Option<&PolicySummary>, rejection: Option<Rejection>) -> Decision {
         match self.stored.own(name) {
             None => Decision { rejection, ..Decision::default() },
             Some(stored) if !stored.is_disabled => {

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use hyper::StatusCode;
-use quorate_api::http::{Fault, PolicyChanged, PolicySet};
+use quorate_api::http::{Fault, PolicyChanged, PolicySet, policy_ref};
 use quorate_crds::Reason;
-use quorate_limits::feature_level::CLIENT_QUOTAS;
+use quorate_limits::feature_level::{CLIENT_QUOTAS, ISOLATION};
 use quorate_limits::{Owner, PolicyName};
 use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, sleep};
@@ -16,6 +16,7 @@ use tokio::time::{Instant, sleep};
 use super::change::{Change, Changes};
 use super::cluster_view::ClusterView;
 use super::documents::{complete_set, new_documents};
+use super::lost_use::LostUse;
 use super::plan::Refusals;
 use super::stored::StoredPolicies;
 use crate::context::Context;
@@ -54,6 +55,8 @@ pub struct PolicyPusher {
     pub stored: Option<StoredPolicies>,
     /// A refused policy is sent again when it or the limiters' version changes.
     pub refusals: Refusals,
+    /// What the accepted deletions have reset, until it is reported.
+    pub lost: LostUse,
     /// The versions of the live members when they were last called.
     versions: BTreeSet<String>,
     pub(in crate::policy) responder: Option<Target>,
@@ -101,7 +104,7 @@ impl PolicyPusher {
     /// Sends the changes. During an upgrade, a cluster is unavailable for a request with any policy that its older members
     /// cannot read. So if the request fails, it is sent again without the policies of the highest feature level.
     pub async fn send(&mut self, request: &PushRequest<'_>, view: &ClusterView, mut changes: Changes) -> SendResult {
-        if self.refuse_client_quotas(view, &changes) {
+        if self.refuse_newer_policies(view, &changes) {
             return SendResult::Retry("the cluster's version does not support some policies".to_owned());
         }
         let result = self.send_once(request, view, changes.clone()).await;
@@ -117,20 +120,27 @@ impl PolicyPusher {
         result
     }
 
-    /// Refuses the policies that need version 0.3 if a member has an older one. Returns whether there are any. Such nodes
-    /// would only name a field that they do not know.
-    fn refuse_client_quotas(&mut self, view: &ClusterView, changes: &Changes) -> bool {
-        let Some(version) = view.version_without_client_quotas() else { return false };
-        let message = format!(
-            "a member of the cluster runs version {version}, and CalendarWindow, addresses, exempt and the conditions in, \
-             suffix, cidr and not need 0.3; raise the cluster's spec.version, or remove that part"
-        );
+    /// Refuses the policies that need a newer version than a member has. Returns whether there are any. Such nodes would
+    /// only name a field that they do not know.
+    fn refuse_newer_policies(&mut self, view: &ClusterView, changes: &Changes) -> bool {
         let mut is_any = false;
         for (name, change) in changes {
-            if let Change::Put(_, Fingerprint { digest, feature_level: CLIENT_QUOTAS.., .. }) = change {
-                self.refusals.insert(name.clone(), (*digest, Rejection::new(Reason::Unsupported, &*message)));
-                is_any = true;
-            }
+            let Change::Put(_, Fingerprint { digest, feature_level, .. }) = change else { continue };
+            let (older, needs) = match *feature_level {
+                ISOLATION.. => (view.version_without_kept_use(), "keepUseFor needs 0.4"),
+                CLIENT_QUOTAS => (
+                    view.version_without_client_quotas(),
+                    "CalendarWindow, addresses, exempt and the conditions in, suffix, cidr and not need 0.3",
+                ),
+                _ => continue,
+            };
+            let Some(version) = older else { continue };
+            let message = format!(
+                "a member of the cluster runs version {version}, and {needs}; raise the cluster's spec.version, or remove \
+                 that part"
+            );
+            self.refusals.insert(name.clone(), (*digest, Rejection::new(Reason::Unsupported, message)));
+            is_any = true;
         }
         is_any
     }
@@ -151,13 +161,19 @@ impl PolicyPusher {
         });
         let is_small = bytes.sum::<Option<u64>>().is_some_and(|bytes| bytes <= PARTIAL_BYTES_MAX);
         let is_partial = view.takes_single_policies && is_small;
+        let mut lost = LostUse::default();
         if !is_partial {
             documents = match limiters.policies(&view.newest).await {
                 Ok(rows) if rows.revision != self.revision() => return SendResult::Retry(CHANGED_MEANWHILE.to_owned()),
-                Ok(rows) => match complete_set(rows.policies, &changes, documents) {
-                    Ok(set) => set,
-                    Err(error) => return SendResult::Failed(format!("cannot parse the cluster's policies: {error}")),
-                },
+                Ok(rows) => {
+                    lost = LostUse::of(&rows.policies, &changes);
+                    match complete_set(rows.policies, &changes, documents) {
+                        Ok(set) => set,
+                        Err(error) => {
+                            return SendResult::Failed(format!("cannot parse the cluster's policies: {error}"));
+                        }
+                    }
+                }
                 Err(error) => return SendResult::Failed(error.to_string()),
             };
         }
@@ -170,6 +186,11 @@ impl PolicyPusher {
         match result {
             Ok(PolicyChanged { revision }) => {
                 tracing::debug!(target: LOG_TARGET, cluster = %view.cluster_id, revision, policies = names.len(), "sent");
+                for (name, _) in changes.iter().filter(|(_, change)| **change == Change::Disable) {
+                    let (cluster, policy) = (&view.cluster_id, policy_ref(name));
+                    tracing::info!(target: LOG_TARGET, %cluster, policy, "disabled; its counters are kept");
+                }
+                self.lost.append(lost);
                 self.stored = self.stored.take().and_then(|stored| stored.after(&changes, revision));
                 if let Some(stored) = &mut self.stored {
                     let new = names

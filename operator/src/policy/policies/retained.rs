@@ -1,4 +1,5 @@
-//! The policies that a cluster already had when its resource adopted or restored it. Pure.
+//! The policies that a cluster already had when its resource adopted or restored it, and those whose resources
+//! were deleted with their definition. Pure.
 //!
 //! Their `QuotaPolicies` may be applied much later, and deleting a policy deletes its counters. So each stays in force
 //! until its resource was seen once, or a person prunes them.
@@ -58,6 +59,11 @@ impl RetainedPolicies {
     /// Records that the policy's resource was seen.
     pub fn release(&mut self, name: &PolicyName) {
         self.names.remove(name);
+    }
+
+    /// Records that the policy's resource has gone together with its definition.
+    pub fn retain(&mut self, name: PolicyName) {
+        self.names.insert(name);
     }
 
     pub fn contains(&self, name: &PolicyName) -> bool {

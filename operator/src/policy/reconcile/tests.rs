@@ -14,6 +14,7 @@ use crate::testing::{FakeKubernetes, failure, within};
 mod absence;
 mod cost;
 mod overrides;
+mod slips;
 mod unreachable;
 mod use_events;
 

@@ -28,16 +28,15 @@ fn list(index: &mut PolicyIndex, objects: Vec<Value>) -> Vec<String> {
 #[test]
 fn new_list_reports_only_differences_and_copies_nothing() {
     let mut index = PolicyIndex::default();
-    assert!(matches!(index.lookup(&edge(), &name("shop/gone")), Lookup::Unknown));
+    assert!(matches!(index.lookup(&edge(), &name("shop/gone")), PolicyLookup::Unknown));
     list(&mut index, ["shop/same", "shop/moved", "shop/gone"].map(|name| object(name, "edge", 1)).into());
     let same = Arc::clone(index.get(&name("shop/same")).unwrap());
     let touched = list(&mut index, vec![object("shop/same", "edge", 1), object("shop/moved", "other", 2)]);
     assert_eq!(touched, ["moved edge", "moved other", "gone edge"]);
     assert!(Arc::ptr_eq(&same, index.get(&name("shop/same")).unwrap()));
     assert_eq!(index.names(&edge()).collect::<Vec<_>>(), [&name("shop/same")]);
-    for absent in ["shop/moved", "shop/gone"] {
-        assert!(matches!(index.lookup(&edge(), &name(absent)), Lookup::Absent), "{absent}");
-    }
+    assert!(matches!(index.lookup(&edge(), &name("shop/moved")), PolicyLookup::Elsewhere { is_accepted: false }));
+    assert!(matches!(index.lookup(&edge(), &name("shop/gone")), PolicyLookup::Absent));
 }
 
 #[test]
@@ -82,7 +81,7 @@ fn namespace_with_too_many_policies_is_cut_off_until_they_fit_again() {
     }
     index.apply(None, Event::Apply(watched(object("shop/a", "edge", 1))));
     assert_eq!((index.names(&edge()).count(), index.incomplete_namespaces()), (9 + 1, vec!["flood".to_owned()]));
-    assert!(matches!(index.lookup(&edge(), &name("flood/p11")), Lookup::Unknown), "it is not taken for deleted");
+    assert!(matches!(index.lookup(&edge(), &name("flood/p11")), PolicyLookup::Unknown), "it is not taken for deleted");
     list(&mut index, vec![object("flood/p0", "shop/edge", 1)]);
-    assert!(matches!(index.lookup(&edge(), &name("flood/p11")), Lookup::Absent));
+    assert!(matches!(index.lookup(&edge(), &name("flood/p11")), PolicyLookup::Absent));
 }

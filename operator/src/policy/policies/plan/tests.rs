@@ -44,8 +44,8 @@ impl Scene {
     }
 }
 
-fn present(policy: &PolicySummary) -> Lookup {
-    Lookup::Present(Arc::new(policy.clone()))
+fn present(policy: &PolicySummary) -> PolicyLookup {
+    PolicyLookup::Present(Arc::new(policy.clone()))
 }
 
 fn small(name: &str, limit: i64) -> Value {
@@ -100,7 +100,7 @@ fn only_a_policy_of_the_files_or_the_api_is_in_the_way() {
         let mut scene = Scene::new();
         scene.store(owner, &small("shop/a", 1));
         assert_eq!(scene.decide(&summary("shop/a", "edge", 1)), expected, "{owner}");
-        assert_eq!(scene.with(|planner| planner.decide(&name("shop/a"), &Lookup::Absent)), Decision::default());
+        assert_eq!(scene.with(|planner| planner.decide(&name("shop/a"), &PolicyLookup::Absent)), Decision::default());
     }
 }
 
@@ -115,7 +115,7 @@ fn kept_version_stays_in_force_only_while_its_domain_is_admitted() {
     for (domain, expected) in [("web", None), ("other", Some(Change::Disable))] {
         scene.cluster.spec.tenants =
             serde_json::from_value(json!([{ "namespaceSelector": {}, "domains": [domain] }])).unwrap();
-        for resource in [Lookup::Unknown, present(&invalid)] {
+        for resource in [PolicyLookup::Unknown, present(&invalid)] {
             assert_eq!(scene.with(|planner| planner.decide(&invalid.name, &resource)).change, expected, "{domain}");
         }
     }

@@ -192,6 +192,42 @@ fn limits_are_shown_as_people_write_them() {
 }
 
 #[test]
+fn status_shows_the_limit_of_every_algorithm() {
+    use quorate_api::spec::Algorithm::{CalendarWindow, Concurrency, FixedWindow, SlidingWindow, TokenBucket};
+    use serde_json::json;
+
+    for algorithm in [FixedWindow, SlidingWindow, TokenBucket, Concurrency, CalendarWindow] {
+        let cases = match algorithm {
+            FixedWindow | SlidingWindow => vec![(json!({ "window": "90s" }), "10000/1m30s")],
+            TokenBucket => vec![(json!({ "window": "1s", "burst": 5 }), "10000/1s burst 5")],
+            Concurrency => vec![(json!({ "holdTimeout": "1m" }), "10000 at once")],
+            CalendarWindow => vec![
+                (json!({ "period": "Minute" }), "10000/Minute"),
+                (json!({ "period": "Hour" }), "10000/Hour"),
+                (json!({ "period": "Day", "timeZone": "UTC" }), "10000/Day"),
+                (json!({ "period": "Week", "startsOn": 1 }), "10000/Week"),
+                (json!({ "period": "Month" }), "10000/Month"),
+                (
+                    json!({ "period": "Month", "timeZone": "Asia/Tokyo", "startsOn": 15 }),
+                    "10000/Month Asia/Tokyo from day 15",
+                ),
+                (json!({ "period": "Year" }), "10000/Year"),
+            ],
+        };
+        for (mut limit, expected) in cases {
+            (limit["name"], limit["algorithm"], limit["limit"]) = (json!("l"), json!(algorithm), json!(10_000));
+            let mut policy = policy("shop/a", "edge", 1);
+            policy.spec.limits = vec![serde_json::from_value(limit).unwrap()];
+            let (summary, members) = (summary(&policy, None), LiveMembers(vec![7]));
+            assert!(summary.content.is_ok(), "{:?}", summary.content);
+            let status = policy_status(&summary, &accepted(7, &members), DeniedRequests::default(), &at(1)).status;
+            assert_eq!(status.limits.as_deref(), Some(expected));
+            assert_eq!(status.conditions[0].message.contains("take slots"), algorithm == Concurrency);
+        }
+    }
+}
+
+#[test]
 fn number_of_denied_requests_is_rounded_down() {
     for (denied, rounded) in
         [(0, 0), (1, 1), (4, 2), (5, 5), (9, 5), (10, 10), (199, 100), (999, 500), (54_321, 50_000)]

@@ -11,7 +11,7 @@ const IN_FORCE: &str = "OnEveryMember";
 
 impl PolicyScene {
     /// The policy `shop/p` is in force with the overrides `shop/o0` and so on, each with the limit 5.
-    async fn with_overrides(count: usize) -> Self {
+    pub(super) async fn with_overrides(count: usize) -> Self {
         let mut scene = Self::new().await;
         scene.kubernetes.set_versions(["0.3.0"; 3]);
         apply(&scene.kubernetes, "shop/p", "edge", 1);
@@ -23,7 +23,7 @@ impl PolicyScene {
         scene
     }
 
-    fn create_overrides(&self, namespace: &str, count: usize) {
+    pub(super) fn create_overrides(&self, namespace: &str, count: usize) {
         (0..count).for_each(|number| create_override(&self.kubernetes, &format!("{namespace}/o{number}"), "p", 5));
     }
 
@@ -33,7 +33,7 @@ impl PolicyScene {
     }
 
     /// Reconciles when stray and refused overrides are due.
-    async fn recheck(&mut self) -> bool {
+    pub(super) async fn recheck(&mut self) -> bool {
         tokio::time::pause();
         tokio::time::advance(RECHECK).await;
         tokio::time::resume();
@@ -56,7 +56,7 @@ impl PolicyScene {
         paths.filter(|path| path != ":digests").collect()
     }
 
-    async fn assert_at_rest(&mut self) {
+    pub(super) async fn assert_at_rest(&mut self) {
         self.recheck().await;
         self.kubernetes.writes();
         self.kubernetes.reads();
