@@ -96,6 +96,7 @@ pub const ALL_NAMESPACES: &str = "*";
     printcolumn(name = "Policies", type_ = "string", json_path = ".status.policies.enforced"),
     printcolumn(name = "Health", type_ = "string", json_path = ".status.conditions[?(@.type=='Degraded')].reason"),
     printcolumn(name = "Operation", type_ = "string", json_path = ".status.operation.kind"),
+    printcolumn(name = "Retained", type_ = "integer", json_path = ".status.policies.retainedCount"),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
     printcolumn(name = "Term", type_ = "integer", json_path = ".status.term", priority = 1),
     printcolumn(name = "Next", type_ = "string", json_path = ".status.nextSteps[0]", priority = 1)

@@ -136,7 +136,7 @@ fn controller(
     let ours = || watcher::Config::default().labels(ANY_CLUSTER);
     let (known, writer) = reflector::store();
     let changes = watcher(clusters, watcher::Config::default())
-        .default_backoff()
+        .backoff(crate::watch_backoff::WatchBackoff::default())
         .modify(|cluster| cluster.meta_mut().managed_fields = None)
         .reflect(writer)
         .applied_objects()

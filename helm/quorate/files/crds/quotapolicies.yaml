@@ -140,6 +140,18 @@ spec:
                 - Shadow
                 - Disabled
                 type: string
+              keepUseFor:
+                description: |-
+                  For how long the cluster keeps what clients have used after the policy is deleted, up to 366d. A policy with the same
+                  name that is created in that time continues from there. Without it, or with 0s, deleting the policy resets all its
+                  clients. Needs version 0.4 on all members.
+                maxLength: 40
+                nullable: true
+                pattern: ^([0-9]+(w|d|h|m|s|ms))+$
+                type: string
+                x-kubernetes-validations:
+                - message: is out of bounds; give at most 8784h (366 days)
+                  rule: 'self.matches(''^[0-9]+w$'') ? int(self.replace(''w'', '''')) >= 0 && int(self.replace(''w'', '''')) <= 52 : self.matches(''^[0-9]+d$'') ? int(self.replace(''d'', '''')) >= 0 && int(self.replace(''d'', '''')) <= 366 : self.matches(''[dw]'') ? true : duration(self) >= duration(''0s'') && duration(self) <= duration(''8784h'')'
               limits:
                 description: The limits. A request is admitted only if all of them admit it.
                 items:

@@ -33,6 +33,9 @@ spec:
     - jsonPath: .status.operation.kind
       name: Operation
       type: string
+    - jsonPath: .status.policies.retainedCount
+      name: Retained
+      type: integer
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
