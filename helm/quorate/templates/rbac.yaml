@@ -58,6 +58,10 @@
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [{{ if .Values.watchNamespaces }}get{{ else }}list, watch{{ end }}]
+# To report why Kubernetes cannot create or start a pod, a volume or a Job.
+- apiGroups: [""]
+  resources: [events]
+  verbs: [list]
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create, patch]

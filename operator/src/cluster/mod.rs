@@ -37,6 +37,7 @@ mod requeue;
 mod slots;
 mod status;
 mod volumes;
+mod warning_events;
 
 use std::collections::HashSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
