@@ -84,6 +84,11 @@ macro_rules! reasons {
 impl Reason {
     /// Why a policy or an override has no effect on purpose. Nothing is pending then, and nobody has to act.
     pub const INTENDED: [Self; 2] = [Self::Disabled, Self::Expired];
+
+    /// The remedy with the name of a cluster in its commands.
+    pub fn remedy_for(self, cluster: &str) -> String {
+        self.remedy().replace(" NAME", &format!(" {cluster}")).replace("`NAME-", &format!("`{cluster}-"))
+    }
 }
 
 reasons! {
@@ -122,10 +127,10 @@ reasons! {
     ChangingEncryption [Progressing = True, Encrypted = False]:
         "Encryption is being introduced or removed, in phases. Each waits until every pod has loaded the new files.",
         "Wait: Kubernetes passes new files to a pod within two minutes.";
-    Founding [Ready = False, Progressing = True, QuorumHealthy = False, Upgradeable = False]:
+    Founding [Ready = False, Progressing = True, Degraded = False, QuorumHealthy = False, Upgradeable = False]:
         "The pods are starting. The cluster is bootstrapped once all of them run with empty disks.",
         "Wait. If this takes long, run `kubectl describe pod` for the pod that `status.operation.waitsFor` names.";
-    Restoring [Ready = False, Progressing = True, Upgradeable = False]:
+    Restoring [Ready = False, Progressing = True, Degraded = False, Upgradeable = False]:
         "The cluster is being restored from a backup. Until then the operator does not bootstrap it.",
         "Wait. If `kubectl quorate restore` or `recover` was interrupted, run it again.";
     ScalingUp [Progressing = True, Upgradeable = False]:
@@ -147,6 +152,9 @@ reasons! {
     ExpandingVolumes [Progressing = True]:
         "Volumes are growing to `spec.storage.size`.",
         "Wait. If this takes long, run `kubectl describe persistentvolumeclaim`: some drivers need the pod restarted.";
+    ChangingStorage [Progressing = True, Upgradeable = False]:
+        "`spec.storage` has changed before any volume existed. The StatefulSet and its unbound claims are created again.",
+        "Wait.";
     ChangingSettings [Progressing = True]:
         "The nodes have not accepted `spec.countersMax` yet.",
         "Wait: it needs a leader, and version 0.3 on every member.";
@@ -186,6 +194,10 @@ reasons! {
     MemberUnhealthy [Degraded = True, Upgradeable = False]:
         "A member is unreachable or lags behind, so the cluster tolerates fewer further failures.",
         "Check the pod and the node of the member that `status.members` shows as unreachable or lagging.";
+    PodCannotStart [Degraded = True]:
+        "Kubernetes cannot create or start a pod, or finds no volume for its claim. The message has Kubernetes' reason.",
+        "Correct what the message names: the cluster's spec, a Secret, a ResourceQuota, a StorageClass or the nodes. \
+         Kubernetes retries by itself.";
     DiskLost [Degraded = True, Upgradeable = False]:
         "A pod came back with an empty disk. The leader replaces its old member with the new one.",
         "Wait. The replacement starts after `recovery.replaceLostDiskAfter`. At most one disk is replaced in \
@@ -214,13 +226,12 @@ reasons! {
          became ready are replaced first.";
     ForeignClaims [Ready = False, Progressing = False, Degraded = True, Upgradeable = False]:
         "The claims contain data of more than one cluster, so the operator changes nothing.",
-        "Delete the claims whose data is not needed (annotation quorate.dev/cluster-id), or use another name for the \
-         cluster.";
+        "Delete the claims whose data is not needed, and their pods, or use another name for the cluster.";
     FounderLost [Ready = False, QuorumHealthy = False, Progressing = True, Degraded = True, Upgradeable = False]:
         "The disks on which the cluster was created are gone, and no node has its data.",
-        "If a pod still has data, run `kubectl quorate recover NAME`. Otherwise restore a backup with \
-         `kubectl quorate restore NAME -f FILE`. A cluster that has never served has no data: delete it and its claims, \
-         and create it again.";
+        "If a pod still has data, run `kubectl quorate recover NAME`. Otherwise restore a backup: run \
+         `kubectl quorate restore NAME -f FILE`, or set `spec.restore` and delete the claims that the message names, \
+         and their pods. To start empty, delete the cluster and its claims, and create it again.";
     RestoreFailed [Ready = False, Progressing = True, Degraded = True, Upgradeable = False]:
         "The Job for `spec.restore` has failed or cannot start. The operator does not bootstrap the cluster.",
         "Correct `spec.restore`, or fix the cause and delete the Job `NAME-restore`. Either starts it again.";
@@ -318,6 +329,14 @@ mod tests {
                 assert!(line.ends_with('.') && !line.contains(['\n', '|']), "{name}: {line}");
             }
             assert!(!reason.conditions().is_empty(), "{name}");
+        }
+    }
+
+    #[test]
+    fn remedy_for_a_cluster_has_no_placeholder() {
+        for reason in Reason::ALL {
+            let remedy = reason.remedy_for("edge");
+            assert!(!remedy.replace("WATCH_NAMESPACES", "").contains("NAME"), "{remedy}");
         }
     }
 
