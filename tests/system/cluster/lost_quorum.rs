@@ -87,3 +87,27 @@ async fn last_running_node_reports_that_there_is_no_leader() {
     }
     drop(cluster);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn leader_without_a_quorum_does_not_invite_an_empty_node() {
+    let cluster = ClusterBuilder::new(3).start().await;
+    let leader = cluster.leader().await;
+    let [leader, stopped, empty] = [0, 1, 2].map(|next| cluster.node((leader + next) % 3));
+    stopped.kill();
+    empty.kill();
+    eventually(TIMEOUT, "the leader has lost its quorum", async || leader_reports(leader).await.0.map_or(Ok(()), Err))
+        .await;
+    std::fs::remove_dir_all(empty.data_dir()).unwrap();
+    // Under its old name it would be invited only once gossip has given up on the old member.
+    empty.set("NODE_ID", "node-9");
+    empty.start();
+    eventually(TIMEOUT, "the empty node finds the leader", async || {
+        let log = empty.log();
+        if log.contains("is already in a cluster") || log.contains("by invitation") { Ok(()) } else { Err(log) }
+    })
+    .await;
+    pause(OBSERVATION_TIME).await;
+    assert_eq!(empty.client().cluster_status().await.unwrap().cluster_id, "");
+    stopped.start();
+    empty.wait_until_ready().await;
+}

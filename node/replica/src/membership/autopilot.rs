@@ -84,9 +84,15 @@ impl<P: Platform> Autopilot<P> {
     }
 
     /// Invites the empty nodes that gossip reports, except those with the name of a live member.
+    ///
+    /// A leader without a quorum invites nobody. It could not add the node, which would still belong to this cluster for
+    /// good, and refuse a restore.
     async fn invite(&self) {
-        let membership = self.consensus.view().membership;
         let link = self.consensus.link();
+        if self.consensus.leader() != Some(link.me()) {
+            return;
+        }
+        let membership = self.consensus.view().membership;
         let is_guest =
             |peer: &Peer| peer.cluster.is_none() && peer.node != link.me() && !self.is_taken(&membership, &peer.name);
         join_all(link.gossip.peers().into_iter().filter(is_guest).map(|peer| self.invite_one(peer))).await;
