@@ -34,10 +34,10 @@
 - apiGroups: [batch]
   resources: [jobs]
   verbs: [get, list, watch, create, delete]
-# Created once, for the bootstrap; never changed.
+# The record of the bootstrap. It is never changed, and deleted only to restore a cluster that has lost all data.
 - apiGroups: [""]
   resources: [configmaps]
-  verbs: [get, create]
+  verbs: [get, create, delete]
 - apiGroups: [""]
   resources: [pods]
   verbs: [list, watch, delete]

@@ -63,10 +63,8 @@ impl Applier<'_> {
         let before = self.observation.stateful_set.as_ref().and_then(|set| set.spec.replicas);
         let set_first = size.is_set_first(before.and_then(|pods| usize::try_from(pods).ok()));
         // The Service for clients records whether this one may exist, so it is applied in between.
-        let ready = build::ready_service_name(self.desired);
-        let unwanted = self.observation.metadata_of("Service", &ready).filter(|_| objects.ready_service.is_none());
-        if let Some(uid) = unwanted.and_then(|metadata| metadata.uid.as_ref()) {
-            self.delete::<Service>(&ready, uid).await?;
+        if objects.ready_service.is_none() {
+            self.delete_observed::<Service>(&build::ready_service_name(self.desired)).await?;
         }
         self.apply(&objects.service).await?;
         if let Some(service) = &objects.ready_service {
@@ -81,11 +79,7 @@ impl Applier<'_> {
             self.apply(budget).await?;
         } else {
             // A single pod has none, because it would block every drain.
-            let name = self.desired.names.cluster();
-            let budget = self.observation.metadata_of(&PodDisruptionBudget::kind(&()), &name);
-            if let Some(uid) = budget.and_then(|metadata| metadata.uid.as_ref()) {
-                self.delete::<PodDisruptionBudget>(&name, uid).await?;
-            }
+            self.delete_observed::<PodDisruptionBudget>(&self.desired.names.cluster()).await?;
         }
         if set_first { Ok(()) } else { self.apply(&objects.stateful_set).await }
     }
@@ -94,6 +88,7 @@ impl Applier<'_> {
         let names = &self.desired.names;
         match step {
             Step::RecordBootstrap(record) => self.record_bootstrap(record).await?,
+            Step::DeleteRecord => self.delete_observed::<ConfigMap>(&names.bootstrap_record()).await?,
             Step::Bootstrap { pod, members } => {
                 let name = names.pod(*pod);
                 let id = members.iter().find(|(_, member)| **member == name).map(|(id, _)| *id);
@@ -155,6 +150,14 @@ impl Applier<'_> {
             object.meta_mut().resource_version = found.resource_version;
         }
         api.patch(&name, &params, &Patch::Apply(&object)).await.map(remember).map_err(context())
+    }
+
+    /// Deletes one of [`Observation::objects`], if it exists.
+    async fn delete_observed<K: Namespaced>(self, name: &str) -> Result<(), Error> {
+        match self.observation.metadata_of(&K::kind(&()), name).and_then(|metadata| metadata.uid.as_ref()) {
+            Some(uid) => self.delete::<K>(name, uid).await,
+            None => Ok(()),
+        }
     }
 
     /// Deletes only the object with this uid, not a new one of the same name.

@@ -106,7 +106,6 @@ fn quorum(state: &ClusterState) -> Quorum {
     if state.pods.values().all(|pod| pod.node.is_none()) {
         return if state.bootstrap.is_none() { Quorum::NotBootstrapped } else { Quorum::Unknown };
     }
-    // For a moment the initial members know the cluster's id but not its voters.
     if state.cluster_id().is_none() || state.voters.is_empty() {
         return Quorum::NotBootstrapped;
     }

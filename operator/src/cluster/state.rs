@@ -62,6 +62,9 @@ pub struct NodeState {
     pub id: u64,
     /// The cluster that the node belongs to; `None` if its disk is empty.
     pub cluster: Option<String>,
+    /// Whether it has received data of that cluster. A node that was only invited, or has only promised to take part in
+    /// a bootstrap, has none.
+    pub has_data: bool,
     /// Whether the node was removed from the cluster. It cannot join again until it is restarted.
     pub retired: bool,
 }
@@ -175,9 +178,9 @@ impl ClusterState {
         self.membership.iter().flat_map(|membership| &membership.members)
     }
 
-    /// The id of the cluster that the nodes report; the first one if they differ.
+    /// The id of the cluster whose data the nodes have; the first one if they differ.
     pub fn cluster_id(&self) -> Option<&str> {
-        self.pods.values().find_map(|pod| pod.node.as_ref()?.cluster.as_deref())
+        self.pods.values().find_map(|pod| pod.node.as_ref().filter(|node| node.has_data)?.cluster.as_deref())
     }
 
     /// The size of the cluster with this number of pods.
@@ -219,14 +222,20 @@ impl PodState {
             template: annotation(&pod.metadata, TEMPLATE_ANNOTATION).unwrap_or_default().to_owned(),
             ready: conditions.iter().any(|condition| condition.type_ == "Ready" && condition.status == "True"),
             terminating: pod.metadata.deletion_timestamp.is_some(),
-            node: answer.map(|answer| NodeState {
-                id: answer.node.0,
-                cluster: Some(answer.cluster_id.clone()).filter(|id| !id.is_empty()),
-                // A node that was invited but has not received any log entries yet knows no members.
-                retired: !answer.members.is_empty()
-                    && !answer.cluster_id.is_empty()
-                    && membership.is_some_and(|known| known.member(answer.node.0).is_none()),
-            }),
+            node: answer.map(|answer| NodeState::new(answer, membership)),
+        }
+    }
+}
+
+impl NodeState {
+    fn new(answer: &ClusterAnswer, membership: Option<&Membership>) -> Self {
+        // A node that has not received any log entries yet knows no members.
+        let has_data = !answer.members.is_empty() && !answer.cluster_id.is_empty();
+        Self {
+            id: answer.node.0,
+            cluster: Some(answer.cluster_id.clone()).filter(|id| !id.is_empty()),
+            has_data,
+            retired: has_data && membership.is_some_and(|known| known.member(answer.node.0).is_none()),
         }
     }
 }

@@ -1,5 +1,5 @@
 //! Plans the bootstrap of a cluster. It happens only once: the ids of the initial members are stored in a `ConfigMap`
-//! that can be created only once, and every bootstrap request uses exactly these.
+//! that cannot change, and every bootstrap request uses exactly these. Only a restore replaces that record.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,44 +9,60 @@ use super::{ClusterPlanner, InFlight, Plan, Step};
 use crate::cluster::bootstrap_record::BootstrapRecord;
 use crate::cluster::state::NodeState;
 
+const NO_DATA: &str = "the cluster's data; every pod has an empty disk";
+
 impl ClusterPlanner<'_> {
     /// The plan until the cluster exists; `None` afterwards.
     pub(super) fn bootstrap(&self) -> Option<Plan> {
-        let ids = self.cluster_ids();
-        if ids.len() > 1 {
-            let ids: Vec<_> = ids.into_iter().collect();
-            let what = format!("claims with data of one cluster only; there is data of {}", ids.join(" and "));
+        let clusters = self.known_clusters();
+        if clusters.len() > 1 {
+            let places =
+                |(id, places): (&str, BTreeSet<String>)| format!("{id} ({})", Vec::from_iter(places).join(", "));
+            let clusters: Vec<_> = clusters.into_iter().map(places).collect();
+            let what = format!("claims with data of one cluster only; there is data of {}", clusters.join(" and "));
             return Some(
                 Plan::unchanged(self.state.operation, Reason::ForeignClaims).waiting(Reason::ForeignClaims, what),
             );
         }
         let exists = self.state.cluster_id().is_some() || self.state.membership.is_some();
-        match &self.state.bootstrap {
-            None => Some(self.restore_instead(self.record_bootstrap())),
+        let plan = match &self.state.bootstrap {
+            None => return Some(self.restore_instead(self.record_bootstrap())),
             Some(BootstrapRecord::Invalid) => {
                 let what = format!("ConfigMap {} to name the initial members", self.desired.names.bootstrap_record());
-                Some(Plan::unchanged(self.state.operation, Reason::FounderLost).waiting(Reason::FounderLost, what))
+                return Some(
+                    Plan::unchanged(self.state.operation, Reason::FounderLost).waiting(Reason::FounderLost, what),
+                );
             }
-            Some(_) if exists => None,
-            Some(BootstrapRecord::Members(members)) if !self.state.was_bootstrapped => {
-                Some(self.request_bootstrap(members))
-            }
+            Some(_) if exists => return None,
+            Some(BootstrapRecord::Members(members)) if !self.state.was_bootstrapped => self.request_bootstrap(members),
             // If the disks of all initial members are still empty, repeating the bootstrap is safe.
             Some(BootstrapRecord::Members(members)) if self.are_disks_empty() && self.have_pods(members) => {
-                Some(self.request_bootstrap(members))
+                self.request_bootstrap(members)
             }
             Some(_) if self.are_disks_empty() => {
-                let plan = Plan::new(self.state.operation, self.pods(), Reason::FounderLost);
-                Some(plan.waiting(Reason::FounderLost, "the cluster's data; every pod has an empty disk"))
+                Plan::new(self.state.operation, self.pods(), Reason::FounderLost).waiting(Reason::FounderLost, NO_DATA)
             }
             // The cluster exists, but no node responds that could confirm it. The current operation continues.
-            Some(_) => None,
-        }
+            Some(_) => return None,
+        };
+        Some(if plan.reason == Reason::FounderLost { self.restore_after_loss(plan) } else { plan })
     }
 
-    /// Whether all expected pods respond and none of them has ever belonged to a cluster.
-    fn are_disks_empty(&self) -> bool {
-        (0..self.pods()).all(|ordinal| self.running_node(ordinal).is_some_and(|node| node.cluster.is_none()))
+    /// Whether all expected pods respond and none of them has data.
+    pub(super) fn are_disks_empty(&self) -> bool {
+        (0..self.pods()).all(|ordinal| self.running_node(ordinal).is_some_and(|node| !node.has_data))
+    }
+
+    /// While no node has data: adds the claims on which no other cluster may start to what the plan waits for. `None` if
+    /// there are none.
+    ///
+    /// A claim that is annotated with a cluster may have data that its pod does not see, and a node that was invited
+    /// refuses every other cluster. Only the user can decide to delete them.
+    pub(super) fn wait_for_used_claims(&self, plan: &Plan) -> Option<Plan> {
+        let used: BTreeSet<_> = self.claims_with_cluster().map(|(ordinal, _)| ordinal).collect();
+        let names: Vec<_> = used.into_iter().map(|ordinal| self.desired.names.claim(ordinal)).collect();
+        let what = format!("{}. These claims still belong to the lost cluster: {}", plan.waits_for, names.join(", "));
+        (!names.is_empty()).then(|| plan.clone().waiting(Reason::FounderLost, what))
     }
 
     /// The node of a pod that is not being deleted, if it responded.
@@ -60,15 +76,26 @@ impl ClusterPlanner<'_> {
         ordinals.all(|ordinal| ordinal.is_some_and(|ordinal| self.state.pods.contains_key(&ordinal)))
     }
 
-    /// The ids of all clusters whose data was found.
-    fn cluster_ids(&self) -> BTreeSet<String> {
-        let nodes = self.state.pods.values().filter_map(|pod| pod.node.as_ref()?.cluster.clone());
-        let claims = self.state.claims.values().filter_map(|claim| claim.cluster.clone());
-        let adopted = match &self.state.bootstrap {
-            Some(BootstrapRecord::Adopted(id) | BootstrapRecord::Restored { cluster: id, .. }) => Some(id.clone()),
-            _ => None,
-        };
-        nodes.chain(claims).chain(adopted).collect()
+    /// The numbers of the claims that belong to a cluster according to their annotation or their node, with its id.
+    fn claims_with_cluster(&self) -> impl Iterator<Item = (usize, &str)> {
+        let (pods, claims) = (self.state.pods.iter(), self.state.claims.iter());
+        let nodes = pods.filter_map(|(ordinal, pod)| Some((*ordinal, pod.node.as_ref()?.cluster.as_deref()?)));
+        nodes.chain(claims.filter_map(|(ordinal, claim)| Some((*ordinal, claim.cluster.as_deref()?))))
+    }
+
+    /// The ids of all clusters that were found, each with the objects that have it.
+    fn known_clusters(&self) -> BTreeMap<&str, BTreeSet<String>> {
+        let names = &self.desired.names;
+        let mut clusters: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+        for (ordinal, id) in self.claims_with_cluster() {
+            clusters.entry(id).or_default().insert(names.claim(ordinal));
+        }
+        if let Some(BootstrapRecord::Adopted(id) | BootstrapRecord::Restored { cluster: id, .. }) =
+            &self.state.bootstrap
+        {
+            clusters.entry(id.as_str()).or_default().insert(format!("ConfigMap {}", names.bootstrap_record()));
+        }
+        clusters
     }
 
     /// Waits until all pods run and all disks are empty or one belongs to a cluster, and then records that.
@@ -90,12 +117,8 @@ impl ClusterPlanner<'_> {
             let Some(node) = self.running_node(ordinal) else { return self.wait_for_pod(plan, ordinal) };
             members.insert(node.id, self.desired.names.pod(ordinal));
         }
-        // A claim is annotated with a cluster, but its node reports an empty disk. Do not bootstrap a new cluster.
-        if self.state.claims.values().any(|claim| claim.cluster.is_some()) {
-            return plan.waiting(
-                Reason::WaitingForMembers,
-                "a pod to find the data of the cluster that its claim is annotated with",
-            );
+        if let Some(lost) = self.wait_for_used_claims(&plan.clone().waiting(Reason::FounderLost, NO_DATA)) {
+            return lost;
         }
         if members.len() != pods {
             return plan.waiting(Reason::WaitingForMembers, "pods with different ids; two have the same");
@@ -126,6 +149,10 @@ impl ClusterPlanner<'_> {
             let name = self.desired.names.pod(*ordinal);
             let what = format!("pod {name} with id {id:016x}; it has id {found:016x}, so its disk was replaced");
             return plan.waiting(Reason::FounderLost, what);
+        }
+        // The first member continues by itself once another has promised.
+        if ids.keys().filter_map(|ordinal| self.running_node(*ordinal)).any(|node| node.cluster.is_some()) {
+            return plan.waiting(Reason::Founding, "a leader");
         }
         match ids.keys().next() {
             Some(&pod) => plan.with_step(Step::Bootstrap { pod, members: members.clone() }),

@@ -19,6 +19,23 @@ impl ClusterPlanner<'_> {
         Some(Plan::new(None, 0, Reason::Restoring).waiting(Reason::Restoring, what))
     }
 
+    /// Continues a plan that reports lost data. If `spec.restore` is set and no pod has data, the bootstrap record is
+    /// deleted, so that the restore starts as for a new cluster.
+    pub(super) fn restore_after_loss(&self, lost: Plan) -> Plan {
+        let is_wanted = self.desired.spec.restore.is_some() && self.desired.restore_request.is_none();
+        let lost = if is_wanted { Plan { pods: lost.pods.max(Some(self.pods())), ..lost } } else { lost };
+        if !self.are_disks_empty() {
+            return lost;
+        }
+        match self.wait_for_used_claims(&lost) {
+            Some(waiting) => waiting,
+            None if is_wanted => {
+                Plan::new(Some(InFlight::Bootstrap), self.pods(), Reason::Restoring).with_step(Step::DeleteRecord)
+            }
+            None => lost,
+        }
+    }
+
     /// Replaces the step of a plan that would create the bootstrap record, if a restore is wanted or has happened.
     pub(super) fn restore_instead(&self, mut plan: Plan) -> Plan {
         match &plan.step {

@@ -10,6 +10,8 @@ use crate::cluster::bootstrap_record::BootstrapRecord;
 pub enum Step {
     /// Create the `ConfigMap` of the bootstrap. Only the first attempt can succeed.
     RecordBootstrap(BootstrapRecord),
+    /// Delete the observed `ConfigMap` of the bootstrap, because its cluster is lost and a backup takes its place.
+    DeleteRecord,
     /// Send `POST /v1/cluster/bootstrap` with these members (id to pod) to this pod.
     Bootstrap {
         /// The pod to call; the same one each time.
@@ -50,6 +52,7 @@ impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::RecordBootstrap(_) => f.write_str("record the initial members"),
+            Self::DeleteRecord => f.write_str("delete the bootstrap record of the lost cluster"),
             Self::Bootstrap { members, .. } => write!(f, "bootstrap the cluster with {} nodes", members.len()),
             Self::MarkClaim { claim, cluster: None, .. } => {
                 write!(f, "annotate claim {claim} so that Argo CD keeps it")

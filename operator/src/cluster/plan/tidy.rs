@@ -69,12 +69,12 @@ impl ClusterPlanner<'_> {
         })
     }
 
-    /// Whether the claim is not annotated with a cluster, and its node belongs to this cluster.
+    /// Whether the claim is not annotated with a cluster, and its node has data of this cluster.
     fn is_new_claim(&self, ordinal: usize, cluster: &str) -> bool {
         let node = self.state.pods.get(&ordinal).and_then(|pod| pod.node.as_ref());
         let claim = self.state.claims.get(&ordinal).filter(|claim| !claim.terminating);
         claim.is_some_and(|claim| claim.cluster.is_none())
-            && node.is_some_and(|node| node.cluster.as_deref() == Some(cluster))
+            && node.is_some_and(|node| node.has_data && node.cluster.as_deref() == Some(cluster))
     }
 
     /// Another member that has the name of this pod.

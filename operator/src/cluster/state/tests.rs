@@ -61,7 +61,7 @@ fn objects_and_responses_are_combined_to_one_state() {
         "operation": {"kind": "ReplacePod", "pod": "edge-1", "startedAt": "2026-01-01T00:00:00Z"},
     }));
     let state = ClusterState::new(&Names::new("edge"), "u", &observation, &status);
-    let node = NodeState { id: 0x10, cluster: Some("c1".to_owned()), retired: false };
+    let node = NodeState { id: 0x10, cluster: Some("c1".to_owned()), has_data: true, retired: false };
     let text = ToOwned::to_owned;
     assert_eq!(
         state.pods,

@@ -130,4 +130,15 @@ fn retained_claims_of_two_clusters_are_not_used() {
     state.claims.insert(2, claim(2, Some("c2")));
     let plan = plan(&three(), NEW, &state);
     assert_eq!((plan.pods, plan.step, plan.reason), (None, None, Reason::ForeignClaims));
+    assert!(plan.waits_for.ends_with("c1 (data-edge-0, data-edge-1) and c2 (data-edge-2)"), "{}", plan.waits_for);
+}
+
+#[test]
+fn initial_members_that_have_promised_wait_for_their_leader() {
+    let mut state = ClusterState { bootstrap: running(3, NEW).bootstrap, ..starting(3) };
+    invite(&mut state, 1);
+    let promised = plan(&three(), NEW, &state);
+    assert_eq!((promised.step, promised.reason), (None, Reason::Founding));
+    pod(&mut state, 0).node.as_mut().unwrap().id = 99;
+    assert_eq!(plan(&three(), NEW, &state).reason, Reason::FounderLost, "the one that would lead is gone");
 }

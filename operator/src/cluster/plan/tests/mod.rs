@@ -54,7 +54,8 @@ fn running(pods: usize, template: &str) -> ClusterState {
         replicas: Some(pods),
         pods: (0..pods)
             .map(|ordinal| {
-                let node = NodeState { id: id(ordinal), cluster: Some("c1".to_owned()), retired: false };
+                let node =
+                    NodeState { id: id(ordinal), cluster: Some("c1".to_owned()), has_data: true, retired: false };
                 let uid = format!("uid-{ordinal}");
                 let template = template.to_owned();
                 (ordinal, PodState { uid, template, ready: true, terminating: false, node: Some(node) })
@@ -86,7 +87,7 @@ fn starting(pods: usize) -> ClusterState {
     for pod in state.pods.values_mut() {
         pod.ready = false;
         if let Some(node) = &mut pod.node {
-            node.cluster = None;
+            (node.cluster, node.has_data) = (None, false);
         }
     }
     for claim in state.claims.values_mut() {
@@ -97,6 +98,12 @@ fn starting(pods: usize) -> ClusterState {
 
 fn pod(state: &mut ClusterState, ordinal: usize) -> &mut PodState {
     state.pods.get_mut(&ordinal).unwrap()
+}
+
+/// The node of this pod has accepted an invitation, and received nothing since.
+fn invite(state: &mut ClusterState, ordinal: usize) {
+    let node = pod(state, ordinal).node.as_mut().unwrap();
+    (node.cluster, node.has_data) = (Some("c1".to_owned()), false);
 }
 
 fn member(state: &mut ClusterState, ordinal: usize) -> &mut MemberState {

@@ -20,7 +20,8 @@ fn pending(failure: Option<&str>) -> RestoreStatus {
 /// The first pod has received a backup.
 fn restored() -> ClusterState {
     let mut state = starting(3);
-    pod(&mut state, 0).node.as_mut().unwrap().cluster = Some("c1".to_owned());
+    invite(&mut state, 0);
+    pod(&mut state, 0).node.as_mut().unwrap().has_data = true;
     state
 }
 
@@ -63,15 +64,35 @@ fn existing_data_wins_over_the_spec() {
     assert_eq!(plan(&restoring(), NEW, &running(3, NEW)).reason, Reason::Steady);
     let mut state = starting(3);
     state.claims.insert(1, claim(1, Some("c1")));
-    assert_eq!(plan(&restoring(), NEW, &state).reason, Reason::WaitingForMembers, "the claim has data");
+    assert_eq!(plan(&restoring(), NEW, &state).reason, Reason::FounderLost, "the claim may have data");
 }
 
 #[test]
-fn restore_happens_only_once() {
-    let state = ClusterState { bootstrap: Some(record(FROM)), ..running(3, NEW) };
-    assert_eq!(plan(&restoring(), NEW, &state).reason, Reason::Steady);
-    let state = ClusterState { bootstrap: Some(record(FROM)), ..starting(3) };
-    assert_eq!(plan(&restoring(), NEW, &state).reason, Reason::FounderLost);
+fn restore_happens_again_only_when_all_data_is_lost() {
+    let initial = BootstrapRecord::Members((0..3).map(|ordinal| (99 + ordinal, format!("edge-{ordinal}"))).collect());
+    for record in [record(FROM), BootstrapRecord::Adopted("c1".to_owned()), initial] {
+        let state = ClusterState { bootstrap: Some(record.clone()), ..running(3, NEW) };
+        assert_eq!(plan(&restoring(), NEW, &state).reason, Reason::Steady);
+        let lost = ClusterState { bootstrap: Some(record), was_bootstrapped: true, ..starting(3) };
+        assert_eq!(plan(&restoring(), NEW, &lost).step, Some(Step::DeleteRecord));
+        assert_eq!(plan(&three(), NEW, &lost).step, None, "no restore is wanted");
+        let mut silent = lost.clone();
+        pod(&mut silent, 2).node = None;
+        assert_eq!(plan(&restoring(), NEW, &silent).step, None, "the silent pod may have the data");
+        let mut retained = lost;
+        retained.claims.insert(4, claim(4, Some("c1")));
+        assert_eq!(plan(&restoring(), NEW, &retained).step, None, "the claim without a pod may have the data");
+    }
+}
+
+#[test]
+fn invited_nodes_are_not_adopted_and_their_claims_are_named() {
+    let mut state = starting(3);
+    invite(&mut state, 0);
+    invite(&mut state, 1);
+    let plan = plan(&restoring(), NEW, &state);
+    assert_eq!((plan.step, plan.reason), (None, Reason::FounderLost));
+    assert!(plan.waits_for.ends_with("the lost cluster: data-edge-0, data-edge-1"), "{}", plan.waits_for);
 }
 
 #[test]

@@ -122,7 +122,7 @@ fn removed_pod_that_is_needed_again_is_restarted() {
     let mut state = running(3, NEW);
     let retired = pod(&mut state, 2);
     retired.ready = false;
-    *retired.node.as_mut().unwrap() = NodeState { id: 99, cluster: None, retired: true };
+    *retired.node.as_mut().unwrap() = NodeState { id: 99, cluster: None, has_data: false, retired: true };
     state.membership.as_mut().unwrap().members.truncate(2);
     state.voters = voters(1);
     assert_eq!(plan(&three(), NEW, &state).step, Some(delete(2)));

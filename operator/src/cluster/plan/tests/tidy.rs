@@ -61,12 +61,12 @@ fn member_whose_pod_will_not_return_is_removed() {
 }
 
 #[test]
-fn claim_is_annotated_once_its_node_has_joined_the_cluster() {
+fn claim_is_annotated_once_its_node_has_data() {
     let mut state = running(3, NEW);
     state.claims.insert(1, claim(1, None));
     assert_eq!(plan(&three(), NEW, &state).step, Some(mark(1, false)));
-    pod(&mut state, 1).node.as_mut().unwrap().cluster = None;
-    assert_eq!(plan(&three(), NEW, &state).step, None);
+    invite(&mut state, 1);
+    assert_eq!(plan(&three(), NEW, &state).step, None, "an invitation is not data");
 }
 
 #[test]

@@ -67,3 +67,31 @@ async fn lost_quorum_and_lost_data_name_the_recovery_and_the_backup() {
         );
     }
 }
+
+#[tokio::test]
+async fn all_claims_lost_spec_restore_restores_the_existing_resource() {
+    let scene = Scene::running().await;
+    for ordinal in 0..3 {
+        scene.pod_starts(ordinal, &template_name(&desired()));
+        scene.kubernetes.set_node(ordinal, Some(new_disk(&format!("a{ordinal}"))));
+    }
+    scene.reconcile().await.unwrap();
+    assert_eq!(scene.condition("Degraded"), "Degraded=True FounderLost");
+    let spec = json!({"version": "0.3.0", "restore": {"from": "s3://backups/edge/"}});
+    scene.kubernetes.change(CLUSTER, &json!({ "spec": spec }));
+    for _ in 0..4 {
+        scene.reconcile().await.unwrap();
+    }
+    assert_eq!(scene.condition("Ready"), "Ready=False Restoring");
+    assert!(scene.kubernetes.get("/apis/batch/v1/namespaces/shop/jobs/edge-restore").is_some());
+    for ordinal in 0..3 {
+        let mut answer = member(ordinal);
+        answer["clusterId"] = "c2".into();
+        scene.kubernetes.set_node(ordinal, Some(answer));
+    }
+    for _ in 0..2 {
+        scene.reconcile().await.unwrap();
+    }
+    assert_eq!(scene.status()["restore"], json!({"from": "s3://backups/edge/", "completed": true}));
+    assert_eq!((scene.condition("Ready").as_str(), &scene.status()["clusterId"]), ("Ready=True Serving", &json!("c2")));
+}
