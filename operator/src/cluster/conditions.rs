@@ -83,7 +83,7 @@ pub fn api_error(cluster: &str, error: &str) -> Vec<Finding> {
 fn message(cluster: &str, reason: Reason, what: &str, with_remedy: bool) -> String {
     let text = if what.is_empty() { reason.meaning() } else { what }.trim_end_matches('.');
     let text: String = text.chars().take(WHAT_CHARS_MAX).collect();
-    let remedy = reason.remedy().replace(" NAME", &format!(" {cluster}"));
+    let remedy = reason.remedy_for(cluster);
     if with_remedy && remedy != NOTHING { format!("{cluster}: {text}. {remedy}") } else { format!("{cluster}: {text}") }
 }
 
@@ -136,6 +136,15 @@ impl Evaluation<'_> {
         if self.plan.waits_for.is_empty() { String::new() } else { format!("waits for {}", self.plan.waits_for) }
     }
 
+    /// Adds the likely cause to the description of a graver problem.
+    fn with_stuck_pod(&self, what: String) -> String {
+        match &self.state.stuck_pod {
+            Some(cause) if what.is_empty() => cause.clone(),
+            Some(cause) => format!("{what}; {cause}"),
+            None => what,
+        }
+    }
+
     fn unsupported(&self) -> String {
         format!("this operator does not support {}, so it does not change pods", self.desired.unknown.join(", "))
     }
@@ -143,7 +152,9 @@ impl Evaluation<'_> {
     /// The finding for a missing or unknown quorum. `status` is that of the condition without a quorum.
     fn quorum_problem(&self, condition: ConditionType, status: ConditionStatus) -> Option<Finding> {
         match self.quorum {
-            Quorum::Lost => Some(self.finding(condition, status, Reason::QuorumLost, &self.missing_voters())),
+            Quorum::Lost => {
+                Some(self.finding(condition, status, Reason::QuorumLost, &self.with_stuck_pod(self.missing_voters())))
+            }
             Quorum::NoLeader => Some(self.finding(condition, status, Reason::NoLeader, "")),
             Quorum::Unknown => Some(self.finding(condition, Unknown, Reason::Unreachable, self.why_unreachable())),
             Quorum::Met | Quorum::NotBootstrapped => None,
@@ -207,13 +218,18 @@ impl Evaluation<'_> {
         }
         let has_no_quorum = matches!(self.quorum, Quorum::Lost | Quorum::NoLeader);
         if self.progress == Progress::Stalled && !has_no_quorum {
-            return self.finding(Degraded, True, Reason::RolloutStalled, &self.waits_for());
+            return self.finding(Degraded, True, Reason::RolloutStalled, &self.with_stuck_pod(self.waits_for()));
+        }
+        if let Some(what) = self.state.stuck_pod.as_ref().filter(|_| self.quorum != Quorum::Lost) {
+            return self.finding(Degraded, True, Reason::PodCannotStart, what);
         }
         if let Some(problem) = self.quorum_problem(Degraded, True) {
             return problem;
         }
         if self.quorum == Quorum::NotBootstrapped {
-            return self.finding(Degraded, False, Reason::AsWanted, "there are no problems so far");
+            let reason = if reason == Reason::Restoring { reason } else { Reason::Founding };
+            let message = message(&self.desired.names.cluster(), reason, "there are no problems so far", false);
+            return Finding { condition: Degraded, status: False, reason, message };
         }
         if let Some(pod) = self.lost_disk() {
             return self.finding(Degraded, True, Reason::DiskLost, &format!("pod {pod} came back with an empty disk"));

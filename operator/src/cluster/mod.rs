@@ -4,7 +4,8 @@
 //!
 //! `records` is all that the operator remembers about a cluster in between: `requeue` determines when to reconcile it
 //! again, `api_errors` which errors to report, `applied` which objects need no write, and `leader_poll` detects changes
-//! that no Kubernetes object shows. `renewal` keeps the certificates valid when the stages fail.
+//! that no Kubernetes object shows. `renewal` keeps the certificates valid when the stages fail, and `stuck_pods`
+//! explains why a pod does not start.
 //!
 //! The nodes' autopilot changes the membership. The operator only requests changes, and does what requires Kubernetes:
 //! it manages pods, claims and rollouts.
@@ -36,6 +37,7 @@ mod renewal;
 mod requeue;
 mod slots;
 mod status;
+mod stuck_pods;
 mod volumes;
 mod warning_events;
 

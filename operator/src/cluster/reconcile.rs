@@ -28,6 +28,7 @@ use super::requeue::{AFTER_STEP, OTHER_ISSUER, WAITING, at_rest};
 use super::slots::Slots;
 use super::state::ClusterState;
 use super::status::{self, StatusUpdate};
+use super::stuck_pods::StuckPods;
 use super::validate::DesiredCluster;
 use super::{CONTROLLER, capacity, conditions, key_store};
 use crate::context::{ClusterObject, Context};
@@ -175,6 +176,8 @@ impl Reconciler {
         state.encryption.problem = requested.err().or(state.encryption.problem);
         state.api_error = self.records.with(key, |record| record.errors.reported(generation));
         state.capacity = capacity::reconcile(&self.context, desired, &observation, &before, plan.pods.is_some()).await;
+        let stuck = StuckPods { context: &self.context, records: &self.records, desired, observation: &observation };
+        state.stuck_pod = Box::pin(stuck.explain(&state, &before)).await;
         self.remember(key, &before, &observation, &state, &mut plan);
         let backups = Backups {
             context: &self.context,

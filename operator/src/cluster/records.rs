@@ -11,6 +11,7 @@ use super::applied::Applied;
 use super::leader_poll::PolledLeader;
 use super::plan::Step;
 use super::requeue::Requeue;
+use super::stuck_pods::SilentPods;
 use crate::names::ClusterKey;
 
 #[derive(Default)]
@@ -24,6 +25,7 @@ pub struct Record {
     /// The leader to poll until the next reconciliation.
     pub leader: Option<PolledLeader>,
     pub applied: Applied,
+    pub silent_pods: SilentPods,
     /// How long the last reconciliation took.
     pub took: Duration,
 }

@@ -37,6 +37,8 @@ pub struct ClusterState {
     pub name_conflict: Option<NameConflict>,
     /// The API server's error for the changes that the spec requires, as long as it persists.
     pub api_error: Option<String>,
+    /// A pod that Kubernetes cannot create or start, and why.
+    pub stuck_pod: Option<String>,
     /// Whether the cluster's id was known before, even if no node reports it now.
     pub was_bootstrapped: bool,
     pub restore: Option<RestoreStatus>,
@@ -163,6 +165,7 @@ impl ClusterState {
             learners: members(Role::Learner),
             name_conflict: observation.name_conflict.clone(),
             api_error: None,
+            stuck_pod: None,
             encryption: Encryption::default(),
             capacity: Capacity::default(),
             is_operator_outside: false,

@@ -20,7 +20,9 @@ pub async fn assert_healthy(namespace: &TestNamespace<'_>) {
 }
 
 pub async fn assert_mistakes_are_reported(namespace: &TestNamespace<'_>) {
-    wait_for_health(namespace, ("RateLimitCluster", "no-image"), Some("Reconciling"), "Progressing: no-image").await;
+    wait_for_health(namespace, ("RateLimitCluster", "no-image"), Some("Reconciling"), "Degraded: no-image: pod").await;
+    wait_for_health(namespace, ("RateLimitCluster", "no-class"), Some("Reconciling"), "Degraded: no-class: claim")
+        .await;
     wait_for_health(namespace, ("RateLimitCluster", "taken"), Some("Stalled"), "Degraded: taken").await;
     wait_for_health(namespace, ("QuotaPolicy", "lost"), Some("Stalled"), "Degraded: ").await;
 }

@@ -35,7 +35,7 @@ async fn spec_rejected_by_the_api_server_is_reported_once() {
     );
     assert_eq!(scene.reconcile().await.unwrap(), Action::requeue(AFTER_STEP), "the API server accepts the spec now");
     scene.reconcile().await.unwrap();
-    assert_eq!(scene.condition("Degraded"), "Degraded=False AsWanted");
+    assert_eq!(scene.condition("Degraded"), "Degraded=False Founding");
     assert_eq!(scene.condition("Progressing"), "Progressing=True WaitingForPods");
 }
 
@@ -47,7 +47,7 @@ async fn corrected_spec_is_tried_before_an_error_is_reported() {
     assert_eq!(scene.condition("Degraded"), "Degraded=True Refused");
     scene.kubernetes.change(CLUSTER, &json!({"metadata": {"generation": 2}}));
     scene.reconcile().await.unwrap();
-    assert_eq!(scene.condition("Degraded"), "Degraded=False AsWanted");
+    assert_eq!(scene.condition("Degraded"), "Degraded=False Founding");
 }
 
 #[tokio::test]
@@ -56,7 +56,7 @@ async fn temporary_error_of_the_api_server_is_not_reported() {
         let scene = Scene::new_cluster().await;
         scene.kubernetes.respond_once(&format!("PATCH {SET}"), code, failure(code, reason));
         scene.reconcile().await.unwrap_err();
-        assert_eq!(scene.condition("Degraded"), "Degraded=False AsWanted", "{code}");
+        assert_eq!(scene.condition("Degraded"), "Degraded=False Founding", "{code}");
         scene.reconcile().await.unwrap();
         assert!(scene.kubernetes.get(SET).is_some());
     }

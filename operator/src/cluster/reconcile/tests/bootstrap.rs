@@ -51,8 +51,8 @@ async fn healthy_bootstrap_has_one_event_and_gives_no_advice() {
                 scene.status()
             );
         }
-        let degraded = scene.condition("Degraded");
-        assert_eq!(degraded, "Degraded=False AsWanted");
+        let reason = if scene.status()["leader"].is_null() { "Founding" } else { "AsWanted" };
+        assert_eq!(scene.condition("Degraded"), format!("Degraded=False {reason}"));
     };
     check().await;
     for ordinal in 0..3 {

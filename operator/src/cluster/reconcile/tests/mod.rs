@@ -25,6 +25,7 @@ mod operator_0_1;
 mod ownership;
 mod rollout;
 mod services;
+mod stuck_pods;
 mod write_order;
 
 const CLUSTER: &str = "/apis/quorate.dev/v1alpha1/namespaces/shop/ratelimitclusters/edge";
@@ -301,7 +302,7 @@ async fn recreated_cluster_waits_until_its_old_objects_are_deleted() {
     scene.reconcile().await.unwrap();
     assert_eq!(scene.kubernetes.writes(), [STATUS], "no object is changed");
     assert_eq!(scene.condition("Ready"), "Ready=False Founding", "responses of the old pods do not count");
-    assert_eq!(scene.condition("Degraded"), "Degraded=False AsWanted", "Kubernetes deletes the old objects");
+    assert_eq!(scene.condition("Degraded"), "Degraded=False Founding", "Kubernetes deletes the old objects");
     let waits = scene.status()["operation"]["waitsFor"].as_str().unwrap().to_owned();
     assert!(waits.starts_with("StatefulSet shop/edge to be deleted"), "{waits}");
 }

@@ -36,7 +36,7 @@ async fn foreign_object_with_a_needed_name_is_reported_and_kept() {
         assert_eq!(scene.kubernetes.writes(), [""; 0], "the conflict is reported once");
         scene.kubernetes.remove(path);
         scene.reconcile().await.unwrap();
-        assert_eq!(scene.condition("Degraded"), "Degraded=False AsWanted", "{what}");
+        assert_eq!(scene.condition("Degraded"), "Degraded=False Founding", "{what}");
         assert!(scene.kubernetes.get(path).is_some_and(|own| own["metadata"]["uid"] != "theirs"), "{what}");
     }
 }

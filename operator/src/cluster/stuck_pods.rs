@@ -1,0 +1,130 @@
+//! Explains why a pod does not exist or does not start, in the words of Kubernetes. It changes nothing, and sends no
+//! request while all nodes respond.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
+use kube::ResourceExt as _;
+use quorate_crds::{RateLimitClusterStatus, Reason};
+
+use super::observe::Observation;
+use super::records::Records;
+use super::state::ClusterState;
+use super::validate::DesiredCluster;
+use super::warning_events::{Involved, WarningEvent, latest_warning, one_line};
+use crate::context::Context;
+use crate::write_status::Namespaced;
+
+/// A pod that starts normally also causes warnings, for example until its claim is bound.
+pub(super) const PATIENCE: Duration = Duration::from_secs(15);
+
+/// Since when each pod has had no node that responds, by its number.
+#[derive(Debug, Default)]
+pub(super) struct SilentPods(BTreeMap<usize, Instant>);
+
+impl SilentPods {
+    /// Returns the pods that have been silent for `patience`. A pod that is stopping is not expected to respond.
+    fn update(&mut self, state: &ClusterState, patience: Duration, now: Instant) -> Vec<usize> {
+        let is_silent =
+            |ordinal: &usize| state.pods.get(ordinal).is_none_or(|pod| pod.node.is_none() && !pod.terminating);
+        let silent = (0..state.replicas.unwrap_or(0)).filter(is_silent);
+        self.0 = silent.map(|ordinal| (ordinal, self.0.get(&ordinal).copied().unwrap_or(now))).collect();
+        self.0
+            .iter()
+            .filter(|(_, since)| now.duration_since(**since) >= patience)
+            .map(|(ordinal, _)| *ordinal)
+            .collect()
+    }
+
+    #[cfg(test)]
+    pub fn age(&mut self, by: Duration) {
+        for since in self.0.values_mut() {
+            *since = since.checked_sub(by).unwrap();
+        }
+    }
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct StuckPods<'a> {
+    pub context: &'a Context,
+    pub records: &'a Records,
+    pub desired: &'a DesiredCluster,
+    pub observation: &'a Observation,
+}
+
+impl StuckPods<'_> {
+    /// The first pod that is stuck for a known reason, and that reason.
+    pub async fn explain(self, state: &ClusterState, before: &RateLimitClusterStatus) -> Option<String> {
+        // A restarted operator must not withdraw what was reported.
+        let is_reported = before.conditions.iter().any(|it| it.reason == Reason::PodCannotStart.as_str());
+        let patience = if is_reported { Duration::ZERO } else { PATIENCE };
+        let silent =
+            self.records.with(&self.desired.key(), |record| record.silent_pods.update(state, patience, Instant::now()));
+        for ordinal in silent {
+            if let Some(cause) = self.cause(ordinal).await {
+                return Some(cause);
+            }
+        }
+        None
+    }
+
+    async fn cause(self, ordinal: usize) -> Option<String> {
+        let (name, claim) = (self.desired.names.pod(ordinal), self.desired.names.claim(ordinal));
+        let Some(pod) = self.observation.pods.iter().find(|pod| pod.name_any() == name) else {
+            let set = self.observation.stateful_set.as_ref()?;
+            let see = || format!("see `kubectl describe statefulset {}`", set.name_any());
+            let why = self.warning(set).await.map_or_else(see, |warning| warning.to_string());
+            return Some(format!("pod {name} is not created: {why}"));
+        };
+        // The scheduler only says that the claim is unbound.
+        let unbound = self.observation.claims.iter().find(|it| {
+            it.name_any() == claim && it.status.as_ref().is_some_and(|it| it.phase.as_deref() != Some("Bound"))
+        });
+        if let Some(unbound) = unbound
+            && let Some(warning) = self.warning(unbound).await
+        {
+            return Some(format!("claim {claim} has no volume: {warning}"));
+        }
+        let why = match cause_in_status(pod) {
+            Some(why) => why,
+            None if pod.status.as_ref()?.phase.as_deref() != Some("Pending") => return None,
+            // The pod has a node by now, so the scheduler's warnings are outdated.
+            None => self.warning(pod).await.filter(|warning| warning.reason != "FailedScheduling")?.to_string(),
+        };
+        Some(format!("pod {name} cannot start: {why}"))
+    }
+
+    async fn warning<K: Namespaced>(self, object: &K) -> Option<WarningEvent> {
+        let (kind, name, uid) = (K::kind(&()), object.name_any(), object.meta().uid.as_deref());
+        latest_warning(self.context, Involved { kind: &kind, namespace: &self.desired.namespace, name: &name, uid })
+            .await
+    }
+}
+
+/// Unlike an Event, the status is never outdated, and needs no request.
+fn cause_in_status(pod: &Pod) -> Option<String> {
+    let status = pod.status.as_ref()?;
+    let unscheduled = status.conditions.iter().flatten().find(|it| it.type_ == "PodScheduled" && it.status == "False");
+    if let Some(condition) = unscheduled {
+        return Some(reason_and_message(condition.reason.as_deref(), condition.message.as_deref()));
+    }
+    status.init_container_statuses.iter().chain(&status.container_statuses).flatten().find_map(container_failure)
+}
+
+fn container_failure(container: &ContainerStatus) -> Option<String> {
+    let state = container.state.as_ref().filter(|state| state.running.is_none())?;
+    // The message of a crash loop changes with each delay, and does not say how the container ended.
+    let waiting =
+        state.waiting.as_ref().filter(|it| it.message.is_some() && it.reason.as_deref() != Some("CrashLoopBackOff"));
+    if let Some(waiting) = waiting {
+        return Some(reason_and_message(waiting.reason.as_deref(), waiting.message.as_deref()));
+    }
+    let ended = state.terminated.as_ref().or_else(|| container.last_state.as_ref()?.terminated.as_ref())?;
+    let (name, code, reason) = (&container.name, ended.exit_code, ended.reason.as_deref().unwrap_or("Error"));
+    (code != 0).then(|| format!("container {name} exits with code {code} ({reason}); see `kubectl logs --previous`"))
+}
+
+fn reason_and_message(reason: Option<&str>, message: Option<&str>) -> String {
+    one_line(&reason.into_iter().chain(message).collect::<Vec<_>>().join(": "))
+}
