@@ -84,6 +84,7 @@ pub const ALL_NAMESPACES: &str = "*";
     )
         .message("spec.redisProtocol requires version 0.3 or later"),
     validation = size_does_not_shrink(),
+    validation = class_does_not_change(),
     validation = reserve_fits_the_volume(),
     validation = Rule::new(
         "(!has(self.spec.backup) && !has(self.spec.restore)) || (!self.spec.version.matches('^0*0[.]0*[012][.]') && \
@@ -237,19 +238,13 @@ impl RateLimitClusterSpec {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[x_kube(validation = Rule::new(
-    "has(self.storageClassName) == has(oldSelf.storageClassName) && \
-     (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)"
-)
-    .message("the storage class of existing volumes cannot change; create another cluster")
-    .field_path(".storageClassName"))]
 pub struct Storage {
     /// The size of the volume, at least 256Mi. It can grow if the storage class allows volume expansion.
     #[serde(default = "default_size")]
     #[x_kube(validation = Rule::new(format!("{}.compareTo(quantity('256Mi')) >= 0", Quantity::in_rule("self")))
         .message("is too small; give at least 256Mi"))]
     pub size: Quantity,
-    /// The storage class. Defaults to the default class of the Kubernetes cluster.
+    /// The storage class. Defaults to the default class of the Kubernetes cluster. It can change only while no volume exists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub storage_class_name: Option<String>,
@@ -359,14 +354,27 @@ fn default_one_in() -> u32 {
     100
 }
 
+/// Whether the operator has found a bound claim.
+const HAS_VOLUMES: &str =
+    "(has(oldSelf.status) && has(oldSelf.status.capacity) && has(oldSelf.status.capacity.storage))";
+
+fn class_does_not_change() -> kube::core::Rule {
+    let [class, before] = ["self", "oldSelf"].map(|object| format!("{object}.spec.storage.storageClassName"));
+    kube::core::Rule::new(format!(
+        "!{HAS_VOLUMES} || (has({class}) == has({before}) && (!has({class}) || {class} == {before}))"
+    ))
+    .message(
+        "spec.storage.storageClassName: the storage class of existing volumes cannot change; create another cluster",
+    )
+}
+
 /// A size that the volumes have not reached can be taken back, because their class may be unable to expand them.
 fn size_does_not_shrink() -> kube::core::Rule {
     let [size, before, actual] =
         ["self.spec.storage.size", "oldSelf.spec.storage.size", "oldSelf.status.capacity.storage"]
             .map(Quantity::in_rule);
     kube::core::Rule::new(format!(
-        "{size}.compareTo({before}) >= 0 || (has(oldSelf.status) && has(oldSelf.status.capacity) && \
-         has(oldSelf.status.capacity.storage) && {size}.compareTo({actual}) >= 0)"
+        "!{HAS_VOLUMES} || {size}.compareTo({before}) >= 0 || {size}.compareTo({actual}) >= 0"
     ))
     .message("spec.storage.size: volumes cannot shrink; give at least status.capacity.storage")
 }

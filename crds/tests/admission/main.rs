@@ -133,6 +133,28 @@ fn volume_size_can_be_taken_back_to_the_actual_size() {
 }
 
 #[test]
+fn class_of_existing_volumes_cannot_change() {
+    let cluster = |storage: &Value| {
+        let status = json!({"capacity": {"storage": "1Gi"}});
+        json!({"metadata": {"name": "edge"}, "spec": {"version": "0.3.0", "storage": storage}, "status": status})
+    };
+    let (schema, classes) = (
+        schema_of::<RateLimitCluster>(),
+        [json!({}), json!({"storageClassName": "a"}), json!({"storageClassName": "b"})],
+    );
+    for old in &classes {
+        for new in &classes {
+            let refusals = schema::refusals(&schema, &cluster(new), Some(&cluster(old))).concat();
+            assert_eq!(
+                refusals.contains("the storage class of existing volumes cannot change"),
+                old != new,
+                "{old} {new}"
+            );
+        }
+    }
+}
+
+#[test]
 fn every_list_map_and_text_is_bounded() {
     for schema in [schema_of::<QuotaPolicy>(), schema_of::<QuotaOverride>(), schema_of::<RateLimitCluster>()] {
         let unbounded = schema::unbounded("", &schema);

@@ -154,25 +154,21 @@
 - name: storage_size_grows
   spec: {version: 0.1.0, storage: {size: 2Gi}}
   old: {version: 0.1.0, storage: {size: 1Gi}}
-- name: storage_size_shrinks
+- name: storage_size_shrinks_without_volumes
   spec: {version: 0.1.0, storage: {size: 1Gi}}
   old: {version: 0.1.0, storage: {size: 2Gi}}
-  refused: 'volumes cannot shrink'
 - name: storage_size_in_another_unit
   spec: {version: 0.1.0, storage: {size: 1024Mi}}
   old: {version: 0.1.0, storage: {size: 1Gi}}
-- name: storage_class_changes
+- name: storage_class_changes_without_volumes
   spec: {version: 0.1.0, storage: {storageClassName: b}}
   old: {version: 0.1.0, storage: {storageClassName: a}}
-  refused: 'the storage class of existing volumes cannot change'
-- name: storage_class_comes
+- name: storage_class_comes_without_volumes
   spec: {version: 0.1.0, storage: {storageClassName: b}}
   old: {version: 0.1.0}
-  refused: 'the storage class of existing volumes cannot change'
-- name: storage_class_goes
+- name: storage_class_goes_without_volumes
   spec: {version: 0.1.0}
   old: {version: 0.1.0, storage: {storageClassName: b}}
-  refused: 'the storage class of existing volumes cannot change'
 - name: retention_unknown
   spec: {version: 0.1.0, storage: {retention: {onDelete: Recycle}}}
   refused: 'Unsupported value: "Recycle"'

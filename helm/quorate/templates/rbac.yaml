@@ -13,9 +13,10 @@
 - apiGroups: [quorate.dev]
   resources: [ratelimitclusters/finalizers]
   verbs: [update]
+# "delete" is for a storage class or size that is corrected before any volume exists.
 - apiGroups: [apps]
   resources: [statefulsets]
-  verbs: [get, list, watch, create, patch]
+  verbs: [get, list, watch, create, patch, delete]
 # "delete" is for the headless Service of `spec.service.headless`.
 - apiGroups: [""]
   resources: [services]

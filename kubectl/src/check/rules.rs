@@ -432,7 +432,7 @@ fn pending_claim(claim: &Value, classes: Option<&[Value]>) -> Finding {
     match claim["spec"]["storageClassName"].as_str().filter(is_missing) {
         Some(class) => Finding::problem(
             format!("claim {} needs the StorageClass {class}, which does not exist", name(claim)),
-            "create the StorageClass, or delete the cluster and this claim and set another spec.storage.storageClassName",
+            "create the StorageClass, or correct spec.storage.storageClassName",
         ),
         None => Finding::problem(
             format!("claim {} has no volume yet", name(claim)),

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Service};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions};
@@ -59,7 +60,7 @@ impl Applier<'_> {
     /// Applies the objects, in the order that [`ClusterSize::is_set_first`] determines.
     pub async fn apply_objects(self, size: ClusterSize) -> Result<(), Error> {
         let mut objects = build::build(self.desired, size, self.context.pod_namespace());
-        build::keep_claim_size(&mut objects.stateful_set, self.observation.stateful_set.as_ref());
+        build::keep_claim_template(&mut objects.stateful_set, self.observation.stateful_set.as_ref());
         let before = self.observation.stateful_set.as_ref().and_then(|set| set.spec.replicas);
         let set_first = size.is_set_first(before.and_then(|pods| usize::try_from(pods).ok()));
         // The Service for clients records whether this one may exist, so it is applied in between.
@@ -107,6 +108,7 @@ impl Applier<'_> {
             }
             Step::Evict { pod, uid } => return self.evict(&names.pod(*pod), uid).await,
             Step::DeletePod { pod, uid } => self.delete::<Pod>(&names.pod(*pod), uid).await?,
+            Step::DeleteStatefulSet => self.delete_observed::<StatefulSet>(&names.cluster()).await?,
             Step::DeleteClaim { claim, uid } => self.delete::<PersistentVolumeClaim>(&names.claim(*claim), uid).await?,
         }
         Ok(Outcome::Done)

@@ -9,12 +9,13 @@ use quorate_crds::cluster_backup::RestoreStatus;
 use quorate_crds::cluster_status::RateLimitClusterStatus;
 
 use super::bootstrap_record::BootstrapRecord;
-use super::build::ClusterSize;
+use super::build::{ClusterSize, claim_template};
 use super::capacity::Capacity;
 use super::encryption::Encryption;
 use super::observe::Observation;
 use super::operation::InFlight;
 use super::ownership::NameConflict;
+use super::volumes::{is_blank, requested};
 use crate::names::{ARGO_CD_ANNOTATIONS, CLUSTER_ID_ANNOTATION, Names, TEMPLATE_ANNOTATION};
 
 /// A member counts as caught up if it lags behind the leader by at most this many log entries.
@@ -24,6 +25,8 @@ pub const LAG_MAX: u64 = 1000;
 pub struct ClusterState {
     /// The number of replicas in the spec of the `StatefulSet`; `None` if it does not exist.
     pub replicas: Option<usize>,
+    /// What the `StatefulSet` requests for each pod.
+    pub claim_template: Option<ClaimTemplate>,
     pub pods: BTreeMap<usize, PodState>,
     pub claims: BTreeMap<usize, ClaimState>,
     pub bootstrap: Option<BootstrapRecord>,
@@ -72,10 +75,19 @@ pub struct NodeState {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClaimTemplate {
+    pub size_bytes: u64,
+    pub class: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[allow(clippy::struct_excessive_bools, reason = "they are independent facts")]
 pub struct ClaimState {
     pub uid: String,
     /// The id of the cluster whose data it contains, if the claim is annotated with it.
     pub cluster: Option<String>,
+    /// Whether it waits for any new volume: it is not bound, and names neither a volume nor a source of data.
+    pub is_blank: bool,
     pub is_protected_from_argo_cd: bool,
     /// Whether the `RateLimitCluster` owns it, so that it is deleted with the cluster.
     pub is_deleted_with_cluster: bool,
@@ -157,6 +169,9 @@ impl ClusterState {
             replicas: observation.stateful_set.as_ref().map(|set| {
                 // The default of Kubernetes.
                 set.spec.replicas.map_or(1, |n| usize::try_from(n).unwrap_or(0))
+            }),
+            claim_template: observation.stateful_set.as_ref().and_then(claim_template).and_then(|spec| {
+                Some(ClaimTemplate { size_bytes: requested(spec)?.value(), class: spec.storage_class_name.clone() })
             }),
             pods: pods.collect(),
             claims: claims.collect(),
@@ -249,6 +264,7 @@ impl ClaimState {
         Self {
             uid: metadata.uid.clone().unwrap_or_default(),
             cluster: annotation(metadata, CLUSTER_ID_ANNOTATION).map(ToOwned::to_owned),
+            is_blank: is_blank(claim),
             is_protected_from_argo_cd: ARGO_CD_ANNOTATIONS
                 .iter()
                 .all(|(key, value)| annotation(metadata, key) == Some(*value)),

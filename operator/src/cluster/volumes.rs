@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, PersistentVolumeClaimSpec};
 use k8s_openapi::apimachinery::pkg::api::resource;
 use kube::ResourceExt as _;
 use kube::api::{Patch, PatchParams};
@@ -42,7 +42,11 @@ pub(super) async fn expand(
     let mut volumes = Volumes { smallest, ..Volumes::default() };
     for (claim, actual) in bound().filter(|(_, actual)| actual.value() < size) {
         let name = claim.name_any();
-        let is_requested = requested(claim).is_some_and(|requested| requested.value() >= size);
+        // A driver retries a size that it cannot provide for ever, so a larger request that has failed is lowered.
+        let is_requested =
+            claim.spec.as_ref().and_then(requested).is_some_and(|requested| {
+                requested.value() == size || requested.value() > size && failure(claim).is_none()
+            });
         let patched = if may_change && !is_requested { request(context, desired, claim).await } else { Ok(()) };
         volumes.needs_retry |= patched.is_err();
         let detail = match patched {
@@ -78,8 +82,20 @@ fn actual(claim: &PersistentVolumeClaim) -> Option<Quantity> {
     storage(status.capacity.as_ref()?)
 }
 
-fn requested(claim: &PersistentVolumeClaim) -> Option<Quantity> {
-    storage(claim.spec.as_ref()?.resources.as_ref()?.requests.as_ref()?)
+pub(super) fn requested(claim: &PersistentVolumeClaimSpec) -> Option<Quantity> {
+    storage(claim.resources.as_ref()?.requests.as_ref()?)
+}
+
+/// See [`ClaimState::is_blank`](super::state::ClaimState::is_blank).
+pub(super) fn is_blank(claim: &PersistentVolumeClaim) -> bool {
+    let asks_for_data = |spec: &PersistentVolumeClaimSpec| {
+        spec.volume_name.is_some()
+            || spec.selector.is_some()
+            || spec.data_source.is_some()
+            || spec.data_source_ref.is_some()
+    };
+    claim.status.as_ref().is_some_and(|status| status.phase.as_deref() == Some("Pending"))
+        && !claim.spec.as_ref().is_some_and(asks_for_data)
 }
 
 fn storage(resources: &BTreeMap<String, resource::Quantity>) -> Option<Quantity> {

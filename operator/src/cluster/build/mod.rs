@@ -24,7 +24,7 @@ use super::validate::DesiredCluster;
 pub use disruption::min_available;
 pub use pod::template_name;
 pub use services::{may_have_ready_service, ready_service_name};
-pub use stateful_set::keep_claim_size;
+pub use stateful_set::{claim_template, keep_claim_template};
 
 /// The current size of a cluster, which may differ from the desired one during an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -41,13 +41,18 @@ pub(super) fn stateful_set(desired: &DesiredCluster, size: ClusterSize) -> State
     }
 }
 
-/// Copies the size of the running `StatefulSet`'s claim template, which cannot change. Claims grow after they are bound.
-pub fn keep_claim_size(set: &mut StatefulSet, running: Option<&StatefulSet>) {
-    let running = running.and_then(|set| set.spec.volume_claim_templates.as_ref()?.first()?.spec.as_ref());
-    let Some(running) = running else { return };
+/// Copies size and class of the running `StatefulSet`'s claim template, which cannot change. Claims grow after they are
+/// bound, and the planner replaces a `StatefulSet` that has no volumes.
+pub fn keep_claim_template(set: &mut StatefulSet, running: Option<&StatefulSet>) {
+    let Some(running) = running.and_then(claim_template) else { return };
     for claim in set.spec.volume_claim_templates.iter_mut().flatten().filter_map(|claim| claim.spec.as_mut()) {
         claim.resources.clone_from(&running.resources);
+        claim.storage_class_name.clone_from(&running.storage_class_name);
     }
+}
+
+pub fn claim_template(set: &StatefulSet) -> Option<&PersistentVolumeClaimSpec> {
+    set.spec.volume_claim_templates.as_ref()?.first()?.spec.as_ref()
 }
 
 fn claim(desired: &DesiredCluster) -> PersistentVolumeClaim {

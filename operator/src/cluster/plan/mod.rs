@@ -12,6 +12,7 @@ mod restore;
 mod rollout;
 mod scale;
 mod step;
+mod storage;
 mod tidy;
 
 use std::collections::BTreeSet;
@@ -73,7 +74,7 @@ pub fn plan(desired: &DesiredCluster, template: &str, state: &ClusterState) -> P
     } else if !desired.unknown.is_empty() {
         Plan::unchanged(state.operation, Reason::UnknownField)
     } else {
-        let held = planner.name_conflict().or_else(|| planner.stop_for_restore());
+        let held = planner.name_conflict().or_else(|| planner.stop_for_restore()).or_else(|| planner.change_storage());
         held.or_else(|| planner.bootstrap()).unwrap_or_else(|| planner.operate())
     };
     // This takes precedence over any operation, because Argo CD may prune a new claim as soon as it exists.

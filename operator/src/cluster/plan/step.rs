@@ -46,6 +46,8 @@ pub enum Step {
         claim: usize,
         uid: String,
     },
+    /// Delete the observed `StatefulSet`, which has neither pods nor claims, because its claim template cannot change.
+    DeleteStatefulSet,
 }
 
 impl fmt::Display for Step {
@@ -62,6 +64,7 @@ impl fmt::Display for Step {
             Self::Evict { pod, .. } => write!(f, "evict pod {pod}"),
             Self::DeletePod { pod, .. } => write!(f, "delete pod {pod}, which is not ready"),
             Self::DeleteClaim { claim, .. } => write!(f, "delete claim {claim}"),
+            Self::DeleteStatefulSet => f.write_str("replace the StatefulSet"),
         }
     }
 }

@@ -73,6 +73,7 @@ fn objects_and_responses_are_combined_to_one_state() {
     let claim = ClaimState {
         uid: text("c0"),
         cluster: Some(text("c1")),
+        is_blank: false,
         is_protected_from_argo_cd: false,
         is_deleted_with_cluster: false,
         terminating: false,

@@ -75,6 +75,7 @@ fn claim(ordinal: usize, cluster: Option<&str>) -> ClaimState {
     ClaimState {
         uid: format!("claim-{ordinal}"),
         cluster,
+        is_blank: false,
         is_protected_from_argo_cd: true,
         is_deleted_with_cluster: false,
         terminating: false,

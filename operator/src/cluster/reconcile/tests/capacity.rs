@@ -101,6 +101,62 @@ async fn error_of_the_storage_driver_is_reported() {
 }
 
 #[tokio::test]
+async fn mistyped_size_whose_expansion_has_failed_is_lowered() {
+    let scene = Scene::with_volumes().await;
+    scene.resize(json!({"storage": {"size": "200Gi"}})).await;
+    let error = json!({"type": "ControllerResizeError", "status": "True", "message": "the pool is full"});
+    scene.kubernetes.change(&claim(1), &json!({"status": {"conditions": [error]}}));
+    assert_eq!(scene.resize(json!({"storage": {"size": "2Gi"}})).await, [patch(1)], "the others may still grow");
+    assert_eq!(scene.kubernetes.get(&claim(1)).unwrap()["spec"]["resources"]["requests"]["storage"], "2Gi");
+}
+
+/// The first pod waits for a volume. `change` is applied to its claim, and `storage` to the spec.
+async fn corrected(change: &Value, storage: &Value) -> Scene {
+    let scene = Scene::new_cluster().await;
+    scene.reconcile().await.unwrap();
+    scene.pod_starts(0, &template_name(&desired()));
+    scene.kubernetes.change(&claim(0), &json!({"status": {"phase": "Pending"}}));
+    scene.kubernetes.change(&claim(0), change);
+    scene.resize(json!({ "storage": storage })).await;
+    scene
+}
+
+#[tokio::test]
+async fn size_or_class_corrected_without_volumes_replaces_set_and_claims() {
+    for (field, value, path) in [
+        ("size", "512Mi", "/resources/requests/storage"),
+        ("size", "10Gi", "/resources/requests/storage"),
+        ("storageClassName", "fast", "/storageClassName"),
+    ] {
+        let scene = corrected(&json!({}), &json!({ field: value })).await;
+        assert_eq!(scene.condition("Progressing"), "Progressing=True ChangingStorage");
+        assert_eq!(scene.resize(json!({})).await, [""; 0], "the pod may still get a volume");
+        scene.kubernetes.remove(&pod(0));
+        for _ in 0..3 {
+            scene.reconcile().await.unwrap();
+        }
+        let set = scene.kubernetes.get(SET).unwrap()["spec"].take();
+        assert_eq!(set["volumeClaimTemplates"][0]["spec"].pointer(path), Some(&json!(value)));
+        assert_eq!((&set["replicas"], scene.kubernetes.get(&claim(0))), (&json!(3), None));
+    }
+}
+
+#[tokio::test]
+async fn claim_that_may_have_data_prevents_a_change_of_the_class() {
+    for change in [
+        json!({"status": {"phase": "Bound"}}),
+        json!({"spec": {"volumeName": "kept"}}),
+        json!({"spec": {"dataSource": {"kind": "VolumeSnapshot", "name": "kept"}}}),
+        json!({"metadata": {"annotations": {"quorate.dev/cluster-id": "c1"}}}),
+    ] {
+        let scene = corrected(&change, &json!({"storageClassName": "fast"})).await;
+        let set = scene.kubernetes.get(SET).unwrap()["spec"].take();
+        let class = &set["volumeClaimTemplates"][0]["spec"]["storageClassName"];
+        assert_eq!((&set["replicas"], class), (&json!(3), &Value::Null), "{change}");
+    }
+}
+
+#[tokio::test]
 async fn paused_cluster_keeps_its_volumes_and_its_bound() {
     let scene = Scene::with_volumes().await;
     scene.has_bound(4_000_000);
