@@ -1,5 +1,7 @@
 //! Which pods have the state of a cluster, and whose is the most recent.
 
+use std::fmt;
+
 use serde_json::Value;
 
 use crate::kubectl::Kubectl;
@@ -12,24 +14,53 @@ pub struct Position {
     pub index: u64,
 }
 
-/// Each pod with its position, or with the reason why it has none.
-pub type Survey = Vec<(String, Result<Position, String>)>;
+/// Why a pod has no position, with the error of its node or of `kubectl`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum NoPosition {
+    /// Its node says that it has no state.
+    Empty,
+    /// Its node could not be asked, so its volume may have the most recent data.
+    Unreachable(String),
+    Failed(String),
+}
+
+impl NoPosition {
+    fn of(error: &str) -> Self {
+        let line = error.lines().find(|line| !line.starts_with("waiting for")).unwrap_or_default().to_owned();
+        if error.contains("unrecognized subcommand") {
+            let remedy = "raise spec.version, and delete the pod if it is not replaced";
+            Self::Failed(format!("it runs a version before 0.3; {remedy}"))
+        } else if error.contains("this node has no state") {
+            Self::Empty
+        } else if error.contains("command terminated with exit code") || error.contains("(Forbidden)") {
+            Self::Failed(line)
+        } else {
+            Self::Unreachable(line)
+        }
+    }
+}
+
+impl fmt::Display for NoPosition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Empty => f.write_str("no data"),
+            Self::Unreachable(why) => write!(f, "unreachable, its volume may have data: {why}"),
+            Self::Failed(why) => f.write_str(why),
+        }
+    }
+}
+
+pub type Survey = Vec<(String, Result<Position, NoPosition>)>;
 
 /// Without `is_stale` it fails unless the node reaches a leader.
-pub fn position(kubectl: &Kubectl, pod: &str, is_stale: bool) -> Result<Position, String> {
+pub fn position(kubectl: &Kubectl, pod: &str, is_stale: bool) -> Result<Position, NoPosition> {
     let arguments: Vec<_> =
         ["backup", "--dry-run", "--json"].into_iter().chain(is_stale.then_some("--stale")).collect();
-    let text = kubectl.in_pod(pod, &arguments).map_err(|error| {
-        if error.contains("unrecognized subcommand") {
-            return "it runs a version before 0.3; raise spec.version, and delete the pod if it is not replaced"
-                .to_owned();
-        }
-        error.lines().find(|line| !line.starts_with("waiting for")).unwrap_or_default().to_owned()
-    })?;
+    let text = kubectl.in_pod(pod, &arguments).map_err(|error| NoPosition::of(&error))?;
     let facts: Value = serde_json::from_str(&text).unwrap_or_default();
     match (facts["cluster"].as_str(), facts["term"].as_u64(), facts["index"].as_u64()) {
         (Some(cluster), Some(term), Some(index)) => Ok(Position { cluster: cluster.to_owned(), term, index }),
-        _ => Err("it did not print its log position".to_owned()),
+        _ => Err(NoPosition::Failed("it did not print its log position".to_owned())),
     }
 }
 
@@ -47,7 +78,7 @@ pub fn most_recent(survey: &Survey) -> Result<(&str, &Position), String> {
     let mut survivors = survey.iter().filter_map(|(pod, position)| Some((pod.as_str(), position.as_ref().ok()?)));
     let Some(best) = survivors.clone().rev().max_by_key(|(_, position)| (position.term, position.index)) else {
         return Err(format!(
-            "no running pod has data. Start a pod whose volume is left, or use a backup: kubectl quorate restore\n{}",
+            "no pod that responds has data. Start a pod whose volume is left, or use a backup: kubectl quorate restore\n{}",
             describe(survey)
         ));
     };
@@ -62,7 +93,7 @@ pub fn most_recent(survey: &Survey) -> Result<(&str, &Position), String> {
 pub fn describe(survey: &Survey) -> String {
     let lines = survey.iter().map(|(pod, position)| match position {
         Ok(Position { cluster, term, index }) => format!("  {pod}: cluster {cluster}, term {term}, index {index}"),
-        Err(why) => format!("  {pod}: no data: {why}"),
+        Err(why) => format!("  {pod}: {why}"),
     });
     lines.collect::<Vec<_>>().join("\n")
 }
@@ -90,9 +121,24 @@ mod tests {
     fn best(positions: &[Option<(&str, u64, u64)>]) -> Result<String, String> {
         let pods = positions.iter().enumerate().map(|(ordinal, position)| {
             let position = position.map(|(cluster, term, index)| Position { cluster: cluster.to_owned(), term, index });
-            (format!("edge-{ordinal}"), position.ok_or_else(|| "empty".to_owned()))
+            (format!("edge-{ordinal}"), position.ok_or(NoPosition::Empty))
         });
         most_recent(&pods.collect()).map(|(pod, _)| pod.to_owned())
+    }
+
+    #[test]
+    fn only_a_node_that_says_so_has_no_data() {
+        let exited = |text: &str| format!("ratelimiter: {text}\ncommand terminated with exit code 1");
+        let dead = "Error from server: error dialing backend: dial tcp 10.0.0.2:10250: connect: no route to host";
+        let errors =
+            [exited("this node has no state: it has not joined a cluster"), dead.to_owned(), exited("it is busy")];
+        let survey = errors.iter().map(|error| ("pod".to_owned(), Err(NoPosition::of(error)))).collect();
+        assert_eq!(
+            describe(&survey),
+            format!(
+                "  pod: no data\n  pod: unreachable, its volume may have data: {dead}\n  pod: ratelimiter: it is busy"
+            )
+        );
     }
 
     #[test]
@@ -102,7 +148,7 @@ mod tests {
 
     #[test]
     fn no_survivor_and_survivors_of_two_clusters_are_errors() {
-        assert!(best(&[None]).unwrap_err().ends_with("edge-0: no data: empty"));
+        assert!(best(&[None]).unwrap_err().ends_with("edge-0: no data"));
         assert!(best(&[Some(("a", 1, 1)), Some(("b", 2, 2))]).unwrap_err().contains("different clusters"));
     }
 }

@@ -261,11 +261,12 @@ fn operators(deployments: &[Value]) -> Vec<Finding> {
 fn message(kind: &str, object: &Value, condition: &Value) -> Finding {
     let [reason, message] = ["reason", "message"].map(|field| condition[field].as_str().unwrap_or_default());
     let known = Reason::ALL.iter().find(|known| known.as_str() == reason);
-    let remedy = known.map_or("docs/reference/conditions.md explains the reason", |reason| reason.remedy());
+    let own_name = object["metadata"]["name"].as_str().unwrap_or_default();
+    let unknown = || "docs/reference/conditions.md explains the reason".to_owned();
+    let remedy = known.map_or_else(unknown, |reason| reason.remedy_for(own_name));
     // The operator's message may begin with the name and end with the remedy.
-    let own_name = format!("{}: ", object["metadata"]["name"].as_str().unwrap_or_default());
-    let message = message.trim_start_matches(&own_name).trim_end_matches(remedy).trim_end_matches(['.', ' ']);
-    Finding::problem(format!("{kind} {}: {message}", name(object)), remedy)
+    let message = message.trim_start_matches(&format!("{own_name}: ")).trim_end_matches(&remedy);
+    Finding::problem(printable(&format!("{kind} {}: {}", name(object), message.trim_end_matches(['.', ' ']))), remedy)
 }
 
 /// The operator has not looked at the object.

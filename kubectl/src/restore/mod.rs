@@ -17,10 +17,10 @@ use serde_json::{Value, json};
 
 use crate::backup_file::{self, fingerprint};
 use crate::kubectl::{Direction, Kubectl, has_condition, name, printable};
-use crate::survivors::{self, Survey};
-use steps::{ClusterSnapshot, Step};
+use crate::survivors::{self, NoPosition, Survey};
+use steps::{ClusterSnapshot, Step, if_machine_is_dead};
 
-/// The annotation that the operator gives a claim whose node has joined a cluster.
+/// The annotation that the operator gives a claim whose node has data of a cluster.
 const CLUSTER_ID_ANNOTATION: &str = "quorate.dev/cluster-id";
 /// The annotation of a kept `PersistentVolume`, with the namespace and the name of its former claim.
 const KEPT_ANNOTATION: &str = "quorate.dev/kept-from";
@@ -71,6 +71,9 @@ pub fn recover(kubectl: &Kubectl, cluster: &str, output: Option<&Path>, args: &R
         output.map_or_else(|| PathBuf::from(format!("{cluster}-{id}-{}.backup", position.index)), Path::to_owned);
     let volumes = restore.volumes_to_keep(&snapshot, &survey);
     println!("{cluster} has no quorum. Its pods:\n{}\n", printable(&survivors::describe(&survey)));
+    for (pod, _) in survey.iter().filter(|(_, position)| matches!(position, Err(NoPosition::Unreachable(_)))) {
+        println!("Step 3 waits for pod {pod} to stop. {}\n", if_machine_is_dead(&snapshot.cluster, pod));
+    }
     let source = format!("Save the state of {pod} in {}, and verify it.", file.display());
     let loss = format!(
         "Hits and locks that the cluster acknowledged, but {pod} has not received, are lost. If a missing member can\n\
@@ -104,6 +107,15 @@ pub fn restore(kubectl: &Kubectl, cluster: &str, file: &Path, args: &RestoreArgs
     restore.begin(RestorePhase::Stop, file, verified.fingerprint, &volumes)
 }
 
+/// The claims of the survivors, and those of members that do not respond, which may be more recent.
+fn may_have_data(claim: &Value, survey: &Survey) -> bool {
+    match survey.iter().find(|(pod, _)| name(claim) == format!("data-{pod}")) {
+        Some((_, Ok(_))) => true,
+        Some((_, Err(NoPosition::Empty))) => false,
+        _ => claim["metadata"]["annotations"][CLUSTER_ID_ANNOTATION].is_string(),
+    }
+}
+
 /// A `PersistentVolume` with old data.
 struct Volume {
     name: String,
@@ -118,13 +130,8 @@ struct Restore<'a> {
 }
 
 impl Restore<'_> {
-    /// Those of the survivors, and those of members that do not respond, which may be more recent.
     fn volumes_to_keep(&self, snapshot: &ClusterSnapshot, survey: &Survey) -> Vec<Volume> {
-        let has_data = |claim: &&Value| {
-            let is_survivor = survey.iter().any(|(pod, it)| it.is_ok() && name(claim) == format!("data-{pod}"));
-            is_survivor || claim["metadata"]["annotations"][CLUSTER_ID_ANNOTATION].is_string()
-        };
-        let volumes = snapshot.claims().filter(has_data).filter_map(|claim| {
+        let volumes = snapshot.claims().filter(|claim| may_have_data(claim, survey)).filter_map(|claim| {
             let path = format!("{}/{}", claim["metadata"]["namespace"].as_str()?, name(claim));
             Some(Volume { name: claim["spec"]["volumeName"].as_str()?.to_owned(), claim: path })
         });
@@ -281,5 +288,27 @@ impl Restore<'_> {
                 }
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::survivors::Position;
+
+    #[test]
+    fn volume_is_kept_unless_it_is_known_to_be_empty() {
+        let survey = vec![
+            ("edge-0".to_owned(), Ok(Position { cluster: "c1".to_owned(), term: 1, index: 1 })),
+            ("edge-1".to_owned(), Err(NoPosition::Empty)),
+            ("edge-2".to_owned(), Err(NoPosition::Unreachable(String::new()))),
+        ];
+        let kept = |annotations: Value| {
+            let claim =
+                |ordinal| json!({"metadata": {"name": format!("data-edge-{ordinal}"), "annotations": annotations}});
+            [0, 1, 2, 3].map(|ordinal| may_have_data(&claim(ordinal), &survey))
+        };
+        assert_eq!(kept(json!({CLUSTER_ID_ANNOTATION: "c1"})), [true, false, true, true]);
+        assert_eq!(kept(json!({})), [true, false, false, false]);
     }
 }

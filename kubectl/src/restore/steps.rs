@@ -1,6 +1,7 @@
 //! The next step of a restore. It follows from the objects in Kubernetes alone, so a command that was interrupted
 //! continues where it stopped.
 
+use k8s_openapi::jiff::Timestamp;
 use quorate_crds::Reason;
 use quorate_crds::cluster_backup::{RESTORE_ANNOTATION, RestorePhase, RestoreRequest};
 use serde_json::Value;
@@ -90,6 +91,9 @@ impl ClusterSnapshot {
         if self.progressing("reason") != Reason::Restoring.as_str() || !is_scaled_down {
             return Step::Wait("the operator (0.3 or later) to stop the pods".to_owned());
         }
+        if let Some(pod) = self.all("Pod").find(|pod| is_overdue(pod)).map(name) {
+            return Step::Wait(format!("pod {pod} to stop. {}", if_machine_is_dead(&self.cluster, pod)));
+        }
         if let Some(pod) = self.all("Pod").next() {
             return Step::Wait(format!("pod {} to stop", name(pod)));
         }
@@ -102,6 +106,20 @@ impl ClusterSnapshot {
         }
         self.record().map_or(Step::Start, |record| Step::DeleteRecord(name(record).to_owned()))
     }
+}
+
+/// Kubernetes keeps a pod until its machine confirms that it has stopped.
+pub fn if_machine_is_dead(cluster: &Value, pod: &str) -> String {
+    let namespace = cluster["metadata"]["namespace"].as_str().unwrap_or_default();
+    format!(
+        "If its machine is dead, make sure that it is off, and run `kubectl delete pod -n {namespace} {pod} --force`"
+    )
+}
+
+/// Whether the grace period of a deleted pod has ended.
+fn is_overdue(pod: &Value) -> bool {
+    let deadline = pod["metadata"]["deletionTimestamp"].as_str().and_then(|time| time.parse::<Timestamp>().ok());
+    deadline.is_some_and(|deadline| deadline < Timestamp::now())
 }
 
 fn is_terminating(object: &Value) -> bool {
@@ -240,6 +258,18 @@ mod tests {
     #[test]
     fn nothing_is_deleted_if_the_pods_were_stopped_but_not_by_the_operator() {
         assert!(matches!(World { replicas: 0, pod: None, ..BEGUN }.step(), Step::Wait(_)));
+    }
+
+    #[test]
+    fn pod_that_outlives_its_grace_period_gets_the_advice_to_force() {
+        let mut snapshot = World { is_confirmed: true, replicas: 0, ..BEGUN }.snapshot();
+        snapshot.cluster["metadata"]["namespace"] = "shop".into();
+        for (deadline, is_advised) in [("2001-01-01T00:00:00Z", true), ("9001-01-01T00:00:00Z", false)] {
+            snapshot.objects[1]["metadata"]["deletionTimestamp"] = deadline.into();
+            let step = snapshot.next_step(RestorePhase::Stop, false);
+            let advice = "`kubectl delete pod -n shop edge-0 --force`";
+            assert!(matches!(&step, Step::Wait(what) if what.contains(advice) == is_advised), "{step:?}");
+        }
     }
 
     #[test]

@@ -120,7 +120,8 @@ fn kind_that_cannot_be_read_is_reported_and_fails_the_check() {
 
 #[test]
 fn name_and_remedy_in_the_message_of_a_condition_are_printed_once() {
-    let remedy = Reason::QuorumLost.remedy();
+    let remedy = Reason::QuorumLost.remedy_for("edge");
+    assert!(remedy.contains("`kubectl quorate recover edge`"), "{remedy}");
     let mut lost = condition_of("Degraded", "True", "QuorumLost");
     lost["message"] = format!("edge: too few voters. {remedy}").into();
     let found = found(|s| first(&mut s.clusters)["status"]["conditions"][1] = lost);
