@@ -75,7 +75,7 @@ pub struct PolicyReconciler {
     denials: DenialCounts,
     use_events: UseEvents,
     cluster_status: ClusterStatusWriter,
-    /// The number of members while all are live and enforce all policies, and since when.
+    /// The number of members while all are live and enforce all policies, or 0 without a quorum, and since when.
     members: Option<(usize, Instant)>,
     /// Whether that has lasted for [`SETTLED`].
     is_settled: bool,
@@ -310,7 +310,7 @@ impl PolicyReconciler {
 
     fn record_members(&mut self, result: &PushResult) {
         let members = result.members.as_ref().filter(|it| result.is_complete && it.all_enforce(self.pusher.revision()));
-        let count = members.map(LiveMembers::count);
+        let count = if result.members.is_none() { Some(0) } else { members.map(LiveMembers::count) };
         if self.members.map(|(before, _)| before) != count {
             self.members = count.map(|count| (count, Instant::now()));
         }
@@ -419,8 +419,9 @@ impl PolicyReconciler {
     /// The policies' part of the cluster's status; `None` if it is unknown.
     fn summary(&self, cluster: &RateLimitCluster, result: &PushResult) -> Option<PoliciesStatus> {
         let stored = self.pusher.stored.as_ref().filter(|stored| self.retained.is_about(cluster, stored))?;
+        let nobody = self.is_settled.then(LiveMembers::default);
         Some(PoliciesStatus {
-            enforced: Some(self.tally.text(result.members.as_ref()?)),
+            enforced: Some(self.tally.text(result.members.as_ref().or(nobody.as_ref())?)),
             revision: i64::try_from(stored.revision).unwrap_or(i64::MAX),
             overrides: self.overrides.status(cluster),
             ..self.retained.status()

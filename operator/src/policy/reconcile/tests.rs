@@ -435,6 +435,26 @@ async fn other_pods_are_called_when_the_last_responder_is_silent() {
 }
 
 #[tokio::test]
+async fn policies_are_not_reported_as_enforced_once_a_lost_quorum_lasts() {
+    let mut scene = PolicyScene::enforcing(&[("shop/a", 1)]).await;
+    let columns = |kubernetes: &FakeKubernetes| {
+        let [policy, cluster] = [&path("shop/a"), CLUSTER].map(|path| kubernetes.get(path).unwrap()["status"].take());
+        json!([policy["enforcedOn"], cluster["policies"]["enforced"]])
+    };
+    (0..3).for_each(|ordinal| scene.kubernetes.set_node(ordinal, None));
+    scene.reconcile().await;
+    assert_eq!(columns(&scene.kubernetes), json!(["3/3", "1/1"]), "an election causes no writes");
+    tokio::time::pause();
+    tokio::time::advance(SETTLED).await;
+    tokio::time::resume();
+    scene.reconcile().await;
+    assert_eq!(columns(&scene.kubernetes), json!([null, "0/1"]));
+    (0..3).for_each(|ordinal| scene.kubernetes.set_node(ordinal, Some(node(ordinal))));
+    scene.reconcile().await;
+    assert_eq!(columns(&scene.kubernetes), json!(["3/3", "1/1"]));
+}
+
+#[tokio::test]
 async fn last_responder_is_called_alone() {
     let mut scene = PolicyScene::enforcing(&[("shop/a", 1)]).await;
     let mut reads = None;
