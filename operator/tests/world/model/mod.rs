@@ -256,6 +256,7 @@ impl Model {
             Some(NodeState {
                 id: id(ordinal, disk.generation),
                 cluster: (disk.joined || disk.retired || disk.replaces).then(|| CLUSTER.to_owned()),
+                has_data: disk.joined || disk.retired || disk.replaces,
                 retired: disk.retired,
             })
         };
@@ -274,6 +275,7 @@ impl Model {
                 ClaimState {
                     uid: "u".to_owned(),
                     cluster,
+                    is_blank: false,
                     is_protected_from_argo_cd: true,
                     is_deleted_with_cluster: false,
                     terminating: false,
