@@ -1,11 +1,16 @@
 //! The parts of a `RateLimitCluster` that schedule backups and restore one, and their status.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::KubeSchema;
 use schemars::{Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
 use quorate_api::Duration;
+
+use crate::cluster_pods::Resources;
+use crate::pod_schemas::{self, foreign_keys};
 
 /// The annotation of a `RateLimitCluster` with a [`RestoreRequest`] as JSON.
 pub const RESTORE_ANNOTATION: &str = "quorate.dev/restore";
@@ -17,9 +22,20 @@ pub const TEXT_CHARS_MAX: usize = 512;
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[x_kube(validation = Rule::new("has(self.s3) != has(self.claimName)").message("give either s3 or claimName"))]
 pub struct Backup {
-    /// When to make a backup: the schedule of a `CronJob` in UTC, such as `0 * * * *` or `@daily`.
+    /// When to make a backup: the schedule of a `CronJob`, such as `0 * * * *` or `@daily`.
     #[schemars(length(min = 1, max = 128), regex(pattern = r"^(@[a-z]+( [0-9hms]+)?|[^ =]+( +[^ =]+){4})$"))]
+    #[x_kube(validation = valid_schedule())]
     pub schedule: String,
+    /// The time zone of `schedule`, such as `Europe/Berlin`. Absent: UTC.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64), regex(pattern = r"^[A-Za-z][-+/_A-Za-z0-9]*$"))]
+    // The second part fails to evaluate for a zone that the API server does not know.
+    #[x_kube(validation = Rule::new("self != 'Local' && timestamp('2000-01-01T00:00:00Z').getHours(self) >= 0")
+        .message("is not a known time zone; give an IANA name such as Europe/Berlin or UTC"))]
+    pub time_zone: Option<String>,
+    /// Whether no further backups are started. One that is running continues.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub suspend: Option<bool>,
     /// How many backups are kept. Older ones are deleted after a successful backup.
     #[serde(default = "default_keep")]
     #[schemars(range(min = 1, max = 10_000))]
@@ -31,6 +47,19 @@ pub struct Backup {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub claim_name: Option<String>,
+    /// The resources of the pods of backups and restores. Absent: requests of 10m and 64Mi, limits of 1 and 512Mi.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resources: Option<Resources>,
+    /// Labels of the pods of backups and restores. They add to those of `spec.podTemplate`, or replace their values.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(schema_with = "pod_schemas::labels")]
+    #[x_kube(validation = foreign_keys())]
+    pub pod_labels: BTreeMap<String, String>,
+    /// Annotations of these pods. They add to those of `spec.podTemplate`, or replace their values.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(schema_with = "pod_schemas::annotations")]
+    #[x_kube(validation = foreign_keys())]
+    pub pod_annotations: BTreeMap<String, String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
@@ -51,7 +80,7 @@ pub struct S3Bucket {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63), regex(pattern = r"^[A-Za-z0-9_-]+$"))]
     pub region: Option<String>,
-    /// A Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`. Absent: the identity that the platform gives the pod.
+    /// A Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`. Absent: IRSA, EKS Pod Identity, or what `env` names.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub credentials_secret_name: Option<String>,
@@ -59,12 +88,16 @@ pub struct S3Bucket {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub ca_secret_name: Option<String>,
+    /// Further variables of the command: `AWS_*`, `HTTPS_PROXY` and `NO_PROXY`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(schema_with = "variables")]
+    pub env: BTreeMap<String, String>,
 }
 
 impl S3Bucket {
     pub fn connection(&self) -> S3Connection {
-        let Self { endpoint, region, credentials_secret_name, ca_secret_name, .. } = self.clone();
-        S3Connection { endpoint, region, credentials_secret_name, ca_secret_name }
+        let Self { endpoint, region, credentials_secret_name, ca_secret_name, env, .. } = self.clone();
+        S3Connection { endpoint, region, credentials_secret_name, ca_secret_name, env }
     }
 }
 
@@ -79,7 +112,7 @@ pub struct S3Connection {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63), regex(pattern = r"^[A-Za-z0-9_-]+$"))]
     pub region: Option<String>,
-    /// A Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`. Absent: the identity that the platform gives the pod.
+    /// A Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`. Absent: IRSA, EKS Pod Identity, or what `env` names.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub credentials_secret_name: Option<String>,
@@ -87,6 +120,10 @@ pub struct S3Connection {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub ca_secret_name: Option<String>,
+    /// Further variables of the command: `AWS_*`, `HTTPS_PROXY` and `NO_PROXY`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(schema_with = "variables")]
+    pub env: BTreeMap<String, String>,
 }
 
 /// The backup from which a new cluster starts. It has no effect on a cluster or on claims that have data.
@@ -127,17 +164,14 @@ pub struct BackupStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512))]
     pub last_failure: Option<String>,
-    /// Why the operator cannot schedule backups now.
+    /// When backups are overdue, unless one succeeds before: the second scheduled time after the last success.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "time")]
+    pub due_time: Option<Time>,
+    /// Why no backups are started now.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512))]
     pub problem: Option<String>,
-}
-
-impl BackupStatus {
-    /// Whether the last backup has failed, or none can be scheduled.
-    pub fn is_failing(&self) -> bool {
-        self.problem.is_some() || self.last_failure_time > self.last_success_time
-    }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
@@ -186,6 +220,42 @@ impl RestoreRequest {
 
 fn default_keep() -> u32 {
     7
+}
+
+/// The values that a `CronJob` accepts in each field. The operator reports a range that ends before it begins.
+fn valid_schedule() -> kube::core::Rule {
+    let fields = [
+        "0*[1-5]?[0-9]",
+        "0*(1?[0-9]|2[0-3])",
+        "0*([1-9]|[12][0-9]|3[01])",
+        "0*([1-9]|1[0-2])|(?i:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)",
+        "0*[0-6]|(?i:sun|mon|tue|wed|thu|fri|sat)",
+    ];
+    let fields = fields.map(|value| {
+        let item = format!("([*?]|({value})(-({value}))?)(/0*[1-9][0-9]*)?");
+        format!("{item}(,{item})*")
+    });
+    let names = "yearly|annually|monthly|weekly|daily|midnight|hourly|every ([0-9]+(h|m|s|ms))+";
+    kube::core::Rule::new(format!("self.matches('^(@({names})|{})$')", fields.join(" +"))).message(
+        "is not a valid schedule; give minute (0-59), hour (0-23), day (1-31), month (1-12) and weekday (0-6, Sunday is \
+         0), or @hourly, @daily, @weekly, @monthly or @yearly",
+    )
+}
+
+fn variables(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({
+        "type": "object", "maxProperties": 16, "additionalProperties": { "type": "string", "maxLength": 2048 },
+        "x-kubernetes-validations": [
+            {
+                "rule": "self.all(key, key.matches('^(AWS_[A-Z0-9_]{1,60}|HTTPS_PROXY|NO_PROXY)$'))",
+                "message": "a name is not valid; use AWS_*, HTTPS_PROXY or NO_PROXY",
+            },
+            {
+                "rule": "self.all(key, !key.matches('^AWS_(ACCESS_KEY_ID|SECRET_ACCESS_KEY|ENDPOINT_URL|REGION)$'))",
+                "message": "keys, endpoint and region have their own fields; use credentialsSecretName, endpoint and region",
+            },
+        ]
+    })
 }
 
 fn time(_: &mut SchemaGenerator) -> Schema {

@@ -89,6 +89,7 @@ pub struct RateLimitClusterStatus {
     #[schemars(length(max = 5), inner(length(max = 256)))]
     pub next_steps: Vec<String>,
     /// `Ready`, `Progressing`, `Degraded`, `QuorumHealthy`, `Upgradeable`, `Encrypted` and `ClocksSynchronized`;
+    /// `BackedUp` with `spec.backup`;
     /// `Reconciling` or `Stalled` while the cluster does not match its spec.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "conditions::schema")]

@@ -5,7 +5,7 @@ use schemars::{Schema, SchemaGenerator, json_schema};
 
 use crate::reason::{ConditionStatus, ConditionType, Reason};
 
-pub const CONDITIONS_MAX: usize = 8;
+pub const CONDITIONS_MAX: usize = 16;
 /// Maximum length of a condition's message, in characters; longer ones are truncated.
 pub const MESSAGE_CHARS_MAX: usize = 1024;
 

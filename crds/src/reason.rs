@@ -29,7 +29,8 @@ macro_rules! named {
 named! {
     /// The types of the conditions: those of `RateLimitCluster`, then the two of `QuotaPolicy` and `QuotaOverride`.
     ConditionType {
-        Ready, Progressing, Degraded, QuorumHealthy, Upgradeable, Encrypted, ClocksSynchronized, Accepted, Enforced
+        Ready, Progressing, Degraded, QuorumHealthy, Upgradeable, Encrypted, ClocksSynchronized, BackedUp, Accepted,
+        Enforced
     }
 }
 
@@ -48,6 +49,7 @@ impl ConditionType {
             Self::ClocksSynchronized => {
                 "The clocks of all reachable nodes show the cluster's date. It needs version 0.3."
             }
+            Self::BackedUp => "The last scheduled backup has succeeded. It exists only with `spec.backup`.",
             Self::Accepted => "The cluster exists, admits the namespace, and supports the policy or override.",
             Self::Enforced => "Every live member enforces this generation of the policy or override.",
         }
@@ -250,7 +252,7 @@ reasons! {
          does not change pods.",
         "Upgrade the operator to the version of the CRDs, or remove what the message names.";
     NotManaged [Ready = Unknown, Progressing = Unknown, Degraded = Unknown, QuorumHealthy = Unknown, Upgradeable = Unknown,
-        Encrypted = Unknown, ClocksSynchronized = Unknown, Accepted = Unknown, Enforced = Unknown]:
+        Encrypted = Unknown, ClocksSynchronized = Unknown, BackedUp = Unknown, Accepted = Unknown, Enforced = Unknown]:
         "The operator does not watch this namespace, or the namespace of the policy's cluster. Running pods continue, \
          but nothing checks or changes them, and their certificate ends at `status.certificateExpiresAt`.",
         "Add the namespace to the operator's WATCH_NAMESPACES (watchNamespaces in the chart), or delete the object.";
@@ -261,6 +263,27 @@ reasons! {
     InvalidSpec [Progressing = False, Degraded = True, Upgradeable = False]:
         "The spec breaks a rule that the API server did not check. The operator only renews certificates.",
         "Correct the field that the message names.";
+
+    // RateLimitCluster: backups
+    BackupSucceeded [BackedUp = True]:
+        "The last backup has succeeded, and the next one is not overdue.",
+        "Nothing.";
+    NoBackupYet [BackedUp = Unknown]:
+        "The first backup has not ended yet.",
+        "Wait, or start one: `kubectl create job NAME-backup-now --from cronjob/NAME-backup`.";
+    BackupSuspended [BackedUp = Unknown]:
+        "`spec.backup.suspend` is true, so no backups are made.",
+        "Set `spec.backup.suspend` to false to continue.";
+    BackupFailed [BackedUp = False]:
+        "The Job of the last backup has failed, or its pod cannot be created or started.",
+        "Fix the cause. To try again before the next scheduled time, run \
+         `kubectl create job NAME-backup-now --from cronjob/NAME-backup`.";
+    BackupOverdue [BackedUp = False]:
+        "No backup has succeeded for two scheduled times.",
+        "Run `kubectl describe cronjob NAME-backup`, and read the log of its last Job.";
+    BackupNotScheduled [BackedUp = False]:
+        "The CronJob of the backups cannot be applied, or starts no Job.",
+        "Correct what the message names.";
 
     // QuotaPolicy and QuotaOverride
     Valid [Accepted = True]:

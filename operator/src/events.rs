@@ -10,12 +10,13 @@ use kube::Client;
 use kube::runtime::events::{Event, EventType, Recorder, Reporter};
 use parking_lot::Mutex;
 use quorate_crds::conditions::Finding;
-use quorate_crds::{ConditionType, Reason};
+use quorate_crds::{ConditionStatus, ConditionType, Reason};
 
 use crate::error::is_end_of_namespace;
 
 use ConditionType::{
-    Accepted, ClocksSynchronized, Degraded, Encrypted, Enforced, Progressing, QuorumHealthy, Ready, Upgradeable,
+    Accepted, BackedUp, ClocksSynchronized, Degraded, Encrypted, Enforced, Progressing, QuorumHealthy, Ready,
+    Upgradeable,
 };
 use Reason::{Deleting, Founding, NotManaged, NotSent, WaitingForPods};
 
@@ -115,6 +116,11 @@ fn event_type(before: Option<&Condition>, finding: &Finding) -> Option<EventType
             let is_new = before.is_none_or(|before| before.reason != reason);
             (finding.reason == Reason::NoCertificate && is_new).then_some(EventType::Warning)
         }
+        BackedUp => match finding.status {
+            ConditionStatus::False => before.is_none_or(|before| before.reason != reason).then_some(EventType::Warning),
+            ConditionStatus::True => before.is_some_and(|before| before.status == "False").then_some(EventType::Normal),
+            ConditionStatus::Unknown => None,
+        },
         Ready | Degraded | ClocksSynchronized | Accepted => match before {
             Some(before) if before.status == status && before.reason == reason => None,
             _ if is_good(status) => {
@@ -139,7 +145,7 @@ fn note(message: &str, reason: Reason) -> String {
 mod tests {
     use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
     use k8s_openapi::jiff::Timestamp;
-    use quorate_crds::ConditionStatus::{self, False, True, Unknown};
+    use quorate_crds::ConditionStatus::{False, True, Unknown};
     use quorate_crds::conditions::set_condition;
 
     use super::*;

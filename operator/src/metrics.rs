@@ -87,7 +87,7 @@ impl Metrics {
             )?,
             backup_failing: gauge(
                 "quorate_operator_backup_failing",
-                "1 if the last backup has failed, or none can be scheduled.",
+                "1 if the last backup has failed, backups are overdue, or none can be scheduled.",
                 &["cluster"],
             )?,
             policy_pushes: counter(
@@ -149,9 +149,9 @@ impl Metrics {
     }
 
     /// `None` removes the series of a cluster.
-    pub fn set_backups(&self, cluster: &str, status: Option<&BackupStatus>) {
+    pub fn set_backups(&self, cluster: &str, status: Option<&BackupStatus>, is_failing: bool) {
         let success = status.map(|status| status.last_success_time.as_ref().map_or(0, |time| time.0.as_second()));
-        let failing = status.map(|status| status.is_failing().into());
+        let failing = status.map(|_| is_failing.into());
         for (gauge, value) in [(&self.backup_success, success), (&self.backup_failing, failing)] {
             match value {
                 Some(value) => gauge.with_label_values(&[cluster]).set(value),
@@ -247,7 +247,7 @@ mod tests {
         metrics.failed("cluster", "Conflict");
         metrics.policies_pushed("taken");
         metrics.overrides_pushed("taken");
-        metrics.set_backups("a/b", Some(&BackupStatus::default()));
+        metrics.set_backups("a/b", Some(&BackupStatus::default()), false);
         metrics.set_conditions("RateLimitCluster", "a/b".to_owned(), &ready(ConditionStatus::True, Reason::Serving));
         let text = text(&metrics);
         let names: BTreeSet<_> = text.lines().filter_map(|l| l.strip_prefix("# TYPE ")?.split(' ').next()).collect();

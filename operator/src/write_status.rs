@@ -6,6 +6,7 @@ use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::{Patch, PatchParams};
 use kube::{Api, Client, Resource};
+use quorate_crds::ConditionType;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -46,13 +47,23 @@ pub async fn write_status<K: Namespaced>(
     let api: Api<K> = Api::namespaced(client.clone(), namespace);
     let params = PatchParams::apply(manager).force();
     let mut written = api.patch_status(name, &params, &Patch::Apply(&object)).await;
-    if let Err(kube::Error::Api(rejection)) = &written
-        && remove_undeclared(&mut object["status"], &rejection.message)
-    {
-        tracing::debug!("the CRD of {kind} is older than this operator: {}", rejection.message);
-        written = api.patch_status(name, &params, &Patch::Apply(&object)).await;
+    // The API server checks the fields first, and their bounds only afterwards.
+    for reduce in [remove_undeclared, remove_surplus_condition] {
+        if let Err(kube::Error::Api(rejection)) = &written
+            && reduce(&mut object["status"], &rejection.message)
+        {
+            tracing::debug!("the CRD of {kind} is older than this operator: {}", rejection.message);
+            written = api.patch_status(name, &params, &Patch::Apply(&object)).await;
+        }
     }
     written.map_err(Error::api(format!("writing the status of {kind} {namespace}/{name}")))
+}
+
+/// The CRDs of 0.3 admit 8 conditions, which may leave no place for `BackedUp`. Returns whether it was removed.
+fn remove_surplus_condition(status: &mut Value, rejection: &str) -> bool {
+    let Some(conditions) = status.get_mut("conditions").and_then(Value::as_array_mut) else { return false };
+    let surplus = conditions.iter().position(|condition| condition["type"] == ConditionType::BackedUp.as_str());
+    surplus.filter(|_| rejection.contains("status.conditions: Too many")).map(|at| conditions.remove(at)).is_some()
 }
 
 /// Removes the fields that the API server reports as undeclared, as in

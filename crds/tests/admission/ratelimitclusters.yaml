@@ -28,6 +28,42 @@
 - name: backup_with_four_fields_in_its_schedule
   spec: {version: 0.3.0, backup: {schedule: '0 * * *', claimName: backups}}
   refused: 'spec.backup.schedule'
+- name: backup_with_lists_ranges_steps_and_names
+  spec: {version: 0.4.0, backup: {schedule: '05,10-59/7  0-23 ? Jan-dec/2 MON-5', claimName: backups}}
+- name: backup_at_an_interval
+  spec: {version: 0.4.0, backup: {schedule: '@every 1h30m', claimName: backups}}
+- name: backup_at_hour_25
+  spec: {version: 0.4.0, backup: {schedule: '0 25 * * *', claimName: backups}}
+  refused: 'is not a valid schedule'
+- name: backup_on_weekday_7
+  spec: {version: 0.4.0, backup: {schedule: '0 0 * * 7', claimName: backups}}
+  refused: 'is not a valid schedule'
+- name: backup_at_reboot
+  spec: {version: 0.4.0, backup: {schedule: '@reboot', claimName: backups}}
+  refused: 'is not a valid schedule'
+- name: backup_with_step_0
+  spec: {version: 0.4.0, backup: {schedule: '*/0 * * * *', claimName: backups}}
+  refused: 'is not a valid schedule'
+- name: backup_on_the_last_day
+  spec: {version: 0.4.0, backup: {schedule: '0 0 L * *', claimName: backups}}
+  refused: 'is not a valid schedule'
+- name: backup_with_all_options
+  spec: {version: 0.4.0, backup: {schedule: '@daily', timeZone: Europe/Berlin, suspend: true, podLabels: {team: a}, podAnnotations: {sidecar.istio.io/inject: 'false'}, resources: {limits: {cpu: 100m}}, s3: {bucket: backups, env: {HTTPS_PROXY: 'proxy:3128', AWS_SERVER_SIDE_ENCRYPTION: AES256}}}}
+- name: backup_in_the_local_time_zone
+  spec: {version: 0.4.0, backup: {schedule: '@daily', timeZone: Local, claimName: backups}}
+  refused: 'is not a known time zone'
+- name: backup_in_an_unknown_time_zone
+  spec: {version: 0.4.0, backup: {schedule: '@daily', timeZone: Europe/Atlantis, claimName: backups}}
+  refused: 'is not a known time zone'
+- name: backup_with_a_reserved_label
+  spec: {version: 0.4.0, backup: {schedule: '@daily', podLabels: {app.kubernetes.io/component: limiter}, claimName: backups}}
+  refused: 'are reserved for the operator'
+- name: backup_with_a_foreign_variable
+  spec: {version: 0.4.0, backup: {schedule: '@daily', s3: {bucket: backups, env: {LD_PRELOAD: x}}}}
+  refused: 'a name is not valid'
+- name: backup_with_a_key_in_a_variable
+  spec: {version: 0.4.0, backup: {schedule: '@daily', s3: {bucket: backups, env: {AWS_SECRET_ACCESS_KEY: x}}}}
+  refused: 'have their own fields'
 - name: backup_for_0_2
   spec: {version: 0.2.0, backup: {schedule: '@daily', claimName: backups}}
   refused: 'require version 0.3 or later'

@@ -1,6 +1,7 @@
 //! `kubectl quorate check`: finds what is wrong, and names the remedy. [`rules`] has no connection to Kubernetes, so
 //! each mistake is a test.
 
+mod backups;
 mod rules;
 
 use std::process::ExitCode;

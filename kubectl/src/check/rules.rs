@@ -68,11 +68,11 @@ impl fmt::Display for Finding {
 }
 
 impl Finding {
-    fn fine(what: impl Into<String>) -> Self {
+    pub fn fine(what: impl Into<String>) -> Self {
         Self { level: Level::Fine, what: what.into(), remedy: String::new() }
     }
 
-    fn advice(what: impl Into<String>, remedy: impl Into<String>) -> Self {
+    pub fn advice(what: impl Into<String>, remedy: impl Into<String>) -> Self {
         Self { level: Level::Advice, what: what.into(), remedy: remedy.into() }
     }
 
@@ -117,6 +117,7 @@ pub fn installation(snapshot: &InstallationSnapshot) -> Vec<Finding> {
     findings.extend(snapshot.operators.as_deref().map(operators).into_iter().flatten());
     for cluster in snapshot.clusters.iter().flatten() {
         findings.extend(self::cluster(cluster));
+        findings.extend(super::backups::backups(cluster, k8s_openapi::jiff::Timestamp::now()));
     }
     let pods = snapshot.pods.as_deref().unwrap_or_default();
     findings.extend(pods.iter().filter_map(pod));
@@ -152,7 +153,7 @@ fn unreadable(snapshot: &InstallationSnapshot) -> impl Iterator<Item = Finding> 
     })
 }
 
-fn name(object: &Value) -> String {
+pub fn name(object: &Value) -> String {
     let [namespace, name] = ["namespace", "name"].map(|field| object["metadata"][field].as_str().unwrap_or_default());
     if namespace.is_empty() { name.to_owned() } else { format!("{namespace}/{name}") }
 }

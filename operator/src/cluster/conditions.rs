@@ -80,7 +80,7 @@ pub fn api_error(cluster: &str, error: &str) -> Vec<Finding> {
 }
 
 /// `what` defaults to the meaning of the reason.
-fn message(cluster: &str, reason: Reason, what: &str, with_remedy: bool) -> String {
+pub(super) fn message(cluster: &str, reason: Reason, what: &str, with_remedy: bool) -> String {
     let text = if what.is_empty() { reason.meaning() } else { what }.trim_end_matches('.');
     let text: String = text.chars().take(WHAT_CHARS_MAX).collect();
     let remedy = reason.remedy_for(cluster);

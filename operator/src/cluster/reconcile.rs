@@ -16,7 +16,7 @@ use quorate_crds::{FieldError, RateLimitCluster};
 use tokio::time::timeout;
 
 use super::apply::{Applier, Outcome};
-use super::backup::Backups;
+use super::backup::{Backups, set_backed_up};
 use super::issuer::{node_certificate, request_certificate};
 use super::leader_poll::{PolledLeader, clocks_in};
 use super::observe::{Observation, observe};
@@ -104,7 +104,7 @@ impl Reconciler {
     pub fn forget(&self, key: &ClusterKey) {
         self.records.forget(key);
         self.context.metrics.forget(CLUSTER_KIND, key.to_string());
-        self.context.metrics.set_backups(&key.to_string(), None);
+        self.context.metrics.set_backups(&key.to_string(), None, false);
         self.context.limiters.forget_keys(key);
         let (context, key) = (self.context.clone(), key.clone());
         tokio::spawn(async move {
@@ -186,8 +186,9 @@ impl Reconciler {
             observation: &observation,
             state: &state,
             plan: &plan,
+            now: Timestamp::now(),
         };
-        let (backup, restore) = Box::pin(backups.reconcile(&before)).await;
+        let (backup, restore, backup_delay) = Box::pin(backups.reconcile(&before)).await;
         let status = |before: &RateLimitClusterStatus, state: &ClusterState, plan: &Plan| {
             let mut update = status::status(before, generation, desired, &observation, state, plan, &now());
             (update.status.backup, update.status.restore) = (backup.clone(), restore.clone());
@@ -197,7 +198,7 @@ impl Reconciler {
         let before = self.report(key, cluster, &before, status(&before, &state, &plan)).await?;
         let applier = Applier { context: &self.context, records: &self.records, desired, observation: &observation };
         match act(key, applier, keys.as_ref(), &state, &plan).await {
-            Ok(None) => Ok(Action::requeue(self.delay(desired, &plan, &state, &observation))),
+            Ok(None) => Ok(Action::requeue(self.delay(desired, &plan, &state, &observation).min(backup_delay))),
             Ok(Some((Outcome::Done, step))) => {
                 let delay = self.records.with(key, |record| record.requeue.after_step(&step, Instant::now()));
                 Ok(Action::requeue(delay))
@@ -296,11 +297,12 @@ impl Reconciler {
         key: &ClusterKey,
         cluster: &RateLimitCluster,
         before: &RateLimitClusterStatus,
-        update: StatusUpdate,
+        mut update: StatusUpdate,
     ) -> Result<RateLimitClusterStatus, Error> {
         let context = &self.context;
+        let do_backups_fail = set_backed_up(&mut update, cluster, &now());
         context.metrics.set_conditions(CLUSTER_KIND, key.to_string(), &update.status.conditions);
-        context.metrics.set_backups(&key.to_string(), update.status.backup.as_ref());
+        context.metrics.set_backups(&key.to_string(), update.status.backup.as_ref(), do_backups_fail);
         // The status of the policies belongs to another field manager.
         let next = RateLimitClusterStatus { policies: before.policies.clone(), ..update.status.clone() };
         if next == *before {

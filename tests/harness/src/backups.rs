@@ -2,9 +2,11 @@
 
 use std::process::{Output, Stdio};
 
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
+use tokio::time::timeout;
 
 use crate::client::{limit, policy};
 use crate::cluster::{Cluster, ClusterBuilder, Node, TIMEOUT, binary, eventually};
@@ -34,6 +36,16 @@ impl Invocation {
     pub fn input(mut self, input: &[u8]) -> Self {
         self.input = input.to_vec();
         self
+    }
+
+    /// Sends `signal` once `ready` ends. Returns the exit code and the error.
+    pub async fn stopped(mut self, ready: impl Future<Output = ()>, signal: Signal) -> (Option<i32>, String) {
+        let child = self.command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().expect("the program is built");
+        let pid = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)).expect("it runs");
+        timeout(TIMEOUT, ready).await.expect("it gets as far as expected");
+        kill_process(pid, signal).expect("it runs");
+        let output = timeout(TIMEOUT, child.wait_with_output()).await.expect("it stops").expect("it ends");
+        (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
     }
 
     async fn output(mut self) -> Output {

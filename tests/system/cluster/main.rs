@@ -7,6 +7,7 @@
 mod authorize;
 mod backup_clocks;
 mod backup_holders;
+mod backup_storage;
 mod backups;
 mod bad_input;
 mod bad_settings;

@@ -32,7 +32,7 @@ async fn large_backup_goes_through_s3_in_parts_and_failures_of_s3_are_named() {
     assert_eq!(s3.keys("backups").await, kept);
 
     run(&backup).variables(&[("AWS_SECRET_ACCESS_KEY", "wrong".to_owned())]).fails(1, "403").await;
-    run(&backup).variables(&[("AWS_ACCESS_KEY_ID", "test\n".to_owned())]).fails(2, "a line break").await;
+    run(&backup).variables(&[("AWS_ACCESS_KEY_ID", "te\nst".to_owned())]).fails(2, "a line break").await;
     run("inspect s3://backups/edge/missing").fails(1, "cannot read s3://backups/edge/missing").await;
     run("inspect s3://backups/other/").fails(1, "has no file with a name like").await;
     assert_eq!(s3.keys("backups").await, kept);

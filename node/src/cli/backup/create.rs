@@ -14,7 +14,9 @@ use serde_json::json;
 
 use super::describe::header_lines;
 use super::location::{Location, Pieces, Target, Writer, unless_silent};
-use super::{series, unless_stopped};
+use super::read_ahead::ReadAhead;
+use super::series;
+use super::stop_signals::{STOPPED, StopSignals};
 use crate::cli::admin_client::{ADMIN_PORT, ServerArgs, parse, reason};
 use crate::cli::output::{escaped, print_body};
 use crate::cli::progress::Progress;
@@ -22,6 +24,8 @@ use crate::cli::{Failure, stopped_node};
 
 /// How long a node may take to begin. It waits for its leader, or applies the end of its log.
 const BEGIN_TIMEOUT: Duration = Duration::from_secs(15);
+/// How long the parts of a failed upload may take to delete. Kubernetes kills a pod 30 s after SIGTERM.
+const ABORT_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(clap::Args, Clone, Debug)]
 pub struct BackupArgs {
@@ -71,17 +75,20 @@ pub async fn create(args: &BackupArgs) -> Result<(), Failure> {
     let name = series::name_of(&header);
     let file = if is_series { location.new_child(&name).map_err(Failure::Failed)? } else { location.clone() };
     let mut writer = file.create().map_err(Failure::Failed)?;
-    let summary = match unless_stopped(copy(pieces, &mut writer, &progress)).await {
+    let mut signals = StopSignals::listen().map_err(Failure::Failed)?;
+    let copied = signals.unless_stopped(Box::pin(copy(pieces, &mut writer, &progress))).await;
+    let summary = match copied.unwrap_or_else(|| Err(STOPPED.to_owned())) {
         Ok(summary) => summary,
         Err(error) => {
-            writer.abort().await;
+            signals.unless_stopped(tokio::time::timeout(ABORT_TIMEOUT, writer.abort())).await;
             return Err(Failure::Failed(error));
         }
     };
     report(&file, &summary, args.json);
     let Some(keep) = args.keep else { return Ok(()) };
     let not_pruned = |error| Failure::Failed(format!("the backup is complete, but older ones remain: {error}"));
-    series::prune(&location, &name, keep.into()).await.map_err(not_pruned)
+    let pruned = signals.unless_stopped(series::prune(&location, &name, keep.into())).await;
+    pruned.unwrap_or_else(|| Err("stopped by a signal".to_owned())).map_err(not_pruned)
 }
 
 async fn dry_run(args: &BackupArgs) -> Result<(), Failure> {
@@ -119,11 +126,11 @@ fn invalid(error: BackupError) -> String {
 }
 
 /// Finishes the file only if all of it has arrived intact.
-async fn copy(mut pieces: Pieces, writer: &mut Writer, progress: &Progress) -> Result<Summary, String> {
-    let mut reader = Reader::without_state();
-    while let Some(piece) = pieces.try_next().await? {
+async fn copy(pieces: Pieces, writer: &mut Writer, progress: &Progress) -> Result<Summary, String> {
+    let (mut pieces, mut reader) = (ReadAhead::new(pieces), Reader::without_state());
+    while let Some(piece) = pieces.next().await? {
         reader.push(&piece).map_err(invalid)?;
-        writer.write(&piece).await?;
+        pieces.during(writer.write(&piece)).await?;
         progress.set(reader.bytes());
     }
     let summary = reader.summary().map_err(invalid)?;

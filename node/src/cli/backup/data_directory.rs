@@ -12,7 +12,7 @@ use quorate_node_platform::{Platform as _, Tokio};
 use quorate_node_replica::consensus::{RESTORED_AT, store_snapshot};
 use quorate_node_storage::{Disk, Identity, OpenError, read_identity};
 
-use super::unless_stopped;
+use super::stop_signals::{STOPPED, StopSignals};
 
 const UNFINISHED: &str = "a restore into this directory was interrupted; run `ratelimiter restore` again";
 /// An empty file system has it.
@@ -49,7 +49,8 @@ pub(super) async fn create(dir: &Path, state: Frozen) -> Result<(), String> {
         return Err(not_empty(dir));
     }
     let node = former.map_or_else(Tokio::random, |former| former.node);
-    let result = unless_stopped(async { write(&disk, node, state).await.map_err(|error| failed(&error)) }).await;
+    let written = StopSignals::listen()?.unless_stopped(write(&disk, node, state)).await;
+    let result = written.map_or_else(|| Err(STOPPED.to_owned()), |written| written.map_err(|error| failed(&error)));
     if result.is_err() {
         clear(dir, existed);
     }

@@ -5,7 +5,6 @@ use std::fs::{self, File};
 use std::io::{self, IsTerminal as _};
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use bytes::Bytes;
 use futures::StreamExt as _;
@@ -14,11 +13,11 @@ use tokio::io::{AsyncRead, AsyncReadExt as _};
 
 use super::local_file::NewFile;
 use super::s3::{NewObject, Object};
+use super::s3_connector::SILENCE_MAX;
+use super::s3_variables::S3Variables;
 use crate::cli::Failure;
 
 const PIECE_BYTES: usize = 1 << 20;
-/// How long a server may send nothing.
-pub(super) const SILENCE_MAX: Duration = Duration::from_mins(1);
 
 /// The bytes of a backup. The errors are complete messages.
 pub(super) type Pieces = BoxStream<'static, Result<Bytes, String>>;
@@ -42,7 +41,10 @@ impl Target {
         let text = path.to_string_lossy();
         let invalid = |error: String| Failure::Invalid(vec![format!("{text}: {error}")]);
         let (location, is_series) = match text.split_once("://") {
-            Some(("s3", rest)) => (Location::S3(Object::parse(rest).map_err(invalid)?), !rest.contains('/')),
+            Some(("s3", rest)) => {
+                let variables = S3Variables::read(std::env::vars_os()).map_err(Failure::Invalid)?;
+                (Location::S3(Object::parse(rest, variables).map_err(invalid)?), !rest.contains('/'))
+            }
             Some(_) => return Err(invalid("is not a supported URL; use s3://BUCKET/KEY, or a path".to_owned())),
             None if text == "-" => (Location::Pipe, false),
             None => (Location::Local(path.to_owned()), path.is_dir()),
@@ -110,7 +112,7 @@ impl Location {
             Self::Local(path) => {
                 pieces_of(tokio::fs::File::open(path).await.map_err(|error| self.failed("read", error))?)
             }
-            Self::S3(object) => unless_silent(object.read().await.map_err(|error| self.failed("read", error))?),
+            Self::S3(object) => object.read().await.map_err(|error| self.failed("read", error))?,
         };
         let location = self.clone();
         Ok(pieces.map(move |piece| piece.map_err(|error| location.failed("read", error))).boxed())

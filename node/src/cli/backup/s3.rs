@@ -1,52 +1,74 @@
 //! Objects in S3, or in storage that is compatible with it.
 
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
+use axum::http::{HeaderMap, HeaderName, HeaderValue};
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _};
-use object_store::aws::{AmazonS3, AmazonS3Builder};
+use md5::{Digest as _, Md5};
+use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey};
+use object_store::multipart::{MultipartStore as _, PartId};
 use object_store::path::Path;
-use object_store::{MultipartUpload, ObjectStore as _, ObjectStoreExt as _, RetryConfig};
+use object_store::{BackoffConfig, ClientOptions, MultipartId, ObjectStore as _, ObjectStoreExt as _, RetryConfig};
 
 use super::s3_connector::Connector;
+use super::s3_variables::{S3Variables, is_true};
 
-/// Each names a source of credentials. Without one, the library would wait for the metadata service of EC2.
-const CREDENTIALS: [&str; 5] = [
-    "AWS_ACCESS_KEY_ID",
-    "AWS_WEB_IDENTITY_TOKEN_FILE",
-    "AWS_CONTAINER_CREDENTIALS_FULL_URI",
-    "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
-    "AWS_METADATA_ENDPOINT",
-];
 /// All parts but the last have exactly this size, as some services require. S3 takes 10,000 parts.
 const PART_BYTES: usize = 8 << 20;
+/// `SlowDown` lasts until S3 has scaled. A request is not signed again, and its signature is valid for 5 minutes or more.
+const RETRY: RetryConfig = RetryConfig {
+    backoff: BackoffConfig { init_backoff: Duration::from_millis(100), max_backoff: Duration::from_secs(15), base: 4. },
+    max_retries: 100,
+    retry_timeout: Duration::from_mins(3),
+};
+/// For all pages of a listing: a storage may send pages without end.
+const LIST_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// An object, or a prefix of objects.
 #[derive(Clone)]
 pub(super) struct Object {
     store: AmazonS3,
+    /// Builds further clients with the connections and the credentials of `store`.
+    builder: Arc<AmazonS3Builder>,
     bucket: String,
     key: Path,
 }
 
 impl Object {
-    /// Parses `BUCKET/KEY`, and reads the variables of the environment.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    /// Parses `BUCKET/KEY`.
+    pub fn parse(text: &str, S3Variables { builder, proxy }: S3Variables) -> Result<Self, String> {
         let (bucket, key) = text.split_once('/').unwrap_or((text, ""));
         if bucket.is_empty() || !bucket.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte)) {
             return Err(format!("{bucket:?} is not a valid bucket; use s3://BUCKET/KEY"));
         }
-        if !CREDENTIALS.iter().any(|name| std::env::var_os(name).is_some_and(|value| !value.is_empty())) {
-            return Err("there are no credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY".to_owned());
+        let connector = Connector::new(proxy).map_err(|error| error.to_string())?;
+        let builder = builder.with_bucket_name(bucket).with_retry(RETRY).with_http_connector(connector);
+        let store = builder.clone().build().map_err(|error| error.to_string())?;
+        let builder = Arc::new(builder.with_credentials(Arc::clone(store.credentials())));
+        let key = Path::parse(key).map_err(|error| error.to_string())?;
+        Ok(Self { store, builder, bucket: bucket.to_owned(), key })
+    }
+
+    /// A client that sends `body` with `Content-MD5`. Object Lock demands a checksum, and many storages reject the newer
+    /// ones. The header must be signed, and the library signs only the headers of a whole client.
+    fn store_for(&self, body: &[u8]) -> object_store::Result<AmazonS3> {
+        let given = |key| self.builder.get_config_value(&key);
+        // Directory buckets have no MD5.
+        if given(AmazonS3ConfigKey::Checksum).is_some()
+            || given(AmazonS3ConfigKey::S3Express).is_some_and(|it| is_true(&it))
+        {
+            return Ok(self.store.clone());
         }
-        check_variables()?;
-        let retry = RetryConfig { max_retries: 3, retry_timeout: Duration::from_secs(30), ..RetryConfig::default() };
-        let connector = Connector::new().map_err(|error| error.to_string())?;
-        let builder =
-            AmazonS3Builder::from_env().with_bucket_name(bucket).with_retry(retry).with_http_connector(connector);
-        let store = builder.build().map_err(|error| error.to_string())?;
-        Ok(Self { store, bucket: bucket.to_owned(), key: Path::parse(key).map_err(|error| error.to_string())? })
+        let digest = HeaderValue::try_from(BASE64_STANDARD.encode(Md5::digest(body)));
+        let headers: HeaderMap =
+            digest.map(|digest| (HeaderName::from_static("content-md5"), digest)).into_iter().collect();
+        AmazonS3Builder::clone(&self.builder)
+            .with_client_options(ClientOptions::new().with_default_headers(headers))
+            .build()
     }
 
     pub fn child(&self, name: &str) -> Self {
@@ -54,8 +76,10 @@ impl Object {
     }
 
     /// The names of the objects directly below this prefix.
-    pub async fn names(&self) -> object_store::Result<Vec<String>> {
-        let listed = self.store.list_with_delimiter(Some(&self.key)).await?;
+    pub async fn names(&self) -> Result<Vec<String>, String> {
+        let listed = tokio::time::timeout(LIST_TIMEOUT, self.store.list_with_delimiter(Some(&self.key))).await;
+        let listed = listed.map_err(|_| format!("the list has not ended within {LIST_TIMEOUT:?}"))?;
+        let listed = listed.map_err(|error| error.to_string())?;
         Ok(listed.objects.iter().filter_map(|object| object.location.filename().map(str::to_owned)).collect())
     }
 
@@ -66,31 +90,6 @@ impl Object {
     pub async fn delete(&self) -> object_store::Result<()> {
         self.store.delete(&self.key).await
     }
-}
-
-/// `object_store` panics on a variable that does not fit into a URL or a header.
-fn check_variables() -> Result<(), String> {
-    for (name, value) in std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value))) {
-        let value = value.as_encoded_bytes();
-        let is_url =
-            || axum::http::Uri::try_from(value).is_ok_and(|url| matches!(url.scheme_str(), Some("http" | "https")));
-        match name.as_str() {
-            "AWS_ENDPOINT" | "AWS_ENDPOINT_URL" | "AWS_ENDPOINT_URL_S3" if !is_url() => {
-                return Err(format!("{name} is not a valid URL; use https://HOST[:PORT] or http://HOST[:PORT]"));
-            }
-            "AWS_ACCESS_KEY_ID"
-            | "AWS_SECRET_ACCESS_KEY"
-            | "AWS_SESSION_TOKEN"
-            | "AWS_REGION"
-            | "AWS_DEFAULT_REGION"
-                if !value.iter().all(u8::is_ascii_graphic) =>
-            {
-                return Err(format!("{name} contains a space, a line break or another invalid character; remove it"));
-            }
-            _ => {}
-        }
-    }
-    Ok(())
 }
 
 impl fmt::Display for Object {
@@ -105,38 +104,49 @@ pub(super) struct NewObject {
     object: Object,
     buffer: Vec<u8>,
     /// `None` until the first part is full.
-    parts: Option<Box<dyn MultipartUpload>>,
+    upload: Option<MultipartId>,
+    parts: Vec<PartId>,
 }
 
 impl NewObject {
     pub fn new(object: Object) -> Self {
-        Self { object, buffer: Vec::new(), parts: None }
+        Self { object, buffer: Vec::new(), upload: None, parts: Vec::new() }
     }
 
     pub async fn write(&mut self, bytes: &[u8]) -> object_store::Result<()> {
         self.buffer.extend_from_slice(bytes);
         while self.buffer.len() > PART_BYTES {
             let rest = self.buffer.split_off(PART_BYTES);
-            let parts = match &mut self.parts {
-                Some(parts) => parts,
-                none => none.insert(self.object.store.put_multipart(&self.object.key).await?),
-            };
-            parts.put_part(std::mem::replace(&mut self.buffer, rest).into()).await?;
+            let part = std::mem::replace(&mut self.buffer, rest);
+            self.put_part(part).await?;
         }
         Ok(())
     }
 
+    async fn put_part(&mut self, part: Vec<u8>) -> object_store::Result<()> {
+        let Object { store, key, .. } = &self.object;
+        let upload = match &mut self.upload {
+            Some(upload) => upload,
+            none => none.insert(store.create_multipart(key).await?),
+        };
+        let part = self.object.store_for(&part)?.put_part(key, upload, self.parts.len(), part.into()).await?;
+        self.parts.push(part);
+        Ok(())
+    }
+
     pub async fn finish(&mut self) -> object_store::Result<()> {
-        let last = std::mem::take(&mut self.buffer).into();
-        let Some(parts) = &mut self.parts else { return self.object.store.put(&self.object.key, last).await.map(drop) };
-        parts.put_part(last).await?;
-        parts.complete().await.map(drop)
+        let last = std::mem::take(&mut self.buffer);
+        let Some(upload) = self.upload.clone() else {
+            return self.object.store_for(&last)?.put(&self.object.key, last.into()).await.map(drop);
+        };
+        self.put_part(last).await?;
+        self.object.store.complete_multipart(&self.object.key, &upload, std::mem::take(&mut self.parts)).await.map(drop)
     }
 
     /// Deletes the parts, which would cost money. If that fails, a lifecycle rule of the bucket has to do it.
     pub async fn abort(self) {
-        if let Some(mut parts) = self.parts {
-            let _ = parts.abort().await;
+        if let Some(upload) = self.upload {
+            let _ = self.object.store.abort_multipart(&self.object.key, &upload).await;
         }
     }
 }

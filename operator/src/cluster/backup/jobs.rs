@@ -1,16 +1,22 @@
 //! Builds the `CronJob` of the backups and the Job of a restore. Pure.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::batch::v1::{CronJob, CronJobSpec, Job, JobSpec, JobTemplateSpec};
 use k8s_openapi::api::core::v1::{
-    Container, EnvVar, EnvVarSource, KeyToPath, PersistentVolumeClaimVolumeSource, PodSpec, PodTemplateSpec,
-    ResourceRequirements, SecretKeySelector, SecretVolumeSource, Volume, VolumeMount,
+    Affinity, Container, KeyToPath, PersistentVolumeClaimVolumeSource, PodSpec, PodTemplateSpec, ResourceRequirements,
+    SecretVolumeSource, Volume, VolumeMount,
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use quorate_certificates::NODE_HOST;
 use quorate_crds::cluster_backup::{Backup, S3Connection};
+use quorate_crds::quantity;
+use quorate_limits::calendar::time_zone_name;
 
+use super::s3_environment::s3_environment;
+use super::{HASH_ANNOTATION, hash};
 use crate::cluster::build::owned;
 use crate::cluster::validate::DesiredCluster;
 use crate::names::CONTAINER;
@@ -18,6 +24,7 @@ use crate::ports::ADMIN_PORT;
 
 /// Selects the Jobs of all clusters, and their pods.
 pub const ANY_JOB: &str = "app.kubernetes.io/name=quorate,app.kubernetes.io/component=backup";
+pub(super) const JOB_CONTAINER: &str = "backup";
 /// The annotation of a restore with the id of the empty node that receives the backup.
 const NODE_ANNOTATION: &str = "quorate.dev/node-id";
 /// A Job that hangs must end, because it blocks the next ones.
@@ -51,17 +58,27 @@ pub(super) fn cron_job(desired: &DesiredCluster, nodes: &StatefulSet, backup: &B
         ("/backups/".to_owned(), Storage::Claim { name, directory: Some(desired.names.cluster()) })
     };
     let arguments = vec!["backup".to_owned(), file, format!("--keep={}", backup.keep)];
+    let spec = job_spec(desired, nodes, arguments, &desired.names.peers(), storage);
+    // Jobs inherit it, so it shows which were created from an earlier spec.
+    let annotations = Some([(HASH_ANNOTATION.to_owned(), hash(&spec))].into());
+    // Kubernetes knows a zone only in its exact spelling.
+    let time_zone = backup.time_zone.as_ref().map(|zone| time_zone_name(zone).unwrap_or_else(|| zone.clone()));
     CronJob {
         metadata: metadata(desired, desired.names.backup_job()),
         spec: CronJobSpec {
             schedule: backup.schedule.clone(),
-            time_zone: Some("Etc/UTC".to_owned()),
+            time_zone: Some(time_zone.unwrap_or_else(|| "Etc/UTC".to_owned())),
+            suspend: backup.suspend,
             concurrency_policy: Some("Forbid".to_owned()),
             successful_jobs_history_limit: Some(1),
             failed_jobs_history_limit: Some(1),
             job_template: JobTemplateSpec {
-                metadata: Some(ObjectMeta { labels: Some(desired.names.job_labels()), ..ObjectMeta::default() }),
-                spec: Some(job_spec(desired, nodes, arguments, &desired.names.peers(), storage)),
+                metadata: Some(ObjectMeta {
+                    labels: Some(desired.names.job_labels()),
+                    annotations,
+                    ..ObjectMeta::default()
+                }),
+                spec: Some(spec),
             },
             ..CronJobSpec::default()
         },
@@ -122,21 +139,14 @@ fn job_spec(
     let (volumes, mounts) = volumes.into_iter().unzip();
     let pod = nodes.spec.template.spec.clone().unwrap_or_default();
     let node = pod.containers.into_iter().find(|container| container.name == CONTAINER).unwrap_or_default();
-    // A backup is streamed, so these do not depend on its size. Resource quotas may demand limits.
-    let quantities = |cpu: &str, memory: &str| {
-        Some([("cpu", cpu), ("memory", memory)].map(|(name, it)| (name.to_owned(), Quantity(it.to_owned()))).into())
-    };
+    let node_affinity = pod.affinity.and_then(|affinity| affinity.node_affinity);
     let container = Container {
-        name: "backup".to_owned(),
+        name: JOB_CONTAINER.to_owned(),
         image: node.image,
         image_pull_policy: node.image_pull_policy,
         args: Some(arguments),
         env: environment,
-        resources: Some(ResourceRequirements {
-            requests: quantities("10m", "64Mi"),
-            limits: quantities("1", "512Mi"),
-            claims: None,
-        }),
+        resources: Some(resources(desired.spec.backup.as_ref())),
         security_context: node.security_context,
         // So the operator learns why it failed, without the permission to read logs.
         termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
@@ -147,8 +157,10 @@ fn job_spec(
         active_deadline_seconds: Some(DEADLINE_SECONDS),
         backoff_limit: Some(RETRIES),
         template: PodTemplateSpec {
-            metadata: Some(ObjectMeta { labels: Some(desired.names.job_labels()), ..ObjectMeta::default() }),
+            metadata: Some(pod_metadata(desired)),
             spec: Some(PodSpec {
+                // Their affinity to pods is left out: it separates the voters, and could exclude every machine.
+                affinity: node_affinity.map(|it| Affinity { node_affinity: Some(it), ..Affinity::default() }),
                 automount_service_account_token: Some(false),
                 enable_service_links: Some(false),
                 containers: vec![container],
@@ -167,21 +179,31 @@ fn job_spec(
     }
 }
 
-fn s3_environment(connection: &S3Connection) -> Vec<EnvVar> {
-    let values = [
-        ("AWS_ENDPOINT_URL", connection.endpoint.clone()),
-        ("AWS_REGION", connection.region.clone()),
-        ("SSL_CERT_FILE", connection.ca_secret_name.as_ref().map(|_| "/s3-ca/ca.crt".to_owned())),
-    ];
-    let values = values.into_iter().filter(|(_, value)| value.is_some());
-    let values = values.map(|(name, value)| EnvVar { name: name.to_owned(), value, value_from: None });
-    let credentials = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"].into_iter().filter_map(|key| {
-        let name = connection.credentials_secret_name.clone()?;
-        let secret_key_ref = Some(SecretKeySelector { name, key: key.to_owned(), optional: None });
-        let value_from = Some(EnvVarSource { secret_key_ref, ..EnvVarSource::default() });
-        Some(EnvVar { name: key.to_owned(), value: None, value_from })
-    });
-    values.chain(credentials).collect()
+fn pod_metadata(desired: &DesiredCluster) -> ObjectMeta {
+    let template = &desired.spec.pod_template;
+    let (mut labels, mut annotations) = (template.labels.clone(), template.annotations.clone());
+    if let Some(backup) = &desired.spec.backup {
+        labels.extend(backup.pod_labels.clone());
+        annotations.extend(backup.pod_annotations.clone());
+    }
+    labels.extend(desired.names.job_labels());
+    let annotations = Some(annotations).filter(|annotations| !annotations.is_empty());
+    ObjectMeta { labels: Some(labels), annotations, ..ObjectMeta::default() }
+}
+
+fn resources(backup: Option<&Backup>) -> ResourceRequirements {
+    let given = |quantities: &BTreeMap<String, quantity::Quantity>| {
+        (!quantities.is_empty()).then(|| quantities.iter().map(|(name, it)| (name.clone(), it.into())).collect())
+    };
+    let default = |cpu: &str, memory: &str| {
+        Some([("cpu", cpu), ("memory", memory)].map(|(name, it)| (name.to_owned(), Quantity(it.to_owned()))).into())
+    };
+    let (requests, limits) = match backup.and_then(|backup| backup.resources.as_ref()) {
+        Some(resources) => (given(&resources.requests), given(&resources.limits)),
+        // A backup is streamed, so these do not depend on its size. Resource quotas may demand limits.
+        None => (default("10m", "64Mi"), default("1", "512Mi")),
+    };
+    ResourceRequirements { requests, limits, claims: None }
 }
 
 /// Mounts a Secret, or only one `file` of it, at `/NAME`.

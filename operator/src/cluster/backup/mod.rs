@@ -1,18 +1,24 @@
 //! Scheduled backups and `spec.restore`. Jobs with the nodes' image do the work, so no backup passes through the operator.
-//! `jobs` builds them, `credential` their certificate, and `results` reads how they ended.
+//! `jobs` builds them, `credential` their certificate, and `results` reads how they ended. `scheduled` manages the
+//! `CronJob`, `cron` knows when that is due, and `backed_up` turns the status into a condition.
 //!
 //! Errors become part of the status of the backups or of the restore, and never delay a repair of the cluster. A cluster
 //! without backups costs no request.
 
+mod backed_up;
 mod credential;
+mod cron;
 mod jobs;
 mod results;
+mod s3_environment;
+mod scheduled;
 
 use std::hash::Hasher as _;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
-use k8s_openapi::api::batch::v1::{CronJob, Job};
+use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{Pod, Secret};
+use k8s_openapi::jiff::Timestamp;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams, Preconditions};
 use kube::{Api, ResourceExt as _};
 use quorate_crds::cluster_backup::{BackupStatus, RestoreStatus, TEXT_CHARS_MAX};
@@ -28,11 +34,13 @@ use super::plan::Plan;
 use super::records::Records;
 use super::state::ClusterState;
 use super::validate::DesiredCluster;
+use super::warning_events::{Involved, latest_warning};
 use crate::context::Context;
 use crate::error::{Error, done_or_gone};
 use crate::names::{CLUSTER_FIELD_MANAGER, CLUSTER_LABEL};
 use crate::write_status::Namespaced;
 
+pub(super) use backed_up::set_backed_up;
 pub(super) use jobs::ANY_JOB;
 
 /// The annotation with a hash of what the operator wrote. A Job cannot be changed, so one with another hash is replaced.
@@ -47,17 +55,21 @@ pub(super) struct Backups<'a> {
     pub observation: &'a Observation,
     pub state: &'a ClusterState,
     pub plan: &'a Plan,
+    pub now: Timestamp,
 }
 
 impl Backups<'_> {
-    /// Returns the next `status.backup` and `status.restore`.
-    pub async fn reconcile(self, before: &RateLimitClusterStatus) -> (Option<BackupStatus>, Option<RestoreStatus>) {
+    /// Returns the next `status.backup` and `status.restore`, and the longest delay until the next reconciliation.
+    pub async fn reconcile(
+        self,
+        before: &RateLimitClusterStatus,
+    ) -> (Option<BackupStatus>, Option<RestoreStatus>, Duration) {
         let mut restore = self.restore_status(before.restore.as_ref());
         let is_pending = |restore: Option<&RestoreStatus>| restore.is_some_and(|restore| !restore.completed);
         let has_schedule = self.desired.spec.backup.is_some() || before.backup.is_some();
         let is_used = has_schedule || is_pending(restore.as_ref()) || is_pending(before.restore.as_ref());
         if !is_used || self.desired.deleting || self.state.name_conflict.is_some() {
-            return (before.backup.clone(), restore);
+            return (before.backup.clone(), restore, Duration::MAX);
         }
         let credential =
             self.apply_credential(self.desired.spec.backup.is_some() || is_pending(restore.as_ref())).await;
@@ -69,14 +81,16 @@ impl Backups<'_> {
             }
         }
         if !has_schedule {
-            return (None, restore);
+            return (None, restore, Duration::MAX);
         }
         let mut backup = before.backup.clone().unwrap_or_default();
-        let result = credential.and(self.schedule().await).and(self.read_results(&mut backup).await);
-        backup.problem = result.err().map(|problem| shortened(&problem));
+        let mut delay = scheduled::reconcile(self, &mut backup).await;
+        if let Err(problem) = credential {
+            (backup.problem, delay) = (Some(shortened(&problem)), delay.min(scheduled::POLL_PROBLEM));
+        }
         // The status stays until the CronJob is deleted, because only the status shows that there may be one.
         let is_removed = self.desired.spec.backup.is_none() && self.plan.pods.is_some() && backup.problem.is_none();
-        ((!is_removed).then_some(backup), restore)
+        ((!is_removed).then_some(backup), restore, delay)
     }
 
     /// Whether all pods run with empty disks, and wait for the Job.
@@ -107,31 +121,7 @@ impl Backups<'_> {
             _ if found.is_some() && !is_needed => credential::empty_secret(self.desired),
             _ => return Ok(()),
         };
-        self.apply(secret, found.as_ref()).await
-    }
-
-    /// Applies or deletes the `CronJob`.
-    async fn schedule(self) -> Result<(), String> {
-        let Some(nodes) = self.observation.stateful_set.as_ref().filter(|_| self.plan.pods.is_some()) else {
-            return Ok(());
-        };
-        let found = self.get::<CronJob>(&self.desired.names.backup_job()).await?;
-        match (&self.desired.spec.backup, found) {
-            // Before the bootstrap every backup would fail.
-            (Some(_), None) if self.state.cluster_id().is_none() => Ok(()),
-            (Some(backup), found) => self.apply(jobs::cron_job(self.desired, nodes, backup), found.as_ref()).await,
-            (None, Some(found)) => self.delete(&found).await,
-            (None, None) => Ok(()),
-        }
-    }
-
-    /// Includes Jobs that a user has created from the `CronJob`.
-    async fn read_results(self, status: &mut BackupStatus) -> Result<(), String> {
-        let mut jobs = self.list::<Job>().await?;
-        jobs.retain(|job| job.name_any() != self.desired.names.restore_job());
-        let pods = if jobs.iter().all(results::is_complete) { Vec::new() } else { self.list::<Pod>().await? };
-        results::update(status, &jobs, &pods);
-        Ok(())
+        self.apply(secret, found.as_ref()).await.map(drop)
     }
 
     /// Starts the Job, or replaces it if the spec or the first disk has changed. The error says why it fails.
@@ -145,8 +135,22 @@ impl Backups<'_> {
                 created.map(drop).map_err(self.failed::<Job>("creating", &job.name_any()))
             }
             Some(found) if hash_of(&found) != hash_of(&job) => self.delete(&found).await,
-            Some(found) => results::failure(&found, &self.list::<Pod>().await?).map_or(Ok(()), Err),
+            Some(found) => self.failure(&found, &self.list::<Pod>().await?).await.map_or(Ok(()), Err),
         }
+    }
+
+    /// Why a Job has given up, or why its pod does not exist or start; `None` while it may succeed without help.
+    async fn failure(self, job: &Job, pods: &[Pod]) -> Option<String> {
+        match results::failure(job, pods) {
+            None => self.warning(results::stuck(job, pods, self.now)?).await,
+            failure => failure,
+        }
+    }
+
+    async fn warning(self, results::Stuck { kind, object, since }: results::Stuck<'_>) -> Option<String> {
+        let (name, uid) = (object.name.as_deref()?, object.uid.as_deref());
+        let warning = latest_warning(self.context, Involved { kind, namespace: &self.desired.namespace, name, uid });
+        warning.await.filter(|warning| warning.time >= Some(since)).map(|warning| warning.to_string())
     }
 
     fn api<K: Namespaced>(self) -> Api<K> {
@@ -181,20 +185,24 @@ impl Backups<'_> {
     }
 
     /// Sends nothing if neither `object` nor `found` has changed since the last apply. The version ensures that it still
-    /// belongs to this cluster.
-    async fn apply<K: Namespaced + Serialize>(self, object: K, found: Option<&K>) -> Result<(), String> {
+    /// belongs to this cluster. Returns the object, or `None` if it has changed since it was read: Kubernetes updates the
+    /// status of a `CronJob` just when its Job triggers a reconciliation.
+    async fn apply<K: Namespaced + Serialize>(self, object: K, found: Option<&K>) -> Result<Option<K>, String> {
         let mut object = with_hash(object);
         let (key, name) = (self.desired.key(), object.name_any());
         let intent = Intent::of(&K::kind(&()), &name, &object);
         if self.records.with(&key, |record| record.applied.is_current(&intent, found.map(K::meta))) {
-            return Ok(());
+            return Ok(found.cloned());
         }
         object.meta_mut().resource_version = found.and_then(|found| found.meta().resource_version.clone());
         let params = PatchParams { force: found.is_some(), ..PatchParams::apply(CLUSTER_FIELD_MANAGER) };
         let applied = self.api::<K>().patch(&name, &params, &Patch::Apply(&object)).await;
+        if found.is_some() && matches!(&applied, Err(kube::Error::Api(status)) if status.code == 409) {
+            return Ok(None);
+        }
         let applied = applied.map_err(self.failed::<K>("applying", &name))?;
         self.records.with(&key, |record| record.applied.insert(intent, applied.meta()));
-        Ok(())
+        Ok(Some(applied))
     }
 
     /// Also deletes the pods, which Kubernetes would keep for a Job.
@@ -208,10 +216,15 @@ impl Backups<'_> {
 }
 
 fn with_hash<K: Namespaced + Serialize>(mut object: K) -> K {
-    let mut hasher = SipHasher13::new();
-    hasher.write(&serde_json::to_vec(&object).unwrap_or_default());
-    object.annotations_mut().insert(HASH_ANNOTATION.to_owned(), format!("{:016x}", hasher.finish()));
+    let hash = hash(&object);
+    object.annotations_mut().insert(HASH_ANNOTATION.to_owned(), hash);
     object
+}
+
+fn hash(value: &impl Serialize) -> String {
+    let mut hasher = SipHasher13::new();
+    hasher.write(&serde_json::to_vec(value).unwrap_or_default());
+    format!("{:016x}", hasher.finish())
 }
 
 fn hash_of(job: &Job) -> Option<&String> {

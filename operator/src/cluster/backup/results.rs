@@ -2,38 +2,75 @@
 
 use k8s_openapi::api::batch::v1::{Job, JobCondition};
 use k8s_openapi::api::core::v1::{ContainerState, Pod};
-use kube::ResourceExt as _;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use kube::{Resource, ResourceExt as _};
 use quorate_crds::cluster_backup::BackupStatus;
 
+use super::jobs::JOB_CONTAINER;
 use super::shortened;
 
-/// Adds the results of these Jobs. Earlier results stay, because Kubernetes deletes old Jobs.
-pub(super) fn update(status: &mut BackupStatus, jobs: &[Job], pods: &[Pod]) {
-    for job in jobs {
-        if is_complete(job) {
-            let ended = job.status.as_ref().and_then(|status| status.completion_time.clone());
-            status.last_success_time = status.last_success_time.take().max(ended);
-        } else if job.metadata.creation_timestamp >= status.last_failure_time
-            && let Some(failure) = failure(job, pods)
-        {
-            status.last_failure_time.clone_from(&job.metadata.creation_timestamp);
-            status.last_failure = Some(shortened(&format!("Job {}: {failure}", job.name_any())));
-        }
+/// How long an object may wait before its Events are read. Pods that start normally also get warnings at first.
+pub(super) const PATIENCE: SignedDuration = SignedDuration::from_secs(20);
+
+/// An object that makes no progress, and whose status does not say why.
+#[derive(Clone, Copy)]
+pub(super) struct Stuck<'a> {
+    pub kind: &'static str,
+    pub object: &'a ObjectMeta,
+    /// Earlier Events have another cause.
+    pub since: Timestamp,
+}
+
+/// Adds the result of a Job. Earlier results stay, because Kubernetes deletes old Jobs.
+pub(super) fn record(status: &mut BackupStatus, job: &Job, pods: &[Pod], failure: Option<&str>) {
+    let created = &job.metadata.creation_timestamp;
+    // At the deadline Kubernetes deletes the pod, and then reports only that the time is over.
+    let is_cause_lost = *created == status.last_failure_time && is_finished(job) && last_pod(job, pods).is_none();
+    if is_complete(job) {
+        let ended = job.status.as_ref().and_then(|status| status.completion_time.clone());
+        status.last_success_time = status.last_success_time.take().max(ended);
+    } else if let Some(failure) = failure.filter(|_| *created >= status.last_failure_time && !is_cause_lost) {
+        status.last_failure_time.clone_from(created);
+        status.last_failure = Some(shortened(&format!("Job {}: {failure}", job.name_any())));
     }
+}
+
+pub(super) fn is_finished(job: &Job) -> bool {
+    is_complete(job) || condition(job, "Failed").is_some()
 }
 
 pub(super) fn is_complete(job: &Job) -> bool {
     condition(job, "Complete").is_some()
 }
 
-/// Why a Job has given up, or why its pod cannot start; `None` while it may succeed without help.
+/// Why a Job has given up, or why its pod cannot start, as far as their status says.
 pub(super) fn failure(job: &Job, pods: &[Pod]) -> Option<String> {
-    let is_own = |pod: &&Pod| pod.owner_references().iter().any(|owner| Some(&owner.uid) == job.metadata.uid.as_ref());
-    let last = pods.iter().filter(is_own).max_by_key(|pod| &pod.metadata.creation_timestamp);
+    let last = last_pod(job, pods);
     match condition(job, "Failed") {
         Some(failed) => last.and_then(last_words).or_else(|| failed.message.clone()).or_else(|| failed.reason.clone()),
         None => last.and_then(why_stuck),
     }
+}
+
+/// The pod that does not start, or the Job if it does not create its next pod.
+pub(super) fn stuck<'a>(job: &'a Job, pods: &'a [Pod], now: Timestamp) -> Option<Stuck<'a>> {
+    let last = last_pod(job, pods);
+    let since = last.map_or(&job.metadata, |pod| &pod.metadata).creation_timestamp.as_ref()?.0;
+    let stuck = match last.map(|pod| (pod, pod.status.as_ref().and_then(|status| status.phase.as_deref()))) {
+        Some((pod, None | Some("Pending"))) => Stuck { kind: "Pod", object: &pod.metadata, since },
+        Some((_, Some("Failed"))) | None => Stuck { kind: "Job", object: &job.metadata, since },
+        Some(_) => return None,
+    };
+    (!is_finished(job) && now.duration_since(since) >= PATIENCE).then_some(stuck)
+}
+
+pub(super) fn is_owned_by(object: &impl Resource, owner: &impl Resource) -> bool {
+    object.owner_references().iter().any(|reference| Some(&reference.uid) == owner.meta().uid.as_ref())
+}
+
+fn last_pod<'a>(job: &Job, pods: &'a [Pod]) -> Option<&'a Pod> {
+    pods.iter().filter(|pod| is_owned_by(*pod, job)).max_by_key(|pod| &pod.metadata.creation_timestamp)
 }
 
 fn condition<'a>(job: &'a Job, type_: &str) -> Option<&'a JobCondition> {
@@ -41,8 +78,10 @@ fn condition<'a>(job: &'a Job, type_: &str) -> Option<&'a JobCondition> {
     conditions.iter().find(|condition| condition.type_ == type_ && condition.status == "True")
 }
 
+/// A service mesh may have added other containers.
 fn container_state(pod: &Pod) -> Option<&ContainerState> {
-    pod.status.as_ref()?.container_statuses.as_ref()?.first()?.state.as_ref()
+    let containers = pod.status.as_ref()?.container_statuses.as_ref()?;
+    containers.iter().find(|container| container.name == JOB_CONTAINER)?.state.as_ref()
 }
 
 /// The last line of the log, which follows the progress reports; without a log, a reason such as `OOMKilled`.

@@ -1,5 +1,7 @@
 use super::*;
 
+mod health;
+
 const CRON_JOB: &str = "/apis/batch/v1/namespaces/shop/cronjobs/edge-backup";
 const RESTORE_JOB: &str = "/apis/batch/v1/namespaces/shop/jobs/edge-restore";
 const CREDENTIAL: &str = "/api/v1/namespaces/shop/secrets/edge-backup-keys";
@@ -110,7 +112,7 @@ async fn last_success_and_last_failure_outlive_their_jobs() {
     scene.set_spec(json!({"backup": hourly()})).await;
     let failed = json!({
         "lastSuccessTime": "2026-01-01T00:01:00Z", "lastFailureTime": "2026-01-01T00:02:00Z",
-        "lastFailure": "Job b2: S3 is down",
+        "lastFailure": "Job b2: S3 is down", "dueTime": "2026-01-01T02:00:00Z",
     });
     assert_eq!(scene.status()["backup"], failed);
     assert!(scene.has_metric("failing", 1) && scene.has_metric("last_success_timestamp_seconds", 1_767_225_660));
@@ -121,7 +123,7 @@ async fn last_success_and_last_failure_outlive_their_jobs() {
     assert_eq!(scene.status()["backup"], failed);
     scene.backup_ends(3, "Complete");
     scene.reconcile().await.unwrap();
-    assert!(scene.has_metric("failing", 0));
+    assert_eq!(scene.status()["backup"]["lastSuccessTime"], "2026-01-01T00:03:00Z");
 }
 
 #[tokio::test]
