@@ -60,9 +60,13 @@ pub(crate) fn page(document: &Value) -> Option<Page> {
     is_page.then(|| if has("next") { Page::WithNext } else { Page::Last })
 }
 
-/// The objects of a document, each with its path: itself, or the items of a list as `kubectl get`, `GET /v1/policies`
-/// and `GET /v1/overrides` return it.
+/// The objects of a document, each with its path: itself, the items of an array, or those of a list as `kubectl get`,
+/// `GET /v1/policies` and `GET /v1/overrides` return it. An empty array is an invalid object: a query that has found nothing
+/// must not delete all policies.
 pub(crate) fn objects(mut document: Value) -> Vec<(String, Object)> {
+    if let Some(items) = document.as_sequence_mut().filter(|items| !items.is_empty()) {
+        return listed("", std::mem::take(items));
+    }
     let field = match document["kind"].as_str() {
         Some(kind) if kind.ends_with("List") => "items",
         None if page(&document).is_some() => "overrides",
@@ -70,9 +74,13 @@ pub(crate) fn objects(mut document: Value) -> Vec<(String, Object)> {
         _ => return vec![(String::new(), object(document))],
     };
     match document.get_mut(field).and_then(Value::as_sequence_mut).map(std::mem::take) {
-        Some(items) => (0..).zip(items).map(|(i, item): (usize, _)| (format!("{field}[{i}]"), object(item))).collect(),
+        Some(items) => listed(field, items),
         None => vec![(String::new(), object(document))],
     }
+}
+
+fn listed(field: &str, items: Vec<Value>) -> Vec<(String, Object)> {
+    items.into_iter().enumerate().map(|(i, item)| (format!("{field}[{i}]"), object(item))).collect()
 }
 
 /// A typo in either the group or the kind of a policy must be an error, so the other one decides.
@@ -109,6 +117,7 @@ pub(crate) fn override_from_value(value: Value) -> Result<QuotaOverride, Vec<Fie
 fn resource<S: DeserializeOwned>(mut value: Value, kind: &str) -> Result<(PolicyMetadata, S), Vec<FieldError>> {
     without_empty_fields(&mut value);
     value.get_mut("spec").into_iter().for_each(as_yaml_1_1);
+    value.get_mut("spec").and_then(|spec| spec.get_mut("expiresAt")).into_iter().for_each(as_text);
     check_kind(&value, kind)?;
     let document: Document<S> =
         serde_path_to_error::deserialize(value).map_err(|e| vec![with_hint(FieldError::from_serde(&e))])?;
@@ -171,6 +180,15 @@ fn as_yaml_1_1(value: &mut Value) {
     }
 }
 
+/// For a field whose own parser knows best what a number means, or why it is wrong.
+fn as_text(value: &mut Value) {
+    match value {
+        Value::Number(number) => *value = number.to_string().into(),
+        Value::Bool(flag) => *value = flag.to_string().into(),
+        _ => {}
+    }
+}
+
 /// Names the cause of an unknown field that is the rest of a value in `{…}`.
 fn with_hint(mut error: FieldError) -> FieldError {
     let field = error.path.rsplit('.').next().filter(|_| error.message.starts_with("is not a known field"));
@@ -190,10 +208,10 @@ fn with_hint(mut error: FieldError) -> FieldError {
 /// Checked first, so that a document of another kind is reported as such and not for its unknown fields.
 fn check_kind(value: &Value, kind: &str) -> Result<(), Vec<FieldError>> {
     let Some(fields) = value.as_mapping() else {
-        return Err(vec![FieldError::new(
-            "",
-            format!("is not an object; write a {kind} with apiVersion, kind, metadata and spec"),
-        )]);
+        let is_empty = value.as_sequence().is_some_and(Vec::is_empty);
+        let found = if is_empty { "is an empty list" } else { "is not an object" };
+        let message = format!("{found}; write a {kind} with apiVersion, kind, metadata and spec");
+        return Err(vec![FieldError::new("", message)]);
     };
     let errors: Vec<_> = [("apiVersion", API_VERSION), ("kind", kind)]
         .into_iter()

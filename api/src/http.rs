@@ -559,6 +559,24 @@ pub struct PolicyChanged {
     pub revision: u64,
 }
 
+/// The answer to a write of policies or overrides: [`PolicyChanged`] with the likely mistakes in them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Written {
+    pub revision: u64,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<Warning>,
+}
+
+/// What is valid, but probably not meant.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Warning {
+    /// `namespace/name` of the policy or override.
+    pub name: String,
+    /// The field within that object.
+    pub path: String,
+    pub message: String,
+}
+
 /// `namespace/name`, the form of a policy's or override's name in the API.
 pub fn policy_ref(name: &PolicyName) -> String {
     [&name.namespace, "/", &name.name].concat()

@@ -6,6 +6,7 @@ use quorate_limits::{Misfit, Owner, Policy, StoredOverride};
 use serde::{Deserialize, Serialize};
 
 use crate::spec::OverrideDocument;
+use crate::warnings::override_warnings;
 
 /// An override as `GET /v1/overrides/{ns}/{name}` returns it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,8 +33,10 @@ impl OverrideView {
             (None, Some(misfit)) => (OverrideState::from(&misfit), Some(misfit.to_string())),
             (None, None) => (OverrideState::Enforced, None),
         };
-        let status = OverrideStatus { state, message };
-        Self { document: definition.into(), revision: stored.revision, owner: stored.owner, status }
+        let document = OverrideDocument::from(definition);
+        let warnings = override_warnings(&document.spec).iter().map(ToString::to_string).collect();
+        let status = OverrideStatus { state, message, warnings };
+        Self { document, revision: stored.revision, owner: stored.owner, status }
     }
 }
 
@@ -44,6 +47,9 @@ pub struct OverrideStatus {
     /// Why it has no effect and what to do, as human-readable text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
+    /// Why it may never match, as human-readable text.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// Only an override that is `Enforced` has an effect.

@@ -42,7 +42,7 @@ pub(crate) fn documents(
     let thousands = dotted_thousands(&text);
     let (mut json, mut yaml);
     let all: &mut dyn Iterator<Item = Result<Value, FieldError>> =
-        if must_be_json || (text.trim_start().starts_with('{') && is_json()) {
+        if must_be_json || (text.trim_start().starts_with(['{', '[']) && is_json()) {
             check_json_items(&text).map_err(|error| (None, error))?;
             let mut reader = serde_json::Deserializer::from_str(&text);
             json = std::iter::from_fn(move || {

@@ -69,6 +69,9 @@ pub struct AppliedPolicy {
     /// Its limits that this client cannot reach because of another policy, as human-readable text.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+    /// The keys that decide which of its overrides applies, without those that it counts by.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub override_keys: Vec<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -176,4 +179,11 @@ pub struct ClientUsage {
     pub denied: u64,
     /// At least so many were admitted while less than a fifth of a limit was left.
     pub near_limit: u64,
+}
+
+impl ClientUsage {
+    /// At least so many of its hits were admitted. `error` is that of its policy: so many of `hits` may be those of others.
+    pub fn admitted_min(&self, error: u64) -> u64 {
+        self.hits.saturating_sub(error).saturating_sub(self.denied).max(self.near_limit)
+    }
 }

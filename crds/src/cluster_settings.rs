@@ -101,6 +101,7 @@ pub struct Authorize {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[x_kube(validation = Rule::new("has(self.header) != (has(self.uri) && self.uri)")
     .message("give either header or uri: true"))]
+#[x_kube(validation = Rule::new("!has(self.fromRight) || has(self.header)").message("fromRight needs a header"))]
 pub struct AuthorizeDescriptor {
     /// The key that policies match and count by.
     #[schemars(length(min = 1, max = 256), regex(pattern = r"^[A-Za-z0-9_.:/@-]+$"))]
@@ -109,6 +110,10 @@ pub struct AuthorizeDescriptor {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 256), regex(pattern = r"^[A-Za-z0-9_.-]+$"))]
     pub header: Option<String>,
+    /// Takes one entry of a list such as `X-Forwarded-For`: 1 is the last. Absent: the whole header. Needs version 0.4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 16))]
+    pub from_right: Option<i32>,
     /// Whether the value is the URI of the original request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub uri: Option<bool>,

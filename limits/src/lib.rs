@@ -60,7 +60,7 @@ pub use machine::restore::{PAUSE_MIN_NS, Restore};
 pub use machine::restored_holders::{DATE_ERROR_NS, age_ns};
 pub use machine::snapshot::{Decoder, Frozen, SnapshotError};
 pub use members::{DecommissionOutcome, Members};
-pub use policy::addresses::{AddressKey, Network};
+pub use policy::addresses::{AddressKey, ClientAddress, Network};
 pub use policy::calendar::{Bounds, Calendar, Period};
 pub use policy::long_value;
 pub use policy::quota_override::{LimitValues, Misfit, Overridden, OverrideId, QuotaOverride};

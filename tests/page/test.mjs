@@ -407,7 +407,7 @@ test("Explain finds the denial of a client in any domain and with any name", asy
   }
   const domainLines = await page.locator("#clients td > bdi").first().evaluate((name) => name.getClientRects().length);
   assert.equal(domainLines, 1, "the long name does not break a short domain");
-  assert.match(await clicked(page, "xxx"), /The table cuts names after 64 bytes/);
+  assert.match(await clicked(page, "xxx"), /The table shortens names of more than 64 bytes/);
   for (const [name, domain] of [["default/plain", "default"], ["default/orders", "shop"]]) {
     await page.locator("#policies").getByRole("button", { name }).click();
     const answer = await explained(page, () => page.getByRole("dialog").getByRole("button", { name: "both" }).click());
@@ -421,6 +421,38 @@ test("Explain finds the denial of a client in any domain and with any name", asy
   assert.match(await typed(page, "acme"), /client_id=acme in the domain default\s+Admitted.*also has limits in "shop"/);
   const elsewhere = await explained(page, () => page.getByRole("button", { name: "Explain in shop" }).click());
   assert.match(elsewhere, /client_id=acme in the domain shop\s+Denied/);
+});
+
+test("a click asks for the plan that selects an override, and shows no denial without it", async (context) => {
+  const overrides = [{ match: [{ key: "plan", exact: "pro" }], limits: [{ name: "day", limit: 50_000 }] }];
+  await startAlone(context, {
+    any: { countBy: ["org"], overrides },
+    listed: { countBy: ["team"], match: [{ key: "plan", in: ["free", "pro"] }], overrides },
+  });
+  for (const key of ["org", "team"]) await post(5, "/v1/check", { descriptors: [entries({ [key]: "acme", plan: "pro" })], hits: 686 });
+  const page = await openLoaded(context, 5);
+  for (const key of ["org", "team"]) {
+    const question = await clicked(page, `${key}=acme`);
+    assert.match(question, /Its limits depend on plan/);
+    assert.doesNotMatch(question, /Denied/);
+    await assertAccessible(page);
+    await page.locator("#explanation").getByLabel("plan").fill("pro");
+    assert.match(await explained(page, () => page.keyboard.press("Enter")), /Admitted.* 49313 of 50000 left/);
+  }
+});
+
+test("of many similar clients only certain figures are shown, and the CSV is for Excel", async (context) => {
+  await startAlone(context, { many: { limits: [{ name: "day", algorithm: "FixedWindow", limit: 10_000, window: "24h" }] } });
+  await send(5, Array.from({ length: 1000 }, (_, i) => check(`Müller-${i}`, 7926)));
+  const page = await openLoaded(context, 5);
+  await page.locator("#policies").getByRole("button", { name: "default/many" }).click();
+  await page.getByRole("dialog").getByText("≥ marks lower bounds").waitFor();
+  const admitted = await page.locator("#clients td:nth-child(4), #policy-clients td:nth-child(2)").allInnerTexts();
+  assert.equal(admitted.length, 20);
+  for (const text of admitted) assert.ok(text.startsWith("≥") && Number(text.replace(/\D/g, "")) <= 7926, text);
+  await page.keyboard.press("Escape");
+  const [file] = await Promise.all([page.waitForEvent("download"), page.getByRole("button", { name: "Download as CSV" }).click()]);
+  assert.match(await readFile(await file.path(), "utf8"), /^\ufeffpolicy,.*Müller/s);
 });
 
 test("no name turns the text around it, or widens the page", async (context) => {

@@ -74,10 +74,11 @@ fn values(path: &str, spec: &ObjectLimit, errors: &mut Errors) -> LimitValues {
 }
 
 fn expiry(text: &str, errors: &mut Errors) -> Option<Date> {
-    let date = Date::parse(text);
+    let date = Date::parse_any(text);
     if date.is_none() {
         let message = format!(
-            "{} is not a time in RFC 3339; write date, time and offset, like 2027-01-31T00:00:00Z",
+            "{} is not a time in RFC 3339; write date, time and offset, like 2027-01-31T00:00:00Z, or Unix \
+             seconds, like 1801353600",
             quoted(text)
         );
         errors.add("spec.expiresAt", message);

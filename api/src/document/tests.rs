@@ -75,7 +75,7 @@ fn malformed_json_or_yaml_document_is_refused_with_the_field() {
 
 #[test]
 fn body_that_is_not_an_object_is_refused() {
-    for text in ["", "null", "[]", "7", "# only a comment"] {
+    for text in ["", "null", "[7]", "7", "# only a comment"] {
         let message = "is not an object; write a QuotaPolicy with apiVersion, kind, metadata and spec";
         assert_eq!(errors(text, true), [message], "{text}");
     }

@@ -96,6 +96,6 @@ pub(super) fn policy_not_found(policy: &PolicyName, count: usize) -> FieldError 
     )
 }
 
-fn and_others(count: usize) -> String {
+pub(super) fn and_others(count: usize) -> String {
     if count > 1 { format!(" (the same for {} more)", count - 1) } else { String::new() }
 }

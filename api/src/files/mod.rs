@@ -23,8 +23,10 @@ use crate::warnings::{override_warnings, warnings};
 mod cross_checks;
 mod listing;
 mod places;
+mod writes;
 
 pub use listing::IN_SUBFOLDER;
+pub use writes::write_warnings;
 
 /// The path that stands for the standard input.
 const STDIN: &str = "-";

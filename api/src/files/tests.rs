@@ -400,3 +400,35 @@ fn overrides_in_json_are_read_and_those_of_skipped_files_are_named() {
     );
     assert!(skipped.to_string().contains("b.yaml: contains shop/b, but is not read"), "{skipped}");
 }
+
+#[test]
+fn array_is_read_like_its_items_unless_it_is_empty() {
+    let expected = read_text(&format!("{POLICY}---\n{OVERRIDE}")).unwrap();
+    let array = format!("[\n\t{},\n\t{}\n]", as_json(POLICY), as_json(OVERRIDE));
+    for file in ["a.json", "a.yaml"] {
+        assert_eq!(parse_files([(file, array.as_bytes())]).as_ref(), Ok(&expected), "{file}");
+    }
+    for (text, start) in [
+        (array.replace("policyRef", "policy"), "a.yaml: document 1: [1].spec.policy: is not a known field"),
+        ("[]".to_owned(), "a.yaml: document 1: is an empty list"),
+    ] {
+        let errors = words(&read_text(&text).unwrap_err());
+        assert!(errors.len() == 1 && errors[0].starts_with(start), "{errors:?}");
+    }
+}
+
+#[test]
+fn expiry_is_read_as_a_number_and_the_examples_in_its_error_work() {
+    let expiry = |text: &str| {
+        let read = read_text(&OVERRIDE.replace("1000}]", &format!("1000}}]\n  expiresAt: {text}")));
+        read.map(|files| files.overrides[0].expires_at.unwrap().seconds()).map_err(|errors| words(&errors).concat())
+    };
+    for text in ["1931000000", "'1931000000'", "1931000000000", "1930999999.5", "1.931e9", "2031-03-11 12:53:20 UTC"] {
+        assert_eq!(expiry(text), Ok(1_931_000_000), "{text}");
+    }
+    for text in ["0", "20310311", "true", "2031-03-11"] {
+        let error = expiry(text).unwrap_err();
+        let examples: Vec<_> = error.split("like ").skip(1).map(|it| expiry(it.split(',').next().unwrap())).collect();
+        assert_eq!(examples, [Ok(1_801_353_600), Ok(1_801_353_600)], "{error}");
+    }
+}

@@ -69,6 +69,11 @@ pub fn parse_policy_set(body: &[u8]) -> Result<ParsedSet, SetError> {
     }
 
     let text = json_text(body, SET_BYTES_MAX).map_err(|error| SetError::Invalid(vec![error]))?;
+    // What is missing from a set is deleted, so the sender must say what the list stands for.
+    if is_array(&text) {
+        let message = r#"is a list; send it as {"policies": […]} or {"overrides": […]}, which replaces all others"#;
+        return Err(SetError::Invalid(vec![FieldError::new("", message)]));
+    }
     let set: Set<'_> = envelope(&text).map_err(|error| {
         if error.message.starts_with(TOO_MANY_POLICIES) { SetError::TooMany } else { SetError::Invalid(vec![error]) }
     })?;
@@ -116,7 +121,7 @@ pub struct ParsedBatch {
     pub change: OverrideChange,
 }
 
-/// Reads the body of `POST /v1/overrides:batch` (JSON).
+/// Reads the body of `POST /v1/overrides:batch` (JSON). An array is read as the field `put`.
 ///
 /// # Errors
 /// Every error, with its field. A name may occur only once in a batch.
@@ -132,8 +137,17 @@ pub fn parse_override_batch(body: &[u8]) -> Result<ParsedBatch, Vec<FieldError>>
         delete: Option<Vec<&'a RawValue>>,
     }
 
+    #[derive(Deserialize)]
+    #[serde(transparent)]
+    struct Array<'a>(#[serde(borrow, deserialize_with = "override_list")] Option<Vec<&'a RawValue>>);
+
     let text = json_text(body, SET_BYTES_MAX).map_err(|error| vec![error])?;
-    let batch: Batch<'_> = envelope(&text).map_err(|error| vec![error])?;
+    let batch: Result<Batch<'_>, _> = if is_array(&text) {
+        envelope(&text).map(|Array(put)| Batch { owner: None, cluster_id: None, put, delete: None })
+    } else {
+        envelope(&text)
+    };
+    let batch = batch.map_err(|error| vec![error])?;
     let (mut read, mut delete) = (ParsedObjects::default(), Vec::new());
     if matches!(batch.owner, Some(Owner::Builtin | Owner::Files)) {
         read.errors.push(FieldError::new("owner", "cannot write a batch; use direct, api or operator"));
@@ -164,6 +178,11 @@ fn deleted_name(value: &Value) -> Result<PolicyName, FieldError> {
     let (namespace, name) = parts.ok_or_else(|| FieldError::new("", r#"is not a name; write it like "shop/acme""#))?;
     override_name(&PolicyMetadata { name: Some(name.to_owned()), namespace: Some(namespace.to_owned()) })
         .map_err(|invalid| FieldError::new("", invalid.0.into_iter().next().map(|it| it.message).unwrap_or_default()))
+}
+
+/// serde would read its items as the fields of a struct.
+fn is_array(json: &str) -> bool {
+    json.trim_start().starts_with('[')
 }
 
 /// Parses the fields around the lists. An error of syntax comes first, wherever it is.

@@ -46,7 +46,8 @@ fn policy_set_with_errors_is_refused_with_all_of_them() {
         (r#"{"policies":[],"force":true}"#, "force: is not a known field; known are owner, clusterId, policies"),
         (r#"{"owner":"me","policies":[]}"#, "owner: must be one of builtin, files, api, operator"),
         ("{}", "missing field `policies`"),
-        ("[]", "must be an object with `owner`, `clusterId` and `policies`"),
+        ("7", "must be an object with `owner`, `clusterId` and `policies`"),
+        ("[]", r#"is a list; send it as {"policies": […]}"#),
     ] {
         let errors = set_errors(set);
         assert!(errors[0].to_string().starts_with(message), "{set}: {errors:?}");

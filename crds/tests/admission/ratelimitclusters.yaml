@@ -397,6 +397,11 @@
 - name: descriptor_with_two_sources
   spec: {version: 0.3.0, authorize: {descriptors: [{key: a, header: b, uri: true}]}}
   refused: 'give either header or uri'
+- name: descriptor_with_a_position
+  spec: {version: 0.4.0, authorize: {descriptors: [{key: ip, header: X-Forwarded-For, fromRight: 2}]}}
+- name: position_without_a_header
+  spec: {version: 0.4.0, authorize: {descriptors: [{key: a, uri: true, fromRight: 1}]}}
+  refused: 'fromRight needs a header'
 - name: descriptor_twice
   spec: {version: 0.3.0, authorize: {descriptors: [{key: a, header: b}, {key: a, uri: true}]}}
   refused: 'Duplicate value'

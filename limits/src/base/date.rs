@@ -1,6 +1,7 @@
 //! The date of a cluster: cluster time plus an offset from the log. Calendar windows, expiries and restores read it.
 
 mod set_backs;
+mod spellings;
 
 use std::fmt;
 

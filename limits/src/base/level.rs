@@ -353,6 +353,19 @@ impl Level {
     pub const fn matches_long_values(self) -> bool {
         self.0 >= ISOLATION
     }
+
+    /// An address is read with a port, a zone or a mask too, and a translated IPv4 address is that address. Before, the
+    /// former were text, and all clients of a translator were one IPv6 network.
+    #[inline]
+    pub const fn reads_address_forms(self) -> bool {
+        self.0 >= ISOLATION
+    }
+
+    /// The routes under `/rate` act in the domain that a request names. Before, they ignored it.
+    #[inline]
+    pub const fn rate_api_has_domains(self) -> bool {
+        self.0 >= ISOLATION
+    }
 }
 
 /// Level 4: counters, shares and refunds.

@@ -1,5 +1,7 @@
 //! IP addresses as values of descriptors: the networks of conditions, and keys that are counted by network.
 
+mod forms;
+
 use std::borrow::Cow;
 use std::fmt;
 use std::net::IpAddr;
@@ -7,6 +9,10 @@ use std::str::FromStr;
 
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
+
+pub use self::forms::ClientAddress;
+use self::forms::last_four;
+use crate::base::level::Level;
 
 /// The bits of an IPv6 address in front of the IPv4 address that it maps.
 const MAPPED_BITS: u8 = 96;
@@ -16,19 +22,14 @@ const MAPPED_BITS: u8 = 96;
 #[serde(from = "(IpAddr, u8)", into = "(IpAddr, u8)")]
 pub struct Network(IpNet);
 
-/// The address in a value, if that is one and nothing else.
-pub(crate) fn address_in(value: &str) -> Option<IpAddr> {
-    value.parse::<IpAddr>().ok().as_ref().map(IpAddr::to_canonical)
-}
-
 impl Network {
     /// The network of an address with this many bits, or with all that it has.
     pub(crate) fn of(address: IpAddr, bits: u8) -> Self {
         Self(IpNet::new(address, bits).map_or_else(|_| address.into(), |network| network.trunc()))
     }
 
-    pub fn contains(&self, address: IpAddr) -> bool {
-        self.0.contains(&address.to_canonical())
+    pub(crate) fn first(&self) -> IpAddr {
+        self.0.addr()
     }
 
     pub fn covers(&self, other: &Self) -> bool {
@@ -94,16 +95,33 @@ pub struct AddressKey {
 impl AddressKey {
     /// The network of an address, or any other value unchanged. A single address has no prefix length, so that its counter
     /// stays when a policy gets this key.
-    pub(crate) fn counted<'a>(&self, value: &'a str) -> Cow<'a, str> {
-        let Some(address) = address_in(value) else { return value.into() };
-        let network = Network::of(address, if address.is_ipv4() { self.ipv4_prefix } else { self.ipv6_prefix });
-        if network.bits() == network.0.max_prefix_len() { address.to_string() } else { network.to_string() }.into()
+    pub(crate) fn counted<'a>(&self, value: &'a str, level: Level) -> Cow<'a, str> {
+        let Some(address) = ClientAddress::parse(value, level) else { return value.into() };
+        let given = address.translated.unwrap_or(address.network);
+        let network = match given.first() {
+            IpAddr::V6(first) if level.reads_address_forms() && given.bits() == 128 => match first.segments() {
+                // Teredo (RFC 4380): the first half names the server, and the client's address is inverted.
+                [0x2001, 0, ..] => Network::of((!last_four(first)).into(), self.ipv4_prefix),
+                // NAT64 for local use (RFC 8215): each network chooses where the client's address is.
+                [0x64, 0xff9b, 1, ..] => given,
+                _ => self.widened(given),
+            },
+            _ => self.widened(given),
+        };
+        if network.bits() == network.0.max_prefix_len() { network.first().to_string() } else { network.to_string() }
+            .into()
+    }
+
+    fn widened(&self, given: Network) -> Network {
+        let prefix = if given.is_ipv6() { self.ipv6_prefix } else { self.ipv4_prefix };
+        Network::of(given.first(), prefix.min(given.bits()))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::level::ISOLATION;
 
     #[test]
     fn networks_have_one_spelling() {
@@ -127,14 +145,23 @@ mod tests {
     #[test]
     fn addresses_are_counted_by_network_and_other_values_as_text() {
         let key = AddressKey { key: "ip".to_owned(), ipv4_prefix: 32, ipv6_prefix: 64 };
-        for (value, counted) in [
-            ("1.2.3.4", "1.2.3.4"),
-            ("::ffff:1.2.3.4", "1.2.3.4"),
-            ("2001:DB8:0:1:a::b", "2001:db8:0:1::/64"),
-            ("1.2.3.4:80", "1.2.3.4:80"),
+        for (value, at_level_3, counted) in [
+            ("1.2.3.4", "1.2.3.4", "1.2.3.4"),
+            ("::ffff:1.2.3.4", "1.2.3.4", "1.2.3.4"),
+            ("2001:DB8:0:1:a::b", "2001:db8:0:1::/64", "2001:db8:0:1::/64"),
+            ("1.2.3.4:80", "1.2.3.4:80", "1.2.3.4"),
+            ("1.2.3.0/24", "1.2.3.0/24", "1.2.3.0/24"),
+            ("2001:db8:0:1:1::/80", "2001:db8:0:1:1::/80", "2001:db8:0:1::/64"),
+            ("64:ff9b::102:304", "64:ff9b::/64", "1.2.3.4"),
+            ("64:ff9b:1::102:304", "64:ff9b:1::/64", "64:ff9b:1::102:304"),
+            ("2001:0:4136:e378:8000:63bf:3fff:fdd2", "2001:0:4136:e378::/64", "192.0.2.45"),
+            ("unknown", "unknown", "unknown"),
         ] {
-            assert_eq!(key.counted(value), counted);
+            assert_eq!([ISOLATION - 1, ISOLATION].map(|level| key.counted(value, Level(level))), [at_level_3, counted]);
         }
-        assert_eq!(AddressKey { ipv4_prefix: 24, ..key }.counted("1.2.3.4"), "1.2.3.0/24");
+        let wide = AddressKey { ipv4_prefix: 24, ..key };
+        for value in ["1.2.3.4", "1.2.3.0/24", "1.2.3.128/25", "64:ff9b::1.2.3.4"] {
+            assert_eq!(wide.counted(value, Level(ISOLATION)), "1.2.3.0/24");
+        }
     }
 }

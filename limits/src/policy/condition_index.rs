@@ -8,8 +8,9 @@ use std::hash::BuildHasherDefault;
 
 use siphasher::sip128::SipHasher13;
 
+use crate::base::level::{LATEST, Level};
 use crate::base::step_count;
-use crate::policy::addresses::{Network, address_in};
+use crate::policy::addresses::{ClientAddress, Network};
 use crate::policy::{KeyMatch, ValueMatch};
 
 /// A hash map that is never iterated, so its order has no effect. Its keys come from policies, so it needs no random
@@ -71,11 +72,29 @@ impl KeyIndex {
         for (length, suffixes) in self.suffixes.range(..=value.len()) {
             all(value.get(value.len() - length..).and_then(|end| suffixes.get(end)));
         }
-        if let Some(address) = (!self.networks.is_empty()).then(|| address_in(value)).flatten() {
-            for ((_, bits), networks) in self.networks.range((address.is_ipv6(), 0)..=(address.is_ipv6(), u8::MAX)) {
-                all(networks.get(&Network::of(address, *bits)));
-            }
+        if !self.networks.is_empty() {
+            self.candidates_by_address(value, found);
         }
+    }
+
+    /// The latest level finds all that a lower one does.
+    fn candidates_by_address(&self, value: &str, found: &mut impl FnMut(u32)) {
+        match ClientAddress::parse(value, Level(LATEST)) {
+            Some(ClientAddress { network, translated: None }) => self.covering(network).for_each(found),
+            // A set may list both forms.
+            Some(ClientAddress { network, translated: Some(other) }) => {
+                self.covering(network).chain(self.covering(other)).collect::<BTreeSet<_>>().into_iter().for_each(found);
+            }
+            None => {}
+        }
+    }
+
+    fn covering(&self, inner: Network) -> impl Iterator<Item = u32> {
+        let sizes = self.networks.range((inner.is_ipv6(), 0)..=(inner.is_ipv6(), inner.bits()));
+        sizes
+            .filter_map(move |((_, bits), networks)| networks.get(&Network::of(inner.first(), *bits)))
+            .flatten()
+            .copied()
     }
 }
 

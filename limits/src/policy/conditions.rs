@@ -2,7 +2,8 @@
 
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::policy::addresses::{Network, address_in};
+use crate::base::level::{LATEST, Level};
+use crate::policy::addresses::{ClientAddress, Network};
 
 /// All but the first three need [`CLIENT_QUOTAS`](crate::base::level::CLIENT_QUOTAS).
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -36,7 +37,7 @@ fn negated<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Box<ValueMatch>
 }
 
 impl ValueMatch {
-    fn holds(&self, value: Option<&str>) -> bool {
+    fn holds(&self, value: Option<&str>, level: Level) -> bool {
         let Some(value) = value else { return matches!(self, Self::Not(_)) };
         match self {
             Self::Exact(text) => value == text,
@@ -44,16 +45,16 @@ impl ValueMatch {
             Self::Any => true,
             Self::In(texts) => texts.iter().any(|text| value == text),
             Self::Suffix(text) => value.ends_with(text),
-            Self::Cidr(networks) => smallest_network(networks, value).is_some(),
-            Self::Not(other) => !other.holds(Some(value)),
+            Self::Cidr(networks) => smallest_network(networks, value, level).is_some(),
+            Self::Not(other) => !other.holds(Some(value), level),
         }
     }
 }
 
 /// The bits of the smallest of these networks that contains the address in a value.
-fn smallest_network(networks: &[Network], value: &str) -> Option<u8> {
-    let address = address_in(value)?;
-    networks.iter().filter(|network| network.contains(address)).map(Network::bits).max()
+fn smallest_network(networks: &[Network], value: &str, level: Level) -> Option<u8> {
+    let address = ClientAddress::parse(value, level)?;
+    networks.iter().filter_map(|network| address.bits_in(network)).max()
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -63,9 +64,19 @@ pub struct KeyMatch {
 }
 
 impl KeyMatch {
-    /// Whether it holds for the value of its key; `None` if the descriptor lacks that key.
+    /// Whether it holds for the value of its key at the latest feature level; `None` if the descriptor lacks that key.
     pub fn holds(&self, value: Option<&str>) -> bool {
-        self.value.holds(value)
+        self.holds_at(value, Level(LATEST))
+    }
+
+    pub(crate) fn holds_at(&self, value: Option<&str>, level: Level) -> bool {
+        self.value.holds(value, level)
+    }
+
+    /// Whether it reads its value as an address.
+    pub(crate) fn is_on_address(&self) -> bool {
+        let positive = if let ValueMatch::Not(other) = &self.value { other } else { &self.value };
+        matches!(positive, ValueMatch::Cidr(_))
     }
 
     /// Whether a member below [`CLIENT_QUOTAS`](crate::base::level::CLIENT_QUOTAS) can read it.
@@ -79,8 +90,8 @@ pub(crate) fn value_of<'a>(entries: &'a [(String, String)], key: &str) -> Option
     entries.iter().find(|(name, _)| name == key).map(|(_, value)| value.as_str())
 }
 
-pub(crate) fn all_hold(conditions: &[KeyMatch], entries: &[(String, String)]) -> bool {
-    conditions.iter().all(|condition| condition.holds(value_of(entries, &condition.key)))
+pub(crate) fn all_hold(conditions: &[KeyMatch], entries: &[(String, String)], level: Level) -> bool {
+    conditions.iter().all(|condition| condition.holds_at(value_of(entries, &condition.key), level))
 }
 
 /// Decides between overrides: the greater one applies. Its fields are compared in order, and negations add to none.
@@ -97,13 +108,13 @@ pub(crate) struct Specificity {
 
 impl Specificity {
     /// `None` unless all conditions hold.
-    pub fn of(conditions: &[KeyMatch], entries: &[(String, String)]) -> Option<Self> {
+    pub fn of(conditions: &[KeyMatch], entries: &[(String, String)], level: Level) -> Option<Self> {
         let mut rank = Self::default();
         for condition in conditions {
             let value = value_of(entries, &condition.key);
             match &condition.value {
-                ValueMatch::Cidr(networks) => rank.bits += usize::from(smallest_network(networks, value?)?),
-                _ if !condition.holds(value) => return None,
+                ValueMatch::Cidr(networks) => rank.bits += usize::from(smallest_network(networks, value?, level)?),
+                _ if !condition.holds_at(value, level) => return None,
                 ValueMatch::Exact(_) | ValueMatch::In(_) => rank.exact += 1,
                 ValueMatch::Prefix(text) | ValueMatch::Suffix(text) => rank.bytes += text.len(),
                 ValueMatch::Any => {}

@@ -20,7 +20,7 @@ use self::calendar::Calendar;
 pub use self::conditions::{KeyMatch, ValueMatch};
 use self::stored::StoredLimit;
 use crate::base::codec;
-use crate::base::level::{CLIENT_QUOTAS, ISOLATION, RESERVATIONS};
+use crate::base::level::{CLIENT_QUOTAS, ISOLATION, Level, RESERVATIONS};
 
 /// The name of a policy or of an override: a namespace and a name, both DNS labels or subdomains of at most 253 bytes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -176,10 +176,10 @@ impl Policy {
 
     /// The value of a `count_by` key as it identifies a counter: the network of an address, the counted part of a
     /// [long value](long_value), or the value itself.
-    pub fn counted_value<'a>(&self, key: &str, value: &'a str) -> Cow<'a, str> {
+    pub fn counted_value<'a>(&self, key: &str, value: &'a str, level: Level) -> Cow<'a, str> {
         let value = long_value::counted(value);
         let addresses = self.options.addresses.iter().find(|addresses| addresses.key == key);
-        addresses.map_or(Cow::Borrowed(value), |addresses| addresses.counted(value))
+        addresses.map_or(Cow::Borrowed(value), |addresses| addresses.counted(value, level))
     }
 
     /// Whether all requests of a counter have the same value for this key.

@@ -156,7 +156,7 @@ impl Rules {
         &self.date
     }
 
-    pub(crate) fn level(&self) -> Level {
+    pub fn level(&self) -> Level {
         self.level
     }
 
@@ -290,6 +290,8 @@ struct DomainIndex {
     policies: Vec<IndexedPolicy>,
     regular: ConditionIndex,
     fallback: ConditionIndex,
+    /// The keys that its policies read as addresses.
+    address_keys: BTreeSet<String>,
 }
 
 struct IndexedPolicy {
@@ -313,7 +315,8 @@ impl DomainIndex {
                 (number, policy.matches.as_slice(), policy.count_by.as_slice())
             }))
         };
-        Some(Self { revision, regular: index(false), fallback: index(true), policies })
+        let address_keys = policies.iter().flat_map(|it| keys::address_keys(&it.policy)).cloned().collect();
+        Some(Self { revision, regular: index(false), fallback: index(true), address_keys, policies })
     }
 
     fn begin(&self) -> Matched {
@@ -370,12 +373,12 @@ impl IndexedPolicy {
     /// The charge of a descriptor; `None` when the policy does not match it.
     fn charge(&self, descriptor: &Descriptor, hits: i64, rules: &Rules) -> Option<Charge> {
         let (entries, policy) = (&descriptor.entries, &self.policy);
-        if !all_hold(&policy.matches, entries) {
+        if !all_hold(&policy.matches, entries, rules.level) {
             return None;
         }
         let mut values = SmallVec::<[Cow<'_, str>; 2]>::new();
         for key in &policy.count_by {
-            values.push(policy.counted_value(key, value_of(entries, key)?));
+            values.push(policy.counted_value(key, value_of(entries, key)?, rules.level));
         }
         let ((resolved, is_exempt), mut counters) = (self.resolve(entries, rules), SmallVec::new());
         for identity in if is_exempt { &[] } else { self.identities.as_slice() } {
@@ -398,7 +401,7 @@ impl IndexedPolicy {
                 return;
             };
             let own = Overridden::Inline(index);
-            if let Some(rank) = Specificity::of(&over.matches, entries)
+            if let Some(rank) = Specificity::of(&over.matches, entries, rules.level)
                 && best.is_none_or(|(other, first, _)| rank > other || (rank == other && own < first))
             {
                 best = Some((rank, own, over.is_exempt()));
@@ -410,8 +413,9 @@ impl IndexedPolicy {
             return (resolved, is_exempt);
         };
         resolved.overrides_revision = rules.overrides.revision_of(row);
-        let best_object =
-            |after| rules.overrides.best(row, entries, after).filter(|(rank, ..)| Some(*rank) > inline_rank);
+        let best_object = |after| {
+            rules.overrides.best(row, entries, after, rules.level).filter(|(rank, ..)| Some(*rank) > inline_rank)
+        };
         let Some((_, id, object)) = best_object(None) else { return (resolved, is_exempt) };
         resolved.overridden = Overridden::Object(id);
         if object.expires_at.is_some() && rules.level.retries_after_expiry() {
@@ -440,6 +444,7 @@ fn identity(secret: &[u8; 16], policy: &Policy, limit: &Limit) -> SipHasher13 {
 }
 
 mod in_steps;
+mod keys;
 mod misses;
 #[cfg(test)]
 mod tests;

@@ -9,17 +9,19 @@ use quorate_node_replica::admission::{Unavailable, Verdict};
 use quorate_node_replica::node::Node;
 use quorate_node_replica::span::{Span, in_span};
 
+use crate::address_list::{ListWarning, is_list};
 use crate::metrics::{DoorMetrics, Metrics};
 
 pub(super) struct Caller {
     node: Arc<Node<Tokio>>,
     metrics: DoorMetrics,
+    pub list_warning: ListWarning,
 }
 
 impl Caller {
     /// The callers of the API that metrics name `api`.
     pub fn of(api: &'static str, node: &Arc<Node<Tokio>>, metrics: &Metrics) -> Self {
-        Self { node: Arc::clone(node), metrics: metrics.door(api) }
+        Self { node: Arc::clone(node), metrics: metrics.door(api), list_warning: ListWarning::default() }
     }
 
     pub fn feature_level(&self) -> Level {
@@ -41,6 +43,9 @@ impl Caller {
         let decision =
             in_span(Span::step("admission"), limiter.decide(request, deadline.saturating_sub(since.elapsed()))).await;
         self.count(since, &decision);
+        if let Ok(verdict) = &decision {
+            self.check_addresses(request, verdict);
+        }
         decision
     }
 
@@ -49,8 +54,11 @@ impl Caller {
         let since = Instant::now();
         let decisions = in_span(Span::step("admission"), self.node.limiter().decide_all(requests, deadline)).await;
         let elapsed = since.elapsed();
-        for decision in &decisions {
+        for (request, decision) in requests.iter().zip(&decisions) {
             self.count_after(elapsed, decision);
+            if let Ok(verdict) = decision {
+                self.check_addresses(request, verdict);
+            }
         }
         decisions
     }
@@ -58,6 +66,18 @@ impl Caller {
     /// Counts the decision for a request that arrived at `since`.
     pub fn count(&self, since: Instant, decision: &Result<Verdict, Unavailable>) {
         self.count_after(since.elapsed(), decision);
+    }
+
+    /// Reports values that should be addresses and are not: their limit may have no effect, and nothing else would show it.
+    pub fn check_addresses(&self, request: &Request, verdict: &Verdict) {
+        let invalid = verdict.invalid_addresses(request);
+        if invalid.is_empty() {
+            return;
+        }
+        self.metrics.invalid_addresses.inc();
+        if let Some((key, _)) = invalid.into_iter().find(|(_, value)| is_list(value)) {
+            self.list_warning.log(&request.domain, key);
+        }
     }
 
     fn count_after(&self, elapsed: Duration, decision: &Result<Verdict, Unavailable>) {

@@ -10,6 +10,7 @@
 
 mod accept;
 pub mod access;
+mod address_list;
 mod caller;
 pub mod connections;
 mod gateway_value;

@@ -135,6 +135,7 @@ mod tests {
             exempt: false,
             limits: vec![limit],
             warnings: Vec::new(),
+            override_keys: Vec::new(),
         };
         let answer = ExplainAnswer {
             admitted: false,

@@ -95,12 +95,12 @@ fn clients(usage: &UsageAnswer, rates: &BTreeMap<String, u64>) -> String {
         };
         rows.push(vec![name, admitted.to_string(), policy.denied.to_string(), String::new(), rate]);
         for client in policy.clients.iter().take(CLIENTS_MAX) {
-            let (admitted, denied) = (client.hits - client.denied, client.denied);
+            let certain = |hits: u64| if policy.error == 0 { hits.to_string() } else { format!(">= {hits}") };
             rows.push(vec![
                 format!("  {}", client_name(&client.client)),
-                admitted.to_string(),
-                denied.to_string(),
-                client.near_limit.to_string(),
+                certain(client.admitted_min(policy.error)),
+                certain(client.denied),
+                certain(client.near_limit),
                 String::new(),
             ]);
         }
@@ -110,8 +110,8 @@ fn clients(usage: &UsageAnswer, rates: &BTreeMap<String, u64>) -> String {
     if more > 0 {
         let _ = writeln!(text, "… and {more} more policies");
     }
-    if let Some(error @ 1..) = usage.policies.iter().take(POLICIES_MAX).map(|policy| policy.error).max() {
-        let _ = writeln!(text, "the hits of a client may be wrong by up to {error}");
+    if usage.policies.iter().take(POLICIES_MAX).any(|policy| policy.error > 0) {
+        let _ = writeln!(text, ">= marks lower bounds: these policies have too many clients to count each");
     }
     let minutes = usage.seconds.div_ceil(60);
     let _ = write!(text, "in the last {minutes} min, from {} of {} members", usage.reporting, usage.members);
@@ -150,9 +150,9 @@ mod tests {
         let expected = "\
 POLICY AND CLIENTS  ADMITTED  DENIED  NEAR LIMIT  PER SECOND
 shop/p                    98       2                      40
-  client_id=a             98       2           9
+  client_id=a          >= 97    >= 2        >= 9
 … and 7 more policies
-the hits of a client may be wrong by up to 1
+>= marks lower bounds: these policies have too many clients to count each
 in the last 10 min, from 2 of 3 members; 1 restarted and lost earlier counts
 ";
         assert_eq!(clients(&usage(100), &rates), expected);

@@ -71,7 +71,8 @@ pub struct ServeArgs {
     /// Whether the data port serves a page about the cluster at /ui [default: true, but false in a pod]
     #[arg(long, env = "UI", value_name = "BOOL", hide_env_values = true)]
     pub ui: Option<String>,
-    /// What /v1/authorize counts requests by: key=header:NAME or key=uri, separated by commas
+    /// What /v1/authorize counts requests by: key=header:NAME or key=uri, separated by commas. key=header:NAME:-2 takes the
+    /// second entry from the right of a list such as X-Forwarded-For
     /// [default: client_id=header:X-Client-Id]
     #[arg(long, env = "AUTHORIZE_DESCRIPTORS", value_name = "KEY=SOURCE,...", hide_env_values = true)]
     pub authorize_descriptors: Option<String>,

@@ -4,6 +4,7 @@
 //! exclusively.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 
+mod addresses;
 mod authorize;
 mod backup_clocks;
 mod backup_holders;
@@ -22,6 +23,7 @@ mod disks;
 mod dns;
 mod drain;
 mod envoy_rls;
+mod everyday_input;
 mod exactness;
 mod failover;
 mod feature_level;

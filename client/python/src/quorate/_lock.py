@@ -59,7 +59,9 @@ class Lock(Holding):
         """Who holds the lock, as others see it."""
         self._wait = math.inf if wait is None else check_seconds("wait", wait)
         self._domain = domain
-        self._path = f"/v1/locks/{quote(name, safe='')}"
+        # httpx would resolve these two as a relative path.
+        segment = "%2E" * len(name) if name in (".", "..") else quote(name, safe="")
+        self._path = f"/v1/locks/{segment}"
         # The id distinguishes the locks of one owner, so several threads may use the same name.
         self._body: dict[str, Any] = {"owner": self.owner, "id": id, "domain": domain, "ttl": duration(ttl)}
         self._body.update(permits=whole(permits), lockDelay=duration(check_seconds("lock_delay", lock_delay)))

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::Rules;
+use crate::base::level::Level;
 use crate::policy::conditions::value_of;
 use crate::policy::quota_override::QuotaOverride;
 use crate::policy::request::{Descriptor, Request};
@@ -24,7 +25,8 @@ impl Rules {
     /// The `QuotaOverride`s of a policy whose conditions hold for a descriptor, in no particular order. Some may repeat.
     pub fn matching_overrides(&self, policy: &Policy, descriptor: &Descriptor) -> impl Iterator<Item = QuotaOverride> {
         let row = self.table.find(&policy.name).into_iter();
-        row.flat_map(|(_, row)| self.overrides.matching(row, &descriptor.entries)).map(|(.., definition)| definition)
+        row.flat_map(|(_, row)| self.overrides.matching(row, &descriptor.entries, self.level))
+            .map(|(.., definition)| definition)
     }
 
     /// The policies of the request's domain that do not apply to it, in the order of their ids.
@@ -38,11 +40,11 @@ impl Rules {
 
 impl<'a> Miss<'a> {
     /// Why a policy does not apply. It must be [unmatched](Rules::unmatched).
-    pub fn of(policy: &'a Policy, request: &'a Request) -> Self {
+    pub fn of(policy: &'a Policy, request: &'a Request, level: Level) -> Self {
         if policy.enforcement == Enforcement::Disabled {
             return Self::Disabled;
         }
-        let misses = request.descriptors.iter().map(|descriptor| first_miss(policy, descriptor));
+        let misses = request.descriptors.iter().map(|descriptor| first_miss(policy, descriptor, level));
         // The descriptor that comes closest explains most.
         match misses.max_by_key(|miss| miss.as_ref().map_or(usize::MAX, |(met, _)| *met)) {
             Some(Some((_, miss))) => miss,
@@ -52,10 +54,10 @@ impl<'a> Miss<'a> {
 }
 
 /// How many requirements of the policy a descriptor meets before the first that it does not.
-fn first_miss<'a>(policy: &'a Policy, descriptor: &'a Descriptor) -> Option<(usize, Miss<'a>)> {
+fn first_miss<'a>(policy: &'a Policy, descriptor: &'a Descriptor, level: Level) -> Option<(usize, Miss<'a>)> {
     let conditions = policy.matches.iter().map(|condition| {
         let value = value_of(&descriptor.entries, &condition.key);
-        (!condition.holds(value)).then_some(Miss::Condition(condition, value))
+        (!condition.holds_at(value, level)).then_some(Miss::Condition(condition, value))
     });
     let keys =
         policy.count_by.iter().map(|key| value_of(&descriptor.entries, key).is_none().then_some(Miss::NoKey(key)));

@@ -57,7 +57,9 @@ fn holds(condition: &ValueMatch, value: Option<&String>) -> bool {
 fn bits(networks: &[crate::Network], value: &str) -> Option<usize> {
     let listed = NETWORKS.iter().filter(|(text, _)| networks.contains(&text.parse().unwrap()));
     let containing = listed.filter(|(_, addresses)| addresses.contains(&value));
-    containing.map(|(text, _)| text.split_once('/').unwrap().1.parse().unwrap()).max()
+    // An IPv4 network determines the prefix of NAT64 too.
+    let before = |network: &str| if value == NAT64 && network.contains('.') { 96 } else { 0 };
+    containing.map(|(text, _)| before(text) + text.split_once('/').unwrap().1.parse::<usize>().unwrap()).max()
 }
 
 /// The override that applies, and whether it is an exemption.
@@ -82,14 +84,30 @@ fn most_specific(rules: &Rules, policy: &Policy, descriptor: &Descriptor) -> (Ov
 }
 
 /// Networks, and the `VALUES` in each.
-const NETWORKS: [(&str, &[&str]); 4] = [
-    ("0.0.0.0/0", &["10.0.0.1", "::ffff:10.1.0.1"]),
-    ("10.0.0.0/8", &["10.0.0.1", "::ffff:10.1.0.1"]),
-    ("10.0.0.0/16", &["10.0.0.1"]),
+const NETWORKS: [(&str, &[&str]); 5] = [
+    ("0.0.0.0/0", &["10.0.0.1", "::ffff:10.1.0.1", "10.0.0.1:80", "10.0.0.0/12", NAT64]),
+    ("10.0.0.0/8", &["10.0.0.1", "::ffff:10.1.0.1", "10.0.0.1:80", "10.0.0.0/12", NAT64]),
+    ("10.0.0.0/16", &["10.0.0.1", "10.0.0.1:80", NAT64]),
     ("fd00::/8", &["fd00::1"]),
+    ("64:ff9b::/96", &[NAT64]),
 ];
+const NAT64: &str = "64:ff9b::a00:1";
 const KEYS: [&str; 3] = ["client_id", "path", "plan"];
-const VALUES: [&str; 10] = ["", "a", "ab", "abc", "b", "ä", "äb", "10.0.0.1", "::ffff:10.1.0.1", "fd00::1"];
+const VALUES: [&str; 13] = [
+    "",
+    "a",
+    "ab",
+    "abc",
+    "b",
+    "ä",
+    "äb",
+    "10.0.0.1",
+    "::ffff:10.1.0.1",
+    "fd00::1",
+    "10.0.0.1:80",
+    "10.0.0.0/12",
+    NAT64,
+];
 
 fn key() -> impl Strategy<Value = String> {
     prop::sample::select(&KEYS).prop_map(str::to_owned)
@@ -201,7 +219,7 @@ proptest! {
                 let others = domain.filter(|(id, ..)| !applied.contains(id)).map(|(_, _, _, policy)| policy);
                 prop_assert!(others.eq(rules.unmatched(request)));
                 for policy in rules.unmatched(request) {
-                    let miss = Miss::of(policy, request);
+                    let miss = Miss::of(policy, request, rules.level);
                     let is_needless =
                         request.descriptors.is_empty() || policy.options.fallback && !applied.is_empty();
                     prop_assert!(miss != Miss::NotNeeded || is_needless, "{policy:?} would apply to {request:?}");
@@ -242,6 +260,18 @@ fn valued(rules: &Rules, request: &Request) -> Vec<(Charge, Vec<String>)> {
 
 fn counter_of(policy: Policy, request: &Request) -> SmallVec<[CounterId; 2]> {
     World::new(vec![policy]).machine.rules().match_request(request).charges.remove(0).counters
+}
+
+#[test]
+fn conditions_read_the_forms_of_an_address_only_from_level_4() {
+    let networks = ["10.0.0.0/8", "64:ff9b::b00:0/104"].map(|it| it.parse().unwrap()).into();
+    let matches = vec![KeyMatch { key: "client_id".to_owned(), value: ValueMatch::Cidr(networks) }];
+    let mut world = World::new(vec![Policy { matches, ..policy("p") }]);
+    for (level, expected) in [(3, [1, 1, 0, 0, 0]), (4, [1, 1, 1, 1, 0])] {
+        world.raise(level);
+        let values = ["10.0.0.1", "64:ff9b::11.0.0.1", NAT64, "10.0.0.1:80", "10.0.0.0/7"];
+        assert_eq!(values.map(|it| world.machine.rules().match_request(&client(it, 1)).charges.len()), expected);
+    }
 }
 
 #[test]

@@ -15,10 +15,11 @@ use siphasher::sip::SipHasher13;
 
 use crate::base::codec;
 use crate::base::indexes::{change_sum, set_member};
+use crate::base::level::{LATEST, Level};
 use crate::base::step_count;
 use crate::log::overrides::{ALIKE_MAX, OverrideRefusal, SHAPES_MAX};
 use crate::policy::PolicyKey;
-use crate::policy::addresses::{Network, address_in};
+use crate::policy::addresses::{ClientAddress, Network};
 use crate::policy::conditions::{KeyMatch, ValueMatch, value_of};
 use crate::policy::quota_override::{OverrideId, QuotaOverride};
 
@@ -54,7 +55,7 @@ pub(super) struct MatchIndex {
     shapes: OrdMap<(PolicyKey, IndexShape), u64>,
     hashes: OrdSet<(u64, OverrideId)>,
     shape_bytes: u64,
-    /// See [`Level::indexes_overrides_in_any_order`](crate::base::level::Level::indexes_overrides_in_any_order).
+    /// See [`Level::indexes_overrides_in_any_order`].
     pub chooses_lists: bool,
 }
 
@@ -127,6 +128,12 @@ impl MatchIndex {
             .filter_map(move |shape| hash_of(policy, shape, entries))
             .flat_map(|hash| self.under(hash))
             .inspect(|_| step_count::add())
+    }
+
+    /// The keys of the indexed conditions of a policy's overrides, and whether each is read as an address. Some repeat.
+    pub fn keys(&self, policy: PolicyKey) -> impl Iterator<Item = (&str, bool)> {
+        let parts = self.shapes_of(policy).flatten();
+        parts.map(|(key, cut)| (key.as_str(), matches!(cut, ValueCut::Ipv4(_) | ValueCut::Ipv6(_))))
     }
 
     fn shapes_of(&self, policy: PolicyKey) -> impl Iterator<Item = &IndexShape> {
@@ -214,7 +221,9 @@ fn hash_of(policy: PolicyKey, shape: &IndexShape, entries: &[(String, String)]) 
             ValueCut::Prefix(length) => bytes.get(..length)?,
             ValueCut::Suffix(length) => &bytes[bytes.len().checked_sub(length)?..],
             ValueCut::Ipv4(bits) | ValueCut::Ipv6(bits) => {
-                *network = codec::encode(&Network::of(address_in(value)?, bits));
+                // The latest level finds all that a lower one does.
+                let address = ClientAddress::parse(value, Level(LATEST))?.in_family(*cut == ValueCut::Ipv6(bits))?;
+                *network = codec::encode(&Network::of(address.first(), bits));
                 network
             }
         };

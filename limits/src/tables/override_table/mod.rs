@@ -26,6 +26,7 @@ use self::index::MatchIndex;
 pub use self::listing::{Digest, OverrideFilter, StoredOverride};
 pub(crate) use self::stored::StoredOverrides;
 use crate::base::date::Date;
+use crate::base::level::Level;
 use crate::base::time::ClusterTime;
 use crate::policy::conditions::Specificity;
 use crate::policy::quota_override::{self, Overridden, OverrideId, QuotaOverride};
@@ -100,8 +101,10 @@ impl OverrideTable {
         row: &PolicyRow,
         entries: &[(String, String)],
         after: Option<Date>,
+        level: Level,
     ) -> Option<(Specificity, OverrideId, QuotaOverride)> {
-        let lasting = self.matching(row, entries).filter(|(.., it)| it.expires_at.is_none() || it.expires_at > after);
+        let lasting =
+            self.matching(row, entries, level).filter(|(.., it)| it.expires_at.is_none() || it.expires_at > after);
         let fitting = lasting.filter(|(.., it)| quota_override::check(&it.limits, &row.policy).is_ok());
         fitting.max_by(|one, other| one.0.cmp(&other.0).then_with(|| other.2.name.cmp(&one.2.name)))
     }
@@ -111,14 +114,20 @@ impl OverrideTable {
         &self,
         row: &PolicyRow,
         entries: &[(String, String)],
+        level: Level,
     ) -> impl Iterator<Item = (Specificity, OverrideId, QuotaOverride)> {
         self.index.candidates(row.key, entries).filter_map(move |id| {
-            let entry = self.entries.get(id).filter(|entry| prefilter::may_match(entry.encoded(), entries))?;
+            let entry = self.entries.get(id).filter(|entry| prefilter::may_match(entry.encoded(), entries, level))?;
             let definition = entry.definition().filter(|it| !self.is_expiring(it.expires_at))?;
-            let (rank, policy) = (Specificity::of(&definition.matches, entries)?, &row.policy.name);
+            let (rank, policy) = (Specificity::of(&definition.matches, entries, level)?, &row.policy.name);
             (definition.name.namespace == policy.namespace && definition.policy == policy.name)
                 .then_some((rank, id, definition))
         })
+    }
+
+    /// The keys by which the overrides of a policy select requests, and whether each is read as an address. Some repeat.
+    pub(crate) fn keys(&self, row: &PolicyRow) -> impl Iterator<Item = (&str, bool)> {
+        self.index.keys(row.key)
     }
 
     /// Loads overrides that are about to be used into the processor's cache, like [`Counters::warm`](super::counters::Counters::warm).

@@ -3,6 +3,7 @@
 use postcard::take_from_bytes;
 
 use super::entry::OverrideHead;
+use crate::base::level::Level;
 use crate::policy::conditions::{KeyMatch, value_of};
 
 /// A smaller override is decoded at once: it is cheap, and most candidates match.
@@ -13,11 +14,11 @@ const NOT: u8 = 6;
 
 /// False only if a condition of the encoded override does not hold.
 #[inline]
-pub(super) fn may_match(encoded: &[u8], entries: &[(String, String)]) -> bool {
-    encoded.len() <= DECODED_BYTES_MAX || all_hold(encoded, entries).unwrap_or(true)
+pub(super) fn may_match(encoded: &[u8], entries: &[(String, String)], level: Level) -> bool {
+    encoded.len() <= DECODED_BYTES_MAX || all_hold(encoded, entries, level).unwrap_or(true)
 }
 
-fn all_hold(encoded: &[u8], entries: &[(String, String)]) -> Option<bool> {
+fn all_hold(encoded: &[u8], entries: &[(String, String)], level: Level) -> Option<bool> {
     let ((_, count), mut rest) = take_from_bytes::<(OverrideHead<'_>, usize)>(encoded).ok()?;
     for _ in 0..count {
         let (key, condition) = take_from_bytes::<&str>(rest).ok()?;
@@ -25,7 +26,7 @@ fn all_hold(encoded: &[u8], entries: &[(String, String)]) -> Option<bool> {
         let (holds, after) = match condition {
             [IN, list @ ..] => contains(list, value)?,
             [NOT, IN, list @ ..] => contains(list, value).map(|(is_found, after)| (!is_found, after))?,
-            _ => take_from_bytes::<KeyMatch>(rest).ok().map(|(it, after)| (it.holds(value), after))?,
+            _ => take_from_bytes::<KeyMatch>(rest).ok().map(|(it, after)| (it.holds_at(value, level), after))?,
         };
         if !holds {
             return Some(false);
@@ -50,6 +51,7 @@ fn contains<'a>(list: &'a [u8], value: Option<&str>) -> Option<(bool, &'a [u8])>
 mod tests {
     use super::*;
     use crate::base::codec;
+    use crate::base::level::LATEST;
     use crate::testing::quota_override;
     use crate::{QuotaOverride, ValueMatch};
 
@@ -69,8 +71,8 @@ mod tests {
             let encoded = codec::encode(&QuotaOverride { matches: matches.to_vec(), ..quota_override("o", "p", 1) });
             for (x, y, key) in values.iter().flat_map(|x| values.iter().flat_map(move |y| [(x, y, "x"), (x, y, "z")])) {
                 let entries = [(key.to_owned(), (*x).to_owned()), ("y".to_owned(), (*y).to_owned())];
-                let expected = crate::policy::conditions::all_hold(&matches, &entries);
-                assert_eq!(all_hold(&encoded, &entries), Some(expected), "{matches:?} {entries:?}");
+                let expected = crate::policy::conditions::all_hold(&matches, &entries, Level(LATEST));
+                assert_eq!(all_hold(&encoded, &entries, Level(LATEST)), Some(expected), "{matches:?} {entries:?}");
             }
         }
     }

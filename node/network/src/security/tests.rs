@@ -135,12 +135,23 @@ fn certificates_that_nodes_cannot_use_are_refused_with_the_name_of_the_file() {
         (with(1, Some(b"secret")), "tls.key contains no private key"),
         (with(1, other[1].as_deref()), "tls.crt and tls.key cannot be used"),
         (with(2, None), "ca.crt is missing"),
+        (with(2, Some(b"")), "ca.crt is missing or empty"),
         (with(3, Some(b"maybe")), "mode must be accept, send or require"),
         (client, "tls.crt must contain a URI like quorate://NAMESPACE/CLUSTER/node"),
     ] {
         let error = Tls::for_peers(&files).map(|_| ()).unwrap_err().to_string();
         assert!(error.contains(expected) && !error.contains("secret"), "{error}");
         assert!(!error.contains("115, 101, 99"), "nor as bytes: {error}");
+    }
+}
+
+#[test]
+fn empty_ca_file_for_clients_is_like_none() {
+    let authority = Authority::new("edge").unwrap();
+    let mut files = files(&authority, &identity("edge", Part::Node), LEAF_VALID, &[&authority], "require");
+    for (content, is_valid) in [("", true), ("\u{feff}\r\n", true), ("not a certificate", false)] {
+        files[2] = Some(content.into());
+        assert_eq!(Tls::for_clients(&files).is_ok(), is_valid, "{content:?}");
     }
 }
 

@@ -91,10 +91,12 @@ impl Files {
         if key.contains("BEGIN ENCRYPTED") || key.contains(",ENCRYPTED") {
             return Err("tls.key is encrypted; store it without a passphrase, as `openssl pkey` does".to_owned());
         }
+        // Issuers that do not know their CA write an empty file.
+        let has_authorities = authorities.as_ref().is_some_and(|pem| !decode_lossy(pem).trim().is_empty());
         Ok(Self {
             mode: mode.as_ref().map_or(Ok(Mode::Require), |mode| decode_lossy(mode).parse())?,
             key: PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(|_| "tls.key contains no private key in PEM")?,
-            authorities: if authorities.is_some() { certificates(authorities, "ca.crt")? } else { Vec::new() },
+            authorities: if has_authorities { certificates(authorities, "ca.crt")? } else { Vec::new() },
             chain,
             own,
             fingerprint: fingerprint(contents.iter().map(Option::as_deref)),
@@ -196,7 +198,7 @@ impl Tls {
         let identity = identity.ok_or("tls.crt must contain a URI like quorate://NAMESPACE/CLUSTER/node")?;
         let roots = files.roots()?;
         if roots.is_empty() {
-            return Err("ca.crt is missing: nodes need it to check each other".into());
+            return Err("ca.crt is missing or empty: nodes need it to check each other".into());
         }
         let refusal = check_for_peers(&files.chain, Arc::clone(&roots)).err();
         let clients = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider()).build();

@@ -160,6 +160,11 @@ impl Verdict {
         usage.note(&self.rules, request, &self.matched, &self.decision);
     }
 
+    /// See [`Rules::invalid_addresses`].
+    pub fn invalid_addresses<'a>(&self, request: &'a Request) -> Vec<&'a (String, String)> {
+        self.rules.invalid_addresses(request, &self.matched)
+    }
+
     /// The rules on which it is based.
     pub fn rules(&self) -> &Arc<Rules> {
         &self.rules

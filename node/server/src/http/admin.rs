@@ -6,15 +6,15 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, Response, StatusCode};
 use quorate_api::http::{
-    BootstrapAnswer, BootstrapBody, DecommissionAnswer, DecommissionState, HexId, PolicyChanged, TransferAnswer,
-    TransferBody, parse_body, policy_ref,
+    BootstrapAnswer, BootstrapBody, DecommissionAnswer, DecommissionState, HexId, TransferAnswer, TransferBody,
+    Warning, Written, parse_body, policy_ref,
 };
 use quorate_api::{ParsedSet, SET_BYTES_MAX, SetError, parse_policy, parse_policy_set};
 use quorate_limits::{DecommissionOutcome, Owner, Policy, PolicyChange, PolicyConflict, PolicyName, PolicyOutcome};
 use quorate_node_replica::admission::UnavailableReason;
 use quorate_node_replica::membership::bootstrap::NODES_MAX;
 
-use super::admin_requests::{check_same_name, in_turn, is_yaml, other_cluster, unknown};
+use super::admin_requests::{check_same_name, in_turn, is_yaml, other_cluster, unknown, warnings};
 use super::answer::{BoundedBody, HandlerResult, PathParts, bad_body, bad_request};
 use super::overrides::changes::{apply_set, plan_set, refuse_set};
 use super::{CHANGE_DEADLINE, Doors, SharedDoors, answer};
@@ -31,7 +31,9 @@ pub(super) async fn put_policy(
     };
     let policy = parsed.map_err(bad_body)?;
     check_same_name(&policy.name, &PolicyName { namespace, name })?;
-    Ok(change(&doors, PolicyChange::Put(Owner::Api, vec![policy])).await)
+    let policies = vec![policy];
+    let warnings = warnings(&doors, Owner::Api, &policies, &[]);
+    Ok(change(&doors, PolicyChange::Put(Owner::Api, policies), warnings).await)
 }
 
 /// `DELETE /v1/policies/{ns}/{name}`: succeeds too if the policy does not exist.
@@ -39,7 +41,7 @@ pub(super) async fn delete_policy(
     State(doors): SharedDoors,
     PathParts((namespace, name)): PathParts<(String, String)>,
 ) -> Response<Body> {
-    change(&doors, PolicyChange::Delete(Owner::Api, vec![PolicyName { namespace, name }])).await
+    change(&doors, PolicyChange::Delete(Owner::Api, vec![PolicyName { namespace, name }]), Vec::new()).await
 }
 
 /// `POST /v1/policies:apply`: replaces all policies of an owner, or adds to them, in one revision. It does the same
@@ -56,12 +58,16 @@ pub(super) async fn apply_policies(
         Err(SetError::Invalid(errors)) => return Err(bad_body(errors)),
         Err(SetError::TooLarge(size)) => return Ok(unknown(UnavailableReason::TooLarge(size))),
         Err(SetError::TooMany) => {
-            return Ok(to_response(&PolicyOutcome::Conflict(PolicyConflict::TooMany { max: Policy::COUNT_MAX })));
+            return Ok(to_response(
+                &PolicyOutcome::Conflict(PolicyConflict::TooMany { max: Policy::COUNT_MAX }),
+                Vec::new(),
+            ));
         }
     };
     if let Some(conflict) = other_cluster(&doors, "set", cluster_id.as_deref()) {
         return Ok(conflict);
     }
+    let warnings = warnings(&doors, owner, &policies, overrides.as_deref().unwrap_or_default());
     let overrides = match plan_set(&doors, owner, overrides, prune).await {
         Ok(change) => change,
         Err(refusal) => return Ok(*refusal),
@@ -70,7 +76,7 @@ pub(super) async fn apply_policies(
     let overrides = match overrides {
         Some(overrides) if limiter.commits_sets_whole() => {
             return Ok(match limiter.change_set(policies, prune, overrides, CHANGE_DEADLINE).await {
-                Ok(Ok(outcome)) => to_response(&outcome),
+                Ok(Ok(outcome)) => to_response(&outcome, warnings),
                 Ok(Err(refusal)) => refuse_set(&refusal),
                 Err(unavailable) => unknown(unavailable.reason),
             });
@@ -79,8 +85,10 @@ pub(super) async fn apply_policies(
     };
     let wanted = if prune { PolicyChange::ReplaceAll } else { PolicyChange::Put };
     Ok(match (limiter.change_policies(wanted(owner, policies), CHANGE_DEADLINE).await, overrides) {
-        (Ok(PolicyOutcome::Applied { revision }), Some(overrides)) => apply_set(&doors, overrides, revision).await,
-        (Ok(outcome), _) => to_response(&outcome),
+        (Ok(PolicyOutcome::Applied { revision }), Some(overrides)) => {
+            apply_set(&doors, overrides, Written { revision, warnings }).await
+        }
+        (Ok(outcome), _) => to_response(&outcome, warnings),
         (Err(unavailable), _) => unknown(unavailable.reason),
     })
 }
@@ -141,16 +149,16 @@ pub(super) async fn bootstrap(
     })
 }
 
-async fn change(doors: &Doors, change: PolicyChange) -> Response<Body> {
+async fn change(doors: &Doors, change: PolicyChange, warnings: Vec<Warning>) -> Response<Body> {
     match doors.node.limiter().change_policies(change, CHANGE_DEADLINE).await {
-        Ok(outcome) => to_response(&outcome),
+        Ok(outcome) => to_response(&outcome, warnings),
         Err(unavailable) => unknown(unavailable.reason),
     }
 }
 
-fn to_response(outcome: &PolicyOutcome) -> Response<Body> {
+fn to_response(outcome: &PolicyOutcome, warnings: Vec<Warning>) -> Response<Body> {
     match outcome {
-        PolicyOutcome::Applied { revision } => answer::json(StatusCode::OK, &PolicyChanged { revision: *revision }),
+        PolicyOutcome::Applied { revision } => answer::json(StatusCode::OK, &Written { revision: *revision, warnings }),
         PolicyOutcome::Conflict(conflict) => {
             let is_large = matches!(conflict, PolicyConflict::TooLarge { .. });
             let status = if is_large { StatusCode::PAYLOAD_TOO_LARGE } else { StatusCode::CONFLICT };
@@ -192,14 +200,14 @@ mod tests {
 
     #[test]
     fn change_returns_its_revision_or_the_conflict() {
-        assert_eq!(to_response(&PolicyOutcome::Applied { revision: 7 }).status(), StatusCode::OK);
+        assert_eq!(to_response(&PolicyOutcome::Applied { revision: 7 }, Vec::new()).status(), StatusCode::OK);
         let name = PolicyName { namespace: "shop".to_owned(), name: "search".to_owned() };
         let conflict = PolicyConflict::OwnedBy(name, Owner::Operator);
         assert_eq!(
             conflict_text(&conflict),
             "policy shop/search belongs to the operator; change it there, nothing was changed here"
         );
-        assert_eq!(to_response(&PolicyOutcome::Conflict(conflict)).status(), StatusCode::CONFLICT);
+        assert_eq!(to_response(&PolicyOutcome::Conflict(conflict), Vec::new()).status(), StatusCode::CONFLICT);
         assert_eq!(
             conflict_text(&PolicyConflict::TooMany { max: 5 }),
             "there would be more than 5 policies; remove some first, nothing was changed"

@@ -3,8 +3,9 @@
 use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, Response, StatusCode};
-use quorate_api::http::policy_ref;
-use quorate_limits::PolicyName;
+use quorate_api::files::write_warnings;
+use quorate_api::http::{Warning, policy_ref};
+use quorate_limits::{Owner, Policy, PolicyName, QuotaOverride};
 use quorate_node_platform::long_work;
 use quorate_node_replica::admission::UnavailableReason;
 
@@ -32,6 +33,14 @@ pub(super) fn other_cluster(doors: &Doors, body: &str, named: Option<&str>) -> O
 pub(super) async fn in_turn<T>(doors: &Doors, parse: impl FnOnce() -> T) -> Option<T> {
     let _turn = tokio::time::timeout(CHANGE_DEADLINE, doors.parsing.lock()).await.ok()?;
     Some(long_work(parse))
+}
+
+/// The likely mistakes in what an owner writes. The operator reports those of its objects in their conditions.
+pub(super) fn warnings(doors: &Doors, owner: Owner, policies: &[Policy], overrides: &[QuotaOverride]) -> Vec<Warning> {
+    if owner == Owner::Operator {
+        return Vec::new();
+    }
+    long_work(|| write_warnings(policies, overrides, &doors.node.rules()))
 }
 
 /// The response when it is unknown whether a change was made, or when it can never be made.

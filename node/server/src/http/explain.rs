@@ -16,7 +16,7 @@ use quorate_api::unreachable_limits;
 use quorate_api::usage::{AppliedPolicy, ExplainAnswer, ExplainedLimit, OTHER_POLICIES_MAX, OtherPolicy};
 use quorate_limits::Consistency::Leased;
 use quorate_limits::leases::{counted, lease_ns};
-use quorate_limits::{AppliedOverride, Descriptor, Limit, Miss, Policy, Request};
+use quorate_limits::{AppliedOverride, Descriptor, Level, Limit, Miss, Policy, Request};
 use quorate_node_replica::admission::{Consistency, LimitReport, Verdict};
 use quorate_node_replica::built_in_policies::{masked_ids, shown_value};
 
@@ -30,6 +30,8 @@ use crate::headers::whole_seconds;
 
 /// How many policies are compared with each other for warnings. Thousands may apply to one request.
 const COMPARED_POLICIES_MAX: usize = 32;
+/// A descriptor has no more entries.
+const OVERRIDE_KEYS_MAX: usize = quorate_api::http::ENTRIES_MAX;
 
 /// `GET /v1/explain?client_id=a`. The parameters `domain` and `hits` are those of a check, all others are the entries of
 /// one descriptor.
@@ -95,7 +97,7 @@ fn to_answer(request: &Request, verdict: &Verdict, sender: &Sender) -> ExplainAn
     let mut unmatched = verdict.rules().unmatched(request);
     let others = unmatched.by_ref().take(OTHER_POLICIES_MAX).map(|policy| OtherPolicy {
         policy: policy_ref(&policy.name),
-        reason: conditions::reason(domain, &Miss::of(policy, request)),
+        reason: conditions::reason(domain, &Miss::of(policy, request, verdict.rules().level())),
     });
     let others: Vec<_> = others.collect();
     let mut summary = summary(verdict, request.hits) + &about_leases(verdict);
@@ -104,6 +106,7 @@ fn to_answer(request: &Request, verdict: &Verdict, sender: &Sender) -> ExplainAn
     } else if policies.is_empty() {
         summary.extend(hints::about_id_with_equals_sign(verdict.rules(), request));
     }
+    summary.extend(hints::about_addresses(request, verdict));
     let other_domains = hints::other_domains(verdict.rules(), request, sender);
     // Who finds a denial has asked in the right domain.
     if verdict.admitted {
@@ -130,9 +133,16 @@ fn applied_policies(request: &Request, verdict: &Verdict) -> Vec<AppliedPolicy> 
         let mut warnings = warnings.next().unwrap_or_default();
         let matching = verdict.rules().matching_overrides(policy, &request.descriptors[descriptor]);
         warnings.extend(hints::about_unused_overrides(policy, overridden.as_ref(), matching));
+        let limits: Vec<_> = own_limits.zip(&policy.limits).map(|(report, limit)| explained(&report, limit)).collect();
+        let override_keys = verdict.rules().override_keys(policy).into_iter();
+        let override_keys = override_keys.filter(|key| policy.count_by.iter().all(|counted| counted != key));
+        let override_keys: Vec<_> = override_keys.take(OVERRIDE_KEYS_MAX).map(str::to_owned).collect();
+        if limits.iter().any(|limit| limit.exceeded) {
+            warnings.extend(hints::about_missing_keys(&override_keys, &request.descriptors[descriptor]));
+        }
         AppliedPolicy {
             policy: policy_ref(&policy.name),
-            client: client(policy, &request.descriptors[descriptor]),
+            client: client(policy, &request.descriptors[descriptor], verdict.rules().level()),
             enforcement: policy.enforcement,
             overridden_for: overridden.as_ref().map(|it| conditions::describe(&request.domain, it.matches())),
             quota_override: match &overridden {
@@ -141,7 +151,8 @@ fn applied_policies(request: &Request, verdict: &Verdict) -> Vec<AppliedPolicy> 
             },
             exempt,
             warnings,
-            limits: own_limits.zip(&policy.limits).map(|(report, limit)| explained(&report, limit)).collect(),
+            limits,
+            override_keys,
         }
     });
     policies.collect()
@@ -181,9 +192,9 @@ fn limits_with(policy: &Policy, overridden: Option<AppliedOverride<'_>>) -> Vec<
 }
 
 /// The entries by which a policy counts. An address is shown as the network that shares its counters.
-fn client(policy: &Policy, descriptor: &Descriptor) -> BTreeMap<String, String> {
+fn client(policy: &Policy, descriptor: &Descriptor, level: Level) -> BTreeMap<String, String> {
     let entry = |key: &String| {
-        let counted = policy.counted_value(key, descriptor.value(key)?);
+        let counted = policy.counted_value(key, descriptor.value(key)?, level);
         Some((key.clone(), shown_value(&policy.domain, key, &counted)))
     };
     policy.count_by.iter().filter_map(entry).collect()

@@ -156,6 +156,7 @@ pub(super) async fn attempt(
     let status = if verdict.admitted { StatusCode::OK } else { StatusCode::TOO_MANY_REQUESTS };
     let mut response = answer::json(status, &shown);
     headers::add_verdict(response.headers_mut(), &verdict);
+    doors.callers.check_addresses(&request, &verdict);
     doors.callers.count(since, &Ok(verdict));
     Ok(response)
 }

@@ -9,7 +9,6 @@ use axum::http::StatusCode;
 use axum::middleware::from_fn_with_state;
 use axum::routing::{any, delete, get, post, put};
 use quorate_api::http::CHECKS_MAX;
-use quorate_api::spec::DEFAULT_DOMAIN;
 use quorate_node_network::security::Role;
 use quorate_node_platform::Tokio;
 use quorate_node_replica::built_in_policies::BUCKET_DOMAIN;
@@ -170,14 +169,14 @@ impl Doors {
             .merge(decide(Callers::Clients, Router::new().route("/v1/check", post(check::check))))
             .merge(decide(Callers::ClientsOf(BUCKET_DOMAIN), Router::new().route("/example", get(bucket::example))))
             .merge(decide(
-                Callers::ClientsOf(DEFAULT_DOMAIN),
+                Callers::Clients,
                 Router::new().route("/rate/increment", post(rate::increment)).route("/rate/check", get(rate::check)),
             ))
             .merge(guard(access, Role::Hold, Callers::Clients, locks::routes().merge(holds::routes())))
             .merge(decide(Callers::Gateways, authorize::routes()));
         if self.settings.rate_reset {
             let reset = Router::new().route("/rate/reset", post(rate::reset));
-            routes = routes.merge(guard(access, Role::Reset, Callers::ClientsOf(DEFAULT_DOMAIN), reset));
+            routes = routes.merge(guard(access, Role::Reset, Callers::Clients, reset));
         }
         if self.settings.ui {
             routes = routes.merge(ui::routes()).route("/", any(not_found::top)).route("/ui/", any(not_found::page));

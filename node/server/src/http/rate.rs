@@ -3,61 +3,94 @@
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Response, StatusCode, Uri};
-use quorate_limits::{OnUnavailable, Request};
+use quorate_api::spec::DEFAULT_DOMAIN;
+use quorate_limits::{OnUnavailable, Request, Rules};
 use quorate_node_replica::admission::{Consistency, Unavailable, Verdict};
 use serde_json::json;
 
 use super::answer;
+use super::guard::{Callers, refuse};
 use super::query::{BadEncoding, parameter};
 use super::{DECISION_DEADLINE, Doors, SharedDoors};
+use crate::access::Sender;
 use crate::headers;
+use crate::request_bounds::check_domain;
 
 const CLIENT_ID_BYTES_MAX: usize = 256;
 const TRUE: &str = r#"{"result":true}"#;
 const FALSE: &str = r#"{"result":false}"#;
 
 /// `POST /rate/increment?client_id=`, with `deny_status` for gateways that decide by the status.
-pub(super) async fn increment(State(doors): SharedDoors, uri: Uri) -> Response<Body> {
-    decide(&doors, &uri).await
+pub(super) async fn increment(State(doors): SharedDoors, sender: Sender, uri: Uri) -> Response<Body> {
+    decide(&doors, sender, &uri).await
 }
 
-pub(super) async fn decide(doors: &Doors, uri: &Uri) -> Response<Body> {
-    let (request, deny_status) = match (client(uri), deny_status(uri)) {
+pub(super) async fn decide(doors: &Doors, sender: Sender, uri: &Uri) -> Response<Body> {
+    let (request, deny_status) = match (request(doors, &sender, uri), deny_status(uri)) {
         (Ok(request), Ok(status)) => (request, status),
-        (Err(error), _) | (_, Err(error)) => return refused(&error),
+        (Err(refusal), _) => return *refusal,
+        (_, Err(error)) => return refused(&error),
     };
     match doors.callers.decide(&request, DECISION_DEADLINE).await {
-        Ok(verdict) => decided(&verdict, deny_status),
+        Ok(verdict) => wrong_domain(verdict.rules(), &request).unwrap_or_else(|| decided(&verdict, deny_status)),
         Err(unavailable) => undecided(&unavailable, TRUE),
     }
 }
 
 /// `GET /rate/check?client_id=`. `consistency=local` reads only the state of this node.
-pub(super) async fn check(State(doors): SharedDoors, uri: Uri) -> Response<Body> {
-    let (mut request, consistency) = match (client(&uri), consistency(&uri)) {
+pub(super) async fn check(State(doors): SharedDoors, sender: Sender, uri: Uri) -> Response<Body> {
+    let (mut request, consistency) = match (request(&doors, &sender, &uri), consistency(&uri)) {
         (Ok(request), Ok(consistency)) => (request, consistency),
-        (Err(error), _) | (_, Err(error)) => return refused(&error),
+        (Err(refusal), _) => return *refusal,
+        (_, Err(error)) => return refused(&error),
     };
     request.hits = 0;
     match doors.node.limiter().check(&request, consistency, DECISION_DEADLINE).await {
-        Ok(verdict) => checked(&verdict),
+        Ok(verdict) => wrong_domain(verdict.rules(), &request).unwrap_or_else(|| checked(&verdict)),
         Err(unavailable) => undecided(&unavailable, r#"{"remaining_quota":null,"result":true}"#),
     }
 }
 
-pub(super) async fn reset(State(doors): SharedDoors, uri: Uri) -> Response<Body> {
-    let request = match client(&uri) {
+pub(super) async fn reset(State(doors): SharedDoors, sender: Sender, uri: Uri) -> Response<Body> {
+    let request = match request(&doors, &sender, &uri) {
         Ok(request) => request,
-        Err(error) => return refused(&error),
+        Err(refusal) => return *refusal,
     };
     match doors.node.limiter().reset(&request, DECISION_DEADLINE).await {
-        Ok(()) => answer::raw(StatusCode::OK, TRUE),
+        Ok(()) => wrong_domain(&doors.node.rules(), &request).unwrap_or_else(|| answer::raw(StatusCode::OK, TRUE)),
         // Policies do not apply here: no `onUnavailable` can say whether the reset happened.
         Err(unavailable) => unavailable_answer(&unavailable),
     }
 }
 
-/// A request for the client in the query.
+/// A request for the client and the domain in the query, if the sender may use that domain.
+fn request(doors: &Doors, sender: &Sender, uri: &Uri) -> Result<Request, Box<Response<Body>>> {
+    let named = domain(uri).transpose().filter(|_| doors.node.feature_level().rate_api_has_domains());
+    let named = named.transpose().map_err(|error| refused(&error))?;
+    sender.check_domain(named.as_deref().unwrap_or(DEFAULT_DOMAIN)).map_err(|it| refuse(&it, Callers::Clients))?;
+    let request = client(uri).map_err(|error| refused(&error))?;
+    Ok(Request { domain: named.unwrap_or(request.domain), ..request })
+}
+
+fn domain(uri: &Uri) -> Result<Option<String>, String> {
+    let domain = parameter(uri.query(), "domain").map_err(|BadEncoding| "domain is not percent-encoded UTF-8.")?;
+    domain.map(|domain| check_domain(&domain).map(|()| domain.into_owned())).transpose()
+}
+
+/// The refusal of a domain in which this API can limit nobody. A misspelt one must not look like an admission or a reset.
+fn wrong_domain(rules: &Rules, request: &Request) -> Option<Response<Body>> {
+    let domain = &request.domain;
+    let is_useful = domain == DEFAULT_DOMAIN
+        || !rules.match_request(request).charges.is_empty()
+        || rules.unmatched(request).any(|policy| policy.count_by.iter().all(|key| key == "client_id"));
+    (!is_useful).then(|| {
+        refused(&format!(
+            "No policy of the domain {domain:?} counts by client_id alone; check its spelling, or use /v1/check."
+        ))
+    })
+}
+
+/// A request for the client in the query, in the default domain.
 fn client(uri: &Uri) -> Result<Request, String> {
     match parameter(uri.query(), "client_id") {
         Ok(Some(id)) if id.len() > CLIENT_ID_BYTES_MAX => {
@@ -90,7 +123,7 @@ fn consistency(uri: &Uri) -> Result<Consistency, String> {
 #[cfg(feature = "testing")]
 pub fn parse_query(query: &str) {
     if let Ok(uri) = Uri::try_from(format!("/rate/check?{query}")) {
-        let _ = (client(&uri), deny_status(&uri), consistency(&uri));
+        let _ = (client(&uri), domain(&uri), deny_status(&uri), consistency(&uri));
     }
 }
 

@@ -11,7 +11,6 @@ use axum::extract::State;
 use axum::http::{Method, Request, Response, Version};
 use axum::response::IntoResponse as _;
 use futures::future::BoxFuture;
-use quorate_api::spec::DEFAULT_DOMAIN;
 use quorate_node_network::security::Role;
 
 use super::answer::read;
@@ -42,8 +41,8 @@ impl Shortcut {
         match uri.path() {
             _ if request.version() != Version::HTTP_11 => None,
             "/rate/increment" if request.method() == Method::POST => {
-                let (doors, _) = self.admit(Callers::ClientsOf(DEFAULT_DOMAIN), request, origin)?;
-                Some(Box::pin(rate::decide(doors, uri)))
+                let (doors, sender) = self.admit(Callers::Clients, request, origin)?;
+                Some(Box::pin(rate::decide(doors, sender, uri)))
             }
             "/v1/authorize" if request.body().is_end_stream() => {
                 let (doors, sender) = self.admit(Callers::Gateways, request, origin)?;

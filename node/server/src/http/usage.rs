@@ -64,19 +64,27 @@ async fn usage_of(
     Ok(format.answer(&to_answer(doors.node.usage(Some(&name)).await, &rules, &sender)))
 }
 
-/// The parameter `format`.
+/// The parameters `format` and `bom`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Format {
     Json,
-    Csv,
+    /// Without a byte order mark, Excel does not read it as UTF-8.
+    Csv {
+        has_bom: bool,
+    },
 }
 
 impl Format {
     fn of(query: Option<&str>) -> Result<Self, String> {
-        match parameter(query, "format") {
-            Ok(None) => Ok(Self::Json),
-            Ok(Some(format)) if format == "json" => Ok(Self::Json),
-            Ok(Some(format)) if format == "csv" => Ok(Self::Csv),
+        let has_bom = match parameter(query, "bom").as_ref().map(Option::as_deref) {
+            Ok(None | Some("false")) => false,
+            Ok(Some("true")) => true,
+            _ => return Err("bom: give true or false".to_owned()),
+        };
+        match parameter(query, "format").as_ref().map(Option::as_deref) {
+            Ok(None | Some("json")) if has_bom => Err("bom: needs format=csv".to_owned()),
+            Ok(None | Some("json")) => Ok(Self::Json),
+            Ok(Some("csv")) => Ok(Self::Csv { has_bom }),
             _ => Err("format: give json or csv".to_owned()),
         }
     }
@@ -84,7 +92,10 @@ impl Format {
     fn answer(self, usage: &UsageAnswer) -> Response<Body> {
         match self {
             Self::Json => answer::json(StatusCode::OK, usage),
-            Self::Csv => ([(CONTENT_TYPE, "text/csv; charset=utf-8")], csv::of(usage)).into_response(),
+            Self::Csv { has_bom } => {
+                let text = [if has_bom { "\u{feff}" } else { "" }, &csv::of(usage)].concat();
+                ([(CONTENT_TYPE, "text/csv; charset=utf-8")], text).into_response()
+            }
         }
     }
 }

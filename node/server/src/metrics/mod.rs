@@ -41,6 +41,7 @@ pub struct Metrics {
     seconds: HistogramVec,
     wait_seconds: HistogramVec,
     unavailable: IntCounterVec,
+    invalid_addresses: IntCounterVec,
     pub by_client: RequestsByClient,
     /// Clients of this node that were refused, by reason.
     pub refused_clients: IntCounterVec,
@@ -66,6 +67,10 @@ impl Metrics {
         let unavailable = Opts::new(
             "quorate_unavailable_total",
             "Requests without a decision in time, and whether their policies allowed or denied them.",
+        );
+        let invalid_addresses = Opts::new(
+            "quorate_invalid_addresses_total",
+            "Requests with a value that is not an IP address, for a key in `addresses` or in a `cidr` condition.",
         );
         let seconds = HistogramOpts::new("quorate_decision_seconds", "Time from a request to its decision.")
             .buckets(SECONDS_BUCKETS.to_vec());
@@ -104,6 +109,7 @@ impl Metrics {
             seconds: add(&registry, HistogramVec::new(seconds, &["door"])?)?,
             wait_seconds: add(&registry, HistogramVec::new(wait_seconds, &["for"])?)?,
             unavailable: add(&registry, IntCounterVec::new(unavailable, &["answer", "door"])?)?,
+            invalid_addresses: add(&registry, IntCounterVec::new(invalid_addresses, &["door"])?)?,
             by_client: RequestsByClient::new(&registry)?,
             refused_clients: add(&registry, IntCounterVec::new(refused_clients, &["reason"])?)?,
             refused_peers: add(&registry, IntCounterVec::new(refused_peers, &["reason"])?)?,
@@ -128,6 +134,7 @@ impl Metrics {
             unavailable: self.by_policy.decisions.with_label_values(&[NONE, NONE, "unavailable", door]),
             unavailable_allowed: unavailable("allowed"),
             unavailable_denied: unavailable("denied"),
+            invalid_addresses: self.invalid_addresses.with_label_values(&[door]),
             by_policy: Arc::clone(&self.by_policy),
             door,
         }
@@ -192,6 +199,7 @@ pub struct DoorMetrics {
     unavailable: IntCounter,
     unavailable_allowed: IntCounter,
     unavailable_denied: IntCounter,
+    pub invalid_addresses: IntCounter,
     by_policy: Arc<PolicyCounters>,
     door: &'static str,
 }

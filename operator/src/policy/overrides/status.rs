@@ -42,7 +42,11 @@ pub fn changed_override_status(
         limits: content.map(|content| content.limits.to_string()),
         conditions: Vec::new(),
     };
-    for (finding, before) in findings(state).iter().zip(summary.status.conditions) {
+    let mut findings = findings(state);
+    if let Some(warning) = content.and_then(|content| content.warning.as_ref()).filter(|_| findings[0].status == True) {
+        findings[0].message = format!("{}. Warning: {warning}", findings[0].message);
+    }
+    for (finding, before) in findings.iter().zip(summary.status.conditions) {
         let since = before.filter(|(status, ..)| *status == finding.status).map_or(now, |(_, _, since)| since);
         set_condition(&mut status.conditions, finding, summary.generation, &Time(since));
     }

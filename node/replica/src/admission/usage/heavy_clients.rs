@@ -1,6 +1,8 @@
 //! Finds the clients with the most hits in bounded memory, by the algorithm "Space-Saving" (Metwally, Agrawal and El
 //! Abbadi, 2005): a client that is not in the full list replaces the one with the fewest hits, and takes over its hits.
 
+use std::fmt::Write as _;
+
 use hashbrown::HashTable;
 use quorate_limits::CounterId;
 
@@ -9,8 +11,11 @@ use crate::peers::usage::{ClientUsage, PolicyUsage};
 /// The number of clients that are counted for each policy. The count of a client is at most a hundredth of all hits too
 /// high, and every client with more hits than that is in the list.
 pub const CLIENTS_MAX: usize = 100;
-/// Longer names are cut, to bound the memory.
+/// Longer names are shortened, to bound the memory.
 const VALUE_BYTES_MAX: usize = 64;
+/// What is kept of their start and of their end. `...`, `#` and 8 digits fill the rest.
+const START_BYTES: usize = 32;
+const END_BYTES: usize = 20;
 
 #[derive(Debug, Default)]
 pub struct HeavyClients {
@@ -80,15 +85,10 @@ impl HeavyClients {
         (client.id, client.denied, client.near_limit) = (id, 0, 0);
         // All clients of a policy have as many values.
         for (index, value) in values.enumerate() {
-            let value = value.as_ref();
-            let value = &value[..value.floor_char_boundary(VALUE_BYTES_MAX)];
-            if let Some(text) = client.values.get_mut(index) {
-                text.clear();
-                text.reserve_exact(value.len());
-                text.push_str(value);
-            } else {
-                client.values.push(value.to_owned());
+            if index == client.values.len() {
+                client.values.push(String::new());
             }
+            set_name(&mut client.values[index], value.as_ref(), id);
         }
         place
     }
@@ -113,6 +113,19 @@ impl HeavyClients {
             denied: client.denied,
             near_limit: client.near_limit,
         }));
+    }
+}
+
+/// Reports are added up by name, so a shortened one ends with a part of the client's id, which is the same on all nodes.
+fn set_name(name: &mut String, value: &str, CounterId([.., a, b, c, d]): CounterId) {
+    name.clear();
+    name.reserve_exact(value.len().min(VALUE_BYTES_MAX));
+    if value.len() <= VALUE_BYTES_MAX {
+        name.push_str(value);
+    } else {
+        let start = &value[..value.floor_char_boundary(START_BYTES)];
+        let end = &value[value.ceil_char_boundary(value.len() - END_BYTES)..];
+        let _ = write!(name, "{start}...{end}#{:08x}", u32::from_be_bytes([a, b, c, d]));
     }
 }
 

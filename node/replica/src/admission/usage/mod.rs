@@ -111,8 +111,10 @@ impl<P: Platform> Usage<P> {
                 continue;
             }
             let counted = self.policy(rules, charge.policy, &policy.count_by);
-            let values =
-                policy.count_by.iter().map(|key| policy.counted_value(key, descriptor.value(key).unwrap_or("")));
+            let values = policy
+                .count_by
+                .iter()
+                .map(|key| policy.counted_value(key, descriptor.value(key).unwrap_or(""), rules.level()));
             let mut counted = counted.lock();
             if counted.keys != policy.count_by {
                 // Its sketch was granted for the old keys.

@@ -66,6 +66,9 @@ pub(super) async fn decide(doors: &Doors, sender: &Sender, uri: &Uri, headers: &
     if let Err(denied) = sender.check_domain(&parameters.domain) {
         return refuse(&denied, Callers::Gateways);
     }
+    if let Some(key) = doors.settings.authorize.key_with_list(headers) {
+        doors.gateways.list_warning.log(&parameters.domain, key);
+    }
     let deny_status = parameters.deny_status;
     let request = match parameters.request(&doors.settings.authorize, headers, doors.gateways.feature_level()) {
         Ok(request) => request,

@@ -97,7 +97,7 @@ fn header_that_cannot_be_counted_is_an_error() {
 
 #[test]
 fn template_is_parsed_or_refused_with_the_invalid_entry() {
-    let text = "client_id=header:x-client-id,path=uri";
+    let text = "client_id=header:x-client-id,path=uri,ip=header:x-forwarded-for:-2";
     assert_eq!(text.parse::<DescriptorTemplate>().unwrap().to_string(), text);
     assert_eq!("client_id=header:X-Client-Id".parse(), Ok(DescriptorTemplate::default()));
     let many = (0..17).map(|i| format!("k{i}=uri")).collect::<Vec<_>>().join(",");
@@ -109,6 +109,9 @@ fn template_is_parsed_or_refused_with_the_invalid_entry() {
         ("a=cookie:b", "a=cookie:b", "has a source"),
         ("a=uri:b", "a=uri:b", "has a source"),
         ("a=header:b c", "a=header:b c", "has an invalid header name"),
+        ("a=header:b:1", "a=header:b:1", "has an invalid position"),
+        ("a=header:b:-0", "a=header:b:-0", "has an invalid position"),
+        ("a=header:b:-17", "a=header:b:-17", "has an invalid position"),
         ("a=header:", "a=header:", "has an invalid header name"),
         (many.as_str(), "k16=uri", "exceeds the maximum of 16 entries"),
     ] {

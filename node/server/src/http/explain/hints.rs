@@ -2,13 +2,16 @@
 //! the summary follows a space.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 
 use quorate_api::http::policy_ref;
 use quorate_api::usage::OTHER_DOMAINS_MAX;
 use quorate_limits::{AppliedOverride, Descriptor, Policy, QuotaOverride, Request, Rules};
+use quorate_node_replica::admission::Verdict;
 use quorate_node_replica::built_in_policies::shown_value;
 
 use crate::access::Sender;
+use crate::address_list::{REMEDY, is_address, is_list};
 
 const UNUSED_OVERRIDES_MAX: usize = 3;
 
@@ -41,6 +44,40 @@ pub(super) fn about_id_with_equals_sign(rules: &Rules, request: &Request) -> Opt
     let is_key = rules.policies().any(|(.., policy)| policy.count_by.contains(key));
     (!is_key && !rules.match_request(&as_id).charges.is_empty())
         .then(|| format!(" No policy counts by {key:?}; if {id:?} is the client's id, write client_id= before it."))
+}
+
+/// The first value that does not identify a client by its address, although it is meant to.
+pub(super) fn about_addresses(request: &Request, verdict: &Verdict) -> Option<String> {
+    let mut entries = request.descriptors.iter().flat_map(|descriptor| &descriptor.entries);
+    if let Some((key, _)) = entries.find(|(_, value)| is_list(value)) {
+        return Some(format!(" Warning: {key} is a list of addresses, which is counted as text; {REMEDY}."));
+    }
+    if let Some((key, value)) = verdict.invalid_addresses(request).first() {
+        let remedy = if is_address(value) { "this form needs feature level 4" } else { "send one address" };
+        let value = shown_value(&request.domain, key, value);
+        return Some(format!(
+            " Warning: {key} is {value:?}, which is not an IP address, so it is counted as text and matches no cidr; {remedy}."
+        ));
+    }
+    verdict.policies().find_map(|(policy, descriptor, _)| {
+        let descriptor = request.descriptors.get(descriptor)?;
+        let mut as_text =
+            policy.count_by.iter().filter(|key| policy.options.addresses.iter().all(|it| it.key != **key));
+        let key = as_text.find(|key| descriptor.value(key).is_some_and(|value| value.parse::<SocketAddr>().is_ok()))?;
+        let name = policy_ref(&policy.name);
+        Some(format!(
+            " Warning: {name} counts each port in {key} separately; to count by address, list the key in addresses."
+        ))
+    })
+}
+
+/// A client's real requests may have a key, such as its plan, that selects an override with a higher limit.
+pub(super) fn about_missing_keys(override_keys: &[String], descriptor: &Descriptor) -> Option<String> {
+    let missing: Vec<_> =
+        override_keys.iter().map(String::as_str).filter(|key| descriptor.value(key).is_none()).collect();
+    (!missing.is_empty()).then(|| {
+        format!("its overrides depend on {}, which this request lacks; add what the client sends", missing.join(", "))
+    })
 }
 
 /// Why the first few `QuotaOverride`s that match a request do not apply to it.

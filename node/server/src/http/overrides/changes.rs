@@ -3,12 +3,12 @@
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, Response, StatusCode};
-use quorate_api::http::{ErrorBody, Fault, PolicyChanged};
+use quorate_api::http::{ErrorBody, Fault, Warning, Written};
 use quorate_api::{ParsedBatch, SET_BYTES_MAX, parse_override, parse_override_batch};
 use quorate_limits::{OverrideChange, OverrideOutcome, OverrideRefusal, Owner, PolicyName, QuotaOverride};
 use quorate_node_replica::admission::{Unavailable, UnavailableReason};
 
-use crate::http::admin_requests::{check_same_name, in_turn, is_yaml, other_cluster, unknown, unknown_text};
+use crate::http::admin_requests::{check_same_name, in_turn, is_yaml, other_cluster, unknown, unknown_text, warnings};
 use crate::http::answer::{self, BoundedBody, HandlerResult, PathParts, bad_body};
 use crate::http::{CHANGE_DEADLINE, Doors, SharedDoors};
 
@@ -25,7 +25,8 @@ pub(in crate::http) async fn put(
     let definition = parsed.map_err(bad_body)?;
     check_same_name(&definition.name, &PolicyName { namespace, name })?;
     let change = OverrideChange { owner: Owner::Direct, put: vec![definition], delete: Vec::new() };
-    Ok(respond(send(&doors, change).await, |_| None))
+    let warnings = warnings(&doors, change.owner, &[], &change.put);
+    Ok(respond(send(&doors, change).await, warnings, |_| None))
 }
 
 /// `DELETE /v1/overrides/{ns}/{name}`: succeeds too if the override does not exist.
@@ -34,7 +35,7 @@ pub(in crate::http) async fn delete(
     PathParts((namespace, name)): PathParts<(String, String)>,
 ) -> Response<Body> {
     let change = OverrideChange { owner: Owner::Direct, put: Vec::new(), delete: vec![PolicyName { namespace, name }] };
-    respond(send(&doors, change).await, |_| None)
+    respond(send(&doors, change).await, Vec::new(), |_| None)
 }
 
 /// `POST /v1/overrides:batch`: writes and deletes many overrides of one owner.
@@ -54,7 +55,8 @@ pub(in crate::http) async fn batch(
     let path_of = |culprit: &PolicyName| {
         lists.iter().find_map(|(list, names)| Some(format!("{list}[{}]", names.iter().position(|it| it == culprit)?)))
     };
-    Ok(respond(send(&doors, change).await, path_of))
+    let warnings = warnings(&doors, change.owner, &[], &change.put);
+    Ok(respond(send(&doors, change).await, warnings, path_of))
 }
 
 /// What `POST /v1/policies:apply` must change of the owner's overrides. The error is the response if that would be refused, so
@@ -81,14 +83,14 @@ pub(in crate::http) fn refuse_set(refusal: &OverrideRefusal) -> Response<Body> {
     answer::error(status_of(refusal), refusal.to_string())
 }
 
-/// The second half of `POST /v1/policies:apply`, whose policies are in force from `revision` on.
-pub(in crate::http) async fn apply_set(doors: &Doors, change: OverrideChange, revision: u64) -> Response<Body> {
+/// The second half of `POST /v1/policies:apply`, whose policies are `written`.
+pub(in crate::http) async fn apply_set(doors: &Doors, change: OverrideChange, written: Written) -> Response<Body> {
     let (status, why) = match send(doors, change).await {
-        Ok(OverrideOutcome::Applied { .. }) => return answer::json(StatusCode::OK, &PolicyChanged { revision }),
+        Ok(OverrideOutcome::Applied { .. }) => return answer::json(StatusCode::OK, &written),
         Ok(OverrideOutcome::Refused(refusal)) => (status_of(&refusal), refusal.to_string()),
         Err(Unavailable { reason, .. }) => (answer::status_without_decision(reason), unknown_text(reason)),
     };
-    let first_half = format!("the policies of the set are in force at revision {revision}");
+    let first_half = format!("the policies of the set are in force at revision {}", written.revision);
     answer::error(status, format!("{first_half}, but not all of its overrides: {why}"))
 }
 
@@ -99,10 +101,11 @@ async fn send(doors: &Doors, change: OverrideChange) -> Result<OverrideOutcome, 
 /// `path_of` finds an override in the body of the request.
 fn respond(
     outcome: Result<OverrideOutcome, Unavailable>,
+    warnings: Vec<Warning>,
     path_of: impl FnOnce(&PolicyName) -> Option<String>,
 ) -> Response<Body> {
     match outcome {
-        Ok(OverrideOutcome::Applied { revision }) => answer::json(StatusCode::OK, &PolicyChanged { revision }),
+        Ok(OverrideOutcome::Applied { revision }) => answer::json(StatusCode::OK, &Written { revision, warnings }),
         Ok(OverrideOutcome::Refused(refusal)) => {
             let error = refusal.to_string();
             let fault = refusal.culprit().and_then(path_of).map(|path| Fault { path, message: error.clone() });

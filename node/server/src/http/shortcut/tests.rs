@@ -21,7 +21,8 @@ async fn shortcut_takes_the_requests_that_the_router_would_let_pass_and_no_other
     let request = |path, header, token| Request::post(path).header(header, token).body(Body::empty()).unwrap();
     for (path, header, token, status) in [
         (increment, bearer, "Bearer all-token", Some(200)),
-        (increment, bearer, "Bearer shop-token", None),
+        (increment, bearer, "Bearer shop-token", Some(403)),
+        ("/rate/increment?client_id=a&domain=mail", bearer, "Bearer shop-token", Some(403)),
         (increment, bearer, "Bearer reader-token", None),
         (increment, bearer, "Bearer wrong", None),
         (increment, gateway, "all-token", None),

@@ -13,7 +13,7 @@
  *   addresses?: {key: string, ipv4Prefix?: number, ipv6Prefix?: number}[]}} Spec
  * @typedef {{spec: Spec, owner: string, revision: number}} Policy
  * @typedef {{client: Client, hits: number, denied: number, nearLimit: number}} ClientUsage
- * @typedef {{policy: string, domain: string, hits: number, denied: number, clients: ClientUsage[]}} PolicyUsage
+ * @typedef {{policy: string, domain: string, hits: number, denied: number, error: number, clients: ClientUsage[]}} PolicyUsage
  * @typedef {{seconds: number, reporting: number, hits: number, denied: number, policies: PolicyUsage[]}} Usage
  * @typedef {{id: string, name: string, role: string, reachable: boolean}} Member
  * @typedef {{clusterId: string, leader: string | null, members: Member[]}} Cluster
@@ -24,17 +24,36 @@ const TIMEOUT = 5000;
 export const session = { token: sessionStorage.getItem("token") };
 
 /**
+ * @param {string} path
+ * @param {object} [body]
+ */
+const send = (path, body) => fetch(path, {
+  method: body ? "POST" : "GET",
+  headers: session.token ? { Authorization: `Bearer ${session.token}` } : {},
+  body: JSON.stringify(body),
+  signal: AbortSignal.timeout(TIMEOUT),
+});
+
+/**
+ * Saves an answer as a file. A plain link would not send the token.
+ * @param {string} path
+ * @param {string} name
+ */
+export async function download(path, name) {
+  const response = await send(path);
+  if (!response.ok) throw new Error(`${path}: status ${response.status}`);
+  const href = URL.createObjectURL(await response.blob());
+  Object.assign(document.createElement("a"), { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), TIMEOUT);
+}
+
+/**
  * Sends a GET, or with a body a POST. The error of a refused request has its `status`.
  * @param {string} path
  * @param {object} [body]
  */
 export async function ask(path, body) {
-  const response = await fetch(path, {
-    method: body ? "POST" : "GET",
-    headers: session.token ? { Authorization: `Bearer ${session.token}` } : {},
-    body: JSON.stringify(body),
-    signal: AbortSignal.timeout(TIMEOUT),
-  });
+  const response = await send(path, body);
   // A proxy in front of the node may send its errors as HTML.
   const answer = await response.json().catch(() => undefined);
   if (response.ok && answer) return answer;

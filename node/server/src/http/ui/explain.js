@@ -8,13 +8,15 @@ import { example, firstAddress } from "./spec.js";
 /** @import {Client, Spec} from "./api.js" */
 /**
  * @typedef {{policy: string, client: Client, enforcement: string, overriddenFor?: string, quotaOverride?: string,
- *   exempt?: boolean, warnings?: string[], limits: {name: string, remaining: number, limit: number, resetAt?: string}[]}} Applied
+ *   exempt?: boolean, warnings?: string[], overrideKeys?: string[],
+ *   limits: {name: string, remaining: number, limit: number, resetAt?: string}[]}} Applied
  * @typedef {{admitted: boolean, summary: string, domain: string, otherDomains: string[], policies: Applied[],
  *   others: {policy: string, reason: string}[], othersOmitted: number}} Explanation
+ * @typedef {{entries: Client, certain: Set<string>, spec?: Spec}} Clicked A client in a table. The other keys are guessed.
  */
 
-// The usage has only the first 64 bytes of a value, without a character that would be split there.
-const CUT_BYTES_MIN = 61;
+// How the usage shortens a value of more than 64 bytes.
+const SHORTENED = /^.{8,32}\.\.\..{5,20}#[0-9a-f]{8}$/su;
 
 const clientField = /** @type {HTMLInputElement} */ (find("client"));
 const domainField = /** @type {HTMLInputElement} */ (find("domain"));
@@ -45,19 +47,57 @@ export const clientLink = (client, domain, spec) => action(clientName(client), "
     .map((condition) => [condition.key, shownValue(domain, condition.key, example(condition))]);
   // Requests have addresses, and the usage has their networks.
   const addresses = (spec?.addresses ?? []).map(({ key }) => [key, firstAddress(client[key] ?? "")]);
-  const notes = [];
-  if (required.length > 0) notes.push(`Added for the conditions of the policy: ${required.map(([key]) => key).join(", ")}.`);
-  if (Object.values(client).some((value) => new TextEncoder().encode(value).length >= CUT_BYTES_MIN)) {
-    notes.push("The table cuts names after 64 bytes. If this one is longer, complete it: as it is, it names another client.");
-  }
   const entries = { ...client, ...Object.fromEntries([...addresses, ...required]) };
-  clientField.value = entryTexts(entries).map((entry) => entry.join("=")).join(" ");
+  setClient(entries);
   domainField.value = quoted(domain);
   for (const dialog of document.querySelectorAll("dialog")) dialog.close();
   clientField.focus({ preventScroll: true });
   find("explain").closest("section")?.scrollIntoView();
-  explain(notes);
+  if (Object.values(client).some((value) => SHORTENED.test(value))) {
+    questions++;
+    find("explanation").replaceChildren(warning("The table shortens names of more than 64 bytes. Enter the whole name."));
+    return;
+  }
+  const notes = required.length > 0 ? [`Added for the conditions of the policy: ${required.map(([key]) => key).join(", ")}.`] : [];
+  const fixed = (spec?.match ?? []).filter(({ exact, in: values, not }) => !not && (exact !== undefined || values?.length === 1));
+  explain(notes, { entries, certain: new Set([...Object.keys(client), ...fixed.map(({ key }) => key)]), spec });
 });
+
+/** @param {Client} entries */
+function setClient(entries) {
+  clientField.value = entryTexts(entries).map((entry) => entry.join("=")).join(" ");
+}
+
+/** @param {string} text */
+const warning = (text) => element("p", text, { className: "warning" });
+
+/**
+ * Asks for the values of keys that select an override, and explains the client with them.
+ * @param {string[]} keys
+ * @param {Clicked} clicked
+ */
+function askFor(keys, { entries, spec }) {
+  const conditions = [...(spec?.match ?? []), ...(spec?.overrides ?? []).flatMap(({ match }) => match)];
+  const fields = keys.map((key, index) => {
+    const input = element("input", [], { spellcheck: false, autocapitalize: "off", autocomplete: "off" });
+    input.setAttribute("list", `values-${index}`);
+    const values = conditions.filter((it) => it.key === key).flatMap((it) => it.in ?? it.exact ?? []);
+    const options = [...new Set(values)].map((value) => element("option", [], { value: shownValue(spec?.domain ?? "", key, value) }));
+    const parts = [element("label", [foreign(key), input], { className: "field" }), element("datalist", options, { id: `values-${index}` })];
+    return { key, input: /** @type {HTMLInputElement} */ (input), parts };
+  });
+  const onsubmit = (/** @type {Event} */ event) => {
+    event.preventDefault();
+    const others = Object.entries(entries).filter(([key]) => !keys.includes(key));
+    setClient(Object.fromEntries([...others, ...fields.filter(({ input }) => input.value).map(({ key, input }) => [key, input.value])]));
+    clientField.focus();
+    explain();
+  };
+  return [
+    warning(`Its limits depend on ${keys.join(", ")}, which the table does not show. Enter what the client sends, if anything.`),
+    element("form", [...fields.flatMap(({ parts }) => parts), element("button", "Continue")], { className: "controls", onsubmit }),
+  ];
+}
 
 /** The body of a check for what the fields contain. */
 function question() {
@@ -72,15 +112,31 @@ function question() {
   return { domain, hits: Number(parameter("hits") ?? 1), descriptors: [entries] };
 }
 
-/** @param {string[]} notes */
-async function explain(notes = []) {
+/**
+ * @param {string[]} notes
+ * @param {Clicked} [clicked]
+ */
+async function explain(notes = [], clicked) {
   const [own, check] = [++questions, question()];
   const asked = Object.fromEntries(check.descriptors[0].map(({ key, value }) => [key, shownValue(check.domain, key, value)]));
-  const answer = await ask("v1/explain", check).then(describe, (error) => [element("p", error.message, { className: "bad" })]);
+  const answer = await ask("v1/explain", check).then((answer) => answerOrQuestion(answer, clicked), (error) => [element("p", error.message, { className: "bad" })]);
   // The answer to an earlier question may come later.
   if (own !== questions) return;
   const about = element("p", [...clientName(asked), " in the domain ", foreign(check.domain)], { className: "soft" });
-  find("explanation").replaceChildren(about, ...notes.map((note) => element("p", note, { className: "warning" })), ...answer);
+  find("explanation").replaceChildren(about, ...notes.map(warning), ...answer);
+}
+
+/**
+ * A client in a table may have sent more keys than it is counted by. A denial without them may be wrong, so it is not shown.
+ * @param {Explanation} answer
+ * @param {Clicked} [clicked]
+ */
+function answerOrQuestion(answer, clicked) {
+  const keys = new Set(answer.policies.flatMap(({ overrideKeys = [] }) => overrideKeys));
+  const unknown = [...keys].filter((key) => !clicked?.certain.has(key));
+  if (!clicked || unknown.length === 0) return describe(answer);
+  const meanwhile = answer.admitted ? [element("p", "For the entries above:", { className: "soft" }), ...describe(answer)] : [];
+  return [...askFor(unknown, clicked), ...meanwhile];
 }
 
 /** @param {Explanation} answer */
@@ -111,7 +167,7 @@ function describeApplied({ policy, client, enforcement, limits, overriddenFor, q
   const shadow = enforcement === "Shadow" ? " (shadow: denies nothing)" : "";
   const text = exempt ? [`${policy} exempts `, ...clientName(client), override]
     : [`${policy} counts `, ...clientName(client), `. ${left}${override}${shadow}`];
-  return element("li", [...text, ...warnings.map((warning) => element("p", warning, { className: "warning" }))]);
+  return element("li", [...text, ...warnings.map(warning)]);
 }
 
 find("explain").addEventListener("submit", (event) => {

@@ -5,7 +5,7 @@ import { element, fill, find, foreign, row, setText } from "./dom.js";
 import { conditionsText, effectText } from "./spec.js";
 
 /** @import {Override} from "./api.js" */
-/** @typedef {{metadata: {name: string}, spec: Override, status: {state: string, message?: string}}} QuotaOverride */
+/** @typedef {{metadata: {name: string}, spec: Override, status: {state: string, message?: string, warnings?: string[]}}} QuotaOverride */
 
 const PAGE_SIZE = 10;
 
@@ -46,6 +46,7 @@ function describe({ metadata, spec, status }) {
   const state = element("span", status.state, { className: isEnforced ? "" : "warning" });
   const note = isEnforced ? spec.expiresAt && `until ${spec.expiresAt}` : status.message;
   const details = note ? [element("br"), element("small", note, { className: "long" })] : [];
+  for (const warning of status.warnings ?? []) details.push(element("br"), element("small", warning, { className: "long warning" }));
   return row([foreign(metadata.name), conditionsText(shown.domain, spec.match), effectText(spec), [state, ...details]]);
 }
 

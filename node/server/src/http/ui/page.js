@@ -1,11 +1,11 @@
 // Shows the state of a cluster, as the node that serves this page knows it: asks it again and again, and fills the tables.
 
-import { ask, session } from "./api.js";
+import { ask, download, session } from "./api.js";
 import { remember, smallCurve } from "./curves.js";
 import { action, count, element, fill, find, foreign, number, row, rowInDomain, setText } from "./dom.js";
 import { clientLink, learnPolicies } from "./explain.js";
 import { minutesOf, showHealth, showState, showTile, showTotals } from "./overview.js";
-import { openPolicy, refreshPolicy } from "./policy.js";
+import { clientFigures, LOWER_BOUNDS, openPolicy, refreshPolicy } from "./policy.js";
 import { limitText } from "./spec.js";
 
 const INTERVAL = 2000;
@@ -92,14 +92,13 @@ function showClients() {
   const restarted = usage.restarted > 0 ? `; ${usage.restarted} restarted and lost earlier counts` : "";
   const all = usage.policies.flatMap(({ policy, domain, error, clients }) =>
     clients.map((client) => ({ policy, domain, error, ...client })));
-  const clients = all.sort((a, b) => b.hits - a.hits).slice(0, ROWS_FIRST);
-  const error = Math.max(0, ...clients.map((client) => client.error));
-  const inexact = error > 0 ? `. The hits of a client may be wrong by up to ${number(error)}` : "";
+  const clients = all.sort((a, b) => (b.hits - b.error) - (a.hits - a.error)).slice(0, ROWS_FIRST);
+  const inexact = clients.some(({ error }) => error > 0) ? `. ${LOWER_BOUNDS}` : "";
   const reporting = `from ${usage.reporting} of ${count(usage.members, "member")}`;
   setText("span", `In the last ${minutesOf(usage)} min, ${reporting}${restarted}${inexact}`);
-  fill("clients", clients.map(({ policy, domain, client, hits, denied, nearLimit }) => {
+  fill("clients", clients.map(({ policy, domain, client, error, ...counted }) => {
     const line = rowInDomain(clientLink(client, domain, policies.get(policy)?.spec), domain,
-      [policyLink(policy), hits - denied, denied, nearLimit]);
+      [policyLink(policy), ...clientFigures(counted, error)]);
     // The same client may be counted by another policy, with other conditions.
     line.cells[0].dataset.policy = `${policy} ${policies.get(policy)?.revision}`;
     return line;
@@ -140,6 +139,9 @@ find("more").addEventListener("click", () => {
   showsMore = !showsMore;
   showPolicies();
 });
+
+find("csv").addEventListener("click", () =>
+  download("v1/usage?format=csv&bom=true", "usage.csv").catch((error) => showProblem(`The download failed: ${error.message}`)));
 
 find("login").addEventListener("submit", (event) => {
   event.preventDefault();

@@ -1,12 +1,12 @@
 // The details of one policy, in a dialog.
 
 import { largeCurve } from "./curves.js";
-import { element, fill, find, foreign, row, setText } from "./dom.js";
+import { element, fill, find, foreign, number, row, setText } from "./dom.js";
 import { clientLink } from "./explain.js";
 import { openOverrides, refreshOverrides } from "./overrides.js";
 import { conditionsText, effectText, namedLimitText } from "./spec.js";
 
-/** @import {Limit, Policy, Usage} from "./api.js" */
+/** @import {ClientUsage, Limit, Policy, Usage} from "./api.js" */
 /** @import {Content} from "./dom.js" */
 
 /** @type {Record<string, string>} */
@@ -17,6 +17,16 @@ const FALLBACKS = ["quorate/default", "quorate/bucket"];
 const dialog = /** @type {HTMLDialogElement} */ (find("policy"));
 /** @type {{name: string, revision?: number}} */
 let shown = { name: "" };
+
+export const LOWER_BOUNDS = "≥ marks lower bounds: there are too many clients to count each. Click one for its exact quota";
+
+/**
+ * What is certain about the admitted, denied and nearly denied hits of a client.
+ * @param {ClientUsage} usage
+ * @param {number} error So many of its `hits` may be those of other clients.
+ */
+export const clientFigures = ({ hits, denied, nearLimit }, error) =>
+  [Math.max(hits - error - denied, nearLimit), denied, nearLimit].map((least) => (error > 0 ? `≥\u00a0${number(least)}` : least));
 
 /**
  * @param {string} name
@@ -79,8 +89,9 @@ export function refreshPolicy(policies, usage) {
   refreshOverrides();
   find("policy-curve").replaceChildren(largeCurve(shown.name));
   const used = usage.policies.find((used) => used.policy === shown.name);
-  const rows = used?.clients.map(({ client, hits, denied, nearLimit }) =>
-    row([clientLink(client, used.domain, policy?.spec), hits - denied, denied, nearLimit]));
+  const rows = used?.clients.map((counted) =>
+    row([clientLink(counted.client, used.domain, policy?.spec), ...clientFigures(counted, used.error)]));
+  setText("policy-bounds", used?.error ? LOWER_BOUNDS : "");
   fill("policy-clients", rows ?? [], "none");
 }
 

@@ -65,9 +65,10 @@ fn add_variables(spec: &RateLimitClusterSpec, variables: &mut Vec<EnvVar>) {
 }
 
 fn descriptors(authorize: &Authorize) -> String {
-    let entries = authorize.descriptors.iter().map(|descriptor| match &descriptor.header {
-        Some(header) => format!("{}=header:{header}", descriptor.key),
-        None => format!("{}=uri", descriptor.key),
+    let entries = authorize.descriptors.iter().map(|descriptor| match (&descriptor.header, descriptor.from_right) {
+        (Some(header), Some(from_right)) => format!("{}=header:{header}:-{from_right}", descriptor.key),
+        (Some(header), None) => format!("{}=header:{header}", descriptor.key),
+        (None, _) => format!("{}=uri", descriptor.key),
     });
     entries.collect::<Vec<_>>().join(",")
 }
@@ -82,5 +83,19 @@ fn add_affinity(given: Affinity, affinity: &mut Affinity) {
     }
     for term in given.preferred_during_scheduling_ignored_during_execution.into_iter().flatten() {
         own.preferred_during_scheduling_ignored_during_execution.get_or_insert_default().push(term);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn position_in_a_header_is_negative_in_the_setting() {
+        let entries = json!([{"key": "ip", "header": "X-Forwarded-For", "fromRight": 2}, {"key": "a", "header": "B"}]);
+        let authorize = serde_json::from_value(json!({ "descriptors": entries })).unwrap();
+        assert_eq!(descriptors(&authorize), "ip=header:X-Forwarded-For:-2,a=header:B");
     }
 }

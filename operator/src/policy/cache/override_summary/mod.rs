@@ -47,18 +47,22 @@ pub struct OverrideContent {
     pub client: Box<str>,
     /// For `status.limits`.
     pub limits: Box<str>,
+    /// Its first likely mistake, for the condition `Accepted`.
+    pub warning: Option<Box<str>>,
 }
 
 impl OverrideContent {
     fn of(mut definition: QuotaOverride) -> Self {
         let (digest, encoded_bytes) = (definition.digest(), definition.encoded_bytes());
         let (client, limits) = (client_text(&definition), values_text(&definition));
+        let warnings = quorate_api::override_warnings(&quorate_api::OverrideDocument::from(&definition).spec);
+        let warning = warnings.first().map(|warning| warning.to_string().into());
         if encoded_bytes > CACHED_BYTES_MAX {
             definition.matches = Vec::new();
         }
         definition.matches.shrink_to_fit();
         definition.limits.shrink_to_fit();
-        Self { definition, digest, encoded_bytes, client, limits }
+        Self { definition, digest, encoded_bytes, client, limits, warning }
     }
 
     pub fn is_whole(&self) -> bool {
@@ -155,7 +159,11 @@ impl Summary for OverrideSummary {
     fn bytes(&self) -> usize {
         let content = match &self.content {
             // A short value of a list takes much more memory than it does encoded.
-            Ok(content) => 4 * content.definition.encoded_bytes() + VALUE_BYTES * listed_values(&content.definition),
+            Ok(OverrideContent { definition, warning, .. }) => {
+                4 * definition.encoded_bytes()
+                    + VALUE_BYTES * listed_values(definition)
+                    + warning.as_deref().map_or(0, str::len)
+            }
             Err(rejection) => rejection.message.len(),
         };
         FIXED_BYTES + 4 * (self.name.namespace.len() + self.name.name.len()) + content

@@ -161,6 +161,17 @@ async fn expiry_is_reported_as_the_cluster_says_by_reading_one_override() {
 }
 
 #[tokio::test]
+async fn invisible_character_is_a_warning_in_the_condition_accepted() {
+    let mut scene = PolicyScene::with_overrides(1).await;
+    edit_override(&scene.kubernetes, "shop/o0", &json!({ "match": [{ "key": "client_id", "exact": "acme\r" }] }));
+    assert!(scene.reconcile_overrides().await);
+    let object = scene.kubernetes.get(&override_path("shop/o0")).unwrap();
+    let message = object["status"]["conditions"][0]["message"].as_str().unwrap();
+    assert!(message.contains(r#"Warning: spec.match[0].exact: "acme\r" has an invisible character"#), "{message}");
+    scene.assert_at_rest().await;
+}
+
+#[tokio::test]
 async fn invalid_edit_leaves_the_version_in_force_and_blocks_no_other() {
     let mut scene = PolicyScene::with_overrides(3).await;
     edit_override(

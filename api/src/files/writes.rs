@@ -1,0 +1,52 @@
+//! Gives objects that are written over HTTP the warnings that they would get in files.
+
+use std::collections::BTreeMap;
+
+use quorate_limits::{Policy, PolicyName, QuotaOverride, Rules};
+
+use super::cross_checks;
+use crate::error::FieldError;
+use crate::http::{Warning, policy_ref};
+use crate::spec::{OverrideDocument, PolicyDocument};
+use crate::warnings::{override_warnings, warnings};
+
+const WARNINGS_MAX: usize = 100;
+
+/// The first 100 likely mistakes in the objects of one request. Overrides are compared with their policies, in the request
+/// or else in `rules`; other stored objects are not read, so the cost depends only on the request.
+pub fn write_warnings(policies: &[Policy], overrides: &[QuotaOverride], rules: &Rules) -> Vec<Warning> {
+    let mut found = Vec::new();
+    // Returns whether more fit.
+    let mut add = |name: &PolicyName, FieldError { path, message }| {
+        found.extend((found.len() < WARNINGS_MAX).then(|| Warning { name: policy_ref(name), path, message }));
+        found.len() < WARNINGS_MAX
+    };
+    for policy in policies {
+        for warning in warnings(&PolicyDocument::from(policy).spec) {
+            add(&policy.name, warning);
+        }
+    }
+    for object in overrides {
+        for warning in override_warnings(&OverrideDocument::from(object).spec) {
+            add(&object.name, warning);
+        }
+    }
+    let by_policy = cross_checks::by_policy(overrides);
+    let written: BTreeMap<_, _> = policies.iter().map(|policy| (&policy.name, policy)).collect();
+    for (name, objects) in &by_policy {
+        if let Some(policy) = written.get(name).copied().or_else(|| Some(rules.find(name)?.3)) {
+            for (object, warning) in cross_checks::ineffective(policy, objects) {
+                add(&object.name, warning);
+            }
+        } else if let Some(first) = objects.first() {
+            let (policy, others) = (policy_ref(name), cross_checks::and_others(objects.len()));
+            let message = format!("{policy} does not exist; the override has no effect until it does{others}");
+            add(&first.name, FieldError::new("spec.policyRef.name", message));
+        }
+    }
+    for (object, warning) in cross_checks::unreachable_overrides(policies, &by_policy) {
+        add(&object.name, warning);
+    }
+    cross_checks::unreachable(policies, &by_policy, |policy, warning| add(&policy.name, warning));
+    found
+}

@@ -1,0 +1,67 @@
+//! Lists of addresses, as in `X-Forwarded-For`. Each proxy appends its peer, so only the entries on the right are trusted.
+
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use quorate_limits::feature_level::LATEST;
+use quorate_limits::{ClientAddress, Level};
+use quorate_node_platform::{Instant, Platform as _, Tokio};
+
+/// What to do about a list in place of one address.
+pub const REMEDY: &str = "choose one entry, counted from the right: for /v1/authorize with AUTHORIZE_DESCRIPTORS, as in \
+    ip=header:X-Forwarded-For:-1 (on Kubernetes: fromRight in spec.authorize.descriptors), otherwise in the gateway";
+const LOG_INTERVAL: Duration = Duration::from_mins(10);
+
+/// Whether a value has several entries, and ends with an address.
+pub fn is_list(value: &str) -> bool {
+    value.rsplit_once(',').is_some_and(|(_, last)| is_address(last))
+}
+
+pub fn is_address(value: &str) -> bool {
+    ClientAddress::parse(value, Level(LATEST)).is_some()
+}
+
+/// The entry at a position from the right, beginning with 1, in the lines of a header. A shorter list has passed fewer
+/// proxies, so its first entry is the client. The entries further left may be any bytes.
+pub fn entry<'a>(lines: impl DoubleEndedIterator<Item = &'a [u8]>, from_right: usize) -> &'a [u8] {
+    let entries = lines.rev().flat_map(|line| line.rsplit(|byte| *byte == b',')).map(<[u8]>::trim_ascii);
+    let entry = entries.filter(|entry| !entry.is_empty()).take(from_right).last().unwrap_or_default();
+    // An entry of `Forwarded` (RFC 7239) has parameters.
+    let mut parameters = entry.split(|byte| *byte == b';').filter_map(|it| it.trim_ascii().split_at_checked(4));
+    parameters.find(|(name, _)| name.eq_ignore_ascii_case(b"for=")).map_or(entry, |(_, address)| address)
+}
+
+/// Warns about lists in the log, at most once in [`LOG_INTERVAL`].
+#[derive(Default)]
+pub struct ListWarning(Mutex<Option<Instant<Tokio>>>);
+
+impl ListWarning {
+    pub fn log(&self, domain: &str, key: &str) {
+        if Tokio::is_due(&mut self.0.lock(), LOG_INTERVAL) {
+            tracing::warn!(
+                domain,
+                key,
+                "a request has a list of addresses, which does not identify its client; {REMEDY}"
+            );
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn entry_is_counted_from_the_right_over_all_lines() {
+        for (lines, from_right, expected) in [
+            (&[&b"198.51.100.4, 10.0.0.1"[..]][..], 1, "10.0.0.1"),
+            (&[b"\xff forged,198.51.100.4 ,, 10.0.0.1,"], 2, "198.51.100.4"),
+            (&[b"forged, 198.51.100.4", b"10.0.0.1"], 2, "198.51.100.4"),
+            (&[b"198.51.100.4"], 2, "198.51.100.4"),
+            (&[b"for=a, proto=https;For=\"[2001:db8::1]:80\";by=b"], 1, "\"[2001:db8::1]:80\""),
+            (&[], 1, ""),
+        ] {
+            assert_eq!(entry(lines.iter().copied(), from_right), expected.as_bytes());
+        }
+    }
+}
