@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the tests in tests/system/redis: the Redis protocol with a real Redis, its clients and envoyproxy/ratelimit.
+# Runs the tests in tests/system/redis: the Redis protocol with a real Redis, its clients, frameworks and envoyproxy/ratelimit.
 # shellcheck source=common.sh
 source "$(dirname "$0")/common.sh"
 

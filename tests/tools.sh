@@ -152,6 +152,22 @@ redis_clients() {
   go build -C tests/system/redis/clients -buildvcs=false -o "$tools/bin/go-redis" .
 }
 
+# The web frameworks for tests/system/redis/frameworks.rs. Those for PHP and Ruby are Debian's.
+redis_frameworks() {
+  local wanted=(django==5.2.20 django-ratelimit==4.1.0 django-redis==7.0.0 redis==8.2.1) folder=$tools/django
+  local php=/usr/share/php gems='/usr/share/rubygems-integration/*/gems'
+  debian php=php-cli '/usr/lib/php/*/redis.so=php-redis' \
+    "$php/Illuminate/Cache=php-illuminate-cache" "$php/Illuminate/Redis=php-illuminate-redis" \
+    "$php/Symfony/Component/Cache=php-symfony-cache" "$php/Symfony/Component/RateLimiter=php-symfony-rate-limiter" \
+    ruby=ruby "$gems/activesupport-*=ruby-activesupport" "$gems/redis-[0-9]*=ruby-redis"
+  [[ $(cat "$folder/installed" 2>/dev/null) != "${wanted[*]}" ]] || return 0
+  echo "== fetching ${wanted[*]}"
+  python3 -m pip --version >/dev/null 2>&1 || debian pip3=python3-pip
+  rm -rf "$folder"
+  python3 -m pip install --quiet --target "$folder" "${wanted[@]}"
+  echo "${wanted[*]}" >"$folder/installed"
+}
+
 install_group() {
   # The newest that runs on both versions of cgroups and on Debian's containerd 1.6.
   local kubernetes=1.34.3
@@ -185,6 +201,7 @@ install_group() {
   redis)
     debian redis-server=redis-server redis-cli=redis-tools
     redis_clients
+    redis_frameworks
     ;;
   python)
     debian curl=curl

@@ -91,9 +91,9 @@ impl ReplicatedState {
         let only_kept = kept.keys().copied().filter(|name| table.domain(name).is_none());
         let domains = table.domains().chain(only_kept).map(|name| {
             let has_keys = !keyspaces.ids().is_empty();
-            let keys = has_keys.then(|| keyspaces.id_of(domain_hash(&self.settings, name))).flatten();
+            let keys = has_keys.then(|| keyspaces.ids_in_domain(domain_hash(&self.settings, name)));
             let in_force = table.domain(name).into_iter().flat_map(|(_, rows)| rows).map(|(id, _)| id);
-            in_force.chain(kept.get(name).into_iter().flatten().copied()).chain(keys)
+            in_force.chain(kept.get(name).into_iter().flatten().copied()).chain(keys.into_iter().flatten())
         });
         self.counters.weights.set_domains(domains);
     }

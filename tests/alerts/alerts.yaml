@@ -385,6 +385,25 @@ tests:
       exp_annotations:
         summary: no majority of the voters has the same date, so calendar windows may end at the wrong time
         runbook_url: docs/guides/runbook.md#a-clock-is-wrong
+- name: a library sends one script, another keeps using hashes, and a person tries three commands
+  interval: 1m
+  input_series:
+  - {series: 'quorate_resp_unsupported_total{namespace="once", feature="script"}', values: '0x5 1x60'}
+  - {series: 'quorate_resp_unsupported_total{namespace="once", feature="value"}', values: '0x60'}
+  - {series: 'quorate_resp_unsupported_total{namespace="hashes", feature="command"}', values: '0+5x60'}
+  - {series: 'quorate_resp_unsupported_total{namespace="person", feature="command"}', values: '0x5 3x60'}
+  alert_rule_test:
+  - eval_time: 10m
+    alertname: QuorateRedisCommandsUnsupported
+    exp_alerts:
+    - exp_labels: {namespace: once, feature: script, severity: warning}
+      exp_annotations:
+        summary: a Redis client needs a feature that Quorate lacks (script), and may admit requests without a limit
+        runbook_url: docs/guides/runbook.md#a-redis-client-is-not-supported
+    - exp_labels: {namespace: hashes, feature: command, severity: warning}
+      exp_annotations:
+        summary: a Redis client needs a feature that Quorate lacks (command), and may admit requests without a limit
+        runbook_url: docs/guides/runbook.md#a-redis-client-is-not-supported
 - name: clusters have many or large overrides, and some are not enforced
   interval: 1m
   input_series:

@@ -127,6 +127,15 @@ groups:
     annotations:
       summary: 'the cluster has {{ $value }} overrides, so a namespace may soon have used its share'
       runbook_url: docs/guides/runbook.md#too-many-overrides
+  # A person who tries a few commands in redis-cli does not fire it.
+  - alert: QuorateRedisCommandsUnsupported
+    expr: >-
+      sum by (namespace, app_kubernetes_io_instance, feature) (increase(quorate_resp_unsupported_total{feature!="command"}[30m])) > 0
+      or sum by (namespace, app_kubernetes_io_instance, feature) (increase(quorate_resp_unsupported_total[30m])) > 10
+    labels: {severity: warning}
+    annotations:
+      summary: 'a Redis client needs a feature that Quorate lacks ({{ $labels.feature }}), and may admit requests without a limit'
+      runbook_url: docs/guides/runbook.md#a-redis-client-is-not-supported
   - alert: QuorateClockDiffers
     expr: abs(quorate_clock_skew_seconds) >= 5
     for: 5m

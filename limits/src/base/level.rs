@@ -334,6 +334,15 @@ impl Level {
     }
 }
 
+/// Level 4: keys.
+impl Level {
+    /// A domain has 16 databases of keys, and a key can expire at a date. Before, it had one, and only durations.
+    #[inline]
+    pub const fn has_key_databases_and_dates(self) -> bool {
+        self.0 >= ISOLATION
+    }
+}
+
 /// Level 4: matching.
 impl Level {
     /// Where an override is indexed does not depend on the order of its conditions. Before, its first lists were indexed.

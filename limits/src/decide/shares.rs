@@ -146,6 +146,11 @@ impl DecisionContext<'_> {
     pub fn room(&self, policy: PolicyId) -> u64 {
         self.counters_max.saturating_sub(self.counters.weight()).min(self.share_left(policy))
     }
+
+    /// The same for counters of several owners that have one share together.
+    pub fn room_for_weight(&self, weight: PolicyWeight) -> u64 {
+        self.free_of(0).min(self.share(weight).saturating_sub(weight.own))
+    }
 }
 
 struct CounterDemand {

@@ -7,16 +7,19 @@ mod throttle;
 
 use std::sync::Arc;
 
-pub(crate) use self::entry::KeyEntry;
-use self::entry::{KeyValue, millis};
+use self::entry::{Expiry, KeyValue};
+pub(crate) use self::entry::{KeyClock, KeyEntry};
 use self::throttle::throttle;
-use crate::base::time::ClusterTime;
 use crate::log::command::CounterId;
 use crate::log::keys::{ExpiryChange, ExpiryCondition, KeyCommand, KeyOperation, KeyReply};
 use crate::policy::PolicyId;
 use crate::state::ReplicatedState;
+use crate::tables::counters::PolicyWeight;
 
 pub(crate) fn apply(state: &mut ReplicatedState, &KeyCommand { domain, operation }: &KeyCommand) -> KeyReply {
+    if operation.needs_date() && !(state.level.has_key_databases_and_dates() && state.date.offset_ns.is_some()) {
+        return KeyReply::NotYet;
+    }
     let owner = state.keyspaces.id_of(domain);
     let Some(key) = operation.key() else {
         let count = owner.map_or(0, |owner| state.counters.weights.of(owner).own);
@@ -30,7 +33,8 @@ pub(crate) fn apply(state: &mut ReplicatedState, &KeyCommand { domain, operation
         return KeyReply::Done(true);
     };
     let stored = owner.and_then(|owner| state.counters.get(key, owner)).map(|value| KeyEntry::from(value.words));
-    let (reply, after) = evaluate(&operation, stored.filter(|entry| !entry.has_ended(state.now)), state.now);
+    let clock = KeyClock::new(state.now, &state.date);
+    let (reply, after) = evaluate(&operation, stored.filter(|entry| !entry.has_ended(clock)), clock);
     match (owner.filter(|_| stored.is_some()), after) {
         _ if after == stored => {}
         (Some(owner), Some(after)) => state.counters.put_key(key, owner, after.into()),
@@ -39,6 +43,14 @@ pub(crate) fn apply(state: &mut ReplicatedState, &KeyCommand { domain, operation
         (None, _) => return KeyReply::Full,
     }
     reply
+}
+
+/// The weight of the keys in all databases of the domain that a keyspace belongs to, and that of the whole domain.
+pub(crate) fn domain_weight(state: &ReplicatedState, keyspace: u64) -> PolicyWeight {
+    let weights = state.keyspaces.ids_in_domain(keyspace).map(|id| state.counters.weights.of(id));
+    let (own, domain) = weights.fold((0, 0), |(own, domain), it| (own + it.own, it.domain.max(domain)));
+    // The weights add up only a domain that has policies.
+    PolicyWeight { own, domain: domain.max(own) }
 }
 
 /// Stores a new key, if the domain's share has room for it.
@@ -50,7 +62,7 @@ fn create(
 ) -> bool {
     let ReplicatedState { keyspaces, counters, .. } = state;
     let owner = owner.or_else(|| Arc::make_mut(keyspaces).add(domain, |id| counters.weights.of(id).own > 0));
-    let owner = owner.filter(|owner| state.decision_context(state.now).room(*owner) > 0);
+    let owner = owner.filter(|_| state.decision_context(state.now).room_for_weight(domain_weight(state, domain)) > 0);
     match owner {
         Some(owner) => state.counters.put_key(key, owner, entry.into()),
         None => state.fast_sweep_steps = state.counters.round_steps(),
@@ -59,36 +71,49 @@ fn create(
 }
 
 /// The reply to an operation on one key, and the key afterwards.
-fn evaluate(operation: &KeyOperation, entry: Option<KeyEntry>, now: ClusterTime) -> (KeyReply, Option<KeyEntry>) {
-    let unchanged = |reply| (reply, entry);
+fn evaluate(operation: &KeyOperation, entry: Option<KeyEntry>, clock: KeyClock) -> (KeyReply, Option<KeyEntry>) {
+    let (now, unchanged) = (clock.now, |reply| (reply, entry));
+    let expiry =
+        |ms: Option<u64>| ms.map_or(KeyReply::NoExpiry, |ms| KeyReply::Value(ms.try_into().unwrap_or(i64::MAX)));
     match (*operation, entry.map(|entry| entry.value)) {
         (KeyOperation::Add { .. } | KeyOperation::Get(_), Some(KeyValue::Throttle(_)))
         | (KeyOperation::Throttle { .. }, Some(KeyValue::Integer(_))) => unchanged(KeyReply::WrongType),
         (KeyOperation::Add { by, .. }, value) => {
             let before = if let Some(KeyValue::Integer(before)) = value { before } else { 0 };
             let Some(sum) = before.checked_add(by) else { return unchanged(KeyReply::Overflow) };
-            let ttl_ms = entry.and_then(|entry| entry.ttl_ms(now));
-            (KeyReply::Value(sum), Some(KeyEntry::integer(sum, now, ttl_ms)))
+            let after = match entry {
+                Some(entry) if entry.expiry != Expiry::None => KeyEntry { value: KeyValue::Integer(sum), ..entry },
+                _ => KeyEntry::integer(sum, clock, None),
+            };
+            (KeyReply::Value(sum), Some(after))
         }
         (KeyOperation::Get(_), Some(KeyValue::Integer(value))) => unchanged(KeyReply::Value(value)),
-        (KeyOperation::Get(_) | KeyOperation::Ttl(_), None) | (KeyOperation::Count | KeyOperation::Flush, _) => {
-            unchanged(KeyReply::Missing)
+        (KeyOperation::Get(_) | KeyOperation::Ttl(_) | KeyOperation::ExpireTime(_), None)
+        | (KeyOperation::Count | KeyOperation::Flush, _) => unchanged(KeyReply::Missing),
+        (KeyOperation::Ttl(_), Some(_)) => unchanged(expiry(entry.and_then(|entry| entry.ttl_ms(clock)))),
+        (KeyOperation::ExpireTime(_), Some(_)) => unchanged(expiry(entry.and_then(|entry| entry.date_ms(clock)))),
+        (KeyOperation::Set { only_new: true, .. } | KeyOperation::SetUntil { only_new: true, .. }, Some(_)) => {
+            unchanged(KeyReply::Done(false))
         }
-        (KeyOperation::Ttl(_), Some(_)) => {
-            let ttl_ms = entry.and_then(|entry| entry.ttl_ms(now));
-            unchanged(ttl_ms.map_or(KeyReply::NoExpiry, |ms| KeyReply::Value(ms.try_into().unwrap_or(i64::MAX))))
-        }
-        (KeyOperation::Set { only_new: true, .. }, Some(_)) => unchanged(KeyReply::Done(false)),
         (KeyOperation::Set { value, ttl_ms, .. }, _) => {
-            (KeyReply::Done(true), Some(KeyEntry::integer(value, now, ttl_ms)))
+            (KeyReply::Done(true), Some(KeyEntry::integer(value, clock, ttl_ms)))
+        }
+        (KeyOperation::SetUntil { value, date_ms, .. }, _) => {
+            (KeyReply::Done(true), KeyEntry::until(KeyValue::Integer(value), date_ms, clock))
         }
         (KeyOperation::Delete(_), value) => (KeyReply::Done(value.is_some()), None),
         (KeyOperation::Expire { ttl_ms, only, .. }, _) => {
-            let Some(entry) = entry.filter(|entry| holds(only, entry.ttl_ms(now), ttl_ms)) else {
+            let Some(entry) = entry.filter(|entry| holds(only, entry.ttl_ms(clock), ttl_ms)) else {
                 return unchanged(KeyReply::Done(false));
             };
-            let end_ms = millis(now).saturating_add_signed(ttl_ms);
-            (KeyReply::Done(true), (ttl_ms > 0).then_some(KeyEntry { end_ms, has_expiry: true, ..entry }))
+            let end_ms = clock.millis(Expiry::After).saturating_add_signed(ttl_ms);
+            (KeyReply::Done(true), (ttl_ms > 0).then_some(KeyEntry { end_ms, expiry: Expiry::After, ..entry }))
+        }
+        (KeyOperation::ExpireAt { date_ms, only, .. }, _) => {
+            match entry.filter(|entry| holds(only, entry.date_ms(clock), date_ms)) {
+                Some(entry) => (KeyReply::Done(true), KeyEntry::until(entry.value, date_ms, clock)),
+                None => unchanged(KeyReply::Done(false)),
+            }
         }
         (KeyOperation::Throttle { limit, interval_ns, quantity, .. }, value) => {
             let before = if let Some(KeyValue::Throttle(full_at)) = value { full_at } else { now };

@@ -1,6 +1,6 @@
 //! What the reference model does not cover: memory, shares, and the largest numbers.
 
-use crate::base::level::{KEYSPACES, RESERVATIONS};
+use crate::base::level::{ISOLATION, KEYSPACES, RESERVATIONS};
 use crate::tables::keyspaces::KEYSPACES_MAX;
 use crate::testing::{SECOND, World, client, policy, settings};
 use crate::{Command, CounterId, ExpiryCondition, KeyOperation, KeyReply, Outcome, Settings, StateMachine, Throttled};
@@ -13,8 +13,10 @@ fn world_with(counters_max: u64) -> World {
     world
 }
 
+/// `domain` may end with a database, as in `redis/1`.
 fn apply(world: &mut World, domain: &str, name: &str, operation: impl Fn(CounterId) -> KeyOperation) -> KeyReply {
-    let keyspace = world.machine.rules().keyspace(domain);
+    let (domain, database) = domain.split_once('/').unwrap_or((domain, "0"));
+    let keyspace = world.machine.rules().keyspace(domain).in_database(database.parse().unwrap());
     let command = keyspace.command(operation(keyspace.key(name.as_bytes())));
     world.send(vec![Command::Key(command)]).remove(0).try_into().unwrap()
 }
@@ -64,7 +66,49 @@ fn keys_and_policies_of_one_domain_leave_counters_for_other_domains() {
         let request = |id: usize| crate::testing::request(1, &[&[("other", &id.to_string())]]);
         (0..5000).take_while(|id| matches!(world.decide(&request(*id)), Outcome::Decided(_))).count()
     };
-    assert_eq!((clients("default"), clients("redis")), (96, 128));
+    assert_eq!((clients("default"), clients("default/7"), clients("redis")), (96, 96, 128));
+}
+
+#[test]
+fn databases_of_a_domain_have_one_share_together() {
+    for domain in ["redis", "default"] {
+        let mut world = world_with(1024);
+        world.raise(ISOLATION);
+        let databases: Vec<_> = (0..16).map(|database| format!("{domain}/{database}")).collect();
+        for database in &databases {
+            assert_eq!(apply(&mut world, database, "0", increment), KeyReply::Value(1));
+        }
+        let filled: Vec<_> = databases.iter().map(|database| fill(&mut world, database)).collect();
+        assert_eq!((filled[0], filled.iter().sum::<usize>(), world.machine.fullest_share_ppm()), (497, 512, 1_000_000));
+        assert_eq!(world.machine.stale_index(&StateMachine::decode(&world.bytes()).unwrap()), None);
+        apply(&mut world, &databases[0], "", |_| KeyOperation::Flush);
+        sweep(&mut world);
+        assert_eq!((world.machine.keys(), fill(&mut world, &databases[9])), (15, 498));
+    }
+}
+
+#[test]
+fn key_with_a_date_follows_the_date_and_one_with_a_duration_does_not() {
+    let mut world = world_with(1024);
+    let date_ms = 1_800_000_000_000;
+    let until = |key| KeyOperation::SetUntil { key, value: 1, only_new: false, date_ms };
+    world.set_date("2027-01-15T07:00:00Z");
+    assert_eq!(apply(&mut world, "a", "dated", until), KeyReply::NotYet);
+    world.raise(ISOLATION);
+    apply(&mut world, "a", "timed", increment);
+    apply(&mut world, "a", "timed", expire(3_600_000));
+    // The date is unconfirmed after each election.
+    world.machine.begin_term();
+    assert_eq!(apply(&mut world, "a", "dated", until), KeyReply::Done(true));
+    world.machine = StateMachine::decode(&world.bytes()).unwrap();
+    world.set_date("2027-01-15T07:59:59Z");
+    assert_eq!(apply(&mut world, "a", "dated", KeyOperation::Ttl), KeyReply::Value(1000));
+    assert_eq!(apply(&mut world, "a", "dated", KeyOperation::ExpireTime), KeyReply::Value(date_ms));
+    sweep(world.pass(SECOND - 1));
+    assert_eq!(world.machine.keys(), 2);
+    sweep(world.pass(1));
+    assert_eq!(world.machine.keys(), 1);
+    assert_eq!(apply(&mut world, "a", "timed", KeyOperation::Ttl), KeyReply::Value(3_599_000));
 }
 
 #[test]

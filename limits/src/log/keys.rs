@@ -6,7 +6,7 @@ use crate::log::counter_id::CounterId;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyCommand {
-    /// A keyed hash of the domain's name; see [`Keyspace`](crate::Keyspace).
+    /// A keyed hash of the domain's name and the database; see [`Keyspace`](crate::Keyspace).
     pub domain: u64,
     pub operation: KeyOperation,
 }
@@ -42,10 +42,25 @@ pub enum KeyOperation {
         interval_ns: u64,
         quantity: i64,
     },
-    /// Returns the number of the domain's keys, including expired ones that are still in memory.
+    /// Returns the number of the database's keys, including expired ones that are still in memory.
     Count,
-    /// Deletes all keys of the domain.
+    /// Deletes all keys of the database.
     Flush,
+    /// [`Set`](Self::Set) with an expiry at a date, in milliseconds since 1970. The key follows corrections of the cluster's date.
+    SetUntil {
+        key: CounterId,
+        value: i64,
+        only_new: bool,
+        date_ms: i64,
+    },
+    /// [`Expire`](Self::Expire) at such a date.
+    ExpireAt {
+        key: CounterId,
+        date_ms: i64,
+        only: ExpiryCondition,
+    },
+    /// Returns the date at which the key expires.
+    ExpireTime(CounterId),
 }
 
 impl KeyOperation {
@@ -57,9 +72,17 @@ impl KeyOperation {
             | Self::Delete(key)
             | Self::Expire { key, .. }
             | Self::Ttl(key)
+            | Self::SetUntil { key, .. }
+            | Self::ExpireAt { key, .. }
+            | Self::ExpireTime(key)
             | Self::Throttle { key, .. } => Some(key),
             Self::Count | Self::Flush => None,
         }
+    }
+
+    /// Whether the cluster must have had a date, confirmed or not.
+    pub fn needs_date(&self) -> bool {
+        matches!(self, Self::SetUntil { .. } | Self::ExpireAt { .. } | Self::ExpireTime(_))
     }
 }
 
@@ -94,7 +117,7 @@ pub enum KeyReply {
     WrongType,
     /// The key is new, and the domain's keys have used up their share of the counters.
     Full,
-    /// Some members do not support keys yet.
+    /// Some members do not support the operation yet, or it needs a date and the cluster has never had one.
     NotYet,
 }
 

@@ -336,16 +336,15 @@ impl StateMachine {
         self.state.keyspaces.ids().iter().map(|id| self.state.counters.weights.of(*id).own).sum()
     }
 
-    /// How much of its share of the counters the fullest policy or keyspace uses, in millionths. Its new clients or keys are refused
+    /// How much of its share of the counters the fullest policy or domain of keys uses, in millionths. Its new clients or keys are refused
     /// from a million on.
     pub fn fullest_share_ppm(&self) -> u64 {
         let context = self.state.decision_context(self.state.now);
-        let used = |policy| {
-            let own = self.state.counters.weights.of(policy).own;
-            own.saturating_mul(1_000_000) / (own + context.room(policy)).max(1)
-        };
-        let policies = self.state.table.rows().map(|(id, _)| id);
-        policies.chain(self.state.keyspaces.ids().iter().copied()).map(used).max().unwrap_or(0)
+        let used = |(own, room): (u64, u64)| own.saturating_mul(1_000_000) / (own + room).max(1);
+        let policies =
+            self.state.table.rows().map(|(id, _)| (self.state.counters.weights.of(id).own, context.room(id)));
+        let keys = self.state.keyspaces.hashes().map(|hash| keys::domain_weight(&self.state, hash));
+        policies.chain(keys.map(|weight| (weight.own, context.room_for_weight(weight)))).map(used).max().unwrap_or(0)
     }
 
     /// A hash of the whole state, the same on all nodes that applied the same batches. It detects corruption and bugs,

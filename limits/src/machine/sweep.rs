@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::StateMachine;
 use crate::base::level::Level;
 use crate::base::time::ClusterTime;
-use crate::keys::KeyEntry;
+use crate::keys::{KeyClock, KeyEntry};
 use crate::policy::Algorithm;
 use crate::state::ReplicatedState;
 use crate::tables::algorithm::calendar_window;
@@ -39,9 +39,11 @@ impl StateMachine {
         let ReplicatedState { now, level, date, table, overrides, counters, keyspaces, .. } = state;
         // Most counters belong to the same policy as the one before.
         let mut last = None;
+        let clock = KeyClock::new(*now, date);
         counters.sweep(steps, |shard, counter| {
             if counter.kind() == CounterKind::Key {
-                return KeyEntry::from(counter.words()).has_ended(*now) || !keyspaces.ids().contains(&counter.policy());
+                return KeyEntry::from(counter.words()).has_ended(clock)
+                    || !keyspaces.ids().contains(&counter.policy());
             }
             if last.is_none_or(|(policy, _)| policy != counter.policy()) {
                 last = Some((counter.policy(), table.row(counter.policy())));

@@ -244,7 +244,7 @@ impl Rules {
     }
 
     pub fn keyspace(&self, domain: &str) -> Keyspace {
-        Keyspace::new(&self.settings, domain)
+        Keyspace::new(&self.settings, domain, self.level())
     }
 
     /// The key by which the reservations of an owner are found.

@@ -96,10 +96,12 @@ impl History {
 
     /// Several in a row, so that they meet before their keys expire.
     fn use_keys(&mut self) -> Checked {
-        let keyspace = self.machine.rules().keyspace(self.generator.one_of(&[DOMAIN, DOMAIN, "redis"]));
+        let is_latest = self.machine.feature_level() >= ISOLATION;
+        let (domain, database) = self.generator.one_of(&[(DOMAIN, 0), (DOMAIN, u8::from(is_latest)), ("redis", 0)]);
+        let keyspace = self.machine.rules().keyspace(domain).in_database(database);
         for _ in 0..8 {
             self.now += self.generator.one_of(&[0, 0, 0, 1, 999_999, 1_000_000, 2 * crate::SECOND]);
-            let operation = self.generator.key_operation(&keyspace);
+            let operation = self.generator.key_operation(&keyspace, self.machine.last_date().filter(|_| is_latest));
             self.apply(Some(Command::Key(keyspace.command(operation))))?;
         }
         Ok(())

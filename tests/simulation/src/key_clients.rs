@@ -6,6 +6,7 @@ use quorate_node_platform::Platform as _;
 use quorate_node_replica::consensus::FEATURE_LEVEL;
 
 use super::clients::{LARGE_DEADLINE, any_running, send};
+use super::oracles::model::DOMAIN;
 use super::run::Run;
 use super::{Sim, chance};
 
@@ -13,13 +14,14 @@ use super::{Sim, chance};
 pub async fn use_keys(run: &Run) {
     let Some(running) = any_running(run) else { return };
     let (limiter, is_witnessed) = (running.node.limiter(), chance::happens(500));
-    let domain = if is_witnessed { "witnessed" } else { ["redis", super::oracles::model::DOMAIN][chance::index(2)] };
-    let Ok(keyspace) = limiter.keyspace(domain) else { return };
+    let others = [("redis", 0), ("redis", 15), (DOMAIN, 0), (DOMAIN, 1)];
+    let (domain, database) = if is_witnessed { ("witnessed", 0) } else { others[chance::index(others.len())] };
+    let Ok(keyspace) = limiter.keyspace(domain).map(|keyspace| keyspace.in_database(database)) else { return };
     let mut generator = Generator::new(Sim::random(), domain, FEATURE_LEVEL);
     let operations: Vec<KeyOperation> = if is_witnessed {
         vec![KeyOperation::Add { key: keyspace.key(b"total"), by: 1 }; 2]
     } else {
-        (0..=chance::below(8)).map(|_| generator.key_operation(&keyspace)).collect()
+        (0..=chance::below(8)).map(|_| generator.key_operation(&keyspace, running.node.date())).collect()
     };
     let sent = is_witnessed.then(|| run.witness().increments.send());
     // Some deadlines pass during a failover, which leaves the outcome unknown.

@@ -14,12 +14,14 @@ use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, Buf
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 
-use super::random_commands::{RandomCommands, Words, words};
+use super::random_commands::{DATABASES, RandomCommands, Words, words};
 use super::start_cluster;
 
 const PIPELINES: usize = 30;
 /// More commands than one log entry takes.
 const LONG_PIPELINE: usize = 6000;
+/// How far a cluster's date may be from the clocks of its nodes.
+const DATE_ERROR: Duration = Duration::from_secs(3);
 
 /// Beginnings of replies that ten seeds must produce. Otherwise the generator has stopped reaching them.
 const REACHED: [&str; 16] = [
@@ -90,8 +92,10 @@ impl Peer {
         stream.set_nodelay(true).unwrap();
         let (reader, writer) = stream.into_split();
         let mut peer = Self { reader: BufReader::new(reader), writer };
-        let replies = peer.exchange(&[&encode_all(&[words(&["HELLO", version]), words(&["FLUSHDB"])])], 2).await;
-        assert!(!replies[0].elements.is_empty() && replies[1].line == "+OK", "{replies:?}");
+        let flushes = DATABASES.iter().flat_map(|database| [words(&["SELECT", database]), words(&["FLUSHDB"])]);
+        let commands: Vec<_> = [words(&["HELLO", version])].into_iter().chain(flushes).collect();
+        let replies = peer.exchange(&[&encode_all(&commands)], commands.len()).await;
+        assert!(!replies[0].elements.is_empty() && replies[1..].iter().all(|it| it.line == "+OK"), "{replies:?}");
         peer
     }
 
@@ -141,14 +145,16 @@ impl Comparison {
     }
 
     fn is_same_result(&self, name: &str, redis: &Reply, quorate: &Reply) -> bool {
-        // The rest of this error says what Quorate offers.
-        const UNKNOWN: &str = "-ERR unknown command";
-        // The two servers ran the commands at different times since the start, and `TTL` rounds to seconds.
-        let tolerance = self.started.elapsed() + Duration::from_secs(2);
+        // The two servers ran the commands at different times since the start, `TTL` rounds to seconds, and the dates differ.
+        let tolerance = self.started.elapsed() + Duration::from_secs(2) + DATE_ERROR;
         match (name, redis.positive_integer(), quorate.positive_integer()) {
-            ("TTL", Some(a), Some(b)) => a.abs_diff(b) <= tolerance.as_secs().into(),
-            ("PTTL", Some(a), Some(b)) => a.abs_diff(b) <= tolerance.as_millis(),
-            _ => redis == quorate || [redis, quorate].iter().all(|reply| reply.line.starts_with(UNKNOWN)),
+            ("TTL" | "EXPIRETIME", Some(a), Some(b)) => a.abs_diff(b) <= tolerance.as_secs().into(),
+            ("PTTL" | "PEXPIRETIME", Some(a), Some(b)) => a.abs_diff(b) <= tolerance.as_millis(),
+            // Quorate does not know which commands Redis has. The rest of its error says what it offers.
+            _ if redis.line.starts_with("-ERR unknown command") => {
+                quorate.line.starts_with("-UNSUPPORTED unknown command")
+            }
+            _ => redis == quorate,
         }
     }
 }

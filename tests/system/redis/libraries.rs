@@ -33,6 +33,9 @@ async fn assert_counts(expected: &str, run: impl AsyncFn(Target) -> Result<Strin
     let plain = start_cluster(ClusterBuilder::new(1)).await;
     let url = format!("redis://{}", plain.node(0).redis_address());
     assert_eq!(run(Target { url, key: "plain", ca: None }).await.as_deref(), Ok(expected));
+    // What a library probes for when it connects must not fire the alert.
+    let refused = plain.node(0).client().metric(r#"quorate_resp_unsupported_total{feature="command"}"#).await;
+    assert_eq!(refused, Ok(0));
     drop(plain);
 
     let SecuredNode { cluster: _cluster, address, token, ca } = SecuredNode::start().await;
@@ -44,7 +47,7 @@ async fn assert_counts(expected: &str, run: impl AsyncFn(Target) -> Result<Strin
     assert_eq!(run(target(&format!("default:{token}"), "default")).await.as_deref(), Ok(expected));
 }
 
-async fn output(command: &mut Command, input: &str) -> Result<String, String> {
+pub async fn output(command: &mut Command, input: &str) -> Result<String, String> {
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
     let mut child = command.spawn().expect("run these tests with `make test-redis`");
     // A client that is refused may exit before it reads.

@@ -1,9 +1,10 @@
-//! Tests the Redis protocol with real programs: Redis as the reference, its client libraries, and envoyproxy/ratelimit.
+//! Tests the Redis protocol with real programs: Redis as the reference, its client libraries, web frameworks, and envoyproxy/ratelimit.
 //!
 //! `make test-redis` installs the programs and runs these tests.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 
 mod comparison;
+mod frameworks;
 mod libraries;
 mod random_commands;
 mod ratelimit;

@@ -4,6 +4,7 @@
 //! at least an hour.
 
 use std::collections::HashSet;
+use std::time::UNIX_EPOCH;
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
@@ -12,6 +13,7 @@ use rand::{RngExt as _, SeedableRng as _};
 /// The name of a command and its arguments.
 pub type Words = Vec<Vec<u8>>;
 
+pub const DATABASES: [&str; 3] = ["15", "1", "0"];
 const KEYS: [&[u8]; 7] = [b"a", b"A", b"b", b"", b"a\0", b"\xff\xfe\r\n$1\r\n", b"edge_path_/a b?c=*_1700000000"];
 const KEY_BYTES_MAX: usize = 64 * 1024;
 const EXTREMES: [i64; 6] = [i64::MAX, i64::MAX - 1, i64::MIN, i64::MIN + 1, 1 << 62, -(1 << 62)];
@@ -21,11 +23,14 @@ const NOT_INTEGERS: [&str; 12] =
 pub struct RandomCommands {
     rng: StdRng,
     used_hours: HashSet<i64>,
+    /// In seconds since 1970.
+    started: i64,
 }
 
 impl RandomCommands {
     pub fn new(seed: u64) -> Self {
-        Self { rng: StdRng::seed_from_u64(seed), used_hours: HashSet::new() }
+        let started = UNIX_EPOCH.elapsed().unwrap().as_secs().cast_signed();
+        Self { rng: StdRng::seed_from_u64(seed), used_hours: HashSet::new(), started }
     }
 
     /// A transaction may begin in one pipeline and end in another.
@@ -38,6 +43,10 @@ impl RandomCommands {
                     commands.push(self.command());
                 }
                 commands.push(words(&[self.pick(&["EXEC", "EXEC", "EXEC", "EXEC", "DISCARD"])]));
+                // Only here is it certain that no transaction is open, in which Quorate refuses it.
+                if self.rng.random_ratio(1, 4) {
+                    commands.push(words(&["SELECT", self.pick(&DATABASES)]));
+                }
             } else {
                 commands.push(self.command());
             }
@@ -67,9 +76,11 @@ impl RandomCommands {
                 let name = self.pick(&["MGET", "MGET", "MGET", "EXISTS", "EXISTS", "DEL", "UNLINK"]);
                 (name, (0..self.rng.random_range(1..5)).map(|_| self.key()).collect())
             }
-            50..58 => ("EXPIRE", self.expire_arguments(1)),
-            58..66 => ("PEXPIRE", self.expire_arguments(1000)),
-            66..78 => (self.pick(&["TTL", "PTTL"]), vec![self.key()]),
+            50..55 => ("EXPIRE", self.expire_arguments(1, 0)),
+            55..60 => ("PEXPIRE", self.expire_arguments(1000, 0)),
+            60..63 => ("EXPIREAT", self.expire_arguments(1, self.started)),
+            63..66 => ("PEXPIREAT", self.expire_arguments(1000, self.started)),
+            66..78 => (self.pick(&["TTL", "PTTL", "EXPIRETIME", "PEXPIRETIME"]), vec![self.key()]),
             78..87 => ("SET", self.set_arguments()),
             87 => ("SETNX", vec![self.key(), self.integer()]),
             88 => ("SETEX", vec![self.key(), self.ttl(1), self.integer()]),
@@ -78,7 +89,7 @@ impl RandomCommands {
             92..95 => (self.pick(&["MULTI", "EXEC", "EXEC", "DISCARD"]), vec![]),
             95..97 => (self.pick(&["PING", "ECHO"]), vec![self.key()]),
             _ => {
-                let rare = ["PING", "PING", "SELECT 0", "FLUSHDB", "FLUSHDB ASYNC", "RESET", "NOTHING", "NOTHING a"];
+                let rare = ["PING", "PING", "SELECT x", "FLUSHDB", "FLUSHDB ASYNC", "RESET", "NOTHING", "NOTHING a"];
                 return words(&self.pick(&rare).split(' ').collect::<Vec<_>>());
             }
         };
@@ -111,22 +122,27 @@ impl RandomCommands {
 
     /// A time to live, in a unit of which a second has `per_second`.
     fn ttl(&mut self, per_second: i64) -> Vec<u8> {
+        self.expiry(per_second, 0)
+    }
+
+    /// The same, or a date if `now` is the present in seconds.
+    fn expiry(&mut self, per_second: i64, now: i64) -> Vec<u8> {
         match self.rng.random_range(0..20) {
             0 => self.pick(&NOT_INTEGERS).into(),
             1 | 2 => text(self.pick(&[0, -1, -100_000])),
             // The last one overflows only when the current time is added.
-            3 => text(self.pick(&[i64::MAX, i64::MIN, i64::MAX / 1000 * per_second])),
+            3 if now == 0 => text(self.pick(&[i64::MAX, i64::MIN, i64::MAX / 1000 * per_second])),
             _ => loop {
                 let hours = self.rng.random_range(1..100_000);
                 if self.used_hours.insert(hours) {
-                    return text(hours * 3600 * per_second);
+                    return text((now + hours * 3600) * per_second);
                 }
             },
         }
     }
 
-    fn expire_arguments(&mut self, per_second: i64) -> Words {
-        let mut arguments = vec![self.key(), self.ttl(per_second)];
+    fn expire_arguments(&mut self, per_second: i64, now: i64) -> Words {
+        let mut arguments = vec![self.key(), self.expiry(per_second, now)];
         for _ in 0..self.pick(&[0, 0, 1, 1, 1, 2, 3]) {
             arguments.push(self.pick(&["NX", "XX", "GT", "LT", "nx", "xx", "gt", "lt", "SOON"]).into());
         }
@@ -137,9 +153,11 @@ impl RandomCommands {
     fn set_arguments(&mut self) -> Words {
         let mut arguments = vec![self.key(), self.integer()];
         for _ in 0..self.pick(&[0, 0, 1, 1, 2, 2, 3]) {
-            match self.rng.random_range(0..3) {
+            match self.rng.random_range(0..5) {
                 0 => arguments.push(self.pick(&["NX", "nx"]).into()),
                 1 => arguments.extend([self.pick(&["EX", "ex"]).into(), self.ttl(1)]),
+                2 => arguments.extend(["EXAT".into(), self.expiry(1, self.started)]),
+                3 => arguments.extend(["pxat".into(), self.expiry(1000, self.started)]),
                 _ => arguments.extend([self.pick(&["PX", "px"]).into(), self.ttl(1000)]),
             }
         }

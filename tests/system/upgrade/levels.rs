@@ -3,10 +3,11 @@
 use quorate_harness::client::{limit, policy};
 use quorate_harness::cluster::{Node, TIMEOUT, eventually, run_command};
 use quorate_harness::grpc::{GrpcConnection, RateLimitRequest};
+use quorate_harness::redis::{Connection, start_cluster};
 use quorate_limits::feature_level::LATEST;
 use serde_json::{Value, json};
 
-use super::{old_nodes, upgrade};
+use super::{assert_equal_states, old_nodes, upgrade};
 
 async fn status(node: &Node) -> Result<Value, String> {
     Ok(node.client().get("/v1/cluster").await.map_err(|error| error.to_string())?.json())
@@ -66,4 +67,26 @@ async fn since_0_3_long_value_from_envoy_keeps_its_counter() {
     }
     wait_for_level(cluster.nodes(), LATEST).await;
     charge_on_all().await;
+}
+
+/// An older member could not decode a date, and would give each database a share.
+#[tokio::test(flavor = "multi_thread")]
+async fn since_0_3_databases_and_dates_of_keys_wait_for_all_members() {
+    let cluster = start_cluster(old_nodes()).await;
+    let (new, old) = (cluster.node(0), cluster.node(2));
+    let send = async |node: &Node| {
+        cluster.leader().await;
+        let commands = ["INCR a", "EXPIREAT a 4000000000", "SELECT 1", "INCR a"];
+        let replies = Connection::open(node.redis_address()).await.pipeline(&commands).await;
+        replies.iter().filter_map(|reply| reply.split(' ').next()).collect::<Vec<_>>().join(" ")
+    };
+    assert_eq!(send(old).await, ":1 -ERR -ERR :2");
+    upgrade(new).await;
+    assert_eq!(send(new).await, ":3 -ERR -ERR :4");
+    assert_eq!(new.client().metric(r#"quorate_resp_unsupported_total{feature="upgrade"}"#).await, Ok(2));
+    upgrade(cluster.node(1)).await;
+    upgrade(old).await;
+    wait_for_level(cluster.nodes(), LATEST).await;
+    assert_eq!(send(new).await, ":5 :1 +OK :1");
+    assert_equal_states(&cluster).await;
 }

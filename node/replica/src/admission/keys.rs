@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use quorate_limits::feature_level::KEYSPACES;
+use openraft_rt::Instant as _;
 use quorate_limits::{Command, EncodedCommands, KEY_OPERATIONS_MAX, KeyOperation, KeyReply, Keyspace};
 use quorate_node_platform::Platform;
 
@@ -24,7 +24,8 @@ impl<P: Platform> Limiter<P> {
     /// Applies at most [`KEY_OPERATIONS_MAX`] operations in order, in one log entry, once. Returns a reply for each.
     ///
     /// # Errors
-    /// When there are no replies within `deadline`, or a member runs an older release.
+    /// When there are no replies within `deadline`, a member runs an older release, or an operation needs a date and the
+    /// cluster has never had one.
     pub async fn apply_to_keys(
         &self,
         keyspace: &Keyspace,
@@ -35,8 +36,14 @@ impl<P: Platform> Limiter<P> {
         if operations.len() > KEY_OPERATIONS_MAX {
             return Err(unexpected.note("for too many keys", &operations.len()));
         }
-        if !self.consensus.state().has_reached(KEYSPACES) && !self.reaches(KEYSPACES).await {
+        let level = keyspace.level_for(operations);
+        if !self.consensus.state().has_reached(level) && !self.reaches(level).await {
             return Err(UnavailableReason::OlderMembers);
+        }
+        // Before the log, so that no `INCR` is applied without the `EXPIREAT` that follows it.
+        if operations.iter().any(KeyOperation::needs_date) {
+            let left = until.saturating_duration_since(P::now());
+            P::timeout(left, self.first_date()).await.ok_or(UnavailableReason::NoDate)?;
         }
         let mut commands = EncodedCommands::with_capacity((operations.len() + 2) * OPERATION_BYTES);
         for operation in operations {
@@ -47,5 +54,13 @@ impl<P: Platform> Limiter<P> {
             reply => reply.map_err(|outcome| unexpected.note("about a key", &outcome)),
         };
         self.keys.submit(commands, until).await?.into_iter().map(reply).collect()
+    }
+
+    /// Waits until the cluster has had a date. It never loses it.
+    async fn first_date(&self) {
+        let mut rules = self.consensus.state().rules();
+        while rules.cluster_date().offset_ns.is_none() {
+            rules = self.consensus.state().rules_other_than(&rules).await;
+        }
     }
 }

@@ -23,6 +23,8 @@ pub struct RespMetrics {
     /// By command, and then by [`CommandResult`].
     commands: Vec<[IntCounter; 3]>,
     unknown: IntCounter,
+    /// By position in the list of features.
+    unsupported: Vec<IntCounter>,
     connections: IntGauge,
     seconds: Histogram,
     undecided: IntCounter,
@@ -34,17 +36,21 @@ pub struct OpenConnection(IntGauge);
 impl RespMetrics {
     /// # Errors
     /// They exist already.
-    pub fn new(metrics: &Metrics, commands: &[&str]) -> prometheus::Result<Self> {
+    pub fn new(metrics: &Metrics, commands: &[&str], features: &[&str]) -> prometheus::Result<Self> {
         let help =
             "Commands of the Redis protocol by result: ok, error, or unavailable (no decision, or a full share).";
         let total = IntCounterVec::new(Opts::new("quorate_resp_commands_total", help), &["command", "result"])?;
         let total = add(&metrics.registry, total)?;
         let results =
             |command| ["ok", "error", "unavailable"].map(|result| total.with_label_values(&[command, result]));
+        let help = "Commands that Redis would execute and Quorate has refused, by the feature that they need.";
+        let unsupported = IntCounterVec::new(Opts::new("quorate_resp_unsupported_total", help), &["feature"])?;
+        let unsupported = add(&metrics.registry, unsupported)?;
         let connections = IntGauge::new("quorate_resp_connections", "Open connections of the Redis protocol.")?;
         Ok(Self {
             commands: commands.iter().copied().map(results).collect(),
             unknown: total.with_label_values(&[UNKNOWN, "error"]),
+            unsupported: features.iter().map(|feature| unsupported.with_label_values(&[feature])).collect(),
             connections: add(&metrics.registry, connections)?,
             seconds: metrics.seconds.with_label_values(&[DOOR]),
             undecided: metrics.unavailable.with_label_values(&["denied", DOOR]),
@@ -55,6 +61,13 @@ impl RespMetrics {
     pub fn count(&self, command: Option<usize>, result: CommandResult) {
         let results = command.and_then(|command| self.commands.get(command));
         results.map_or(&self.unknown, |results| &results[result as usize]).inc();
+    }
+
+    /// `feature` is a position in the list that [`RespMetrics::new`] got.
+    pub fn count_unsupported(&self, feature: usize) {
+        if let Some(counter) = self.unsupported.get(feature) {
+            counter.inc();
+        }
     }
 
     /// Counts the commands that were submitted together as one request, so that the alerts about requests cover them.

@@ -192,7 +192,7 @@ fn every_metric_is_documented() {
     metrics.by_policy.near_limit.with_label_values(&["p", "day"]);
     metrics.certificate_lifetime.with_label_values(&["peer"]);
     metrics.certificate_expires.with_label_values(&["peer"]);
-    RespMetrics::new(&metrics, &["incr"]).unwrap();
+    RespMetrics::new(&metrics, &["incr"], &["script"]).unwrap();
     let mut slots = policy("slots", &[("running", 1, 1000)]);
     slots.limits[0].algorithm = Algorithm::Concurrency;
     let rules = Arc::clone(verdict(vec![slots], vec![admits(0, 0)]).rules());

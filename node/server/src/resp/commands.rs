@@ -1,6 +1,8 @@
 //! The table of commands, and the errors for all others.
 
+use super::key_commands::CommandError;
 use super::reply::{ErrorText, quoted};
+use super::unsupported::{Feature, Unsupported};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct CommandSpec {
@@ -32,7 +34,9 @@ pub(super) enum KeyCommand {
     Del,
     Exists,
     Expire(Unit),
+    ExpireAt(Unit),
     Ttl(Unit),
+    ExpireTime(Unit),
     Set,
     SetEx(Unit),
     SetNx,
@@ -51,7 +55,6 @@ pub(super) enum Unit {
 pub(super) enum Greeting {
     Ping,
     Echo,
-    Select,
     Info,
     Command,
     Config,
@@ -64,6 +67,7 @@ pub(super) enum SessionCommand {
     Auth,
     Hello,
     Client,
+    Select,
     Multi,
     Exec,
     Discard,
@@ -84,7 +88,7 @@ const fn session(name: &'static str, arity: i8, command: SessionCommand) -> Comm
 }
 
 /// Searched in order, so the most frequent come first.
-pub(super) const COMMANDS: [CommandSpec; 36] = [
+pub(super) const COMMANDS: [CommandSpec; 40] = [
     keys("incrby", 3, KeyCommand::IncrBy),
     keys("expire", -3, KeyCommand::Expire(Unit::Seconds)),
     keys("incr", 2, KeyCommand::Incr),
@@ -106,11 +110,15 @@ pub(super) const COMMANDS: [CommandSpec; 36] = [
     keys("del", -2, KeyCommand::Del),
     keys("unlink", -2, KeyCommand::Del),
     keys("exists", -2, KeyCommand::Exists),
+    keys("expireat", -3, KeyCommand::ExpireAt(Unit::Seconds)),
+    keys("pexpireat", -3, KeyCommand::ExpireAt(Unit::Milliseconds)),
+    keys("expiretime", 2, KeyCommand::ExpireTime(Unit::Seconds)),
+    keys("pexpiretime", 2, KeyCommand::ExpireTime(Unit::Milliseconds)),
     keys("dbsize", 1, KeyCommand::DbSize),
     keys("flushdb", -1, KeyCommand::FlushDb),
     greeting("ping", -1, Greeting::Ping),
     greeting("echo", 2, Greeting::Echo),
-    greeting("select", 2, Greeting::Select),
+    session("select", 2, SessionCommand::Select),
     greeting("info", -1, Greeting::Info),
     greeting("command", -1, Greeting::Command),
     greeting("config", -2, Greeting::Config),
@@ -146,28 +154,33 @@ impl CommandSpec {
 }
 
 /// The error for a command that is not in the table. Clients recognize it by its first words.
-pub(super) fn unknown(name: &[u8]) -> ErrorText {
+pub(super) fn unknown(name: &[u8]) -> CommandError {
     let is_one_of = |names: &[&str]| names.iter().any(|known| known.as_bytes().eq_ignore_ascii_case(name));
-    let instead = if is_one_of(&["cluster", "readonly", "readwrite", "asking"]) {
-        return "ERR This instance has cluster support disabled".into();
-    } else if is_one_of(&["eval", "evalsha", "eval_ro", "evalsha_ro", "script", "function", "fcall", "fcall_ro"]) {
+    let message = |instead| format!("unknown command '{}'; {instead}", quoted(name));
+    // Clients probe with these what kind of server they have reached, and a standalone Redis refuses them too.
+    if is_one_of(&["cluster", "readonly", "readwrite", "asking"]) {
+        return CommandError::Rejected("ERR This instance has cluster support disabled".into());
+    }
+    if is_one_of(&["sentinel"]) {
+        let message = message("Quorate needs no Sentinel; connect to any node as to a single Redis server");
+        return CommandError::Rejected(format!("ERR {message}").into());
+    }
+    let is_script = is_one_of(&["eval", "evalsha", "eval_ro", "evalsha_ro", "script", "function", "fcall", "fcall_ro"]);
+    let instead = if is_script {
         "Quorate runs no scripts; send INCRBY and EXPIRE between MULTI and EXEC, or use CL.THROTTLE"
     } else if is_one_of(&["watch"]) {
         "Quorate does not watch keys; use the value that INCRBY returns, or CL.THROTTLE"
     } else if is_one_of(&["keys", "scan", "randomkey"]) {
         "Quorate stores only hashes of keys and cannot list them; DBSIZE counts them, and FLUSHDB deletes them"
     } else if is_one_of(&["flushall"]) {
-        "FLUSHDB deletes the keys of your domain"
-    } else if is_one_of(&["expireat", "pexpireat", "expiretime", "pexpiretime"]) {
-        "keys in Quorate expire after a duration, not at a date; use EXPIRE and TTL"
-    } else if is_one_of(&["sentinel"]) {
-        "Quorate needs no Sentinel; connect to any node as to a single Redis server"
+        "FLUSHDB deletes the keys of one database of your domain"
     } else {
         "Quorate stores only counters; use INCRBY, EXPIRE, GET, DEL or CL.THROTTLE, or see COMMAND LIST"
     };
-    format!("ERR unknown command '{}'; {instead}", quoted(name)).into()
+    Unsupported::new(if is_script { Feature::Script } else { Feature::Command }, message(instead)).into()
 }
 
+/// Clients probe with subcommands when they connect, and no count depends on one. So this is an ordinary error.
 pub(super) fn unknown_subcommand(name: &[u8], known: &str) -> ErrorText {
     format!("ERR unknown subcommand '{}'; Quorate supports {known}", quoted(name)).into()
 }

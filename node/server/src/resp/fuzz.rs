@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, LazyLock};
 
-use quorate_limits::feature_level::KEYSPACES;
+use quorate_limits::feature_level::LATEST;
 use quorate_limits::{
     Batch, ClusterTime, Command, KEY_OPERATIONS_MAX, KeyReply, Part, PartOutcome, Run, SessionId, Settings,
     StateMachine,
@@ -15,10 +15,13 @@ use super::command_metrics;
 use super::execute::{Executor, Next};
 use super::login::Login;
 use super::request::{CommandBounds, CommandParser, ProtocolError};
+use super::unsupported::RefusalLog;
 use crate::access::Access;
 use crate::metrics::{Metrics, RespMetrics};
 
 const SESSION: SessionId = SessionId(1);
+/// At cluster time 1, the date is 1,800,000,000 s after 1970.
+const DATE_OFFSET_NS: i64 = 1_800_000_000_000_000_000 - 1;
 /// Replies are taken out of the pipeline at this size, so that the fuzzer measures the executor and not its output.
 const TEXT_BYTES_MAX: usize = 64 << 10;
 
@@ -36,14 +39,19 @@ pub(super) struct OfflineClient {
 
 impl OfflineClient {
     pub fn new(access: Access) -> Self {
+        Self::at_level(access, LATEST)
+    }
+
+    pub fn at_level(access: Access, feature_level: u32) -> Self {
         let mut state = StateMachine::default();
         let parts = vec![
             Part::Bootstrap { settings: Settings { secret: [3; 16], counters_max: 1000 }, policies: Vec::new() },
             Part::OpenSession { node: 1, run: Run { boot: 1, name: 1 }, session: SESSION },
-            Part::RaiseFeatureLevel(KEYSPACES),
+            Part::RaiseFeatureLevel(feature_level),
+            Part::SetDate(Some(DATE_OFFSET_NS)),
         ];
         state.apply(&Batch { stamp: ClusterTime(1), parts });
-        let executor = Executor::new(7, Login::new(access, None), Arc::clone(&METRICS));
+        let executor = Executor::new(7, Login::new(access, None), Arc::clone(&METRICS), RefusalLog::local());
         Self { executor, failure: None, submissions: 0, state }
     }
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 use quorate_node_platform::{Platform as _, Tokio};
 
 use super::commands::{COMMANDS, CommandId, CommandKind, CommandSpec, Greeting, KeyCommand, unknown_subcommand};
-use super::reply::{ErrorText, NOT_AN_INTEGER, ReplyWriter, wrong_arity};
-use super::request::{Words, integer};
+use super::reply::{ErrorText, ReplyWriter, wrong_arity};
+use super::request::Words;
 
 /// The release of Redis whose replies these are. Clients choose commands and options by it.
 const REDIS_VERSION: &str = "7.0.0";
@@ -18,10 +18,6 @@ pub(super) fn answer(greeting: Greeting, words: Words<'_>, out: &mut ReplyWriter
         Greeting::Ping if words.len() == 1 => out.status("PONG"),
         Greeting::Ping if words.len() > 2 => return Err(wrong_arity("ping")),
         Greeting::Ping | Greeting::Echo => out.bulk(words.get(1)),
-        Greeting::Select => match integer(words.get(1)).ok_or(NOT_AN_INTEGER)? {
-            0 => out.ok(),
-            _ => return Err("ERR DB index is out of range; Quorate has only database 0".into()),
-        },
         Greeting::Info => out.verbatim(&info(words)),
         Greeting::Command => return commands(words, out),
         Greeting::Config if !words.is(1, "get") => return Err(unknown_subcommand(words.get(1), "CONFIG GET")),
@@ -113,7 +109,7 @@ fn describe(command: &CommandSpec, out: &mut ReplyWriter<'_>) {
     let (flag, keys) = match command.kind {
         CommandKind::Keys(KeyCommand::DbSize) => ("readonly", [0, 0, 0]),
         CommandKind::Keys(KeyCommand::FlushDb) => ("write", [0, 0, 0]),
-        CommandKind::Keys(KeyCommand::Get | KeyCommand::Ttl(_)) => ("readonly", [1, 1, 1]),
+        CommandKind::Keys(KeyCommand::Get | KeyCommand::Ttl(_) | KeyCommand::ExpireTime(_)) => ("readonly", [1, 1, 1]),
         CommandKind::Keys(KeyCommand::MGet | KeyCommand::Exists) => ("readonly", [1, -1, 1]),
         CommandKind::Keys(KeyCommand::Del) => ("write", [1, -1, 1]),
         CommandKind::Keys(_) => ("write", [1, 1, 1]),

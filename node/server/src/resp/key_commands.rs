@@ -7,6 +7,7 @@ use quorate_node_platform::{Platform as _, Tokio};
 use super::commands::{KeyCommand, Unit};
 use super::reply::{ErrorText, NOT_AN_INTEGER, SYNTAX_ERROR, quoted};
 use super::request::{Words, integer};
+use super::unsupported::{Feature, Unsupported};
 
 const KEY_BYTES_MAX: usize = 64 << 10;
 const NANOS_PER_SECOND: i128 = 1_000_000_000;
@@ -16,9 +17,11 @@ const NANOS_PER_SECOND: i128 = 1_000_000_000;
 pub(super) enum CommandError {
     /// Redis finds this when it executes the command, so the other commands of a transaction still run.
     Invalid(ErrorText),
-    /// It is reported immediately, and its transaction is discarded. Everything that Redis would execute and Quorate
-    /// cannot is of this kind, so that a transaction is never applied in part because of a difference between the two.
+    /// It is reported immediately, and its transaction is discarded.
     Rejected(ErrorText),
+    /// The same for everything that Redis would execute and Quorate cannot, so that a transaction is never applied in part
+    /// because of a difference between the two.
+    Unsupported(Unsupported),
     /// The same, because this node belongs to no cluster.
     Unavailable(ErrorText),
 }
@@ -26,6 +29,12 @@ pub(super) enum CommandError {
 impl From<ErrorText> for CommandError {
     fn from(text: ErrorText) -> Self {
         Self::Invalid(text)
+    }
+}
+
+impl From<Unsupported> for CommandError {
+    fn from(unsupported: Unsupported) -> Self {
+        Self::Unsupported(unsupported)
     }
 }
 
@@ -40,9 +49,8 @@ pub(super) fn parse(
     let key = || check_key(words.get(1)).map(|()| keyspace.key(words.get(1)));
     let mut for_each_key = |operation: fn(CounterId) -> KeyOperation| {
         if words.len() - 1 > KEY_OPERATIONS_MAX {
-            let text =
-                format!("ERR '{name}' has {} keys; send at most {KEY_OPERATIONS_MAX} at a time", words.len() - 1);
-            return Err(CommandError::Rejected(text.into()));
+            let text = format!("'{name}' has {} keys; send at most {KEY_OPERATIONS_MAX} at a time", words.len() - 1);
+            return Err(Unsupported::new(Feature::Size, text).into());
         }
         words.starting_at(1).try_for_each(check_key)?;
         operations.extend(words.starting_at(1).map(|key| operation(keyspace.key(key))));
@@ -61,8 +69,13 @@ pub(super) fn parse(
         }
         KeyCommand::Expire(unit) => {
             let only = expiry_condition(words)?;
-            KeyOperation::Expire { key: key()?, ttl_ms: milliseconds(words.get(2), unit, name)?, only }
+            KeyOperation::Expire { key: key()?, ttl_ms: duration(words.get(2), unit, name)?, only }
         }
+        KeyCommand::ExpireAt(unit) => {
+            let only = expiry_condition(words)?;
+            KeyOperation::ExpireAt { key: key()?, date_ms: milliseconds(words.get(2), unit, name)?, only }
+        }
+        KeyCommand::ExpireTime(_) => KeyOperation::ExpireTime(key()?),
         KeyCommand::Set => set(key()?, words)?,
         KeyCommand::SetEx(unit) => {
             let ttl_ms = Some(lifetime(words.get(2), unit, name)?);
@@ -77,6 +90,9 @@ pub(super) fn parse(
         KeyCommand::FlushDb if words.len() == 2 && (words.is(1, "sync") || words.is(1, "async")) => KeyOperation::Flush,
         KeyCommand::FlushDb => return Err(SYNTAX_ERROR.into()),
     };
+    if operation.needs_date() && keyspace.awaits_upgrade() {
+        return Err(Unsupported::until_upgrade(format_args!("'{name}' cannot use a date yet")).into());
+    }
     operations.push(operation);
     Ok(())
 }
@@ -85,7 +101,7 @@ fn check_key(key: &[u8]) -> Result<(), CommandError> {
     if key.len() <= KEY_BYTES_MAX {
         return Ok(());
     }
-    Err(CommandError::Rejected(format!("ERR a key has {} bytes; use at most {KEY_BYTES_MAX}", key.len()).into()))
+    Err(Unsupported::new(Feature::Size, format!("a key has {} bytes; use at most {KEY_BYTES_MAX}", key.len())).into())
 }
 
 fn number(word: &[u8]) -> Result<i64, ErrorText> {
@@ -93,8 +109,8 @@ fn number(word: &[u8]) -> Result<i64, ErrorText> {
 }
 
 fn value(word: &[u8]) -> Result<i64, CommandError> {
-    let refusal = || CommandError::Rejected(format!("{NOT_AN_INTEGER}; Quorate stores only 64-bit integers").into());
-    integer(word).ok_or_else(refusal)
+    const REFUSAL: &str = "value is not an integer or out of range; Quorate stores only 64-bit integers";
+    integer(word).ok_or_else(|| Unsupported::new(Feature::Value, REFUSAL).into())
 }
 
 fn invalid_expiry(command: &str) -> ErrorText {
@@ -102,15 +118,24 @@ fn invalid_expiry(command: &str) -> ErrorText {
 }
 
 fn milliseconds(word: &[u8], unit: Unit, command: &str) -> Result<i64, ErrorText> {
+    let ms = number(word)?.checked_mul(if unit == Unit::Seconds { 1000 } else { 1 });
+    ms.ok_or_else(|| invalid_expiry(command))
+}
+
+fn duration(word: &[u8], unit: Unit, command: &str) -> Result<i64, ErrorText> {
     // Redis refuses an end that does not fit into 64 bits as a date.
     let fits = |ms: &i64| *ms < i64::MAX / 2 || Tokio::wall_clock() / 1_000_000 <= i64::MAX.abs_diff(*ms);
-    let ms = number(word)?.checked_mul(if unit == Unit::Seconds { 1000 } else { 1 });
-    ms.filter(fits).ok_or_else(|| invalid_expiry(command))
+    Some(milliseconds(word, unit, command)?).filter(fits).ok_or_else(|| invalid_expiry(command))
 }
 
 /// The time to live of a key that is set, which must be positive.
 fn lifetime(word: &[u8], unit: Unit, command: &str) -> Result<u64, ErrorText> {
-    u64::try_from(milliseconds(word, unit, command)?).ok().filter(|ms| *ms > 0).ok_or_else(|| invalid_expiry(command))
+    u64::try_from(duration(word, unit, command)?).ok().filter(|ms| *ms > 0).ok_or_else(|| invalid_expiry(command))
+}
+
+/// The date at which a key that is set expires, which must be positive too.
+fn end_date(word: &[u8], unit: Unit) -> Result<i64, ErrorText> {
+    Some(milliseconds(word, unit, "set")?).filter(|ms| *ms > 0).ok_or_else(|| invalid_expiry("set"))
 }
 
 fn expiry_condition(words: Words<'_>) -> Result<ExpiryCondition, ErrorText> {
@@ -152,16 +177,24 @@ fn set(key: CounterId, words: Words<'_>) -> Result<KeyOperation, CommandError> {
         }
         index += 1;
     }
-    let ttl_ms = match expiry {
-        Some("ex") => Some(lifetime(time, Unit::Seconds, "set")?),
-        Some("px") => Some(lifetime(time, Unit::Milliseconds, "set")?),
-        _ => None,
+    let (ttl_ms, date_ms) = match expiry {
+        Some("ex") => (Some(lifetime(time, Unit::Seconds, "set")?), None),
+        Some("px") => (Some(lifetime(time, Unit::Milliseconds, "set")?), None),
+        Some("exat") => (None, Some(end_date(time, Unit::Seconds)?)),
+        Some("pxat") => (None, Some(end_date(time, Unit::Milliseconds)?)),
+        _ => (None, None),
     };
-    if let Some(option) = [condition, expiry, get].into_iter().flatten().find(|it| !["nx", "ex", "px"].contains(it)) {
-        let text = format!("ERR Quorate does not support SET with {}; use NX, EX or PX", option.to_uppercase());
-        return Err(CommandError::Rejected(text.into()));
+    if let Some(option) =
+        [condition, expiry, get].into_iter().flatten().find(|it| ["xx", "keepttl", "get"].contains(it))
+    {
+        let text = format!("Quorate does not support SET with {}; use NX, EX, PX, EXAT or PXAT", option.to_uppercase());
+        return Err(Unsupported::new(Feature::Command, text).into());
     }
-    Ok(KeyOperation::Set { key, value: value(words.get(2))?, only_new: condition.is_some(), ttl_ms })
+    let (value, only_new) = (value(words.get(2))?, condition.is_some());
+    Ok(match date_ms {
+        Some(date_ms) => KeyOperation::SetUntil { key, value, only_new, date_ms },
+        None => KeyOperation::Set { key, value, only_new, ttl_ms },
+    })
 }
 
 fn throttle(key: CounterId, words: Words<'_>) -> Result<KeyOperation, ErrorText> {

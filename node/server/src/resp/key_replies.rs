@@ -35,9 +35,11 @@ pub(super) fn render(
         (KeyCommand::Exists, _) => out.unsigned(count(|reply| *reply != KeyReply::Missing)),
         (KeyCommand::Get, [KeyReply::Value(value)]) => out.digits(*value),
         (KeyCommand::Get, [KeyReply::Missing]) | (KeyCommand::Set, [KeyReply::Done(false)]) => out.null(),
-        (KeyCommand::Ttl(_), [KeyReply::Missing]) => out.integer(-2),
-        (KeyCommand::Ttl(_), [KeyReply::NoExpiry]) => out.integer(-1),
-        (KeyCommand::Ttl(Unit::Seconds), [KeyReply::Value(ms)]) => out.integer(ms.saturating_add(500) / 1000),
+        (KeyCommand::Ttl(_) | KeyCommand::ExpireTime(_), [KeyReply::Missing]) => out.integer(-2),
+        (KeyCommand::Ttl(_) | KeyCommand::ExpireTime(_), [KeyReply::NoExpiry]) => out.integer(-1),
+        (KeyCommand::Ttl(Unit::Seconds) | KeyCommand::ExpireTime(Unit::Seconds), [KeyReply::Value(ms)]) => {
+            out.integer(ms.saturating_add(500) / 1000);
+        }
         (KeyCommand::Set | KeyCommand::SetEx(_) | KeyCommand::FlushDb, [KeyReply::Done(true)]) => out.ok(),
         (_, [KeyReply::Done(is_done)]) => out.integer((*is_done).into()),
         (_, [KeyReply::Value(value)]) => out.integer(*value),

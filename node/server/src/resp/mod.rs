@@ -3,6 +3,7 @@
 //! `request` splits the input into commands, and `execute` runs them: `greetings` are answered by this node, and
 //! `key_commands` become operations for the cluster. They wait in a `pipeline`, which `rounds` submits as a whole.
 //! `key_replies` renders the answer. `login` knows who the client is, and `memory` bounds all connections together.
+//! `unsupported` reports the commands that only Redis would execute.
 //!
 //! Keys need no policy. A `Keyspace` hashes each key with its domain, and `Limiter::apply_to_keys` sends
 //! a pipeline's `KeyOperation`s in one part. The connection replies in order before it reads more.
@@ -13,6 +14,7 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::{self, BoxStream};
+use parking_lot::Mutex;
 use prometheus::IntCounter;
 use quorate_node_network::security::{ConnectionLimiter, Trust};
 use quorate_node_platform::Tokio;
@@ -24,6 +26,7 @@ use self::execute::Executor;
 use self::login::Login;
 use self::memory::MemoryBudget;
 use self::rounds::RespConnection;
+use self::unsupported::{FEATURES, LoggedWarnings, RefusalLog};
 use super::accept::{DrainPhase, Server, until_closing};
 use super::access::Access;
 use super::connections::Bounds;
@@ -44,6 +47,7 @@ mod pipeline;
 mod reply;
 mod request;
 mod rounds;
+mod unsupported;
 
 /// The memory that all connections share, in addition to a little for each.
 const MEMORY_BYTES_MAX: usize = 256 << 20;
@@ -57,6 +61,7 @@ pub struct RespService {
     metrics: Arc<RespMetrics>,
     failed_handshakes: IntCounter,
     memory: Arc<MemoryBudget>,
+    warnings: Arc<Mutex<LoggedWarnings>>,
     timeouts: Timeouts,
     last_id: AtomicU64,
 }
@@ -88,6 +93,7 @@ impl RespService {
             metrics: Arc::new(command_metrics(metrics)?),
             failed_handshakes: metrics.refused_clients.with_label_values(&["handshake"]),
             memory: MemoryBudget::new(MEMORY_BYTES_MAX),
+            warnings: Arc::default(),
             timeouts: Timeouts { input: body, unread },
             last_id: AtomicU64::new(0),
         })
@@ -122,8 +128,9 @@ impl RespService {
         // Before the first lookup, so that no change is missed.
         let events = self.events(trust, phases);
         let login = Login::new(self.access.clone(), origin.certificate.clone());
-        let executor =
-            Executor::new(self.last_id.fetch_add(1, Ordering::Relaxed) + 1, login, Arc::clone(&self.metrics));
+        let id = self.last_id.fetch_add(1, Ordering::Relaxed) + 1;
+        let log = RefusalLog { origin, logged: Arc::clone(&self.warnings) };
+        let executor = Executor::new(id, login, Arc::clone(&self.metrics), log);
         // An error is the client's, and no client is left to notify.
         let _ = RespConnection::new(self, stream, events, executor).serve().await;
     }
@@ -141,5 +148,5 @@ impl RespService {
 }
 
 fn command_metrics(metrics: &Metrics) -> prometheus::Result<RespMetrics> {
-    RespMetrics::new(metrics, &COMMANDS.map(|command| command.name))
+    RespMetrics::new(metrics, &COMMANDS.map(|command| command.name), &FEATURES)
 }

@@ -1,12 +1,13 @@
 //! Random operations on a few keys.
 
-use quorate_limits::{ExpiryChange, ExpiryCondition, KeyOperation, Keyspace};
+use quorate_limits::{Date, ExpiryChange, ExpiryCondition, KeyOperation, Keyspace};
 
 use super::Generator;
 use crate::SECOND;
 
 impl Generator {
-    pub fn key_operation(&mut self, keyspace: &Keyspace) -> KeyOperation {
+    /// Operations with dates are around `today`, if there is one.
+    pub fn key_operation(&mut self, keyspace: &Keyspace, today: Option<Date>) -> KeyOperation {
         let key = keyspace.key(self.one_of(&[&b"a"[..], b"a", b""]));
         let number = self.one_of(&[1, 1, 2, 0, -1, 40, i64::MAX, i64::MIN]);
         let ttl_ms = self.one_of(&[1, 30, 2000, 2000, 10_000, 60_000, 1 << 62]);
@@ -35,7 +36,20 @@ impl Generator {
             KeyOperation::Count,
             KeyOperation::Flush,
         ];
+        let today_ms = today.map_or(0, |date| (date.0 / 1_000_000).cast_signed());
+        let dated = all.into_iter().filter(|_| today.is_some()).filter_map(|operation| match operation {
+            KeyOperation::Set { key, value, only_new, ttl_ms } => {
+                Some(KeyOperation::SetUntil { key, value, only_new, date_ms: today_ms + ttl_ms?.cast_signed() })
+            }
+            KeyOperation::Expire { key, ttl_ms, only } => {
+                Some(KeyOperation::ExpireAt { key, date_ms: today_ms + ttl_ms, only })
+            }
+            KeyOperation::Ttl(key) => Some(KeyOperation::ExpireTime(key)),
+            _ => None,
+        });
+        let all: Vec<_> = all.into_iter().chain(dated).collect();
         self.weighted(&all, |operation| match operation {
+            KeyOperation::SetUntil { .. } | KeyOperation::ExpireAt { .. } | KeyOperation::ExpireTime(_) => 5,
             KeyOperation::Add { .. } | KeyOperation::Throttle { .. } | KeyOperation::Expire { .. } => 8,
             KeyOperation::Get(_) | KeyOperation::Set { .. } | KeyOperation::Ttl(_) => 4,
             KeyOperation::Delete(_) | KeyOperation::Count | KeyOperation::Flush => 1,

@@ -97,6 +97,7 @@ impl Model {
     pub fn set_date(&mut self, offset: Option<i64>) {
         let is_set_back = offset.is_some() && offset < self.offset;
         (self.offset, self.is_confirmed) = (offset.or(self.offset), true);
+        self.keys.advance(self.now, self.offset);
         let (now, offset) = (self.now, self.offset.unwrap_or(0));
         for window in self.windows.values_mut().filter(|window| is_set_back && window.earlier > 0) {
             window.become_unsure(0);

@@ -96,6 +96,7 @@ impl Model {
         for id in ended {
             self.forget_policy(id);
         }
+        self.keys.advance(now, self.offset);
         self.forget_uncalled();
         self.expire_objects();
         self.expire_reservations();
@@ -153,7 +154,7 @@ impl Model {
             }
             (Command::Reset { charges, .. }, Outcome::Reset) => self.reset(charges),
             (Command::Reservation(command), _) => self.apply_to_reservations(command, outcome),
-            (Command::Key(command), Outcome::Key(reply)) => self.keys.apply(self.now, command, *reply),
+            (Command::Key(command), Outcome::Key(reply)) => self.keys.apply(command, *reply),
             (Command::Lock(command), Outcome::Lock(outcome)) => self.apply_to_locks(command, outcome),
             (Command::SetCountersMax(max), _) => {
                 self.is_memory_short = *max < SHORT_MEMORY;

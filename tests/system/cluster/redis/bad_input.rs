@@ -38,8 +38,8 @@ async fn malformed_input_gets_an_error_after_the_earlier_replies_and_a_close() {
     let keys = [65_536, 65_537].map(|bytes| encode(&[b"INCR", &vec![0xff; bytes]])).concat();
     client.send(&[&b"\xff\x1b[2J garbage\r\n"[..], &keys, b"QUIT\r\n"].concat()).await.unwrap();
     let replies = client.last_replies().await;
-    assert!(replies[0].starts_with(r"-ERR unknown command '\xff\x1b[2J'"), "{replies:?}");
-    assert_eq!(replies[1..], [":1", "-ERR a key has 65537 bytes; use at most 65536", "+OK"]);
+    assert!(replies[0].starts_with(r"-UNSUPPORTED unknown command '\xff\x1b[2J'"), "{replies:?}");
+    assert_eq!(replies[1..], [":1", "-UNSUPPORTED a key has 65537 bytes; use at most 65536", "+OK"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -6,6 +6,7 @@ use quorate_harness::redis::{Connection, start_cluster};
 mod availability;
 mod bad_input;
 mod security;
+mod unsupported;
 
 async fn connect(node: &Node) -> Connection {
     Connection::open(node.redis_address()).await

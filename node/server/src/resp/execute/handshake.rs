@@ -1,10 +1,14 @@
-//! The commands with which a client introduces itself: `AUTH`, `HELLO` and `CLIENT`.
+//! The commands with which a client introduces itself: `AUTH`, `HELLO`, `CLIENT` and `SELECT`.
 
-use super::Executor;
+use quorate_limits::Keyspace;
+
+use super::{Executor, Keyspaces, Next};
 use crate::resp::commands::unknown_subcommand;
 use crate::resp::greetings;
-use crate::resp::reply::{ErrorText, Protocol, SYNTAX_ERROR, quoted, wrong_arity};
+use crate::resp::key_commands::CommandError;
+use crate::resp::reply::{ErrorText, NOT_AN_INTEGER, Protocol, SYNTAX_ERROR, quoted, wrong_arity};
 use crate::resp::request::{Words, integer};
+use crate::resp::unsupported::{Feature, Unsupported};
 
 const NAME_BYTES_MAX: usize = 1024;
 
@@ -77,6 +81,28 @@ impl Executor {
             _ => out.ok(),
         }
         Ok(())
+    }
+
+    pub(super) fn select(&mut self, words: Words<'_>, keyspaces: Keyspaces<'_>) -> Result<Next, CommandError> {
+        let index = integer(words.get(1)).ok_or(NOT_AN_INTEGER)?;
+        let Some(database) = u8::try_from(index).ok().filter(|database| *database < Keyspace::DATABASES) else {
+            let message = format!("DB index is out of range; use 0 to {}", Keyspace::DATABASES - 1);
+            return Err(Unsupported::new(Feature::Database, message).into());
+        };
+        let is_change = database != self.database;
+        // If `EXEC` got no decision, the client could not know which database its later commands use.
+        if is_change && self.transaction.is_some() {
+            let message = "SELECT cannot change the database inside a transaction; send it before MULTI";
+            return Err(Unsupported::new(Feature::Database, message).into());
+        }
+        if database > 0 && keyspaces(self.login.domain()).is_ok_and(|keyspace| keyspace.awaits_upgrade()) {
+            return Err(Unsupported::until_upgrade("DB index is out of range; there is only database 0").into());
+        }
+        self.database = database;
+        let protocol = self.protocol;
+        self.target().writer(protocol).ok();
+        self.acknowledge_if_queued(words);
+        Ok(if is_change { Next::Submission } else { Next::Command })
     }
 }
 

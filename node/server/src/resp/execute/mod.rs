@@ -13,6 +13,7 @@ use super::login::Login;
 use super::pipeline::Pipeline;
 use super::reply::{ErrorText, Protocol, ReplyWriter, wrong_arity};
 use super::request::Words;
+use super::unsupported::{self, Feature, RefusalLog, Unsupported};
 use super::{greetings, key_replies};
 use crate::metrics::{CommandResult, RespMetrics};
 
@@ -21,14 +22,14 @@ mod handshake;
 /// The total length of the commands in a transaction, and of the replies that they have before `EXEC`.
 const TRANSACTION_BYTES_MAX: usize = 1 << 20;
 
-/// Returns the keys of a domain.
+/// Returns database 0 of a domain.
 pub(super) type Keyspaces<'a> = &'a dyn Fn(&str) -> Result<Keyspace, UnavailableReason>;
 
 /// What follows a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Next {
     Command,
-    /// The domain may have changed, so later commands belong to another submission.
+    /// The domain or the database may have changed, so later commands belong to another submission.
     Submission,
     /// The connection is closed after the replies.
     Close,
@@ -44,10 +45,12 @@ pub(super) struct Executor {
     id: u64,
     protocol: Protocol,
     name: Vec<u8>,
+    database: u8,
     transaction: Option<Transaction>,
     /// The commands of `transaction`. It outlives it, so that the next one allocates nothing.
     queued: Pipeline,
     metrics: Arc<RespMetrics>,
+    log: RefusalLog,
 }
 
 #[derive(Default)]
@@ -59,9 +62,9 @@ struct Transaction {
 }
 
 impl Executor {
-    pub fn new(id: u64, login: Login, metrics: Arc<RespMetrics>) -> Self {
+    pub fn new(id: u64, login: Login, metrics: Arc<RespMetrics>, log: RefusalLog) -> Self {
         let (pipeline, keyspace, protocol, name, transaction, queued) = Default::default();
-        Self { login, pipeline, keyspace, id, protocol, name, transaction, queued, metrics }
+        Self { login, pipeline, keyspace, id, protocol, name, database: 0, transaction, queued, metrics, log }
     }
 
     /// Whether the operations of this command certainly fit into the current submission.
@@ -76,7 +79,7 @@ impl Executor {
             if words.is(0, "post") || words.is(0, "host:") {
                 return Next::Abort;
             }
-            self.reject(None, &commands::unknown(words.get(0)), CommandResult::Error);
+            self.refuse(None, commands::unknown(words.get(0)), words);
             return Next::Command;
         };
         let command = id.command();
@@ -97,16 +100,34 @@ impl Executor {
         };
         match result {
             Ok(()) => self.acknowledge_if_queued(words),
-            Err(CommandError::Invalid(error)) => {
-                let protocol = self.protocol;
-                self.target().writer(protocol).error(&error);
-                self.metrics.count(Some(id.0), CommandResult::Error);
-                self.acknowledge_if_queued(words);
-            }
-            Err(CommandError::Rejected(error)) => self.reject(Some(id), &error, CommandResult::Error),
-            Err(CommandError::Unavailable(error)) => self.reject(Some(id), &error, CommandResult::Unavailable),
+            Err(error) => self.refuse(Some(id), error, words),
         }
         Next::Command
+    }
+
+    fn refuse(&mut self, id: Option<CommandId>, error: CommandError, words: Words<'_>) {
+        match error {
+            CommandError::Invalid(error) => {
+                let protocol = self.protocol;
+                self.target().writer(protocol).error(&error);
+                self.metrics.count(id.map(|id| id.0), CommandResult::Error);
+                self.acknowledge_if_queued(words);
+            }
+            CommandError::Rejected(error) => self.reject(id, &error, CommandResult::Error),
+            CommandError::Unsupported(unsupported) => {
+                self.report(&unsupported);
+                self.reject(id, &unsupported.error, CommandResult::Error);
+            }
+            CommandError::Unavailable(error) => self.reject(id, &error, CommandResult::Unavailable),
+        }
+    }
+
+    /// A client without a token can neither fill the log nor fire the alert.
+    fn report(&self, unsupported: &Unsupported) {
+        if self.login.is_authenticated() {
+            self.metrics.count_unsupported(unsupported.feature as usize);
+            self.log.warn(unsupported, self.login.domain());
+        }
     }
 
     /// Answers a command with an error instead of executing or queuing it. This fails an open transaction.
@@ -177,7 +198,10 @@ impl Executor {
     fn keyspace(&mut self, keyspaces: Keyspaces<'_>) -> Result<(&Keyspace, &mut Pipeline), ErrorText> {
         let keyspace = match &mut self.keyspace {
             Some(keyspace) => keyspace,
-            unknown => unknown.insert(keyspaces(self.login.domain()).map_err(key_replies::unavailable)?),
+            unknown => {
+                let keyspace = keyspaces(self.login.domain()).map_err(key_replies::unavailable)?;
+                unknown.insert(keyspace.in_database(self.database))
+            }
         };
         Ok((keyspace, if self.transaction.is_some() { &mut self.queued } else { &mut self.pipeline }))
     }
@@ -210,10 +234,12 @@ impl Executor {
             return self.out().status("QUEUED");
         }
         let error = format!(
-            "ERR the transaction is too large; send at most {KEY_OPERATIONS_MAX} operations and {TRANSACTION_BYTES_MAX} bytes"
+            "the transaction is too large; send at most {KEY_OPERATIONS_MAX} operations and {TRANSACTION_BYTES_MAX} bytes"
         );
-        self.fail_transaction(&error);
-        self.out().error(&error);
+        let unsupported = Unsupported::new(Feature::Size, error);
+        self.report(&unsupported);
+        self.fail_transaction(&unsupported.error);
+        self.out().error(&unsupported.error);
     }
 
     fn fail_transaction_with(&mut self, failure: ErrorText) {
@@ -256,10 +282,17 @@ impl Executor {
             SessionCommand::Auth => (self.auth(words), Next::Submission),
             SessionCommand::Hello => (self.hello(words), Next::Submission),
             SessionCommand::Client => (self.client(words), Next::Command),
+            SessionCommand::Select => match self.select(words, keyspaces) {
+                Ok(next) => (Ok(()), next),
+                Err(error) => {
+                    self.refuse(Some(id), error, words);
+                    return Next::Command;
+                }
+            },
             SessionCommand::Reset => {
                 self.end_transaction();
                 self.login.forget_token();
-                (self.protocol, self.name) = Default::default();
+                (self.protocol, self.name, self.database) = Default::default();
                 self.out().status("RESET");
                 (Ok(()), Next::Submission)
             }
@@ -290,7 +323,8 @@ impl Executor {
 }
 
 fn discarded(reason: &str) -> String {
-    format!("EXECABORT Transaction discarded because of: {}", reason.strip_prefix("ERR ").unwrap_or(reason))
+    let coded = reason.split_once(' ').filter(|(code, _)| ["ERR", unsupported::CODE].contains(code));
+    format!("EXECABORT Transaction discarded because of: {}", coded.map_or(reason, |(_, message)| message))
 }
 
 #[cfg(test)]

@@ -1,3 +1,4 @@
+use quorate_limits::feature_level::KEYSPACES;
 use quorate_node_network::security::Tokens;
 use tokio::sync::watch;
 
@@ -60,7 +61,7 @@ fn counters_are_added_to_read_and_deleted() {
                 ":-9223372036854775808 -ERR increment or decrement would overflow",
             ),
             ("FLUSHDB now;FLUSHDB ASYNC;GET a", "-ERR syntax error +OK $-1"),
-            (&format!("MGET{}", " k".repeat(4097)), "-ERR 'mget' has 4097 keys; send at most 4096 at a time"),
+            (&format!("MGET{}", " k".repeat(4097)), "-UNSUPPORTED 'mget' has 4097 keys; send at most 4096 at a time"),
             (&format!("EXISTS{}", " k".repeat(4096)), ":0"),
         ],
     );
@@ -84,6 +85,54 @@ fn expiry_has_the_options_and_errors_of_redis() {
     );
 }
 
+/// The date is 1,800,000,000.
+#[test]
+fn keys_expire_at_a_date() {
+    expect(
+        &mut open(),
+        &[
+            ("EXPIREAT a 1800000060;EXPIRETIME a;INCR a;EXPIRETIME a", ":0 :-2 :1 :-1"),
+            ("EXPIREAT a 1800000060;INCR a;TTL a;EXPIRETIME a;PEXPIRETIME a", ":1 :2 :60 :1800000060 :1800000060000"),
+            ("EXPIREAT a 1800000060 GT;EXPIREAT a 1 NX;PEXPIREAT a 1800000001500 LT;PTTL a", ":0 :0 :1 :1500"),
+            ("EXPIRE a 1 GT;EXPIRE a 9 GT;EXPIRETIME a;EXPIREAT a 1800000008 GT", ":0 :1 :1800000009 :0"),
+            ("PEXPIREAT a 9223372036854775807;PEXPIRETIME a", ":1 :9223372036854775807"),
+            ("EXPIREAT a 9223372036854776", "-ERR invalid expire time in 'expireat' command"),
+            ("EXPIREAT a 1800000000;EXISTS a;INCR a;EXPIREAT a -1;EXISTS a", ":1 :0 :1 :1 :0"),
+            ("SET a 5 EXAT 1800000060;SET a 6 NX PXAT 1;TTL a;SET a 7 PXAT 1;GET a", "+OK $-1 :60 +OK $-1"),
+            ("SET a 1 EXAT 0;SET a 1 EXAT 1 EX 1", "-ERR invalid expire time in 'set' command -ERR syntax error"),
+        ],
+    );
+}
+
+#[test]
+fn each_database_has_its_own_keys() {
+    let each: Vec<_> = (0..16).map(|index| format!("SELECT {index};INCRBY a {index}")).collect();
+    let counted: Vec<_> = (0..16).map(|index| format!("+OK :{index}")).collect();
+    expect(
+        &mut open(),
+        &[
+            (&each.join(";"), &counted.join(" ")),
+            ("INCR b;DBSIZE;SELECT 1;DBSIZE;FLUSHDB;GET a;SELECT 2;GET a", ":1 :2 +OK :1 +OK $-1 +OK $1 2"),
+            ("SELECT x;AUTH any;GET a", &format!("{NOT_AN_INTEGER} +OK $1 2")),
+            ("MULTI;SELECT 2;INCR a;EXEC;RESET;GET a", "+OK +QUEUED +QUEUED *2 +OK :3 +RESET $1 0"),
+        ],
+    );
+}
+
+#[test]
+fn with_an_older_member_databases_and_dates_are_refused_and_the_rest_counts() {
+    let why = "because a member of this cluster runs an older release; upgrade all members";
+    expect(
+        &mut OfflineClient::at_level(Access::default(), KEYSPACES),
+        &[
+            ("SELECT 0;SELECT 1", &format!("+OK -ERR DB index is out of range; there is only database 0, {why}")),
+            ("INCR a;EXPIREAT a 1;INCR a", &format!(":1 -ERR 'expireat' cannot use a date yet, {why} :2")),
+            ("SET a 1 EXAT 1", "-ERR 'set' cannot use a date yet…"),
+            ("PEXPIRETIME a", "-ERR 'pexpiretime' cannot use a date yet…"),
+        ],
+    );
+}
+
 #[test]
 fn set_and_its_aliases_store_only_integers() {
     expect(
@@ -94,8 +143,8 @@ fn set_and_its_aliases_store_only_integers() {
             ("SET a 1 EX 1 PX 1;SET a 1 EX;SET a 1 NX XX", "-ERR syntax error -ERR syntax error -ERR syntax error"),
             ("SET a 1 EX 0", "-ERR invalid expire time in 'set' command"),
             ("SETEX a -1 1", "-ERR invalid expire time in 'setex' command"),
-            ("SET a 1 KEEPTTL", "-ERR Quorate does not support SET with KEEPTTL; use NX, EX or PX"),
-            ("SET a one", "-ERR value is not an integer or out of range; Quorate stores only 64-bit integers"),
+            ("SET a 1 KEEPTTL", "-UNSUPPORTED Quorate does not support SET with KEEPTTL; use NX, EX, PX, EXAT or PXAT"),
+            ("SET a one", "-UNSUPPORTED value is not an integer or out of range; Quorate stores only 64-bit integers"),
         ],
     );
 }
@@ -136,15 +185,18 @@ fn error_inside_exec_spares_the_other_commands() {
 #[test]
 fn error_while_queuing_discards_the_transaction() {
     let mut client = open();
-    for command in ["INCR", "EVAL script 0", "SET b text", "AUTH token", "WATCH a", "CONFIG SET a b"] {
+    let invalid = ["INCR", "AUTH token", "CONFIG SET a b"].map(|command| (command, "ERR"));
+    let unsupported = ["EVAL script 0", "SET b text", "WATCH a", "SELECT 16", "SELECT -1", "SELECT 1"];
+    for (command, code) in invalid.into_iter().chain(unsupported.map(|command| (command, "UNSUPPORTED"))) {
         let replies = replies(&mut client, &format!("MULTI;INCR a;{command};INCR a;EXEC;GET a"));
         let is_aborted = replies.ends_with(&format!("+QUEUED {ABORTED} $-1"));
-        assert!(replies.starts_with("+OK +QUEUED -ERR ") && is_aborted, "{replies}");
+        assert!(replies.starts_with(&format!("+OK +QUEUED -{code} ")) && is_aborted, "{replies}");
     }
     let discarded = "-EXECABORT Transaction discarded because of:";
     let arity = format!("+OK +QUEUED {discarded} wrong number of arguments for 'exec' command $-1");
     expect(&mut client, &[("MULTI;INCR a;EXEC now;GET a", &arity)]);
     let large = replies(&mut client, &format!("MULTI;{}EXEC;GET a", "INCR a;".repeat(4097)));
+    assert!(large.contains("+QUEUED -UNSUPPORTED the transaction is too large"));
     assert!(large.contains(&format!("{discarded} the transaction is too large")) && large.ends_with("$-1"));
     assert!(replies(&mut client, &format!("INCR b;MULTI;{}EXEC", "INCR a;".repeat(4096))).ends_with(":4096"));
 }
@@ -183,14 +235,15 @@ fn greetings_of_clients_are_answered_and_the_rest_gets_advice() {
         &[
             (
                 "AUTH any;SELECT 0;CLIENT SETINFO LIB-NAME x;CLIENT ID;COMMAND DOCS;COMMAND COUNT",
-                "+OK +OK +OK :7 *0 :36",
+                "+OK +OK +OK :7 *0 :40",
             ),
-            ("SELECT 1", "-ERR DB index is out of range…"),
+            ("SELECT 16", "-UNSUPPORTED DB index is out of range; use 0 to 15"),
+            ("SENTINEL MASTERS", "-ERR unknown command 'SENTINEL'; Quorate needs no Sentinel…"),
             ("CLIENT SETNAME 'a b'", "-ERR Client names cannot contain spaces…"),
             ("CLIENT TRACKING ON", "-ERR unknown subcommand 'TRACKING'…"),
             ("CLUSTER NODES", "-ERR This instance has cluster support disabled"),
-            ("EVALSHA abc 0", "-ERR unknown command 'EVALSHA'; Quorate runs no scripts…"),
-            (r#""a\r\n+OK\x1b""#, r"-ERR unknown command 'a\r\n+OK\x1b'; Quorate stores only counters…"),
+            ("EVALSHA abc 0", "-UNSUPPORTED unknown command 'EVALSHA'; Quorate runs no scripts…"),
+            (r#""a\r\n+OK\x1b""#, r"-UNSUPPORTED unknown command 'a\r\n+OK\x1b'; Quorate stores only counters…"),
             ("QUIT;PING", "+OK"),
         ],
     );

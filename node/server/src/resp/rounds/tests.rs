@@ -11,6 +11,7 @@ use crate::http::testing::SingleNode;
 use crate::metrics::Metrics;
 use crate::resp::login::Login;
 use crate::resp::memory::MemoryBudget;
+use crate::resp::unsupported::RefusalLog;
 use crate::{Listener, Server};
 
 const SHORT: Duration = Duration::from_millis(200);
@@ -150,7 +151,7 @@ async fn revoked_token_is_refused_before_its_connection_is_notified() {
     let service = Arc::new(RespService::new(&alone.node, &Metrics::new().unwrap(), &access).unwrap());
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let mut client = TestClient(BufReader::new(TcpStream::connect(listener.local_addr().unwrap()).await.unwrap()));
-    let executor = Executor::new(1, Login::new(access, None), Arc::clone(&service.metrics));
+    let executor = Executor::new(1, Login::new(access, None), Arc::clone(&service.metrics), RefusalLog::local());
     let (stream, no_events) = (Box::new(listener.accept().await.unwrap().0), futures::stream::pending().boxed());
     tokio::spawn(RespConnection::new(service, stream, no_events, executor).serve());
     client.send("AUTH shop\n").await;
