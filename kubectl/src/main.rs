@@ -13,6 +13,7 @@ mod kubectl;
 mod progress;
 mod report;
 mod restore;
+mod retained;
 mod survivors;
 
 use std::path::PathBuf;
@@ -212,6 +213,9 @@ fn status(cluster: &Value) -> String {
     }
     let steps = status["nextSteps"].as_array().into_iter().flatten().filter_map(Value::as_str);
     lines.extend(steps.map(|step| format!("  next: {step}")));
+    lines.extend(
+        retained::policies(cluster).map(|names| format!("  retained policies, in force without a resource: {names}")),
+    );
     if let Some(count) = status["policies"]["overrides"]["count"].as_u64().filter(|count| *count > 0) {
         let retained = status["policies"]["overrides"]["retainedCount"].as_u64().filter(|count| *count > 0);
         let retained = retained.map(|count| format!(", of which {count} have no resource yet"));
@@ -268,12 +272,13 @@ mod tests {
                 "conditions": [condition("Progressing"), condition("Reconciling")],
                 "operation": {"kind": "ScaleUp", "waitsFor": "pod edge-3"},
                 "nextSteps": ["replace pod edge-0"],
-                "policies": {"overrides": {"count": 7, "retainedCount": 2}},
+                "policies": {"retained": ["old/a"], "retainedCount": 1, "overrides": {"count": 7, "retainedCount": 2}},
                 "backup": {"lastFailureTime": "then", "lastFailure": "S3\u{1b}"},
             },
         });
         let expected = "RateLimitCluster edge\n  Progressing        True    ScalingUp: m\n  operation: ScaleUp, waits \
-                        for pod edge-3\n  next: replace pod edge-0\n  overrides: 7, of which 2 have no resource \
+                        for pod edge-3\n  next: replace pod edge-0\n  retained policies, in force without a \
+                        resource: old/a\n  overrides: 7, of which 2 have no resource \
                         yet\n  last backup: none\n  last failed backup: then: S3\u{fffd}\n";
         assert_eq!(status(&cluster), expected);
     }

@@ -309,6 +309,13 @@ fn cluster(cluster: &Value) -> Vec<Finding> {
         findings.push(Finding::advice(what, "set spec.replicas to 3"));
     }
     findings.extend(open_redis_port(cluster));
+    findings.extend(crate::retained::policies(cluster).map(|names| {
+        Finding::advice(
+            format!("{kind} {} enforces retained policies that have no resource: {names}", name(cluster)),
+            "apply QuotaPolicies with these namespaces and names, or prune them: \
+             docs/guides/policies.md#policies-after-a-restore",
+        )
+    }));
     findings
 }
 

@@ -30,6 +30,7 @@ mod feature_level;
 mod gateway_apis;
 mod holds;
 mod ipv6;
+mod kept_use;
 mod largest_requests;
 mod leases;
 mod lock_command;

@@ -83,6 +83,15 @@ fn healthy_installation_has_no_findings() {
 }
 
 #[test]
+fn retained_policies_are_named() {
+    let retained = json!({"retained": ["a/1", "a/2", "a/3", "a/4", "a/5", "a/6"], "retainedCount": 70});
+    let advice = found(|s| first(&mut s.clusters)["status"]["policies"] = retained);
+    let named =
+        "shop/edge enforces retained policies that have no resource: a/1, a/2, a/3, a/4, a/5 and 65 more -> apply";
+    assert!(matches!(&advice[..], [(Level::Advice, text)] if text.contains(named)), "{advice:?}");
+}
+
+#[test]
 fn redis_port_outside_of_kubernetes_needs_tokens_or_a_network_policy() {
     let open = json!({"redisProtocol": true, "service": {"type": "LoadBalancer"}});
     let advice = found(|s| first(&mut s.clusters)["spec"] = open.clone());
