@@ -24,11 +24,31 @@ pub fn is_address(value: &str) -> bool {
 /// The entry at a position from the right, beginning with 1, in the lines of a header. A shorter list has passed fewer
 /// proxies, so its first entry is the client. The entries further left may be any bytes.
 pub fn entry<'a>(lines: impl DoubleEndedIterator<Item = &'a [u8]>, from_right: usize) -> &'a [u8] {
-    let entries = lines.rev().flat_map(|line| line.rsplit(|byte| *byte == b',')).map(<[u8]>::trim_ascii);
+    let entries = lines.rev().flat_map(|line| from_the_right(line, b',')).map(<[u8]>::trim_ascii);
     let entry = entries.filter(|entry| !entry.is_empty()).take(from_right).last().unwrap_or_default();
     // An entry of `Forwarded` (RFC 7239) has parameters.
-    let mut parameters = entry.split(|byte| *byte == b';').filter_map(|it| it.trim_ascii().split_at_checked(4));
+    let mut parameters = from_the_right(entry, b';').filter_map(|it| it.trim_ascii().split_at_checked(4));
     parameters.find(|(name, _)| name.eq_ignore_ascii_case(b"for=")).map_or(entry, |(_, address)| address)
+}
+
+/// The parts between separators that are not in quotes. A proxy may quote what the client has sent, such as its `Host`. Read from
+/// the right, a quote that the client has left open does not affect what proxies have appended.
+fn from_the_right(text: &[u8], separator: u8) -> impl Iterator<Item = &[u8]> {
+    let mut rest = Some(text);
+    std::iter::from_fn(move || {
+        let (text, mut is_quoted) = (rest.take()?, false);
+        for at in (0..text.len()).rev() {
+            match text[at] {
+                b'"' if !is_quoted || !text[..at].ends_with(b"\\") => is_quoted = !is_quoted,
+                byte if byte == separator && !is_quoted => {
+                    rest = Some(&text[..at]);
+                    return Some(&text[at + 1..]);
+                }
+                _ => {}
+            }
+        }
+        Some(text)
+    })
 }
 
 /// Warns about lists in the log, at most once in [`LOG_INTERVAL`].
@@ -59,6 +79,9 @@ mod tests {
             (&[b"forged, 198.51.100.4", b"10.0.0.1"], 2, "198.51.100.4"),
             (&[b"198.51.100.4"], 2, "198.51.100.4"),
             (&[b"for=a, proto=https;For=\"[2001:db8::1]:80\";by=b"], 1, "\"[2001:db8::1]:80\""),
+            (&[br#"for=192.0.2.3;host="a,for=10.0.0.1;x""#], 1, "192.0.2.3"),
+            (&[br#"host="a\";for=10.0.0.1;\\";for=192.0.2.3;by="b;for=c""#], 1, "192.0.2.3"),
+            (&[br#"for="open, for=192.0.2.3, for=10.0.0.1"#], 2, "192.0.2.3"),
             (&[], 1, ""),
         ] {
             assert_eq!(entry(lines.iter().copied(), from_right), expected.as_bytes());

@@ -62,6 +62,8 @@ async fn value_that_is_no_address_is_in_a_metric_and_in_explain() {
     assert_eq!(client.metric(INVALID).await, Ok(2));
     assert!(summary(&mut client, "ip", "unknown").await.contains(r#"ip is "unknown", which is not an IP address"#));
     assert!(!summary(&mut client, "ip", "192.0.2.1:80").await.contains("Warning"));
+    let as_text = policy("as-text", "", &json!([limit("FixedWindow", 1, "24h")]));
+    cluster.node(0).admin_client().put_policy(&as_text).await.unwrap();
     assert!(
         summary(&mut client, "client_id", "192.0.2.1:80").await.contains("counts each port in client_id separately")
     );

@@ -63,23 +63,39 @@ fn decorated(value: &str) -> Option<Network> {
     let text = text.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).unwrap_or(text);
     let text = ["/", "ipv4:", "ipv6:"].into_iter().find_map(|prefix| text.strip_prefix(prefix)).unwrap_or(text);
     if let Some((address, bits)) = text.split_once('/') {
+        // Java writes `NAME/ADDRESS:PORT` if it knows the name.
+        if bits.contains(['.', ':']) {
+            let is_name = address.parse::<IpAddr>().is_err() && address.bytes().all(is_in_name);
+            return with_port(bits).filter(|_| is_name);
+        }
         // With bits behind the prefix it is the address of an interface, as `ip addr` and PostgreSQL write it.
         let host = || address.parse().ok().filter(|ip: &IpAddr| is_number(bits, if ip.is_ipv4() { 32 } else { 128 }));
         return text.parse().ok().or_else(|| host().map(single));
     }
-    let without_port = || text.rsplit_once(':').filter(|(_, port)| is_number(port, u16::MAX));
+    with_port(text)
+}
+
+/// An address that may have a port. RFC 7239 allows a name that begins with `_` in place of its number.
+fn with_port(text: &str) -> Option<Network> {
+    let is_port = |port: &str| is_number(port, u16::MAX) || (port.starts_with('_') && port.bytes().all(is_in_name));
+    let without_port = || text.rsplit_once(':').filter(|(_, port)| is_port(port));
     host(text).or_else(|| host(without_port()?.0)).map(single)
 }
 
 /// An address, perhaps in brackets, or with the zone of a link-local one.
 fn host(text: &str) -> Option<IpAddr> {
-    let text = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text);
-    let is_zone =
-        |zone: &str| !zone.is_empty() && zone.bytes().all(|it| it.is_ascii_alphanumeric() || b"._-".contains(&it));
+    // gRPC percent-encodes the brackets.
+    let within = |(open, close)| text.strip_prefix(open)?.strip_suffix(close);
+    let text = [("[", "]"), ("%5B", "%5D")].into_iter().find_map(within).unwrap_or(text);
+    let is_zone = |zone: &str| !zone.is_empty() && zone.bytes().all(is_in_name);
     match text.split_once('%') {
         Some((address, zone)) => address.parse().ok().filter(|_| is_zone(zone)).map(IpAddr::V6),
         None => text.parse().ok(),
     }
+}
+
+fn is_in_name(byte: u8) -> bool {
+    byte.is_ascii_alphanumeric() || b"._-".contains(&byte)
 }
 
 fn is_number(text: &str, max: u16) -> bool {
@@ -102,6 +118,8 @@ mod tests {
             " 203.0.113.7\r\n",
             "\"203.0.113.7:1\"",
             "/203.0.113.7:65535",
+            "host.example/203.0.113.7:4",
+            "\"203.0.113.7:_hidden\"",
             "ipv4:203.0.113.7:80",
             "::ffff:203.0.113.7:80",
             "[::ffff:203.0.113.7]:80",
@@ -118,6 +136,7 @@ mod tests {
             "2001:db8::1%eth0",
             "[2001:db8::1%25eth0]:443",
             "ipv6:[2001:db8::1]:443",
+            "ipv6:%5B2001:db8::1%5D:443",
         ];
         let masked = ["10.1.2.0/24", "::ffff:10.1.2.0/120", "64:ff9b::10.1.2.0/120"];
         for (forms, meaning) in [(&ipv4[..], "203.0.113.7/32"), (&ipv6, "2001:db8::1/128"), (&masked, "10.1.2.0/24")] {
@@ -144,6 +163,7 @@ mod tests {
             "10.0.0.1:80:80",
             "10.0.0.1%eth0",
             "10.0.0.1/33",
+            "10.0.0.0/255.255.255.0",
             "[::1",
         ] {
             assert_eq!(read(value, ISOLATION), None, "{value}");

@@ -1,14 +1,14 @@
 //! Runs a history with and without its extra lines, and compares all answers.
 
+use super::Difference;
 use super::answer::{Answer, Quota};
 use super::cluster::{Cluster, request_of, without_hits};
 use super::step::{Line, Step};
 use super::story::Asking;
-use super::{Difference, form};
 use crate::generator::{CLIENTS, PLANS};
 
-/// With `has_objects`, the second run also writes inline overrides as objects.
-pub fn difference(history: &[Line], level: u32, has_objects: bool) -> Option<Difference> {
+/// `perform` takes the steps of the second run.
+pub fn difference(history: &[Line], level: u32, perform: fn(&mut Cluster, &Step) -> Answer) -> Option<Difference> {
     let (mut first, mut second) = (Cluster::new(level), Cluster::new(level));
     // After each line, so that a wrong counter shows at the line that has caused it.
     let reads = PLANS.map(|plan| request_of(CLIENTS[0], plan, 0));
@@ -20,7 +20,7 @@ pub fn difference(history: &[Line], level: u32, has_objects: bool) -> Option<Dif
         if matches!(step, Step::Wait(span_ns) if second.is_date_wrong() && second.refunds_on_expiry_within(*span_ns)) {
             return None;
         }
-        let answer = if has_objects { form::perform(&mut second, step) } else { second.perform(step) };
+        let answer = perform(&mut second, step);
         if !is_extra {
             // Memory is finite, so a full share may refuse a client that it does not count yet. The runs then differ for good.
             if answer.full.as_ref().is_some_and(|policy| !is_counted(&first, step, policy)) {

@@ -3,6 +3,7 @@
 //! A history is a list of things that users do. Its extra lines happen only in the second run, and must change no answer.
 //! A history that shows a difference is shrunk, and printed as a story.
 
+mod addresses;
 mod answer;
 mod author;
 mod cluster;
@@ -24,6 +25,8 @@ enum Relation {
     Isolation,
     /// An override means the same inline and as an object, in any order of its conditions.
     Form,
+    /// An address means the same in each of its forms.
+    Addresses,
     /// An edit that changes no terms changes no answer.
     HarmlessEdits,
     /// A snapshot and a restart change no answer.
@@ -49,9 +52,10 @@ impl Relation {
     fn difference(self, history: &[Line], level: u32) -> Option<Difference> {
         match self {
             Self::Isolation | Self::HarmlessEdits | Self::Restart | Self::Date | Self::KeptUse => {
-                comparison::difference(history, level, false)
+                comparison::difference(history, level, cluster::Cluster::perform)
             }
-            Self::Form => comparison::difference(history, level, true),
+            Self::Form => comparison::difference(history, level, form::perform),
+            Self::Addresses => comparison::difference(history, level, addresses::perform),
             Self::Recovery => recovery::difference(history, level),
             Self::Memory => memory::difference(history, level),
         }

@@ -13,7 +13,7 @@ use super::step::{Line, Step};
 use super::story::story;
 use crate::tests::setting;
 
-const RELATIONS: u64 = 8;
+const RELATIONS: u64 = 9;
 
 struct Finding {
     relation: Relation,
@@ -50,7 +50,7 @@ impl fmt::Display for Finding {
 }
 
 fn assert_holds(relation: Relation) {
-    let (first, steps) = (setting("FIRST", 0), setting("STEPS", 400_000).div_ceil(RELATIONS));
+    let (first, steps) = (setting("FIRST", 0), setting("STEPS", 450_000).div_ceil(RELATIONS));
     let level = setting("LEVEL", LATEST.into()).try_into().unwrap();
     let findings = (first..first + steps.div_ceil(LINES as u64)).filter_map(|seed| Finding::of(relation, seed, level));
     let mut findings: Vec<_> = findings.take(setting("STORIES", 1).try_into().unwrap()).collect();
@@ -70,6 +70,11 @@ fn other_clients_change_no_answer() {
 #[test]
 fn an_override_means_the_same_inline_and_as_an_object() {
     assert_holds(Relation::Form);
+}
+
+#[test]
+fn an_address_means_the_same_in_each_of_its_forms() {
+    assert_holds(Relation::Addresses);
 }
 
 #[test]
@@ -107,7 +112,8 @@ type Recognize = fn(&Finding) -> bool;
 /// Feature level 3 has known defects, so it shows that the relations find them.
 #[test]
 fn defects_of_feature_level_3_are_found_in_random_histories() {
-    let defects: [(&str, Relation, Recognize); 9] = [
+    let defects: [(&str, Relation, Recognize); 10] = [
+        ("an address with a port is another client", Relation::Addresses, |it| it.text.contains("differs")),
         ("a deletion resets a policy", Relation::KeptUse, |it| it.has(|step| *step == Step::DeleteForAWhile)),
         ("a restore revives a released lock", Relation::Recovery, |it| {
             it.has(|step| matches!(step, Step::Lock { .. }))
