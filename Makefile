@@ -113,16 +113,16 @@ chaos-operator: ## On the running test cluster, stop the operator before and aft
 	STOP_AT=all tests/kubernetes/scenarios stops::
 
 bench: ## Measure the performance in about half an hour; an estimate: RUNS=1 SECONDS=1; parts, as in docs/benchmarks.md: ONLY="peers times"
-	@for program in wrk:wrk $(if $(filter locks operator,$(or $(ONLY),locks)),etcd:etcd-server) \
+	@for program in wrk:wrk $(if $(filter locks operator restart,$(or $(ONLY),locks)),etcd:etcd-server) \
 	$(if $(filter peers features times redis,$(or $(ONLY),peers)),h2load:nghttp2-client redis-server:redis-server protoc:protobuf-compiler); do \
 	command -v "$${program%:*}" >/dev/null || { echo "== installing $${program#*:}"; \
 	sudo=$$([ "$$(id -u)" = 0 ] || echo sudo); \
 	$$sudo apt-get update && $$sudo apt-get install --yes "$${program#*:}"; }; done
 	$(if $(filter peers times redis,$(or $(ONLY),peers)),@tests/bench/peers.sh)
-	$(if $(filter operator,$(or $(ONLY),operator)),@test -x $(TARGET)/tools/bin/kube-apiserver || tests/tools.sh kubernetes)
+	$(if $(filter operator restart,$(or $(ONLY),operator)),@test -x $(TARGET)/tools/bin/kube-apiserver || tests/tools.sh kubernetes)
 	@echo "== building the program and the benchmark, optimised"
 	$(CARGO) build --locked --release --package quorate-node
-	$(if $(filter operator,$(or $(ONLY),operator)),$(CARGO) build --locked --release --package quorate-operator)
+	$(if $(filter operator restart,$(or $(ONLY),operator)),$(CARGO) build --locked --release --package quorate-operator)
 	$(CARGO) build --locked --release --package quorate-bench --bins
 	@mkdir -p $(TARGET)/bench
 	ulimit -n "$$(ulimit -Hn)"; RATELIMITER_BIN=$(TARGET)/release/ratelimiter TMPDIR=$(TARGET)/bench \

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use quorate_limits::{Misfit, Owner, Policy, StoredOverride};
 use serde::{Deserialize, Serialize};
 
+use crate::hidden::Hidden;
 use crate::spec::OverrideDocument;
 use crate::warnings::override_warnings;
 
@@ -22,19 +23,25 @@ pub struct OverrideView {
 }
 
 impl OverrideView {
-    /// `policy` is the one that the override names, if it exists.
-    pub fn of(stored: &StoredOverride, policy: Option<&Policy>) -> Self {
+    /// `policy` is the one that the override names, if it exists. `twins` are the other overrides with its conditions.
+    pub fn of(stored: &StoredOverride, policy: Option<&Policy>, twins: &[StoredOverride]) -> Self {
         let definition = &stored.definition;
         let misfit = policy.map_or(Some(Misfit::NoPolicy), |policy| definition.limits_in(policy).err());
+        let mut hidden =
+            policy.and_then(|policy| Hidden::of(definition, policy, twins.iter().map(|it| &it.definition), true));
         let (state, message) = match (definition.expires_at.filter(|_| stored.is_expired), misfit) {
             (Some(date), _) => {
                 (OverrideState::Expired, Some(format!("it expired at {date}; delete it, or set a later expiresAt")))
             }
             (None, Some(misfit)) => (OverrideState::from(&misfit), Some(misfit.to_string())),
-            (None, None) => (OverrideState::Enforced, None),
+            (None, None) => match hidden.take_if(|hidden| hidden.is_always) {
+                Some(hidden) => (OverrideState::Hidden, Some(format!("it {}", hidden.message))),
+                None => (OverrideState::Enforced, None),
+            },
         };
         let document = OverrideDocument::from(definition);
-        let warnings = override_warnings(&document.spec).iter().map(ToString::to_string).collect();
+        let warnings = override_warnings(&document.spec).into_iter().chain(hidden.map(Hidden::into_warning));
+        let warnings = warnings.map(|warning| warning.to_string()).collect();
         let status = OverrideStatus { state, message, warnings };
         Self { document, revision: stored.revision, owner: stored.owner, status }
     }
@@ -47,7 +54,7 @@ pub struct OverrideStatus {
     /// Why it has no effect and what to do, as human-readable text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
-    /// Why it may never match, as human-readable text.
+    /// Why it may not apply, as human-readable text.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }
@@ -61,6 +68,8 @@ pub enum OverrideState {
     LimitNotFound,
     /// It sets a value that the algorithm or period of the limit does not have.
     FieldNotValid,
+    /// Another override takes precedence for all its requests.
+    Hidden,
 }
 
 impl From<&Misfit> for OverrideState {

@@ -69,6 +69,7 @@ pub fn set_kstatus(conditions: &mut Vec<Condition>) {
     let stalled = find(|condition| match (condition.type_.as_str(), condition.status.as_str()) {
         ("Accepted", "False") => true,
         ("Accepted", "Unknown") => condition.reason == Reason::NotManaged.as_str(),
+        ("Enforced", "False") => condition.reason == Reason::Hidden.as_str(),
         ("Degraded", "True") => STALLED.iter().any(|reason| reason.as_str() == condition.reason),
         _ => false,
     });

@@ -89,7 +89,10 @@ impl Reason {
 
     /// The remedy with the name of a cluster in its commands.
     pub fn remedy_for(self, cluster: &str) -> String {
-        self.remedy().replace(" NAME", &format!(" {cluster}")).replace("`NAME-", &format!("`{cluster}-"))
+        self.remedy()
+            .replace(" NAME", &format!(" {cluster}"))
+            .replace("`NAME-", &format!("`{cluster}-"))
+            .replace("/NAME", &format!("/{cluster}"))
     }
 }
 
@@ -334,6 +337,9 @@ reasons! {
     LimitNotFound [Accepted = False, Enforced = False]:
         "The override names a limit that its policy does not have, so it has no effect.",
         "Correct `spec.limits`, or add the limit to the policy.";
+    Hidden [Enforced = False]:
+        "The override never applies: another takes precedence for all its requests, or its policy matches none of them.",
+        "Change its conditions, or delete one of the two that the message names.";
     Expired [Enforced = False]:
         "The cluster's date has reached `spec.expiresAt`, so the override has no effect.",
         "Delete the override, or set a later `spec.expiresAt`.";

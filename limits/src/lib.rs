@@ -62,6 +62,7 @@ pub use machine::snapshot::{Decoder, Frozen, SnapshotError};
 pub use members::{DecommissionOutcome, Members};
 pub use policy::addresses::{AddressKey, ClientAddress, Network};
 pub use policy::calendar::{Bounds, Calendar, Period};
+pub use policy::conditions::outranks;
 pub use policy::long_value;
 pub use policy::quota_override::{LimitValues, Misfit, Overridden, OverrideId, QuotaOverride};
 pub use policy::request::{Descriptor, GivenLimit, Request};

@@ -441,6 +441,29 @@ test("a click asks for the plan that selects an override, and shows no denial wi
   }
 });
 
+test("the limit of every algorithm is shown, and an override says what hides it", async (context) => {
+  const limits = {
+    fixed: [{ algorithm: "FixedWindow", window: "1h" }, "1,000/1h"],
+    sliding: [{ algorithm: "SlidingWindow", window: "1m" }, "1,000/1m"],
+    bucket: [{ algorithm: "TokenBucket", window: "1s", burst: 2000 }, "1,000/1s burst 2,000"],
+    calendar: [{ algorithm: "CalendarWindow", period: "Week" }, "1,000/week"],
+    slots: [{ algorithm: "Concurrency", holdTimeout: "1m" }, "1,000 at once"],
+  };
+  await startAlone(context, Object.fromEntries(Object.entries(limits).map(([name, [limit]]) =>
+    [name, { limits: [{ name: "only", limit: 1000, ...limit }] }])));
+  const twins = ["first", "second"].map((name) => ({
+    apiVersion: "quorate.dev/v1alpha1", kind: "QuotaOverride", metadata: { name },
+    spec: { policyRef: { name: "fixed" }, match: [{ key: "org", exact: "acme" }], exempt: true },
+  }));
+  const batch = { method: "POST", body: JSON.stringify(twins) };
+  await until("the overrides are written", async () => (await fetch(`http://${HOST}:21105/v1/overrides:batch`, batch)).ok);
+  const page = await openLoaded(context, 5);
+  for (const [name, [, text]] of Object.entries(limits)) assert.equal((await rowOf(page, "policies", `default/${name}`))[2], text);
+  await page.locator("#policies").getByRole("button", { name: "default/fixed" }).click();
+  await page.getByRole("dialog").getByText("Hidden").waitFor();
+  assert.match((await rowOf(page, "overrides", "second"))[3], /^Hidden\n.*default\/first has the same conditions/);
+});
+
 test("of many similar clients only certain figures are shown, and the CSV is for Excel", async (context) => {
   await startAlone(context, { many: { limits: [{ name: "day", algorithm: "FixedWindow", limit: 10_000, window: "24h" }] } });
   await send(5, Array.from({ length: 1000 }, (_, i) => check(`Müller-${i}`, 7926)));

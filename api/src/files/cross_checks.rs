@@ -1,12 +1,14 @@
 //! Finds what is valid in each document, but has no effect together with the others.
 
 use std::cell::Cell;
+use std::cmp::min_by_key;
 use std::collections::BTreeMap;
 
 use quorate_limits::{Override, Policy, PolicyName, QuotaOverride};
 
 use crate::conditions::may_overlap;
 use crate::error::FieldError;
+use crate::hidden::{Hidden, TWINS_MAX, hides};
 use crate::http::policy_ref;
 use crate::unreachable::{PolicyIndex, unreachable_limits};
 
@@ -83,6 +85,34 @@ pub(super) fn ineffective<'a>(
     let name = policy_ref(&policy.name);
     let warning = |((path, why), (first, count)): ((&str, String), (&'a QuotaOverride, usize))| {
         (first, FieldError::new(path, format!("has no effect on {name}{}: {why}", and_others(count))))
+    };
+    causes.into_iter().map(warning).collect()
+}
+
+/// The overrides of a policy over which others take precedence. An inline override may hide thousands for some of their
+/// requests, so only the first is returned for each cause. `stored` returns the twins of an override that are not among them.
+pub(super) fn hidden<'a>(
+    policy: &Policy,
+    overrides: &[&'a QuotaOverride],
+    stored: impl Fn(&QuotaOverride) -> Vec<QuotaOverride>,
+) -> Vec<(&'a QuotaOverride, FieldError)> {
+    let mut twins = BTreeMap::<_, BTreeMap<_, _>>::new();
+    let compared = overrides.iter().take(COMPARISONS_MAX / policy.overrides.len().max(1));
+    for object in compared.filter(|it| it.limits_in(policy).is_ok() && may_overlap(&it.matches, &policy.matches)) {
+        twins.entry(object.match_digest()).or_default().insert(&object.name, *object);
+    }
+    let mut causes = BTreeMap::new();
+    for (object, written) in twins.values().flat_map(|twins| twins.values().map(move |object| (*object, twins))) {
+        let stored = stored(object);
+        let hidden = Hidden::of(object, policy, written.values().copied().take(TWINS_MAX).chain(&stored), true);
+        let later = stored.iter().find(|twin| twin.name > object.name).map(hides);
+        for FieldError { path, message } in hidden.map(Hidden::into_warning).into_iter().chain(later) {
+            let (first, count) = causes.entry((path, message)).or_insert((object, 0));
+            (*first, *count) = (min_by_key(*first, object, |it| &it.name), *count + 1);
+        }
+    }
+    let warning = |((path, why), (first, count)): ((String, String), (&'a QuotaOverride, usize))| {
+        (first, FieldError::new(path, why + &and_others(count)))
     };
     causes.into_iter().map(warning).collect()
 }

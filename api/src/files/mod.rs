@@ -366,7 +366,8 @@ impl FileSet {
         let by_policy = cross_checks::by_policy(overrides);
         for (name, objects) in &by_policy {
             if let Some(policy) = self.policies.by_name.get(name).and_then(|(_, index)| policies.get(*index)) {
-                let found = cross_checks::ineffective(policy, objects).into_iter();
+                let hidden = cross_checks::hidden(policy, objects, |_| Vec::new());
+                let found = cross_checks::ineffective(policy, objects).into_iter().chain(hidden);
                 let placed = found.filter_map(|(object, warning)| self.overrides.of(&object.name, warning));
                 warnings.extend(placed.take(ERRORS_MAX.saturating_sub(warnings.len())));
             } else if let Some(first) = objects.first().filter(|_| missing_policies.len() < ERRORS_MAX) {

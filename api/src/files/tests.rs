@@ -319,6 +319,15 @@ fn read_text(text: &str) -> Result<PolicyFiles, Vec<FileError>> {
 }
 
 #[test]
+fn overrides_with_the_same_conditions_are_a_warning_at_the_one_that_loses() {
+    let twin = OVERRIDE.replacen("name: acme", "name: a-first", 1);
+    let files = read_text(&format!("{POLICY}---\n{OVERRIDE}---\n{twin}")).unwrap();
+    let expected = "a.yaml: document 2: spec.match: has no effect: the override shop/a-first has the same conditions, and \
+                    comes first by name; delete one of the two";
+    assert_eq!(words(&files.warnings), [expected]);
+}
+
+#[test]
 fn overrides_are_read_from_documents_lists_and_exports() {
     let expected = read_text(OVERRIDE).unwrap().overrides;
     let (policy, indented) = (POLICY.replace('\n', "\n  "), OVERRIDE.replace('\n', "\n  "));

@@ -1,8 +1,8 @@
 //! Gives objects that are written over HTTP the warnings that they would get in files.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_limits::{Policy, PolicyName, QuotaOverride, Rules};
+use quorate_limits::{Policy, PolicyName, QuotaOverride, Rules, StoredOverride};
 
 use super::cross_checks;
 use crate::error::FieldError;
@@ -13,8 +13,12 @@ use crate::warnings::{override_warnings, warnings};
 const WARNINGS_MAX: usize = 100;
 
 /// The first 100 likely mistakes in the objects of one request. Overrides are compared with their policies, in the request
-/// or else in `rules`; other stored objects are not read, so the cost depends only on the request.
-pub fn write_warnings(policies: &[Policy], overrides: &[QuotaOverride], rules: &Rules) -> Vec<Warning> {
+/// or else in `rules`, and with their stored twins unless the request `deletes` them. So the cost depends only on the request.
+pub fn write_warnings(
+    (policies, overrides): (&[Policy], &[QuotaOverride]),
+    deletes: impl Fn(&StoredOverride) -> bool,
+    rules: &Rules,
+) -> Vec<Warning> {
     let mut found = Vec::new();
     // Returns whether more fit.
     let mut add = |name: &PolicyName, FieldError { path, message }| {
@@ -33,9 +37,15 @@ pub fn write_warnings(policies: &[Policy], overrides: &[QuotaOverride], rules: &
     }
     let by_policy = cross_checks::by_policy(overrides);
     let written: BTreeMap<_, _> = policies.iter().map(|policy| (&policy.name, policy)).collect();
+    let replaced: BTreeSet<_> = overrides.iter().map(|object| &object.name).collect();
+    let stored_twins = |object: &QuotaOverride| {
+        let twins = rules.overrides().twins(object).into_iter();
+        twins.filter(|it| !replaced.contains(&it.definition.name) && !deletes(it)).map(|it| it.definition).collect()
+    };
     for (name, objects) in &by_policy {
         if let Some(policy) = written.get(name).copied().or_else(|| Some(rules.find(name)?.3)) {
-            for (object, warning) in cross_checks::ineffective(policy, objects) {
+            let hidden = cross_checks::hidden(policy, objects, stored_twins);
+            for (object, warning) in cross_checks::ineffective(policy, objects).into_iter().chain(hidden) {
                 add(&object.name, warning);
             }
         } else if let Some(first) = objects.first() {

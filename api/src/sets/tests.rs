@@ -118,7 +118,7 @@ fn set_has_overrides_only_if_it_names_them() {
 fn batch_takes_what_get_returns_and_both_forms_of_a_name() {
     let definition = parse_override(quota_override("a").as_bytes(), false).unwrap();
     let stored = quorate_limits::StoredOverride { definition, owner: Owner::Api, revision: 3, is_expired: false };
-    let view = serde_json::to_string(&crate::overrides::OverrideView::of(&stored, None)).unwrap();
+    let view = serde_json::to_string(&crate::overrides::OverrideView::of(&stored, None, &[])).unwrap();
     assert!(view.contains(r#""revision":3,"owner":"api","status":{"state":"PolicyNotFound","message":"#), "{view}");
     let body = format!(r#"{{"put":[{view}],"delete":["shop/b",{{"namespace":"shop","name":"c"}}]}}"#);
     let name = |name: &str| PolicyName { namespace: "shop".to_owned(), name: name.to_owned() };

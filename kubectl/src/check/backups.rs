@@ -14,7 +14,7 @@ pub fn backups(cluster: &Value, now: Timestamp) -> Option<Finding> {
     let spec = cluster["spec"]["backup"].as_object()?;
     let (about, status) = (format!("{KIND} {}", name(cluster)), &cluster["status"]["backup"]);
     let own_name = cluster["metadata"]["name"].as_str().unwrap_or_default();
-    let remedy = |reason: Reason| reason.remedy().replace("NAME", own_name);
+    let remedy = |reason: Reason| reason.remedy_for(own_name);
     let text = |field: &str| status[field].as_str();
     let time = |field: &str| text(field)?.parse::<Timestamp>().ok();
     let problem = |what: &str, reason| Finding::problem(printable(&format!("{about}: {what}")), remedy(reason));

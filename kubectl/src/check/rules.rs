@@ -370,6 +370,15 @@ fn overrides(overrides: &[Value]) -> Vec<Finding> {
     let see = "see: kubectl get quotaoverrides --all-namespaces";
     let mut findings = Vec::new();
     findings.extend((in_force > 0).then(|| Finding::fine(format!("QuotaOverrides in force: {in_force}"))));
+    let is_partly_hidden = |object: &&Value| {
+        let enforced = condition(object, "Enforced").filter(|it| it["status"] == "True");
+        enforced.and_then(|it| it["message"].as_str()).is_some_and(|message| message.contains("has no effect"))
+    };
+    let partly_hidden = overrides.iter().filter(is_partly_hidden).count();
+    findings.extend((partly_hidden > 0).then(|| {
+        let what = format!("QuotaOverrides that lose against another override for some requests: {partly_hidden}");
+        Finding::advice(what, format!("check that this is intended; {see} --output wide"))
+    }));
     let delete = format!("delete them, because they use the cluster's capacity; {see}");
     findings
         .extend((expired > 0).then(|| Finding::advice(format!("QuotaOverrides that have expired: {expired}"), delete)));
@@ -389,6 +398,8 @@ fn pod(pod: &Value) -> Option<Finding> {
         let why = scheduled["message"].as_str().unwrap_or_default();
         let remedy = if why.contains("PersistentVolumeClaim") {
             "fix the problem of its claim first"
+        } else if why.contains("persistent volumes to bind") {
+            "provide a volume, or correct spec.storage of the cluster"
         } else {
             "add nodes, or change spec.placement and spec.resources of the cluster"
         };

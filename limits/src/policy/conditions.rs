@@ -1,5 +1,7 @@
 //! Conditions on the entries of a descriptor, and how specific they are.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::base::level::{LATEST, Level};
@@ -37,6 +39,22 @@ fn negated<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Box<ValueMatch>
 }
 
 impl ValueMatch {
+    /// The same condition in one spelling: lists are sorted, and a list of one value is `Exact`.
+    pub(crate) fn normalized(&self) -> Self {
+        fn sorted<T: Clone + Ord>(list: &[T]) -> Vec<T> {
+            list.iter().cloned().collect::<BTreeSet<_>>().into_iter().collect()
+        }
+        match self {
+            Self::In(texts) => match sorted(texts).as_slice() {
+                [only] => Self::Exact(only.clone()),
+                texts => Self::In(texts.to_vec()),
+            },
+            Self::Cidr(networks) => Self::Cidr(sorted(networks)),
+            Self::Not(other) => Self::Not(Box::new(other.normalized())),
+            Self::Exact(_) | Self::Prefix(_) | Self::Any | Self::Suffix(_) => self.clone(),
+        }
+    }
+
     fn holds(&self, value: Option<&str>, level: Level) -> bool {
         let Some(value) = value else { return matches!(self, Self::Not(_)) };
         match self {
@@ -112,18 +130,44 @@ impl Specificity {
         let mut rank = Self::default();
         for condition in conditions {
             let value = value_of(entries, &condition.key);
-            match &condition.value {
-                ValueMatch::Cidr(networks) => rank.bits += usize::from(smallest_network(networks, value?, level)?),
-                _ if !condition.holds_at(value, level) => return None,
-                ValueMatch::Exact(_) | ValueMatch::In(_) => rank.exact += 1,
-                ValueMatch::Prefix(text) | ValueMatch::Suffix(text) => rank.bytes += text.len(),
-                ValueMatch::Any => {}
-                ValueMatch::Not(_) => continue,
-            }
-            rank.conditions += 1;
+            let bits = match &condition.value {
+                ValueMatch::Cidr(networks) => smallest_network(networks, value?, level)?,
+                _ => condition.holds_at(value, level).then_some(0)?,
+            };
+            rank.add(&condition.value, bits);
         }
         Some(rank)
     }
+
+    /// The least and the greatest for any descriptor that fulfils the conditions.
+    fn bounds(conditions: &[KeyMatch]) -> [Self; 2] {
+        let [mut least, mut greatest] = [Self::default(); 2];
+        for KeyMatch { value, .. } in conditions {
+            let networks = if let ValueMatch::Cidr(networks) = value { networks.as_slice() } else { &[] };
+            least.add(value, networks.iter().map(Network::bits).min().unwrap_or(0));
+            greatest.add(value, networks.iter().map(Network::bits).max().unwrap_or(0));
+        }
+        [least, greatest]
+    }
+
+    #[inline]
+    fn add(&mut self, condition: &ValueMatch, bits: u8) {
+        match condition {
+            ValueMatch::Cidr(_) => self.bits += usize::from(bits),
+            ValueMatch::Exact(_) | ValueMatch::In(_) => self.exact += 1,
+            ValueMatch::Prefix(text) | ValueMatch::Suffix(text) => self.bytes += text.len(),
+            ValueMatch::Any => {}
+            ValueMatch::Not(_) => return,
+        }
+        self.conditions += 1;
+    }
+}
+
+/// Whether an override with the conditions `first` wins against one with `second` for all descriptors that fulfil both, if it
+/// wins a tie. `None` if it wins for none.
+pub fn outranks(first: &[KeyMatch], second: &[KeyMatch]) -> Option<bool> {
+    let ([least, greatest], [other_least, other_greatest]) = (Specificity::bounds(first), Specificity::bounds(second));
+    (greatest >= other_least).then_some(least >= other_greatest)
 }
 
 #[cfg(test)]

@@ -93,6 +93,22 @@ impl QuotaOverride {
         digest(&codec::encode(self))
     }
 
+    /// A hash of its policy and its conditions, in whichever order they are written. It is never stored.
+    pub fn match_digest(&self) -> u64 {
+        let mut conditions: Vec<_> = self.matches.iter().map(|it| (&it.key, it.value.normalized())).collect();
+        conditions.sort_unstable();
+        digest(&codec::encode(&(&self.name.namespace, &self.policy, conditions)))
+    }
+
+    /// A form that takes a fifth of the memory.
+    pub fn to_bytes(&self) -> Box<[u8]> {
+        codec::encode(self).as_slice().into()
+    }
+
+    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        codec::decode(bytes, "override").ok()
+    }
+
     pub fn policy_name(&self) -> PolicyName {
         PolicyName { namespace: self.name.namespace.clone(), name: self.policy.clone() }
     }

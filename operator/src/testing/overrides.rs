@@ -53,11 +53,11 @@ impl SharedOverrides {
                         && Some(name.as_str()) > parameter("after")
                 });
                 let page: Vec<_> = listed.take(PAGE).collect();
-                let views: Vec<_> = page.iter().map(|(_, stored)| OverrideView::of(stored, None)).collect();
+                let views: Vec<_> = page.iter().map(|(_, stored)| OverrideView::of(stored, None, &[])).collect();
                 json!({ "overrides": views, "next": page.get(PAGE - 1).map(|(name, _)| name) })
             }
             one => match self.stored.get(one.trim_start_matches("/v1/overrides/")) {
-                Some(stored) => json!(OverrideView::of(stored, None)),
+                Some(stored) => json!(OverrideView::of(stored, None, &[])),
                 None => return (StatusCode::NOT_FOUND, json!({ "error": "no such override" })),
             },
         };

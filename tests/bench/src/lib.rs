@@ -127,6 +127,8 @@ pub enum Part {
     Overrides,
     /// The operator with many clusters and many policies; etcd and kube-apiserver must be installed.
     Operator,
+    /// A restart of the operator with many `QuotaOverrides`; it needs the same.
+    Restart,
 }
 
 impl Part {
@@ -158,6 +160,7 @@ impl Part {
                 figures.extend(operator::many_policies(sizes.operator).await?);
                 Ok(figures)
             }
+            Self::Restart => operator::many_overrides(sizes.operator).await,
         }
     }
 }

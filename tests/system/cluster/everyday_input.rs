@@ -53,6 +53,27 @@ async fn every_way_of_writing_warns_about_an_invisible_character() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn write_and_status_name_what_hides_an_override() {
+    let mut with_plans = daily(1);
+    with_plans["spec"]["overrides"] = json!([{"match": [{"key": "plan", "exact": "pro"}], "exempt": true}]);
+    let cluster = start(&[with_plans]).await;
+    let (node, mut client) = (cluster.node(0), cluster.node(0).client());
+    let acme = |name| quota_override("p", name, &json!({"match": [{"key": "org", "exact": "acme"}], "exempt": true}));
+    let warnings = async |batch: Value| send_batch(node, &batch).await.expect_status(200).text();
+    let by_plan = "has no effect on requests that also match spec.overrides[0] of default/p";
+    assert!(warnings(json!([acme("m")])).await.contains(by_plan));
+    let status = get(&mut client, "/v1/overrides/default/m").await["status"].take();
+    assert!(status["state"] == "Enforced" && status["warnings"][0].as_str().unwrap().contains(by_plan), "{status}");
+
+    assert!(warnings(json!([acme("z")])).await.contains("the override default/m has the same conditions"));
+    assert!(warnings(json!([acme("a")])).await.contains("hides the override default/m"));
+    let listed = get(&mut client, "/v1/overrides").await;
+    assert_eq!([0, 1, 2].map(|at| &listed["overrides"][at]["status"]["state"]), ["Enforced", "Hidden", "Hidden"]);
+    let renamed = warnings(json!({"put": [acme("n")], "delete": ["default/a", "default/m", "default/z"]})).await;
+    assert!(!renamed.contains("same conditions"), "{renamed}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn batch_is_read_as_an_array_with_unix_seconds() {
     let cluster = start(&[daily(1)]).await;
     let (node, trial) =

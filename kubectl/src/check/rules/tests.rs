@@ -305,3 +305,13 @@ fn many_overrides_with_one_problem_are_counted_and_hide_no_other() {
         "{found:?}"
     );
 }
+
+#[test]
+fn overrides_that_lose_for_some_requests_are_counted_in_an_advice() {
+    let mut losing = quota_override("True", "OnEveryMember");
+    for condition in losing["status"]["conditions"].as_array_mut().unwrap() {
+        condition["message"] = "every live member enforces the override, but it has no effect on requests that…".into();
+    }
+    let found = found(|s| s.overrides = Some(vec![losing, quota_override("True", "OnEveryMember")]));
+    assert!(matches!(&found[..], [(Level::Advice, text)] if text.contains("for some requests: 1")), "{found:?}");
+}

@@ -8,6 +8,7 @@
 //! If the lists of an override have too many combinations, only some are indexed, first of all its [`LeadList`].
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::hash::Hasher;
 
 use imbl::{OrdMap, OrdSet};
@@ -128,6 +129,16 @@ impl MatchIndex {
             .filter_map(move |shape| hash_of(policy, shape, entries))
             .flat_map(|hash| self.under(hash))
             .inspect(|_| step_count::add())
+    }
+
+    /// The overrides that share a place in the index with this one, as those with the same conditions do.
+    pub fn alike(&self, definition: &QuotaOverride) -> impl Iterator<Item = OverrideId> {
+        let (policy, conditions) = (PolicyKey::of(&definition.name.namespace, &definition.policy), &definition.matches);
+        // Which lists of the others are indexed depends on when they were written.
+        let lists = (0..conditions.len()).filter(|at| list_length(&conditions[*at].value) > 1);
+        let first = |lead| Some(hash_of_parts(policy, combinations(conditions, lead).first()?));
+        let hashes: BTreeSet<_> = lists.map(Some).chain([None]).filter_map(first).collect();
+        hashes.into_iter().flat_map(|hash| self.under(hash))
     }
 
     /// The keys of the indexed conditions of a policy's overrides, and whether each is read as an address. Some repeat.

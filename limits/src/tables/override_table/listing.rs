@@ -7,6 +7,9 @@ use super::entry::{EntryByName, Metadata, OverrideEntry};
 use crate::policy::quota_override::{OverrideId, QuotaOverride};
 use crate::policy::{Owner, PolicyKey, PolicyName};
 
+/// A page of a list finds the twins of a thousand overrides.
+const COMPARED_MAX: usize = 16;
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredOverride {
     pub definition: QuotaOverride,
@@ -39,6 +42,17 @@ pub struct Digest {
 impl OverrideTable {
     pub fn find(&self, name: &PolicyName) -> Option<StoredOverride> {
         self.stored(&self.names.get(&EntryByName::key(name))?.0)
+    }
+
+    /// The other overrides that have the policy and the conditions of this one and have not expired, by name. It looks at a
+    /// bounded number, so it may miss some if many overrides share a value.
+    pub fn twins(&self, definition: &QuotaOverride) -> Vec<StoredOverride> {
+        let own = (definition.name.namespace.as_bytes(), definition.name.name.as_bytes());
+        let others = self.index.alike(definition).filter_map(|id| self.entries.get(id)).filter(|it| it.name() != own);
+        let is_twin = |it: &StoredOverride| !it.is_expired && it.definition.match_digest() == definition.match_digest();
+        let mut twins: Vec<_> = others.take(COMPARED_MAX).filter_map(|it| self.stored(it)).filter(is_twin).collect();
+        twins.sort_by(|one, other| one.definition.name.cmp(&other.definition.name));
+        twins
     }
 
     /// The number of overrides that name a policy, including those without an effect.

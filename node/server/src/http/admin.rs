@@ -32,7 +32,7 @@ pub(super) async fn put_policy(
     let policy = parsed.map_err(bad_body)?;
     check_same_name(&policy.name, &PolicyName { namespace, name })?;
     let policies = vec![policy];
-    let warnings = warnings(&doors, Owner::Api, &policies, &[]);
+    let warnings = warnings(&doors, Owner::Api, (&policies, &[]), |_| false);
     Ok(change(&doors, PolicyChange::Put(Owner::Api, policies), warnings).await)
 }
 
@@ -67,7 +67,7 @@ pub(super) async fn apply_policies(
     if let Some(conflict) = other_cluster(&doors, "set", cluster_id.as_deref()) {
         return Ok(conflict);
     }
-    let warnings = warnings(&doors, owner, &policies, overrides.as_deref().unwrap_or_default());
+    let warnings = warnings(&doors, owner, (&policies, overrides.as_deref().unwrap_or_default()), |_| prune);
     let overrides = match plan_set(&doors, owner, overrides, prune).await {
         Ok(change) => change,
         Err(refusal) => return Ok(*refusal),

@@ -36,11 +36,16 @@ pub(super) async fn in_turn<T>(doors: &Doors, parse: impl FnOnce() -> T) -> Opti
 }
 
 /// The likely mistakes in what an owner writes. The operator reports those of its objects in their conditions.
-pub(super) fn warnings(doors: &Doors, owner: Owner, policies: &[Policy], overrides: &[QuotaOverride]) -> Vec<Warning> {
+pub(super) fn warnings(
+    doors: &Doors,
+    owner: Owner,
+    written: (&[Policy], &[QuotaOverride]),
+    deletes: impl Fn(&PolicyName) -> bool,
+) -> Vec<Warning> {
     if owner == Owner::Operator {
         return Vec::new();
     }
-    long_work(|| write_warnings(policies, overrides, &doors.node.rules()))
+    long_work(|| write_warnings(written, |it| it.owner == owner && deletes(&it.definition.name), &doors.node.rules()))
 }
 
 /// The response when it is unknown whether a change was made, or when it can never be made.

@@ -1,6 +1,5 @@
 //! The table of commands, and the errors for all others.
 
-use super::key_commands::CommandError;
 use super::reply::{ErrorText, quoted};
 use super::unsupported::{Feature, Unsupported};
 
@@ -150,6 +149,32 @@ impl CommandSpec {
     pub fn accepts(&self, words: usize) -> bool {
         let arity = usize::from(self.arity.unsigned_abs());
         if self.arity < 0 { words >= arity } else { words == arity }
+    }
+}
+
+/// Why a command is not executed.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum CommandError {
+    /// Redis finds this when it executes the command, so the other commands of a transaction still run.
+    Invalid(ErrorText),
+    /// It is reported immediately, and its transaction is discarded.
+    Rejected(ErrorText),
+    /// The same for everything that Redis would execute and Quorate cannot, so that a transaction is never applied in part
+    /// because of a difference between the two.
+    Unsupported(Unsupported),
+    /// The same, because this node belongs to no cluster.
+    Unavailable(ErrorText),
+}
+
+impl From<ErrorText> for CommandError {
+    fn from(text: ErrorText) -> Self {
+        Self::Invalid(text)
+    }
+}
+
+impl From<Unsupported> for CommandError {
+    fn from(unsupported: Unsupported) -> Self {
+        Self::Unsupported(unsupported)
     }
 }
 

@@ -4,39 +4,13 @@
 use quorate_limits::{CounterId, ExpiryChange, ExpiryCondition, KEY_OPERATIONS_MAX, KeyOperation, Keyspace};
 use quorate_node_platform::{Platform as _, Tokio};
 
-use super::commands::{KeyCommand, Unit};
+use super::commands::{CommandError, KeyCommand, Unit};
 use super::reply::{ErrorText, NOT_AN_INTEGER, SYNTAX_ERROR, quoted};
 use super::request::{Words, integer};
 use super::unsupported::{Feature, Unsupported};
 
 const KEY_BYTES_MAX: usize = 64 << 10;
 const NANOS_PER_SECOND: i128 = 1_000_000_000;
-
-/// Why a command is not executed.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) enum CommandError {
-    /// Redis finds this when it executes the command, so the other commands of a transaction still run.
-    Invalid(ErrorText),
-    /// It is reported immediately, and its transaction is discarded.
-    Rejected(ErrorText),
-    /// The same for everything that Redis would execute and Quorate cannot, so that a transaction is never applied in part
-    /// because of a difference between the two.
-    Unsupported(Unsupported),
-    /// The same, because this node belongs to no cluster.
-    Unavailable(ErrorText),
-}
-
-impl From<ErrorText> for CommandError {
-    fn from(text: ErrorText) -> Self {
-        Self::Invalid(text)
-    }
-}
-
-impl From<Unsupported> for CommandError {
-    fn from(unsupported: Unsupported) -> Self {
-        Self::Unsupported(unsupported)
-    }
-}
 
 /// Appends the operations of the command `name`: one for each key, and none if it is refused.
 pub(super) fn parse(

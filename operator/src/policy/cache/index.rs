@@ -1,6 +1,8 @@
 //! The summaries of all resources of one kind, by name and by what they refer to. A new list replaces them one by one, so
 //! it needs no second copy, and reports only the resources that differ.
 
+use std::borrow::Borrow;
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
@@ -51,7 +53,7 @@ pub struct TouchedResource<G = ClusterKey> {
 #[derive(Debug)]
 pub struct Index<S: Summary> {
     namespaces: HashMap<String, NamespaceEntries<S>>,
-    groups: HashMap<Option<S::Group>, BTreeSet<PolicyName>>,
+    groups: HashMap<Option<S::Group>, BTreeSet<ByName<S>>>,
     /// The namespaces that were listed once; `None` stands for all.
     listed: BTreeSet<Option<String>>,
     /// The number of resources by the type and the status of their conditions.
@@ -74,6 +76,36 @@ struct IndexEntry<S> {
     /// Whether the list in progress has not returned it yet.
     is_stale: bool,
 }
+
+/// Orders summaries without a copy of their names.
+#[derive(Debug)]
+struct ByName<S>(Arc<S>);
+
+impl<S: Summary> Borrow<PolicyName> for ByName<S> {
+    fn borrow(&self) -> &PolicyName {
+        self.0.name()
+    }
+}
+
+impl<S: Summary> Ord for ByName<S> {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.0.name().cmp(other.0.name())
+    }
+}
+
+impl<S: Summary> PartialOrd for ByName<S> {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl<S: Summary> PartialEq for ByName<S> {
+    fn eq(&self, other: &Self) -> bool {
+        self.0.name() == other.0.name()
+    }
+}
+
+impl<S: Summary> Eq for ByName<S> {}
 
 impl<S: Summary> Default for Index<S> {
     fn default() -> Self {
@@ -213,20 +245,25 @@ impl<S: Summary> Index<S> {
 
     /// The resources that refer to this.
     pub fn names(&self, group: &S::Group) -> impl Iterator<Item = &PolicyName> + use<'_, S> {
-        self.groups.get(&Some(group.clone())).into_iter().flatten()
+        self.groups.get(&Some(group.clone())).into_iter().flatten().map(|it| it.0.name())
     }
 
     /// The resources of one namespace that refer to this.
     pub fn names_in(&self, group: &S::Group, namespace: &str) -> Vec<PolicyName> {
         let first = PolicyName { namespace: namespace.to_owned(), name: String::new() };
         let Some(names) = self.groups.get(&Some(group.clone())) else { return Vec::new() };
-        names.range(first..).take_while(|name| name.namespace == namespace).cloned().collect()
+        names
+            .range::<PolicyName, _>(first..)
+            .map(|it| it.0.name())
+            .take_while(|name| name.namespace == namespace)
+            .cloned()
+            .collect()
     }
 
     /// The resources whose reference cannot be parsed, or is not one that `exists`.
     pub fn names_without_group(&self, exists: impl Fn(&S::Group) -> bool) -> Vec<PolicyName> {
         let groups = self.groups.iter().filter(|(group, _)| !group.as_ref().is_some_and(&exists));
-        groups.flat_map(|(_, names)| names).cloned().collect()
+        groups.flat_map(|(_, names)| names).map(|it| it.0.name().clone()).collect()
     }
 
     /// The number of resources by the type and the status of their conditions. What has no effect on purpose is no
@@ -270,7 +307,7 @@ impl<S: Summary> Index<S> {
         for condition in counted_conditions(summary) {
             *self.conditions.entry(condition).or_default() += 1;
         }
-        self.groups.entry(summary.group().cloned()).or_default().insert(summary.name().clone());
+        self.groups.entry(summary.group().cloned()).or_default().insert(ByName(Arc::clone(&entry.summary)));
         let namespace = self.namespaces.entry(summary.name().namespace.clone()).or_default();
         namespace.bytes += summary.bytes();
         namespace.entries.insert(summary.name().name.clone(), entry);

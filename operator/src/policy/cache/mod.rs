@@ -8,6 +8,7 @@ pub mod describe;
 pub mod index;
 pub mod namespace_labels;
 pub mod override_summary;
+mod pages;
 pub mod policy_summary;
 pub mod watched;
 pub mod watches;

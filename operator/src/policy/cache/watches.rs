@@ -15,6 +15,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep};
 
 use super::override_summary::OverrideSummary;
+use super::pages::{PAGE_SIZE_MIN, with_growing_pages};
 use super::policy_summary::PolicySummary;
 use super::watched::{SummarizedResource, Summary};
 use super::{ObjectCache, Scope};
@@ -22,8 +23,6 @@ use crate::context::{ClusterObject, Context};
 use crate::names::ANY_CLUSTER;
 use crate::watch_backoff::WatchBackoff;
 
-/// A page of a list is in memory as a whole, and each resource in it may have 1.5 MiB.
-const PAGE_SIZE: u32 = 20;
 /// How long the labels of a namespace that cannot be watched are used before they are read again.
 const LABELS_FRESH: Duration = Duration::from_mins(1);
 /// The interval of checks for labels that have to be read.
@@ -95,7 +94,10 @@ pub fn watch_summaries<S: Summary>(
 ) -> WatchEvents {
     select_all(context.apis::<SummarizedResource<S>>().into_iter().map(|api| {
         let namespace = api.namespace().map(ToOwned::to_owned);
-        let events = watcher(api, Config::default().page_size(PAGE_SIZE)).backoff(WatchBackoff::default());
+        let client = with_growing_pages(api.into_client());
+        let api =
+            namespace.as_deref().map_or_else(|| Api::all(client.clone()), |it| Api::namespaced(client.clone(), it));
+        let events = watcher(api, Config::default().page_size(PAGE_SIZE_MIN.into())).backoff(WatchBackoff::default());
         changes(namespace.clone(), events, move |event| change(namespace.clone(), event))
     }))
 }

@@ -1,11 +1,11 @@
 //! Finds out whether a cluster's overrides are what the operator remembers. It compares one digest for each namespace, and
 //! reads only the namespaces that differ: after a restart, an expiry, or a change by somebody else.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 
 use quorate_limits::{Owner, PolicyName};
 
-use super::stored::{NamespaceTotals, StoredOverride, StoredOverrides};
+use super::stored::{NamespaceTotals, OverridesByName, StoredOverride, StoredOverrides};
 use crate::context::Context;
 use crate::heartbeat::Heartbeat;
 use crate::limiter::overrides::ListedOverride;
@@ -69,12 +69,13 @@ async fn read_expired(
     }
 }
 
-async fn list(node: &NodeCalls<'_>, namespace: &str) -> Result<HashMap<String, StoredOverride>, CallError> {
-    let (mut overrides, mut after) = (HashMap::new(), None);
+async fn list(node: &NodeCalls<'_>, namespace: &str) -> Result<OverridesByName, CallError> {
+    let (mut overrides, mut after) = (OverridesByName::new(), None);
     loop {
         node.heartbeat.beat();
         let page = node.context.limiters.overrides(node.target, namespace, after.as_deref()).await?;
-        let entry = |listed: &ListedOverride| Some((listed.metadata.name.clone()?, StoredOverride::of(listed)));
+        let entry =
+            |listed: &ListedOverride| Some((listed.metadata.name.as_deref()?.into(), StoredOverride::of(listed)));
         overrides.extend(page.overrides.iter().filter_map(entry));
         // A page that does not advance would be read forever.
         if page.next <= after {

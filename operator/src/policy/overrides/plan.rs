@@ -2,15 +2,16 @@
 
 use std::sync::Arc;
 
+use quorate_api::Hidden;
 use quorate_api::http::policy_ref;
 use quorate_crds::Reason;
-use quorate_limits::{Misfit, Policy};
+use quorate_limits::{Misfit, Policy, QuotaOverride};
 
 use super::parent::Parent;
 use super::status::OverrideState;
 use super::stored::StoredOverride;
 use crate::policy::admission::Rejection;
-use crate::policy::cache::override_summary::{OverrideContent, OverrideSummary};
+use crate::policy::cache::override_summary::OverrideSummary;
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum OverrideWrite {
@@ -35,12 +36,14 @@ pub struct OverrideDecision {
     pub state: Option<OverrideState>,
 }
 
-/// Decides about an override whose resource exists. `stored` is the cluster's version.
+/// Decides about an override whose resource exists. `stored` is the cluster's version, and `twins` are its other overrides
+/// with the same conditions.
 pub fn decide(
     summary: &Arc<OverrideSummary>,
     parent: &Parent,
     stored: Option<&StoredOverride>,
     refusal: Option<&Refusal>,
+    twins: &[QuotaOverride],
 ) -> OverrideDecision {
     let content = summary.content.as_ref().ok();
     let current = stored.filter(|stored| content.is_some_and(|content| stored.digest == Some(content.digest)));
@@ -61,11 +64,16 @@ pub fn decide(
         (Parent::Stored { limits, is_disabled }, Ok(content)) => {
             let state = match (current, refusal) {
                 (Some(current), _) if current.is_expired => OverrideState::Expired,
-                (Some(_), _) => match limits.as_deref().and_then(|policy| misfit(content, policy)) {
-                    Some(rejection) => rejected(&rejection, false),
-                    None if *is_disabled => OverrideState::Disabled,
-                    None => OverrideState::Enforced,
-                },
+                (Some(_), _) => {
+                    let known = content.definition().zip(limits.as_deref());
+                    match known.as_ref().and_then(|(definition, policy)| misfit(definition, policy)) {
+                        Some(rejection) => rejected(&rejection, false),
+                        None if *is_disabled => OverrideState::Disabled,
+                        None => known
+                            .and_then(|(definition, policy)| Hidden::of(&definition, policy, twins, content.is_whole()))
+                            .map_or(OverrideState::Enforced, OverrideState::Hidden),
+                    }
+                }
                 (None, Some(refusal)) => rejected(&refusal.rejection, has_previous),
                 (None, None) => OverrideState::NotSent,
             };
@@ -76,8 +84,8 @@ pub fn decide(
 }
 
 /// Why the override has no effect on this policy.
-fn misfit(content: &OverrideContent, policy: &Policy) -> Option<Rejection> {
-    let misfit = content.definition.limits_in(policy).err()?;
+fn misfit(definition: &QuotaOverride, policy: &Policy) -> Option<Rejection> {
+    let misfit = definition.limits_in(policy).err()?;
     let reason = match misfit {
         Misfit::NoPolicy => Reason::PolicyNotFound,
         Misfit::NoLimit(_) => Reason::LimitNotFound,

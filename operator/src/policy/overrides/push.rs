@@ -87,7 +87,7 @@ impl OverridePusher<'_> {
             && let Some(summary) = queue.overrides.pop_front()
         {
             let Ok(content) = &summary.content else { continue };
-            bytes += content.encoded_bytes;
+            bytes += content.encoded_bytes();
             // One that cannot be read stays pending, and does not hold up the others.
             if let Some(document) = self.document(&summary.name, content).await {
                 documents.push(document);
@@ -99,7 +99,10 @@ impl OverridePusher<'_> {
         }
         let Err(error) = self.call(documents, Vec::new()).await else {
             for (name, content) in batch.iter().filter_map(|it| Some((&it.name, it.content.as_ref().ok()?))) {
-                self.stored.set(name, Some(StoredOverride::new(&content.definition, content.digest)));
+                self.stored.set(
+                    name,
+                    content.definition().map(|it| StoredOverride::new(&it, content.digest, content.match_digest)),
+                );
                 self.refusals.remove(name);
             }
             queue.batch_size = (2 * queue.batch_size).min(BATCH_ENTRIES_MAX);
@@ -154,7 +157,7 @@ impl OverridePusher<'_> {
     /// Reads a large override from the API server, in exactly this version: another one has not been checked.
     async fn document(&self, name: &PolicyName, content: &OverrideContent) -> Option<OverrideDocument> {
         if content.is_whole() {
-            return Some(OverrideDocument::from(&content.definition));
+            return content.definition().as_ref().map(OverrideDocument::from);
         }
         self.node.heartbeat.beat();
         // A list of one needs no further permission.

@@ -70,7 +70,7 @@ pub struct OverrideReconciler {
     /// The overrides that have changed, or that the cluster does not have as it should.
     pending: BTreeSet<PolicyName>,
     is_all_pending: bool,
-    /// Stored overrides of whose changes this task may not be notified, such as those without a policy.
+    /// Stored overrides whose state may change without a notification: those without a policy, and those with a twin.
     strays: BTreeSet<PolicyName>,
     rechecked: Option<Instant>,
     /// The overrides whose status may be outdated.
@@ -281,7 +281,13 @@ impl OverrideReconciler {
         if *parent != Parent::Elsewhere {
             self.retained.release(name);
         }
-        let mut decision = decide(&summary, parent, stored, self.refusals.get(name));
+        let twins = self.stored.as_ref().map(|stored| stored.twins(name)).unwrap_or_default();
+        let definition = |twin| inputs.cache.overrides().get(twin)?.content.as_ref().ok()?.definition();
+        let definitions: Vec<_> = twins.iter().filter_map(definition).collect();
+        if !twins.is_empty() {
+            self.strays.extend(twins.iter().chain([name]).cloned());
+        }
+        let mut decision = decide(&summary, parent, stored, self.refusals.get(name), &definitions);
         if self.stored.is_none() {
             // All are decided again once the cluster's overrides were read.
             decision.write = None;

@@ -3,11 +3,12 @@
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
+use quorate_api::Hidden;
 use quorate_crds::conditions::{Finding, set_condition, set_kstatus};
 use quorate_crds::{ConditionStatus, ConditionType, QuotaOverrideStatus, Reason};
 
 use crate::policy::admission::Rejection;
-use crate::policy::cache::override_summary::{OverrideSummary, ReportedStatus};
+use crate::policy::cache::override_summary::{OverrideContent, OverrideSummary, ReportedStatus};
 
 use ConditionStatus::{False, True, Unknown};
 
@@ -15,6 +16,8 @@ use ConditionStatus::{False, True, Unknown};
 pub enum OverrideState {
     Enforced,
     Expired,
+    /// The cluster has it, but another override takes precedence for some or all of its requests.
+    Hidden(Hidden),
     /// The cluster has it, but its policy is disabled.
     Disabled,
     /// The cluster has not received this version yet, or that is unknown.
@@ -35,15 +38,15 @@ pub fn changed_override_status(
     if is_reported_better(summary, state) {
         return None;
     }
-    let content = summary.content.as_ref().ok();
+    let texts = summary.content.as_ref().ok().map(OverrideContent::texts);
     let mut status = QuotaOverrideStatus {
         observed_generation: summary.generation,
-        client: content.map(|content| content.client.to_string()),
-        limits: content.map(|content| content.limits.to_string()),
+        client: texts.as_ref().map(|texts| texts.client.to_string()),
+        limits: texts.as_ref().map(|texts| texts.limits.to_string()),
         conditions: Vec::new(),
     };
     let mut findings = findings(state);
-    if let Some(warning) = content.and_then(|content| content.warning.as_ref()).filter(|_| findings[0].status == True) {
+    if let Some(warning) = texts.and_then(|texts| texts.warning).filter(|_| findings[0].status == True) {
         findings[0].message = format!("{}. Warning: {warning}", findings[0].message);
     }
     for (finding, before) in findings.iter().zip(summary.status.conditions) {
@@ -63,9 +66,9 @@ fn is_reported_better(summary: &OverrideSummary, state: &OverrideState) -> bool 
         OverrideState::Rejected { rejection, .. } => {
             rejection.reason == Reason::Unsupported
                 && summary.content.is_err()
-                && matches!(reported, OnEveryMember | Expired | Disabled)
+                && matches!(reported, OnEveryMember | Expired | Disabled | Reason::Hidden)
         }
-        OverrideState::Enforced | OverrideState::Expired | OverrideState::Disabled => false,
+        OverrideState::Enforced | OverrideState::Expired | OverrideState::Hidden(_) | OverrideState::Disabled => false,
     }
 }
 
@@ -75,6 +78,12 @@ fn findings(state: &OverrideState) -> [Finding; 2] {
     };
     let [first, second] = match state {
         OverrideState::Enforced => accepted(True, Reason::OnEveryMember, "every live member enforces the override"),
+        OverrideState::Hidden(Hidden { is_always: true, message }) => {
+            accepted(False, Reason::Hidden, &format!("the override {message}"))
+        }
+        OverrideState::Hidden(Hidden { message, .. }) => {
+            accepted(True, Reason::OnEveryMember, &format!("every live member enforces the override, but it {message}"))
+        }
         OverrideState::Expired => {
             accepted(False, Reason::Expired, "the override has expired; delete it, or set a later spec.expiresAt")
         }

@@ -2,12 +2,19 @@
 //! each namespace. Pure.
 
 use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
 
+use quorate_api::TWINS_MAX;
 use quorate_api::overrides::{NamespaceDigest, OverrideDigests};
 use quorate_api::spec::OverrideDocument;
 use quorate_limits::{Date, PolicyName, QuotaOverride};
 
 use crate::limiter::overrides::ListedOverride;
+
+/// Any number of expired overrides may have the same conditions.
+const ALIKE_READ_MAX: usize = 256;
+
+pub type OverridesByName = HashMap<Arc<str>, StoredOverride>;
 
 #[derive(Clone, Debug, Default)]
 pub struct StoredOverrides {
@@ -19,7 +26,9 @@ pub struct StoredOverrides {
 
 #[derive(Clone, Debug, Default)]
 struct NamespaceOverrides {
-    overrides: HashMap<String, StoredOverride>,
+    overrides: OverridesByName,
+    /// The same names, by their [`StoredOverride::match_digest`].
+    by_match: BTreeSet<(u64, Arc<str>)>,
     /// What the cluster reported when they were read, and the operator's changes since.
     expected: NamespaceTotals,
 }
@@ -29,6 +38,8 @@ struct NamespaceOverrides {
 pub struct StoredOverride {
     /// `None` if it has fields that this operator does not support.
     pub digest: Option<u64>,
+    /// See [`QuotaOverride::match_digest`].
+    match_digest: u64,
     /// The name of its policy; empty without a digest.
     pub policy: Box<str>,
     pub expires_at: Option<Date>,
@@ -36,16 +47,16 @@ pub struct StoredOverride {
 }
 
 impl StoredOverride {
-    /// `definition` may lack its conditions.
-    pub fn new(definition: &QuotaOverride, digest: u64) -> Self {
+    /// `definition` may lack a part of its conditions.
+    pub fn new(definition: &QuotaOverride, digest: u64, match_digest: u64) -> Self {
         let (policy, expires_at) = (definition.policy.as_str().into(), definition.expires_at);
-        Self { digest: Some(digest), policy, expires_at, is_expired: false }
+        Self { digest: Some(digest), match_digest, policy, expires_at, is_expired: false }
     }
 
     pub fn of(listed: &ListedOverride) -> Self {
         let parse = |spec| QuotaOverride::try_from(&OverrideDocument::new(listed.metadata.clone(), spec)).ok();
         let definition = serde_json::from_str(listed.spec.get()).ok().and_then(parse);
-        let known = definition.map(|definition| Self::new(&definition, definition.digest()));
+        let known = definition.map(|definition| Self::new(&definition, definition.digest(), definition.match_digest()));
         Self { is_expired: listed.is_expired(), ..known.unwrap_or_default() }
     }
 }
@@ -83,7 +94,21 @@ impl StoredOverrides {
     }
 
     pub fn get(&self, name: &PolicyName) -> Option<&StoredOverride> {
-        self.namespaces.get(&name.namespace)?.overrides.get(&name.name)
+        self.namespaces.get(&name.namespace)?.overrides.get(name.name.as_str())
+    }
+
+    /// The first of the other overrides that have the policy and the conditions of this one and have not expired, by name.
+    pub fn twins(&self, name: &PolicyName) -> Vec<PolicyName> {
+        let Some((namespace, own)) = self.namespaces.get(&name.namespace).zip(self.get(name)) else {
+            return Vec::new();
+        };
+        let alike = namespace.by_match.range((own.match_digest, Arc::default())..);
+        let alike = alike.map_while(|(digest, other)| (*digest == own.match_digest).then_some(other));
+        let is_in_force = |it: &StoredOverride| it.digest.is_some() && !it.is_expired;
+        let twins = alike
+            .take(ALIKE_READ_MAX)
+            .filter(|it| ***it != name.name && namespace.overrides.get(*it).is_some_and(is_in_force));
+        twins.take(TWINS_MAX).map(|twin| named(&name.namespace, twin)).collect()
     }
 
     pub fn count(&self) -> usize {
@@ -111,12 +136,15 @@ impl StoredOverrides {
     /// Records that the cluster has this version of an override, or none.
     pub fn set(&mut self, name: &PolicyName, stored: Option<StoredOverride>) {
         let namespace = self.namespaces.entry(name.namespace.clone()).or_default();
-        if let Some(before) = namespace.overrides.remove(&name.name) {
+        let own = Arc::<str>::from(name.name.as_str());
+        if let Some(before) = namespace.overrides.remove(&own) {
             namespace.expected.subtract(&before);
+            namespace.by_match.remove(&(before.match_digest, Arc::clone(&own)));
         }
         if let Some(stored) = stored {
             namespace.expected.add(&stored);
-            namespace.overrides.insert(name.name.clone(), stored);
+            namespace.by_match.insert((stored.match_digest, Arc::clone(&own)));
+            namespace.overrides.insert(own, stored);
         }
         if namespace.overrides.is_empty() {
             self.namespaces.remove(&name.namespace);
@@ -149,7 +177,7 @@ impl StoredOverrides {
     pub fn replace(
         &mut self,
         namespace: &str,
-        overrides: HashMap<String, StoredOverride>,
+        overrides: OverridesByName,
         reported: NamespaceTotals,
     ) -> Vec<PolicyName> {
         let before = self.namespaces.remove(namespace).unwrap_or_default().overrides;
@@ -157,7 +185,9 @@ impl StoredOverrides {
         let new = overrides.iter().filter(|(name, now)| before.get(*name) != Some(*now)).map(|(name, _)| name);
         let changed = gone.chain(new).map(|name| named(namespace, name)).collect();
         if !overrides.is_empty() {
-            self.namespaces.insert(namespace.to_owned(), NamespaceOverrides { overrides, expected: reported });
+            let by_match = overrides.iter().map(|(name, it)| (it.match_digest, Arc::clone(name))).collect();
+            self.namespaces
+                .insert(namespace.to_owned(), NamespaceOverrides { overrides, by_match, expected: reported });
         }
         changed
     }

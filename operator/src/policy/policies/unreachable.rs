@@ -100,7 +100,8 @@ impl OverriddenClients {
         let overrides =
             index.names(policy).filter_map(|name| index.get(name)).filter(|it| !it.is_reported_as_expired());
         for content in overrides.filter_map(|summary| summary.content.as_ref().ok()) {
-            match content.definition.matches.iter().find_map(|it| Some((&it.key, listed_values(it)?))) {
+            let conditions = content.definition().filter(|_| content.is_whole()).map(|it| it.matches);
+            match conditions.iter().flatten().find_map(|it| Some((&it.key, listed_values(it)?))) {
                 Some((key, values)) => clients.values.entry(key.clone()).or_default().extend(values.iter().cloned()),
                 None => clients.has_others = true,
             }

@@ -7,7 +7,8 @@ use std::process::Command;
 use std::time::Duration;
 
 use quorate_harness::certificates::create_certificates;
-use quorate_harness::cluster::{Cluster, poll_every};
+use quorate_harness::client::Client;
+use quorate_harness::cluster::{Cluster, TIMEOUT, poll_every};
 use quorate_harness::files::{repository_text, target_folder};
 use serde_json::json;
 
@@ -76,6 +77,10 @@ impl ControlPlane {
     /// A new client, whose requests are not counted.
     pub fn api(&self) -> Api {
         Api::new(self.address, &self.authority, &self.token)
+    }
+
+    pub fn etcd(&self) -> Client {
+        Client::new(SocketAddr::new(self.address.ip(), 2379)).with_timeout(TIMEOUT)
     }
 
     /// Starts `$OPERATOR_BIN`, or else the workspace's debug build, with its default settings.

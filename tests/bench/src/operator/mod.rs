@@ -6,6 +6,7 @@ mod api;
 mod audit;
 mod control_plane;
 mod daemon;
+mod overrides;
 mod pods;
 mod policies;
 
@@ -49,6 +50,9 @@ pub struct OperatorSizes {
     /// Policies in one cluster.
     #[arg(long, default_value_t = 16_000, value_parser = clap::value_parser!(u32).range(11..=16_384))]
     policies: u32,
+    /// `QuotaOverrides` in four clusters together.
+    #[arg(long, default_value_t = 200_000, value_parser = clap::value_parser!(u32).range(4..=240_000))]
+    quota_overrides: u32,
 }
 
 pub async fn many_clusters(sizes: OperatorSizes) -> Result<Vec<Figure>, String> {
@@ -116,15 +120,35 @@ pub async fn many_policies(sizes: OperatorSizes) -> Result<Vec<Figure>, String> 
     installation.await_rest().await?;
     figures.extend(installation.memory(&many)?);
 
-    installation.progress("restarting the operator");
-    installation.operator.stop().await?;
-    let restarted = Instant::now();
-    installation.operator = installation.control_plane.start_operator()?;
-    policies::time_edit(&mut api, EDITED).await?;
-    figures.push(Figure::new(format!("{many}, restarted: first edit enforced"), "s", seconds_since(restarted)));
-    installation.await_rest().await?;
-    figures.extend(installation.memory(&format!("{many}, restarted"))?);
+    figures.extend(installation.restart(&many).await?);
     figures.extend(compare_edits((&format!("{FEW_POLICIES} policies"), with_few), (&many, with_many)));
+    Ok(figures)
+}
+
+pub async fn many_overrides(sizes: OperatorSizes) -> Result<Vec<Figure>, String> {
+    let mut installation = Installation::start().await?;
+    let others = installation.add_clusters(0..3, 1).await?;
+    let clusters: Vec<_> = others.iter().map(|(name, _)| name.as_str()).chain([EDITED]).collect();
+    let (mut api, each) = (installation.control_plane.api(), sizes.quota_overrides / 4);
+    let many = format!("{} overrides", format_count(4 * each));
+    installation.progress(&format!("creating {many}"));
+    let mut originals = Vec::new();
+    for cluster in &clusters {
+        originals.push(overrides::create_first(&mut api, cluster).await?);
+    }
+    // The copies of one transaction have the same version, so a watch that resumes among them would miss some.
+    installation.operator.stop().await?;
+    for original in originals {
+        overrides::copy(&installation.control_plane, original, each).await?;
+    }
+    installation.progress("the operator sends them to the nodes");
+    installation.operator = installation.control_plane.start_operator()?;
+    for cluster in &clusters {
+        overrides::await_count(&mut api, cluster, each).await;
+    }
+    installation.await_rest().await?;
+    let mut figures = Vec::from(installation.memory(&many)?);
+    figures.extend(installation.restart(&many).await?);
     Ok(figures)
 }
 
@@ -190,6 +214,19 @@ impl Installation {
             Ok((name, nodes))
         });
         clusters.buffer_unordered(STARTING).try_collect().await
+    }
+
+    /// The operator sends no edit before it has listed all policies and overrides.
+    async fn restart(&mut self, case: &str) -> Result<[Figure; 3], String> {
+        self.progress("restarting the operator");
+        self.operator.stop().await?;
+        let restarted = Instant::now();
+        self.operator = self.control_plane.start_operator()?;
+        policies::time_edit(&mut self.control_plane.api(), EDITED).await?;
+        let time = Figure::new(format!("{case}, restarted: first edit enforced"), "s", seconds_since(restarted));
+        self.await_rest().await?;
+        let [at_rest, peak] = self.memory(&format!("{case}, restarted"))?;
+        Ok([time, at_rest, peak])
     }
 
     async fn await_rest(&self) -> Result<(), String> {

@@ -122,7 +122,7 @@ impl<P: Platform> Limiter<P> {
             let outcomes = match client.take() {
                 None if matched.len() > 1 && commands.bytes() > TURN_BYTES_MIN => {
                     let mut outcomes = Outcomes::new();
-                    let sent = self.send_in_turns(action, (&matched, commands), until, &mut outcomes).await;
+                    let sent = Box::pin(self.send_in_turns(action, (&matched, commands), until, &mut outcomes)).await;
                     missing = sent.err().unwrap_or(missing);
                     Ok(outcomes)
                 }

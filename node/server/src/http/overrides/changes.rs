@@ -1,5 +1,7 @@
 //! The admin port: changes of `QuotaOverride`s.
 
+use std::collections::BTreeSet;
+
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, Response, StatusCode};
@@ -25,7 +27,7 @@ pub(in crate::http) async fn put(
     let definition = parsed.map_err(bad_body)?;
     check_same_name(&definition.name, &PolicyName { namespace, name })?;
     let change = OverrideChange { owner: Owner::Direct, put: vec![definition], delete: Vec::new() };
-    let warnings = warnings(&doors, change.owner, &[], &change.put);
+    let warnings = warnings(&doors, change.owner, (&[], &change.put), |_| false);
     Ok(respond(send(&doors, change).await, warnings, |_| None))
 }
 
@@ -55,7 +57,8 @@ pub(in crate::http) async fn batch(
     let path_of = |culprit: &PolicyName| {
         lists.iter().find_map(|(list, names)| Some(format!("{list}[{}]", names.iter().position(|it| it == culprit)?)))
     };
-    let warnings = warnings(&doors, change.owner, &[], &change.put);
+    let deleted: BTreeSet<_> = change.delete.iter().collect();
+    let warnings = warnings(&doors, change.owner, (&[], &change.put), |name| deleted.contains(name));
     Ok(respond(send(&doors, change).await, warnings, path_of))
 }
 

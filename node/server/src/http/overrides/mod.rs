@@ -56,7 +56,8 @@ pub(super) async fn digests(State(doors): SharedDoors, RawQuery(query): RawQuery
 }
 
 fn view(rules: &Rules, stored: &StoredOverride) -> OverrideView {
-    OverrideView::of(stored, rules.find(&stored.definition.policy_name()).map(|(.., policy)| policy))
+    let policy = rules.find(&stored.definition.policy_name()).map(|(.., policy)| policy);
+    OverrideView::of(stored, policy, &rules.overrides().twins(&stored.definition))
 }
 
 fn page(rules: &Rules, query: &ListQuery) -> OverrideList {

@@ -3,9 +3,9 @@
 use quorate_limits::Keyspace;
 
 use super::{Executor, Keyspaces, Next};
+use crate::resp::commands::CommandError;
 use crate::resp::commands::unknown_subcommand;
 use crate::resp::greetings;
-use crate::resp::key_commands::CommandError;
 use crate::resp::reply::{ErrorText, NOT_AN_INTEGER, Protocol, SYNTAX_ERROR, quoted, wrong_arity};
 use crate::resp::request::{Words, integer};
 use crate::resp::unsupported::{Feature, Unsupported};

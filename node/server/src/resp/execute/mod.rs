@@ -7,8 +7,9 @@ use quorate_limits::{KEY_OPERATIONS_MAX, Keyspace};
 use quorate_node_network::security::Role;
 use quorate_node_replica::admission::UnavailableReason;
 
+use super::commands::CommandError;
 use super::commands::{self, CommandId, CommandKind, Greeting, KeyCommand, SessionCommand};
-use super::key_commands::{self, CommandError};
+use super::key_commands;
 use super::login::Login;
 use super::pipeline::Pipeline;
 use super::reply::{ErrorText, Protocol, ReplyWriter, wrong_arity};

@@ -14,12 +14,12 @@ use super::watched::{ObjectVersion, Summary, bounded, invalid_or_unsupported, na
 use crate::context::OverrideObject;
 use crate::policy::admission::Rejection;
 
-/// The conditions of a larger override are not cached, but read from the API server when it has to be sent.
+/// The lists of a larger override are not cached, but read from the API server when it has to be sent.
 const CACHED_BYTES_MAX: usize = 1024;
 /// The memory of a cached override without its texts: the summary, its allocations, and its entries in maps.
-const FIXED_BYTES: usize = 900;
-/// The memory of a value of the condition `in`, without its text.
-const VALUE_BYTES: usize = 56;
+const FIXED_BYTES: usize = 800;
+/// The memory of the texts of a large override.
+const LARGE_BYTES: usize = 1024;
 /// The types of the conditions in [`ReportedStatus`].
 pub const CONDITIONS: [&str; 2] = ["Accepted", "Enforced"];
 
@@ -37,36 +37,80 @@ pub struct OverrideSummary {
     pub status: ReportedStatus,
 }
 
+/// It keeps the override encoded, so that 200,000 fit into the operator's default memory limit.
 #[derive(Clone, Debug, PartialEq)]
 pub struct OverrideContent {
-    /// Without its conditions, unless it [is whole](Self::is_whole).
-    pub definition: QuotaOverride,
+    encoded: Box<[u8]>,
     pub digest: u64,
-    pub encoded_bytes: usize,
+    /// See [`QuotaOverride::match_digest`].
+    pub match_digest: u64,
+    /// `None` if the override is cached whole.
+    large: Option<Box<LargeOverride>>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+struct LargeOverride {
+    encoded_bytes: usize,
+    texts: OverrideTexts,
+}
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct OverrideTexts {
     /// For `status.client`.
     pub client: Box<str>,
     /// For `status.limits`.
     pub limits: Box<str>,
     /// Its first likely mistake, for the condition `Accepted`.
-    pub warning: Option<Box<str>>,
+    pub warning: Option<String>,
+}
+
+impl OverrideTexts {
+    fn of(definition: &QuotaOverride) -> Self {
+        let warnings = quorate_api::override_warnings(&quorate_api::OverrideDocument::from(definition).spec);
+        let warning = warnings.first().map(ToString::to_string);
+        Self { client: client_text(definition), limits: values_text(definition), warning }
+    }
 }
 
 impl OverrideContent {
     fn of(mut definition: QuotaOverride) -> Self {
-        let (digest, encoded_bytes) = (definition.digest(), definition.encoded_bytes());
-        let (client, limits) = (client_text(&definition), values_text(&definition));
-        let warnings = quorate_api::override_warnings(&quorate_api::OverrideDocument::from(&definition).spec);
-        let warning = warnings.first().map(|warning| warning.to_string().into());
+        let (digest, match_digest, encoded_bytes) =
+            (definition.digest(), definition.match_digest(), definition.encoded_bytes());
+        let mut large = None;
         if encoded_bytes > CACHED_BYTES_MAX {
-            definition.matches = Vec::new();
+            large = Some(Box::new(LargeOverride { encoded_bytes, texts: OverrideTexts::of(&definition) }));
+            definition.matches.iter_mut().for_each(|condition| keep_first_value(&mut condition.value));
         }
-        definition.matches.shrink_to_fit();
-        definition.limits.shrink_to_fit();
-        Self { definition, digest, encoded_bytes, client, limits, warning }
+        Self { encoded: definition.to_bytes(), digest, match_digest, large }
+    }
+
+    /// Each list has only its first value, unless the override [is whole](Self::is_whole).
+    pub fn definition(&self) -> Option<QuotaOverride> {
+        QuotaOverride::from_bytes(&self.encoded)
     }
 
     pub fn is_whole(&self) -> bool {
-        self.encoded_bytes <= CACHED_BYTES_MAX
+        self.large.is_none()
+    }
+
+    pub fn encoded_bytes(&self) -> usize {
+        self.large.as_ref().map_or(self.encoded.len(), |large| large.encoded_bytes)
+    }
+
+    pub fn texts(&self) -> OverrideTexts {
+        match &self.large {
+            Some(large) => large.texts.clone(),
+            None => self.definition().as_ref().map(OverrideTexts::of).unwrap_or_default(),
+        }
+    }
+}
+
+fn keep_first_value(condition: &mut ValueMatch) {
+    match condition {
+        ValueMatch::In(values) => values.truncate(1),
+        ValueMatch::Cidr(networks) => networks.truncate(1),
+        ValueMatch::Not(other) => keep_first_value(other),
+        ValueMatch::Exact(_) | ValueMatch::Prefix(_) | ValueMatch::Suffix(_) | ValueMatch::Any => {}
     }
 }
 
@@ -125,7 +169,7 @@ impl Summary for OverrideSummary {
     type Resource = quorate_crds::QuotaOverride;
     type Group = PolicyName;
 
-    /// About 50,000 usual overrides fit.
+    /// About 70,000 usual overrides fit.
     const NAMESPACE_BYTES_MAX: usize = 64 << 20;
 
     fn new(resource: &OverrideObject) -> Self {
@@ -158,15 +202,10 @@ impl Summary for OverrideSummary {
 
     fn bytes(&self) -> usize {
         let content = match &self.content {
-            // A short value of a list takes much more memory than it does encoded.
-            Ok(OverrideContent { definition, warning, .. }) => {
-                4 * definition.encoded_bytes()
-                    + VALUE_BYTES * listed_values(definition)
-                    + warning.as_deref().map_or(0, str::len)
-            }
+            Ok(content) => content.encoded.len() + if content.is_whole() { 0 } else { LARGE_BYTES },
             Err(rejection) => rejection.message.len(),
         };
-        FIXED_BYTES + 4 * (self.name.namespace.len() + self.name.name.len()) + content
+        FIXED_BYTES + 3 * (self.name.namespace.len() + self.name.name.len()) + content
     }
 
     fn conditions(&self) -> impl Iterator<Item = [&str; 3]> {
@@ -177,15 +216,4 @@ impl Summary for OverrideSummary {
     fn with_status_of(&self, written: Self) -> Self {
         Self { version: written.version, status: written.status, ..self.clone() }
     }
-}
-
-fn listed_values(definition: &QuotaOverride) -> usize {
-    fn count(value: &ValueMatch) -> usize {
-        match value {
-            ValueMatch::In(values) => values.len(),
-            ValueMatch::Not(value) => count(value),
-            _ => 0,
-        }
-    }
-    definition.matches.iter().map(|condition| count(&condition.value)).sum()
 }

@@ -161,6 +161,29 @@ async fn expiry_is_reported_as_the_cluster_says_by_reading_one_override() {
 }
 
 #[tokio::test]
+async fn override_that_another_hides_says_so_until_that_is_deleted() {
+    let mut scene = PolicyScene::with_overrides(2).await;
+    edit_override(&scene.kubernetes, "shop/o0", &json!({ "match": [{ "key": "client_id", "exact": "o1" }] }));
+    scene.reconcile_overrides().await;
+    scene.recheck().await;
+    scene.assert_reported("shop/o1", "Hidden", "the override shop/o0 has the same conditions");
+    assert_eq!(scene.kubernetes.get(&override_path("shop/o1")).unwrap()["status"]["conditions"][2]["type"], "Stalled");
+    assert_eq!(scene.reason("shop/o0"), IN_FORCE);
+    scene.assert_at_rest().await;
+    scene.kubernetes.remove(&override_path("shop/o0"));
+    scene.reconcile_overrides().await;
+    scene.recheck().await;
+    assert_eq!(scene.reason("shop/o1"), IN_FORCE);
+
+    let inline = json!([{ "match": [{ "key": "plan", "exact": "pro" }], "exempt": true }]);
+    scene
+        .kubernetes
+        .change(&path("shop/p"), &json!({ "metadata": { "generation": 2 }, "spec": { "overrides": inline } }));
+    scene.reconcile_overrides().await;
+    scene.assert_reported("shop/o1", IN_FORCE, "no effect on requests that also match spec.overrides[0] of shop/p");
+}
+
+#[tokio::test]
 async fn invisible_character_is_a_warning_in_the_condition_accepted() {
     let mut scene = PolicyScene::with_overrides(1).await;
     edit_override(&scene.kubernetes, "shop/o0", &json!({ "match": [{ "key": "client_id", "exact": "acme\r" }] }));
@@ -336,12 +359,13 @@ async fn paused_or_silent_cluster_gets_nothing_and_statuses_stay() {
 }
 
 #[tokio::test]
-async fn large_override_is_cached_without_its_conditions_and_sent_whole() {
+async fn large_override_is_cached_without_its_lists_and_sent_whole() {
     let mut scene = PolicyScene::with_overrides(1).await;
     let clients: Vec<_> = (0..256).map(|number| format!("{number:0>200}")).collect();
     edit_override(&scene.kubernetes, "shop/o0", &json!({ "match": [{ "key": "client_id", "in": clients }] }));
     assert!(scene.reconcile_overrides().await);
     let cached = scene.cache.cache.overrides().get(&crate::testing::policies::name("shop/o0")).unwrap().content.clone();
-    assert_eq!((cached.unwrap().definition.matches, scene.reason("shop/o0")), (vec![], IN_FORCE.to_owned()));
+    assert!(cached.unwrap().definition().unwrap().encoded_bytes() < 300);
+    assert_eq!(scene.reason("shop/o0"), IN_FORCE);
     assert_eq!(scene.override_reads(), [""; 0], "the cluster's digest is the expected one");
 }
