@@ -83,6 +83,10 @@ pub const ALL_NAMESPACES: &str = "*";
         "!has(self.spec.redisProtocol) || !self.spec.redisProtocol || !self.spec.version.matches('^0*0[.]0*[012][.]')"
     )
         .message("spec.redisProtocol requires version 0.3 or later"),
+    validation = Rule::new(
+        "!has(self.spec.restore) || !has(self.spec.restore.optional) || !self.spec.version.matches('^0*0[.]0*[0123][.]')"
+    )
+        .message("spec.restore.optional requires version 0.4 or later"),
     validation = size_does_not_shrink(),
     validation = class_does_not_change(),
     validation = reserve_fits_the_volume(),

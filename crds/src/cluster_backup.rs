@@ -129,12 +129,18 @@ pub struct S3Connection {
 /// The backup from which a new cluster starts. It has no effect on a cluster or on claims that have data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[x_kube(validation = Rule::new("!has(self.optional) || !self.optional || (has(self.from) && self.from.endsWith('/'))")
+    .message("optional needs a directory; end from with /"))]
 pub struct Restore {
     /// `s3://BUCKET/KEY`, or a path in a claim. With `/` at the end: the newest backup in that directory. Absent: the
     /// cluster waits for `kubectl quorate restore`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 512), regex(pattern = r"^(s3://)?[A-Za-z0-9._=-]+(/[A-Za-z0-9._=-]+)*/?$"))]
     pub from: Option<String>,
+    /// Whether a new cluster starts empty if the directory `from` has no backup. A cluster that has lost its data never
+    /// does. It requires version 0.4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub optional: Option<bool>,
     /// How to reach S3. Absent: as `spec.backup.s3` says.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub s3: Option<S3Connection>,
@@ -183,6 +189,9 @@ pub struct RestoreStatus {
     /// Whether the cluster was restored.
     #[serde(default)]
     pub completed: bool,
+    /// Whether an optional restore has found no backup, so that the cluster has started empty.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub no_backup: Option<bool>,
     /// Why the restore fails.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512))]

@@ -55,7 +55,7 @@ fn definitions_have_the_stable_names() {
             "ratelimitclusters",
             "RateLimitCluster",
             "rlc",
-            vec!["Ready", "Leader", "Version", "Policies", "Health", "Operation", "Age", "Term", "Next"],
+            vec!["Ready", "Leader", "Version", "Policies", "Health", "Operation", "Retained", "Age", "Term", "Next"],
         ),
         (
             "quotapolicies",

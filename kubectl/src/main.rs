@@ -221,6 +221,12 @@ fn status(cluster: &Value) -> String {
         let retained = retained.map(|count| format!(", of which {count} have no resource yet"));
         lines.push(format!("  overrides: {count}{}", retained.unwrap_or_default()));
     }
+    let restore = &status["restore"];
+    match (restore["from"].as_str(), restore["completed"] == true, restore["noBackup"] == true) {
+        (Some(from), true, _) => lines.push(format!("  restored from {from}; later use was lost")),
+        (Some(from), _, true) => lines.push(format!("  started empty, because {from} had no backup")),
+        _ => {}
+    }
     let backup = |field: &str| status["backup"][field].as_str();
     if status["backup"].is_object() {
         lines.push(format!("  last backup: {}", backup("lastSuccessTime").unwrap_or("none")));

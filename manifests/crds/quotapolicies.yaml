@@ -226,8 +226,8 @@ spec:
                       pattern: ^[A-Za-z][-+/_A-Za-z0-9]*$
                       type: string
                       x-kubernetes-validations:
-                      - message: is not a known time zone; give an IANA name such as Europe/Berlin or UTC
-                        rule: timestamp('2000-01-01T00:00:00Z').getHours(self) >= 0
+                      - message: is not a known time zone; give an IANA name in its exact case, such as Europe/Berlin or UTC
+                        rule: self != 'Local' && self < 'a' && timestamp('2000-01-01T00:00:00Z').getHours(self) >= 0
                     window:
                       description: The window's length, from 1ms to 8784h (366 days). Required except for `CalendarWindow` and `Concurrency`.
                       maxLength: 40
@@ -437,8 +437,8 @@ spec:
                             pattern: ^[A-Za-z][-+/_A-Za-z0-9]*$
                             type: string
                             x-kubernetes-validations:
-                            - message: is not a known time zone; give an IANA name such as Europe/Berlin or UTC
-                              rule: timestamp('2000-01-01T00:00:00Z').getHours(self) >= 0
+                            - message: is not a known time zone; give an IANA name in its exact case, such as Europe/Berlin or UTC
+                              rule: self != 'Local' && self < 'a' && timestamp('2000-01-01T00:00:00Z').getHours(self) >= 0
                           window:
                             description: The window's length.
                             maxLength: 40
@@ -568,25 +568,28 @@ spec:
               rule: '!has(self.addresses) || self.addresses.all(a, a.key in self.countBy)'
             - fieldPath: .overrides
               message: an override's limit is not a limit of this policy; name one of spec.limits
-              rule: '!has(self.overrides) || self.overrides.all(o, !has(o.limits) || o.limits.all(l, self.limits.exists(b, b.name == l.name)))'
+              rule: '!has(self.overrides) || !self.limits.exists(b, true) || self.overrides.all(o, !has(o.limits) || sets.contains(self.limits.map(b, b.name), o.limits.map(l, l.name)))'
             - fieldPath: .overrides
               message: an override's burst is only valid for TokenBucket; leave it out of other limits
-              rule: '!has(self.overrides) || self.overrides.all(o, !has(o.limits) || o.limits.all(l, !self.limits.exists(b, b.name == l.name && has(l.burst) && b.algorithm != ''TokenBucket'')))'
+              rule: '!has(self.overrides) || !self.limits.exists(b, b.algorithm != ''TokenBucket'') || self.overrides.all(o, !has(o.limits) || !o.limits.exists(l, has(l.burst)) || !sets.intersects(o.limits.map(l, has(l.burst), l.name), self.limits.map(b, b.algorithm != ''TokenBucket'', b.name)))'
             - fieldPath: .overrides
               message: a burst of 0 would admit nothing; give at least 1, or set limit to 0 to deny everything
-              rule: '!has(self.overrides) || self.overrides.all(o, !has(o.limits) || o.limits.all(l, !self.limits.exists(b, b.name == l.name && has(l.burst) && l.burst == 0 && (has(l.limit) ? l.limit : b.limit) > 0)))'
+              rule: '!has(self.overrides) || !self.limits.exists(b, b.algorithm == ''TokenBucket'') || self.overrides.all(o, !has(o.limits) || o.limits.all(l, !has(l.burst) || l.burst > 0 || (has(l.limit) ? l.limit == 0 : !self.limits.exists(b, b.name == l.name && b.limit > 0))))'
             - fieldPath: .overrides
               message: an override's window is not valid for Concurrency; only its limit can be changed
-              rule: '!has(self.overrides) || self.overrides.all(o, !has(o.limits) || o.limits.all(l, !self.limits.exists(b, b.name == l.name && has(l.window) && b.algorithm == ''Concurrency'')))'
+              rule: '!has(self.overrides) || !self.limits.exists(b, b.algorithm == ''Concurrency'') || self.overrides.all(o, !has(o.limits) || !o.limits.exists(l, has(l.window)) || !sets.intersects(o.limits.map(l, has(l.window), l.name), self.limits.map(b, b.algorithm == ''Concurrency'', b.name)))'
             - fieldPath: .overrides
               message: an override's window is not valid for CalendarWindow; only its limit, timeZone and startsOn can be changed
-              rule: '!has(self.overrides) || self.overrides.all(o, !has(o.limits) || o.limits.all(l, !self.limits.exists(b, b.name == l.name && has(l.window) && has(b.period))))'
+              rule: '!has(self.overrides) || !self.limits.exists(b, has(b.period)) || self.overrides.all(o, !has(o.limits) || !o.limits.exists(l, has(l.window)) || !sets.intersects(o.limits.map(l, has(l.window), l.name), self.limits.map(b, has(b.period), b.name)))'
             - fieldPath: .overrides
               message: an override's timeZone and startsOn are only valid for CalendarWindow; leave them out of other limits
-              rule: '!has(self.overrides) || self.overrides.all(o, !has(o.limits) || o.limits.all(l, !self.limits.exists(b, b.name == l.name && (has(l.timeZone) || has(l.startsOn)) && !has(b.period))))'
+              rule: '!has(self.overrides) || !self.limits.exists(b, !has(b.period)) || self.overrides.all(o, !has(o.limits) || !o.limits.exists(l, has(l.timeZone) || has(l.startsOn)) || !sets.intersects(o.limits.map(l, has(l.timeZone) || has(l.startsOn), l.name), self.limits.map(b, !has(b.period), b.name)))'
             - fieldPath: .overrides
               message: an override's startsOn does not fit the period; give 1 to 7 for Week, 1 to 31 for Month, and none for others
-              rule: '!has(self.overrides) || self.overrides.all(o, !has(o.limits) || o.limits.all(l, !self.limits.exists(b, b.name == l.name && has(l.startsOn) && has(b.period) && b.period != ''Month'' && (b.period != ''Week'' || l.startsOn > 7))))'
+              rule: '!has(self.overrides) || !self.limits.exists(b, has(b.period) && b.period != ''Month'' && b.period != ''Week'') || self.overrides.all(o, !has(o.limits) || !o.limits.exists(l, has(l.startsOn)) || !sets.intersects(o.limits.map(l, has(l.startsOn), l.name), self.limits.map(b, has(b.period) && b.period != ''Month'' && b.period != ''Week'', b.name)))'
+            - fieldPath: .overrides
+              message: an override's startsOn does not fit the period; give 1 to 7 for Week, 1 to 31 for Month, and none for others
+              rule: '!has(self.overrides) || !self.limits.exists(b, has(b.period) && b.period == ''Week'') || self.overrides.all(o, !has(o.limits) || !o.limits.exists(l, has(l.startsOn) && l.startsOn > 7) || !sets.intersects(o.limits.map(l, has(l.startsOn) && l.startsOn > 7, l.name), self.limits.map(b, has(b.period) && b.period == ''Week'', b.name)))'
           status:
             default:
               observedGeneration: -1
@@ -631,7 +634,7 @@ spec:
                   - status
                   - type
                   type: object
-                maxItems: 8
+                maxItems: 16
                 type: array
                 x-kubernetes-list-map-keys:
                 - type

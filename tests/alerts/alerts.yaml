@@ -338,7 +338,7 @@ tests:
     exp_alerts:
     - exp_labels: {cluster: shop/edge, severity: warning}
       exp_annotations:
-        summary: the last backup of the cluster shop/edge has failed
+        summary: backups of the cluster shop/edge fail or are overdue
         runbook_url: docs/guides/runbook.md#backups-fail
   - {eval_time: 45m, alertname: QuorateBackupFails, exp_alerts: []}
   - {eval_time: 47h, alertname: QuorateBackupOld, exp_alerts: []}

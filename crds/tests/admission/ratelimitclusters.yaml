@@ -64,6 +64,14 @@
 - name: backup_with_a_key_in_a_variable
   spec: {version: 0.4.0, backup: {schedule: '@daily', s3: {bucket: backups, env: {AWS_SECRET_ACCESS_KEY: x}}}}
   refused: 'have their own fields'
+- name: optional_restore_of_a_directory
+  spec: {version: 0.4.0, restore: {from: 's3://backups/edge/', optional: true}}
+- name: optional_restore_of_a_file
+  spec: {version: 0.4.0, restore: {from: 's3://backups/edge/one.backup', optional: true}}
+  refused: 'optional needs a directory'
+- name: optional_restore_for_0_3
+  spec: {version: 0.3.0, restore: {from: 's3://backups/edge/', optional: true}}
+  refused: 'requires version 0.4 or later'
 - name: backup_for_0_2
   spec: {version: 0.2.0, backup: {schedule: '@daily', claimName: backups}}
   refused: 'require version 0.3 or later'

@@ -24,7 +24,10 @@ pub fn refusals(schema: &Value, object: &Value, old: Option<&Value>) -> Vec<Stri
 /// kube-cel has no time zone database, so a list of the zones in the tables replaces the rule that reads it.
 fn with_time_zones(schema: &Value) -> Value {
     let rule = "timestamp('2000-01-01T00:00:00Z').getHours(self) >= 0";
-    serde_json::from_str(&schema.to_string().replace(rule, "self in ['UTC', 'Europe/Berlin', 'Local', 'posix/Europe/Berlin']")).unwrap()
+    serde_json::from_str(
+        &schema.to_string().replace(rule, "self in ['UTC', 'Europe/Berlin', 'Local', 'posix/Europe/Berlin']"),
+    )
+    .unwrap()
 }
 
 /// Removes nulls where the field is nullable or has a default, which then replaces the null.

@@ -208,7 +208,7 @@ groups:
     for: 15m
     labels: {severity: warning}
     annotations:
-      summary: the last backup of the cluster {{ $labels.cluster }} has failed
+      summary: backups of the cluster {{ $labels.cluster }} fail or are overdue
       runbook_url: docs/guides/runbook.md#backups-fail
   - alert: QuorateBackupOld
     expr: time() - (max by (cluster) (quorate_operator_backup_last_success_timestamp_seconds) > 0) > 2 * 86400

@@ -18,7 +18,9 @@ pub(super) fn columns(rows: &[Vec<String>]) -> String {
     let cells = |column: usize| rows.iter().filter_map(move |row| row.get(column));
     let widths: Vec<_> = (0..count).map(|column| cells(column).map(|cell| cell.chars().count()).max()).collect();
     // The first row may be a header.
-    let is_number = |cell: &String| cell.is_empty() || cell == "-" || cell.starts_with(|c: char| c.is_ascii_digit());
+    let is_number = |cell: &String| {
+        cell.is_empty() || cell == "-" || cell.trim_start_matches(">= ").starts_with(|c: char| c.is_ascii_digit())
+    };
     let right: Vec<_> = (0..count).map(|column| column > 0 && cells(column).skip(1).all(is_number)).collect();
     let mut text = String::new();
     for row in rows {

@@ -155,7 +155,7 @@ enum Failure {
     Invalid(Vec<String>),
     /// The command could not be completed.
     Failed(String),
-    /// Another program that this one ran has failed, with this exit code.
+    /// An exit code whose cause was printed already, such as that of another program that this one ran.
     Exited(u8),
 }
 

@@ -35,6 +35,7 @@ mod reconcile;
 mod records;
 mod renewal;
 mod requeue;
+mod silent_pods;
 mod slots;
 mod status;
 mod stuck_pods;

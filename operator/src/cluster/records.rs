@@ -11,7 +11,7 @@ use super::applied::Applied;
 use super::leader_poll::PolledLeader;
 use super::plan::Step;
 use super::requeue::Requeue;
-use super::stuck_pods::SilentPods;
+use super::silent_pods::SilentPods;
 use crate::names::ClusterKey;
 
 #[derive(Default)]

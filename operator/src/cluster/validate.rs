@@ -30,6 +30,11 @@ pub struct DesiredCluster {
 }
 
 impl DesiredCluster {
+    /// Whether the restore is optional. A cluster that has served once has lost data, which must not go unnoticed.
+    pub fn may_start_empty(&self, was_bootstrapped: bool) -> bool {
+        !was_bootstrapped && self.spec.restore.as_ref().is_some_and(|restore| restore.optional == Some(true))
+    }
+
     pub fn key(&self) -> ClusterKey {
         ClusterKey { namespace: self.namespace.clone(), name: self.names.cluster() }
     }

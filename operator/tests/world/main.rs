@@ -4,7 +4,7 @@
 //!
 //! On each path it checks that the operator never removes a pod on which a healthy majority depends, that it deletes a
 //! claim only when nobody needs its data, and that the cluster is bootstrapped once. From each state the cluster must
-//! reach its desired state if no more failures occur. The test prints the number of states.
+//! reach its desired state if no more failures occur, and the user follows the guide when a majority is lost. The test prints the number of states.
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test may")]
 
 mod model;
@@ -104,6 +104,18 @@ fn drain_after_a_failure_during_a_change_keeps_the_majority() {
     }
 }
 
+#[test]
+fn every_loss_of_disks_has_a_documented_way_out() {
+    walk("three failures with old nodes", Model::steady(3).with_old_nodes(), &[], 3);
+}
+
+#[test]
+fn restore_in_the_spec_never_replaces_data_and_never_hangs() {
+    let start = || Model::steady(3).with_old_nodes();
+    walk("spec.restore and three failures", start(), &[Change::Restore], 3);
+    walk("recreated with spec.restore, and three failures", start(), &[Change::Restore, Change::Recreate], 3);
+}
+
 /// Kubernetes nodes are drained while the cluster is scaled.
 fn drained(from: usize, to: usize) {
     let start = Model::steady(from).with_drains(2);
@@ -141,12 +153,9 @@ fn walk(name: &str, mut start: Model, changes: &[Change], faults: u8) {
     assert!(came_from.len() > 100, "the model has many states");
 }
 
-/// Lets every component act in turn, without further failures, until the cluster matches its spec. Returns the number
+/// Lets every component and the user act in turn, without further failures, until the cluster matches its spec. Returns the number
 /// of rounds up to the first state whose recovery is already known.
 fn recovery(start: &Model, recovering: &mut HashSet<Model>) -> Result<usize, String> {
-    if !start.is_recoverable() {
-        return Ok(0);
-    }
     let mut state = start.without_bad_spec();
     let mut path = vec![start.clone()];
     for round in 0..ROUNDS_MAX {
@@ -155,7 +164,7 @@ fn recovery(start: &Model, recovering: &mut HashSet<Model>) -> Result<usize, Str
             return Ok(round);
         }
         path.push(state.clone());
-        state = state.round()?;
+        state = state.round()?.follow_guide()?;
         if path.last() == Some(&state) {
             return Err(format!(
                 "no progress, and the cluster does not match its spec:\n{state:#?}\n{:#?}",

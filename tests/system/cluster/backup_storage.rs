@@ -13,7 +13,7 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
 use futures::stream;
 use quorate_harness::backups::{Invocation, charge_thousands, paid_cluster};
-use quorate_harness::cluster::{Cluster, ClusterBuilder, TIMEOUT};
+use quorate_harness::cluster::{Cluster, ClusterBuilder, TIMEOUT, pause};
 use rustix::process::Signal;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpListener;
@@ -50,7 +50,7 @@ async fn respond(State(storage): State<Arc<Storage>>, request: Request) -> Respo
         return (StatusCode::SERVICE_UNAVAILABLE, "<Error><Code>SlowDown</Code></Error>").into_response();
     }
     if query.contains("partNumber=1&") {
-        tokio::time::sleep(storage.first_part).await;
+        pause(storage.first_part).await;
     }
     let (mut objects, mut parts) = (storage.objects.lock().unwrap(), storage.parts.lock().unwrap());
     let body = match head.method.as_str() {
@@ -74,11 +74,12 @@ async fn respond(State(storage): State<Arc<Storage>>, request: Request) -> Respo
             storage.listed.notify_one();
             Body::from_stream(stream::pending::<Result<Bytes, Infallible>>())
         }
+        "GET" if query.contains("prefix=login") => "<html><body>Sign in</body></html>".into(),
         "GET" if query.contains("list-type") => {
             let rest = "<Size>1</Size><LastModified>2026-01-01T00:00:00Z</LastModified>";
             let entries: Vec<_> =
                 objects.keys().map(|key| format!("<Contents><Key>{key}</Key>{rest}</Contents>")).collect();
-            format!("<R>{}</R>", entries.concat()).into()
+            format!("<ListBucketResult>{}</ListBucketResult>", entries.concat()).into()
         }
         "GET" => objects[&key].clone().into(),
         "DELETE" => {
@@ -144,6 +145,15 @@ async fn pod_identity_is_asked_once_and_a_virtual_host_gets_no_bucket_in_the_pat
     scene.run(&backup).variables(&variables).text().await;
     assert_eq!(scene.storage.objects.lock().unwrap().keys().collect::<Vec<_>>(), ["/file"]);
     assert_eq!(*scene.storage.issued_credentials.lock().unwrap(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn page_that_is_no_list_is_not_taken_for_an_empty_directory() {
+    let scene = Scene::start(Storage::default()).await;
+    let restore =
+        |prefix| scene.run(&format!("restore s3://backups/{prefix}/ --optional --members 1 --data-dir unused"));
+    restore("empty").fails(3, "has no backup").await;
+    restore("login").fails(1, "no list of a bucket").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -164,6 +164,24 @@ async fn damaged_or_newer_backup_is_refused_and_leaves_no_directory() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn optional_restore_has_its_own_exit_code_only_for_a_directory_without_a_backup() {
+    let dir = tempfile::tempdir().unwrap();
+    let restore = |from: &str| {
+        let dir = dir.path().display();
+        Invocation::of(&format!("restore {dir}/{from} --optional --members 1 --data-dir {dir}/new"))
+    };
+    restore("").fails(3, "has no backup").await;
+    restore("missing/").fails(3, "has no backup").await;
+    restore("missing.backup").fails(1, "cannot read").await;
+    std::os::unix::fs::symlink("/not/mounted", dir.path().join("link")).unwrap();
+    restore("link/").fails(1, "cannot list").await;
+    std::fs::write(dir.path().join("edge.backup"), "").unwrap();
+    restore("").fails(1, "give the name of the backup").await;
+    std::fs::write(dir.path().join("quorate-20260101T000000.000Z-0123456789abcdef.backup"), "damaged").unwrap();
+    restore("").fails(1, "0123456789abcdef.backup").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn series_keeps_its_newest_backups_and_a_failure_deletes_none() {
     let cluster = paid_cluster(ClusterBuilder::new(1)).await;
     let (node, dir) = (cluster.node(0), cluster.dir().join("series"));

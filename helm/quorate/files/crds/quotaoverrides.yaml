@@ -98,8 +98,8 @@ spec:
                       pattern: ^[A-Za-z][-+/_A-Za-z0-9]*$
                       type: string
                       x-kubernetes-validations:
-                      - message: is not a known time zone; give an IANA name such as Europe/Berlin or UTC
-                        rule: timestamp('2000-01-01T00:00:00Z').getHours(self) >= 0
+                      - message: is not a known time zone; give an IANA name in its exact case, such as Europe/Berlin or UTC
+                        rule: self != 'Local' && self < 'a' && timestamp('2000-01-01T00:00:00Z').getHours(self) >= 0
                     window:
                       description: 'Always refused: only an inline override can change a window.'
                       maxLength: 40
@@ -284,7 +284,7 @@ spec:
                   - status
                   - type
                   type: object
-                maxItems: 8
+                maxItems: 16
                 type: array
                 x-kubernetes-list-map-keys:
                 - type

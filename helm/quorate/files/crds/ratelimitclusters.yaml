@@ -73,6 +73,13 @@ spec:
                     description: The entries by which a request is counted.
                     items:
                       properties:
+                        fromRight:
+                          description: 'Takes one entry of a list such as `X-Forwarded-For`: 1 is the last. Absent: the whole header. Needs version 0.4.'
+                          format: int32
+                          maximum: 16.0
+                          minimum: 1.0
+                          nullable: true
+                          type: integer
                         header:
                           description: The header that contains the value.
                           maxLength: 256
@@ -96,6 +103,8 @@ spec:
                       x-kubernetes-validations:
                       - message: 'give either header or uri: true'
                         rule: has(self.header) != (has(self.uri) && self.uri)
+                      - message: fromRight needs a header
+                        rule: '!has(self.fromRight) || has(self.header)'
                     maxItems: 16
                     minItems: 1
                     type: array
@@ -122,6 +131,101 @@ spec:
                     maximum: 10000.0
                     minimum: 1.0
                     type: integer
+                  podAnnotations:
+                    additionalProperties:
+                      maxLength: 4096
+                      type: string
+                    description: Annotations of these pods. They add to those of `spec.podTemplate`, or replace their values.
+                    maxProperties: 32
+                    type: object
+                    x-kubernetes-validations:
+                    - message: a key is not valid; use up to 63 letters, digits, '-', '_' and '.', after an optional DNS name and '/'
+                      rule: self.all(key, key.matches('(?i)^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                    - message: the prefixes app.kubernetes.io/ and quorate.dev/ are reserved for the operator; use another prefix
+                      rule: self.all(key, !key.startsWith('app.kubernetes.io/') && !key.startsWith('quorate.dev/'))
+                  podLabels:
+                    additionalProperties:
+                      maxLength: 63
+                      pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                      type: string
+                    description: Labels of the pods of backups and restores. They add to those of `spec.podTemplate`, or replace their values.
+                    maxProperties: 32
+                    type: object
+                    x-kubernetes-validations:
+                    - message: a key is not valid; use up to 63 letters, digits, '-', '_' and '.', after an optional DNS name and '/'
+                      rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                    - message: the prefixes app.kubernetes.io/ and quorate.dev/ are reserved for the operator; use another prefix
+                      rule: self.all(key, !key.startsWith('app.kubernetes.io/') && !key.startsWith('quorate.dev/'))
+                  resources:
+                    description: 'The resources of the pods of backups and restores. Absent: requests of 10m and 64Mi, limits of 1 and 512Mi.'
+                    nullable: true
+                    properties:
+                      limits:
+                        description: The most that a pod may use. The kernel kills a process that exceeds the memory limit.
+                        maxProperties: 8
+                        properties:
+                          cpu:
+                            maxItems: 0
+                            maxLength: 24
+                            maxProperties: 0
+                            minItems: 1
+                            minProperties: 1
+                            minimum: 0.0
+                            not:
+                              enum:
+                              - true
+                              - false
+                            pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
+                            x-kubernetes-preserve-unknown-fields: true
+                          ephemeral-storage:
+                            maxLength: 24
+                            minimum: 0.0
+                            nullable: true
+                            pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
+                            x-kubernetes-int-or-string: true
+                          memory:
+                            maxLength: 24
+                            minimum: 0.0
+                            nullable: true
+                            pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
+                            x-kubernetes-int-or-string: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      requests:
+                        description: What the scheduler reserves.
+                        maxProperties: 8
+                        properties:
+                          cpu:
+                            maxItems: 0
+                            maxLength: 24
+                            maxProperties: 0
+                            minItems: 1
+                            minProperties: 1
+                            minimum: 0.0
+                            not:
+                              enum:
+                              - true
+                              - false
+                            pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
+                            x-kubernetes-preserve-unknown-fields: true
+                          ephemeral-storage:
+                            maxLength: 24
+                            minimum: 0.0
+                            nullable: true
+                            pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
+                            x-kubernetes-int-or-string: true
+                          memory:
+                            maxLength: 24
+                            minimum: 0.0
+                            nullable: true
+                            pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
+                            x-kubernetes-int-or-string: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                    type: object
+                    x-kubernetes-validations:
+                    - message: a request must not exceed its limit; lower the request, or raise the limit
+                      rule: '!has(self.requests) || !has(self.limits) || !has(self.requests.memory) || !has(self.limits.memory) || (self.requests.memory == string(self.requests.memory) ? quantity(self.requests.memory) : quantity(''0'').add(int(self.requests.memory))).compareTo((self.limits.memory == string(self.limits.memory) ? quantity(self.limits.memory) : quantity(''0'').add(int(self.limits.memory)))) <= 0'
                   s3:
                     description: A bucket in S3 or in a compatible storage.
                     nullable: true
@@ -139,7 +243,7 @@ spec:
                         nullable: true
                         type: string
                       credentialsSecretName:
-                        description: 'A Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`. Absent: the identity that the platform gives the pod.'
+                        description: 'A Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`. Absent: IRSA, EKS Pod Identity, or what `env` names.'
                         maxLength: 253
                         minLength: 1
                         nullable: true
@@ -150,6 +254,18 @@ spec:
                         nullable: true
                         pattern: ^https?://[^ $@]+$
                         type: string
+                      env:
+                        additionalProperties:
+                          maxLength: 2048
+                          type: string
+                        description: 'Further variables of the command: `AWS_*`, `HTTPS_PROXY` and `NO_PROXY`.'
+                        maxProperties: 16
+                        type: object
+                        x-kubernetes-validations:
+                        - message: a name is not valid; use AWS_*, HTTPS_PROXY or NO_PROXY
+                          rule: self.all(key, key.matches('^(AWS_[A-Z0-9_]{1,60}|HTTPS_PROXY|NO_PROXY)$'))
+                        - message: keys, endpoint and region have their own fields; use credentialsSecretName, endpoint and region
+                          rule: self.all(key, !key.matches('^AWS_(ACCESS_KEY_ID|SECRET_ACCESS_KEY|ENDPOINT_URL|REGION)$'))
                       prefix:
                         description: 'The directory in the bucket. No other cluster may use it. Absent: `NAMESPACE/NAME`.'
                         maxLength: 256
@@ -167,11 +283,27 @@ spec:
                     - bucket
                     type: object
                   schedule:
-                    description: 'When to make a backup: the schedule of a `CronJob` in UTC, such as `0 * * * *` or `@daily`.'
+                    description: 'When to make a backup: the schedule of a `CronJob`, such as `0 * * * *` or `@daily`.'
                     maxLength: 128
                     minLength: 1
                     pattern: ^(@[a-z]+( [0-9hms]+)?|[^ =]+( +[^ =]+){4})$
                     type: string
+                    x-kubernetes-validations:
+                    - message: is not a valid schedule; give minute (0-59), hour (0-23), day (1-31), month (1-12) and weekday (0-6, Sunday is 0), or @hourly, @daily, @weekly, @monthly or @yearly
+                      rule: self.matches('^(@(yearly|annually|monthly|weekly|daily|midnight|hourly|every ([0-9]+(h|m|s|ms))+)|([*?]|(0*[1-5]?[0-9])(-(0*[1-5]?[0-9]))?)(/0*[1-9][0-9]*)?(,([*?]|(0*[1-5]?[0-9])(-(0*[1-5]?[0-9]))?)(/0*[1-9][0-9]*)?)* +([*?]|(0*(1?[0-9]|2[0-3]))(-(0*(1?[0-9]|2[0-3])))?)(/0*[1-9][0-9]*)?(,([*?]|(0*(1?[0-9]|2[0-3]))(-(0*(1?[0-9]|2[0-3])))?)(/0*[1-9][0-9]*)?)* +([*?]|(0*([1-9]|[12][0-9]|3[01]))(-(0*([1-9]|[12][0-9]|3[01])))?)(/0*[1-9][0-9]*)?(,([*?]|(0*([1-9]|[12][0-9]|3[01]))(-(0*([1-9]|[12][0-9]|3[01])))?)(/0*[1-9][0-9]*)?)* +([*?]|(0*([1-9]|1[0-2])|(?i:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec))(-(0*([1-9]|1[0-2])|(?i:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)))?)(/0*[1-9][0-9]*)?(,([*?]|(0*([1-9]|1[0-2])|(?i:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec))(-(0*([1-9]|1[0-2])|(?i:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)))?)(/0*[1-9][0-9]*)?)* +([*?]|(0*[0-6]|(?i:sun|mon|tue|wed|thu|fri|sat))(-(0*[0-6]|(?i:sun|mon|tue|wed|thu|fri|sat)))?)(/0*[1-9][0-9]*)?(,([*?]|(0*[0-6]|(?i:sun|mon|tue|wed|thu|fri|sat))(-(0*[0-6]|(?i:sun|mon|tue|wed|thu|fri|sat)))?)(/0*[1-9][0-9]*)?)*)$')
+                  suspend:
+                    description: Whether no further backups are started. One that is running continues.
+                    nullable: true
+                    type: boolean
+                  timeZone:
+                    description: 'The time zone of `schedule`, such as `Europe/Berlin`. Absent: UTC.'
+                    maxLength: 64
+                    nullable: true
+                    pattern: ^[A-Za-z][-+/_A-Za-z0-9]*$
+                    type: string
+                    x-kubernetes-validations:
+                    - message: is not a known time zone; give an IANA name such as Europe/Berlin or UTC
+                      rule: self != 'Local' && timestamp('2000-01-01T00:00:00Z').getHours(self) >= 0
                 required:
                 - schedule
                 type: object
@@ -1665,6 +1797,12 @@ spec:
                     x-kubernetes-validations:
                     - message: is out of bounds; give 0s to 24h
                       rule: 'self.matches(''^[0-9]+w$'') ? int(self.replace(''w'', '''')) >= 0 && int(self.replace(''w'', '''')) <= 0 : self.matches(''^[0-9]+d$'') ? int(self.replace(''d'', '''')) >= 0 && int(self.replace(''d'', '''')) <= 1 : self.matches(''[dw]'') ? false : duration(self) >= duration(''0s'') && duration(self) <= duration(''24h'')'
+                  optional:
+                    description: |-
+                      Whether a new cluster starts empty if the directory `from` has no backup. A cluster that has lost its data never
+                      does. It requires version 0.4.
+                    nullable: true
+                    type: boolean
                   s3:
                     description: 'How to reach S3. Absent: as `spec.backup.s3` says.'
                     nullable: true
@@ -1676,7 +1814,7 @@ spec:
                         nullable: true
                         type: string
                       credentialsSecretName:
-                        description: 'A Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`. Absent: the identity that the platform gives the pod.'
+                        description: 'A Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`. Absent: IRSA, EKS Pod Identity, or what `env` names.'
                         maxLength: 253
                         minLength: 1
                         nullable: true
@@ -1687,6 +1825,18 @@ spec:
                         nullable: true
                         pattern: ^https?://[^ $@]+$
                         type: string
+                      env:
+                        additionalProperties:
+                          maxLength: 2048
+                          type: string
+                        description: 'Further variables of the command: `AWS_*`, `HTTPS_PROXY` and `NO_PROXY`.'
+                        maxProperties: 16
+                        type: object
+                        x-kubernetes-validations:
+                        - message: a name is not valid; use AWS_*, HTTPS_PROXY or NO_PROXY
+                          rule: self.all(key, key.matches('^(AWS_[A-Z0-9_]{1,60}|HTTPS_PROXY|NO_PROXY)$'))
+                        - message: keys, endpoint and region have their own fields; use credentialsSecretName, endpoint and region
+                          rule: self.all(key, !key.matches('^AWS_(ACCESS_KEY_ID|SECRET_ACCESS_KEY|ENDPOINT_URL|REGION)$'))
                       region:
                         description: 'The region of the bucket. Absent: `us-east-1`.'
                         maxLength: 63
@@ -1695,6 +1845,9 @@ spec:
                         type: string
                     type: object
                 type: object
+                x-kubernetes-validations:
+                - message: optional needs a directory; end from with /
+                  rule: '!has(self.optional) || !self.optional || (has(self.from) && self.from.endsWith(''/''))'
               rollout:
                 default:
                   progressDeadline: 10m
@@ -1802,16 +1955,12 @@ spec:
                     - message: is too small; give at least 256Mi
                       rule: '(self == string(self) ? quantity(self) : quantity(''0'').add(int(self))).compareTo(quantity(''256Mi'')) >= 0'
                   storageClassName:
-                    description: The storage class. Defaults to the default class of the Kubernetes cluster.
+                    description: The storage class. Defaults to the default class of the Kubernetes cluster. It can change only while no volume exists.
                     maxLength: 253
                     minLength: 1
                     nullable: true
                     type: string
                 type: object
-                x-kubernetes-validations:
-                - fieldPath: .storageClassName
-                  message: the storage class of existing volumes cannot change; create another cluster
-                  rule: has(self.storageClassName) == has(oldSelf.storageClassName) && (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)
               tenants:
                 description: |-
                   In which domains other namespaces may set quotas. If there are any tenants, `allowedNamespaces` admits a
@@ -1981,6 +2130,10 @@ spec:
                 description: The results of `spec.backup`.
                 nullable: true
                 properties:
+                  dueTime:
+                    description: 'When backups are overdue, unless one succeeds before: the second scheduled time after the last success.'
+                    format: date-time
+                    type: string
                   lastFailure:
                     description: Why it failed.
                     maxLength: 512
@@ -1995,7 +2148,7 @@ spec:
                     format: date-time
                     type: string
                   problem:
-                    description: Why the operator cannot schedule backups now.
+                    description: Why no backups are started now.
                     maxLength: 512
                     nullable: true
                     type: string
@@ -2045,6 +2198,7 @@ spec:
               conditions:
                 description: |-
                   `Ready`, `Progressing`, `Degraded`, `QuorumHealthy`, `Upgradeable`, `Encrypted` and `ClocksSynchronized`;
+                  `BackedUp` with `spec.backup`;
                   `Reconciling` or `Stalled` while the cluster does not match its spec.
                 items:
                   properties:
@@ -2082,7 +2236,7 @@ spec:
                   - status
                   - type
                   type: object
-                maxItems: 8
+                maxItems: 16
                 type: array
                 x-kubernetes-list-map-keys:
                 - type
@@ -2279,6 +2433,10 @@ spec:
                     description: The backup, or the directory whose newest backup is used.
                     maxLength: 512
                     type: string
+                  noBackup:
+                    description: Whether an optional restore has found no backup, so that the cluster has started empty.
+                    nullable: true
+                    type: boolean
                 required:
                 - from
                 type: object
@@ -2349,8 +2507,12 @@ spec:
           rule: '!has(self.spec.countersMax) || !self.spec.version.matches(''^0*0[.]0*[012][.]'')'
         - message: spec.redisProtocol requires version 0.3 or later
           rule: '!has(self.spec.redisProtocol) || !self.spec.redisProtocol || !self.spec.version.matches(''^0*0[.]0*[012][.]'')'
+        - message: spec.restore.optional requires version 0.4 or later
+          rule: '!has(self.spec.restore) || !has(self.spec.restore.optional) || !self.spec.version.matches(''^0*0[.]0*[0123][.]'')'
         - message: 'spec.storage.size: volumes cannot shrink; give at least status.capacity.storage'
-          rule: '(self.spec.storage.size == string(self.spec.storage.size) ? quantity(self.spec.storage.size) : quantity(''0'').add(int(self.spec.storage.size))).compareTo((oldSelf.spec.storage.size == string(oldSelf.spec.storage.size) ? quantity(oldSelf.spec.storage.size) : quantity(''0'').add(int(oldSelf.spec.storage.size)))) >= 0 || (has(oldSelf.status) && has(oldSelf.status.capacity) && has(oldSelf.status.capacity.storage) && (self.spec.storage.size == string(self.spec.storage.size) ? quantity(self.spec.storage.size) : quantity(''0'').add(int(self.spec.storage.size))).compareTo((oldSelf.status.capacity.storage == string(oldSelf.status.capacity.storage) ? quantity(oldSelf.status.capacity.storage) : quantity(''0'').add(int(oldSelf.status.capacity.storage)))) >= 0)'
+          rule: '!(has(oldSelf.status) && has(oldSelf.status.capacity) && has(oldSelf.status.capacity.storage)) || (self.spec.storage.size == string(self.spec.storage.size) ? quantity(self.spec.storage.size) : quantity(''0'').add(int(self.spec.storage.size))).compareTo((oldSelf.spec.storage.size == string(oldSelf.spec.storage.size) ? quantity(oldSelf.spec.storage.size) : quantity(''0'').add(int(oldSelf.spec.storage.size)))) >= 0 || (self.spec.storage.size == string(self.spec.storage.size) ? quantity(self.spec.storage.size) : quantity(''0'').add(int(self.spec.storage.size))).compareTo((oldSelf.status.capacity.storage == string(oldSelf.status.capacity.storage) ? quantity(oldSelf.status.capacity.storage) : quantity(''0'').add(int(oldSelf.status.capacity.storage)))) >= 0'
+        - message: 'spec.storage.storageClassName: the storage class of existing volumes cannot change; create another cluster'
+          rule: '!(has(oldSelf.status) && has(oldSelf.status.capacity) && has(oldSelf.status.capacity.storage)) || (has(self.spec.storage.storageClassName) == has(oldSelf.spec.storage.storageClassName) && (!has(self.spec.storage.storageClassName) || self.spec.storage.storageClassName == oldSelf.spec.storage.storageClassName))'
         - message: 'spec.diskReserve: is too large; give at most half of spec.storage.size'
           rule: '!has(self.spec.diskReserve) || (self.spec.diskReserve == string(self.spec.diskReserve) ? quantity(self.spec.diskReserve) : quantity(''0'').add(int(self.spec.diskReserve))).add((self.spec.diskReserve == string(self.spec.diskReserve) ? quantity(self.spec.diskReserve) : quantity(''0'').add(int(self.spec.diskReserve)))).compareTo((self.spec.storage.size == string(self.spec.storage.size) ? quantity(self.spec.storage.size) : quantity(''0'').add(int(self.spec.storage.size)))) <= 0'
         - message: spec.backup and spec.restore require version 0.3 or later, and generation 2 of the pod template

@@ -22,6 +22,8 @@ use crate::cli::output::escaped;
 use crate::cli::progress::Progress;
 use crate::cli::{Failure, count};
 
+/// The exit code of `--optional`. The operator's Job relies on it.
+const NO_BACKUP: u8 = 3;
 /// It has the header. A node reads this much even of a request that it refuses, so its reason arrives.
 const FIRST_PIECE_BYTES: usize = 32 << 10;
 const PIECE_BYTES: usize = 4 << 20;
@@ -43,6 +45,9 @@ pub struct RestoreArgs {
     /// [default: the longest ttl and lockDelay that were ever granted, at least 1m]
     #[arg(long, value_name = "DURATION")]
     pub lock_pause: Option<Span>,
+    /// Exit with 3 instead of 1 if FILE is a directory or a prefix without any backup, so that a script can start empty
+    #[arg(long)]
+    pub optional: bool,
     #[command(flatten)]
     pub server: ServerArgs,
 }
@@ -56,7 +61,15 @@ pub async fn restore(args: &RestoreArgs) -> Result<(), Failure> {
         }
         _ => {}
     }
-    let file = series::resolve(Target::parse(&args.file)?).await?;
+    let target = Target::parse(&args.file)?;
+    if let Target::Series(series) = &target
+        && args.optional
+        && series::is_empty(series).await.map_err(Failure::Failed)?
+    {
+        eprintln!("{series} has no backup, or does not exist; nothing was restored");
+        return Err(Failure::Exited(NO_BACKUP));
+    }
+    let file = series::resolve(target).await?;
     let (header, pause_seconds) = if let Some(dir) = &args.data_dir {
         let restored = Box::pin(into_directory(&file, dir, args)).await.map_err(Failure::Failed)?;
         println!(

@@ -29,6 +29,8 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 pub(super) const BYTES_PER_SECOND_MIN: u64 = 64 << 10;
 /// How long a server may send nothing in the middle of a body.
 pub(super) const SILENCE_MAX: Duration = Duration::from_mins(1);
+/// The root element of a list begins within this many bytes.
+const LIST_START_BYTES: usize = 1024;
 /// An address that has never responded is most likely wrong, so it is not retried for minutes.
 const FIRST_RETRIES: u32 = 3;
 
@@ -89,6 +91,7 @@ impl HttpService for Connector {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let timeout =
             RESPONSE_TIMEOUT + Duration::from_secs(request.body().content_length() as u64 / BYTES_PER_SECOND_MIN);
+        let is_list = request.uri().query().is_some_and(|query| query.contains("list-type="));
         let (response, route) = match self.proxied.as_ref().filter(|(proxy, _)| proxy.is_used_for(request.uri())) {
             Some((proxy, client)) => (client.request(request), format!(" (through the proxy {})", proxy.address)),
             None => (self.direct.request(request), String::new()),
@@ -97,7 +100,8 @@ impl HttpService for Connector {
         let response = response.map_err(|_| timed_out(format!("no response within {timeout:?}{route}")))?;
         let response = response.map_err(|error| self.failed(&error, &route))?;
         self.retries.store(u32::MAX, Ordering::Relaxed);
-        Ok(response.map(unless_silent))
+        let is_list = is_list && response.status().is_success();
+        Ok(response.map(|body| checked(body, is_list)))
     }
 }
 
@@ -105,13 +109,24 @@ fn timed_out(message: String) -> HttpError {
     HttpError::new(HttpErrorKind::Timeout, io::Error::other(message))
 }
 
-/// Fails if the storage stops sending without closing the connection.
-fn unless_silent(body: Incoming) -> HttpResponseBody {
-    let frames = stream::try_unfold(body, async |mut body| {
+/// Fails if the storage stops sending without closing the connection. It also fails if the body of a list is none, because the
+/// library would take any page, such as that of a login, for an empty list.
+fn checked(body: Incoming, is_list: bool) -> HttpResponseBody {
+    let frames = stream::try_unfold((body, is_list.then(Vec::new)), async |(mut body, mut start)| {
         let frame = tokio::time::timeout(SILENCE_MAX, body.frame()).await;
         let frame = frame.map_err(|_| timed_out(format!("nothing has arrived for {SILENCE_MAX:?}")))?;
         let frame = frame.transpose().map_err(|error| HttpError::new(HttpErrorKind::Interrupted, error))?;
-        Ok(frame.map(|frame| (frame, body)))
+        match (&mut start, &frame) {
+            (Some(start), Some(frame)) => {
+                start.extend(frame.data_ref().into_iter().flatten().take(LIST_START_BYTES - start.len()));
+            }
+            (Some(start), None) if !String::from_utf8_lossy(start).contains("ListBucketResult") => {
+                let message = "the response is no list of a bucket; check the endpoint";
+                return Err(HttpError::new(HttpErrorKind::Decode, io::Error::other(message)));
+            }
+            _ => {}
+        }
+        Ok(frame.map(|frame| (frame, (body, start))))
     });
     HttpResponseBody::new(StreamBody::new(frames))
 }

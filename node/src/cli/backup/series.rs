@@ -74,6 +74,18 @@ pub(super) async fn resolve(target: Target) -> Result<Location, Failure> {
     })
 }
 
+/// Whether a directory has no backup under any name. The first backup creates its directory, so one that does not exist is empty.
+pub(super) async fn is_empty(series: &Location) -> Result<bool, String> {
+    // Without the `/` at its end, so that a link to a volume that is not mounted is not missing.
+    let is_missing = |dir: &Path| {
+        dir.components().as_path().symlink_metadata().is_err_and(|error| error.kind() == std::io::ErrorKind::NotFound)
+    };
+    if matches!(series, Location::Local(dir) if is_missing(dir)) {
+        return Ok(true);
+    }
+    Ok(!series.names().await?.iter().any(|name| name.ends_with(EXTENSION)))
+}
+
 /// Deletes all but the `keep` newest backups of the cluster of `written`, which itself always stays. Backups of other clusters
 /// stay too: a cluster that was started empty by mistake must not delete those of its predecessor.
 pub(super) async fn prune(series: &Location, written: &str, keep: usize) -> Result<(), String> {

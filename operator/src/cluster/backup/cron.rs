@@ -76,8 +76,8 @@ impl Field {
     /// `names` begin with the name of `min`.
     fn parse(text: &str, min: usize, max: usize, names: &[&str]) -> Option<Self> {
         let value = |text: &str| {
-            let named = names.iter().position(|name| name.eq_ignore_ascii_case(text)).map(|at| min + at);
-            named.or_else(|| text.parse().ok()).filter(|value| (min..=max).contains(value))
+            let by_name = names.iter().position(|name| name.eq_ignore_ascii_case(text)).map(|at| min + at);
+            by_name.or_else(|| text.parse().ok()).filter(|value| (min..=max).contains(value))
         };
         let mut field = Self::default();
         for item in text.split(',').filter(|item| !item.is_empty()) {

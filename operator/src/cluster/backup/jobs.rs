@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::batch::v1::{CronJob, CronJobSpec, Job, JobSpec, JobTemplateSpec};
+use k8s_openapi::api::batch::v1::{
+    CronJob, CronJobSpec, Job, JobSpec, JobTemplateSpec, PodFailurePolicy, PodFailurePolicyOnExitCodesRequirement,
+    PodFailurePolicyRule,
+};
 use k8s_openapi::api::core::v1::{
     Affinity, Container, KeyToPath, PersistentVolumeClaimVolumeSource, PodSpec, PodTemplateSpec, ResourceRequirements,
     SecretVolumeSource, Volume, VolumeMount,
@@ -87,7 +90,12 @@ pub(super) fn cron_job(desired: &DesiredCluster, nodes: &StatefulSet, backup: &B
 }
 
 /// `node` is the id of the first pod's node. The error says what the spec lacks.
-pub(super) fn restore_job(desired: &DesiredCluster, nodes: &StatefulSet, node: u64) -> Result<Job, String> {
+pub(super) fn restore_job(
+    desired: &DesiredCluster,
+    nodes: &StatefulSet,
+    node: u64,
+    is_optional: bool,
+) -> Result<Job, String> {
     let restore = desired.spec.restore.as_ref().and_then(|restore| Some((restore, restore.from.as_ref()?)));
     let (restore, from) = restore.ok_or("spec.restore.from is missing")?;
     let backup = desired.spec.backup.as_ref();
@@ -101,15 +109,28 @@ pub(super) fn restore_job(desired: &DesiredCluster, nodes: &StatefulSet, node: u
     };
     let mut arguments = vec!["restore".to_owned(), file, format!("--members={}", desired.replicas)];
     arguments.extend(restore.lock_pause.map(|pause| format!("--lock-pause={pause}")));
+    arguments.extend(is_optional.then(|| "--optional".to_owned()));
     // Always the same pod: two nodes that restore would become two clusters.
     let host = format!("{}.{}", desired.names.pod(0), desired.names.peers());
-    let spec = job_spec(desired, nodes, arguments, &host, storage);
+    let pod_failure_policy = is_optional.then(end_without_backup);
+    let spec = JobSpec { pod_failure_policy, ..job_spec(desired, nodes, arguments, &host, storage) };
     let annotations = Some([(NODE_ANNOTATION.to_owned(), format!("{node:016x}"))].into());
     Ok(Job {
         metadata: ObjectMeta { annotations, ..metadata(desired, desired.names.restore_job()) },
         spec: Some(JobSpec { ttl_seconds_after_finished: Some(RESTORE_KEPT_SECONDS), ..spec }),
         status: None,
     })
+}
+
+/// Ends the Job without a retry if `restore --optional` finds no backup. It is the only rule, so the Job's reason tells.
+fn end_without_backup() -> PodFailurePolicy {
+    let on_exit_codes = Some(PodFailurePolicyOnExitCodesRequirement {
+        container_name: Some(JOB_CONTAINER.to_owned()),
+        operator: "In".to_owned(),
+        values: vec![3],
+    });
+    let rule = PodFailurePolicyRule { action: "FailJob".to_owned(), on_exit_codes, on_pod_conditions: None };
+    PodFailurePolicy { rules: vec![rule] }
 }
 
 /// The pod has the image, the user and the restrictions of the nodes, and may run where they may.

@@ -65,9 +65,13 @@ impl Backups<'_> {
         before: &RateLimitClusterStatus,
     ) -> (Option<BackupStatus>, Option<RestoreStatus>, Duration) {
         let mut restore = self.restore_status(before.restore.as_ref());
-        let is_pending = |restore: Option<&RestoreStatus>| restore.is_some_and(|restore| !restore.completed);
+        let has_started_empty = |restore: &RestoreStatus| restore.no_backup.is_some() && self.state.bootstrap.is_some();
+        let is_pending =
+            |restore: Option<&RestoreStatus>| restore.is_some_and(|it| !it.completed && !has_started_empty(it));
+        let is_starting_empty = before.cluster_id.is_none() && restore.as_ref().is_some_and(has_started_empty);
         let has_schedule = self.desired.spec.backup.is_some() || before.backup.is_some();
-        let is_used = has_schedule || is_pending(restore.as_ref()) || is_pending(before.restore.as_ref());
+        let is_used =
+            has_schedule || is_starting_empty || is_pending(restore.as_ref()) || is_pending(before.restore.as_ref());
         if !is_used || self.desired.deleting || self.state.name_conflict.is_some() {
             return (before.backup.clone(), restore, Duration::MAX);
         }
@@ -76,8 +80,14 @@ impl Backups<'_> {
         if let Some(restore) = restore.as_mut().filter(|restore| !restore.completed && self.awaits_job()) {
             // The Job starts only after the status names the backup, because the bootstrap record is taken from there.
             if before.restore.as_ref().is_some_and(|before| !before.completed && before.from == restore.from) {
-                let result = if credential.is_ok() { self.run_restore().await } else { credential.clone() };
+                let result = if credential.is_ok() { self.run_restore(restore).await } else { credential.clone() };
                 restore.failure = result.err().map(|failure| shortened(&failure));
+            }
+        }
+        if is_starting_empty {
+            // Monitoring would report it as a failed Job. Kubernetes deletes it later if this fails.
+            if let Ok(Some(job)) = self.get::<Job>(&self.desired.names.restore_job()).await {
+                _ = self.delete(&job).await;
             }
         }
         if !has_schedule {
@@ -101,12 +111,12 @@ impl Backups<'_> {
     fn restore_status(self, before: Option<&RestoreStatus>) -> Option<RestoreStatus> {
         match &self.state.bootstrap {
             Some(BootstrapRecord::Restored { from, .. }) => {
-                Some(RestoreStatus { from: shortened(from), completed: true, failure: None })
+                Some(RestoreStatus { from: shortened(from), completed: true, ..RestoreStatus::default() })
             }
-            Some(_) => None,
+            Some(_) => before.filter(|before| before.no_backup.is_some()).cloned(),
             None if self.awaits_job() => {
                 let from = self.desired.spec.restore.as_ref()?.from.clone()?;
-                Some(RestoreStatus { from, completed: false, failure: None })
+                Some(RestoreStatus { from, ..RestoreStatus::default() })
             }
             None => before.filter(|before| !before.completed).cloned(),
         }
@@ -125,16 +135,25 @@ impl Backups<'_> {
     }
 
     /// Starts the Job, or replaces it if the spec or the first disk has changed. The error says why it fails.
-    async fn run_restore(self) -> Result<(), String> {
+    async fn run_restore(self, status: &mut RestoreStatus) -> Result<(), String> {
         let node = self.state.pods.get(&0).and_then(|pod| pod.node.as_ref());
         let (Some(nodes), Some(node)) = (&self.observation.stateful_set, node) else { return Ok(()) };
-        let job = with_hash(jobs::restore_job(self.desired, nodes, node.id)?);
+        let job = with_hash(jobs::restore_job(
+            self.desired,
+            nodes,
+            node.id,
+            self.desired.may_start_empty(self.state.was_bootstrapped),
+        )?);
         match self.get::<Job>(&job.name_any()).await? {
             None => {
                 let created = self.api::<Job>().create(&PostParams::default(), &job).await;
                 created.map(drop).map_err(self.failed::<Job>("creating", &job.name_any()))
             }
             Some(found) if hash_of(&found) != hash_of(&job) => self.delete(&found).await,
+            Some(found) if results::has_found_no_backup(&found) => {
+                status.no_backup = Some(true);
+                Ok(())
+            }
             Some(found) => self.failure(&found, &self.list::<Pod>().await?).await.map_or(Ok(()), Err),
         }
     }

@@ -44,6 +44,10 @@ pub(super) fn is_complete(job: &Job) -> bool {
     condition(job, "Complete").is_some()
 }
 
+pub(super) fn has_found_no_backup(restore: &Job) -> bool {
+    condition(restore, "Failed").is_some_and(|failed| failed.reason.as_deref() == Some("PodFailurePolicy"))
+}
+
 /// Why a Job has given up, or why its pod cannot start, as far as their status says.
 pub(super) fn failure(job: &Job, pods: &[Pod]) -> Option<String> {
     let last = last_pod(job, pods);

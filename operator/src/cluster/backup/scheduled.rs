@@ -22,7 +22,7 @@ pub(super) const POLL_PROBLEM: Duration = Duration::from_mins(1);
 /// Updates `status`, and returns after how long that must be repeated even if no object changes.
 pub(super) async fn reconcile(backups: Backups<'_>, status: &mut BackupStatus) -> Duration {
     let mut delay = Duration::MAX;
-    let cron_job = apply(backups, &mut delay).await;
+    let cron_job = Box::pin(apply(backups, &mut delay)).await;
     // Results are read even if the CronJob cannot be applied: its previous version may still make backups.
     let unfinished = read_jobs(backups, cron_job.as_ref().ok().and_then(Option::as_ref), status, &mut delay).await;
     let result = match (cron_job, unfinished) {

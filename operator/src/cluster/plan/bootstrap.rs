@@ -48,8 +48,30 @@ impl ClusterPlanner<'_> {
         Some(if plan.reason == Reason::FounderLost { self.restore_after_loss(plan) } else { plan })
     }
 
+    /// Continues a plan that reports lost data. If `spec.restore` is set and no pod has data, the bootstrap record is
+    /// deleted, so that the restore starts as for a new cluster.
+    fn restore_after_loss(&self, lost: Plan) -> Plan {
+        let is_wanted = self.desired.spec.restore.is_some() && self.desired.restore_request.is_none();
+        let lost = if is_wanted { Plan { pods: lost.pods.max(Some(self.pods())), ..lost } } else { lost };
+        if !self.are_disks_empty() {
+            return lost;
+        }
+        // A claim that was left by scaling down may have the last data. Only its pod can tell.
+        if self.pods_of_used_claims() > self.pods() {
+            let plan = Plan::new(lost.operation, self.pods_of_used_claims(), Reason::FounderLost);
+            return plan.waiting(Reason::FounderLost, "the pods of all claims that may have the cluster's data");
+        }
+        match self.wait_for_used_claims(&lost) {
+            Some(waiting) => waiting,
+            None if is_wanted => {
+                Plan::new(Some(InFlight::Bootstrap), self.pods(), Reason::Restoring).with_step(Step::DeleteRecord)
+            }
+            None => lost,
+        }
+    }
+
     /// Whether all expected pods respond and none of them has data.
-    pub(super) fn are_disks_empty(&self) -> bool {
+    fn are_disks_empty(&self) -> bool {
         (0..self.pods()).all(|ordinal| self.running_node(ordinal).is_some_and(|node| !node.has_data))
     }
 
@@ -58,11 +80,17 @@ impl ClusterPlanner<'_> {
     ///
     /// A claim that is annotated with a cluster may have data that its pod does not see, and a node that was invited
     /// refuses every other cluster. Only the user can decide to delete them.
-    pub(super) fn wait_for_used_claims(&self, plan: &Plan) -> Option<Plan> {
+    fn wait_for_used_claims(&self, plan: &Plan) -> Option<Plan> {
         let used: BTreeSet<_> = self.claims_with_cluster().map(|(ordinal, _)| ordinal).collect();
         let names: Vec<_> = used.into_iter().map(|ordinal| self.desired.names.claim(ordinal)).collect();
         let what = format!("{}. These claims still belong to the lost cluster: {}", plan.waits_for, names.join(", "));
         (!names.is_empty()).then(|| plan.clone().waiting(Reason::FounderLost, what))
+    }
+
+    /// The number of pods with which each claim that is annotated with a cluster has one.
+    fn pods_of_used_claims(&self) -> usize {
+        let used = self.state.claims.iter().filter(|(_, claim)| claim.cluster.is_some());
+        used.map(|(ordinal, _)| ordinal + 1).max().unwrap_or(0)
     }
 
     /// The node of a pod that is not being deleted, if it responded.
@@ -102,12 +130,10 @@ impl ClusterPlanner<'_> {
     fn record_bootstrap(&self) -> Plan {
         // If there are claims with data, all of them get their pods first; surplus members are removed later by scaling
         // down. Without data only the desired pods are started, because there may be no node for more.
-        let marked =
-            self.state.claims.iter().filter(|(_, claim)| claim.cluster.is_some()).map(|(ordinal, _)| ordinal + 1);
         let has_data =
             self.state.was_bootstrapped || self.state.cluster_id().is_some() || !self.state.voters.is_empty();
         let needed = if has_data { self.pods() } else { self.desired.replicas };
-        let pods = marked.max().unwrap_or(0).max(needed);
+        let pods = self.pods_of_used_claims().max(needed);
         let plan = Plan::new(Some(InFlight::Bootstrap), pods, Reason::Founding);
         if let Some(id) = self.state.cluster_id() {
             return plan.with_step(Step::RecordBootstrap(BootstrapRecord::Adopted(id.to_owned())));

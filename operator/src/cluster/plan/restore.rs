@@ -19,23 +19,6 @@ impl ClusterPlanner<'_> {
         Some(Plan::new(None, 0, Reason::Restoring).waiting(Reason::Restoring, what))
     }
 
-    /// Continues a plan that reports lost data. If `spec.restore` is set and no pod has data, the bootstrap record is
-    /// deleted, so that the restore starts as for a new cluster.
-    pub(super) fn restore_after_loss(&self, lost: Plan) -> Plan {
-        let is_wanted = self.desired.spec.restore.is_some() && self.desired.restore_request.is_none();
-        let lost = if is_wanted { Plan { pods: lost.pods.max(Some(self.pods())), ..lost } } else { lost };
-        if !self.are_disks_empty() {
-            return lost;
-        }
-        match self.wait_for_used_claims(&lost) {
-            Some(waiting) => waiting,
-            None if is_wanted => {
-                Plan::new(Some(InFlight::Bootstrap), self.pods(), Reason::Restoring).with_step(Step::DeleteRecord)
-            }
-            None => lost,
-        }
-    }
-
     /// Replaces the step of a plan that would create the bootstrap record, if a restore is wanted or has happened.
     pub(super) fn restore_instead(&self, mut plan: Plan) -> Plan {
         match &plan.step {
@@ -43,7 +26,7 @@ impl ClusterPlanner<'_> {
             Some(Step::RecordBootstrap(BootstrapRecord::Adopted(cluster))) => {
                 // The status names a backup only after all disks were found empty.
                 let requested = self.desired.restore_request.as_ref().map(|request| &request.file);
-                let pending = self.state.restore.as_ref().filter(|restore| !restore.completed);
+                let pending = self.state.restore.as_ref().filter(|it| !it.completed && it.no_backup.is_none());
                 if let Some(from) = requested.or(pending.map(|restore| &restore.from)) {
                     let record = BootstrapRecord::Restored { cluster: cluster.clone(), from: from.clone() };
                     plan.step = Some(Step::RecordBootstrap(record));
@@ -54,7 +37,7 @@ impl ClusterPlanner<'_> {
         }
     }
 
-    /// The plan while all pods run with empty disks; `None` if no restore is wanted.
+    /// The plan while all pods run with empty disks; `None` if no restore is wanted, or an optional one has found no backup.
     fn await_restore(&self, pods: Option<usize>) -> Option<Plan> {
         let plan = Plan::new(Some(InFlight::Bootstrap), pods?, Reason::Restoring);
         let is_requested = self.desired.restore_request.is_some();
@@ -64,6 +47,10 @@ impl ClusterPlanner<'_> {
         };
         let what = format!("Job {} to restore {from}", self.desired.names.restore_job());
         let current = self.state.restore.as_ref().filter(|restore| restore.from == *from);
+        if current.is_some_and(|it| it.no_backup.is_some()) && self.desired.may_start_empty(self.state.was_bootstrapped)
+        {
+            return None;
+        }
         Some(match current.and_then(|restore| restore.failure.as_ref()) {
             Some(failure) => plan.waiting(Reason::RestoreFailed, format!("{what}, which failed: {failure}")),
             None => plan.waiting(Reason::Restoring, what),

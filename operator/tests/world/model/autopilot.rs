@@ -76,7 +76,7 @@ impl Model {
             member.generation = disk.generation;
             member.leaving = false;
         }
-        next.disks[ordinal] = Some(Disk { joined: true, replaces: false, ..disk });
+        next.disks[ordinal] = Some(Disk { joined: true, replaces: false, invited: false, ..disk });
         Some(next)
     }
 
@@ -84,7 +84,7 @@ impl Model {
         let (ordinal, disk) = self.stranger(false)?;
         let mut next = self.clone();
         next.members.push(Member { ordinal, generation: disk.generation, voter: false, leaving: false });
-        next.disks[ordinal] = Some(Disk { joined: true, ..disk });
+        next.disks[ordinal] = Some(Disk { joined: true, invited: false, ..disk });
         Some(next)
     }
 

@@ -2,10 +2,12 @@
 
 mod autopilot;
 mod operator;
+mod restores;
 mod transitions;
 
 use std::sync::LazyLock;
 
+use quorate_crds::Reason;
 use quorate_operator::cluster::bootstrap_record::BootstrapRecord;
 use quorate_operator::cluster::conditions::{self, Progress};
 use quorate_operator::cluster::operation::InFlight;
@@ -14,6 +16,8 @@ use quorate_operator::cluster::state::{ClaimState, ClusterState, MemberState, Me
 use quorate_operator::cluster::validate::{DesiredCluster, validate, voters_of};
 use quorate_operator::names::Names;
 use serde_json::json;
+
+use self::restores::RestoreWish;
 
 const PODS_MAX: usize = 9;
 const CLUSTER: &str = "c1";
@@ -31,6 +35,10 @@ pub enum Change {
     BadTemplate,
     /// Another number of pods.
     Replicas(usize),
+    /// `spec.restore` is set.
+    Restore,
+    /// The resource is deleted, and created again over its claims.
+    Recreate,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -52,6 +60,8 @@ pub struct Disk {
     marked: bool,
     /// Whether its node is a learner next to the member whose disk it replaces.
     replaces: bool,
+    /// Whether a leader without a quorum has invited its node, as nodes before 0.4 do. It has the cluster's id, and no data.
+    invited: bool,
 }
 
 /// How the node on a new disk replaces the member of the lost one.
@@ -83,20 +93,31 @@ fn id(ordinal: usize, generation: u8) -> u64 {
     ordinal as u64 * GENERATIONS_MAX + u64::from(generation)
 }
 
-/// The desired states with 1 to 9 pods.
-static DESIRED: LazyLock<[DesiredCluster; PODS_MAX]> = LazyLock::new(|| {
+/// The desired states with 1 to 9 pods, for each of [`RestoreWish::ALL`].
+static DESIRED: LazyLock<[[DesiredCluster; 4]; PODS_MAX]> = LazyLock::new(|| {
     std::array::from_fn(|index| {
-        let replicas = index + 1;
-        let cluster = json!({
-            "apiVersion": "quorate.dev/v1alpha1", "kind": "RateLimitCluster",
-            "metadata": {"name": "edge", "namespace": "shop", "uid": "u"},
-            "spec": {"version": "0.1.0", "replicas": replicas},
-        });
-        validate(&serde_json::from_value(cluster).unwrap()).unwrap()
+        RestoreWish::ALL.map(|wish| {
+            let mut cluster = json!({
+                "apiVersion": "quorate.dev/v1alpha1", "kind": "RateLimitCluster",
+                "metadata": {"name": "edge", "namespace": "shop", "uid": "u"},
+                "spec": {"version": "0.3.0", "replicas": index + 1},
+            });
+            wish.add_to(&mut cluster);
+            validate(&serde_json::from_value(cluster).unwrap()).unwrap()
+        })
     })
 });
 
+/// The `ConfigMap` of the bootstrap.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+enum Record {
+    Members(Vec<u64>),
+    /// Adopted or restored.
+    Existing,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[allow(clippy::struct_excessive_bools, reason = "they are independent facts")]
 pub struct Model {
     pub faults_left: u8,
     /// How many more drains of Kubernetes nodes happen. They respect the disruption budget.
@@ -118,7 +139,10 @@ pub struct Model {
     /// The generation of each pod's last disk.
     generations: [u8; PODS_MAX],
     members: Vec<Member>,
-    recorded_members: Option<Vec<u64>>,
+    record: Option<Record>,
+    restore: RestoreWish,
+    /// Whether a leader without a quorum invites empty nodes.
+    has_old_nodes: bool,
     is_bootstrapped: bool,
     /// Whether the status contains the cluster's id.
     is_reported: bool,
@@ -143,7 +167,9 @@ impl Model {
             disks: [None; PODS_MAX],
             generations: [0; PODS_MAX],
             members: Vec::new(),
-            recorded_members: None,
+            record: None,
+            restore: RestoreWish::None,
+            has_old_nodes: false,
             is_bootstrapped: false,
             is_reported: false,
             operation: None,
@@ -168,6 +194,10 @@ impl Model {
     /// Allows this number of drains.
     pub fn with_drains(self, drains_left: u8) -> Self {
         Self { budget: self.present_budget(), drains_left, ..self }
+    }
+
+    pub fn with_old_nodes(self) -> Self {
+        Self { has_old_nodes: true, ..self }
     }
 
     pub fn with_replacement(self, replacement: Replacement) -> Self {
@@ -209,18 +239,16 @@ impl Model {
             .flatten()
     }
 
-    /// Whether a majority of the disks is left. Without it nobody could restore the cluster.
-    pub fn is_recoverable(&self) -> bool {
+    /// Whether a majority of the disks is left. Without it the user has to act.
+    fn is_recoverable(&self) -> bool {
         let voters: Vec<_> = self.members.iter().filter(|member| member.voter).collect();
         let kept = voters.iter().filter(|voter| {
             self.disks[voter.ordinal].is_some_and(|disk| disk.joined && disk.generation == voter.generation)
         });
-        let have_initial_members = self.is_bootstrapped
-            || self.recorded_members.as_ref().is_none_or(|ids| {
-                ids.iter().all(|id| {
-                    self.disks.iter().enumerate().any(|(o, d)| d.is_some_and(|d| *id == self::id(o, d.generation)))
-                })
-            });
+        let has_disk =
+            |id: &u64| self.disks.iter().enumerate().any(|(o, d)| d.is_some_and(|d| *id == self::id(o, d.generation)));
+        let have_initial_members =
+            self.is_bootstrapped || !matches!(&self.record, Some(Record::Members(ids)) if !ids.iter().all(has_disk));
         have_initial_members && (voters.is_empty() || kept.count() * 2 > voters.len())
     }
 
@@ -246,6 +274,7 @@ impl Model {
         pods && ordinals == (0..self.replicas).collect::<Vec<_>>()
             && self.votes(&self.members) == (voters_of(self.replicas), voters_of(self.replicas))
             && self.operation.is_none()
+            && matches!(self.restore, RestoreWish::None | RestoreWish::Spec)
             && self.plan().step.is_none()
     }
 
@@ -255,7 +284,7 @@ impl Model {
             let disk = self.disks[ordinal].filter(|_| pod.up)?;
             Some(NodeState {
                 id: id(ordinal, disk.generation),
-                cluster: (disk.joined || disk.retired || disk.replaces).then(|| CLUSTER.to_owned()),
+                cluster: (disk.joined || disk.retired || disk.replaces || disk.invited).then(|| CLUSTER.to_owned()),
                 has_data: disk.joined || disk.retired || disk.replaces,
                 retired: disk.retired,
             })
@@ -263,7 +292,7 @@ impl Model {
         let pods = self.pods.iter().enumerate().filter_map(|(ordinal, pod)| {
             let pod = pod.as_ref()?;
             let node = node(ordinal, pod);
-            let ready = node.as_ref().is_some_and(|node| node.cluster.is_some() && !node.retired)
+            let ready = node.as_ref().is_some_and(|node| node.has_data && !node.retired)
                 && !(self.replacement == Replacement::UnreadyLearner && self.is_replacing(ordinal));
             let uid = "u".to_owned();
             Some((ordinal, PodState { uid, template: pod.template.to_string(), ready, terminating: false, node }))
@@ -282,7 +311,12 @@ impl Model {
                 },
             ))
         });
-        let someone_knows = self.members.iter().any(|member| self.healthy(member));
+        // A removed node still reports the members that it has last seen.
+        let is_retired = |(pod, disk): (&Option<Pod>, &Option<Disk>)| {
+            pod.is_some_and(|pod| pod.up) && disk.is_some_and(|disk| disk.retired)
+        };
+        let someone_knows =
+            self.members.iter().any(|member| self.healthy(member)) || self.pods.iter().zip(&self.disks).any(is_retired);
         let members = || self.members.iter().copied().chain(self.successors());
         let known =
             |voter| members().filter(|m| m.voter == voter && someone_knows).map(|m| (m.id(), m.ordinal)).collect();
@@ -290,10 +324,11 @@ impl Model {
             replicas: self.set.map(|(replicas, _)| replicas),
             pods: pods.collect(),
             claims: claims.collect(),
-            bootstrap: self.recorded_members.as_ref().map(|ids| {
-                BootstrapRecord::Members(
+            bootstrap: self.record.as_ref().map(|record| match record {
+                Record::Members(ids) => BootstrapRecord::Members(
                     ids.iter().map(|id| (*id, names.pod(usize::try_from(id / GENERATIONS_MAX).unwrap()))).collect(),
-                )
+                ),
+                Record::Existing => BootstrapRecord::Adopted(CLUSTER.to_owned()),
             }),
             membership: self.leader().map(|leader| Membership {
                 leader: leader.id(),
@@ -321,11 +356,16 @@ impl Model {
     }
 
     fn desired(&self) -> &'static DesiredCluster {
-        &DESIRED[self.replicas - 1]
+        &DESIRED[self.replicas - 1][self.restore as usize]
     }
 
     pub fn plan(&self) -> Plan {
         plan(self.desired(), &self.template.to_string(), &self.state())
+    }
+
+    fn reports(&self, reason: Reason) -> bool {
+        let findings = conditions::evaluate(self.desired(), &self.state(), &self.plan(), Progress::Lasting);
+        findings.iter().any(|finding| finding.reason == reason)
     }
 
     /// Checks the conditions: each of the six occurs once, with a reason that it may have.

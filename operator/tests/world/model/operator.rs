@@ -6,7 +6,7 @@ use quorate_operator::cluster::bootstrap_record::BootstrapRecord;
 use quorate_operator::cluster::build::min_available;
 use quorate_operator::cluster::plan::Step;
 
-use super::{GENERATIONS_MAX, Member, Model, Pod, id};
+use super::{GENERATIONS_MAX, Member, Model, Pod, Record, id};
 
 impl Model {
     /// The operator writes the operation, the objects, and then performs the step. It may stop after each write.
@@ -40,11 +40,23 @@ impl Model {
         match plan.step {
             None => {}
             Some(Step::RecordBootstrap(BootstrapRecord::Members(members))) => {
-                assert!(
-                    self.recorded_members.is_none() && !self.is_bootstrapped,
-                    "the initial members were recorded twice"
-                );
-                model.recorded_members = Some(members.into_keys().collect());
+                if self.record.is_some() || self.has_data() {
+                    return Err(format!("initial members were recorded for a cluster that exists\n{self:#?}"));
+                }
+                (model.record, model.is_bootstrapped) = (Some(Record::Members(members.into_keys().collect())), false);
+                model.members.clear();
+            }
+            Some(Step::RecordBootstrap(BootstrapRecord::Adopted(_) | BootstrapRecord::Restored { .. })) => {
+                if !self.has_data() {
+                    return Err(format!("empty disks were taken for a cluster\n{self:#?}"));
+                }
+                model.record = Some(Record::Existing);
+            }
+            Some(Step::DeleteRecord) => {
+                if self.has_data() {
+                    return Err(format!("the record of a cluster that has data was deleted\n{self:#?}"));
+                }
+                model.record = None;
             }
             Some(Step::Bootstrap { members, .. }) => model.bootstrap(&members)?,
             Some(Step::MarkClaim { claim, .. }) => {
@@ -90,7 +102,7 @@ impl Model {
         if self.is_bootstrapped {
             return Ok(());
         }
-        if self.recorded_members.as_deref() != Some(&members.keys().copied().collect::<Vec<_>>()[..]) {
+        if self.record != Some(Record::Members(members.keys().copied().collect())) {
             return Err(format!("the initial members differ from the recorded ones: {members:?}\n{self:#?}"));
         }
         for id in members.keys() {

@@ -1,6 +1,6 @@
 //! What can happen next: every component may act, the user may change the spec, and something may fail.
 
-use super::{BAD, Change, Disk, GENERATIONS_MAX, Model, PODS_MAX, Pod};
+use super::{BAD, Change, Disk, GENERATIONS_MAX, Model, PODS_MAX, Pod, RestoreWish};
 
 impl Model {
     /// All possible next states.
@@ -12,9 +12,13 @@ impl Model {
             ("the operator".to_owned(), self.operator()?),
             ("the StatefulSet's controller".to_owned(), self.controller()?),
             ("autopilot".to_owned(), self.autopilot()),
+            ("the Job of the restore".to_owned(), self.restore_job()?),
         ];
         for ordinal in 0..PODS_MAX {
             next.push((format!("node {ordinal} starts"), self.starts(ordinal)));
+            if self.has_old_nodes {
+                next.push((format!("node {ordinal} is invited without a quorum"), self.invites(ordinal)));
+            }
         }
         if let Some(change) = changes.get(self.changes_made) {
             next.push((format!("{change:?}"), self.changed(*change)));
@@ -46,7 +50,7 @@ impl Model {
         for ordinal in 0..PODS_MAX {
             model = model.starts(ordinal);
         }
-        model.autopilot().operator()?.controller()
+        model.autopilot().operator()?.controller()?.restore_job()
     }
 
     fn changed(&self, change: Change) -> Self {
@@ -55,6 +59,11 @@ impl Model {
             Change::GoodTemplate => model.template = 1,
             Change::BadTemplate => model.template = BAD,
             Change::Replicas(replicas) => model.replicas = replicas,
+            Change::Restore => model.restore = RestoreWish::Spec,
+            Change::Recreate => {
+                (model.set, model.record, model.operation, model.pods) = (None, None, None, [None; PODS_MAX]);
+                (model.is_reported, model.by_hand) = (false, false);
+            }
         }
         model
     }

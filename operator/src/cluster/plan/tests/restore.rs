@@ -14,7 +14,7 @@ fn requested(phase: RestorePhase) -> DesiredCluster {
 }
 
 fn pending(failure: Option<&str>) -> RestoreStatus {
-    RestoreStatus { from: FROM.to_owned(), completed: false, failure: failure.map(ToOwned::to_owned) }
+    RestoreStatus { from: FROM.to_owned(), failure: failure.map(ToOwned::to_owned), ..RestoreStatus::default() }
 }
 
 /// The first pod has received a backup.
@@ -83,6 +83,21 @@ fn restore_happens_again_only_when_all_data_is_lost() {
         retained.claims.insert(4, claim(4, Some("c1")));
         assert_eq!(plan(&restoring(), NEW, &retained).step, None, "the claim without a pod may have the data");
     }
+}
+
+#[test]
+fn optional_restore_without_a_backup_starts_only_a_new_cluster_empty() {
+    let mut optional = restoring();
+    optional.spec.restore.as_mut().unwrap().optional = Some(true);
+    let starts_empty = |desired: &DesiredCluster, no_backup, was_bootstrapped| {
+        let restore = Some(RestoreStatus { no_backup, ..pending(None) });
+        let step = plan(desired, NEW, &ClusterState { was_bootstrapped, restore, ..starting(3) }).step;
+        matches!(step, Some(Step::RecordBootstrap(BootstrapRecord::Members(_))))
+    };
+    assert!(starts_empty(&optional, Some(true), false));
+    assert!(!starts_empty(&optional, None, false), "the Job has not looked yet");
+    assert!(!starts_empty(&optional, Some(true), true), "its data is lost");
+    assert!(!starts_empty(&restoring(), Some(true), false), "the field was removed since");
 }
 
 #[test]

@@ -23,6 +23,10 @@ impl Scene {
     async fn scheduled(seconds_ago: i64) -> Self {
         let scene = Self::running().await;
         scene.set_spec(backup(&json!({}))).await;
+        // At rest, so that only the backups determine the next reconciliation.
+        let pod = scene.kubernetes.get(SET).unwrap()["spec"]["template"].take();
+        let template = pod["metadata"]["annotations"][names::TEMPLATE_ANNOTATION].as_str().unwrap();
+        (0..3).for_each(|ordinal| scene.pod_returns(ordinal, template));
         scene.kubernetes.change(CRON_JOB, &json!({"metadata": {"creationTimestamp": ago(seconds_ago)}}));
         scene.settle().await;
         scene
