@@ -37,9 +37,13 @@ def test_threads_hold_a_lock_one_after_the_other_with_rising_tokens(client: Clie
 
 @pytest.mark.parametrize("odd", [".", "..", "../a", "%2E"])
 def test_name_that_looks_like_a_path_is_a_lock_of_its_own(client: Client, name: str, odd: str) -> None:
-    with client.lock(odd, domain=name, wait=0), client.lock("...", domain=name, wait=0):
-        with pytest.raises(NotAcquired), client.lock(odd, domain=name, wait=0):
-            pytest.fail("this block must not run")
+    with (
+        client.lock(odd, domain=name, wait=0),
+        client.lock("...", domain=name, wait=0),
+        pytest.raises(NotAcquired),
+        client.lock(odd, domain=name, wait=0),
+    ):
+        pytest.fail("this block must not run")
     with client.lock(odd, domain=name, wait=0) as again:
         assert not again.lost
 

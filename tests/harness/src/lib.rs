@@ -24,6 +24,7 @@ pub mod backups;
 pub mod certificates;
 pub mod client;
 pub mod cluster;
+pub mod customers;
 pub mod deadline;
 pub mod dns;
 pub mod files;

@@ -5,16 +5,16 @@ use std::time::{Duration, Instant};
 
 use quorate_harness::client::{Client, Outcome};
 use quorate_harness::cluster::figure;
-use quorate_harness::files::{repository_text, target_folder};
-use quorate_harness::s3::{ACCESS_KEY, SECRET_KEY};
 use quorate_kubernetes_tests::commands::{apply, kubectl, try_run_shell};
 use quorate_kubernetes_tests::eventually;
 use quorate_kubernetes_tests::lab::Lab;
 use quorate_kubernetes_tests::namespace::TestNamespace;
-use quorate_kubernetes_tests::objects::{cluster, healthy_voters, policy};
+use quorate_kubernetes_tests::objects::{cluster, healthy_voters, policy, quota_override};
 use quorate_kubernetes_tests::s3::start_s3;
 use serde_json::{Value, json};
-use tempfile::TempDir;
+
+use crate::shell::{Shell, commands_in};
+use crate::stuck_pods::{apply_quota, assert_named};
 
 const TIMEOUT: Duration = Duration::from_mins(4);
 const EDGE: (&str, &str) = ("RateLimitCluster", "edge");
@@ -31,40 +31,8 @@ patch* | delete* | *'ratelimiter backup - '* | *'ratelimiter inspect '* | *'rate
 esac
 "#;
 
-/// The shell of a user who has the plugin, and whose context has the scenario's namespace.
-struct Shell(TempDir);
-
-impl Shell {
-    fn new(namespace: &TestNamespace<'_>) -> Self {
-        let shell = Self(tempfile::tempdir().expect("a directory"));
-        std::fs::write(shell.0.path().join("kubeconfig"), kubectl("config view --minify --flatten")).unwrap();
-        shell.run(&format!("kubectl config set-context --current --namespace {}", namespace.name()));
-        shell
-    }
-
-    fn try_run(&self, commands: &str) -> Result<String, String> {
-        let (directory, programs) = (self.0.path().display(), target_folder().join("debug"));
-        let result = try_run_shell(&format!(
-            "cd {directory}\nexport KUBECONFIG={directory}/kubeconfig PATH={}:$PATH\n\
-             AWS_ACCESS_KEY_ID={ACCESS_KEY} AWS_SECRET_ACCESS_KEY={SECRET_KEY}\n{commands}",
-            programs.display()
-        ));
-        println!("$ {}\n{}", commands.trim_end(), result.as_ref().unwrap_or_else(|error| error).trim_end());
-        result
-    }
-
-    fn run(&self, commands: &str) -> String {
-        self.try_run(commands).unwrap_or_else(|error| panic!("{error}"))
-    }
-}
-
-/// The `sh` blocks in a section of the guide.
 fn guide<const BLOCKS: usize>(heading: &str) -> [String; BLOCKS] {
-    let page = repository_text("docs/guides/backup.md");
-    let section = page.split("\n## ").find(|section| section.lines().next() == Some(heading));
-    let blocks = section.unwrap_or_else(|| panic!("the guide has no section {heading}")).split("```sh\n").skip(1);
-    let blocks: Vec<_> = blocks.map(|rest| rest.split("```").next().unwrap().to_owned()).collect();
-    blocks.try_into().unwrap_or_else(|blocks| panic!("{heading} should have {BLOCKS} blocks: {blocks:#?}"))
+    commands_in("docs/guides/backup.md", &format!("## {heading}"))
 }
 
 async fn use_quota(namespace: &TestNamespace<'_>, hits: u64) {
@@ -174,6 +142,120 @@ pub async fn deleted_namespace_is_restored_from_the_last_scheduled_backup(lab: &
     assert_restored(&namespace, &old_id, 3).await;
     let record = namespace.kubectl("get configmap edge-founding --output jsonpath={.data.restored}");
     assert_eq!(record, "s3://backups/shop/edge/");
+
+    let restored_id = namespace.status("edge").await["clusterId"].take();
+    lose_claims(lab, &namespace, "0 1 2").await;
+    wait_for_other_cluster(&namespace, &restored_id).await;
+    assert_restored(&namespace, &restored_id, 3).await;
+}
+
+/// Deletes the claims and pods with these numbers.
+async fn lose_claims(lab: &Lab, namespace: &TestNamespace<'_>, numbers: &str) {
+    let names = |prefix: &str| numbers.split(' ').map(|n| format!("{prefix}edge-{n}")).collect::<Vec<_>>().join(" ");
+    lab.provide_volumes().await;
+    namespace.kubectl(&format!("delete persistentvolumeclaims {} --wait=false", names("data-")));
+    namespace.kubectl(&format!("delete pods {}", names("")));
+}
+
+async fn wait_for_other_cluster(namespace: &TestNamespace<'_>, old_id: &Value) {
+    let is_other = |edge: &Value| {
+        let status = &edge["status"];
+        if status["clusterId"].is_string() && status["clusterId"] != *old_id { Ok(()) } else { Err(status.to_string()) }
+    };
+    namespace.wait_for(TIMEOUT, EDGE, "is another cluster", is_other).await;
+}
+
+fn create_backup_claim(namespace: &TestNamespace<'_>) {
+    let claim = json!({
+        "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "backups", "namespace": namespace.name()},
+        "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "256Mi"}}},
+    });
+    apply(&claim.to_string());
+}
+
+pub async fn nightly_optional_restore_starts_empty_and_later_restores_lost_claims(lab: &Lab) {
+    lab.install_operator().await;
+    let namespace = lab.create_namespace("from-git").await;
+    create_backup_claim(&namespace);
+    let mut edge = cluster("edge", 3);
+    edge["spec"]["backup"] = json!({"schedule": "@yearly", "claimName": "backups"});
+    edge["spec"]["restore"] = json!({"from": "edge/", "optional": true});
+    namespace.apply(&edge).await;
+    namespace.apply(&policy("counted", "edge", "counted", QUOTA, "24h")).await;
+    namespace.wait_until_reconciled(TIMEOUT, "edge").await;
+    namespace.wait_until_enforced(TIMEOUT, "counted").await;
+    namespace.kubectl("wait --for=delete job/edge-restore --timeout=1m");
+    use_quota(&namespace, USED).await;
+    let ([_, status, now], shell) = (guide("Schedule backups"), Shell::new(&namespace));
+    assert!(shell.run(&status).contains("started empty, because edge/ had no backup"));
+    shell.run(&now);
+
+    // The survivor has no quorum when the empty pods start, and must not make them members of the lost cluster.
+    let old_id = namespace.status("edge").await["clusterId"].take();
+    lose_quorum(lab, &namespace, 1, 3).await;
+    namespace.kubectl("wait --for=jsonpath={.status.phase}=Running pod/edge-1 pod/edge-2 --timeout=2m");
+    lose_claims(lab, &namespace, "0").await;
+    wait_for_other_cluster(&namespace, &old_id).await;
+    assert_restored(&namespace, &old_id, 3).await;
+    assert!(shell.run(&status).contains("restored from edge/"));
+}
+
+pub async fn nightly_failing_backups_are_named_and_a_correction_takes_effect(lab: &Lab) {
+    let _s3 = start_s3(lab, "backups").await;
+    let (namespace, _) = used_cluster(lab, "failing-backups", 1).await;
+    let shell = Shell::new(&namespace);
+    let [schedule, _, _] = guide("Schedule backups");
+    shell.run(&schedule);
+    let assert_fails = async |cause| assert_named(&namespace, ("BackedUp", "False"), cause).await;
+    let set_secret = async |name: &str| {
+        let backup = json!({"schedule": "* * * * *", "s3": {"credentialsSecretName": name}});
+        namespace.patch_spec("edge", &json!({ "backup": backup })).await;
+    };
+    let hour_25 =
+        r#"kubectl patch ratelimitcluster edge --type merge --patch 'spec: {backup: {schedule: "0 25 * * *"}}'"#;
+    assert!(shell.try_run(hour_25).unwrap_err().contains("is not a valid schedule"));
+
+    set_secret("typo").await;
+    assert_fails(r#"secret "typo" not found"#).await;
+    assert!(namespace.kubectl("get events --field-selector reason=BackupFailed").contains("typo"));
+    // The Job that cannot start would block all others for an hour.
+    set_secret("s3").await;
+    namespace.wait_for_reason(TIMEOUT, EDGE, "BackedUp", ("True", "BackupSucceeded")).await;
+
+    apply_quota(&namespace, "pods", "1");
+    assert_fails("exceeded quota").await;
+    namespace.kubectl("delete resourcequota strict");
+    shell.run(
+        "kubectl create secret generic wrong --from-literal=AWS_ACCESS_KEY_ID=a --from-literal=AWS_SECRET_ACCESS_KEY=b",
+    );
+    set_secret("wrong").await;
+    namespace.wait_for_reason(TIMEOUT, EDGE, "BackedUp", ("False", "BackupOverdue")).await;
+    assert_fails("403").await;
+}
+
+pub async fn nightly_copy_in_another_namespace_keeps_overrides_and_names_its_policies(lab: &Lab) {
+    let (live, _) = used_cluster(lab, "live", 1).await;
+    live.apply(&quota_override("counted-gold", "counted", 50)).await;
+    live.wait_for_condition(TIMEOUT, ("QuotaOverride", "counted-gold"), "Enforced", "True").await;
+    let copy = lab.create_namespace("copy").await;
+    let mut edge = cluster("edge", 1);
+    edge["spec"]["restore"] = json!({});
+    copy.apply(&edge).await;
+    copy.wait_for_reason(TIMEOUT, EDGE, "Ready", ("False", "Restoring")).await;
+    copy.kubectl("wait --for=jsonpath={.status.phase}=Running pod/edge-0 --timeout=2m");
+    let shell = Shell::new(&copy);
+    shell.run(
+        "kubectl quorate -n live backup edge -o edge.backup
+kubectl quorate restore edge -f edge.backup --yes",
+    );
+    copy.apply(&policy("own", "edge", "own", 1, "24h")).await;
+    copy.apply(&quota_override("own-gold", "own", 5)).await;
+    copy.wait_for_condition(TIMEOUT, ("QuotaOverride", "own-gold"), "Enforced", "True").await;
+    let check = Client::new(copy.service("edge").await).check("counted-gold").await.unwrap();
+    assert_eq!(check.remaining_quota, Some(50));
+    assert!(shell.run("kubectl quorate status edge").contains("live/counted"));
+    let (Ok(found) | Err(found)) = shell.try_run("kubectl quorate check");
+    assert!(found.contains("live/counted"), "{found}");
 }
 
 /// Returns `status.backup` once it has this field.
@@ -246,11 +328,7 @@ pub async fn nightly_backups_to_a_claim_are_pruned_and_restored(lab: &Lab) {
     namespace.patch_spec("edge", &json!({ "backup": backup })).await;
     let failed = wait_for_backup(&namespace, "lastFailure").await;
     assert!(failed["lastFailure"].as_str().unwrap().contains(r#""backups" not found"#), "{failed}");
-    let claim = json!({
-        "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "backups", "namespace": namespace.name()},
-        "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "256Mi"}}},
-    });
-    apply(&claim.to_string());
+    create_backup_claim(&namespace);
     wait_for_backup(&namespace, "lastSuccessTime").await;
     namespace.patch_spec("edge", &json!({"backup": {"schedule": "@yearly"}})).await;
     let [_, _, now] = guide("Schedule backups");

@@ -34,7 +34,10 @@ mod policies;
 mod redis_protocol;
 mod scale;
 mod security;
+mod shell;
+mod slips;
 mod stops;
+mod stuck_pods;
 
 struct Scenario {
     name: &'static str,
@@ -62,6 +65,9 @@ const SIDE_BY_SIDE: &[Scenario] = &scenarios![
     backups::deleted_namespace_is_restored_from_the_last_scheduled_backup needs "an S3 server on one of its nodes",
     redis_protocol::nightly_port_is_opened_and_closed_under_load_no_request_fails,
     backups::nightly_backups_to_a_claim_are_pruned_and_restored needs "the disks of its nodes",
+    backups::nightly_optional_restore_starts_empty_and_later_restores_lost_claims needs "the disks of its nodes",
+    backups::nightly_copy_in_another_namespace_keeps_overrides_and_names_its_policies,
+    stuck_pods::nightly_quota_volume_size_and_secret_are_named needs "volumes that are created in advance",
     backups::two_of_three_claims_deleted_one_command_recovers_the_counters,
     backups::nightly_recovery_killed_after_each_step_is_run_again,
     backups::nightly_three_of_five_claims_deleted_and_recovered,
@@ -77,6 +83,8 @@ const SIDE_BY_SIDE: &[Scenario] = &scenarios![
     scale::cluster_scaled_to_one_and_back_under_load_no_request_fails,
     scale::upgrade_under_load_fails_no_request_and_replaces_the_leader_last,
     scale::deleted_pod_serves_for_a_drain_delay_beyond_the_default_grace_period,
+    stuck_pods::misspelt_storage_class_is_named_and_can_be_corrected,
+    slips::misspelt_cluster_and_replaced_policy_keep_the_use,
     install::all_manifests_pass_the_server_side_dry_run,
     install::namespace_editors_may_write_policies_but_no_clusters,
     install::same_program_results_in_the_same_image needs "the tool that builds images",
@@ -90,6 +98,7 @@ const SIDE_BY_SIDE: &[Scenario] = &scenarios![
     metrics::pod_monitor_selects_the_limiters_and_their_metrics_port,
     losses::cluster_recreated_over_its_claims_keeps_its_counters,
     security::network_policy_admits_only_the_operator_to_the_admin_port needs "the firewall of its nodes",
+    security::nightly_billing_system_writes_an_override_as_the_guide_says,
     security::tenant_sets_quotas_only_for_its_domains,
     security::stranger_changes_neither_policies_nor_members,
     admission::specs_are_accepted_or_refused_as_the_tables_say,
@@ -116,6 +125,8 @@ const ALONE: &[Scenario] = &scenarios![
     policies::two_thousand_policies_on_one_cluster_are_enforced needs "the audit log of the API server",
     overrides::nightly_twenty_thousand_overrides_fit_the_default_memory_limit needs "the processes of its nodes",
     envoy_gateway::nightly_global_limit_is_enforced_without_redis_across_a_crash needs "killed processes",
+    backups::nightly_failing_backups_are_named_and_a_correction_takes_effect needs "an S3 server on one of its nodes",
+    slips::nightly_deleted_installation_comes_back_with_the_use,
     // Must be last: it reports every permission that no other scenario has used.
     permissions::operator_has_no_unused_permissions needs "the audit log of the API server",
 ];

@@ -16,17 +16,41 @@ use quorate_kubernetes_tests::eventually;
 use quorate_kubernetes_tests::lab::{HELM_UPGRADE, Lab, NODES, TIMEOUT};
 use quorate_kubernetes_tests::namespace::TestNamespace;
 use quorate_kubernetes_tests::network_policy::enforce;
-use quorate_kubernetes_tests::objects::{cluster, cluster_for_clients, policy};
+use quorate_kubernetes_tests::objects::{cluster, cluster_for_clients, policy, quota_override};
 use quorate_kubernetes_tests::redis;
 use quorate_kubernetes_tests::service_clients::ServiceClients;
 use quorate_operator::keys::Keys;
 use serde_json::{Value, json};
 use tokio::net::TcpStream;
 
+use crate::shell::{Shell, commands_in};
+
 const QUOTA: u64 = 1_000_000_000;
 /// Three phases, and each waits until the kubelets have passed the files to all pods.
 const PHASES_MAX: Duration = Duration::from_mins(5);
 const EDGE: (&str, &str) = ("RateLimitCluster", "edge");
+
+pub async fn nightly_billing_system_writes_an_override_as_the_guide_says(lab: &Lab) {
+    lab.install_operator().await;
+    let namespace = lab.create_namespace("billing").await;
+    let shell = Shell::new(&namespace);
+    let token = shell.run("ratelimiter token billing policy,read 2>&1 >tokens | grep -oE '[0-9a-f]{32,}'");
+    shell.run("kubectl create secret generic my-tokens --from-file tokens");
+    let mut edge = cluster("edge", 1);
+    edge["spec"]["clients"] = json!({"tokensSecretName": "my-tokens"});
+    namespace.apply(&edge).await;
+    namespace.wait_until_reconciled(TIMEOUT, "edge").await;
+    let mut globex = quota_override("globex", "orgs", 5);
+    globex["metadata"]["namespace"] = "shop".into();
+    std::fs::write(shell.0.path().join("globex.json"), globex.to_string()).unwrap();
+    let [prepare, write] = commands_in("docs/guides/security.md", "### Let a billing system write overrides");
+    shell.run(&prepare);
+    assert_eq!(namespace.kubectl("get service edge-peers --output jsonpath={.spec.ports[2].port}"), "8180");
+    // This shell does not use the cluster's DNS.
+    let write = write.replace("edge-peers", &namespace.kubectl("get pod edge-0 --output jsonpath={.status.podIP}"));
+    assert!(shell.try_run(&format!("TOKEN=wrong\n{write}")).unwrap_err().contains("401"));
+    assert!(shell.run(&format!("TOKEN={}\n{write}", token.trim())).contains(r#""revision":1"#));
+}
 
 pub async fn stranger_changes_neither_policies_nor_members(lab: &Lab) {
     let namespace = lab.create_cluster("security-strangers", "kept", 3, TIMEOUT).await;

@@ -1,32 +1,15 @@
 //! The use of 10,000 customers outlives each way of deleting a policy with `keepUseFor`.
 
-use quorate_harness::client::{CheckResponse, policy};
+use quorate_harness::client::policy;
 use quorate_harness::cluster::{ClusterBuilder, Node, Signal, TIMEOUT, eventually, run_command};
+use quorate_harness::customers::{QUOTA, assert_use, use_quota};
 use quorate_harness::overrides::{BillingDay, date};
 use serde_json::{Value, json};
-
-const CUSTOMERS: u64 = 10_000;
-const QUOTA: u64 = 100;
-/// The most descriptors of a request.
-const AT_ONCE: u64 = 16;
 
 fn monthly() -> Value {
     let mut monthly = policy("monthly", "customer-", &json!([BillingDay::in_days(10).limit(QUOTA)]));
     monthly["spec"]["keepUseFor"] = "35d".into();
     monthly
-}
-
-/// Each group of customers uses another amount, unless `only_reads`. Asserts that each has used just that.
-async fn assert_use(node: &Node, only_reads: bool) {
-    let mut client = node.client();
-    for group in 0..CUSTOMERS / AT_ONCE {
-        let customer = |number| json!([{"key": "client_id", "value": format!("customer-{group}-{number}")}]);
-        let (descriptors, used): (Vec<_>, _) = ((0..AT_ONCE).map(customer).collect(), 1 + group % QUOTA);
-        let body = json!({"descriptors": descriptors, "hits": if only_reads { 0 } else { used }});
-        let answer: CheckResponse = client.post("/v1/check", &body).await.unwrap().expect_status(200).json();
-        let remaining: Vec<_> = answer.limits.iter().map(|limit| limit.remaining).collect();
-        assert_eq!(remaining, vec![QUOTA - used; descriptors.len()], "group {group}");
-    }
 }
 
 async fn wait_for_status(node: &Node, status: u16) {
@@ -46,7 +29,7 @@ async fn use_outlives_an_empty_file_a_prune_a_deletion_and_a_restart() {
     node.start();
     node.wait_until_ready().await;
     date(node).await;
-    assert_use(node, false).await;
+    use_quota(&mut node.client()).await;
 
     std::fs::write(&of_node, "").unwrap();
     node.signal(Signal::HUP);
@@ -64,7 +47,7 @@ async fn use_outlives_an_empty_file_a_prune_a_deletion_and_a_restart() {
     );
     assert!(!node.client().get("/v1/usage").await.unwrap().expect_status(200).text().contains("default/monthly"));
     node.admin_client().put_policy(&monthly).await.unwrap();
-    assert_use(node, true).await;
+    assert_use(&mut node.client()).await;
 
     let apply = |text: &str| {
         std::fs::write(&of_apply, text).unwrap();
@@ -82,7 +65,7 @@ async fn use_outlives_an_empty_file_a_prune_a_deletion_and_a_restart() {
     node.wait_until_ready().await;
     date(node).await;
     apply(&monthly.to_string());
-    assert_use(node, true).await;
+    assert_use(&mut node.client()).await;
 
     let mut unprotected = monthly;
     unprotected["spec"].as_object_mut().unwrap().remove("keepUseFor");

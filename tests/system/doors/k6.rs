@@ -54,7 +54,7 @@ async fn nginx_of_compose_forwards_the_bucket_api_unchanged() {
 #[tokio::test(flavor = "multi_thread")]
 async fn check_that_is_repeated_through_the_nginx_of_compose_counts_once() {
     let cluster = ClusterBuilder::new(1).set("DEFAULT_LIMIT", "10/24h").start().await;
-    let nginx = Gateway::nginx_of_compose(&cluster, &cluster.addresses()).await;
+    let nginx = Gateway::nginx_of_compose(&cluster, &cluster.addresses().repeat(3)).await;
     let check = json!({"domain": "default", "descriptors": [[{"key": "client_id", "value": "alice"}]]});
     for (key, remaining) in [("first", 9), ("first", 9), ("second", 8)] {
         let mut client = nginx.client("").header("idempotency-key", key.as_bytes());
