@@ -119,6 +119,7 @@ impl Ledger<'_> {
         }
         for charge in &mut reserved {
             charge.hits /= u64::from(charge.times);
+            charge.used_before = self.window_age_ns(charge).unwrap_or(0);
         }
         reserved
     }

@@ -56,7 +56,9 @@ impl Ledger<'_> {
         for charge in &mut reserved {
             // If its node does not return it, all of it may have been used.
             charge.on_expiry = OnExpiry::Keep;
-            charge.used_before = self.used_for_certain(charge).unwrap_or(0);
+            if charge.algorithm != Algorithm::FixedWindow || !self.state.level.has_variants() {
+                charge.used_before = self.used_for_certain(charge).unwrap_or(0);
+            }
         }
         self.charge(&charged, &Outcome::Decided(decision.clone()));
         let lease = Reservation { is_lease: true, ..self.reservation(reserved, hits, ttl_ns, ttl_ns) };

@@ -328,6 +328,23 @@ fn changed_policy_never_loses_what_others_have_used() {
 }
 
 #[test]
+fn refund_stays_out_of_a_shorter_window_that_opens_at_the_instant_of_the_charge() {
+    let with_window = |seconds| Policy {
+        limits: vec![limit("main", Algorithm::FixedWindow, LIMIT, seconds * SECOND)],
+        ..policy("p")
+    };
+    for (age, expected) in [(30, (0, LIMIT - 5)), (0, (3, LIMIT - 6))] {
+        let mut world = world(Algorithm::FixedWindow);
+        world.decide(&client("a", 1));
+        assert!(world.pass(age * SECOND).reserve(1, "a", 3));
+        world.put(with_window(10));
+        world.decide(&client("a", 5));
+        let refunded = world.settle(1, 0).refunded;
+        assert_eq!((refunded, world.remaining("a")), expected, "after {age} s");
+    }
+}
+
+#[test]
 fn reservation_of_an_earlier_window_blocks_no_refund_and_no_reset() {
     for algorithm in ALGORITHMS {
         let mut world = world(algorithm);

@@ -35,6 +35,17 @@ impl Ledger<'_> {
         Some(result)
     }
 
+    /// For how long the fixed window has been open that a charge goes to. `None` if it opens one, or has no variants.
+    pub(super) fn window_age_ns(&self, charge: &ReservedCharge) -> Option<u64> {
+        if charge.algorithm != Algorithm::FixedWindow {
+            return None;
+        }
+        let (now, own) = (self.state.now, applied(charge));
+        let site = self.state.decision_context(now).site((charge.counter, charge.policy), &charge.own_limit())?;
+        let start = algorithm::counts_since(site.load(&own, now).value(&own.limit)?, now, &own.limit);
+        Some(now.0.saturating_sub(start.0))
+    }
+
     /// Charges more hits under the terms of a reservation, and returns how many of them are beyond its limit.
     pub(super) fn overdraw_variants(&mut self, charge: &ReservedCharge, hits: u64) -> Option<u64> {
         let (now, own) = (self.state.now, applied(charge));
@@ -67,7 +78,14 @@ impl Ledger<'_> {
         }
         let others = if reservation.is_lease { charge.used_before.saturating_add(charge.total(used)) } else { 0 };
         let hits = charge.total(charge.hits - used);
-        let refund = Refund { hits, others, charged_at, revision: charge.revision, applied: applied(charge) };
+        let refund = Refund {
+            hits,
+            others,
+            charged_at,
+            latest_window_start: charge.latest_window_start(charged_at),
+            revision: charge.revision,
+            applied: applied(charge),
+        };
         self.change_variants((charge.counter, charge.policy), &charge.own_limit(), &refund.applied, |variants, site| {
             variants.give_back(site, &refund)
         })

@@ -83,7 +83,8 @@ pub(crate) struct ReservedCharge {
     pub hits: u64,
     /// How often the request was charged to this counter.
     pub times: u32,
-    /// For a lease, the hits that were in use before it, and that are not in another reservation or lease.
+    /// For a lease, the hits that were in use before it, and that are not in another reservation or lease. From level 4
+    /// on, a `FixedWindow` has the [age of its window](Self::latest_window_start) here instead.
     pub used_before: u64,
     /// When it was charged, rounded up: at most a few dozen different times count in a window, however many
     /// reservations there are. For `Concurrency` it is [`ClusterTime::NEVER`]: slots are in use until they are freed.
@@ -165,6 +166,13 @@ impl ReservedCharge {
     /// The hits that the counter gets for a request of so many hits.
     pub fn total(&self, hits: u64) -> u64 {
         hits.saturating_mul(u64::from(self.times))
+    }
+
+    /// A fixed window that began after this instant lacks the hits. The commands of a batch share one instant, in which a
+    /// shorter window can follow the older one that was charged.
+    pub fn latest_window_start(&self, charged_at: ClusterTime) -> ClusterTime {
+        let was_open = self.algorithm == Algorithm::FixedWindow && self.used_before > 0;
+        ClusterTime(charged_at.0.saturating_sub(u64::from(was_open)))
     }
 
     pub fn takes_slots(&self) -> bool {

@@ -12,6 +12,8 @@ pub(crate) struct Refund {
     /// See [`algorithm::give_back`].
     pub others: u64,
     pub charged_at: ClusterTime,
+    /// A fixed window that began later lacks the hits. With other algorithms it equals `charged_at`.
+    pub latest_window_start: ClusterTime,
     /// The revision of the policies, and the limit, by which they were charged.
     pub revision: u64,
     pub applied: Applied,
@@ -49,27 +51,28 @@ impl Variants {
     /// Gives back what still counts, both by the terms of the charge and by those of each variant. Returns the most hits that a
     /// variant got back.
     pub fn give_back(&mut self, site: &CounterSite<'_>, refund: &Refund) -> u64 {
-        let (now, &Refund { hits, charged_at, .. }) = (self.now, refund);
+        let (now, &Refund { hits, charged_at, latest_window_start, .. }) = (self.now, refund);
         let edits: Vec<&Edit> = site.row.edits.of(site.plain).filter(|edit| edit.revision > refund.revision).collect();
         let was_plain = site.plain_at(refund.revision).terms() == refund.applied.limit.terms();
         let mut most = 0;
         for variant in self.list.iter_mut().filter(|variant| variant.refunds_from <= charged_at) {
             let (value, limit, is_plain) = (&variant.value, &variant.limit, variant.has_terms_of(site.plain));
-            let (after, refunded) =
-                if variant.has_terms_of(&refund.applied.limit) && (edits.is_empty() || refund.applied.is_overridden) {
-                    algorithm::give_back(value, now, limit, hits, refund.others, charged_at)
+            let (after, refunded) = if variant.has_terms_of(&refund.applied.limit)
+                && (edits.is_empty() || refund.applied.is_overridden)
+            {
+                algorithm::give_back(value, now, limit, hits, refund.others, latest_window_start)
+            } else {
+                let counting = |edits, by| still_counting(refund, (edits, by), limit, now);
+                let is_by_plain = was_plain && (is_plain || !refund.applied.is_overridden);
+                let by_charge =
+                    if is_by_plain { counting(&edits, site.plain) } else { counting(&[], &refund.applied.limit) };
+                let units = by_charge.min(counting(if is_plain { &edits } else { &[] }, limit));
+                if limit.algorithm == Algorithm::TokenBucket {
+                    token_bucket::give_back_units(value.words, now.0, limit, units)
                 } else {
-                    let counting = |edits, by| still_counting(refund, (edits, by), limit, now);
-                    let is_by_plain = was_plain && (is_plain || !refund.applied.is_overridden);
-                    let by_charge =
-                        if is_by_plain { counting(&edits, site.plain) } else { counting(&[], &refund.applied.limit) };
-                    let units = by_charge.min(counting(if is_plain { &edits } else { &[] }, limit));
-                    if limit.algorithm == Algorithm::TokenBucket {
-                        token_bucket::give_back_units(value.words, now.0, limit, units)
-                    } else {
-                        algorithm::give_back(value, now, limit, if units == 0 { 0 } else { hits }, 0, charged_at)
-                    }
-                };
+                    algorithm::give_back(value, now, limit, if units == 0 { 0 } else { hits }, 0, latest_window_start)
+                }
+            };
             if refunded > 0 {
                 variant.set_refunded(after);
             }
