@@ -36,7 +36,7 @@ impl Ledger<'_> {
     /// Charges more hits to a counter, and returns how many of them are beyond its limit. `None` if the limit is gone.
     fn overdraw(&mut self, reservation: &Reservation, charge: &ReservedCharge, hits: u64) -> Option<u64> {
         if self.has_variants(charge) {
-            return if charge.is_of_view() { None } else { self.overdraw_variants(charge, hits) };
+            return if charge.is_of_view() { None } else { self.overdraw_variants(reservation, charge, hits) };
         }
         if !self.state.level.settles_by_any_override() {
             return legacy::overdraw(self.state, charge, hits);

@@ -47,7 +47,12 @@ impl Ledger<'_> {
     }
 
     /// Charges more hits under the terms of a reservation, and returns how many of them are beyond its limit.
-    pub(super) fn overdraw_variants(&mut self, charge: &ReservedCharge, hits: u64) -> Option<u64> {
+    pub(super) fn overdraw_variants(
+        &mut self,
+        reservation: &Reservation,
+        charge: &ReservedCharge,
+        hits: u64,
+    ) -> Option<u64> {
         let (now, own) = (self.state.now, applied(charge));
         self.change_variants((charge.counter, charge.policy), &charge.own_limit(), &own, |variants, site| {
             let mut plain = Applied::new(site.plain, own.is_overridden);
@@ -56,7 +61,7 @@ impl Ledger<'_> {
                 plain.limit.limit = plain.limit.limit.min(charge.capacity);
             }
             // An override that had the policy's terms may have followed an edit of them, or not.
-            let was_plain = site.plain_at(charge.revision).terms() == own.limit.terms();
+            let was_plain = site.plain_at(charge.revision, reservation.charged_at).terms() == own.limit.terms();
             let limits = [own.is_overridden.then(|| own.clone()), (was_plain || !own.is_overridden).then_some(plain)];
             let limits: Vec<Applied> = limits.into_iter().flatten().collect();
             let used = limits.iter().map(|it| algorithm::used(variants.value(&it.limit), now, &it.limit)).max();

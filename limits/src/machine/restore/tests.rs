@@ -4,7 +4,7 @@ use super::*;
 use crate::locks::{Acquire, Acquired, LockName, Wait};
 use crate::log::command::{Attempt, Command, Part, Run, SessionId};
 use crate::log::outcome::PartOutcome;
-use crate::policy::{Algorithm, OnExpiry, Policy, PolicyOptions};
+use crate::policy::{Algorithm, KeyMatch, OnExpiry, Override, Policy, PolicyOptions, ValueMatch};
 use crate::reservations::tests::ten_seconds;
 use crate::testing::{SECOND, World, client, limit, members, policy};
 
@@ -194,6 +194,21 @@ fn reserved_hits_stay_charged_whether_they_are_settled_or_expire() {
         world.pass(11 * SECOND).tick();
         assert_eq!([world.remaining("settled"), world.remaining("expired")], left);
     }
+}
+
+#[test]
+fn settlement_under_an_override_is_not_charged_by_the_policy_that_once_had_its_window() {
+    let limits = |seconds| vec![limit("main", Algorithm::FixedWindow, 10, seconds * SECOND)];
+    let matches = vec![KeyMatch { key: "client_id".into(), value: ValueMatch::Exact("a".into()) }];
+    let plain = |seconds| Policy { limits: limits(seconds), ..policy("p") };
+    let mut old = world(plain(10));
+    old.put(Policy { overrides: vec![Override { matches, limits: limits(10) }], ..plain(60) });
+    assert!(old.pass(SECOND).reserve(1, "a", 1));
+    let mut new = restored(&old, RESTORE);
+    new.settle(1, 5);
+    assert_eq!(new.remaining("a"), 5);
+    new.pass(11 * SECOND).put(plain(60));
+    assert_eq!(new.remaining("a"), 10);
 }
 
 #[test]

@@ -53,7 +53,7 @@ impl Variants {
     pub fn give_back(&mut self, site: &CounterSite<'_>, refund: &Refund) -> u64 {
         let (now, &Refund { hits, charged_at, latest_window_start, .. }) = (self.now, refund);
         let edits: Vec<&Edit> = site.row.edits.of(site.plain).filter(|edit| edit.revision > refund.revision).collect();
-        let was_plain = site.plain_at(refund.revision).terms() == refund.applied.limit.terms();
+        let was_plain = site.plain_at(refund.revision, charged_at).terms() == refund.applied.limit.terms();
         let mut most = 0;
         for variant in self.list.iter_mut().filter(|variant| variant.refunds_from <= charged_at) {
             let (value, limit, is_plain) = (&variant.value, &variant.limit, variant.has_terms_of(site.plain));

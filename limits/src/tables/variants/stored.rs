@@ -55,9 +55,10 @@ impl<'a> CounterSite<'a> {
         Some(Self { id, policy, row, plain, counters, reserved })
     }
 
-    /// The plain limit as it was at a revision of the policies.
-    pub fn plain_at(&self, revision: u64) -> &Limit {
-        self.row.edits.of(self.plain).find(|edit| edit.revision > revision).map_or(self.plain, |edit| &edit.before)
+    /// The plain limit as it was for a charge. A restore resets the revision of a charge, so its time counts too.
+    pub fn plain_at(&self, revision: u64, charged_at: ClusterTime) -> &Limit {
+        let next = self.row.edits.of(self.plain).find(|edit| edit.revision > revision && edit.at >= charged_at);
+        next.map_or(self.plain, |edit| &edit.before)
     }
 
     /// The variants, as a request with this limit finds them.
