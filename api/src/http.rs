@@ -1,14 +1,16 @@
 //! Request and response types of the node's HTTP API, shared by the server and its clients. The format is JSON with
 //! camelCase names. A request with an unknown field is rejected, and the error names the field.
 
+use std::collections::BTreeMap;
 use std::marker::PhantomData;
 
 pub use quorate_limits::Owner;
-use quorate_limits::{Descriptor, GivenLimit, PolicyName, Request};
+use quorate_limits::{Descriptor, GivenLimit, PolicyName, Request, Settled, SettledCosts};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::body::BoundedList;
 pub use crate::body::parse_body;
+pub use crate::costs::CostsBody;
 use crate::duration::Duration;
 use crate::error::FieldError;
 pub use crate::hex_id::{HexId, InvalidHexId};
@@ -66,6 +68,9 @@ pub struct CheckBody {
     /// Defaults to 1. 0 reads the limits without charging them, and a negative number gives back what was used.
     #[serde(default = "one_hit")]
     pub hits: i64,
+    /// What limits with a unit take instead of the hits.
+    #[serde(default, skip_serializing_if = "CostsBody::is_empty")]
+    pub costs: CostsBody,
     /// Replaces the number of hits in the limits with the same window.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<GivenLimitBody>,
@@ -75,6 +80,28 @@ pub struct CheckBody {
     /// Identifies this request among its repetitions, of which one is charged. Only for a single check.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
+}
+
+/// The body of `POST /v1/report`: that of a check without `partial`, and with 0 hits by default.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object with `descriptors` and `costs`")]
+pub struct ReportBody {
+    #[serde(default = "default_domain")]
+    domain: String,
+    #[serde(deserialize_with = "descriptors")]
+    descriptors: Vec<Vec<Entry>>,
+    #[serde(default)]
+    hits: i64,
+    #[serde(default)]
+    costs: CostsBody,
+    limit: Option<GivenLimitBody>,
+    id: Option<String>,
+}
+
+impl From<ReportBody> for CheckBody {
+    fn from(ReportBody { domain, descriptors, hits, costs, limit, id }: ReportBody) -> Self {
+        Self { domain, descriptors, hits, costs, limit, partial: false, id }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -90,6 +117,8 @@ impl From<CheckBody> for Request {
             entries: entries.into_iter().map(|entry| (entry.key, entry.value)).collect(),
             hits: None,
             limit: body.limit.as_ref().map(|limit| GivenLimit { hits: limit.hits, window_ns: limit.window.as_nanos() }),
+            costs: body.costs.0.clone(),
+            is_report: false,
         });
         Self { domain: body.domain, descriptors: descriptors.collect(), hits: body.hits }
     }
@@ -141,6 +170,7 @@ struct RawCheckRequest {
     #[serde(default, deserialize_with = "some_descriptors")]
     descriptors: Option<Vec<Vec<Entry>>>,
     hits: Option<i64>,
+    costs: Option<CostsBody>,
     limit: Option<GivenLimitBody>,
     #[serde(default)]
     partial: bool,
@@ -157,6 +187,7 @@ impl TryFrom<RawCheckRequest> for CheckRequest {
                 domain: None,
                 descriptors: None,
                 hits: None,
+                costs: None,
                 limit: None,
                 partial: false,
                 id: None,
@@ -164,11 +195,12 @@ impl TryFrom<RawCheckRequest> for CheckRequest {
             RawCheckRequest { checks: Some(_), .. } => {
                 Err("`checks` must be the only field; put domain, descriptors and hits into each check".to_owned())
             }
-            RawCheckRequest { checks: None, domain, descriptors, hits, limit, partial, id } => {
+            RawCheckRequest { checks: None, domain, descriptors, hits, costs, limit, partial, id } => {
                 Ok(Self::One(CheckBody {
                     domain: domain.unwrap_or_else(default_domain),
                     descriptors: descriptors.ok_or("missing field `descriptors`")?,
                     hits: hits.unwrap_or_else(one_hit),
+                    costs: costs.unwrap_or_default(),
                     limit,
                     partial,
                     id,
@@ -192,6 +224,9 @@ pub struct CheckAnswer {
     pub limits: Vec<LimitAnswer>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub denied_by: Option<LimitRef>,
+    /// The units of the request that no matching limit has. Their costs were charged to nothing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unused_costs: Vec<String>,
     pub revision: u64,
     /// Set only when there was no decision in time and the policies admit such requests. The request may have been
     /// charged.
@@ -220,6 +255,8 @@ pub struct HoldBody {
     /// How many hits to reserve. Defaults to 1.
     #[serde(default = "one_hit")]
     pub hits: i64,
+    #[serde(default, skip_serializing_if = "CostsBody::is_empty")]
+    pub costs: CostsBody,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<GivenLimitBody>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -252,8 +289,8 @@ pub struct HoldOptions {
 impl HoldBody {
     /// The check that makes the reservation, and the rest.
     pub fn into_check(self) -> (CheckBody, HoldOptions) {
-        let Self { domain, descriptors, hits, limit, partial, id, ttl, owner, slots, wait } = self;
-        (CheckBody { domain, descriptors, hits, limit, partial, id }, HoldOptions { owner, ttl, slots, wait })
+        let Self { domain, descriptors, hits, costs, limit, partial, id, ttl, owner, slots, wait } = self;
+        (CheckBody { domain, descriptors, hits, costs, limit, partial, id }, HoldOptions { owner, ttl, slots, wait })
     }
 }
 
@@ -263,10 +300,13 @@ fn one_slot() -> u64 {
 
 /// The body of `POST /v1/holds/{id}/settle`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object with `hits`")]
+#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object with `hits` or `costs`")]
 pub struct SettleBody {
-    /// The hits that were used.
-    pub hits: u64,
+    /// The hits that were used. What the body does not name stays as it was reserved.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hits: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub costs: Option<CostsBody>,
 }
 
 /// The body of `POST /v1/holds/{id}/renew`.
@@ -284,6 +324,25 @@ pub struct SettledAnswer {
     pub refunded: u64,
     /// Hits that were charged beyond a limit.
     pub overdrawn: u64,
+    /// The same for each unit of the reservation's limits.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub costs: BTreeMap<String, SettledAnswer>,
+    /// As in [`CheckAnswer`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unused_costs: Vec<String>,
+}
+
+impl From<Settled> for SettledAnswer {
+    fn from(Settled { charged, refunded, overdrawn }: Settled) -> Self {
+        Self { charged, refunded, overdrawn, costs: BTreeMap::new(), unused_costs: Vec::new() }
+    }
+}
+
+impl From<&SettledCosts> for SettledAnswer {
+    fn from(SettledCosts { hits, costs, unused }: &SettledCosts) -> Self {
+        let costs = costs.iter().map(|(unit, settled)| (unit.to_string(), Self::from(*settled))).collect();
+        Self { costs, unused_costs: unused.clone(), ..Self::from(*hits) }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -292,9 +351,21 @@ pub struct LimitAnswer {
     /// `namespace/name`.
     pub policy: String,
     pub name: String,
-    /// Hits per window.
+    /// Hits per window. For an account it includes the grants.
     pub limit: u64,
     pub remaining: u64,
+    /// Of a `CalendarWindow` or `Balance`. It includes reservations, and does not stop at the limit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub used: Option<u64>,
+    /// What its numbers count, unless that is hits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unit: Option<String>,
+    /// Whether it only counts, and denies nothing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub soft: bool,
+    /// Whether the request's negative hits or own limit had no effect here, because only `adjust` corrects an account.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub skipped: bool,
     /// Seconds until all of the limit is available again, rounded up.
     pub reset_seconds: u64,
     /// The end of the window of a `CalendarWindow`, in RFC 3339.

@@ -1,14 +1,16 @@
 //! The formats in which users and programs talk to a node: the [`spec`] of policies and overrides, these in [`files`]
-//! and request bodies, durations, and the types of the HTTP API ([`http`], [`locks`], [`overrides`] and [`usage`]).
+//! and request bodies, durations, and the types of the HTTP API ([`http`], [`accounts`], [`locks`], [`overrides`] and [`usage`]).
 //!
 //! Parsing a policy returns a valid [`quorate_limits::Policy`], so later code need not validate it again. Errors name
 //! the field and say what to do. The crate does no network I/O; only [`files`] and [`text`] read a disk. It does not
 //! depend on Kubernetes, and does not know how requests are decided or how state is stored.
 #![allow(missing_docs, reason = "nobody outside this repository imports it; docs state what a name does not")]
 
+pub mod accounts;
 mod body;
 mod conditions;
 mod convert;
+mod costs;
 pub mod document;
 pub mod duration;
 pub mod error;

@@ -82,6 +82,13 @@ pub struct ExplainedLimit {
     pub limit: u64,
     /// What is left after the request, if it is admitted.
     pub remaining: u64,
+    /// These three as in [`LimitAnswer`](crate::http::LimitAnswer).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub used: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unit: Option<String>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub soft: bool,
     /// Whether it denies the request, or would if it were enforced.
     pub exceeded: bool,
     /// Seconds until all of the limit is available again, rounded up.

@@ -29,6 +29,8 @@ fn policy() -> Policy {
             window_ns,
             burst: 0,
             calendar: None,
+            soft: false,
+            unit: None,
         }],
         overrides: vec![],
         enforcement: Enforcement::Enforce,

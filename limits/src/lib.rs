@@ -10,6 +10,7 @@
 #![allow(missing_docs, reason = "nobody outside this repository imports it; docs state what a name does not")]
 #![deny(clippy::float_arithmetic)]
 
+mod accounts;
 mod base;
 #[cfg(feature = "testing")]
 pub mod bugs;
@@ -27,6 +28,7 @@ mod tables;
 #[cfg(test)]
 mod testing;
 
+pub use accounts::{AccountPage, AccountPosition, EventPage, PeriodSpan};
 pub use base::codec::{CodecError, TooLarge};
 pub use base::date::{ClusterDate, Date};
 pub use base::level::{self as feature_level, Level};
@@ -40,6 +42,9 @@ pub use locks::{
     Acquire, Acquired, HolderStatus, LISTED_MAX, LOCK_WAITERS_MAX, LOCKS_BYTES_MAX, LockCommand, LockEvent, LockName,
     LockOutcome, LockQuery, LockStatus, OWNER_LOCKS_MAX, OwnerStatus, PERMITS_MAX, UNCONFIRMED_NS, Wait,
 };
+pub use log::accounts::{
+    AccountChange, AccountCommand, AccountOutcome, AccountPeriod, Adjust, Adjustment, Event, EventCursor, TOTAL_MAX,
+};
 pub use log::command::{
     Attempt, Batch, Charge, Command, CounterId, Lease, Part, PolicyChange, RequestKey, ReservationCommand,
     ReservationId, Reserve, Run, Sequence, SessionId,
@@ -50,19 +55,23 @@ pub use log::encoded::{
 pub use log::keys::{ExpiryChange, ExpiryCondition, KeyCommand, KeyOperation, KeyReply, Throttled};
 pub use log::outcome::{
     Attempted, CountersMax, Decision, Leased, LimitLabel, LimitState, Outcome, PartOutcome, PolicyConflict,
-    PolicyOutcome, Repeated, ReservationOutcome, Settled,
+    PolicyOutcome, Repeated, ReservationOutcome, Settled, SettledCosts, Total,
 };
 pub use log::overrides::{OverrideChange, OverrideOutcome, OverrideRefusal};
 pub use log::resolved::Resolved;
+pub use log::spending::{ClientValues, Spending};
 pub use log::{encoded, sessions};
 pub use machine::StateMachine;
+pub use machine::accounts::AccountMemory;
 pub use machine::restore::{PAUSE_MIN_NS, Restore};
 pub use machine::restored_holders::{DATE_ERROR_NS, age_ns};
 pub use machine::snapshot::{Decoder, Frozen, SnapshotError};
 pub use members::{DecommissionOutcome, Members};
+pub use policy::accounts::AccountOptions;
 pub use policy::addresses::{AddressKey, ClientAddress, Network};
 pub use policy::calendar::{Bounds, Calendar, Period};
 pub use policy::conditions::outranks;
+pub use policy::costs::Costs;
 pub use policy::long_value;
 pub use policy::quota_override::{LimitValues, Misfit, Overridden, OverrideId, QuotaOverride};
 pub use policy::request::{Descriptor, GivenLimit, Request};
@@ -73,6 +82,7 @@ pub use policy::{
 };
 pub use policy::{calendar, leases};
 pub use smallvec::SmallVec;
+pub use tables::accounts::{EVENTS_BYTES_MAX, NAMESPACE_EVENTS_BYTES_MAX};
 pub use tables::keyspaces::Keyspace;
 pub use tables::matcher::{AppliedOverride, Matched, Miss, Rules};
 pub use tables::override_table::{Digest, OverrideFilter, OverrideTable, StoredOverride};

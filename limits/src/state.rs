@@ -20,6 +20,7 @@ use crate::log::sessions::Sessions;
 use crate::members::Members;
 use crate::policy::Policy;
 use crate::policy::staging::Staging;
+use crate::tables::accounts::{AccountClock, AccountRegister, Events};
 use crate::tables::counters::Counters;
 use crate::tables::keyspaces::KeyspaceTable;
 use crate::tables::override_table::{Moment, OverrideTable};
@@ -47,6 +48,8 @@ pub(crate) struct ReplicatedState {
     pub reservations: ReservationTable,
     pub slot_queues: SlotQueues,
     pub counters: Counters,
+    pub register: AccountRegister,
+    pub events: Events,
     pub keyspaces: Arc<KeyspaceTable>,
     pub origin: Option<Origin>,
     /// See [`StateMachine::awaits_age`](crate::StateMachine::awaits_age).
@@ -122,6 +125,7 @@ impl ReplicatedState {
             table,
             overrides: &self.overrides,
             counters,
+            register: &self.register,
             reservations,
             queues,
             locks,
@@ -130,6 +134,10 @@ impl ReplicatedState {
             forgoes_overdraft: false,
             counters_max,
         }
+    }
+
+    pub fn account_clock(&self) -> AccountClock<'_> {
+        self.decision_context(self.now).account_clock()
     }
 
     pub fn hash(&self) -> u128 {
@@ -164,6 +172,8 @@ impl ReplicatedState {
         if self.level.has_snapshot_version_4() {
             hasher.write(&codec::encode(&self.table.edits()));
             hasher.write(&codec::encode(&(self.awaits_age, self.locks.restored(), self.reservations.restored())));
+            hasher.write(&codec::encode(&(self.table.books(), &self.register, self.reservations.spendings())));
+            self.events.hash(&mut hasher);
         }
         hasher.write_u64(self.counters.len());
         HashOfRest { hasher, cursor: self.counters.cursor }

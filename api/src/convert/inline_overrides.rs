@@ -40,7 +40,7 @@ pub(super) fn overrides(
         check_limits_or_exempt(&path, !spec.limits.is_empty(), spec.exempt, errors);
         let limits =
             if spec.exempt { Vec::new() } else { override_limits(&path, &spec.limits, limit_specs, limits, errors) };
-        parsed.push(Override { matches, limits });
+        parsed.push(Override { matches, limits, priority: 0 });
     }
     parsed
 }

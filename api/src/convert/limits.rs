@@ -48,7 +48,7 @@ fn limit(path: &str, spec: &LimitSpec, errors: &mut Errors) -> Option<Limit> {
     };
     let (limit, window_ns) = (limit?, window_ns?);
     let burst = burst(path, algorithm, spec.burst, limit, limit, errors)?;
-    Some(Limit { name: spec.name.clone(), algorithm, limit, window_ns, burst, calendar })
+    Some(Limit { name: spec.name.clone(), algorithm, limit, window_ns, burst, calendar, soft: false, unit: None })
 }
 
 /// The `window`, or the `holdTimeout` of a limit on slots.

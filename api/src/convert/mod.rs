@@ -60,6 +60,7 @@ impl TryFrom<&PolicyDocument> for Policy {
                 consistency: spec.consistency,
                 addresses,
                 keep_use_ns: spec.keep_use_for.map(Duration::as_nanos),
+                accounts: None,
             },
         })
     }

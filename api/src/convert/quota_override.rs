@@ -38,7 +38,7 @@ impl TryFrom<&OverrideDocument> for QuotaOverride {
         let limits = all_values(&spec.limits, &mut errors);
         let expires_at = spec.expires_at.as_deref().and_then(|text| expiry(text, &mut errors));
         errors.finish()?;
-        Ok(Self { name, policy, matches, limits, expires_at })
+        Ok(Self { name, policy, matches, limits, expires_at, priority: 0 })
     }
 }
 
@@ -70,7 +70,7 @@ fn values(path: &str, spec: &ObjectLimit, errors: &mut Errors) -> LimitValues {
         spec.burst.and_then(|given| burst(path, Algorithm::TokenBucket, Some(given), 0, limit.unwrap_or(1), errors));
     let time_zone = spec.time_zone.as_deref().and_then(|zone| time_zone(path, zone, errors));
     let starts_on = spec.starts_on.and_then(|day| starts_on(path, Period::Month, day, errors));
-    LimitValues { name: spec.name.clone(), limit, burst, time_zone, starts_on }
+    LimitValues { name: spec.name.clone(), limit, burst, time_zone, starts_on, soft: None }
 }
 
 fn expiry(text: &str, errors: &mut Errors) -> Option<Date> {

@@ -33,7 +33,16 @@ fn repeated(count: usize, item: impl Fn(usize) -> String) -> String {
 }
 
 fn limit_of(name: &str, algorithm: quorate_limits::Algorithm, limit: u64, window_s: u64, burst: u64) -> Limit {
-    Limit { name: name.to_owned(), algorithm, limit, window_ns: window_s * 1_000_000_000, burst, calendar: None }
+    Limit {
+        name: name.to_owned(),
+        algorithm,
+        limit,
+        window_ns: window_s * 1_000_000_000,
+        burst,
+        calendar: None,
+        soft: false,
+        unit: None,
+    }
 }
 
 #[test]
@@ -402,6 +411,8 @@ fn limit_and_others() -> impl Strategy<Value = (Limit, Vec<Limit>)> {
                     window_ns,
                     burst,
                     calendar: None,
+                    soft: false,
+                    unit: None,
                 };
                 let limits: Vec<_> = all.into_iter().map(with).collect();
                 (limits[0].clone(), limits)
@@ -429,6 +440,7 @@ fn policy() -> impl Strategy<Value = Policy> {
                     .map(|(matches, picks)| Override {
                         matches,
                         limits: limits.iter().zip(picks).map(|((_, others), pick)| others[pick].clone()).collect(),
+                        priority: 0,
                     })
                     .collect();
                 overrides.dedup_by_key(|o| sorted(&o.matches));

@@ -43,7 +43,7 @@ fn admitted_within(limit: &Limit, span_ns: u64) -> u128 {
         Algorithm::FixedWindow => hits * (span.div_ceil(window) + 1),
         // Some periods are also shorter than their nominal length.
         Algorithm::CalendarWindow => hits * (span.div_ceil(window) + 2),
-        Algorithm::Concurrency => u128::MAX,
+        Algorithm::Concurrency | Algorithm::Balance => u128::MAX,
     }
 }
 

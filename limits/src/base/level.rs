@@ -44,6 +44,9 @@ pub const KEYSPACES: u32 = 3;
 /// No client affects the answers of another, and a restore revives no lock or slot. Snapshots have version 4.
 pub const ISOLATION: u32 = 4;
 
+/// Costs in units, reports, soft limits, balances, priorities of overrides, accounts and their events.
+pub const ACCOUNTS: u32 = 4;
+
 /// The highest level that this release can apply.
 pub const LATEST: u32 = ISOLATION;
 
@@ -426,5 +429,20 @@ impl Level {
     #[inline]
     pub const fn has_snapshot_version_4(self) -> bool {
         self.0 >= ISOLATION
+    }
+}
+
+/// Level 4: accounts.
+impl Level {
+    /// Requests can have costs or be reports, and accounts can be adjusted.
+    #[inline]
+    pub const fn has_accounts(self) -> bool {
+        self.0 >= ACCOUNTS
+    }
+
+    /// The state of a calendar window says how much is used. Before, it only said how much is left.
+    #[inline]
+    pub const fn reports_used(self) -> bool {
+        self.0 >= ACCOUNTS
     }
 }

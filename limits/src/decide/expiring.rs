@@ -21,11 +21,14 @@ impl DecisionContext<'_> {
             let overridden = if expires_in_ns.is_some() { now.after_expiry } else { now.overridden };
             let later = Charge { resolved: Resolved { overridden, ..now.clone() }, ..charge.clone() };
             let is_exempt = self.overrides.stated_limits(row, overridden).is_some_and(|limits| limits.is_empty());
-            let on_hits =
-                self.limits_of(row, &later).filter(|(it, _)| !is_exempt && it.algorithm != Algorithm::Concurrency);
+            let on_hits = self
+                .limits_of(row, &later)
+                .enumerate()
+                .filter(|(_, (it, _))| !is_exempt && it.algorithm != Algorithm::Concurrency);
             // Also for other charges, whose hits count if they share the counter.
-            let later_ns =
-                on_hits.map(|(it, id)| self.charge_hits(row, &later, &it, id, true, &mut writes).retry_ns).max();
+            let later_ns = on_hits
+                .map(|(at, (it, id))| self.charge_hits((row, &later), (&it, at, id), true, &mut writes).retry_ns)
+                .max();
             for ((limit, _), state) in self.limits_of(row, charge).zip(states.by_ref()) {
                 if let Some(expires_in_ns) = expires_in_ns.filter(|it| *it <= state.retry_ns)
                     && limit.algorithm != Algorithm::Concurrency

@@ -3,25 +3,18 @@
 use std::borrow::Cow;
 
 use super::DecisionContext;
+use super::demand::{Admission, Demand};
 use super::writes::{Write, Writes};
 use crate::base::time::ClusterTime;
+use crate::log::accounts::TOTAL_MAX;
 use crate::log::command::{Charge, CounterId};
-use crate::log::outcome::LimitState;
+use crate::log::outcome::{LimitState, Total};
 use crate::policy::{Limit, Overdraft, PolicyId};
 use crate::tables::algorithm::calendar_window::OpenWindow;
 use crate::tables::algorithm::{self, CounterValue, Evaluation, legacy};
 use crate::tables::counters::Label;
 use crate::tables::policy_table::PolicyRow;
 use crate::tables::views;
-
-/// How a counter takes the hits of a request.
-#[derive(Clone, Copy)]
-enum Admission {
-    /// By the policy's rule.
-    Checked(Overdraft),
-    /// The counter is that of another view, which does not apply to this request but sees its hits.
-    Unchecked,
-}
 
 impl DecisionContext<'_> {
     /// The views that have counters of their own, for a request that has this limit.
@@ -57,27 +50,25 @@ impl DecisionContext<'_> {
     /// The open window of a calendar limit for a charge; `None` for any other limit.
     pub fn open_window(&self, charge: &Charge, limit: &Limit, counter: Option<&CounterValue>) -> Option<OpenWindow> {
         limit.calendar.as_ref()?;
-        let calendars = self.table.row(charge.policy)?.policy.limits.iter().filter(|it| it.calendar.is_some());
-        let bounds = calendars.zip(&charge.resolved.periods).find(|(it, _)| it.name == limit.name);
-        OpenWindow::of(counter, limit, bounds.map(|(_, bounds)| *bounds), (self.now, self.date, self.level))
+        let bounds = charge.period_of(&self.table.row(charge.policy)?.policy, limit);
+        OpenWindow::of(counter, limit, bounds, (self.now, self.date, self.level))
     }
 
-    /// Evaluates one charge on one limit, after the earlier charges of the request, and records the writes.
+    /// Evaluates one charge on one limit, after the earlier charges of the request, and records the writes. The limit comes
+    /// with its position in the policy, and its counter.
     pub(super) fn charge_hits(
         &self,
-        row: &PolicyRow,
-        charge: &Charge,
-        limit: &Limit,
-        id: CounterId,
+        (row, charge): (&PolicyRow, &Charge),
+        (limit, at, id): (&Limit, usize, CounterId),
         may_repeat: bool,
         writes: &mut Writes,
     ) -> LimitState {
-        let overdraft = if self.forgoes_overdraft { Overdraft::Deny } else { row.policy.options.overdraft };
-        let (policy, checked) = (charge.policy, Admission::Checked(overdraft));
+        let (policy, demand @ Demand { hits, admission: checked }) =
+            (charge.policy, self.demand(row, charge, limit, at));
         if self.level.has_variants() && limit.has_variants() {
             let stored = self.counters.get_labelled(id, policy);
             if self.stays_plain(row, charge, stored.as_ref()) && (!may_repeat || writes.get(id).is_none()) {
-                let ((value, label), algorithm, hits) = (stored.unzip(), limit.algorithm, charge.hits);
+                let ((value, label), algorithm) = (stored.unzip(), limit.algorithm);
                 let label = label.filter(|label| *label != Label::default()).unwrap_or_else(|| self.label(limit));
                 let (Evaluation { charged, limit_state }, forgiven) =
                     self.evaluate(value.as_ref(), checked, (limit, &[]), (id, policy), hits);
@@ -87,11 +78,16 @@ impl DecisionContext<'_> {
                 return limit_state;
             }
             if let Some(site) = self.site((id, policy), limit) {
-                return self.charge_variants(&site, (charge, limit, overdraft), may_repeat, writes);
+                return self.charge_variants(&site, (charge, limit, demand), may_repeat, writes);
             }
         }
+        if !row.books.is_empty()
+            && let Some(state) = self.charge_account((row, charge), (limit, id), demand, may_repeat, writes)
+        {
+            return state;
+        }
         let (earlier, label) = (writes.get(id).map_or(0, |write| write.hits), self.label(limit));
-        let (hits, shared, views) = (charge.hits.saturating_add(earlier), id, &*self.views(row, limit));
+        let (hits, shared, views) = (hits.saturating_add(earlier), id, &*self.views(row, limit));
         let write = |id: CounterId, limit: &Limit, admission: Admission, writes: &mut Writes| {
             let sharing = if id == shared { views } else { &[] };
             let value = self.counters.get(id, policy);
@@ -115,6 +111,7 @@ impl DecisionContext<'_> {
             } else if writes.get(id).is_some()
                 || algorithm::used(self.counters.get(id, policy).as_ref(), self.now, view) > 0
             {
+                // That view does not apply to this request, but sees its hits.
                 write(id, view, Admission::Unchecked, writes);
             }
         }
@@ -135,6 +132,9 @@ impl DecisionContext<'_> {
     ) -> LimitState {
         if let Some(site) = self.site((id, charge.policy), limit) {
             return self.variants_state(&site, (charge, limit), writes);
+        }
+        if let Some(state) = self.account_state(charge, limit, id, writes) {
+            return state;
         }
         let read = |id: CounterId| {
             let written = writes.and_then(|writes| writes.get(id)?.charged.clone());
@@ -157,9 +157,12 @@ impl DecisionContext<'_> {
     ) -> Evaluation {
         let (Evaluation { charged, limit_state }, _) =
             self.evaluate(window.counter.as_ref(), admission, (&window.limit, &[]), id, hits);
+        let used =
+            algorithm::used(charged.as_ref().or(window.counter.as_ref()), self.now, &window.limit).min(TOTAL_MAX);
+        let total = if self.level.reports_used() { Total::OfWindow { used } } else { Total::Unknown };
         Evaluation {
             charged: charged.map(|counter| window.stored(&counter)),
-            limit_state: window.reported(limit_state),
+            limit_state: LimitState { total, ..window.reported(limit_state) },
         }
     }
 

@@ -1,5 +1,7 @@
 //! Decides a request over several counters: either all charges are made or none.
 
+mod accounts;
+mod demand;
 mod expiring;
 mod hits;
 mod outdated;
@@ -14,6 +16,7 @@ use std::collections::BTreeSet;
 
 use smallvec::SmallVec;
 
+pub(crate) use self::accounts::OpenAccount;
 pub(crate) use self::variants::applied;
 pub(crate) use self::writes::Writes;
 use crate::base::date::ClusterDate;
@@ -24,6 +27,7 @@ use crate::locks::Locks;
 use crate::log::command::{Charge, CounterId, Reserve};
 use crate::log::outcome::{Decision, LimitState, Outcome};
 use crate::policy::{Algorithm, Enforcement, Limit, PolicyId};
+use crate::tables::accounts::AccountRegister;
 use crate::tables::counters::Counters;
 use crate::tables::override_table::OverrideTable;
 use crate::tables::policy_table::{PolicyRow, PolicyTable};
@@ -38,6 +42,7 @@ pub(crate) struct DecisionContext<'a> {
     pub table: &'a PolicyTable,
     pub overrides: &'a OverrideTable,
     pub counters: &'a Counters,
+    pub register: &'a AccountRegister,
     pub reservations: &'a ReservationTable,
     pub queues: &'a SlotQueues,
     pub locks: &'a Locks,
@@ -71,12 +76,12 @@ impl DecisionContext<'_> {
             }
             let may_repeat = charges.len() > 1
                 || (!self.level.has_variants() && (row.has_views() || charge.resolved.overrides_revision > 0));
-            for (limit, id) in self.limits_of(row, charge) {
+            for (at, (limit, id)) in self.limits_of(row, charge).enumerate() {
                 step_count::add();
                 let limit_state = if limit.algorithm == Algorithm::Concurrency {
                     self.take_slots(charge, &limit, id, may_repeat, writes)
                 } else {
-                    self.charge_hits(row, charge, &limit, id, may_repeat, writes)
+                    self.charge_hits((row, charge), (&limit, at, id), may_repeat, writes)
                 };
                 limits.push(limit_state);
                 denied |= limit_state.exceeded && !shadow;
@@ -93,15 +98,17 @@ impl DecisionContext<'_> {
         }
         // Most requests charge all their policies, and need no more memory.
         if !uncharged.is_empty() || writes.list.iter().any(|write| write.growth() > 0) {
-            // A shadow policy that would have denied the request is not charged, as if it were enforced.
-            writes.drop_policies(&uncharged);
-            if let Some(policy) = self.find_full(charges, writes, &mut uncharged) {
+            // A shadow policy that would have denied the request is not charged, as if it were enforced. Its accounts are.
+            writes.drop_policies(&uncharged, true);
+            let mut full = BTreeSet::new();
+            if let Some(policy) = self.find_full(charges, writes, &mut full) {
                 writes.clear();
                 return Outcome::CountersFull(policy);
             }
+            writes.drop_policies(&full, false);
+            uncharged.append(&mut full);
         }
         if !uncharged.is_empty() {
-            writes.drop_policies(&uncharged);
             self.restate_uncharged(charges, &mut limits, |policy| uncharged.contains(&policy));
         }
         if self.level.reports_limits_after_request() && writes.list.iter().any(|write| write.repeated) {
@@ -169,7 +176,7 @@ impl DecisionContext<'_> {
         }
     }
 
-    fn state_after(&self, charge: &Charge, limit: &Limit, id: CounterId, writes: Option<&Writes>) -> LimitState {
+    pub fn state_after(&self, charge: &Charge, limit: &Limit, id: CounterId, writes: Option<&Writes>) -> LimitState {
         if limit.algorithm != Algorithm::Concurrency {
             return self.hits_state(charge, limit, id, writes);
         }
@@ -197,8 +204,9 @@ pub(crate) fn enforced<'a>(
 /// The fewest hits that an enforced limit has left.
 pub(crate) fn left(context: &DecisionContext<'_>, charges: &[Charge], decision: &Decision) -> i64 {
     let left = enforced(context, charges, decision).filter_map(|(limit, _, state)| match limit.algorithm {
-        // Fewer hits take as many slots.
+        // Fewer hits take as many slots, and cost as much.
         Algorithm::Concurrency => state.exceeded.then_some(0),
+        _ if limit.unit.is_some() || limit.soft => state.exceeded.then_some(0),
         _ => Some(i64::try_from(state.remaining).unwrap_or(i64::MAX)),
     });
     left.min().unwrap_or(0)

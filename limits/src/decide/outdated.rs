@@ -1,6 +1,7 @@
 //! Verifies what a node has matched: the policies, the overrides and the periods must still be those of the log.
 
 use super::DecisionContext;
+use crate::log::accounts::Adjust;
 use crate::log::command::Charge;
 use crate::log::outcome::Outcome;
 use crate::policy::Enforcement;
@@ -25,6 +26,14 @@ impl DecisionContext<'_> {
         })
     }
 
+    /// The same for an adjustment. Its policy may be disabled, and it waits for the date in any policy.
+    pub fn outdated_adjustment(&self, Adjust { revision, charge, .. }: &Adjust) -> Option<Outcome> {
+        let row = self.table.row(charge.policy).filter(|row| row.domain_revision == *revision);
+        let Some(row) = row.filter(|_| !self.table.is_kept(charge.policy)) else { return Some(Outcome::Rematch) };
+        let without_date = || self.awaits_date(row, charge).then_some(Outcome::OtherDate(None));
+        self.other_override(row, charge).or_else(without_date).or_else(|| self.other_date(row, charge))
+    }
+
     fn other_override(&self, row: &PolicyRow, charge: &Charge) -> Option<Outcome> {
         let changed = || Some(Outcome::OverridesChanged { revision: self.overrides.revision() });
         if charge.resolved.overrides_revision < self.overrides.revision_of(row) {
@@ -44,7 +53,8 @@ impl DecisionContext<'_> {
 
     fn other_date(&self, row: &PolicyRow, charge: &Charge) -> Option<Outcome> {
         if self.awaits_date(row, charge) {
-            return (row.policy.enforcement != Enforcement::Shadow).then_some(Outcome::OtherDate(None));
+            return (row.policy.enforcement != Enforcement::Shadow || charge.is_report())
+                .then_some(Outcome::OtherDate(None));
         }
         if row.calendars == 0 || charge.counters.is_empty() {
             return None;
@@ -55,7 +65,7 @@ impl DecisionContext<'_> {
     }
 
     /// Whether a charge depends on the date, and there is no confirmed one: its period is unknown, or its override may have
-    /// expired. An enforced policy then waits, and a shadow policy is not charged.
+    /// expired. An enforced policy then waits, like a report. Of a shadow policy only the accounts are charged.
     pub(super) fn awaits_date(&self, row: &PolicyRow, charge: &Charge) -> bool {
         let expires = || match charge.resolved.overridden {
             Overridden::Object(id) => self.overrides.in_force_for(row, id).is_some_and(|it| it.expires_at.is_some()),

@@ -9,12 +9,14 @@ use super::writes::Writes;
 use crate::base::key_positions::KeyPositions;
 use crate::log::command::{Charge, CounterId};
 use crate::policy::{Enforcement, PolicyId};
+use crate::tables::accounts::Account;
 use crate::tables::algorithm::CounterValue;
 use crate::tables::counters::{Label, PolicyWeight};
 
 impl DecisionContext<'_> {
     /// Returns a policy whose share is too full for the new counters that it needs. A shadow policy with a full share
-    /// is not charged instead, because it must not deny a request. Clients that the policy already counts may grow
+    /// is not charged instead, because it must not deny a request; only a report, which is never denied, is refused then.
+    /// A client with an account has paid for its counters in advance. Other clients that the policy already counts may grow
     /// beyond the share: first their bins are merged, and only at the [hard limit](Self::hard_room) are they refused.
     pub(super) fn find_full(
         &self,
@@ -42,7 +44,12 @@ impl DecisionContext<'_> {
         }
         let mut room = self.counters_max.saturating_sub(self.counters.weight());
         let (mut squeezed, mut new_clients, mut least_growth) = (BTreeSet::new(), None, None);
+        let prepaid = self.prepaid_policies(charges);
         for CounterDemand { policy, new, growth } in needs {
+            if prepaid.get(&policy) == Some(&true) {
+                squeezed.extend(self.is_far_beyond_share(policy, new + growth).then_some(policy));
+                continue;
+            }
             let left = room.min(self.share_left(policy));
             let mut is_counted = || {
                 let new_clients = new_clients.get_or_insert_with(|| self.new_clients(charges, writes));
@@ -64,7 +71,9 @@ impl DecisionContext<'_> {
             if needed <= most {
                 room -= needed;
                 squeezed.extend((needed < new + growth).then_some(policy));
-            } else if self.table.row(policy).is_some_and(|row| row.policy.enforcement == Enforcement::Shadow) {
+            } else if self.table.row(policy).is_some_and(|row| row.policy.enforcement == Enforcement::Shadow)
+                && !charges.first().is_some_and(Charge::is_report)
+            {
                 uncharged.insert(policy);
             } else {
                 return Some(policy);
@@ -72,6 +81,19 @@ impl DecisionContext<'_> {
         }
         writes.squeeze(&squeezed);
         None
+    }
+
+    /// For each policy with accounts, whether all clients of the request have one.
+    fn prepaid_policies(&self, charges: &[Charge]) -> BTreeMap<PolicyId, bool> {
+        let mut policies = BTreeMap::new();
+        for Charge { policy, counters, .. } in charges.iter().filter(|charge| !charge.counters.is_empty()) {
+            let Some(row) = self.table.row(*policy).filter(|row| !row.books.is_empty()) else { continue };
+            let account = |id: &CounterId| {
+                Account::read(*id, &self.counters.get(*id, *policy)?, &row.books, self.account_clock())
+            };
+            *policies.entry(*policy).or_insert(true) &= counters.iter().any(|id| account(id).is_some());
+        }
+        policies
     }
 
     /// For each policy, the weight of the new counters of those clients that have neither a counter nor a slot in it yet.

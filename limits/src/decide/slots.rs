@@ -29,7 +29,7 @@ impl DecisionContext<'_> {
         let earlier = writes.get(id).map_or(0, |write| write.hits.unsigned_abs());
         let (wanted, taken) = match self.reserve {
             Some(Reserve { slots, .. }) => (earlier + slots, earlier + slots),
-            None => (u64::from(charge.hits > 0), 0),
+            None => (u64::from(charge.hits > 0 && !charge.is_report()), 0),
         };
         let pause_ns = if self.reserve.is_some() { self.locks.pause().left_ns(self.now) } else { 0 };
         let (state, taken) = if pause_ns == 0 && wanted <= self.free_slots(id, limit) {

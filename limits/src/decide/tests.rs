@@ -239,6 +239,7 @@ fn override_applies_to_what_was_used_without_it() {
     let over = Override {
         matches: vec![crate::KeyMatch { key: "plan".to_owned(), value: crate::ValueMatch::Exact("gold".to_owned()) }],
         limits: vec![limit("minute", Algorithm::FixedWindow, 100, 60 * SECOND)],
+        priority: 0,
     };
     let mut world = World::new(vec![Policy { overrides: vec![over], ..with_limit("p", 10) }]);
     world.decide(&client("a", 4));
@@ -406,6 +407,7 @@ fn counter_lives_as_long_as_the_longest_override_needs_it() {
     let on = |key: &str, limit: Limit| Override {
         matches: vec![crate::KeyMatch { key: key.to_owned(), value: crate::ValueMatch::Any }],
         limits: vec![limit],
+        priority: 0,
     };
     let overrides = vec![on("slow", long), on("quick", short)];
     let mut world = World::new(vec![Policy { overrides, ..with_limit("p", 5) }]);

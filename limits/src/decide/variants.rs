@@ -3,6 +3,7 @@
 use smallvec::SmallVec;
 
 use super::DecisionContext;
+use super::demand::{Admission, Demand};
 use super::writes::{SharedCounter, Write, Writes};
 use crate::base::time::ClusterTime;
 use crate::log::command::{Charge, CounterId};
@@ -40,7 +41,7 @@ impl<'a> DecisionContext<'a> {
     pub(super) fn charge_variants(
         &self,
         site: &CounterSite<'_>,
-        (charge, limit, overdraft): (&Charge, &Limit, Overdraft),
+        (charge, limit, demand): (&Charge, &Limit, Demand),
         may_repeat: bool,
         writes: &mut Writes,
     ) -> LimitState {
@@ -50,11 +51,15 @@ impl<'a> DecisionContext<'a> {
             Some(shared) => shared.limits,
             None => earlier.map(|_| Applied::new(site.plain, false)).into_iter().collect(),
         };
-        let (hits, mut variants) = (charge.hits.saturating_add(earlier.unwrap_or(0)), site.load(&applied, self.now));
+        let (hits, mut variants) = (demand.hits.saturating_add(earlier.unwrap_or(0)), site.load(&applied, self.now));
         limits.retain(|other| other.limit.terms() != limit.terms() || other.is_overridden != applied.is_overridden);
         limits.push(applied);
-        // With an overdraft it is denied only when nothing is left, and then even with 0 hits.
-        let mut state = variants.state(limit, if overdraft == Overdraft::Allow && hits >= 0 { 1 } else { hits });
+        let needed = match demand.admission {
+            Admission::Checked(Overdraft::Allow) if hits >= 0 => 1,
+            Admission::Checked(_) => hits,
+            Admission::Unchecked => hits.min(0),
+        };
+        let mut state = variants.state(limit, needed);
         let (mut stored, mut forgiven, amount) = (None, 0, hits.unsigned_abs());
         if !state.exceeded && (hits > 0 || (hits < 0 && !variants.is_empty())) {
             if hits > 0 {

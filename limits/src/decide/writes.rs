@@ -8,7 +8,8 @@ use crate::base::key_positions::KeyPositions;
 use crate::base::step_count;
 use crate::log::command::CounterId;
 use crate::policy::{Algorithm, PolicyId};
-use crate::tables::algorithm::CounterValue;
+use crate::tables::accounts::PeriodId;
+use crate::tables::algorithm::{CounterLayout, CounterValue};
 use crate::tables::counters::{Counters, Label};
 use crate::tables::variants::{self, Applied};
 
@@ -49,6 +50,15 @@ pub(super) struct SharedCounter {
     pub views: SmallVec<[CounterId; 2]>,
 }
 
+/// What must follow the writes of accounts.
+#[derive(Debug, Default)]
+pub(crate) struct AccountWrites {
+    /// Whether one of them is new.
+    pub has_new: bool,
+    /// The periods that may have reached a threshold.
+    pub announced: Vec<(PolicyId, CounterId, PeriodId)>,
+}
+
 /// Above this capacity, the list's memory is freed after the decision.
 const WRITES_KEPT: usize = 4096;
 
@@ -61,6 +71,9 @@ pub(crate) struct Writes {
     pub(super) shared: BTreeMap<CounterId, SharedCounter>,
     /// Whether counters had to merge bins because they could not grow.
     pub squeezed: bool,
+    pub accounts: AccountWrites,
+    /// The shadow policies that are not charged after all.
+    pub dropped: BTreeSet<PolicyId>,
 }
 
 impl Writes {
@@ -71,6 +84,11 @@ impl Writes {
         if !self.shared.is_empty() {
             self.shared.clear();
         }
+        if !self.dropped.is_empty() {
+            self.dropped.clear();
+        }
+        self.accounts.has_new = false;
+        self.accounts.announced.clear();
     }
 
     /// Makes the changes, and removes the writes.
@@ -145,11 +163,19 @@ impl Writes {
         self.squeezed = !policies.is_empty();
     }
 
-    /// Leaves all counters of these policies unchanged.
-    pub(super) fn drop_policies(&mut self, policies: &BTreeSet<PolicyId>) {
+    /// Leaves all counters of these policies unchanged, or all but their accounts.
+    pub(super) fn drop_policies(&mut self, policies: &BTreeSet<PolicyId>, spares_accounts: bool) {
+        if policies.is_empty() {
+            return;
+        }
+        self.dropped.extend(policies);
         for write in self.list.iter_mut().filter(|write| policies.contains(&write.policy)) {
             step_count::add();
-            (write.charged, write.hits) = (None, 0);
+            if !spares_accounts
+                || !write.charged.as_ref().is_some_and(|it| matches!(it.layout, CounterLayout::Account(_)))
+            {
+                (write.charged, write.hits) = (None, 0);
+            }
         }
     }
 }

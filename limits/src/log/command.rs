@@ -13,10 +13,13 @@ use crate::base::small_vec;
 use crate::base::time::ClusterTime;
 use crate::client_names::ClientNameCommand;
 use crate::locks::LockCommand;
+use crate::log::accounts::AccountCommand;
 pub use crate::log::counter_id::CounterId;
 use crate::log::keys::KeyCommand;
 use crate::log::overrides::OverrideChange;
 use crate::log::resolved::Resolved;
+use crate::policy::calendar::Bounds;
+use crate::policy::costs::Costs;
 use crate::policy::request::GivenLimit;
 use crate::policy::staging::StagingCommand;
 use crate::policy::{Limit, Owner, Policy, PolicyId, PolicyName};
@@ -136,6 +139,8 @@ pub enum Command {
     ChangeOverrides(OverrideChange),
     /// Needs [`KEYSPACES`](crate::base::level::KEYSPACES).
     Key(KeyCommand),
+    /// Needs [`ACCOUNTS`](crate::base::level::ACCOUNTS).
+    Account(AccountCommand),
 }
 
 /// The id of a reservation: random, made by the node that received the request.
@@ -180,6 +185,12 @@ pub enum ReservationCommand {
     ReturnLease {
         reservation: ReservationId,
         used: u64,
+    },
+    /// Like `Settle`. What it does not name stays as it was reserved. Needs [`ACCOUNTS`](crate::base::level::ACCOUNTS).
+    SettleCosts {
+        reservation: ReservationId,
+        hits: Option<u64>,
+        costs: Costs,
     },
 }
 
@@ -242,6 +253,46 @@ pub struct Charge {
 }
 
 impl Charge {
+    /// What it charges to the limit at this position in its policy: its hits, or its cost in the limit's unit.
+    #[inline]
+    pub fn amount(&self, limit: &Limit, at: usize) -> i64 {
+        if limit.unit.is_none() {
+            self.hits
+        } else {
+            self.costs().get(at).map_or(0, |cost| Limit::LIMIT_MAX.min(*cost).cast_signed())
+        }
+    }
+
+    fn costs(&self) -> &[u64] {
+        self.resolved.spending.as_ref().map_or(&[], |spending| &spending.costs)
+    }
+
+    /// Whether its request names a cost, even 0 or one in a unit that the policy does not have.
+    pub(crate) fn names_costs(&self) -> bool {
+        !self.costs().is_empty()
+    }
+
+    /// Whether a limit of its policy gets a cost above 0.
+    pub fn has_cost(&self) -> bool {
+        self.costs().iter().any(|cost| *cost > 0)
+    }
+
+    #[inline]
+    pub fn is_report(&self) -> bool {
+        self.resolved.spending.as_ref().is_some_and(|spending| spending.is_report)
+    }
+
+    /// Whether any limit of its policy gets more than 0.
+    pub(crate) fn spends_in(&self, policy: &Policy) -> bool {
+        self.has_cost() || (self.hits > 0 && policy.limits.iter().any(|limit| limit.unit.is_none()))
+    }
+
+    /// The present period of one of its policy's calendar limits.
+    pub(crate) fn period_of(&self, policy: &Policy, limit: &Limit) -> Option<Bounds> {
+        let calendars = policy.limits.iter().filter(|it| it.calendar.is_some());
+        calendars.zip(&self.resolved.periods).find(|(it, _)| it.name == limit.name).map(|(_, bounds)| *bounds)
+    }
+
     /// A limit of the charge's policy, with the number that the request itself sets, if there is one.
     pub fn effective_limit<'a>(&self, limit: &'a Limit) -> Cow<'a, Limit> {
         self.counted_limit(limit, limit)

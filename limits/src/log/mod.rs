@@ -1,5 +1,6 @@
 //! The content of the log and its results: commands, outcomes, their encoding, and the sessions that make a part count once.
 
+pub mod accounts;
 pub mod command;
 mod counter_id;
 pub mod encoded;
@@ -8,3 +9,4 @@ pub mod outcome;
 pub mod overrides;
 pub mod resolved;
 pub mod sessions;
+pub mod spending;

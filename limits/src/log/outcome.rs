@@ -9,6 +9,7 @@ use crate::base::date::Date;
 use crate::base::small_vec;
 use crate::client_names::ClientNameOutcome;
 use crate::locks::LockOutcome;
+use crate::log::accounts::AccountOutcome;
 use crate::log::command::{ReservationId, Run};
 use crate::log::keys::KeyReply;
 use crate::log::overrides::OverrideOutcome;
@@ -61,6 +62,7 @@ pub enum Outcome {
     /// The request's periods do not contain this date, or the cluster has no confirmed date. Nothing was charged.
     OtherDate(Option<Date>),
     Key(KeyReply),
+    Account(AccountOutcome),
 }
 
 /// The maximum number of counters after a command that sets it.
@@ -88,7 +90,8 @@ try_from_outcome!(
     Reservation(ReservationOutcome),
     CountersMax(CountersMax),
     Overrides(OverrideOutcome),
-    Key(KeyReply)
+    Key(KeyReply),
+    Account(AccountOutcome)
 );
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -130,6 +133,8 @@ pub enum ReservationOutcome {
     /// The answer to a request whose idempotency key was admitted before. Needs
     /// [`EXACT_COMBINATIONS`](crate::base::level::EXACT_COMBINATIONS).
     Repeated(Box<Repeated>),
+    /// In place of `Settled`, if the reservation or its settlement has costs.
+    SettledCosts(Arc<SettledCosts>),
 }
 
 /// A first answer, with everything that is needed to render it although the policies may have changed.
@@ -191,6 +196,42 @@ pub struct Settled {
     pub overdrawn: u64,
 }
 
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SettledCosts {
+    pub hits: Settled,
+    /// For each unit of the reservation's limits, by name.
+    pub costs: Vec<(Arc<str>, Settled)>,
+    /// The units that the settlement names, and that none of these limits has.
+    pub unused: Vec<String>,
+}
+
+/// What counts against a `CalendarWindow` or a `Balance`. It includes reservations, and does not stop at the limit.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Total {
+    /// For other limits, and below [`ACCOUNTS`](crate::base::level::ACCOUNTS).
+    #[default]
+    Unknown,
+    OfWindow {
+        used: u64,
+    },
+    OfAccount {
+        used: u64,
+        /// `limit + granted`, and at least 0.
+        allowance: u64,
+        /// Whether the request's refund, reset or own limit had no effect, because only adjustments correct an account.
+        is_skipped: bool,
+    },
+}
+
+impl Total {
+    pub fn used(self) -> Option<u64> {
+        match self {
+            Self::Unknown => None,
+            Self::OfWindow { used } | Self::OfAccount { used, .. } => Some(used),
+        }
+    }
+}
+
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "StoredLimitState", into = "StoredLimitState")]
 pub struct LimitState {
@@ -204,6 +245,7 @@ pub struct LimitState {
     pub exceeded: bool,
     /// The end of a calendar window in minutes since 1970, which fits into the padding; 0 for other limits.
     pub end_minute: u32,
+    pub total: Total,
 }
 
 impl LimitState {
@@ -237,11 +279,13 @@ enum StoredVerdict {
     Fits,
     Exceeded,
     OfCalendar(bool, u32),
+    WithTotal(bool, u32, Total),
 }
 
 impl From<LimitState> for StoredLimitState {
-    fn from(LimitState { remaining, reset_ns, retry_ns, exceeded, end_minute }: LimitState) -> Self {
+    fn from(LimitState { remaining, reset_ns, retry_ns, exceeded, end_minute, total }: LimitState) -> Self {
         let verdict = match (exceeded, end_minute) {
+            _ if total != Total::Unknown => StoredVerdict::WithTotal(exceeded, end_minute, total),
             (false, 0) => StoredVerdict::Fits,
             (true, 0) => StoredVerdict::Exceeded,
             _ => StoredVerdict::OfCalendar(exceeded, end_minute),
@@ -252,12 +296,13 @@ impl From<LimitState> for StoredLimitState {
 
 impl From<StoredLimitState> for LimitState {
     fn from(StoredLimitState(remaining, reset_ns, retry_ns, verdict): StoredLimitState) -> Self {
-        let (exceeded, end_minute) = match verdict {
-            StoredVerdict::Fits => (false, 0),
-            StoredVerdict::Exceeded => (true, 0),
-            StoredVerdict::OfCalendar(exceeded, end_minute) => (exceeded, end_minute),
+        let (exceeded, end_minute, total) = match verdict {
+            StoredVerdict::Fits => (false, 0, Total::Unknown),
+            StoredVerdict::Exceeded => (true, 0, Total::Unknown),
+            StoredVerdict::OfCalendar(exceeded, end_minute) => (exceeded, end_minute, Total::Unknown),
+            StoredVerdict::WithTotal(exceeded, end_minute, total) => (exceeded, end_minute, total),
         };
-        Self { remaining, reset_ns, retry_ns, exceeded, end_minute }
+        Self { remaining, reset_ns, retry_ns, exceeded, end_minute, total }
     }
 }
 

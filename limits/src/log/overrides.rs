@@ -22,6 +22,11 @@ pub struct OverrideChange {
 }
 
 impl OverrideChange {
+    /// The lowest feature level of a cluster whose members can all read it.
+    pub fn feature_level(&self) -> u32 {
+        self.put.iter().map(QuotaOverride::feature_level).max().unwrap_or(crate::base::level::CLIENT_QUOTAS)
+    }
+
     pub fn is_empty(&self) -> bool {
         self.put.is_empty() && self.delete.is_empty()
     }

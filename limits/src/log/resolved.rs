@@ -1,7 +1,10 @@
 //! What the node that matches a request has found out for one charge, and apply only verifies.
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize, Serializer};
 
+use crate::log::spending::Spending;
 use crate::policy::calendar::Bounds;
 use crate::policy::quota_override::Overridden;
 
@@ -15,6 +18,7 @@ pub struct Resolved {
     pub periods: Box<[Bounds]>,
     /// The override that applies when `overridden` has expired. It only times retries, so apply does not verify it.
     pub after_expiry: Overridden,
+    pub spending: Option<Arc<Spending>>,
 }
 
 impl Resolved {
@@ -31,11 +35,16 @@ enum StoredResolved<Periods> {
     Whole(Overridden, u64, Periods),
     /// Since [`ISOLATION`](crate::base::level::ISOLATION).
     Expiring(Overridden, u64, Periods, Overridden),
+    /// Since [`ACCOUNTS`](crate::base::level::ACCOUNTS).
+    Spending(Overridden, u64, Periods, Overridden, Arc<Spending>),
 }
 
 impl Serialize for Resolved {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match (self.overridden, self.overrides_revision, &*self.periods) {
+            (overridden, revision, periods) if let Some(spending) = &self.spending => {
+                StoredResolved::Spending(overridden, revision, periods, self.after_expiry, Arc::clone(spending))
+            }
             (Overridden::None, 0, []) => StoredResolved::Plain,
             (Overridden::Inline(index), 0, []) => StoredResolved::Inline(index),
             (overridden, revision, periods) if self.after_expiry == Overridden::None => {
@@ -55,10 +64,13 @@ impl From<StoredResolved<Box<[Bounds]>>> for Resolved {
             StoredResolved::Plain => Self::default(),
             StoredResolved::Inline(index) => Self { overridden: Overridden::Inline(index), ..Self::default() },
             StoredResolved::Whole(overridden, overrides_revision, periods) => {
-                Self { overridden, overrides_revision, periods, after_expiry: Overridden::None }
+                Self { overridden, overrides_revision, periods, after_expiry: Overridden::None, spending: None }
             }
             StoredResolved::Expiring(overridden, overrides_revision, periods, after_expiry) => {
-                Self { overridden, overrides_revision, periods, after_expiry }
+                Self { overridden, overrides_revision, periods, after_expiry, spending: None }
+            }
+            StoredResolved::Spending(overridden, overrides_revision, periods, after_expiry, spending) => {
+                Self { overridden, overrides_revision, periods, after_expiry, spending: Some(spending) }
             }
         }
     }

@@ -12,6 +12,7 @@ impl StateMachine {
             ("counters", own.counters.weighs_like(&other.counters)),
             ("reservations", own.reservations == other.reservations),
             ("queues for slots", own.slot_queues == other.slot_queues),
+            ("events", own.events == other.events),
             ("locks", own.locks == other.locks),
         ];
         tables.into_iter().find(|(_, is_equal)| !is_equal).map(|(name, _)| name)

@@ -25,7 +25,13 @@ impl StateMachine {
         if self.state.level.has_date() {
             let now = self.state.now;
             self.check_restored_holders(offset_ns.map(|offset_ns| Date(now.0.saturating_add_signed(offset_ns))));
+            let before = self.state.date.estimate(now);
             self.state.date.set(offset_ns, self.state.now, self.state.level);
+            if let Some((before, after)) =
+                before.zip(self.state.date.estimate(now)).filter(|_| self.state.register.opened > 0)
+            {
+                self.state.register.peaks.note(before, after);
+            }
             self.expire_overrides();
         }
     }

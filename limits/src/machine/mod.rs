@@ -1,5 +1,6 @@
 //! The replicated state machine: the only way to change the replicated state.
 
+pub mod accounts;
 #[cfg(any(test, feature = "testing"))]
 mod audit;
 mod date;
@@ -27,6 +28,7 @@ use crate::log::keys::KeyReply;
 use crate::log::outcome::{CountersMax, Outcome, PartOutcome, PolicyConflict, PolicyOutcome, ReservationOutcome};
 use crate::log::overrides::{OverrideOutcome, OverrideRefusal};
 use crate::members::Members;
+use crate::policy::costs::Costs;
 use crate::policy::staging::{StagedOutcome, StagingCommand};
 use crate::policy::{Owner, PolicyId};
 use crate::reservations::Ledger;
@@ -172,6 +174,7 @@ impl StateMachine {
             | Command::Lock(_)
             | Command::Reservation(_)
             | Command::Key(_)
+            | Command::Account(_)
             | Command::SetCountersMax(_) => Outcome::Rematch,
         }
     }
@@ -246,6 +249,7 @@ impl StateMachine {
         let counters = |command: &Command| match command {
             Command::Reservation(
                 ReservationCommand::Settle { reservation, .. }
+                | ReservationCommand::SettleCosts { reservation, .. }
                 | ReservationCommand::GiveUp { reservation, .. }
                 | ReservationCommand::Release(reservation),
             ) => reservations.get(*reservation).map_or(0, |reservation| reservation.charges.len()),
@@ -467,6 +471,7 @@ impl StateMachine {
             }
             Command::Key(_) if !self.state.level.has_keyspaces() => Outcome::Key(KeyReply::NotYet),
             Command::Key(command) => Outcome::Key(keys::apply(&mut self.state, command)),
+            Command::Account(command) => crate::accounts::apply(&mut self.state, command),
             Command::SetCountersMax(max) => {
                 if self.state.level.can_set_counters_max() && Settings::COUNTERS_MAX_RANGE.contains(max) {
                     self.state.settings.counters_max = *max;
@@ -485,7 +490,11 @@ impl StateMachine {
         Outcome::Reservation(match *command {
             ReservationCommand::Attempt(ref attempt) => return ledger.attempt(node, attempt),
             ReservationCommand::Lease(ref lease) => return ledger.lease(lease),
-            ReservationCommand::Settle { reservation, hits } => ledger.settle(reservation, hits),
+            ReservationCommand::Settle { reservation, hits } => {
+                ledger.settle(reservation, Some(hits), &Costs::default())
+            }
+            ReservationCommand::SettleCosts { .. } if !ledger.state.level.has_accounts() => ReservationOutcome::NotYet,
+            ReservationCommand::SettleCosts { reservation, hits, ref costs } => ledger.settle(reservation, hits, costs),
             ReservationCommand::Renew { reservation, ttl_ns } => ledger.renew(reservation, ttl_ns),
             ReservationCommand::Release(reservation) => ledger.release(reservation),
             ReservationCommand::GiveUp { reservation, place } => ledger.give_up(reservation, place),
@@ -539,6 +548,9 @@ impl StateMachine {
         let outcome = table.change(change, bytes_max, touched);
         if self.state.level.has_variants() {
             table.record_edits(&before, self.state.now);
+        }
+        if self.state.level.has_accounts() {
+            table.record_books(&before, self.state.now);
         }
         if self.state.level.keeps_use_of_deleted_policies() {
             table.keep_deleted(&before, self.state.now);
@@ -600,6 +612,7 @@ fn charges_of(command: &Command) -> &[Charge] {
         | Command::Lock(_)
         | Command::Reservation(_)
         | Command::Key(_)
+        | Command::Account(_)
         | Command::SetCountersMax(_) => &[],
     }
 }

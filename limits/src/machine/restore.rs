@@ -78,6 +78,7 @@ impl StateMachine {
         let last_token = old.locks.last_token().saturating_add(elapsed_us).max(restore.wall_clock_us);
         old.locks.restore(ended, old.now.after(pause_ns), last_token).map_err(SnapshotError::Content)?;
         old.reservations.restore(ended);
+        old.events.restore(restore.backup, restore.wall_clock_us);
         #[cfg(feature = "testing")]
         if crate::bugs::RESTORED_HOLDERS_TRUSTED.get() {
             old.locks.set_restored(Vec::new());

@@ -7,6 +7,7 @@
 //! Version 2 adds counters in bins, each followed by its older bins (length: u16 | bins). Its header ends with the
 //! `HeaderAdditions`, and that of version 3 then with `ExactAdditions`. Version 4 adds the edits of limits and the ends of kept use
 //! to the header, a label of 1 byte to each counter, and counters with variants, which follow their counter like older bins.
+//! So do the extensions of accounts and adjustments, but with a length of u32. The header ends with the `AccountAdditions`.
 //!
 //! Integers are little-endian. The same state always gives the same bytes. The hash covers the whole state, so there is
 //! no other checksum.
@@ -32,13 +33,14 @@ use crate::members::Members;
 use crate::policy::staging::Staging;
 use crate::policy::{Algorithm, PolicyId};
 use crate::state::{HashOfRest, Origin, ReplicatedState};
+use crate::tables::accounts::{Account, AccountRegister, Books, Events, StoredAdjustment, StoredEvents};
 use crate::tables::algorithm::{CounterLayout, CounterValue, CounterWords, sliding_bins};
 use crate::tables::counters::{self, Counter, CounterKind, CounterShard, Counters, Label};
 use crate::tables::edits::Edits;
 use crate::tables::keyspaces::KeyspaceTable;
 use crate::tables::override_table::{OverrideTable, StoredOverrides};
 use crate::tables::policy_table::{KeptUntil, PolicyTable, StoredTable};
-use crate::tables::reservation_table::{ReservationAdditions, ReservationTable, StoredReservations};
+use crate::tables::reservation_table::{ReservationAdditions, ReservationTable, StoredReservations, StoredSpendings};
 use crate::tables::slot_queues::{SlotQueues, StoredSlotQueues};
 use crate::tables::variants;
 
@@ -49,8 +51,6 @@ pub const VERSIONS: [u8; 4] = [1, 2, 3, 4];
 const COUNTER_BYTES: usize = 16 + 3 * 8 + 4 + 1;
 /// Marks a sliding window in bins, in place of the algorithm.
 const BINNED: u8 = 3;
-/// The size of the length of the older bins, after a counter in bins.
-const OLDER_BYTES: usize = 2;
 const START_BYTES: usize = 1 + 8;
 const HASH_BYTES: usize = 16;
 
@@ -93,6 +93,16 @@ struct HeaderAdditions {
     restored: RestoredHolders,
     #[serde(skip)]
     kept: KeptUntil,
+    #[serde(skip)]
+    accounts: AccountAdditions,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct AccountAdditions {
+    books: BTreeMap<PolicyId, Books>,
+    register: AccountRegister,
+    spendings: StoredSpendings,
+    events: StoredEvents,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -127,6 +137,7 @@ impl Header {
         let mut table = PolicyTable::from_stored(self.table, added.kept)?;
         table.set_traceable_since(&added.exact.traceable_since);
         table.set_edits(added.edits);
+        table.set_books(added.accounts.books);
         let state = ReplicatedState {
             settings: self.settings,
             now: self.now,
@@ -140,9 +151,15 @@ impl Header {
             client_names: ClientNames::from_stored(self.client_names)?,
             staging: Arc::new(Staging::from_stored(Arc::unwrap_or_clone(added.staging))?),
             locks: Locks::from_stored(added.locks, Level(self.feature_level), added.exact.pause)?,
-            reservations: ReservationTable::from_stored(added.reservations, added.exact.reservations)?,
+            reservations: ReservationTable::from_stored(
+                added.reservations,
+                added.exact.reservations,
+                added.accounts.spendings,
+            )?,
             slot_queues: SlotQueues::from_stored(added.slot_queues)?,
             counters,
+            register: added.accounts.register,
+            events: Events::from_stored(added.accounts.events)?,
             keyspaces: added.exact.keyspaces,
             origin: added.exact.origin,
             awaits_age: false,
@@ -237,6 +254,9 @@ impl Frozen {
         if version > VERSIONS[2] {
             header =
                 codec::append(header, &(state.table.edits(), RestoredHolders::of(&state), state.table.kept_until()));
+            let (books, register) = (state.table.books(), state.register.clone());
+            let (spendings, events) = (state.reservations.spendings(), state.events.to_stored());
+            header = codec::append(header, &AccountAdditions { books, register, spendings, events });
         }
         let mut piece = vec![version];
         piece.extend((header.len() as u64).to_le_bytes());
@@ -309,10 +329,30 @@ fn encode_counter(counter: &Counter, value: &CounterValue, version: u8, out: &mu
     }
     if value.layout != CounterLayout::Words {
         let older = value.layout.extension().map_or(&[][..], |bytes| bytes);
-        debug_assert!(u16::try_from(older.len()).is_ok(), "there are at most 8 variants with 129 bins of 20 bytes");
-        out.extend(u16::try_from(older.len()).unwrap_or(u16::MAX).to_le_bytes());
+        let (length, bytes) = (older.len() as u64, length_bytes(counter.kind()));
+        debug_assert!(length >> (8 * bytes) == 0, "there are at most 8 variants with 129 bins of 20 bytes");
+        out.extend(length.to_le_bytes().into_iter().take(bytes));
         out.extend(older);
     }
+}
+
+/// The size of the length of the extension that follows a counter; 0 if none does.
+fn length_bytes(kind: CounterKind) -> usize {
+    match kind {
+        CounterKind::Words(_) | CounterKind::Key => 0,
+        CounterKind::Bins | CounterKind::Variants => 2,
+        CounterKind::Account | CounterKind::Adjustment => 4,
+    }
+}
+
+fn check_extension(counter: &Counter, bytes: &[u8]) -> Result<(), SnapshotError> {
+    let (is_valid, fault) = match counter.kind() {
+        CounterKind::Account => (Account::is_valid(bytes), "an account that cannot be read"),
+        CounterKind::Adjustment => (StoredAdjustment::is_valid(bytes), "an adjustment that cannot be read"),
+        CounterKind::Variants => (variants::are_variants(bytes), "variants that cannot be read"),
+        _ => (sliding_bins::are_older_bins(counter.words(), bytes), "bins that do not match their counter"),
+    };
+    if is_valid { Ok(()) } else { Err(SnapshotError::Content(fault)) }
 }
 
 /// Decodes a state machine from the bytes of a [`Frozen`], as they arrive. Damaged bytes are not restored in part.
@@ -345,8 +385,8 @@ enum Section {
     CounterCount,
     /// The number of counters to come.
     Counters(u64),
-    /// The length of a counter's older bins; and the number of counters to come.
-    OlderLength(u64),
+    /// The length of a counter's extension: the number of counters to come, and the size of that length.
+    OlderLength(u64, usize),
     /// A counter's older bins: the number of counters to come, and the length of the bins in bytes.
     Older(u64, usize),
     Hash,
@@ -358,11 +398,10 @@ impl Section {
     fn bytes(self, version: u8) -> usize {
         match self {
             Self::Start => START_BYTES,
-            Self::Header(length) | Self::Older(_, length) => length,
+            Self::Header(length) | Self::Older(_, length) | Self::OlderLength(_, length) => length,
             Self::CounterCount => 8,
             Self::Counters(0) | Self::End => 0,
             Self::Counters(_) => COUNTER_BYTES + usize::from(version > VERSIONS[2]),
-            Self::OlderLength(_) => OLDER_BYTES,
             Self::Hash => HASH_BYTES,
         }
     }
@@ -402,23 +441,20 @@ impl Decoder {
                         return Err(SnapshotError::Content("counters out of order"));
                     }
                     self.last = Some(counter.id);
-                    if matches!(counter.kind(), CounterKind::Bins | CounterKind::Variants) {
+                    if length_bytes(counter.kind()) > 0 {
                         self.binned = Some(counter);
-                        Section::OlderLength(left - 1)
+                        Section::OlderLength(left - 1, length_bytes(counter.kind()))
                     } else {
                         self.put(counter, CounterLayout::Words);
                         Section::Counters(left - 1)
                     }
                 }
-                Section::OlderLength(left) => Section::Older(left, usize::from(u16::from_le_bytes(array(step)))),
+                Section::OlderLength(left, _) => {
+                    Section::Older(left, step.iter().rev().fold(0, |length, byte| length << 8 | usize::from(*byte)))
+                }
                 Section::Older(left, _) => {
                     if let Some(counter) = self.binned.take() {
-                        if !counter.has_bins() && !variants::are_variants(step) {
-                            return Err(SnapshotError::Content("variants that cannot be read"));
-                        }
-                        if counter.has_bins() && !sliding_bins::are_older_bins(counter.words(), step) {
-                            return Err(SnapshotError::Content("bins that do not match their counter"));
-                        }
+                        check_extension(&counter, step)?;
                         self.put(counter, counter.with_older((!step.is_empty()).then(|| step.into())).layout);
                     }
                     Section::Counters(left)
@@ -481,7 +517,8 @@ fn decode_header(bytes: &[u8], version: u8) -> Result<(Header, HeaderAdditions),
         (added.exact, rest) = postcard::take_from_bytes(rest).map_err(unreadable)?;
     }
     if version > VERSIONS[2] {
-        ((added.edits, added.restored, added.kept), rest) = postcard::take_from_bytes(rest).map_err(unreadable)?;
+        ((added.edits, added.restored, added.kept, added.accounts), rest) =
+            postcard::take_from_bytes(rest).map_err(unreadable)?;
     }
     if rest.is_empty() { Ok((header, added)) } else { Err(SnapshotError::Content("extra bytes after the header")) }
 }
@@ -495,6 +532,8 @@ fn decode_counter(bytes: &[u8], version: u8) -> Result<Counter, SnapshotError> {
         4 if version > VERSIONS[1] => CounterKind::Words(Algorithm::CalendarWindow),
         Counter::KEY_CODE if version > VERSIONS[1] => CounterKind::Key,
         Counter::VARIANTS_CODE if version > VERSIONS[2] => CounterKind::Variants,
+        Counter::ACCOUNT_CODE if version > VERSIONS[2] => CounterKind::Account,
+        Counter::ADJUSTMENT_CODE if version > VERSIONS[2] => CounterKind::Adjustment,
         _ => return Err(SnapshotError::Content("an unknown algorithm")),
     };
     let words = CounterWords([number(&bytes[16..24]), number(&bytes[24..32]), number(&bytes[32..40])]);

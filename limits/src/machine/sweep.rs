@@ -8,6 +8,7 @@ use crate::base::time::ClusterTime;
 use crate::keys::{KeyClock, KeyEntry};
 use crate::policy::Algorithm;
 use crate::state::ReplicatedState;
+use crate::tables::accounts::{Account, AccountClock, StoredAdjustment};
 use crate::tables::algorithm::calendar_window;
 use crate::tables::counters::{Counter, CounterKind};
 use crate::tables::override_table::OverrideTable;
@@ -36,7 +37,11 @@ impl StateMachine {
         let fast_steps = state.fast_sweep_steps.min(SWEEP_FAST);
         state.fast_sweep_steps -= fast_steps;
         let steps = if tick { SWEEP_TICK } else { SWEEP_BATCH } + created.saturating_mul(SWEEP_CREATED) + fast_steps;
-        let ReplicatedState { now, level, date, table, overrides, counters, keyspaces, .. } = state;
+        let ReplicatedState { now, level, date, table, overrides, counters, keyspaces, register, reservations, .. } =
+            state;
+        let (today, peaks, open) =
+            (date.estimate(*now).unwrap_or_default(), &register.peaks, &reservations.charges.open);
+        let account_clock = AccountClock { now: *now, today, peaks, open };
         // Most counters belong to the same policy as the one before.
         let mut last = None;
         let clock = KeyClock::new(*now, date);
@@ -49,17 +54,21 @@ impl StateMachine {
                 last = Some((counter.policy(), table.row(counter.policy())));
             }
             let Some((_, Some(row))) = last else { return true };
+            let window_has_expired = || {
+                let is_own = |limit: &_| counter.label().may_be_of(limit, None);
+                let varies = |limit: &_| overrides.varies_calendar(row, limit);
+                calendar_window::has_expired(counter.words(), &row.policy.limits, is_own, varies, (*now, date, *level))
+            };
             match counter.algorithm() {
-                Some(Algorithm::CalendarWindow) => {
-                    let is_own = |limit: &_| counter.label().may_be_of(limit, None);
-                    let varies = |limit: &_| overrides.varies_calendar(row, limit);
-                    calendar_window::has_expired(
-                        counter.words(),
-                        &row.policy.limits,
-                        is_own,
-                        varies,
-                        (*now, date, *level),
-                    )
+                Some(Algorithm::CalendarWindow) => window_has_expired(),
+                None if counter.kind() == CounterKind::Adjustment => {
+                    StoredAdjustment::has_expired(counter.words(), *now)
+                }
+                // Without its book an account is a calendar window again.
+                None if counter.kind() == CounterKind::Account => {
+                    calendar_window::end_seconds(counter.words().0[2]) <= today.seconds()
+                        && Account::read(counter.id, &shard.value(counter), &row.books, account_clock).is_none()
+                        && window_has_expired()
                 }
                 Some(algorithm) if !level.has_variants() => {
                     has_outlived_policy((counter, algorithm), (row, overrides), *now, *level)

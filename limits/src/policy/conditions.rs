@@ -115,6 +115,7 @@ pub(crate) fn all_hold(conditions: &[KeyMatch], entries: &[(String, String)], le
 /// Decides between overrides: the greater one applies. Its fields are compared in order, and negations add to none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Specificity {
+    priority: i32,
     /// The number of `Exact` and `In` conditions.
     exact: usize,
     /// Of prefixes and suffixes.
@@ -126,8 +127,8 @@ pub(crate) struct Specificity {
 
 impl Specificity {
     /// `None` unless all conditions hold.
-    pub fn of(conditions: &[KeyMatch], entries: &[(String, String)], level: Level) -> Option<Self> {
-        let mut rank = Self::default();
+    pub fn of(conditions: &[KeyMatch], priority: i32, entries: &[(String, String)], level: Level) -> Option<Self> {
+        let mut rank = Self { priority, ..Self::default() };
         for condition in conditions {
             let value = value_of(entries, &condition.key);
             let bits = match &condition.value {
@@ -163,7 +164,7 @@ impl Specificity {
     }
 }
 
-/// Whether an override with the conditions `first` wins against one with `second` for all descriptors that fulfil both, if it
+/// Whether an override with the conditions `first` wins against one with `second` and the same priority for all descriptors that fulfil both, if it
 /// wins a tie. `None` if it wins for none.
 pub fn outranks(first: &[KeyMatch], second: &[KeyMatch]) -> Option<bool> {
     let ([least, greatest], [other_least, other_greatest]) = (Specificity::bounds(first), Specificity::bounds(second));

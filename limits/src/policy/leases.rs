@@ -23,7 +23,7 @@ pub fn lease_ns(limit: &Limit) -> Option<u64> {
         // Its leases end with the window.
         Algorithm::FixedWindow | Algorithm::CalendarWindow => limit.window_ns,
         Algorithm::SlidingWindow | Algorithm::TokenBucket => limit.window_ns / WINDOW_PART,
-        Algorithm::Concurrency => 0,
+        Algorithm::Concurrency | Algorithm::Balance => 0,
     };
     let ns = longest.min(LEASE_NS_MAX);
     let is_large_enough = limit.algorithm != Algorithm::TokenBucket || refilled(limit, ns) <= limit.burst / 2;
@@ -51,7 +51,7 @@ pub fn counted(limit: &Limit) -> Limit {
             #[cfg(feature = "testing")]
             Algorithm::TokenBucket if crate::bugs::REFILL_NOT_COUNTED.get() => {}
             Algorithm::TokenBucket => counted.burst -= refilled(limit, ns),
-            Algorithm::FixedWindow | Algorithm::CalendarWindow | Algorithm::Concurrency => {}
+            Algorithm::FixedWindow | Algorithm::CalendarWindow | Algorithm::Concurrency | Algorithm::Balance => {}
         }
     }
     counted

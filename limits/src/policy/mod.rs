@@ -1,26 +1,30 @@
 //! Policies in validated form. Parsing enforces their rules, so later code does not check them again.
 
+pub mod accounts;
 pub mod addresses;
 pub mod calendar;
 pub mod condition_index;
 pub mod conditions;
+pub mod costs;
 pub mod leases;
 pub mod long_value;
 pub mod quota_override;
 pub mod request;
 pub mod staging;
-mod stored;
+pub(crate) mod stored;
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use self::accounts::AccountOptions;
 use self::addresses::AddressKey;
 use self::calendar::Calendar;
 pub use self::conditions::{KeyMatch, ValueMatch};
-use self::stored::StoredLimit;
+use self::stored::{StoredLimit, StoredOverride};
 use crate::base::codec;
-use crate::base::level::{CLIENT_QUOTAS, ISOLATION, Level, RESERVATIONS};
+use crate::base::level::{ACCOUNTS, CLIENT_QUOTAS, ISOLATION, Level, RESERVATIONS};
 
 /// The name of a policy or of an override: a namespace and a name, both DNS labels or subdomains of at most 253 bytes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -83,6 +87,8 @@ pub enum Algorithm {
     Concurrency,
     /// A window that ends with a period of the calendar. Needs [`CLIENT_QUOTAS`].
     CalendarWindow,
+    /// An amount that never resets, and that grants add to. Only in a policy with accounts. Needs [`ACCOUNTS`].
+    Balance,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -96,12 +102,16 @@ pub struct Limit {
     pub limit: u64,
     /// The window's length in nanoseconds, at least 1 ms, at most [`Limit::WINDOW_NS_MAX`]. For `Concurrency` it is the
     /// longest time for which a reservation takes slots without being renewed, and for `CalendarWindow` the period's
-    /// [nominal](calendar::Period::nominal_ns) length.
+    /// [nominal](calendar::Period::nominal_ns) length. A `Balance` has 0.
     pub window_ns: u64,
     /// Capacity of a token bucket in hits; defaults to `limit`. Ignored by the other algorithms.
     pub burst: u64,
     /// Only a `CalendarWindow` has one.
     pub calendar: Option<Calendar>,
+    /// It takes a request's cost in this unit instead of its hits; part of the counter's identity. Needs [`ACCOUNTS`].
+    pub unit: Option<Arc<str>>,
+    /// Whether it only counts, and denies nothing. Only if it [has periods](Self::has_periods). Needs [`ACCOUNTS`].
+    pub soft: bool,
 }
 
 impl Limit {
@@ -117,6 +127,11 @@ impl Limit {
         if self.algorithm == Algorithm::TokenBucket { self.burst } else { self.limit }
     }
 
+    /// Whether it is a `CalendarWindow` or a `Balance`. Only those can be soft, and only their counters can be accounts.
+    pub fn has_periods(&self) -> bool {
+        matches!(self.algorithm, Algorithm::CalendarWindow | Algorithm::Balance)
+    }
+
     /// The values that decide how long a hit counts: the window, and for a bucket also its rate and its burst.
     pub(crate) fn terms(&self) -> [u64; 3] {
         if self.algorithm == Algorithm::TokenBucket {
@@ -129,7 +144,7 @@ impl Limit {
     /// Whether its counters have [variants](crate::tables::variants). All requests share a calendar window, and slots have no
     /// counter.
     pub(crate) fn has_variants(&self) -> bool {
-        !matches!(self.algorithm, Algorithm::Concurrency | Algorithm::CalendarWindow)
+        self.algorithm != Algorithm::Concurrency && !self.has_periods()
     }
 
     /// Whether a bucket refills more slowly than another.
@@ -158,6 +173,13 @@ impl Policy {
 
     /// The lowest feature level of a cluster whose members can all read it.
     pub fn feature_level(&self) -> u32 {
+        let mut limits = self.limits.iter().chain(self.overrides.iter().flat_map(|over| &over.limits));
+        if self.options.accounts.is_some()
+            || self.overrides.iter().any(|over| over.priority != 0)
+            || limits.any(|limit| limit.unit.is_some() || limit.soft || limit.algorithm == Algorithm::Balance)
+        {
+            return ACCOUNTS;
+        }
         if self.options.keep_use_ns.is_some() {
             return ISOLATION;
         }
@@ -172,6 +194,12 @@ impl Policy {
         }
         let first_options = PolicyOptions { fallback: self.options.fallback, ..PolicyOptions::default() };
         if uses(Algorithm::Concurrency) || self.options != first_options { RESERVATIONS } else { 0 }
+    }
+
+    /// For how long its use and its accounts outlive it, in nanoseconds.
+    pub fn keep_use_ns(&self) -> u64 {
+        let default = if self.options.accounts.is_some() { AccountOptions::KEEP_USE_NS } else { 0 };
+        self.options.keep_use_ns.unwrap_or(default)
     }
 
     /// The value of a `count_by` key as it identifies a counter: the network of an address, the counted part of a
@@ -191,11 +219,14 @@ impl Policy {
 /// Other values for a more specific match. An override changes the values of limits that the policy names, never their
 /// algorithm, so that a counter keeps its identity.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "StoredOverride", into = "StoredOverride")]
 pub struct Override {
     /// Conditions that must all hold within the descriptor that matched the policy.
     pub matches: Vec<KeyMatch>,
     /// All limits of the policy with this override's values applied, in the policy's order. Empty if it is an exemption.
     pub limits: Vec<Limit>,
+    /// Of the overrides that match, only those with the highest are compared further. Other than 0 needs [`ACCOUNTS`].
+    pub priority: i32,
 }
 
 impl Override {
@@ -264,6 +295,8 @@ pub struct PolicyOptions {
     /// For how long its use outlives it, at most [`Limit::WINDOW_NS_MAX`]. A policy with its name that is created in that
     /// time continues. Needs [`ISOLATION`].
     pub keep_use_ns: Option<u64>,
+    /// Needs [`ACCOUNTS`].
+    pub accounts: Option<AccountOptions>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -277,7 +310,7 @@ pub struct Policy {
     pub count_by: Vec<String>,
     /// At least one, with unique names.
     pub limits: Vec<Limit>,
-    /// The most specific one that matches applies: the first among equals, and before an equal
+    /// The most specific one of those with the highest priority applies: the first among equals, and before an equal
     /// [`QuotaOverride`](crate::QuotaOverride).
     pub overrides: Vec<Override>,
     pub enforcement: Enforcement,

@@ -1,5 +1,5 @@
 //! An override that is an object of its own, in validated form. It stores only what it changes, so it exists independently
-//! of its policy. Everything here needs [`CLIENT_QUOTAS`](crate::base::level::CLIENT_QUOTAS).
+//! of its policy. Everything here needs [`CLIENT_QUOTAS`].
 
 use std::hash::Hasher;
 use std::sync::Arc;
@@ -9,8 +9,10 @@ use siphasher::sip::SipHasher13;
 
 use crate::base::codec;
 use crate::base::date::Date;
+use crate::base::level::{ACCOUNTS, CLIENT_QUOTAS};
 use crate::policy::conditions::KeyMatch;
-use crate::policy::{Algorithm, Limit, Policy, PolicyName};
+use crate::policy::stored::{StoredLimitValues, StoredQuotaOverride};
+use crate::policy::{Algorithm, Consistency, Limit, Policy, PolicyName};
 
 /// The number of a [`QuotaOverride`] in the replicated state. It stays while the policy and the conditions do, and is never
 /// reused.
@@ -33,13 +35,15 @@ impl Overridden {
     }
 }
 
-/// The conditions are the last field, so that apply can read the others without decoding them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "StoredQuotaOverride", into = "StoredQuotaOverride")]
 pub struct QuotaOverride {
     pub name: PolicyName,
     /// The name of a policy in the same namespace.
     pub policy: String,
     pub expires_at: Option<Date>,
+    /// As [`Override::priority`](crate::Override::priority).
+    pub priority: i32,
     /// With unique names. Empty if it exempts its requests from the policy.
     pub limits: Vec<LimitValues>,
     /// All must hold within the descriptor that matched the policy. At least one is not a negation.
@@ -49,6 +53,7 @@ pub struct QuotaOverride {
 /// Values that replace those of the limit with this name. There is no window among them: apply cannot tell whom an override
 /// matches, and would settle open reservations in the wrong window.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "StoredLimitValues", into = "StoredLimitValues")]
 pub struct LimitValues {
     pub name: String,
     pub limit: Option<u64>,
@@ -56,6 +61,8 @@ pub struct LimitValues {
     pub burst: Option<u64>,
     pub time_zone: Option<Arc<str>>,
     pub starts_on: Option<u8>,
+    /// Needs [`ACCOUNTS`].
+    pub soft: Option<bool>,
 }
 
 /// Why a [`QuotaOverride`] has no effect until it or its policy changes.
@@ -72,6 +79,7 @@ pub enum Misfit {
 fn remedy(field: &str) -> &'static str {
     match field {
         "burst" => "only a TokenBucket has one, and it must be at least 1",
+        "soft" => "only a CalendarWindow or a Balance can be soft, and not with consistency: Leased",
         "timeZone" => "only a CalendarWindow has one",
         _ => "give 1 to 31 for a CalendarWindow of a Month, 1 to 7 for one of a Week, and none for others",
     }
@@ -86,6 +94,11 @@ impl QuotaOverride {
     /// Its size in a command, in bytes.
     pub fn encoded_bytes(&self) -> usize {
         codec::encode(self).len()
+    }
+
+    /// The lowest feature level of a cluster whose members can all read it.
+    pub fn feature_level(&self) -> u32 {
+        if self.priority != 0 || self.limits.iter().any(|it| it.soft.is_some()) { ACCOUNTS } else { CLIENT_QUOTAS }
     }
 
     /// A hash of all fields. The operator compares its sums with those of a cluster, so all releases must compute the same.
@@ -140,6 +153,7 @@ pub(crate) fn applied(all: &[LimitValues], policy: &Policy) -> Result<Vec<Limit>
         let Some(values) = all.iter().find(|values| values.name == limit.name) else { continue };
         limit.limit = values.limit.unwrap_or(limit.limit);
         limit.burst = values.burst.or(values.limit).unwrap_or(limit.burst);
+        limit.soft = values.soft.unwrap_or(limit.soft);
         if let Some(calendar) = &mut limit.calendar {
             calendar.time_zone = Arc::clone(values.time_zone.as_ref().unwrap_or(&calendar.time_zone));
             calendar.starts_on = values.starts_on.unwrap_or(calendar.starts_on);
@@ -161,6 +175,10 @@ pub(crate) fn check(all: &[LimitValues], policy: &Policy) -> Result<(), Misfit> 
             "timeZone"
         } else if values.starts_on > starts_on_max {
             "startsOn"
+        } else if values.soft == Some(true)
+            && (!limit.has_periods() || policy.options.consistency == Consistency::Leased)
+        {
+            "soft"
         } else {
             return Ok(());
         };

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::policy::conditions::value_of;
+use crate::policy::costs::Costs;
 use crate::policy::{Algorithm, Limit};
 
 /// An ordered list of key-value entries that describes one aspect of a request.
@@ -12,6 +13,11 @@ pub struct Descriptor {
     /// Hits of this descriptor alone; `None` uses those of the request.
     pub hits: Option<i64>,
     pub limit: Option<GivenLimit>,
+    /// What limits with a unit take instead of the hits.
+    pub costs: Costs,
+    /// Whether its hits and costs were spent already. No limit denies it, and each counts all of it. Like any other, it is not
+    /// charged if another descriptor is denied. Needs [`ACCOUNTS`](crate::base::level::ACCOUNTS).
+    pub is_report: bool,
 }
 
 /// A limit that the request itself sets. It replaces the number of hits in those matching limits that have the same
@@ -25,9 +31,11 @@ pub struct GivenLimit {
 
 impl GivenLimit {
     /// Whether it replaces this limit's number of hits. It never does for a token bucket, which has two numbers (limit
-    /// and burst), because one says nothing about the other, nor for a limit on slots, which has no window.
+    /// and burst), because one says nothing about the other, nor for a limit on slots, which has no window,
+    /// nor for a limit with a unit.
     pub fn replaces(self, limit: &Limit) -> bool {
         self.window_ns == limit.window_ns
+            && limit.unit.is_none()
             && matches!(limit.algorithm, Algorithm::FixedWindow | Algorithm::SlidingWindow | Algorithm::CalendarWindow)
     }
 }
@@ -36,7 +44,7 @@ impl Descriptor {
     /// A descriptor of these entries, without hits or a limit of its own.
     pub fn of<'a>(entries: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
         let entries = entries.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
-        Self { entries, hits: None, limit: None }
+        Self { entries, hits: None, limit: None, costs: Costs::default(), is_report: false }
     }
 
     /// The value of the first entry with this key.
@@ -55,6 +63,11 @@ pub struct Request {
 }
 
 impl Request {
+    /// Whether it has costs or is a report, which needs [`ACCOUNTS`](crate::base::level::ACCOUNTS).
+    pub fn spends(&self) -> bool {
+        self.descriptors.iter().any(|descriptor| descriptor.is_report || !descriptor.costs.is_empty())
+    }
+
     /// The request of the simple API: one hit on the descriptor `[("client_id", id)]` of domain `default`.
     pub fn of_client(client_id: &str) -> Self {
         Self { domain: "default".to_owned(), descriptors: vec![Descriptor::of([("client_id", client_id)])], hits: 1 }

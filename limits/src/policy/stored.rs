@@ -1,14 +1,19 @@
-//! The encoding of limits and options. What a later feature level has added takes a value that was invalid before, so
+//! The encoding of limits, overrides and options. What a later feature level has added takes a value that was invalid before, so
 //! everything else keeps the bytes of the first release.
 
 use std::fmt;
+use std::sync::Arc;
 
 use serde::de::{self, SeqAccess, Visitor};
 use serde::ser::SerializeTuple as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::base::date::Date;
 use crate::policy::calendar::Calendar;
-use crate::policy::{Algorithm, Consistency, Limit, OnExpiry, Overdraft, PolicyOptions};
+use crate::policy::quota_override::{LimitValues, QuotaOverride};
+use crate::policy::{
+    Algorithm, Consistency, KeyMatch, Limit, OnExpiry, Overdraft, Override, PolicyName, PolicyOptions, ValueMatch,
+};
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct StoredLimit {
@@ -26,11 +31,20 @@ enum StoredAlgorithm {
     TokenBucket,
     Concurrency,
     CalendarWindow(Option<Calendar>),
+    /// A limit with a unit, a soft one, or a `Balance`.
+    Extended {
+        algorithm: Algorithm,
+        calendar: Option<Calendar>,
+        unit: Option<Arc<str>>,
+        soft: bool,
+    },
 }
 
 impl From<Limit> for StoredLimit {
-    fn from(Limit { name, algorithm, limit, window_ns, burst, calendar }: Limit) -> Self {
+    fn from(Limit { name, algorithm, limit, window_ns, burst, calendar, unit, soft }: Limit) -> Self {
         let algorithm = match algorithm {
+            _ if unit.is_some() || soft => StoredAlgorithm::Extended { algorithm, calendar, unit, soft },
+            Algorithm::Balance => StoredAlgorithm::Extended { algorithm, calendar, unit, soft },
             Algorithm::FixedWindow => StoredAlgorithm::FixedWindow,
             Algorithm::SlidingWindow => StoredAlgorithm::SlidingWindow,
             Algorithm::TokenBucket => StoredAlgorithm::TokenBucket,
@@ -45,15 +59,133 @@ impl TryFrom<StoredLimit> for Limit {
     type Error = &'static str;
 
     fn try_from(StoredLimit { name, algorithm, limit, window_ns, burst }: StoredLimit) -> Result<Self, Self::Error> {
-        let (algorithm, calendar) = match algorithm {
-            StoredAlgorithm::FixedWindow => (Algorithm::FixedWindow, None),
-            StoredAlgorithm::SlidingWindow => (Algorithm::SlidingWindow, None),
-            StoredAlgorithm::TokenBucket => (Algorithm::TokenBucket, None),
-            StoredAlgorithm::Concurrency => (Algorithm::Concurrency, None),
-            StoredAlgorithm::CalendarWindow(None) => return Err("a calendar window has no period"),
-            StoredAlgorithm::CalendarWindow(calendar) => (Algorithm::CalendarWindow, calendar),
+        let (algorithm, calendar, unit, soft) = match algorithm {
+            StoredAlgorithm::FixedWindow => (Algorithm::FixedWindow, None, None, false),
+            StoredAlgorithm::SlidingWindow => (Algorithm::SlidingWindow, None, None, false),
+            StoredAlgorithm::TokenBucket => (Algorithm::TokenBucket, None, None, false),
+            StoredAlgorithm::Concurrency => (Algorithm::Concurrency, None, None, false),
+            StoredAlgorithm::CalendarWindow(calendar) => (Algorithm::CalendarWindow, calendar, None, false),
+            StoredAlgorithm::Extended { algorithm, calendar, unit, soft } => (algorithm, calendar, unit, soft),
         };
-        Ok(Self { name, algorithm, limit, window_ns, burst, calendar })
+        if calendar.is_some() != (algorithm == Algorithm::CalendarWindow) {
+            return Err("a calendar window has no period, or another limit has one");
+        }
+        Ok(Self { name, algorithm, limit, window_ns, burst, calendar, unit, soft })
+    }
+}
+
+/// A priority is a last condition on the empty key, which no policy may have.
+#[derive(Serialize, Deserialize)]
+pub(super) struct StoredOverride {
+    matches: Vec<KeyMatch>,
+    limits: Vec<Limit>,
+}
+
+impl From<Override> for StoredOverride {
+    fn from(Override { mut matches, limits, priority }: Override) -> Self {
+        matches.extend(
+            (priority != 0).then(|| KeyMatch { key: String::new(), value: ValueMatch::Exact(priority.to_string()) }),
+        );
+        Self { matches, limits }
+    }
+}
+
+impl From<StoredOverride> for Override {
+    fn from(StoredOverride { mut matches, limits }: StoredOverride) -> Self {
+        let priority = match matches.last() {
+            Some(KeyMatch { key, value: ValueMatch::Exact(number) }) if key.is_empty() => number.parse().unwrap_or(0),
+            _ => 0,
+        };
+        matches.pop_if(|_| priority != 0);
+        Self { matches, limits, priority }
+    }
+}
+
+/// The conditions are the last field, so that apply can read the others without decoding them.
+#[derive(Serialize, Deserialize)]
+pub(super) struct StoredQuotaOverride {
+    name: PolicyName,
+    policy: String,
+    expiry: StoredExpiry,
+    limits: Vec<LimitValues>,
+    matches: Vec<KeyMatch>,
+}
+
+/// The first two variants are the `Option<Date>` of releases without priorities.
+#[derive(Serialize, Deserialize)]
+enum StoredExpiry {
+    Never,
+    At(Date),
+    WithPriority(Option<Date>, i32),
+}
+
+impl StoredExpiry {
+    fn split(self) -> (Option<Date>, i32) {
+        match self {
+            Self::Never => (None, 0),
+            Self::At(date) => (Some(date), 0),
+            Self::WithPriority(date, priority) => (date, priority),
+        }
+    }
+}
+
+/// Reads only [`QuotaOverride::expires_at`] from its place in an encoded override.
+pub(crate) fn expiry<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Date>, D::Error> {
+    Ok(StoredExpiry::deserialize(deserializer)?.split().0)
+}
+
+impl From<QuotaOverride> for StoredQuotaOverride {
+    fn from(QuotaOverride { name, policy, expires_at, priority, limits, matches }: QuotaOverride) -> Self {
+        let expiry = match priority {
+            0 => expires_at.map_or(StoredExpiry::Never, StoredExpiry::At),
+            _ => StoredExpiry::WithPriority(expires_at, priority),
+        };
+        Self { name, policy, expiry, limits, matches }
+    }
+}
+
+impl From<StoredQuotaOverride> for QuotaOverride {
+    fn from(StoredQuotaOverride { name, policy, expiry, limits, matches }: StoredQuotaOverride) -> Self {
+        let (expires_at, priority) = expiry.split();
+        Self { name, policy, expires_at, priority, limits, matches }
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct StoredLimitValues {
+    name: String,
+    limit: Option<u64>,
+    burst: Option<u64>,
+    time_zone: Option<Arc<str>>,
+    start: StoredStart,
+}
+
+/// The first two variants are the `Option<u8>` of releases without soft limits.
+#[derive(Serialize, Deserialize)]
+enum StoredStart {
+    Same,
+    On(u8),
+    WithSoft(Option<u8>, bool),
+}
+
+impl From<LimitValues> for StoredLimitValues {
+    fn from(LimitValues { name, limit, burst, time_zone, starts_on, soft }: LimitValues) -> Self {
+        let start = match soft {
+            None => starts_on.map_or(StoredStart::Same, StoredStart::On),
+            Some(soft) => StoredStart::WithSoft(starts_on, soft),
+        };
+        Self { name, limit, burst, time_zone, start }
+    }
+}
+
+impl From<StoredLimitValues> for LimitValues {
+    fn from(StoredLimitValues { name, limit, burst, time_zone, start }: StoredLimitValues) -> Self {
+        let (starts_on, soft) = match start {
+            StoredStart::Same => (None, None),
+            StoredStart::On(day) => (Some(day), None),
+            StoredStart::WithSoft(day, soft) => (day, Some(soft)),
+        };
+        Self { name, limit, burst, time_zone, starts_on, soft }
     }
 }
 
@@ -64,12 +196,14 @@ const REFUND: u8 = 4;
 const LEASED: u8 = 8;
 /// The addresses follow the byte.
 const ADDRESSES: u8 = 16;
-/// The time for which use is kept comes last.
+/// The time for which use is kept comes next.
 const KEEPS_USE: u8 = 32;
+/// The options of accounts come last.
+const HAS_ACCOUNTS: u8 = 64;
 
 impl Serialize for PolicyOptions {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Self { fallback, overdraft, on_expiry, consistency, addresses, keep_use_ns } = self;
+        let Self { fallback, overdraft, on_expiry, consistency, addresses, keep_use_ns, accounts } = self;
         let bits = [
             (FALLBACK, *fallback),
             (OVERDRAFT, *overdraft == Overdraft::Allow),
@@ -77,9 +211,10 @@ impl Serialize for PolicyOptions {
             (LEASED, *consistency == Consistency::Leased),
             (ADDRESSES, !addresses.is_empty()),
             (KEEPS_USE, keep_use_ns.is_some()),
+            (HAS_ACCOUNTS, accounts.is_some()),
         ];
         let byte: u8 = bits.into_iter().filter_map(|(bit, is_set)| is_set.then_some(bit)).sum();
-        let length = 1 + usize::from(!addresses.is_empty()) + usize::from(keep_use_ns.is_some());
+        let length = 1 + (byte & (ADDRESSES | KEEPS_USE | HAS_ACCOUNTS)).count_ones() as usize;
         let mut fields = serializer.serialize_tuple(length)?;
         fields.serialize_element(&byte)?;
         if !addresses.is_empty() {
@@ -88,13 +223,16 @@ impl Serialize for PolicyOptions {
         if let Some(keep_use_ns) = keep_use_ns {
             fields.serialize_element(keep_use_ns)?;
         }
+        if let Some(accounts) = accounts {
+            fields.serialize_element(accounts)?;
+        }
         fields.end()
     }
 }
 
 impl<'de> Deserialize<'de> for PolicyOptions {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_tuple(3, OptionsVisitor)
+        deserializer.deserialize_tuple(4, OptionsVisitor)
     }
 }
 
@@ -109,7 +247,7 @@ impl<'de> Visitor<'de> for OptionsVisitor {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut fields: A) -> Result<PolicyOptions, A::Error> {
         let unknown = || de::Error::custom("a policy has options that this release does not know");
-        let byte = fields.next_element::<u8>()?.filter(|byte| *byte < 2 * KEEPS_USE).ok_or_else(unknown)?;
+        let byte = fields.next_element::<u8>()?.filter(|byte| *byte < 2 * HAS_ACCOUNTS).ok_or_else(unknown)?;
         let is_set = |bit: u8| byte & bit != 0;
         Ok(PolicyOptions {
             fallback: is_set(FALLBACK),
@@ -118,6 +256,7 @@ impl<'de> Visitor<'de> for OptionsVisitor {
             consistency: if is_set(LEASED) { Consistency::Leased } else { Consistency::Exact },
             addresses: if is_set(ADDRESSES) { fields.next_element()?.ok_or_else(unknown)? } else { Vec::new() },
             keep_use_ns: if is_set(KEEPS_USE) { Some(fields.next_element()?.ok_or_else(unknown)?) } else { None },
+            accounts: if is_set(HAS_ACCOUNTS) { Some(fields.next_element()?.ok_or_else(unknown)?) } else { None },
         })
     }
 }

@@ -68,6 +68,7 @@ impl Ledger<'_> {
             let reservation = Reservation { request, owner, ..self.reservation(reserved, hits, ttl_ns, timeout_ns) };
             self.state.reservations.begin(id, reservation);
         }
+        self.announce_thresholds();
         let attempted = Attempted { revision: *revision, decision, hits, reservation, is_queued };
         if let Some(key) = key.filter(|_| attempted.decision.admitted) {
             self.keep_answer(key, &charges, &attempted, uses_quota);
@@ -80,7 +81,10 @@ impl Ledger<'_> {
         let id = key.map(|key| key.id).or(reserve.map(|reserve| reserve.reservation.0))?;
         let hits = charges.first().map_or(0, |charge| charge.hits);
         // A request that changes nothing can do without a record. A refund cannot, or a repetition would refund again.
-        let needs_record = !self.state.level.skips_records_of_reads() || reserve.is_some() || hits != 0;
+        let needs_record = !self.state.level.skips_records_of_reads()
+            || reserve.is_some()
+            || hits != 0
+            || charges.iter().any(Charge::has_cost);
         let full =
             self.full(id, hits >= 0 || !self.state.level.limits_records_without_quota()).filter(|_| needs_record);
         let owner =
@@ -105,7 +109,8 @@ impl Ledger<'_> {
             return self.state.reservations.keep_answer(key, attempted.clone(), None, now);
         }
         let is_needed = uses_quota || attempted.hits < 0 || attempted.reservation.is_some();
-        if !is_needed && ((attempted.hits == 0 && !charges.is_empty()) || self.full(key.id, false).is_some()) {
+        let is_read = attempted.hits == 0 && !charges.is_empty() && !charges.iter().any(Charge::names_costs);
+        if !is_needed && (is_read || self.full(key.id, false).is_some()) {
             return;
         }
         let (table, mut bytes) = (&self.state.table, 0);

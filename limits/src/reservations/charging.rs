@@ -3,31 +3,45 @@
 use std::sync::Arc;
 
 use super::Ledger;
+use crate::accounts::announce;
 use crate::base::key_positions::KeyPositions;
 use crate::base::time::ClusterTime;
 use crate::decide::applied;
 use crate::log::command::{Charge, CounterId, Reserve};
-use crate::log::outcome::{Decision, Outcome};
+use crate::log::outcome::{Decision, Outcome, Total};
 use crate::policy::{Algorithm, Limit};
+use crate::tables::accounts::Account;
 use crate::tables::algorithm::{self, calendar_window};
-use crate::tables::reservation_table::{Reservation, ReservedCharge, Summary, legacy};
+use crate::tables::reservation_table::{Reservation, ReservedCharge, ReservedSpending, Summary, legacy};
 use crate::tables::variants::Variants;
 
 /// How many different times reservations in one window are counted under.
 const KEPT_SLICES: u64 = 32;
+/// For how long after the end of an account's period a reservation in it can be kept in force: 24 h.
+const RENEWABLE_SECONDS: u64 = 24 * 3600;
 
 impl Ledger<'_> {
     pub fn decide(&mut self, revision: u64, charges: &[Charge]) -> Outcome {
         let context = self.state.decision_context(self.state.now);
         let outcome = context.decide_or_recall(revision, charges, self.writes, self.recalled);
         self.charge(charges, &outcome);
+        self.announce_thresholds();
         outcome
+    }
+
+    /// Writes the events of the last decision. It must follow the reservation, because what is reserved is not used.
+    #[inline]
+    pub(super) fn announce_thresholds(&mut self) {
+        if !self.writes.accounts.announced.is_empty() {
+            std::mem::take(&mut self.writes.accounts.announced).into_iter().for_each(|it| _ = announce(self.state, it));
+        }
     }
 
     /// Writes what a decision charges.
     pub(super) fn charge(&mut self, charges: &[Charge], outcome: &Outcome) {
         let state = &mut *self.state;
         self.writes.take(&mut state.counters);
+        state.register.opened += u64::from(std::mem::take(&mut self.writes.accounts.has_new));
         if matches!(outcome, Outcome::CountersFull(_)) || self.writes.squeezed {
             state.fast_sweep_steps = state.counters.round_steps();
         }
@@ -37,7 +51,8 @@ impl Ledger<'_> {
         }
     }
 
-    /// Resets the counters of a request, except for what reservations keep of them.
+    /// Resets the counters of a request, except for what reservations keep of them. Accounts are skipped; the outcome then has
+    /// the state of all limits, and says which these are.
     pub fn reset(&mut self, revision: u64, charges: &[Charge]) -> Outcome {
         let table = Arc::clone(&self.state.table);
         let context = self.state.decision_context(self.state.now);
@@ -47,9 +62,14 @@ impl Ledger<'_> {
         if context.recall(charges.iter(), self.recalled) {
             return Outcome::Recalled(Decision::default());
         }
+        let mut has_skipped = false;
         for (charge, row) in charges.iter().filter_map(|charge| Some((charge, table.row(charge.policy)?))) {
             let unlimited = Charge { given: None, ..charge.clone() };
             for (limit, id) in self.state.decision_context(self.state.now).limits_of(row, &unlimited) {
+                if self.state.decision_context(self.state.now).open_account(row, charge, &limit, id).is_some() {
+                    has_skipped = true;
+                    continue;
+                }
                 self.state.reservations.forget_leases(id);
                 self.reset_counter(id, charge, &limit);
                 for view in &*self.state.decision_context(self.state.now).views(row, &limit) {
@@ -57,7 +77,18 @@ impl Ledger<'_> {
                 }
             }
         }
-        Outcome::Reset
+        if !has_skipped {
+            return Outcome::Reset;
+        }
+        let context = self.state.decision_context(self.state.now);
+        let limits = context.limits(charges).map(|(charge, limit, id)| {
+            let mut state = context.state_after(charge, &limit, id, None);
+            if let Total::OfAccount { is_skipped, .. } = &mut state.total {
+                *is_skipped = true;
+            }
+            state
+        });
+        Outcome::Decided(Decision { admitted: true, limits: limits.collect() })
     }
 
     fn reset_counter(&mut self, id: CounterId, charge: &Charge, limit: &Limit) {
@@ -80,30 +111,44 @@ impl Ledger<'_> {
         self.state.counters.put_labelled(id, policy, (algorithm, label), rest);
     }
 
-    /// The counters that the present writes charge, each once.
+    /// The counters that the present writes charge, each once. Also those that get 0, which a settlement may raise.
     pub(super) fn reserved_charges(&self, charges: &[Charge], reserve: Reserve) -> Vec<ReservedCharge> {
         let context = self.state.decision_context(self.state.now);
         let (mut positions, mut reserved) = (KeyPositions::default(), Vec::<ReservedCharge>::new());
         for (charge, row) in charges.iter().filter_map(|charge| Some((charge, self.state.table.row(charge.policy)?))) {
-            for (limit, id) in context.limits_of(row, charge) {
+            for (at, (limit, id)) in context.limits_of(row, charge).enumerate() {
+                let amount = charge.amount(&limit, at).unsigned_abs();
+                let account = self.writes.charged(id).and_then(|value| Account::decode(id, value));
+                let period = account.map(|account| account.id_of(account.newest()));
+                let is_open = amount == 0
+                    && self.state.level.has_accounts()
+                    && (period.is_some() || !self.writes.dropped.contains(&charge.policy));
+                let cost = limit.unit.clone().map(|unit| (unit, amount));
+                let spending =
+                    (cost.is_some() || period.is_some()).then(|| Arc::new(ReservedSpending { cost, period }));
                 let views = context.views(row, &limit);
                 let views = views.iter().map(|view| (view, id.of_view(view), ReservedCharge::VIEW));
                 for (limit, counter, overridden) in
                     std::iter::once((&*limit, id, charge.resolved.overridden)).chain(views)
                 {
-                    let Some(added) = self.writes.added(counter) else { continue };
+                    let Some(added) = self.writes.added(counter).or(is_open.then_some(0)) else { continue };
                     if let Some(known) = reserved.get_mut(positions.get_or_insert(counter)) {
                         known.times += 1;
                         continue;
                     }
-                    let calendar = limit.calendar.as_ref().and_then(|_| self.writes.charged(counter));
+                    let end = limit.calendar.as_ref().and_then(|_| match self.writes.charged(counter) {
+                        Some(charged) => Some(calendar_window::end_of(charged)),
+                        None => context
+                            .open_window(charge, limit, context.counters.get(counter, charge.policy).as_ref())
+                            .map(|it| it.end_word()),
+                    });
                     reserved.push(ReservedCharge {
                         policy: charge.policy,
                         counting: row.counting,
                         overridden,
                         limit: limit.name.as_str().into(),
                         algorithm: limit.algorithm,
-                        window_ns: calendar.map_or(limit.window_ns, calendar_window::end_of),
+                        window_ns: end.unwrap_or(limit.window_ns),
                         capacity: algorithm::capacity(limit),
                         rate: limit.limit,
                         revision: self.state.table.revision(),
@@ -113,6 +158,7 @@ impl Ledger<'_> {
                         used_before: 0,
                         kept_at: self.kept_at(limit, added, reserve.ttl_ns),
                         on_expiry: row.policy.options.on_expiry,
+                        spending: spending.clone(),
                     });
                 }
             }
@@ -158,6 +204,9 @@ impl Ledger<'_> {
             Some(_) if crate::bugs::SLOTS_FREED_EARLY.get() => Summary { slots_ns: Some(ttl_ns / 2), ..summary },
             _ => summary,
         });
+        let of_periods = charges.iter().filter(|it| it.period().is_some() && it.algorithm == Algorithm::CalendarWindow);
+        let first_end = of_periods.map(|charge| calendar_window::end_seconds(charge.window_ns)).min();
+        let deadline = first_end.map(|end| self.state.account_clock().time_of(end + RENEWABLE_SECONDS));
         let (end, charges) = (now.after(ttl_ns), charges.into());
         Reservation {
             end,
@@ -168,6 +217,7 @@ impl Ledger<'_> {
             owner: None,
             is_lease: false,
             summary,
+            deadline,
         }
     }
 }

@@ -12,6 +12,7 @@ use crate::base::time::ClusterTime;
 use crate::decide::enforced;
 use crate::log::command::{Charge, Lease, ReservationId, Reserve};
 use crate::log::outcome::{Decision, Leased, Outcome, ReservationOutcome};
+use crate::policy::costs::Costs;
 use crate::policy::leases::{LEASE_NS_MAX, LEASE_NS_MIN, lease_ns};
 use crate::policy::{Algorithm, OnExpiry};
 use crate::tables::algorithm;
@@ -110,7 +111,7 @@ impl Ledger<'_> {
         else {
             return ReservationOutcome::Unknown;
         };
-        let settled = self.replace_hits(&lease, used);
+        let settled = self.replace_amounts(&lease, used, &Costs::default()).hits;
         self.state.reservations.forget(reservation);
         ReservationOutcome::Settled(settled)
     }

@@ -1,11 +1,16 @@
 //! Reservations after they were made: renewed, settled, released, or ended by time.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::{Ledger, legacy};
+use crate::accounts::announce;
+use crate::base::codec;
 use crate::log::command::ReservationId;
 use crate::log::outcome::ReservationOutcome;
 use crate::policy::Algorithm;
+use crate::policy::costs::Costs;
+use crate::policy::quota_override::digest;
 use crate::tables::reservation_table::{self, Ending, OwnerKey, ReservedCharge, Summary};
 
 /// About how many records and counters expire or are forgotten while one entry is applied. The next entry continues.
@@ -59,23 +64,38 @@ impl Ledger<'_> {
         // A request with an id may be repeated, and then gets the reservation.
         let is_unclaimed = place == id.0 && self.is_live(id);
         if is_unclaimed {
-            self.settle(id, 0);
+            let charges = self.state.reservations.get(id).into_iter().flat_map(|it| it.charges.iter());
+            let units: BTreeSet<&str> = charges.filter_map(|charge| Some(&**charge.cost()?.0)).collect();
+            self.settle(id, Some(0), &units.into_iter().map(|unit| (unit, 0)).collect());
         }
         ReservationOutcome::Released(is_unclaimed)
     }
 
-    pub fn settle(&mut self, id: ReservationId, hits: u64) -> ReservationOutcome {
+    /// What it does not name stays as it was reserved.
+    pub fn settle(&mut self, id: ReservationId, hits: Option<u64>, costs: &Costs) -> ReservationOutcome {
         let Some(reservation) = self.state.reservations.get(id).map(Arc::clone) else {
             return ReservationOutcome::Unknown;
         };
-        match reservation.ending {
-            Some(Ending::Settled(settled)) if settled.charged == hits => ReservationOutcome::Settled(settled),
-            Some(Ending::Settled(_)) => ReservationOutcome::OtherRequest,
+        let hits = hits.unwrap_or_else(|| reservation.summary.map_or(0, |summary| summary.hits));
+        let named = || digest(&codec::encode(&(hits, costs)));
+        match &reservation.ending {
+            Some(Ending::Settled(settled)) if settled.charged == hits && costs.is_empty() => {
+                ReservationOutcome::Settled(*settled)
+            }
+            Some(Ending::SettledCosts(settled, first)) if *first == named() => {
+                ReservationOutcome::SettledCosts(Arc::clone(settled))
+            }
+            Some(Ending::Settled(_) | Ending::SettledCosts(..)) => ReservationOutcome::OtherRequest,
             Some(Ending::Released) => ReservationOutcome::Ended,
             None => {
-                let settled = self.replace_hits(&reservation, hits);
-                self.end(id, Ending::Settled(settled));
-                ReservationOutcome::Settled(settled)
+                let settled = self.replace_amounts(&reservation, hits, costs);
+                if settled.costs.is_empty() && costs.is_empty() {
+                    self.end(id, Ending::Settled(settled.hits));
+                    return ReservationOutcome::Settled(settled.hits);
+                }
+                let settled = Arc::new(settled);
+                self.end(id, Ending::SettledCosts(Arc::clone(&settled), named()));
+                ReservationOutcome::SettledCosts(settled)
             }
         }
     }
@@ -83,18 +103,20 @@ impl Ledger<'_> {
     /// Ends a reservation before its time. Others may wait for its slots.
     fn end(&mut self, id: ReservationId, ending: Ending) {
         let (now, state) = (self.state.now, &mut *self.state);
-        let (mut uses_quota, mut request) = (false, None);
+        let (mut uses_quota, mut request, mut periods, is_charged) = (false, None, Vec::new(), ending.uses_quota());
         state.reservations.change_charges(id, |reservation, charges| {
             (reservation.ending, reservation.end, request) =
                 (Some(ending), reservation.end.min(now), reservation.request);
+            periods.extend(reservation.periods());
             for charge in charges.drain(..) {
                 if charge.algorithm == Algorithm::Concurrency {
                     state.slot_queues.freed(charge.counter, now);
                 } else {
-                    uses_quota = !matches!(ending, Ending::Settled(settled) if settled.charged == 0);
+                    uses_quota = is_charged;
                 }
             }
         });
+        periods.into_iter().for_each(|period| _ = announce(state, period));
         if !uses_quota && self.state.level.limits_records_without_quota() && self.full(id.0, false).is_some() {
             self.state.reservations.forget(id);
             request.and_then(|request| self.state.reservations.remove_record(request));
@@ -108,9 +130,12 @@ impl Ledger<'_> {
             let expired = reservation_table::legacy::advance(&mut self.state.reservations, now);
             return expired.into_iter().for_each(|id| self.expire_one(id));
         }
-        while let Some(id) = self.state.reservations.next_expired(now, &mut budget) {
+        // What nobody has settled is used from now on.
+        let mut periods = Vec::new();
+        while let Some(id) = self.state.reservations.next_expired(now, &mut budget, |it| periods.extend(it.periods())) {
             self.expire_one(id);
         }
+        periods.into_iter().for_each(|period| _ = announce(self.state, period));
     }
 
     fn expire_one(&mut self, id: ReservationId) {

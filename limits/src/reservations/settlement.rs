@@ -1,12 +1,16 @@
-//! Replaces the hits of a reservation by those that were used.
+//! Replaces the hits and costs of a reservation by those that were used.
 //!
 //! Where a change of the policy has left something open, the answer is the safe one: a refund is not made, and further hits
 //! are charged so that they count by every override.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use super::{Ledger, legacy};
-use crate::log::outcome::Settled;
+use crate::accounts::{self, Difference};
+use crate::log::outcome::{Settled, SettledCosts};
+use crate::policy::costs::Costs;
 use crate::policy::{Algorithm, Enforcement, Limit};
 use crate::tables::algorithm::calendar_window::OpenWindow;
 use crate::tables::algorithm::{self, CounterValue, sliding_bins};
@@ -14,9 +18,17 @@ use crate::tables::reservation_table::{Reservation, ReservedCharge};
 use crate::tables::views;
 
 impl Ledger<'_> {
-    pub(super) fn replace_hits(&mut self, reservation: &Reservation, hits: u64) -> Settled {
-        let mut settled = Settled { charged: hits, refunded: 0, overdrawn: 0 };
+    pub(super) fn replace_amounts(&mut self, reservation: &Reservation, hits: u64, costs: &Costs) -> SettledCosts {
+        let untouched = |charged| Settled { charged, refunded: 0, overdrawn: 0 };
+        let (mut of_hits, mut of_units) = (untouched(hits), BTreeMap::new());
         for charge in reservation.charges.iter().filter(|charge| charge.algorithm != Algorithm::Concurrency) {
+            let settled = match charge.cost() {
+                None => &mut of_hits,
+                Some((unit, reserved)) => {
+                    of_units.entry(Arc::clone(unit)).or_insert(untouched(costs.get(unit).unwrap_or(reserved)))
+                }
+            };
+            let hits = settled.charged;
             let (mut refunded, mut overdrawn, times) = (0, 0, u64::from(charge.times));
             let more = hits.saturating_sub(reservation.covered(charge));
             if more > 0 {
@@ -30,11 +42,32 @@ impl Ledger<'_> {
                     (settled.refunded.max(refunded), settled.overdrawn.max(overdrawn));
             }
         }
-        settled
+        let unused =
+            costs.iter().filter(|(unit, _)| !of_units.contains_key(*unit)).map(|(unit, _)| unit.to_owned()).collect();
+        SettledCosts { hits: of_hits, costs: of_units.into_iter().collect(), unused }
+    }
+
+    /// Changes the account of a charge. `None` if its counter is none.
+    fn settle_account(
+        &mut self,
+        reservation: &Reservation,
+        charge: &ReservedCharge,
+        difference: Difference,
+    ) -> Option<u64> {
+        match charge.period() {
+            Some(period) => Some(accounts::settle(self.state, charge, period, difference).unwrap_or(0)),
+            None if charge.algorithm == Algorithm::CalendarWindow => {
+                accounts::settle_earlier(self.state, charge, reservation.charged_at, difference)
+            }
+            None => None,
+        }
     }
 
     /// Charges more hits to a counter, and returns how many of them are beyond its limit. `None` if the limit is gone.
     fn overdraw(&mut self, reservation: &Reservation, charge: &ReservedCharge, hits: u64) -> Option<u64> {
+        if let Some(overdrawn) = self.settle_account(reservation, charge, Difference::More(hits)) {
+            return Some(overdrawn);
+        }
         if self.has_variants(charge) {
             return if charge.is_of_view() { None } else { self.overdraw_variants(reservation, charge, hits) };
         }
@@ -128,6 +161,11 @@ impl Ledger<'_> {
 
     /// Gives back all but `used` hits of a charge, and returns how many still counted. `None` if that is not known.
     pub(super) fn give_back(&mut self, reservation: &Reservation, charge: &ReservedCharge, used: u64) -> Option<u64> {
+        if let Some(refunded) =
+            self.settle_account(reservation, charge, Difference::Less(charge.total(charge.hits - used)))
+        {
+            return Some(refunded);
+        }
         if self.has_variants(charge) {
             // Before variants, a counter did not record which overrides had charged it.
             let inherited = self.state.table.row(charge.policy)?.edits.inherited;

@@ -114,6 +114,7 @@ fn further_hits_count_for_small_buckets_although_a_large_one_owes_its_burst() {
     let of_plan = |plan: &str, limits| Override {
         matches: vec![KeyMatch { key: "plan".to_owned(), value: ValueMatch::Exact(plan.to_owned()) }],
         limits,
+        priority: 0,
     };
     let overrides = vec![of_plan("large", bucket(10, 3600, 9)), of_plan("fast", bucket(10, 2, 2))];
     let mut world = World::new(vec![Policy { limits: bucket(3, 2, 2), overrides, ..policy("p") }]);
@@ -164,7 +165,7 @@ fn reservation_is_settled_after_a_change_of_the_limit_alone() {
     let with_limit = |max| {
         let limits = |window| vec![limit("main", Algorithm::FixedWindow, max, window)];
         let matches = vec![KeyMatch { key: "client_id".into(), value: ValueMatch::Exact("b".into()) }];
-        let overrides = vec![Override { matches, limits: limits(3600 * SECOND) }];
+        let overrides = vec![Override { matches, limits: limits(3600 * SECOND), priority: 0 }];
         Policy { limits: limits(60 * SECOND), overrides, ..policy("p") }
     };
     let mut world = World::new(vec![with_limit(1000)]);
@@ -296,6 +297,7 @@ fn changed_policy_never_loses_what_others_have_used() {
     let over = |client: &str, window_ns| Override {
         matches: vec![KeyMatch { key: "client_id".to_owned(), value: ValueMatch::Exact(client.to_owned()) }],
         limits: vec![limit("main", Algorithm::FixedWindow, LIMIT, window_ns)],
+        priority: 0,
     };
     let base = || Policy { limits: vec![limit("main", Algorithm::FixedWindow, 100, SECOND)], ..policy("p") };
     let (short, long) = (over("z", SECOND), over("a", 3600 * SECOND));

@@ -15,14 +15,16 @@ use crate::base::domain_memory::domain_of;
 use crate::base::level::{LATEST, Level};
 use crate::base::settings::Settings;
 use crate::base::time::ClusterTime;
-use crate::log::command::{Charge, CounterId, RequestKey};
+use crate::log::command::{Charge, RequestKey};
 use crate::log::overrides::{OverrideChange, OverrideOutcome};
 use crate::log::resolved::Resolved;
+use crate::log::spending::{ClientValues, Spending};
 use crate::policy::condition_index::ConditionIndex;
 use crate::policy::conditions::{Specificity, all_hold, value_of};
 use crate::policy::quota_override::{Overridden, QuotaOverride};
 use crate::policy::request::{Descriptor, Request};
 use crate::policy::{Enforcement, KeyMatch, Limit, Override, Owner, Policy, PolicyId, PolicyName};
+use crate::tables::identity::CounterIdentity;
 use crate::tables::keyspaces::Keyspace;
 use crate::tables::override_table::{Moment, OverrideTable};
 use crate::tables::policy_table::PolicyTable;
@@ -138,12 +140,14 @@ impl Rules {
 
     /// Gives each charge the periods of its calendar limits that contain `date`.
     pub fn resolve_periods(&self, matched: &mut Matched, date: Date) {
-        for charge in &mut matched.charges {
-            if self.table.row(charge.policy).is_some_and(|row| row.calendars > 0) {
-                let limits = self.limits(charge);
-                let periods = limits.iter().filter_map(|limit| Some(limit.calendar.as_ref()?.bounds(date))).collect();
-                charge.resolved.periods = periods;
-            }
+        matched.charges.iter_mut().for_each(|charge| self.resolve_period(charge, date));
+    }
+
+    fn resolve_period(&self, charge: &mut Charge, date: Date) {
+        if self.table.row(charge.policy).is_some_and(|row| row.calendars > 0) {
+            let limits = self.limits(charge);
+            let periods = limits.iter().filter_map(|limit| Some(limit.calendar.as_ref()?.bounds(date))).collect();
+            charge.resolved.periods = periods;
         }
     }
 
@@ -297,8 +301,8 @@ struct DomainIndex {
 struct IndexedPolicy {
     id: PolicyId,
     policy: Arc<Policy>,
-    /// One for each limit, fed with everything of a counter's identity except the values.
-    identities: Vec<SipHasher13>,
+    /// One for each limit.
+    identities: Vec<CounterIdentity>,
     overrides: ConditionIndex,
     is_leased: bool,
     has_calendar: bool,
@@ -338,7 +342,7 @@ impl DomainIndex {
                 if let Some(indexed) = self.policies.get(candidate as usize)
                     && let Some(charge) = indexed.charge(descriptor, request.hits, rules)
                 {
-                    *is_leased &= indexed.is_leased && charge.given.is_none();
+                    *is_leased &= indexed.is_leased && charge.given.is_none() && !descriptor.is_report;
                     *needs_date |= indexed.has_calendar && !charge.counters.is_empty();
                     charges.push(charge);
                     descriptors.push(number);
@@ -363,7 +367,7 @@ impl IndexedPolicy {
         Self {
             id,
             policy: Arc::clone(policy),
-            identities: policy.limits.iter().map(|limit| identity(secret, policy, limit)).collect(),
+            identities: policy.limits.iter().map(|limit| CounterIdentity::of_limit(secret, policy, limit)).collect(),
             overrides: ConditionIndex::build(overrides),
             is_leased: policy.is_leased(),
             has_calendar: policy.limits.iter().any(|limit| limit.calendar.is_some()),
@@ -376,24 +380,39 @@ impl IndexedPolicy {
         if !all_hold(&policy.matches, entries, rules.level) {
             return None;
         }
-        let mut values = SmallVec::<[Cow<'_, str>; 2]>::new();
-        for key in &policy.count_by {
-            values.push(policy.counted_value(key, value_of(entries, key)?, rules.level));
-        }
-        let ((resolved, is_exempt), mut counters) = (self.resolve(entries, rules), SmallVec::new());
+        let values = self.values(entries, rules)?;
+        let ((mut resolved, is_exempt), mut counters) = (self.resolve(entries, rules), SmallVec::new());
         for identity in if is_exempt { &[] } else { self.identities.as_slice() } {
-            let mut hasher = *identity;
-            for value in &values {
-                absorb(&mut hasher, value);
-            }
-            counters.push(CounterId(hasher.finish128().as_bytes()));
+            counters.push(identity.with(&values));
         }
         let hits = descriptor.hits.unwrap_or(hits);
+        if !is_exempt
+            && (descriptor.is_report || !descriptor.costs.is_empty() || (hits > 0 && policy.options.accounts.is_some()))
+        {
+            resolved.spending = Some(self.spending(descriptor, &values));
+        }
         Some(Charge { policy: self.id, resolved, hits, counters, given: descriptor.limit })
     }
 
-    /// Finds the most specific override that matches, and whether that is an exemption. Among equals, inline overrides come
-    /// first in their order, then objects by name.
+    /// The values of the `countBy` keys as they are counted; `None` if one is missing.
+    #[inline]
+    fn values<'a>(&self, entries: &'a [(String, String)], rules: &Rules) -> Option<SmallVec<[Cow<'a, str>; 2]>> {
+        let mut values = SmallVec::new();
+        for key in &self.policy.count_by {
+            values.push(self.policy.counted_value(key, value_of(entries, key)?, rules.level));
+        }
+        Some(values)
+    }
+
+    fn spending(&self, Descriptor { costs, is_report, .. }: &Descriptor, values: &[Cow<'_, str>]) -> Arc<Spending> {
+        let limits = if costs.is_empty() { &[] } else { self.policy.limits.as_slice() };
+        let costs = limits.iter().map(|limit| limit.unit.as_ref().and_then(|unit| costs.get(unit)).unwrap_or(0));
+        let client = ClientValues::of(if self.policy.options.accounts.is_some() { values } else { &[] });
+        Arc::new(Spending { costs: costs.collect(), is_report: *is_report, client })
+    }
+
+    /// Finds the override that matches with the highest priority and is the most specific, and whether that is an exemption.
+    /// Among equals, inline overrides come first in their order, then objects by name.
     fn resolve(&self, entries: &[(String, String)], rules: &Rules) -> (Resolved, bool) {
         let mut best: Option<(Specificity, Overridden, bool)> = None;
         self.overrides.candidates(entries, |number| {
@@ -401,7 +420,7 @@ impl IndexedPolicy {
                 return;
             };
             let own = Overridden::Inline(index);
-            if let Some(rank) = Specificity::of(&over.matches, entries, rules.level)
+            if let Some(rank) = Specificity::of(&over.matches, over.priority, entries, rules.level)
                 && best.is_none_or(|(other, first, _)| rank > other || (rank == other && own < first))
             {
                 best = Some((rank, own, over.is_exempt()));
@@ -425,24 +444,7 @@ impl IndexedPolicy {
     }
 }
 
-/// Hashes a counter's identity except the values of the keys: policy, limit name, algorithm, period, keys. Each text follows
-/// its length, so that two different identities never give the same input.
-fn identity(secret: &[u8; 16], policy: &Policy, limit: &Limit) -> SipHasher13 {
-    let mut hasher = SipHasher13::new_with_key(secret);
-    absorb(&mut hasher, &policy.name.namespace);
-    absorb(&mut hasher, &policy.name.name);
-    absorb(&mut hasher, &limit.name);
-    hasher.write_u8(limit.algorithm as u8);
-    if let Some(calendar) = &limit.calendar {
-        hasher.write_u8(calendar.period as u8);
-    }
-    hasher.write_u64(policy.count_by.len() as u64);
-    for key in &policy.count_by {
-        absorb(&mut hasher, key);
-    }
-    hasher
-}
-
+mod accounts;
 mod in_steps;
 mod keys;
 mod misses;

@@ -1,8 +1,10 @@
 //! The tables of the replicated state. Each keeps its own indexes and bounds, and decides no request.
 
+pub mod accounts;
 pub mod algorithm;
 pub mod counters;
 pub mod edits;
+pub mod identity;
 pub mod keyspaces;
 pub mod matcher;
 pub mod override_table;

@@ -16,8 +16,10 @@ use crate::base::codec;
 use crate::base::time::ClusterTime;
 use crate::log::command::{Charge, PolicyChange};
 use crate::log::outcome::{PolicyConflict, PolicyOutcome};
+use crate::policy::accounts::AccountOptions;
 use crate::policy::leases;
 use crate::policy::{Algorithm, Consistency, Enforcement, Limit, Owner, Policy, PolicyId, PolicyKey, PolicyName};
+use crate::tables::accounts::Books;
 use crate::tables::algorithm;
 use crate::tables::counters::{Counter, Label};
 use crate::tables::edits::{Edits, Inherited};
@@ -43,12 +45,13 @@ pub(crate) struct PolicyRow {
     /// Hits that were charged at this revision or later can be given back; see [`views::stays_traceable`].
     pub traceable_since: u64,
     pub edits: Edits,
+    pub books: Books,
     /// The label and the position of each limit that has counters.
     pub labels: Vec<(Label, usize)>,
     /// A bucket whose use is above this may be in debt.
     smallest_burst: u64,
     /// The longest life of a counter of each algorithm, in nanoseconds.
-    lives_ns: [u64; 5],
+    lives_ns: [u64; 6],
     bytes: u64,
     digest: u128,
     /// The same after a change that does not affect which limit counts in which counter, or its window: after one of
@@ -71,7 +74,7 @@ impl PolicyRow {
         };
         let all: Vec<&Limit> =
             if counted.is_empty() { stated().flatten().collect() } else { counted.iter().flatten().collect() };
-        let mut lives_ns = [0; 5];
+        let mut lives_ns = [0; 6];
         for limit in &all {
             let longest = &mut lives_ns[limit.algorithm as usize];
             *longest = algorithm::life_ns(limit).max(*longest);
@@ -88,6 +91,7 @@ impl PolicyRow {
             key: PolicyKey::of(&policy.name.namespace, &policy.name.name),
             calendars: policy.limits.iter().filter(|limit| limit.calendar.is_some()).count(),
             edits: Edits::default(),
+            books: Books::default(),
             labels: labels(&policy.limits),
             policy,
             counted,
@@ -420,6 +424,32 @@ impl PolicyTable {
             row.traceable_since = edits.record(limits, row.revision, now).unwrap_or(before.traceable_since);
             row.edits = edits;
         }
+    }
+
+    /// Opens and retires the books of the policies that the last change has written.
+    pub fn record_books(&mut self, before: &Self, now: ClusterTime) {
+        for (id, row) in self.rows.iter_mut().filter(|(_, row)| row.revision > before.revision) {
+            let (before, policy) = (before.rows.get(id), &row.policy);
+            // The change that drops `accounts` by mistake may drop `keepUseFor` with it.
+            let keep_ns = policy.options.keep_use_ns.or_else(|| before?.policy.options.keep_use_ns);
+            let keep_ns = keep_ns.unwrap_or(AccountOptions::KEEP_USE_NS);
+            row.books = before.map_or(&row.books, |before| &before.books).after(policy, row.revision, keep_ns, now);
+        }
+    }
+
+    /// A policy that has accounts, or had them until a while ago. It may have been deleted.
+    pub fn find_accounts(&self, name: &PolicyName, now: ClusterTime) -> Option<(PolicyId, &PolicyRow)> {
+        let id = *self.names.get(name).or_else(|| self.kept.names.get(name))?;
+        self.rows.get(&id).filter(|row| row.books.kept(now).next().is_some()).map(|row| (id, row))
+    }
+
+    /// [`PolicyRow::books`] of each row that has any. Snapshots have them from version 4 on.
+    pub fn books(&self) -> BTreeMap<PolicyId, Books> {
+        self.rows.iter().filter(|(_, row)| !row.books.is_empty()).map(|(id, row)| (*id, row.books.clone())).collect()
+    }
+
+    pub fn set_books(&mut self, mut books: BTreeMap<PolicyId, Books>) {
+        self.rows.iter_mut().for_each(|(id, row)| row.books = books.remove(id).unwrap_or_default());
     }
 
     /// Notes when counters get variants. `life_ns` is the longest life of a policy's counters, if its terms vary.

@@ -69,7 +69,7 @@ pub fn stays_traceable(before: &Variants<'_>, after: &Variants<'_>, has_same_ove
     let stays = |before: &Limit, after: &Limit| match before.algorithm {
         Algorithm::FixedWindow | Algorithm::SlidingWindow => after.window_ns >= before.window_ns,
         Algorithm::TokenBucket => !after.is_slower_than(before) && after.burst >= before.burst,
-        Algorithm::Concurrency | Algorithm::CalendarWindow => true,
+        Algorithm::Concurrency | Algorithm::CalendarWindow | Algorithm::Balance => true,
     };
     match after.first() {
         None => false,

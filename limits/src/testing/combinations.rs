@@ -29,9 +29,11 @@ fn with_overdraft(policy: Policy) -> Policy {
 /// The policy with one more override, for requests with this entry.
 fn overridden(mut policy: Policy, (key, value): (&str, &str), hits: u64, window_ns: u64) -> Policy {
     let matches = vec![KeyMatch { key: key.to_owned(), value: ValueMatch::Exact(value.to_owned()) }];
-    policy
-        .overrides
-        .push(Override { matches, limits: vec![limit("main", policy.limits[0].algorithm, hits, window_ns)] });
+    policy.overrides.push(Override {
+        matches,
+        limits: vec![limit("main", policy.limits[0].algorithm, hits, window_ns)],
+        priority: 0,
+    });
     policy
 }
 

@@ -39,7 +39,7 @@ fn retry_ns(world: &mut World, hits: i64) -> u64 {
 
 #[test]
 fn suspended_client_may_retry_when_the_override_beneath_applies_again() {
-    let inline = |limits| vec![Override { matches: vec![pro()], limits }];
+    let inline = |limits| vec![Override { matches: vec![pro()], limits, priority: 0 }];
     let object = QuotaOverride { matches: vec![pro()], ..quota_override("plan", "p", 100) };
     for (inline, objects) in [
         (inline(vec![limit("minute", Algorithm::FixedWindow, 100, HOUR)]), vec![]),
@@ -90,7 +90,8 @@ fn retry_waits_for_every_limit_that_denies_after_the_expiry() {
 #[test]
 fn override_beneath_is_not_sent_before_its_feature_level() {
     let resolved = |level| {
-        let mut world = world(Algorithm::FixedWindow, vec![Override { matches: vec![pro()], limits: vec![] }], level);
+        let mut world =
+            world(Algorithm::FixedWindow, vec![Override { matches: vec![pro()], limits: vec![], priority: 0 }], level);
         world.put_overrides(vec![briefly(0)]);
         let rules = world.machine.rules();
         crate::base::codec::encode(&rules.match_request(&as_pro(1)).charges[0].resolved)[0]

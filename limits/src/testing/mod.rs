@@ -37,7 +37,7 @@ pub fn settings() -> Settings {
 }
 
 pub fn limit(name: &str, algorithm: Algorithm, limit: u64, window_ns: u64) -> Limit {
-    Limit { name: name.to_owned(), algorithm, limit, window_ns, burst: limit, calendar: None }
+    Limit { name: name.to_owned(), algorithm, limit, window_ns, burst: limit, calendar: None, soft: false, unit: None }
 }
 
 /// Ten hits a minute for each `client_id`.
@@ -63,6 +63,7 @@ pub fn quota_override(name: &str, policy: &str, limit: u64) -> QuotaOverride {
         expires_at: None,
         limits: vec![LimitValues { name: "minute".to_owned(), limit: Some(limit), ..LimitValues::default() }],
         matches: vec![KeyMatch { key: "client_id".to_owned(), value: ValueMatch::Exact(name.to_owned()) }],
+        priority: 0,
     }
 }
 

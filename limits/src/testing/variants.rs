@@ -21,7 +21,8 @@ fn plan(plan: u64) -> Vec<KeyMatch> {
 
 /// A policy with an inline override for each of these limits. Their plans are numbered from 0.
 fn with_plans(plain: Policy, limits: impl Iterator<Item = Limit>) -> Policy {
-    let overrides = (0..).zip(limits).map(|(number, it)| Override { matches: plan(number), limits: vec![it] });
+    let overrides =
+        (0..).zip(limits).map(|(number, it)| Override { matches: plan(number), limits: vec![it], priority: 0 });
     Policy { overrides: overrides.collect(), ..plain }
 }
 

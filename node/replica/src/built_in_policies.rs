@@ -53,6 +53,8 @@ impl DefaultLimit {
             window_ns: u64::try_from(self.window.as_nanos()).unwrap_or(Limit::WINDOW_NS_MAX),
             burst: self.limit,
             calendar: None,
+            soft: false,
+            unit: None,
         };
         Policy {
             name: PolicyName { namespace: "quorate".to_owned(), name: name.to_owned() },

@@ -29,6 +29,8 @@ pub fn policy(name: &str, limits: &[(&str, u64, u64)]) -> Policy {
         window_ns: millis * 1_000_000,
         burst: *limit,
         calendar: None,
+        soft: false,
+        unit: None,
     };
     Policy {
         name: PolicyName { namespace: "test".to_owned(), name: name.to_owned() },
@@ -45,7 +47,14 @@ pub fn shadow(name: &str, limits: &[(&str, u64, u64)]) -> Policy {
 
 /// The state of a limit that admits the request: the hits left, and the milliseconds until all are available again.
 pub fn admits(remaining: u64, reset_millis: u64) -> LimitState {
-    LimitState { remaining, reset_ns: reset_millis * 1_000_000, retry_ns: 0, exceeded: false, end_minute: 0 }
+    LimitState {
+        remaining,
+        reset_ns: reset_millis * 1_000_000,
+        retry_ns: 0,
+        exceeded: false,
+        end_minute: 0,
+        total: Default::default(),
+    }
 }
 
 /// The state of a limit that denies the request: the hits left, and the milliseconds until the same request may pass;
@@ -58,6 +67,7 @@ pub fn exceeded(remaining: u64, retry_millis: Option<u64>) -> LimitState {
         retry_ns,
         exceeded: true,
         end_minute: 0,
+        total: Default::default(),
     }
 }
 

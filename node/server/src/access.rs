@@ -159,7 +159,7 @@ impl Access {
         match certificate.map(|certificate| &certificate.part) {
             Some(Part::Operator) => Ok(Arc::new(Client {
                 name: "operator".to_owned(),
-                roles: [Role::Read, Role::Policy, Role::Member].into_iter().collect(),
+                roles: [Role::Read, Role::Policy, Role::Member, Role::Adjust].into_iter().collect(),
                 domains: Vec::new(),
             })),
             Some(Part::Client(name)) => self

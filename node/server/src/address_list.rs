@@ -10,7 +10,7 @@ use quorate_node_platform::{Instant, Platform as _, Tokio};
 /// What to do about a list in place of one address.
 pub const REMEDY: &str = "choose one entry, counted from the right: for /v1/authorize with AUTHORIZE_DESCRIPTORS, as in \
     ip=header:X-Forwarded-For:-1 (on Kubernetes: fromRight in spec.authorize.descriptors), otherwise in the gateway";
-const LOG_INTERVAL: Duration = Duration::from_mins(10);
+pub const LOG_INTERVAL: Duration = Duration::from_mins(10);
 
 /// Whether a value has several entries, and ends with an address.
 pub fn is_list(value: &str) -> bool {

@@ -3,25 +3,32 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use quorate_limits::{Level, Request};
-use quorate_node_platform::Tokio;
+use quorate_node_platform::{Platform as _, Tokio};
 use quorate_node_replica::admission::{Unavailable, Verdict};
 use quorate_node_replica::node::Node;
 use quorate_node_replica::span::{Span, in_span};
 
-use crate::address_list::{ListWarning, is_list};
+use crate::address_list::{LOG_INTERVAL, ListWarning, is_list};
 use crate::metrics::{DoorMetrics, Metrics};
 
 pub(super) struct Caller {
     node: Arc<Node<Tokio>>,
     metrics: DoorMetrics,
     pub list_warning: ListWarning,
+    unused_costs_logged: Mutex<Option<quorate_node_platform::Instant<Tokio>>>,
 }
 
 impl Caller {
     /// The callers of the API that metrics name `api`.
     pub fn of(api: &'static str, node: &Arc<Node<Tokio>>, metrics: &Metrics) -> Self {
-        Self { node: Arc::clone(node), metrics: metrics.door(api), list_warning: ListWarning::default() }
+        Self {
+            node: Arc::clone(node),
+            metrics: metrics.door(api),
+            list_warning: ListWarning::default(),
+            unused_costs_logged: Mutex::default(),
+        }
     }
 
     pub fn feature_level(&self) -> Level {
@@ -44,7 +51,7 @@ impl Caller {
             in_span(Span::step("admission"), limiter.decide(request, deadline.saturating_sub(since.elapsed()))).await;
         self.count(since, &decision);
         if let Ok(verdict) = &decision {
-            self.check_addresses(request, verdict);
+            self.check_request(request, verdict);
         }
         decision
     }
@@ -57,7 +64,7 @@ impl Caller {
         for (request, decision) in requests.iter().zip(&decisions) {
             self.count_after(elapsed, decision);
             if let Ok(verdict) = decision {
-                self.check_addresses(request, verdict);
+                self.check_request(request, verdict);
             }
         }
         decisions
@@ -68,8 +75,22 @@ impl Caller {
         self.count_after(since.elapsed(), decision);
     }
 
-    /// Reports values that should be addresses and are not: their limit may have no effect, and nothing else would show it.
-    pub fn check_addresses(&self, request: &Request, verdict: &Verdict) {
+    /// Reports costs that no limit takes. The log names their unit, because a gateway shows no answer.
+    pub fn note_unused_costs(&self, units: &[impl AsRef<str>]) {
+        let Some(unit) = units.first().map(AsRef::as_ref) else { return };
+        self.metrics.unused_costs.inc();
+        if Tokio::is_due(&mut self.unused_costs_logged.lock(), LOG_INTERVAL) {
+            tracing::warn!(
+                ?unit,
+                "a cost was charged to nothing, because no matching limit has its unit; check its spelling"
+            );
+        }
+    }
+
+    /// Reports unused costs, and values that should be addresses and are not. A limit may then have no effect, and nothing else
+    /// would show it.
+    pub fn check_request(&self, request: &Request, verdict: &Verdict) {
+        self.note_unused_costs(&verdict.unused_costs(request));
         let invalid = verdict.invalid_addresses(request);
         if invalid.is_empty() {
             return;

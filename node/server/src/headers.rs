@@ -56,9 +56,10 @@ pub(super) fn decision(verdict: &Verdict) -> &'static str {
     if verdict.admitted { "admit" } else { "deny" }
 }
 
-/// Calls `add` with each of the other headers of a verdict. They leave out policies in shadow mode.
+/// Calls `add` with each of the other headers of a verdict. They leave out soft limits and policies in shadow mode,
+/// because clients wait when a limit has nothing left.
 pub(super) fn for_each_quota(verdict: &Verdict, mut add: impl FnMut(HeaderName, &[u8])) {
-    let limits = tightest(verdict.limits().filter(|limit| !limit.shadow));
+    let limits = tightest(verdict.limits().filter(LimitReport::is_enforced));
     if limits.is_empty() {
         return;
     }
@@ -96,7 +97,7 @@ pub(super) fn wait(limit: &LimitReport<'_>) -> Option<Duration> {
     if limit.exceeded {
         return limit.retry;
     }
-    if limit.reset >= NEVER {
+    if limit.reset >= NEVER || limit.is_balance() {
         return None;
     }
     Some(match limit.refill {
@@ -146,17 +147,21 @@ fn tightest<'a>(limits: impl Iterator<Item = LimitReport<'a>>) -> SmallVec<[Limi
 }
 
 /// `"ns/name/limit";q=100;w=60`. `w` is optional, and left out if the window is not a whole number of seconds. The draft
-/// has no parameter for a burst, and asks for the vendor's name in additional ones.
+/// has no parameter for a burst or for units of our own, and asks for the vendor's name in additional ones.
 fn policy_field(limits: &[LimitReport<'_>]) -> Text {
     field(limits, |text, limit| {
         push_number(text, ";q=", quota(limit));
-        if limit.window.is_zero() {
+        if limit.window.is_zero() && !limit.is_balance() {
             text.extend_from_slice(br#";qu="concurrent-requests""#);
-        } else if limit.window.subsec_nanos() == 0 {
+        } else if !limit.window.is_zero() && limit.window.subsec_nanos() == 0 {
             push_number(text, ";w=", limit.window.as_secs());
         }
         if quota(limit) != limit.limit {
             push_number(text, ";quorate-burst=", limit.limit);
+        }
+        // The name of a unit needs no escaping.
+        for part in limit.unit.into_iter().flat_map(|unit| [";quorate-unit=\"", unit, "\""]) {
+            text.extend_from_slice(part.as_bytes());
         }
     })
 }

@@ -47,7 +47,8 @@ pub(super) async fn run(args: &ExplainArgs) -> Result<(), Failure> {
     }
     let descriptors = vec![entries];
     let (domain, hits) = (args.domain.clone(), args.hits);
-    let check = CheckBody { domain, descriptors, hits, limit: None, partial: false, id: None };
+    let check =
+        CheckBody { domain, descriptors, hits, limit: None, partial: false, id: None, costs: Default::default() };
     let body = serde_json::to_vec(&check).map_err(Failure::of)?;
     let answer = server.with_progress(server.ask(Method::POST, "/v1/explain", body.into())).await;
     print!("{}", describe(&read(&server, answer.map_err(Failure::Failed)?)?));

@@ -78,7 +78,7 @@ fn longest(algorithm: Algorithm, make: impl Fn(&StateMachine, usize) -> Vec<Comm
 fn measure_policies() -> Result<(f64, usize), String> {
     let mut state = new_state_machine(Algorithm::FixedWindow);
     let matches = vec![KeyMatch { key: "client_id".to_owned(), value: ValueMatch::Exact(String::new()) }];
-    let one = Override { matches, limits: policy(Algorithm::FixedWindow, 0).limits };
+    let one = Override { matches, limits: policy(Algorithm::FixedWindow, 0).limits, priority: 0 };
     let large = |name: usize| {
         let mut overrides = vec![one.clone(); 256];
         for (at, over) in overrides.iter_mut().enumerate() {
@@ -112,8 +112,16 @@ fn measure_policies() -> Result<(f64, usize), String> {
 }
 
 fn policy(algorithm: Algorithm, name: usize) -> Policy {
-    let limit =
-        |name| Limit { name: format!("l{name}"), algorithm, limit: 3, window_ns: HOUR_NS, burst: 3, calendar: None };
+    let limit = |name| Limit {
+        name: format!("l{name}"),
+        algorithm,
+        limit: 3,
+        window_ns: HOUR_NS,
+        burst: 3,
+        calendar: None,
+        soft: false,
+        unit: None,
+    };
     Policy {
         name: PolicyName { namespace: "bench".to_owned(), name: format!("p{name}") },
         domain: "default".to_owned(),

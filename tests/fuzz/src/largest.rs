@@ -81,7 +81,7 @@ fn override_text(index: usize) -> String {
 fn part() -> EncodedPart {
     let small = policy(Algorithm::FixedWindow);
     let matches = vec![KeyMatch { key: "k".repeat(256), value: ValueMatch::Exact("v".repeat(256)) }];
-    let one = Override { matches, limits: small.limits.clone() };
+    let one = Override { matches, limits: small.limits.clone(), priority: 0 };
     let override_bytes =
         Policy { overrides: vec![one.clone()], ..small.clone() }.encoded_bytes() - small.encoded_bytes();
     let overrides = vec![one; PART_BYTES_MAX / override_bytes - 1];

@@ -16,6 +16,8 @@ pub fn policy(algorithm: Algorithm) -> Policy {
         window_ns,
         burst: limit,
         calendar: None,
+        soft: false,
+        unit: None,
     };
     Policy {
         name: PolicyName { namespace: "fuzz".to_owned(), name: format!("{algorithm:?}").to_lowercase() },

@@ -87,6 +87,7 @@ fn client_quotas() -> (Batch, StateMachine) {
         matches: monthly.matches.clone(),
         limits: vec![LimitValues { name: "hour".to_owned(), limit: Some(9), ..LimitValues::default() }],
         expires_at: Some(Date::from_seconds(1_900_000_000)),
+        priority: 0,
     };
     let commands = |sequence, commands| Part::Commands { session: SESSION, sequence, commands: Arc::new(commands) };
     let changes = vec![

@@ -36,6 +36,8 @@ impl Node {
             window_ns: 3600 * SECOND,
             burst: 1000,
             calendar: None,
+            soft: false,
+            unit: None,
         };
         let policy = Policy {
             name: PolicyName { namespace: "namespace".to_owned(), name: "policy".to_owned() },
@@ -205,6 +207,7 @@ fn overrides_take_at_most_300_bytes_and_count_about_as_many() {
             key: "client_id".to_owned(),
             value: ValueMatch::Exact(format!("customer-{number:06}")),
         }],
+        priority: 0,
     };
     let put = (0..RECORDS).map(customer).collect();
     node.send(vec![Command::ChangeOverrides(OverrideChange { owner: Owner::Direct, put, delete: Vec::new() })]);

@@ -38,7 +38,16 @@ impl CalendarPolicy {
         let Self { name, period, limit, consistency } = self;
         let calendar = Some(Calendar { period, time_zone: TIME_ZONE.into(), starts_on: 1 });
         let (algorithm, window_ns) = (Algorithm::CalendarWindow, period.nominal_ns());
-        let limit = Limit { name: "main".to_owned(), algorithm, limit, window_ns, burst: limit, calendar };
+        let limit = Limit {
+            name: "main".to_owned(),
+            algorithm,
+            limit,
+            window_ns,
+            burst: limit,
+            calendar,
+            soft: false,
+            unit: None,
+        };
         workload::policy_in(DOMAIN, name, limit, consistency)
     }
 

@@ -39,7 +39,8 @@ fn policy(name: &str) -> Policy {
     let algorithm = if name == BUCKET { Algorithm::TokenBucket } else { Algorithm::FixedWindow };
     let window_ns = if name == LEASED { 60 * SECOND } else { 2 * SECOND };
     let (limit, burst) = (POLICY_LIMIT, POLICY_LIMIT);
-    let limit = Limit { name: "main".to_owned(), algorithm, limit, window_ns, burst, calendar: None };
+    let limit =
+        Limit { name: "main".to_owned(), algorithm, limit, window_ns, burst, calendar: None, soft: false, unit: None };
     let consistency = if name == LEASED { Consistency::Leased } else { Consistency::Exact };
     workload::policy_in(domain_of(name), name, limit, consistency)
 }
@@ -61,13 +62,15 @@ impl Customer {
     /// Its override. Without a limit it is exempt.
     pub fn with_limit(self, limit: Option<u64>) -> QuotaOverride {
         let burst = limit.filter(|_| self.policy == BUCKET);
-        let values = LimitValues { name: "main".to_owned(), limit, burst, time_zone: None, starts_on: None };
+        let values =
+            LimitValues { name: "main".to_owned(), limit, burst, time_zone: None, starts_on: None, soft: None };
         QuotaOverride {
             name: self.name(),
             policy: self.policy.to_owned(),
             matches: vec![KeyMatch { key: "client_id".to_owned(), value: ValueMatch::Exact(self.number.to_string()) }],
             limits: limit.map(|_| values).into_iter().collect(),
             expires_at: None,
+            priority: 0,
         }
     }
 

@@ -76,7 +76,16 @@ impl Kind {
             domain: "default".to_owned(),
             matches: vec![KeyMatch { key: "kind".to_owned(), value: ValueMatch::Exact(self.name().to_owned()) }],
             count_by: vec!["client_id".to_owned()],
-            limits: vec![Limit { name: "main".to_owned(), algorithm, limit, window_ns, burst, calendar: None }],
+            limits: vec![Limit {
+                name: "main".to_owned(),
+                algorithm,
+                limit,
+                window_ns,
+                burst,
+                calendar: None,
+                soft: false,
+                unit: None,
+            }],
             overrides: Vec::new(),
             enforcement: Enforcement::Enforce,
             on_unavailable: OnUnavailable::Deny,
@@ -209,6 +218,7 @@ pub fn large_set() -> Vec<Policy> {
         let changed = |m: u64| Override {
             matches: vec![KeyMatch { key: "client_id".to_owned(), value: ValueMatch::Exact(name(m)) }],
             limits: vec![Limit { limit: m + 1, ..policy.limits[0].clone() }],
+            priority: 0,
         };
         Policy {
             name: PolicyName { name: name(n), ..policy.name.clone() },

@@ -128,16 +128,24 @@ fn override_object_stores_only_what_it_changes() {
     let limits = "limits: [{name: daily, limit: 1_000}, {name: monthly, timeZone: Asia/Kathmandu, startsOn: 15}]";
     let parsed =
         object(&format!("policyRef: {{name: search}}, {ACME}, {limits}, expiresAt: 2027-01-31T01:00:00+01:00"));
-    let daily =
-        LimitValues { name: "daily".to_owned(), limit: Some(1000), burst: None, time_zone: None, starts_on: None };
+    let daily = LimitValues {
+        name: "daily".to_owned(),
+        limit: Some(1000),
+        burst: None,
+        time_zone: None,
+        starts_on: None,
+        soft: None,
+    };
     let (time_zone, starts_on) = (Some("Asia/Kathmandu".into()), Some(15));
-    let monthly = LimitValues { name: "monthly".to_owned(), limit: None, burst: None, time_zone, starts_on };
+    let monthly =
+        LimitValues { name: "monthly".to_owned(), limit: None, burst: None, time_zone, starts_on, soft: None };
     let expected = QuotaOverride {
         name: PolicyName { namespace: "shop".to_owned(), name: "acme".to_owned() },
         policy: "search".to_owned(),
         matches: vec![KeyMatch { key: "client_id".to_owned(), value: ValueMatch::Exact("acme".to_owned()) }],
         limits: vec![daily, monthly],
         expires_at: Some(Date::from_seconds(1_801_353_600)),
+        priority: 0,
     };
     assert_eq!(parsed.unwrap(), expected);
     for date in ["1969-12-31T00:00:00Z", "2001-01-01T00:00:00.5Z", "9999-01-01T00:00:00Z"] {

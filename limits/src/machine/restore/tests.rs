@@ -202,7 +202,7 @@ fn settlement_under_an_override_is_not_charged_by_the_policy_that_once_had_its_w
     let matches = vec![KeyMatch { key: "client_id".into(), value: ValueMatch::Exact("a".into()) }];
     let plain = |seconds| Policy { limits: limits(seconds), ..policy("p") };
     let mut old = world(plain(10));
-    old.put(Policy { overrides: vec![Override { matches, limits: limits(10) }], ..plain(60) });
+    old.put(Policy { overrides: vec![Override { matches, limits: limits(10), priority: 0 }], ..plain(60) });
     assert!(old.pass(SECOND).reserve(1, "a", 1));
     let mut new = restored(&old, RESTORE);
     new.settle(1, 5);

@@ -39,7 +39,7 @@ fn names(world: &World) -> Vec<String> {
 /// A policy of about this size, due to the texts of its overrides.
 fn large(name: &str, bytes: usize) -> Policy {
     let matches = vec![KeyMatch { key: "k".repeat(256), value: ValueMatch::Exact("v".repeat(256)) }];
-    let one = Override { matches, limits: policy(name).limits };
+    let one = Override { matches, limits: policy(name).limits, priority: 0 };
     Policy { overrides: vec![one; bytes / 540], ..policy(name) }
 }
 

@@ -267,7 +267,8 @@ fn lease_is_returned_after_the_limit_of_a_policy_with_an_override_was_raised() {
     for algorithm in ALGORITHMS {
         let with_override = |hits| {
             let matches = vec![KeyMatch { key: "client_id".into(), value: ValueMatch::Exact("other".into()) }];
-            let overrides = vec![Override { matches, limits: vec![limit("only", algorithm, 5, 3600 * SECOND)] }];
+            let overrides =
+                vec![Override { matches, limits: vec![limit("only", algorithm, 5, 3600 * SECOND)], priority: 0 }];
             Policy { overrides, ..leased(algorithm, hits, 3600 * SECOND) }
         };
         let mut world = world(with_override(100));

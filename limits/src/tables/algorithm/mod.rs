@@ -7,7 +7,8 @@
 //! bits, which hold the product of any two `u64`.
 //!
 //! `Concurrency` has no counters; see [`slots`](crate::decide::slots). Here it behaves as if they were never used. A
-//! `CalendarWindow` is passed as its [`OpenWindow`](calendar_window::OpenWindow).
+//! `CalendarWindow` is passed as its [`OpenWindow`](calendar_window::OpenWindow). A `Balance` is always an
+//! [account](super::accounts), and does not get here.
 
 pub mod calendar_window;
 mod fixed_window;
@@ -44,6 +45,10 @@ pub enum CounterLayout {
     Bins(Option<Arc<[u8]>>),
     /// As [`variants`](super::variants) defines them, with the encoded variants. No algorithm reads such a counter.
     Variants(Arc<[u8]>),
+    /// As an [`Account`](super::accounts::Account) defines them, with its extension.
+    Account(Arc<[u8]>),
+    /// As a [`StoredAdjustment`](super::accounts::StoredAdjustment) defines them, with its extension.
+    Adjustment(Arc<[u8]>),
 }
 
 /// Bytes per unit of weight: about the size of a counter without bins.
@@ -51,15 +56,22 @@ const WEIGHT_BYTES: u64 = 80;
 /// Memory that older bins take in addition to their bytes: id, references, position on a page.
 const OLDER_BYTES: u64 = 72;
 
+/// The [weight](CounterValue::weight) of a counter whose extension has this size.
+pub fn extension_weight(bytes: usize) -> u64 {
+    1 + (OLDER_BYTES + bytes as u64).div_ceil(WEIGHT_BYTES)
+}
+
 impl CounterValue {
     fn of_words(words: [u64; 3]) -> Self {
         Self { words: CounterWords(words), layout: CounterLayout::Words }
     }
 
     /// How much of `counters_max` it uses: 1, plus 1 for each 80 bytes of older bins, rounded up.
+    #[inline]
     pub fn weight(&self) -> u64 {
         match &self.layout {
-            CounterLayout::Bins(Some(older)) => 1 + (OLDER_BYTES + older.len() as u64).div_ceil(WEIGHT_BYTES),
+            CounterLayout::Bins(Some(bytes)) | CounterLayout::Adjustment(bytes) => extension_weight(bytes.len()),
+            CounterLayout::Account(bytes) => super::accounts::weight_of(bytes),
             // Rounded to the nearest, so that the usual counter with one override counts as two.
             CounterLayout::Variants(bytes) => 1 + (OLDER_BYTES + bytes.len() as u64 + WEIGHT_BYTES / 2) / WEIGHT_BYTES,
             CounterLayout::Words | CounterLayout::Bins(None) => 1,
@@ -68,11 +80,22 @@ impl CounterValue {
 }
 
 impl CounterLayout {
+    #[inline]
+    pub fn into_extension(self) -> Option<Arc<[u8]>> {
+        match self {
+            Self::Words => None,
+            Self::Bins(bytes) => bytes,
+            Self::Variants(bytes) | Self::Account(bytes) | Self::Adjustment(bytes) => Some(bytes),
+        }
+    }
+
     /// What a counter stores beside its words.
     pub fn extension(&self) -> Option<&Arc<[u8]>> {
         match self {
             Self::Words | Self::Bins(None) => None,
-            Self::Bins(Some(bytes)) | Self::Variants(bytes) => Some(bytes),
+            Self::Bins(Some(bytes)) | Self::Variants(bytes) | Self::Account(bytes) | Self::Adjustment(bytes) => {
+                Some(bytes)
+            }
         }
     }
 }
@@ -88,11 +111,14 @@ pub struct Evaluation {
 
 impl Evaluation {
     fn admitted(charged: Option<CounterValue>, remaining: u64, reset_ns: u64) -> Self {
-        Self { charged, limit_state: LimitState { remaining, reset_ns, retry_ns: 0, exceeded: false, end_minute: 0 } }
+        Self { charged, limit_state: LimitState { remaining, reset_ns, ..LimitState::default() } }
     }
 
     fn exceeded(remaining: u64, reset_ns: u64, retry_ns: u64) -> Self {
-        Self { charged: None, limit_state: LimitState { remaining, reset_ns, retry_ns, exceeded: true, end_minute: 0 } }
+        Self {
+            charged: None,
+            limit_state: LimitState { remaining, reset_ns, retry_ns, exceeded: true, ..LimitState::default() },
+        }
     }
 }
 
@@ -106,7 +132,7 @@ pub fn evaluate(counter: Option<&CounterValue>, now: ClusterTime, limit: &Limit,
         Algorithm::FixedWindow | Algorithm::CalendarWindow => fixed_window::evaluate(words, now.0, limit, hits),
         Algorithm::SlidingWindow => sliding_bins::evaluate(counter, now.0, limit, hits),
         Algorithm::TokenBucket => token_bucket::evaluate(words, now.0, limit, hits),
-        Algorithm::Concurrency => Evaluation::admitted(None, limit.limit, 0),
+        Algorithm::Concurrency | Algorithm::Balance => Evaluation::admitted(None, limit.limit, 0),
     }
 }
 
@@ -122,7 +148,7 @@ pub fn used(counter: Option<&CounterValue>, now: ClusterTime, limit: &Limit) -> 
         Algorithm::FixedWindow | Algorithm::CalendarWindow => fixed_window::used(words, now.0, limit),
         Algorithm::SlidingWindow => sliding_bins::used(counter, now.0, limit),
         Algorithm::TokenBucket => token_bucket::used(words, now.0, limit),
-        Algorithm::Concurrency => 0,
+        Algorithm::Concurrency | Algorithm::Balance => 0,
     }
 }
 
@@ -173,7 +199,7 @@ pub fn counts_since(counter: &CounterValue, now: ClusterTime, limit: &Limit) -> 
         Algorithm::FixedWindow | Algorithm::CalendarWindow => ClusterTime(counter.words.0[0]),
         Algorithm::SlidingWindow => ClusterTime((now.0 + 1).saturating_sub(limit.window_ns)),
         Algorithm::TokenBucket => ClusterTime((now.0 + 1).saturating_sub(token_bucket::life_ns(limit))),
-        Algorithm::Concurrency => now,
+        Algorithm::Concurrency | Algorithm::Balance => now,
     }
 }
 
@@ -187,7 +213,7 @@ pub fn refund(counter: &CounterValue, now: ClusterTime, limit: &Limit, hits: u64
         }
         Algorithm::SlidingWindow => sliding_bins::leave(counter, now.0, limit, used - taken),
         Algorithm::TokenBucket => token_bucket::refund(counter.words, now.0, limit, hits, kept),
-        Algorithm::Concurrency => counter.clone(),
+        Algorithm::Concurrency | Algorithm::Balance => counter.clone(),
     }
 }
 
@@ -206,7 +232,7 @@ pub fn overdraw(counter: Option<&CounterValue>, now: ClusterTime, limit: &Limit,
         Algorithm::FixedWindow | Algorithm::CalendarWindow => (fixed_window::overdraw(words, now.0, limit, hits), hits),
         Algorithm::SlidingWindow => (sliding_bins::overdraw(counter, now.0, limit, hits), hits),
         Algorithm::TokenBucket => token_bucket::overdraw(words, now.0, limit, hits),
-        Algorithm::Concurrency => (CounterValue::of_words([now.0, 0, 0]), 0),
+        Algorithm::Concurrency | Algorithm::Balance => (CounterValue::of_words([now.0, 0, 0]), 0),
     }
 }
 
@@ -236,7 +262,7 @@ pub fn give_back(
         }
         Algorithm::SlidingWindow => sliding_bins::give_back(counter, now.0, limit, hits, charged_at),
         Algorithm::TokenBucket => token_bucket::give_back(words, now.0, limit, (hits, others), charged_at),
-        Algorithm::Concurrency => (counter.clone(), 0),
+        Algorithm::Concurrency | Algorithm::Balance => (counter.clone(), 0),
     }
 }
 
@@ -248,7 +274,7 @@ pub fn life_ns(limit: &Limit) -> u64 {
         Algorithm::FixedWindow | Algorithm::CalendarWindow => limit.window_ns,
         Algorithm::SlidingWindow => limit.window_ns.saturating_mul(2),
         Algorithm::TokenBucket => token_bucket::life_ns(limit),
-        Algorithm::Concurrency => 0,
+        Algorithm::Concurrency | Algorithm::Balance => 0,
     }
 }
 

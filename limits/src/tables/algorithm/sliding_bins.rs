@@ -67,7 +67,11 @@ impl Bins {
                     bins.extend(latest.map(|(at, hits)| Bin { at, hits }).into_iter().filter(|bin| bin.hits > 0));
                 }
             }
-            Some(CounterValue { layout: CounterLayout::Variants(_), .. }) | None => {}
+            Some(CounterValue {
+                layout: CounterLayout::Variants(_) | CounterLayout::Account(_) | CounterLayout::Adjustment(_),
+                ..
+            })
+            | None => {}
         }
         Self { bins, window }
     }

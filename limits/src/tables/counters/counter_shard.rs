@@ -1,4 +1,4 @@
-//! One shard of the counters. Older bins and variants are stored separately, because only a few counters have some.
+//! One shard of the counters. Older bins, variants and the extensions of accounts are stored separately, because only a few counters have some.
 
 use std::sync::Arc;
 
@@ -29,6 +29,10 @@ pub(crate) enum CounterKind {
     Variants,
     /// As a key of the Redis protocol. Its `policy` is the id of a keyspace.
     Key,
+    /// As [`CounterLayout::Account`].
+    Account,
+    /// As [`CounterLayout::Adjustment`].
+    Adjustment,
 }
 
 /// What a counter's id does not reveal: a short hash of its limit, and whether it was charged under an override. It is 0 for
@@ -68,6 +72,8 @@ impl Counter {
     /// Leaves the lower numbers to further algorithms.
     pub const KEY_CODE: u8 = 64;
     pub const VARIANTS_CODE: u8 = 65;
+    pub const ACCOUNT_CODE: u8 = 66;
+    pub const ADJUSTMENT_CODE: u8 = 67;
 
     pub fn new(id: CounterId, words: CounterWords, policy: PolicyId, kind: CounterKind, label: Label) -> Self {
         Self { id, words, policy, kind, label }
@@ -89,19 +95,25 @@ impl Counter {
         self.label
     }
 
-    /// `None` for a key, and for a counter with variants.
+    /// `None` unless the counter has only the words or the bins of an algorithm.
     pub fn algorithm(&self) -> Option<Algorithm> {
         match self.kind {
             CounterKind::Words(algorithm) => Some(algorithm),
             CounterKind::Bins => Some(Algorithm::SlidingWindow),
-            CounterKind::Variants | CounterKind::Key => None,
+            CounterKind::Variants | CounterKind::Key | CounterKind::Account | CounterKind::Adjustment => None,
         }
     }
 
-    /// The number of its algorithm in snapshots and hashes, [`Self::KEY_CODE`] or [`Self::VARIANTS_CODE`].
+    /// The number of its algorithm in snapshots and hashes, or the code of its kind.
     pub fn code(&self) -> u8 {
-        let other = if self.kind == CounterKind::Key { Self::KEY_CODE } else { Self::VARIANTS_CODE };
-        self.algorithm().map_or(other, |algorithm| algorithm as u8)
+        match self.kind {
+            CounterKind::Words(algorithm) => algorithm as u8,
+            CounterKind::Bins => Algorithm::SlidingWindow as u8,
+            CounterKind::Variants => Self::VARIANTS_CODE,
+            CounterKind::Key => Self::KEY_CODE,
+            CounterKind::Account => Self::ACCOUNT_CODE,
+            CounterKind::Adjustment => Self::ADJUSTMENT_CODE,
+        }
     }
 
     pub fn has_bins(&self) -> bool {
@@ -110,7 +122,11 @@ impl Counter {
 
     /// Whether the shard keeps an extension for it.
     fn has_older(&self) -> bool {
-        (self.has_bins() && self.words().0[2] > 0) || self.kind == CounterKind::Variants
+        match self.kind {
+            CounterKind::Words(_) | CounterKind::Key => false,
+            CounterKind::Bins => self.words().0[2] > 0,
+            CounterKind::Variants | CounterKind::Account | CounterKind::Adjustment => true,
+        }
     }
 
     /// Its value with this extension.
@@ -118,6 +134,8 @@ impl Counter {
         let layout = match self.kind {
             CounterKind::Bins => CounterLayout::Bins(older),
             CounterKind::Variants => CounterLayout::Variants(older.unwrap_or_default()),
+            CounterKind::Account => CounterLayout::Account(older.unwrap_or_default()),
+            CounterKind::Adjustment => CounterLayout::Adjustment(older.unwrap_or_default()),
             CounterKind::Words(_) | CounterKind::Key => CounterLayout::Words,
         };
         CounterValue { words: self.words, layout }
@@ -153,7 +171,7 @@ impl FromIterator<(Counter, CounterValue)> for CounterShard {
     fn from_iter<I: IntoIterator<Item = (Counter, CounterValue)>>(counters: I) -> Self {
         let mut older = Vec::new();
         let counters = counters.into_iter().map(|(counter, value)| {
-            if let CounterLayout::Bins(Some(bins)) | CounterLayout::Variants(bins) = value.layout {
+            if let Some(bins) = value.layout.into_extension() {
                 older.push(OlderBins { id: counter.id, bins });
             }
             counter
@@ -173,10 +191,10 @@ impl CounterShard {
     pub fn put(&mut self, counter: Counter, layout: CounterLayout) -> Option<(Counter, CounterValue)> {
         let (id, before) = (counter.id, self.counters.put(counter));
         let had_older = before.is_some_and(|before| before.has_older());
-        let older = match layout {
-            CounterLayout::Bins(Some(bins)) | CounterLayout::Variants(bins) => self.older.put(OlderBins { id, bins }),
-            _ if had_older => self.older.remove(id),
-            _ => None,
+        let older = match layout.into_extension() {
+            Some(bins) => self.older.put(OlderBins { id, bins }),
+            None if had_older => self.older.remove(id),
+            None => None,
         };
         before.map(|before| (before, before.with_older(older.map(|older| older.bins))))
     }

@@ -98,6 +98,8 @@ impl Counters {
             CounterLayout::Words => CounterKind::Words(algorithm),
             CounterLayout::Bins(_) => CounterKind::Bins,
             CounterLayout::Variants(_) => CounterKind::Variants,
+            CounterLayout::Account(_) => CounterKind::Account,
+            CounterLayout::Adjustment(_) => CounterKind::Adjustment,
         };
         self.insert(Counter::new(id, value.words, policy, kind, label), value);
     }
@@ -194,6 +196,13 @@ impl Counters {
         self.shards
     }
 
+    /// The counters from this id on, in order.
+    pub fn from(&self, id: CounterId) -> impl Iterator<Item = (&CounterShard, &Counter)> {
+        self.shards.iter().enumerate().skip(shard_of(id)).flat_map(move |(number, shard)| {
+            shard.counters.from(id.max(start_of(number))).map(move |counter| (&**shard, counter))
+        })
+    }
+
     pub fn iter(&self) -> impl Iterator<Item = (&Counter, CounterValue)> {
         self.shards.iter().flat_map(|shard| shard.counters.iter().map(move |counter| (counter, shard.value(counter))))
     }
@@ -207,7 +216,10 @@ pub(crate) fn hash(counter: &Counter, value: &CounterValue) -> u128 {
     let kind = u64::from(counter.label().0) << 40 | u64::from(counter.policy().0) << 8 | u64::from(counter.code());
     match &value.layout {
         CounterLayout::Words => hasher.write_u64(kind),
-        CounterLayout::Bins(_) | CounterLayout::Variants(_) => {
+        CounterLayout::Bins(_)
+        | CounterLayout::Variants(_)
+        | CounterLayout::Account(_)
+        | CounterLayout::Adjustment(_) => {
             hasher.write_u64(kind | 1 << 7);
             hasher.write(value.layout.extension().map_or(&[], |bytes| bytes));
         }

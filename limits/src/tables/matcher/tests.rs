@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use proptest::prelude::*;
 
 use super::*;
+use crate::log::command::CounterId;
 use crate::log::command::PolicyChange;
 use crate::policy::{Algorithm, PolicyOptions, ValueMatch};
 use crate::testing::{SECOND, World, client, descriptor, limit, policy, policy_name, quota_override, request};
@@ -145,6 +146,7 @@ fn policies() -> impl Strategy<Value = Vec<Policy>> {
         let overrides = overrides.into_iter().map(|(matches, is_exempt)| Override {
             matches,
             limits: if is_exempt { Vec::new() } else { base.limits.clone() },
+            priority: 0,
         });
         let overrides = overrides.collect();
         Policy {
@@ -181,8 +183,13 @@ fn objects() -> impl Strategy<Value = Vec<QuotaOverride>> {
 
 fn requests() -> impl Strategy<Value = Request> {
     let entries = prop::collection::vec((key(), text()), 0..4);
-    let descriptor =
-        (entries, prop::option::of(-2..5i64)).prop_map(|(entries, hits)| Descriptor { entries, hits, limit: None });
+    let descriptor = (entries, prop::option::of(-2..5i64)).prop_map(|(entries, hits)| Descriptor {
+        entries,
+        hits,
+        limit: None,
+        costs: Default::default(),
+        is_report: false,
+    });
     let domain = prop_oneof![4 => Just("default"), 1 => Just("other"), 1 => Just("none")];
     (domain, prop::collection::vec(descriptor, 0..4), -1..3i64).prop_map(|(domain, descriptors, hits)| Request {
         domain: domain.to_owned(),
@@ -325,10 +332,10 @@ fn override_most_specific_wins() {
     let figure = |n: u64| vec![limit("minute", Algorithm::FixedWindow, n, 60 * SECOND)];
     let on = |value: ValueMatch| vec![KeyMatch { key: "client_id".to_owned(), value }];
     let overrides = vec![
-        Override { matches: on(ValueMatch::Prefix("tr".to_owned())), limits: figure(1) },
-        Override { matches: on(ValueMatch::Prefix("trial-".to_owned())), limits: figure(2) },
-        Override { matches: on(ValueMatch::Exact("trial-7".to_owned())), limits: figure(3) },
-        Override { matches: on(ValueMatch::Exact("trial-7".to_owned())), limits: figure(4) },
+        Override { matches: on(ValueMatch::Prefix("tr".to_owned())), limits: figure(1), priority: 0 },
+        Override { matches: on(ValueMatch::Prefix("trial-".to_owned())), limits: figure(2), priority: 0 },
+        Override { matches: on(ValueMatch::Exact("trial-7".to_owned())), limits: figure(3), priority: 0 },
+        Override { matches: on(ValueMatch::Exact("trial-7".to_owned())), limits: figure(4), priority: 0 },
     ];
     let world = World::new(vec![Policy { overrides, ..policy("p") }]);
     let rules = world.machine.rules();

@@ -119,7 +119,8 @@ impl OverrideTable {
         self.index.candidates(row.key, entries).filter_map(move |id| {
             let entry = self.entries.get(id).filter(|entry| prefilter::may_match(entry.encoded(), entries, level))?;
             let definition = entry.definition().filter(|it| !self.is_expiring(it.expires_at))?;
-            let (rank, policy) = (Specificity::of(&definition.matches, entries, level)?, &row.policy.name);
+            let (rank, policy) =
+                (Specificity::of(&definition.matches, definition.priority, entries, level)?, &row.policy.name);
             (definition.name.namespace == policy.namespace && definition.policy == policy.name)
                 .then_some((rank, id, definition))
         })

@@ -280,7 +280,8 @@ fn list_that_tells_overrides_apart_is_indexed_in_any_order_and_at_any_length() {
 fn inline_overrides_and_policies_are_indexed_by_the_list_that_tells_them_apart() {
     for order in 0..6 {
         let limits = policy("p").limits;
-        let overrides = (0..40).map(|it| Override { matches: lists(it, (3, 100), order), limits: limits.clone() });
+        let overrides =
+            (0..40).map(|it| Override { matches: lists(it, (3, 100), order), limits: limits.clone(), priority: 0 });
         let others = (0..40).map(|it| Policy { matches: lists(it, (3, 100), order), ..policy(&format!("q{it}")) });
         let first = Policy { overrides: overrides.collect(), ..policy("p") };
         let mut world = World::new(vec![first]);

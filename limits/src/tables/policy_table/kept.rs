@@ -46,13 +46,13 @@ impl PolicyTable {
     /// Keeps the use of the policies that the table had `before` the last change, if they ask for it.
     pub fn keep_deleted(&mut self, before: &Self, now: ClusterTime) {
         for (id, row) in before.rows() {
-            let Some(keep_ns) = row.policy.options.keep_use_ns.filter(|ns| *ns > 0) else { continue };
-            if self.rows.contains_key(&id) {
+            let until = now.after(row.policy.keep_use_ns()).max(row.books.last_end().unwrap_or(now));
+            if until <= now || self.rows.contains_key(&id) {
                 continue;
             }
             // A request that was matched before the deletion has an older revision, so it is matched again.
             self.rows.insert(id, PolicyRow { domain_revision: self.revision, ..row.clone() });
-            self.kept.until.insert(id, now.after(keep_ns));
+            self.kept.until.insert(id, until);
         }
         self.bound_kept((Policy::COUNT_MAX as usize, Policy::TABLE_BYTES_MAX));
         self.index_kept();

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
 
+use super::OpenCharges;
 use super::record::Reservation;
 use crate::base::indexes::{change_sum, set_member};
 use crate::base::time::ClusterTime;
@@ -25,13 +26,22 @@ pub struct ChargeIndex {
     leased: OrdMap<CounterId, u64>,
     /// The number of limits in these leases.
     leased_limits: usize,
+    /// The charges of accounts are only here.
+    pub(crate) open: OpenCharges,
 }
 
 impl ChargeIndex {
     /// Adds the charges of a reservation, or removes them.
     pub(super) fn index(&mut self, id: ReservationId, reservation: &Reservation, is_added: bool) {
-        for charge in reservation.charges.iter().filter(|charge| charge.hits > 0 && !reservation.is_refunded(charge)) {
+        for charge in reservation.charges.iter() {
             let (counter, total) = (charge.counter, charge.total(charge.hits));
+            if let Some(period) = charge.period() {
+                self.open.index((counter, period), total, is_added);
+                continue;
+            }
+            if charge.hits == 0 || reservation.is_refunded(charge) {
+                continue;
+            }
             if reservation.is_lease {
                 set_member(&mut self.leases, (counter, reservation.end, id), is_added);
                 change_sum(&mut self.leased, counter, total, is_added);

@@ -55,7 +55,7 @@ pub fn advance(table: &mut ReservationTable, now: ClusterTime) -> Vec<Reservatio
                 refunded += table.get(id).map_or(0, |reservation| reservation.charges.len());
                 refunds.push(id);
             }
-            (None, Some((_, subject))) => _ = table.forget_subject(subject),
+            (None, Some((_, subject))) => _ = table.forget_subject(subject, |_| ()),
             _ => break,
         }
     }

@@ -6,6 +6,7 @@
 mod charges;
 mod idempotency;
 pub mod legacy;
+mod open_charges;
 mod owners;
 mod record;
 mod restore;
@@ -18,13 +19,14 @@ use imbl::{OrdMap, OrdSet};
 
 pub(crate) use self::charges::ChargeIndex;
 use self::idempotency::IdempotencyRecord;
+pub(crate) use self::open_charges::OpenCharges;
 pub(crate) use self::owners::OwnerKey;
 use self::owners::Owners;
 use self::record::KEPT_NS;
 pub use self::record::LiveReservation;
-pub(crate) use self::record::{Ending, Reservation, ReservedCharge, Summary};
+pub(crate) use self::record::{Ending, Reservation, ReservedCharge, ReservedSpending, Summary};
 pub use self::sizes::RESERVATIONS_BYTES_MAX;
-pub(crate) use self::stored::{ReservationAdditions, StoredReservations};
+pub(crate) use self::stored::{ReservationAdditions, StoredReservations, StoredSpendings};
 use crate::base::domain_memory::{DomainMemory, domain_of};
 use crate::base::indexes::set_member;
 use crate::base::step_count;
@@ -223,12 +225,18 @@ impl ReservationTable {
     }
 
     /// The next reservation that has expired, which the caller must [change](Self::change_charges). Once there is none,
-    /// forgets what is due. Subtracts the records and charges that this costs from `budget`.
-    pub fn next_expired(&mut self, now: ClusterTime, budget: &mut usize) -> Option<ReservationId> {
+    /// forgets what is due. Subtracts the records and charges that this costs from `budget`, and passes each reservation that it
+    /// forgets to `forgotten`.
+    pub fn next_expired(
+        &mut self,
+        now: ClusterTime,
+        budget: &mut usize,
+        mut forgotten: impl FnMut(&Reservation),
+    ) -> Option<ReservationId> {
         while *budget > 0 {
             let Some((_, id)) = self.expiries.get_min().copied().filter(|(at, _)| *at <= now) else {
                 let (_, subject) = self.due.get_min().copied().filter(|(due, _)| *due <= now)?;
-                *budget = budget.saturating_sub(self.forget_subject(subject));
+                *budget = budget.saturating_sub(self.forget_subject(subject, &mut forgotten));
                 continue;
             };
             let reservation = self.get(id)?;
@@ -242,11 +250,11 @@ impl ReservationTable {
     }
 
     /// Returns the number of records and charges.
-    fn forget_subject(&mut self, subject: ReservationSubject) -> usize {
+    fn forget_subject(&mut self, subject: ReservationSubject, forgotten: impl FnOnce(&Reservation)) -> usize {
         match subject {
             ReservationSubject::Record(id) => usize::from(self.remove_record(id).is_some()),
             ReservationSubject::Reservation(id) => {
-                let charges = self.get(id).map_or(0, |reservation| reservation.charges.len());
+                let charges = self.get(id).inspect(|it| forgotten(it)).map_or(0, |it| it.charges.len());
                 self.forget(id);
                 1 + charges
             }

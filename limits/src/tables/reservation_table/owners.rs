@@ -41,6 +41,8 @@ pub struct Owners {
     open: OrdSet<(OwnerKey, ClusterTime, ReservationId)>,
     /// How many of these have each [`Summary::timeout_ns`](super::Summary::timeout_ns).
     timeouts: OrdMap<(OwnerKey, u64), u64>,
+    /// How many of them have each [`Reservation::deadline`].
+    deadlines: OrdMap<(OwnerKey, ClusterTime), u64>,
     totals: OrdMap<OwnerKey, Totals>,
     pub renewals: OrdMap<OwnerKey, Renewal>,
 }
@@ -67,6 +69,9 @@ impl Owners {
             let timeout = (owner.clone(), reservation.summary.map_or(0, |summary| summary.timeout_ns));
             set_member(&mut self.open, (owner.clone(), reservation.end, id), is_added);
             change_sum(&mut self.timeouts, timeout, 1, is_added);
+            if let Some(deadline) = reservation.deadline {
+                change_sum(&mut self.deadlines, (owner.clone(), deadline), 1, is_added);
+            }
         }
         if *totals == Totals::default() {
             self.totals.remove(owner);
@@ -106,7 +111,10 @@ impl Owners {
         let late = self.open(owner).take_while(|(end, _)| *end <= in_force_at).count();
         let first_end = self.open(owner).nth(late).map(|(end, _)| end);
         let shortest = self.timeouts.range((owner.clone(), 0)..).next().map_or(0, |((_, timeout_ns), _)| *timeout_ns);
-        let renewed = renewal.filter(|renewal| renewal.at == now).map(|renewal| renewal.until.min(now.after(shortest)));
+        let mut deadlines = self.deadlines.range((owner.clone(), ClusterTime(0))..=(owner.clone(), ClusterTime::NEVER));
+        let latest =
+            deadlines.next().map_or(ClusterTime::NEVER, |((_, deadline), _)| *deadline).min(now.after(shortest));
+        let renewed = renewal.filter(|renewal| renewal.at == now).map(|renewal| renewal.until.min(latest));
         let left_ns = first_end.map_or(0, |end| end.max(renewed.unwrap_or(end)).0.saturating_sub(now.0));
         let (held, lost) = (totals.open - late as u64, totals.expired + late as u64);
         OwnerStatus { held, lost, left_ns, ..OwnerStatus::default() }

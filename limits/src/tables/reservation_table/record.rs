@@ -6,9 +6,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::time::ClusterTime;
 use crate::log::command::{CounterId, ReservationId};
-use crate::log::outcome::Settled;
+use crate::log::outcome::{Settled, SettledCosts};
 use crate::policy::quota_override::Overridden;
 use crate::policy::{Algorithm, Limit, OnExpiry, PolicyId};
+use crate::tables::accounts::PeriodId;
 use crate::tables::override_table::OverrideTable;
 use crate::tables::policy_table::PolicyTable;
 use crate::tables::views;
@@ -34,6 +35,9 @@ pub(crate) struct Reservation {
     /// `None` below [`EXACT_COMBINATIONS`](crate::base::level::EXACT_COMBINATIONS). Snapshots store it separately.
     #[serde(skip)]
     pub summary: Option<Summary>,
+    /// No renewal extends it beyond this, so that the periods of its accounts become final. Snapshots store it separately.
+    #[serde(skip)]
+    pub deadline: Option<ClusterTime>,
 }
 
 /// What holds for all charges together. A renewal needs nothing else, so it never reads them.
@@ -54,10 +58,33 @@ pub(crate) struct Summary {
 }
 
 /// How a reservation ended before its time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Ending {
     Settled(Settled),
     Released,
+    /// With a hash of what the settlement has named.
+    SettledCosts(Arc<SettledCosts>, u64),
+}
+
+impl Ending {
+    /// Whether anything stays charged.
+    pub fn uses_quota(&self) -> bool {
+        match self {
+            Self::Settled(settled) => settled.charged > 0,
+            Self::Released => true,
+            Self::SettledCosts(settled, _) => {
+                settled.hits.charged > 0 || settled.costs.iter().any(|(_, it)| it.charged > 0)
+            }
+        }
+    }
+}
+
+/// What a charge has if its limit has a unit, or its counter is an account.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ReservedSpending {
+    /// The limit's unit, and the request's cost in it. A bucket that owes its burst has added less.
+    pub cost: Option<(Arc<str>, u64)>,
+    pub period: Option<PeriodId>,
 }
 
 /// One counter that a reservation was charged to.
@@ -90,6 +117,9 @@ pub(crate) struct ReservedCharge {
     /// reservations there are. For `Concurrency` it is [`ClusterTime::NEVER`]: slots are in use until they are freed.
     pub kept_at: ClusterTime,
     pub on_expiry: OnExpiry,
+    /// Snapshots store it separately.
+    #[serde(skip)]
+    pub spending: Option<Arc<ReservedSpending>>,
 }
 
 /// A reservation in force, to show it.
@@ -138,7 +168,7 @@ impl Reservation {
     /// The hits of a charge that a settlement need not charge again.
     pub fn covered(&self, charge: &ReservedCharge) -> u64 {
         let unrefunded = self.summary.filter(|summary| !summary.has_expired || charge.on_expiry == OnExpiry::Keep);
-        unrefunded.map_or(0, |summary| summary.hits).max(charge.hits)
+        unrefunded.map_or(0, |summary| charge.cost().map_or(summary.hits, |(_, cost)| cost)).max(charge.hits)
     }
 
     /// Whether a charge was given back at the expiry, as far as that was possible.
@@ -146,11 +176,16 @@ impl Reservation {
         charge.is_refunded_at_end() && self.summary.is_some_and(|summary| summary.has_expired)
     }
 
-    /// Keeps it in force until `until`, as far as its timeout allows at `now`.
+    /// The periods of accounts that it can still change.
+    pub fn periods(&self) -> impl Iterator<Item = (PolicyId, CounterId, PeriodId)> {
+        self.charges.iter().filter_map(|charge| Some((charge.policy, charge.counter, charge.period()?)))
+    }
+
+    /// Keeps it in force until `until`, as far as its timeout and its deadline allow at `now`.
     pub(super) fn extend(&mut self, now: ClusterTime, until: ClusterTime) {
         if let Some(summary) = &mut self.summary {
             summary.renewed_at = summary.renewed_at.max(now);
-            self.end = self.end.max(until.min(now.after(summary.timeout_ns)));
+            self.end = self.end.max(until.min(now.after(summary.timeout_ns)).min(self.deadline.unwrap_or(until)));
         }
     }
 }
@@ -158,6 +193,16 @@ impl Reservation {
 impl ReservedCharge {
     /// In place of an override, this marks the counter of a [view](views). Its terms never change.
     pub const VIEW: Overridden = Overridden::Inline(u16::MAX);
+
+    /// The unit of its limit, and what the request has reserved in it.
+    pub fn cost(&self) -> Option<(&Arc<str>, u64)> {
+        self.spending.as_ref()?.cost.as_ref().map(|(unit, cost)| (unit, *cost))
+    }
+
+    /// The period that it was charged to, if its counter is an account.
+    pub fn period(&self) -> Option<PeriodId> {
+        self.spending.as_ref()?.period
+    }
 
     pub fn is_of_view(&self) -> bool {
         self.overridden == Self::VIEW
@@ -187,7 +232,16 @@ impl ReservedCharge {
     /// The limit by which it was charged.
     pub fn own_limit(&self) -> Limit {
         let (name, algorithm, window_ns) = (self.limit.to_string(), self.algorithm, self.window_ns);
-        Limit { name, algorithm, limit: self.rate, window_ns, burst: self.capacity, calendar: None }
+        Limit {
+            name,
+            algorithm,
+            limit: self.rate,
+            window_ns,
+            burst: self.capacity,
+            calendar: None,
+            unit: None,
+            soft: false,
+        }
     }
 
     /// The limit that counts in its counter now. `None` if that is gone, or if a change of the policy or of its override has

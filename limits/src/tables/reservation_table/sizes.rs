@@ -2,8 +2,9 @@
 
 use super::idempotency::IdempotencyRecord;
 use super::legacy;
-use super::record::Reservation;
+use super::record::{Ending, Reservation, ReservedCharge};
 use crate::log::outcome::LimitLabel;
+use crate::policy::costs::Costs;
 
 /// Maximum memory of all reservations and idempotency records, in bytes. Those of one domain may take half of it.
 pub const RESERVATIONS_BYTES_MAX: u64 = 256 << 20;
@@ -11,6 +12,8 @@ pub const RESERVATIONS_BYTES_MAX: u64 = 256 << 20;
 const RECORD_BYTES: u64 = 400;
 /// For each counter of a reservation, without the limit's name.
 const CHARGE_BYTES: u64 = 380;
+/// For each unit of a charge or of a settlement, with its name; and for a charge of an account.
+const SPENDING_BYTES: u64 = 96 + Costs::UNIT_BYTES_MAX as u64;
 /// For a reservation's owner, without its name.
 const OWNER_BYTES: u64 = 400;
 
@@ -19,8 +22,14 @@ pub fn of_reservation(reservation: &Reservation) -> u64 {
         return legacy::reservation_bytes(reservation);
     }
     let owner = reservation.owner.as_ref().map_or(0, |owner| OWNER_BYTES + owner.len() as u64);
-    let charges: u64 = reservation.charges.iter().map(|charge| CHARGE_BYTES + charge.limit.len() as u64).sum();
-    RECORD_BYTES + owner + charges
+    let of_charge = |charge: &ReservedCharge| {
+        CHARGE_BYTES + charge.limit.len() as u64 + charge.spending.as_ref().map_or(0, |_| SPENDING_BYTES)
+    };
+    let units = match &reservation.ending {
+        Some(Ending::SettledCosts(settled, _)) => 1 + settled.costs.len() + settled.unused.len(),
+        _ => 0,
+    };
+    RECORD_BYTES + owner + reservation.charges.iter().map(of_charge).sum::<u64>() + units as u64 * SPENDING_BYTES
 }
 
 pub fn of_record(record: &IdempotencyRecord) -> u64 {

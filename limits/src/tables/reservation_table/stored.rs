@@ -1,5 +1,6 @@
 //! Reservations in a snapshot. The indexes are not stored.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -7,7 +8,8 @@ use serde::{Deserialize, Serialize};
 use super::ReservationTable;
 use super::idempotency::IdempotencyRecord;
 use super::owners::{OwnerKey, Renewal};
-use super::record::{Reservation, Summary};
+use super::record::{Reservation, ReservedSpending, Summary};
+use crate::base::time::ClusterTime;
 use crate::log::command::ReservationId;
 use crate::log::outcome::LimitLabel;
 
@@ -25,7 +27,19 @@ pub(crate) struct ReservationAdditions {
     renewals: Vec<(OwnerKey, Renewal)>,
 }
 
+/// What snapshots of version 4 add for reservations with costs or accounts: the deadline, and one entry for each charge.
+pub(crate) type StoredSpendings = BTreeMap<ReservationId, (Option<ClusterTime>, Vec<Option<Arc<ReservedSpending>>>)>;
+
 impl ReservationTable {
+    pub fn spendings(&self) -> StoredSpendings {
+        let spends =
+            |it: &Reservation| it.deadline.is_some() || it.charges.iter().any(|charge| charge.spending.is_some());
+        let spending = self.reservations.iter().filter(|(_, it)| spends(it));
+        spending
+            .map(|(id, it)| (*id, (it.deadline, it.charges.iter().map(|charge| charge.spending.clone()).collect())))
+            .collect()
+    }
+
     pub fn to_stored(&self) -> StoredReservations {
         StoredReservations {
             reservations: self.reservations.iter().map(|(id, reservation)| (*id, Arc::clone(reservation))).collect(),
@@ -42,7 +56,11 @@ impl ReservationTable {
     }
 
     /// The error says what is inconsistent.
-    pub fn from_stored(stored: StoredReservations, added: ReservationAdditions) -> Result<Self, &'static str> {
+    pub fn from_stored(
+        stored: StoredReservations,
+        added: ReservationAdditions,
+        mut spendings: StoredSpendings,
+    ) -> Result<Self, &'static str> {
         if !stored.reservations.is_sorted_by(|one, next| one.0 < next.0) {
             return Err("reservations out of order");
         }
@@ -52,7 +70,13 @@ impl ReservationTable {
         let (mut table, mut summaries, mut labels) =
             (Self::default(), added.summaries.into_iter(), added.labels.into_iter());
         for (id, reservation) in stored.reservations {
-            table.begin(id, Reservation { summary: summaries.next(), ..Arc::unwrap_or_clone(reservation) });
+            let mut reservation = Reservation { summary: summaries.next(), ..Arc::unwrap_or_clone(reservation) };
+            if let Some((deadline, of_charges)) = spendings.remove(&id) {
+                reservation.deadline = deadline;
+                let charges = Arc::make_mut(&mut reservation.charges).iter_mut();
+                charges.zip(of_charges).for_each(|(charge, spending)| charge.spending = spending);
+            }
+            table.begin(id, reservation);
         }
         for (id, record) in stored.records {
             table.insert_record(

@@ -37,7 +37,7 @@ impl Applied {
 }
 
 fn unnamed(limit: &Limit) -> Limit {
-    Limit { name: String::new(), calendar: None, ..*limit }
+    Limit { name: String::new(), calendar: None, unit: None, ..*limit }
 }
 
 #[derive(Clone, Debug)]

@@ -266,6 +266,9 @@ pub(crate) fn put(
 
 /// Merges the bins of a sliding window until it weighs about `weight`. Each variant keeps at least one.
 pub(crate) fn squeeze(counter: &mut CounterValue, weight: u64) {
+    if matches!(counter.layout, CounterLayout::Account(_)) {
+        return;
+    }
     let CounterLayout::Variants(bytes) = &counter.layout else { return sliding_bins::squeeze(counter, weight) };
     if counter.weight() > weight && counter.words.0[2] == Algorithm::SlidingWindow as u64 {
         let mut variants = decode(bytes);
@@ -284,7 +287,7 @@ pub(crate) fn are_variants(bytes: &[u8]) -> bool {
         CounterLayout::Bins(older) => {
             sliding_bins::are_older_bins(variant.value.words, older.as_deref().unwrap_or(&[]))
         }
-        CounterLayout::Variants(_) => false,
+        CounterLayout::Variants(_) | CounterLayout::Account(_) | CounterLayout::Adjustment(_) => false,
     };
     let variants = postcard::from_bytes::<Vec<StoredVariant>>(bytes);
     variants.is_ok_and(|variants| variants.len() <= VARIANTS_MAX && variants.iter().all(is_valid))

@@ -33,10 +33,12 @@ pub enum Role {
     Member,
     /// Use the keys of one domain, over the Redis protocol.
     Count,
+    /// Correct accounts: grant, set what is used, forget a client.
+    Adjust,
 }
 
 impl Role {
-    const ALL: [(Self, &str); 7] = [
+    const ALL: [(Self, &str); 8] = [
         (Self::Decide, "decide"),
         (Self::Read, "read"),
         (Self::Hold, "hold"),
@@ -44,6 +46,7 @@ impl Role {
         (Self::Policy, "policy"),
         (Self::Member, "member"),
         (Self::Count, "count"),
+        (Self::Adjust, "adjust"),
     ];
 }
 

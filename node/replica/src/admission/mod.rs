@@ -4,6 +4,7 @@
 //! and returns the outcomes. The leader packs parts into log entries. A part without an answer is sent again under the
 //! same sequence number, so it counts once. This module does not know HTTP or gRPC.
 
+mod accounts;
 mod buckets;
 mod decide;
 mod keys;
@@ -22,7 +23,7 @@ mod wait;
 
 use std::time::Duration;
 
-pub use decide::{AttemptOptions, AttemptVerdict, Reservation};
+pub use decide::{AdjustRequest, AttemptOptions, AttemptVerdict, Reservation};
 pub use limiter::Limiter;
 pub use pipeline::Courier;
 pub use time_slice::TimeSlice;

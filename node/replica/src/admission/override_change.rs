@@ -98,6 +98,9 @@ impl<P: Platform> Limiter<P> {
         change: OverrideChange,
         deadline: Duration,
     ) -> Result<OverrideOutcome, UnavailableReason> {
+        if !self.reaches(change.feature_level()).await {
+            return Err(UnavailableReason::OlderMembers);
+        }
         let is_leased = long_work(|| concerns_leases(rules, &change));
         #[cfg(feature = "testing")]
         let is_leased = is_leased && !crate::bugs::active(crate::bugs::Bug::OverrideAnsweredEarly);

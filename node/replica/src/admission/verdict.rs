@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_limits::{
-    Algorithm, AppliedOverride, CounterId, Date, Decision, Enforcement, LimitLabel, LimitState, Matched, OnUnavailable,
-    Overridden, Policy, PolicyName, Repeated, Request, Rules, TooLarge,
+    Algorithm, AppliedOverride, Costs, CounterId, Date, Decision, Enforcement, Limit, LimitLabel, LimitState, Matched,
+    OnUnavailable, Overridden, Policy, PolicyName, Repeated, Request, Rules, SmallVec, TooLarge, Total,
 };
 use quorate_node_platform::Platform;
 
@@ -30,11 +30,11 @@ pub struct Verdict {
     matched: Matched,
     decision: Decision,
     /// What the first answer has said about the limits, if the request is a repetition. Nothing is matched then.
-    labels: Option<Arc<[LabelAndRefill]>>,
+    labels: Option<Arc<[LabelAndLimit]>>,
 }
 
-/// A stored label, and [`LimitReport::refill`] for it.
-type LabelAndRefill = (LimitLabel, Option<u64>);
+/// A stored label, and its limit if that has not changed since.
+type LabelAndLimit = (LimitLabel, Option<Limit>);
 
 /// What a request waits for: a counter, and the override and the request's own limit by which it is limited.
 pub type QueueKey = (CounterId, Overridden, Option<u64>);
@@ -56,11 +56,12 @@ pub struct LimitReport<'a> {
     pub descriptor: usize,
     pub policy: &'a PolicyName,
     pub name: &'a str,
-    /// Hits per window: those that the request itself sets, if it does. For a token bucket, the burst.
+    /// Hits per window: those that the request itself sets, if it does. For a token bucket, the burst. For an account, with its
+    /// grants.
     pub limit: u64,
     /// For a token bucket, the hits that refill in each window.
     pub refill: Option<u64>,
-    /// Zero if the limit is one on slots, which has no window. The nominal length for a calendar window.
+    /// Zero for a limit on slots and for a `Balance`, which have no window. The nominal length for a calendar window.
     pub window: Duration,
     pub remaining: u64,
     /// The time until the whole limit is available again.
@@ -72,6 +73,10 @@ pub struct LimitReport<'a> {
     pub exceeded: bool,
     /// Whether the policy is in shadow mode: it reports, but never denies.
     pub shadow: bool,
+    /// Whether the limit only counts, and denies nothing.
+    pub soft: bool,
+    pub unit: Option<&'a str>,
+    pub total: Total,
 }
 
 impl<'a> LimitReport<'a> {
@@ -80,7 +85,7 @@ impl<'a> LimitReport<'a> {
             descriptor: 0,
             policy,
             name,
-            limit,
+            limit: if let Total::OfAccount { allowance, .. } = state.total { allowance } else { limit },
             refill: None,
             window: Duration::from_nanos(window_ns),
             remaining: state.remaining,
@@ -89,7 +94,24 @@ impl<'a> LimitReport<'a> {
             retry: (state.retry_ns != u64::MAX).then(|| Duration::from_nanos(state.retry_ns)),
             exceeded: state.exceeded,
             shadow: false,
+            soft: false,
+            unit: None,
+            total: state.total,
         }
+    }
+
+    /// Whether it can deny a request. Only such limits tell a client when to slow down.
+    pub fn is_enforced(&self) -> bool {
+        !self.shadow && !self.soft
+    }
+
+    pub fn is_balance(&self) -> bool {
+        self.window.is_zero() && self.total != Total::Unknown
+    }
+
+    /// See [`Total::OfAccount::is_skipped`].
+    pub fn is_skipped(&self) -> bool {
+        matches!(self.total, Total::OfAccount { is_skipped: true, .. })
     }
 
     /// Orders limits by the time until they would admit the request. One that never will is the last.
@@ -108,20 +130,19 @@ impl Verdict {
         Self { admitted: decision.admitted, revision: rules.revision(), rules, matched, decision, labels: None }
     }
 
-    /// Labels do not store how fast a bucket refills. So that is taken from what the request has `matched` now, unless the
-    /// limit has changed since.
+    /// Labels do not store a limit's unit, whether it is soft, or how fast it refills. So these are taken from what the request
+    /// has `matched` now, unless the limit has changed since.
     pub(super) fn repeated(rules: Arc<Rules>, matched: &Matched, Repeated { attempted, labels }: Repeated) -> Self {
-        let buckets: Vec<_> = (matched.charges.iter())
+        let limits: Vec<_> = (matched.charges.iter())
             .filter_map(|charge| Some((&rules.policy(charge.policy)?.name, rules.limits(charge))))
             .flat_map(|(policy, limits)| limits.into_owned().into_iter().map(move |limit| (policy, limit)))
-            .filter(|(_, limit)| limit.algorithm == Algorithm::TokenBucket)
             .collect();
-        let refill = |label: &LimitLabel| {
+        let present = |label: &LimitLabel| {
             let stored = (&label.policy, &label.name, label.capacity, label.window_ns);
-            let same = buckets.iter().find(|(policy, it)| (*policy, &it.name, it.capacity(), it.window_ns) == stored);
-            same.map(|(_, limit)| limit.limit)
+            let same = limits.iter().find(|(policy, it)| (*policy, &it.name, it.capacity(), it.window_ns) == stored);
+            same.map(|(_, limit)| limit.clone())
         };
-        let labels = labels.iter().map(|label| (label.clone(), refill(label))).collect();
+        let labels = labels.iter().map(|label| (label.clone(), present(label))).collect();
         Self {
             revision: attempted.revision,
             labels: Some(labels),
@@ -165,6 +186,25 @@ impl Verdict {
         self.rules.invalid_addresses(request, &self.matched)
     }
 
+    /// The units of the request's costs that no matching policy has, each once.
+    pub fn unused_costs<'a>(&self, request: &'a Request) -> Vec<&'a str> {
+        if request.descriptors.iter().all(|descriptor| descriptor.costs.is_empty()) {
+            return Vec::new();
+        }
+        let repeated = self.labels.as_ref().map(|_| self.rules.match_request(request));
+        let charges = &repeated.as_ref().unwrap_or(&self.matched).charges;
+        let limits = || charges.iter().filter_map(|charge| self.rules.policy(charge.policy)).flat_map(|it| &it.limits);
+        // The descriptors of a check share their costs.
+        let mut costs: SmallVec<[_; 2]> = request.descriptors.iter().map(|descriptor| &descriptor.costs).collect();
+        costs.dedup();
+        let units = costs.into_iter().flat_map(Costs::iter).map(|(unit, _)| unit);
+        let mut unused: Vec<_> =
+            units.filter(|unit| limits().all(|limit| limit.unit.as_deref() != Some(unit))).collect();
+        unused.sort_unstable();
+        unused.dedup();
+        unused
+    }
+
     /// The rules on which it is based.
     pub fn rules(&self) -> &Arc<Rules> {
         &self.rules
@@ -191,13 +231,17 @@ impl Verdict {
                         descriptor: *descriptor,
                         refill: (limit.algorithm == Algorithm::TokenBucket).then_some(limit.limit),
                         shadow: policy.enforcement == Enforcement::Shadow,
+                        soft: limit.soft,
+                        unit: policy.limits.get(at)?.unit.as_deref(),
                         ..report
                     })
                 })
             });
         let repeated = self.labels.as_deref().unwrap_or_default().iter().zip(&self.decision.limits);
-        matched.chain(repeated.map(|((it, refill), state)| LimitReport {
-            refill: *refill,
+        matched.chain(repeated.map(|((it, limit), state)| LimitReport {
+            refill: limit.as_ref().filter(|it| it.algorithm == Algorithm::TokenBucket).map(|bucket| bucket.limit),
+            soft: limit.as_ref().is_some_and(|limit| limit.soft),
+            unit: limit.as_ref().and_then(|limit| limit.unit.as_deref()),
             ..LimitReport::new(&it.policy, &it.name, it.capacity, it.window_ns, state)
         }))
     }
@@ -243,7 +287,7 @@ pub enum UnavailableReason {
     TooLarge(TooLarge),
     #[error(
         "a member of this cluster runs an older release, or has just joined, and cannot accept policies of this size \
-         or with these fields yet, nor overrides; upgrade all members first"
+         or with these fields yet, nor overrides, costs, reports or accounts; upgrade all members first"
     )]
     OlderMembers,
     #[error("the outcome is unknown: this node's session with its cluster ended in the meantime")]

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use prometheus::Histogram;
 use prometheus::core::Collector;
 use prometheus::proto::MetricFamily;
-use quorate_limits::{PolicyId, Rules, StateMachine};
+use quorate_limits::{AccountMemory, PolicyId, Rules, StateMachine};
 use quorate_node_network::gossip;
 use quorate_node_platform::Platform;
 use quorate_node_platform::step_times::StepMetric;
@@ -27,6 +27,8 @@ pub struct Figures {
     pub counters_max: u64,
     /// In millionths.
     pub fullest_share_ppm: u64,
+    pub accounts: Vec<AccountMemory>,
+    pub events_bytes: u64,
     pub locks: usize,
     pub holds: usize,
     /// By policy and the name of the limit.
@@ -58,6 +60,8 @@ impl<P: Platform> Node<P> {
         let (leases, leased_requests) = self.limiter.leased();
         let now = self.consensus.clock().now();
         Figures {
+            accounts: self.consensus.state().read(StateMachine::account_memory),
+            events_bytes: self.consensus.state().read(StateMachine::events_bytes),
             leases,
             leased_requests,
             ready: self.ready().is_ok(),

@@ -161,6 +161,9 @@ fn limit_with_several_counters_is_listed_once_by_the_tightest() {
         retry: Some(Duration::from_secs(1)),
         exceeded,
         shadow: false,
+        soft: false,
+        total: Default::default(),
+        unit: None,
     };
     for (met, found) in [
         (vec![(5, false), (3, false), (4, false)], (3, false)),

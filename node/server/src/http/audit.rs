@@ -18,6 +18,10 @@ use crate::access::{Origin, Sender};
 /// The length of the longest text that a line contains about the state, in characters.
 const STATE_CHARACTERS_MAX: usize = 2000;
 
+/// What a change of accounts has asked for. In a response, it takes the place of the state afterwards.
+#[derive(Clone)]
+pub(super) struct Audited(pub String);
+
 pub(super) async fn audit(State(doors): SharedDoors, sender: Sender, request: Request, next: Next) -> Response<Body> {
     if request.headers().contains_key(ORIGIN) {
         // Only browsers send it. Any page could otherwise change a cluster on its reader's machine.
@@ -30,8 +34,14 @@ pub(super) async fn audit(State(doors): SharedDoors, sender: Sender, request: Re
         let names = parts.extract::<Path<Vec<(String, String)>>>().await.map(|Path(names)| names).unwrap_or_default();
         let what = format!("{} {}", parts.method, parts.uri.path());
         let of_override = parts.uri.path().starts_with("/v1/overrides/");
-        let before = state(&doors, &names, of_override);
+        let of_account = parts.uri.path().starts_with("/v1/accounts/");
+        let state = || if of_account { String::new() } else { state(&doors, &names, of_override) };
+        let before = state();
         let response = next.run(Request::from_parts(parts, body)).await;
+        let after = response
+            .extensions()
+            .get()
+            .map_or_else(state, |Audited(text)| text.chars().take(STATE_CHARACTERS_MAX).collect());
         tracing::info!(
             target: "audit",
             who = sender.name(),
@@ -40,7 +50,7 @@ pub(super) async fn audit(State(doors): SharedDoors, sender: Sender, request: Re
             what = ?what.chars().take(STATE_CHARACTERS_MAX).collect::<String>(),
             status = response.status().as_u16(),
             before = ?before,
-            after = ?state(&doors, &names, of_override),
+            after = ?after,
             "a change through the admin API"
         );
         response

@@ -40,7 +40,7 @@ async fn check_one(doors: &Doors, sender: &Sender, check: CheckBody) -> HandlerR
     Ok(match doors.callers.decide(&request, DECISION_DEADLINE).await {
         Ok(verdict) => {
             let status = if verdict.admitted { StatusCode::OK } else { StatusCode::TOO_MANY_REQUESTS };
-            let mut response = answer::json(status, &to_answer(&verdict));
+            let mut response = answer::json(status, &to_answer(&request, &verdict));
             headers::add_verdict(response.headers_mut(), &verdict);
             response
         }
@@ -68,16 +68,16 @@ async fn check_batch(doors: &Doors, checks: Vec<CheckBody>) -> HandlerResult {
     if let Some([reason, ..]) = decisions.iter().map(too_large).collect::<Option<Vec<_>>>().as_deref() {
         return Ok(answer::unavailable(*reason));
     }
-    let result = |decision| match decision {
-        Ok(verdict) => BatchResult::Decided(to_answer(&verdict)),
+    let result = |request, decision| match decision {
+        Ok(verdict) => BatchResult::Decided(to_answer(request, &verdict)),
         Err(Unavailable { on_unavailable: OnUnavailable::Allow, .. }) => {
             BatchResult::Decided(allowed(doors.node.rules().revision()))
         }
         Err(Unavailable { reason, .. }) => BatchResult::Failed(reason.to_string().into()),
     };
     let (mut results, mut slice) = (Vec::with_capacity(decisions.len()), TimeSlice::<Tokio>::begin());
-    for decision in decisions {
-        results.push(result(decision));
+    for (request, decision) in requests.iter().zip(decisions) {
+        results.push(result(request, decision));
         slice.yield_if_over().await;
     }
     Ok(answer::json(StatusCode::OK, &BatchAnswer { results }))

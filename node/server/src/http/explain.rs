@@ -33,14 +33,20 @@ const COMPARED_POLICIES_MAX: usize = 32;
 /// A descriptor has no more entries.
 const OVERRIDE_KEYS_MAX: usize = quorate_api::http::ENTRIES_MAX;
 
-/// `GET /v1/explain?client_id=a`. The parameters `domain` and `hits` are those of a check, all others are the entries of
-/// one descriptor.
+/// `GET /v1/explain?client_id=a`. The parameters `domain` and `hits` are those of a check, and `cost.tokens` is a cost. All
+/// others are the entries of one descriptor.
 pub(super) async fn explain_client(State(doors): SharedDoors, sender: Sender, uri: Uri) -> HandlerResult {
     let parameters =
         parameters(uri.query()).map_err(|BadEncoding| bad_request("the query is not percent-encoded UTF-8"))?;
     let (mut domain, mut hits, mut entries) = (DEFAULT_DOMAIN.to_owned(), 1, Vec::new());
+    let mut costs = serde_json::Map::new();
     for (key, value) in parameters {
         match key.as_str() {
+            // Below this level it is a key like any other.
+            _ if let Some(unit) = key.strip_prefix("cost.").filter(|_| doors.node.feature_level().has_accounts()) => {
+                let cost = value.parse().map_err(|_| bad_request(format!("{key:?}: {value:?} is not a number")))?;
+                costs.insert(unit.to_owned(), serde_json::Value::Number(cost));
+            }
             "domain" => domain = value,
             "hits" => hits = value.parse().map_err(|_| bad_request(format!("hits: {value:?} is not a number")))?,
             _ => entries.push(Entry { key, value }),
@@ -49,7 +55,8 @@ pub(super) async fn explain_client(State(doors): SharedDoors, sender: Sender, ur
     if entries.is_empty() {
         return Err(bad_request("name the client, as in /v1/explain?client_id=alice"));
     }
-    let check = CheckBody { domain, descriptors: vec![entries], hits, limit: None, partial: false, id: None };
+    let costs = serde_json::from_value(costs.into()).map_err(|error| bad_request(format!("cost: {error}")))?;
+    let check = CheckBody { domain, descriptors: vec![entries], hits, costs, limit: None, partial: false, id: None };
     answer(&doors, &sender, check).await
 }
 
@@ -100,7 +107,9 @@ fn to_answer(request: &Request, verdict: &Verdict, sender: &Sender) -> ExplainAn
         reason: conditions::reason(domain, &Miss::of(policy, request, verdict.rules().level())),
     });
     let others: Vec<_> = others.collect();
-    let mut summary = summary(verdict, request.hits) + &about_leases(verdict);
+    let mut summary = summary(verdict, request) + &about_leases(verdict);
+    let unused = verdict.unused_costs(request);
+    summary.extend(unused.iter().map(|unit| format!(" No matching limit has the unit {unit:?}; check its spelling.")));
     if policies.is_empty() && others.is_empty() {
         summary += " No policy has this domain; check its spelling.";
     } else if policies.is_empty() {
@@ -164,6 +173,9 @@ fn explained(report: &LimitReport<'_>, limit: &Limit) -> ExplainedLimit {
         algorithm: limit.algorithm,
         limit: report.limit,
         remaining: report.remaining,
+        used: report.total.used(),
+        unit: report.unit.map(ToOwned::to_owned),
+        soft: report.soft,
         exceeded: report.exceeded,
         reset_seconds: whole_seconds(report.reset),
         reset_at: report.reset_at.map(|date| date.to_string()),
@@ -202,16 +214,31 @@ fn client(policy: &Policy, descriptor: &Descriptor, level: Level) -> BTreeMap<St
 
 /// The limit that decides: of those that deny the request the one with the longest wait, else the one with the least
 /// left.
-fn summary(verdict: &Verdict, hits: i64) -> String {
+fn summary(verdict: &Verdict, request: &Request) -> String {
+    let unit = |limit: &LimitReport<'_>| limit.unit.map(|unit| format!(" {unit}")).unwrap_or_default();
+    let left = |limit: &LimitReport<'_>| format!("{} of {}{} left", limit.remaining, limit.limit, unit(limit));
     let name = |limit: &LimitReport<'_>| format!("the limit {} of {}", limit.name, policy_ref(limit.policy));
     if verdict.admitted {
-        return match verdict.limits().filter(|limit| !limit.shadow).min_by_key(|limit| limit.remaining) {
+        return match verdict
+            .limits()
+            .filter(|limit| !limit.shadow)
+            .min_by_key(|it| (it.soft, it.unit.is_some(), it.remaining))
+        {
+            Some(limit) if limit.soft => {
+                let used = limit.total.used().unwrap_or_default();
+                format!(
+                    "Admitted: {} is soft, and then has {used} of {}{} used.",
+                    name(&limit),
+                    limit.limit,
+                    unit(&limit)
+                )
+            }
             None => match verdict.policies().find(|(.., used)| used.as_ref().is_some_and(AppliedOverride::is_exempt)) {
                 Some((policy, ..)) => format!("Admitted: the client is exempt from {}.", policy_ref(&policy.name)),
                 None => "Admitted: no enforced policy applies.".to_owned(),
             },
             Some(limit) => {
-                format!("Admitted: {} then has {} of {} left.", name(&limit), limit.remaining, limit.limit)
+                format!("Admitted: {} then has {}.", name(&limit), left(&limit))
             }
         };
     }
@@ -219,7 +246,12 @@ fn summary(verdict: &Verdict, hits: i64) -> String {
         || "Denied.".to_owned(),
         |limit| {
             let when = match limit.retry {
-                None => format!("; it never admits {hits} at a time"),
+                None if limit.is_balance() => "; it admits the request after a grant".to_owned(),
+                None => {
+                    let cost = |unit| request.descriptors.get(limit.descriptor)?.costs.get(unit);
+                    let amount = limit.unit.map_or(request.hits, |unit| cost(unit).unwrap_or(0).max(1).cast_signed());
+                    format!("; it never admits {amount} at a time")
+                }
                 Some(_) if limit.window.is_zero() => "; it admits the request when slots are released".to_owned(),
                 Some(Duration::ZERO) => String::new(),
                 Some(retry) => {
@@ -227,7 +259,7 @@ fn summary(verdict: &Verdict, hits: i64) -> String {
                     format!("; it admits the request in {}{date}", rough(whole_seconds(retry)))
                 }
             };
-            format!("Denied: {} has {} of {} left{when}.", name(&limit), limit.remaining, limit.limit)
+            format!("Denied: {} has {}{when}.", name(&limit), left(&limit))
         },
     )
 }

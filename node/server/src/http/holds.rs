@@ -14,7 +14,7 @@ use quorate_api::http::{
 };
 use quorate_api::locks::RenewedAnswer;
 use quorate_api::usage::{HeldCharge, HoldList, LiveHold};
-use quorate_limits::{Request, ReservationCommand, ReservationId, ReservationOutcome, Rules, SLOTS_MAX, Settled};
+use quorate_limits::{Request, ReservationCommand, ReservationId, ReservationOutcome, Rules, SLOTS_MAX};
 use quorate_node_replica::admission::{AttemptOptions, AttemptVerdict, Reservation, Unavailable};
 use serde_json::json;
 
@@ -70,7 +70,7 @@ async fn reserve(
     if let Err(denied) = sender.check_domain(&check.domain) {
         return Ok(refuse(&denied, Callers::Clients));
     }
-    if check.hits <= 0 {
+    if check.hits < 0 || (check.hits == 0 && check.costs.is_empty()) {
         return Err(bad_request(format!("hits: {} cannot be reserved; give 1 or more", check.hits)));
     }
     attempt(&doors, &sender, &connection, key.add_to(check), Some(options)).await
@@ -149,14 +149,14 @@ pub(super) async fn attempt(
             return Ok(answer);
         }
     };
-    let mut shown = to_answer(&verdict);
+    let mut shown = to_answer(&request, &verdict);
     shown.granted = is_partial.then_some(hits);
     shown.hold = hold
         .map(|(id, left)| HoldAnswer { id: format!("{:032x}", id.0), expires_in_seconds: own_seconds(nanos(left)) });
     let status = if verdict.admitted { StatusCode::OK } else { StatusCode::TOO_MANY_REQUESTS };
     let mut response = answer::json(status, &shown);
     headers::add_verdict(response.headers_mut(), &verdict);
-    doors.callers.check_addresses(&request, &verdict);
+    doors.callers.check_request(&request, &verdict);
     doors.callers.count(since, &Ok(verdict));
     Ok(response)
 }
@@ -176,15 +176,21 @@ async fn send(
         return Ok(respond(&ReservationOutcome::Unknown));
     }
     let command = command(ReservationId(hold));
-    let is_settlement = matches!(command, ReservationCommand::Settle { .. });
+    let is_settlement = matches!(command, ReservationCommand::Settle { .. } | ReservationCommand::SettleCosts { .. });
     Ok(match doors.node.limiter().change_reservation(command, DECISION_DEADLINE).await {
-        Ok(ReservationOutcome::OtherRequest) => {
-            answer::error(StatusCode::CONFLICT, "this reservation was settled with other hits; nothing was changed")
-        }
+        Ok(ReservationOutcome::OtherRequest) => answer::error(
+            StatusCode::CONFLICT,
+            "this reservation was settled with other hits or costs; nothing was changed",
+        ),
         Ok(ReservationOutcome::Ended) if is_settlement => {
             answer::error(StatusCode::CONFLICT, "this reservation has ended by its release, so it cannot be settled")
         }
-        Ok(outcome) => respond(&outcome),
+        Ok(outcome) => {
+            if let ReservationOutcome::SettledCosts(settled) = &outcome {
+                doors.callers.note_unused_costs(&settled.unused);
+            }
+            respond(&outcome)
+        }
         Err(Unavailable { reason, .. }) => answer::unavailable(reason),
     })
 }
@@ -195,11 +201,19 @@ async fn settle(
     PathParts(id): PathParts<String>,
     BoundedBody(body): BoundedBody<BODY_BYTES_MAX>,
 ) -> HandlerResult {
-    let SettleBody { hits } = parse_body(&body).map_err(bad_request)?;
-    if hits > HITS_MAX.unsigned_abs() {
+    let SettleBody { hits, costs } = parse_body(&body).map_err(bad_request)?;
+    if let Some(hits) = hits.filter(|hits| *hits > HITS_MAX.unsigned_abs()) {
         return Err(bad_request(format!("hits: {hits} is out of bounds; give 0 to {HITS_MAX}")));
     }
-    send(&doors, &sender, &id, |hold| ReservationCommand::Settle { reservation: hold, hits }).await
+    if hits.is_none() && costs.is_none() {
+        return Err(bad_request("missing field `hits`; give the hits or the costs that were used"));
+    }
+    let command = |reservation| match (hits, costs.unwrap_or_default().0) {
+        // Older members know only this one.
+        (Some(hits), costs) if costs.is_empty() => ReservationCommand::Settle { reservation, hits },
+        (hits, costs) => ReservationCommand::SettleCosts { reservation, hits, costs },
+    };
+    send(&doors, &sender, &id, command).await
 }
 
 async fn renew(
@@ -221,11 +235,10 @@ async fn find(State(doors): SharedDoors, sender: Sender, PathParts(id): PathPart
     send(&doors, &sender, &id, ReservationCommand::Find).await
 }
 
-fn respond(outcome: &ReservationOutcome) -> Response<Body> {
+pub(super) fn respond(outcome: &ReservationOutcome) -> Response<Body> {
     match *outcome {
-        ReservationOutcome::Settled(Settled { charged, refunded, overdrawn }) => {
-            answer::json(StatusCode::OK, &SettledAnswer { charged, refunded, overdrawn })
-        }
+        ReservationOutcome::Settled(settled) => answer::json(StatusCode::OK, &SettledAnswer::from(settled)),
+        ReservationOutcome::SettledCosts(ref settled) => answer::json(StatusCode::OK, &SettledAnswer::from(&**settled)),
         ReservationOutcome::Live { left_ns } => {
             answer::json(StatusCode::OK, &RenewedAnswer { expires_in_seconds: own_seconds(left_ns) })
         }

@@ -22,6 +22,7 @@ use super::caller::Caller;
 use super::request_bounds::{DESCRIPTORS_MAX, DOMAIN_BYTES_MAX, ENTRIES_MAX, ENTRY_BYTES_MAX};
 use crate::metrics::Metrics;
 
+mod accounts;
 mod admin;
 mod admin_requests;
 mod answer;
@@ -32,6 +33,7 @@ mod bucket;
 mod check;
 mod check_json;
 mod cluster;
+mod csv_cell;
 mod explain;
 mod guard;
 mod health;
@@ -43,6 +45,7 @@ mod overrides;
 mod policies;
 mod query;
 mod rate;
+mod report;
 mod restore;
 mod scrapes;
 mod settings;
@@ -109,6 +112,8 @@ pub struct Doors {
     parsing: tokio::sync::Mutex<()>,
     /// Locked while a backup is sent.
     backing_up: Arc<tokio::sync::Mutex<()>>,
+    /// Locked while a page of accounts is read.
+    scanning: tokio::sync::Mutex<()>,
     upload: restore::Upload,
     scrapes: Scrapes,
     /// The last answer about the use of all policies.
@@ -145,6 +150,7 @@ impl Doors {
             policy_list: RenderedList::default(),
             parsing: tokio::sync::Mutex::default(),
             backing_up: Arc::default(),
+            scanning: tokio::sync::Mutex::default(),
             upload: restore::Upload::default(),
             scrapes: Scrapes::default(),
             recent_usage: tokio::sync::Mutex::default(),
@@ -166,7 +172,10 @@ impl Doors {
         let mut routes = open_routes()
             .merge(guard(access, Role::Read, Callers::Clients, reads))
             .merge(guard(access, Role::Policy, Callers::Clients, Router::new().route("/bucket", post(bucket::create))))
-            .merge(decide(Callers::Clients, Router::new().route("/v1/check", post(check::check))))
+            .merge(decide(
+                Callers::Clients,
+                Router::new().route("/v1/check", post(check::check)).route("/v1/report", post(report::report)),
+            ))
             .merge(decide(Callers::ClientsOf(BUCKET_DOMAIN), Router::new().route("/example", get(bucket::example))))
             .merge(decide(
                 Callers::Clients,
@@ -183,7 +192,17 @@ impl Doors {
         }
         // It names clients, which is nobody else's business on an open port, unless the page is wanted there.
         if self.settings.ui || access.is_required {
-            routes = routes.merge(guard(access, Role::Read, Callers::Clients, usage::routes()));
+            routes = routes.merge(guard(
+                access,
+                Role::Read,
+                Callers::Clients,
+                usage::routes().merge(accounts::read_routes()),
+            ));
+        }
+        // Accounts are money, so an open port does not change them.
+        if access.is_required {
+            routes =
+                routes.merge(guard(access, Role::Adjust, Callers::Clients, self.audited(accounts::change_routes())));
         }
         self.finish(routes)
     }
@@ -218,7 +237,6 @@ impl Doors {
             .route("/v1/backup", get(backup::backup))
             .route("/v1/restore", post(restore::restore))
             .route("/v1/settings", put(settings::put));
-        let audited = |routes: Router<_>| routes.route_layer(from_fn_with_state(Arc::clone(self), audit::audit));
         Router::new()
             .route("/ready", get(health::ready))
             .merge(guard(
@@ -227,12 +245,18 @@ impl Doors {
                 Callers::Clients,
                 state_routes()
                     .merge(usage::routes())
+                    .merge(accounts::read_routes())
                     .route("/v1/overrides:digests", get(overrides::digests))
                     .route("/v1/buckets", get(bucket::list))
                     .route("/v1/settings", get(settings::get)),
             ))
-            .merge(guard(access, Role::Policy, Callers::Clients, audited(policies)))
-            .merge(guard(access, Role::Member, Callers::Clients, audited(members)))
+            .merge(guard(access, Role::Policy, Callers::Clients, self.audited(policies)))
+            .merge(guard(access, Role::Member, Callers::Clients, self.audited(members)))
+            .merge(guard(access, Role::Adjust, Callers::Clients, self.audited(accounts::change_routes())))
+    }
+
+    fn audited(self: &Arc<Self>, routes: Router<Arc<Self>>) -> Router<Arc<Self>> {
+        routes.route_layer(from_fn_with_state(Arc::clone(self), audit::audit))
     }
 
     fn finish(self: &Arc<Self>, routes: Router<Arc<Self>>) -> Router {

@@ -19,20 +19,26 @@ fn missing(method: &Method, uri: &Uri) -> String {
 pub(super) async fn not_found(method: Method, uri: Uri) -> Response<Body> {
     let hint = match uri.path() {
         "/" | "/ui" | "/ui/" => "The data port has a page at /ui if UI=true",
-        path if ["/v1/locks", "/v1/owners", "/v1/holds", "/v1/check", "/rate/"]
+        path if ["/v1/locks", "/v1/owners", "/v1/holds", "/v1/check", "/v1/report", "/rate/"]
             .iter()
             .any(|it| path.starts_with(it)) =>
         {
             "Decisions and locks are on the data port"
         }
         path if path.starts_with("/v1/overrides") => "Overrides are changed and compared on the admin port",
+        path if path.starts_with("/v1/accounts") || path.starts_with("/v1/events") => {
+            "Accounts are at /v1/accounts/NAMESPACE/POLICY and events at /v1/events/NAMESPACE, on the admin port. The data port \
+             has them if it requires tokens, and can read them if UI=true"
+        }
         _ => "Policies and members are changed on the admin port",
     };
     let missing = missing(&method, &uri);
     let mut response =
         error(StatusCode::NOT_FOUND, format!("{missing}. {hint}; GET /openapi.json on the data port lists all paths"));
-    // The data port only reads policies and overrides.
-    if method.is_safe() || !["/v1/policies", "/v1/overrides"].iter().any(|it| uri.path().starts_with(it)) {
+    // The data port only reads policies and overrides, and without tokens accounts.
+    if method.is_safe()
+        || !["/v1/policies", "/v1/overrides", "/v1/accounts"].iter().any(|it| uri.path().starts_with(it))
+    {
         response.extensions_mut().insert(Missing(missing));
     }
     response

@@ -3,9 +3,10 @@
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Response, StatusCode, Uri};
+use quorate_api::http::{LimitRef, policy_ref};
 use quorate_api::spec::DEFAULT_DOMAIN;
 use quorate_limits::{OnUnavailable, Request, Rules};
-use quorate_node_replica::admission::{Consistency, Unavailable, Verdict};
+use quorate_node_replica::admission::{Consistency, LimitReport, Unavailable, Verdict};
 use serde_json::json;
 
 use super::answer;
@@ -57,7 +58,7 @@ pub(super) async fn reset(State(doors): SharedDoors, sender: Sender, uri: Uri) -
         Err(refusal) => return *refusal,
     };
     match doors.node.limiter().reset(&request, DECISION_DEADLINE).await {
-        Ok(()) => wrong_domain(&doors.node.rules(), &request).unwrap_or_else(|| answer::raw(StatusCode::OK, TRUE)),
+        Ok(verdict) => wrong_domain(&doors.node.rules(), &request).unwrap_or_else(|| was_reset(&verdict)),
         // Policies do not apply here: no `onUnavailable` can say whether the reset happened.
         Err(unavailable) => unavailable_answer(&unavailable),
     }
@@ -138,8 +139,21 @@ fn decided(verdict: &Verdict, deny_status: StatusCode) -> Response<Body> {
     response
 }
 
+/// Names the limits that were skipped, because only `adjust` corrects an account.
+fn was_reset(verdict: &Verdict) -> Response<Body> {
+    let skipped = verdict.limits().filter(LimitReport::is_skipped);
+    let skipped: Vec<_> =
+        skipped.map(|it| LimitRef { policy: policy_ref(it.policy), name: it.name.to_owned() }).collect();
+    if skipped.is_empty() {
+        return answer::raw(StatusCode::OK, TRUE);
+    }
+    answer::json(StatusCode::OK, &json!({ "result": true, "skipped": skipped }))
+}
+
 fn checked(verdict: &Verdict) -> Response<Body> {
-    let remaining = verdict.limits().filter(|limit| !limit.shadow).map(|limit| limit.remaining).min();
+    // An increment has no costs, so a limit with a unit concerns it only when nothing is left.
+    let limits = verdict.limits().filter(|limit| limit.is_enforced() && (limit.unit.is_none() || limit.remaining == 0));
+    let remaining = limits.map(|limit| limit.remaining).min();
     let body = match remaining {
         None => r#"{"remaining_quota":null,"result":true}"#.to_owned(),
         Some(remaining) => format!(r#"{{"remaining_quota":{remaining},"result":{}}}"#, remaining > 0),

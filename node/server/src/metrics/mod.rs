@@ -19,6 +19,7 @@ use quorate_node_replica::node::Figures;
 
 use self::by_policy::{LABELLED_LIMITS_MAX, OTHER, PolicyCounters};
 
+mod accounts;
 mod by_client;
 mod by_policy;
 mod resp;
@@ -42,6 +43,7 @@ pub struct Metrics {
     wait_seconds: HistogramVec,
     unavailable: IntCounterVec,
     invalid_addresses: IntCounterVec,
+    unused_costs: IntCounterVec,
     pub by_client: RequestsByClient,
     /// Clients of this node that were refused, by reason.
     pub refused_clients: IntCounterVec,
@@ -72,6 +74,8 @@ impl Metrics {
             "quorate_invalid_addresses_total",
             "Requests with a value that is not an IP address, for a key in `addresses` or in a `cidr` condition.",
         );
+        let unused_costs =
+            Opts::new("quorate_unused_costs_total", "Requests with a cost in a unit that no matching limit has.");
         let seconds = HistogramOpts::new("quorate_decision_seconds", "Time from a request to its decision.")
             .buckets(SECONDS_BUCKETS.to_vec());
         let wait_seconds = HistogramOpts::new(
@@ -110,6 +114,7 @@ impl Metrics {
             wait_seconds: add(&registry, HistogramVec::new(wait_seconds, &["for"])?)?,
             unavailable: add(&registry, IntCounterVec::new(unavailable, &["answer", "door"])?)?,
             invalid_addresses: add(&registry, IntCounterVec::new(invalid_addresses, &["door"])?)?,
+            unused_costs: add(&registry, IntCounterVec::new(unused_costs, &["door"])?)?,
             by_client: RequestsByClient::new(&registry)?,
             refused_clients: add(&registry, IntCounterVec::new(refused_clients, &["reason"])?)?,
             refused_peers: add(&registry, IntCounterVec::new(refused_peers, &["reason"])?)?,
@@ -135,6 +140,7 @@ impl Metrics {
             unavailable_allowed: unavailable("allowed"),
             unavailable_denied: unavailable("denied"),
             invalid_addresses: self.invalid_addresses.with_label_values(&[door]),
+            unused_costs: self.unused_costs.with_label_values(&[door]),
             by_policy: Arc::clone(&self.by_policy),
             door,
         }
@@ -174,6 +180,7 @@ impl Metrics {
         families.extend(clock(figures)?);
         families.extend(totals(figures)?);
         families.extend(limits(figures)?);
+        families.extend(accounts::of(figures)?);
         families.extend(figures.steps.iter().cloned());
         TextEncoder::new().encode_to_string(&families)
     }
@@ -200,6 +207,7 @@ pub struct DoorMetrics {
     unavailable_allowed: IntCounter,
     unavailable_denied: IntCounter,
     pub invalid_addresses: IntCounter,
+    pub unused_costs: IntCounter,
     by_policy: Arc<PolicyCounters>,
     door: &'static str,
 }

@@ -38,6 +38,8 @@ fn status() -> ClusterStatus {
 
 fn figures() -> Figures {
     Figures {
+        accounts: Vec::new(),
+        events_bytes: 0,
         counters_max: 1000,
         fullest_share_ppm: 250_000,
         ready: true,

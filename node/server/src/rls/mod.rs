@@ -6,7 +6,7 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use axum::BoxError;
 use axum::body::{Body, Bytes, HttpBody};
@@ -100,17 +100,28 @@ impl RateLimitService for RateLimiter {
         if let Some(sender) = asked.extensions().get::<Sender>() {
             sender.check_domain(&asked.get_ref().domain).map_err(|denied| status::of_denied(&denied))?;
         }
-        let request = request::read(asked.into_inner(), self.callers.feature_level());
+        let mut request = request::read(asked.into_inner(), self.callers.feature_level());
         check_domain(&request.domain).map_err(Status::invalid_argument)?;
         let descriptors = request.descriptors.len();
         let refused = || Response::new(response::refused(descriptors));
         if request::has_too_many_hits(&request) {
             return Ok(refused());
         }
-        match self.callers.decide(&request, deadline).await {
+        let since = Instant::now();
+        if let Some(reports) = request::split_off_reports(&mut request) {
+            let recorded = Box::pin(self.callers.decide_since(since, &reports, deadline)).await;
+            recorded.map_err(|unavailable| Status::unavailable(unavailable.reason.to_string()))?;
+        }
+        match self.callers.decide_since(since, &request, deadline).await {
             Ok(verdict) => Ok(Response::new(response::decided(&verdict, descriptors))),
             Err(unavailable) => match unavailable.reason {
-                UnavailableReason::NotJoined => Err(Status::unavailable(unavailable.reason.to_string())),
+                reason @ (UnavailableReason::NotJoined | UnavailableReason::OlderMembers) => {
+                    Err(Status::unavailable(reason.to_string()))
+                }
+                // A report that was not recorded must not look like a decision.
+                reason if request.descriptors.iter().all(|it| it.is_report) && request.spends() => {
+                    Err(Status::unavailable(reason.to_string()))
+                }
                 // Denied, like any request beyond the bounds, because it can never be counted.
                 UnavailableReason::TooLarge(_) => Ok(refused()),
                 _ => Ok(Response::new(response::undecided(&unavailable, descriptors))),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_limits::{Descriptor, GivenLimit, Level, Request};
+use quorate_limits::{Costs, Descriptor, GivenLimit, Level, Limit, Request};
 
 use super::messages::envoy::extensions::common::ratelimit::v3::RateLimitDescriptor;
 use super::messages::envoy::extensions::common::ratelimit::v3::rate_limit_descriptor::RateLimitOverride;
@@ -11,6 +11,11 @@ use super::messages::envoy::service::ratelimit::v3::rate_limit_response::rate_li
 use super::messages::envoy::r#type::v3::RateLimitUnit;
 use crate::gateway_value::gateway_value;
 use crate::request_bounds::HITS_MAX;
+
+/// The key of an entry whose value is the unit of the descriptor's hits.
+const UNIT_KEY: &str = "quorate.unit";
+/// The key of an entry that makes hits above 0 a report. Gateways send the same descriptor before a request and after it.
+const REPORT_KEY: &str = "quorate.report";
 
 /// Converts a message to a request. An empty descriptor matches no policy, and keeps its place among the others.
 pub(super) fn read(asked: RateLimitRequest, level: Level) -> Request {
@@ -22,11 +27,44 @@ pub(super) fn read(asked: RateLimitRequest, level: Level) -> Request {
 fn descriptor(asked: RateLimitDescriptor, hits: i64, level: Level) -> Descriptor {
     // A number beyond the range of `i64` is still refused as too large.
     let own = asked.hits_addend.map(|own| i64::try_from(own).unwrap_or(i64::MAX));
-    Descriptor {
+    let mut descriptor = Descriptor {
         entries: asked.entries.into_iter().map(|entry| (entry.key, gateway_value(entry.value, level))).collect(),
         hits: if asked.is_negative_hits { Some(-own.unwrap_or(hits)) } else { own },
         limit: asked.limit.and_then(given),
+        costs: Costs::default(),
+        is_report: false,
+    };
+    if descriptor.entries.iter().any(|(key, _)| key.starts_with("quorate.")) {
+        take_markers(&mut descriptor, hits);
     }
+    descriptor
+}
+
+/// Removes the entries that say how a descriptor is charged, so that it matches the same policies as without them.
+fn take_markers(descriptor: &mut Descriptor, hits_of_request: i64) {
+    let hits = descriptor.hits.unwrap_or(hits_of_request);
+    descriptor.is_report = hits > 0 && descriptor.value(REPORT_KEY).is_some_and(|value| value != "false");
+    if let Some(unit) = descriptor.value(UNIT_KEY) {
+        // Costs cannot be refunded, so negative hits stay, and get the request refused.
+        descriptor.costs = [(unit, hits.max(0).unsigned_abs())].into_iter().collect();
+        descriptor.hits = Some(hits.min(0));
+    }
+    descriptor.entries.retain(|(key, _)| key != UNIT_KEY && key != REPORT_KEY);
+}
+
+/// If a request has both reports and other descriptors, moves the former into a request of their own, so that they are charged
+/// even if it is denied. In each of the two, the descriptors of the other only read.
+pub(super) fn split_off_reports(request: &mut Request) -> Option<Request> {
+    let count = request.descriptors.iter().filter(|descriptor| descriptor.is_report).count();
+    if count == 0 || count == request.descriptors.len() {
+        return None;
+    }
+    let mut reports = request.clone();
+    for (own, other) in request.descriptors.iter_mut().zip(&mut reports.descriptors) {
+        let reading = if own.is_report { own } else { other };
+        (reading.hits, reading.costs, reading.is_report) = (Some(0), Costs::default(), true);
+    }
+    Some(reports)
 }
 
 /// The limit that a request contains, unless its unit is unknown.
@@ -56,10 +94,14 @@ pub(super) fn unit(window: Duration) -> ResponseUnit {
     UNITS.iter().find(|(.., length)| *length == window).map_or(ResponseUnit::Unknown, |(_, unit, _)| *unit)
 }
 
-/// Whether a request has more hits than can be counted. A client of Envoy can influence them, if they are a number of bytes.
+/// Whether a request has more hits or costs than can be counted, or negative costs. A client of Envoy can influence them, if they
+/// are a number of bytes.
 pub(super) fn has_too_many_hits(request: &Request) -> bool {
-    let mut own = request.descriptors.iter().filter_map(|descriptor| descriptor.hits);
-    request.hits > HITS_MAX || own.any(|hits| hits.abs() > HITS_MAX)
+    let is_beyond = |descriptor: &Descriptor| {
+        let hits = descriptor.hits.unwrap_or(request.hits);
+        hits.abs() > HITS_MAX || descriptor.costs.iter().any(|(_, cost)| cost > Limit::LIMIT_MAX || hits < 0)
+    };
+    (request.hits > HITS_MAX && !request.spends()) || request.descriptors.iter().any(is_beyond)
 }
 
 #[cfg(test)]

@@ -19,11 +19,11 @@ use crate::headers::{self, whole_seconds};
 
 const OUT_OF_RANGE: &str = "11";
 
-/// The response with a decision. The status of each descriptor reports its tightest limit, and leaves out policies in
+/// The response with a decision. The status of each descriptor reports its tightest limit, and leaves out soft limits and policies in
 /// shadow mode.
 pub(super) fn decided(verdict: &Verdict, descriptors: usize) -> RateLimitResponse {
     let mut tightest: SmallVec<[Option<LimitReport<'_>>; 2]> = SmallVec::from_elem(None, descriptors);
-    for limit in verdict.limits().filter(|limit| !limit.shadow) {
+    for limit in verdict.limits().filter(LimitReport::is_enforced) {
         if let Some(kept) = tightest.get_mut(limit.descriptor)
             && kept.as_ref().is_none_or(|kept| is_tighter(&limit, kept))
         {

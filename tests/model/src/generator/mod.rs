@@ -100,6 +100,7 @@ impl Generator {
                     .collect(),
                 keep_use_ns: (self.has_kept_use && self.happens(50))
                     .then(|| self.one_of(&[0, 10 * SECOND, 3600 * SECOND, Limit::WINDOW_NS_MAX])),
+                accounts: None,
             },
         }
     }
@@ -125,7 +126,7 @@ impl Generator {
     fn limit(&mut self, name: &str) -> Limit {
         let (newer, newest) = (self.newer, self.newest);
         let algorithm = variant!(self, Algorithm:
-            FixedWindow => 2, SlidingWindow => 2, TokenBucket => 3, Concurrency => newer, CalendarWindow => 2 * newest);
+            FixedWindow => 2, SlidingWindow => 2, TokenBucket => 3, Concurrency => newer, CalendarWindow => 2 * newest, Balance => 0);
         if algorithm == Algorithm::CalendarWindow {
             let period = variant!(self, Period: Minute => 10, Hour => 3, Day => 1, Week => 1, Month => 2, Year => 1);
             let (limit, calendar) = (self.amount(), Some(self.calendar(period)));
@@ -136,11 +137,22 @@ impl Generator {
                 window_ns: period.nominal_ns(),
                 burst: limit,
                 calendar,
+                soft: false,
+                unit: None,
             };
         }
         let limit = if algorithm == Algorithm::Concurrency { self.below(4) } else { self.amount() };
         let burst = if self.happens(70) { limit } else { self.amount().max(1) };
-        Limit { name: name.to_owned(), algorithm, limit, window_ns: self.one_of(&WINDOWS), burst, calendar: None }
+        Limit {
+            name: name.to_owned(),
+            algorithm,
+            limit,
+            window_ns: self.one_of(&WINDOWS),
+            burst,
+            calendar: None,
+            soft: false,
+            unit: None,
+        }
     }
 
     fn calendar(&mut self, period: Period) -> Calendar {
@@ -166,7 +178,11 @@ impl Generator {
 
     fn overriding(&mut self, limits: &[Limit]) -> Override {
         let limits = if self.happens_in_newest(10) { &[] } else { limits };
-        Override { matches: vec![self.condition()], limits: limits.iter().map(|it| self.other_values(it)).collect() }
+        Override {
+            matches: vec![self.condition()],
+            limits: limits.iter().map(|it| self.other_values(it)).collect(),
+            priority: 0,
+        }
     }
 
     pub fn override_name(&mut self) -> PolicyName {
@@ -180,7 +196,14 @@ impl Generator {
         let mut matches = vec![self.positive_condition()];
         matches.extend(self.happens(15).then(|| self.condition()));
         let expires_at = self.happens(25).then(|| Date::from_seconds(Date(date.0 + 5 * self.span()).seconds()));
-        QuotaOverride { name: self.override_name(), policy: policy.name.name.clone(), expires_at, limits, matches }
+        QuotaOverride {
+            name: self.override_name(),
+            policy: policy.name.name.clone(),
+            expires_at,
+            limits,
+            matches,
+            priority: 0,
+        }
     }
 
     fn limit_values(&mut self, plain: &Limit) -> LimitValues {
@@ -195,6 +218,7 @@ impl Generator {
             burst: has_burst.then_some(burst),
             time_zone,
             starts_on: starts_on.flatten(),
+            soft: None,
         }
     }
 
@@ -247,7 +271,13 @@ impl Generator {
         let descriptors = (0..count).map(|_| {
             let client = self.weighted(&CLIENTS, |client| if *client == CLIENTS[0] { 4 } else { 1 });
             let plan = self.weighted(&PLANS, |plan| if *plan == "none" { 3 } else { 1 });
-            Descriptor { entries: Descriptor::of([("client_id", client), ("plan", plan)]).entries, hits: None, limit }
+            Descriptor {
+                entries: Descriptor::of([("client_id", client), ("plan", plan)]).entries,
+                hits: None,
+                limit,
+                costs: Default::default(),
+                is_report: false,
+            }
         });
         Request { descriptors: descriptors.collect(), domain: self.domain.to_owned(), hits }
     }

@@ -166,7 +166,9 @@ impl Model {
             (Command::Decide { charges, .. } | Command::Reset { charges, .. }, _) => {
                 self.check_outdated(charges, outcome)
             }
-            (Command::Lock(_) | Command::ChangeOverrides(_) | Command::Key(_), _) => unexpected(command, outcome),
+            (Command::Lock(_) | Command::ChangeOverrides(_) | Command::Key(_) | Command::Account(_), _) => {
+                unexpected(command, outcome)
+            }
         }
     }
 

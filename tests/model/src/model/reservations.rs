@@ -77,6 +77,7 @@ impl Model {
             _ => return unexpected(command, outcome),
         };
         let expected = match command {
+            ReservationCommand::SettleCosts { .. } => unimplemented!(),
             ReservationCommand::Attempt(attempt) => return self.attempt(attempt, outcome),
             ReservationCommand::Lease(lease) => {
                 let ReservationOutcome::Leased(leased) = outcome else { return unexpected(command, outcome) };

@@ -49,6 +49,7 @@ fn object(policy: &PolicyName, index: usize, inline: &Override) -> QuotaOverride
         burst: (limit.algorithm == Algorithm::TokenBucket).then_some(limit.burst),
         time_zone: limit.calendar.clone().map(|it| it.time_zone),
         starts_on: limit.calendar.as_ref().and_then(|it| it.period.starts_on_max().map(|_| it.starts_on)),
+        soft: None,
     };
     QuotaOverride {
         name: object_name(policy, index),
@@ -56,5 +57,6 @@ fn object(policy: &PolicyName, index: usize, inline: &Override) -> QuotaOverride
         expires_at: None,
         limits: inline.limits.iter().map(values).collect(),
         matches: inline.matches.iter().rev().cloned().collect(),
+        priority: 0,
     }
 }

@@ -145,6 +145,8 @@ fn recovery(author: &mut Author) {
         window_ns,
         burst: limit,
         calendar: None,
+        soft: false,
+        unit: None,
     };
     let policy = Policy {
         name: named("jobs"),

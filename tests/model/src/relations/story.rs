@@ -119,7 +119,7 @@ fn inline(inline: &Override) -> String {
 }
 
 fn limits(limits: &[Limit]) -> String {
-    let limit = |Limit { name, algorithm, limit, window_ns, burst, calendar }: &Limit| match calendar {
+    let limit = |Limit { name, algorithm, limit, window_ns, burst, calendar, .. }: &Limit| match calendar {
         Some(it) => format!("{name} = {limit} per {:?} in {} from day {}", it.period, it.time_zone, it.starts_on),
         None if *algorithm == Algorithm::TokenBucket => {
             format!("{name} = bucket of {burst}, {limit} in {}", Span(*window_ns))

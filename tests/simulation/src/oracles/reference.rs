@@ -257,7 +257,16 @@ mod tests {
     use super::*;
 
     fn limit(algorithm: Algorithm) -> Limit {
-        Limit { name: String::new(), algorithm, limit: 10, window_ns: 100, burst: 20, calendar: None }
+        Limit {
+            name: String::new(),
+            algorithm,
+            limit: 10,
+            window_ns: 100,
+            burst: 20,
+            calendar: None,
+            soft: false,
+            unit: None,
+        }
     }
 
     fn remaining(limit: &Limit, charges: &[Charge], now: u64) -> u64 {

@@ -24,6 +24,8 @@ fn small() -> WorldConfig {
         window_ns,
         burst: 10,
         calendar: None,
+        soft: false,
+        unit: None,
     };
     let mut policy = policy_in(DOMAIN, "plan", limit("second", Algorithm::TokenBucket, SECOND), Consistency::Exact);
     policy.limits.push(limit("month", Algorithm::FixedWindow, 30 * 86_400 * SECOND));

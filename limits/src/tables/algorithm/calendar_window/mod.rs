@@ -52,8 +52,17 @@ impl OpenWindow {
         let Some(bounds) = bounds.filter(|_| date.at(now).is_some()) else {
             return Some(Self { end: None, ..Self::new(None, limit, 0, (now, Date(0))) });
         };
-        let present = (bounds, StoredEnd::new(bounds.end, calendar));
-        Some(Self::in_period(counter, (limit, calendar.period), present, (now, date)))
+        Some(Self::by_estimate(counter, (limit, calendar), bounds, (now, date)))
+    }
+
+    /// The same even if the date is not confirmed.
+    pub fn by_estimate(
+        counter: Option<&CounterValue>,
+        (limit, calendar): (&Limit, &Calendar),
+        bounds: Bounds,
+        today: (ClusterTime, &ClusterDate),
+    ) -> Self {
+        Self::in_period(counter, (limit, calendar.period), (bounds, StoredEnd::new(bounds.end, calendar)), today)
     }
 
     /// The window for further hits of a settlement. It has no request that knows the present period, so that follows from the
@@ -125,9 +134,20 @@ impl OpenWindow {
             algorithm: Algorithm::FixedWindow,
             window_ns: age_ns.saturating_add(left_ns),
             calendar: None,
+            unit: None,
             ..*limit
         };
         Self { counter: counter.cloned(), limit, end: Some(end), left_ns, word: end, reopened: None }
+    }
+
+    /// In seconds since 1970, if it is known.
+    pub fn end(&self) -> Option<u64> {
+        self.end
+    }
+
+    /// What [`end_of`] returns for the counter to store.
+    pub fn end_word(&self) -> u64 {
+        self.word
     }
 
     /// The counter to store, for one that `fixed_window` has returned.
@@ -166,6 +186,21 @@ fn corrected_date(CounterWords([opened, _, end]): CounterWords, period: Period, 
 /// The end of the window that a request has just charged, as a reservation stores it.
 pub fn end_of(counter: &CounterValue) -> u64 {
     counter.words.0[2]
+}
+
+/// The third word of a counter whose window ends at this second, by this calendar.
+pub fn end_word(end: u64, calendar: &Calendar) -> u64 {
+    StoredEnd::new(end, calendar).0
+}
+
+/// The end in a counter's third word, in seconds since 1970.
+pub fn end_seconds(end_word: u64) -> u64 {
+    StoredEnd(end_word).seconds()
+}
+
+/// The period that contains a date, by the calendar and the offset from UTC of a counter's third word.
+pub fn period_like(end_word: u64, calendar: &Calendar, date: Date) -> Bounds {
+    StoredEnd(end_word).period_at(date.seconds(), calendar).0
 }
 
 /// Whether a counter can be dropped. `limits` are those of its policy. `is_own` tells whether the counter may belong to one of

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use futures::future;
 use openraft_rt::Instant as _;
-use quorate_limits::feature_level::RESERVATIONS;
+use quorate_limits::feature_level::{ACCOUNTS, RESERVATIONS};
 use quorate_limits::{
-    Attempt, Attempted, Command, Decision, LiveReservation, Matched, Outcome, Request, RequestKey, ReservationCommand,
-    ReservationId, ReservationOutcome, Reserve, Rules, SmallVec,
+    Attempt, Attempted, Command, Costs, Decision, LiveReservation, Matched, Outcome, Request, RequestKey,
+    ReservationCommand, ReservationId, ReservationOutcome, Reserve, Rules, SmallVec,
 };
 use quorate_node_platform::Platform;
 
@@ -168,7 +168,9 @@ impl<P: Platform> Limiter<P> {
 
     /// The state of a request's limits.
     async fn read(&self, request: &Request, deadline: Duration) -> Result<Verdict, Unavailable> {
-        self.check(&Request { hits: 0, ..request.clone() }, Consistency::Local, deadline).await
+        let mut read = Request { hits: 0, ..request.clone() };
+        read.descriptors.iter_mut().for_each(|descriptor| descriptor.costs = Costs::default());
+        self.check(&read, Consistency::Local, deadline).await
     }
 
     /// Waits until this node's own state has room for a request that `waits_for_hits`, because others have given some back.
@@ -252,6 +254,9 @@ impl<P: Platform> Limiter<P> {
         self.check_joined(&self.consensus.state().rules())?;
         if !self.reaches(RESERVATIONS).await {
             return Ok(ReservationOutcome::NotYet);
+        }
+        if matches!(command, ReservationCommand::SettleCosts { .. }) && !self.reaches(ACCOUNTS).await {
+            return Err(UnavailableReason::OlderMembers.into());
         }
         let outbox = if matches!(command, ReservationCommand::Find(_)) { &self.reads } else { &self.commits };
         match self.one(outbox, "about a reservation", Command::Reservation(command), P::now() + deadline).await? {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft_rt::Instant as _;
+use quorate_limits::feature_level::ACCOUNTS;
 use quorate_limits::{
     Attempt, Charge, Command, EncodedCommands, Enforcement, Matched, OnUnavailable, Outcome, Request,
     ReservationCommand, Rules, TooLarge,
@@ -59,6 +60,9 @@ impl<P: Platform> Limiter<P> {
         }
         let rules = self.consensus.state().rules();
         self.check_joined(&rules)?;
+        if !rules.level().has_accounts() && request.spends() {
+            return self.evaluate_boxed(request, action, (P::now(), deadline)).await;
+        }
         let matched = self.matched(&rules, request);
         if let Some(outcome) = self.outcome_here(action, &rules, request, &matched) {
             return Ok(Evaluated { rules, matched, outcome, is_local: true });
@@ -91,6 +95,12 @@ impl<P: Platform> Limiter<P> {
         let all = |reason: UnavailableReason| requests.iter().map(|_| Err(reason.into())).collect::<Vec<Evaluation>>();
         if let Err(reason) = self.check_joined(&self.consensus.state().rules()) {
             return all(reason);
+        }
+        if !self.consensus.state().has_reached(ACCOUNTS)
+            && requests.iter().any(Request::spends)
+            && !self.reaches(ACCOUNTS).await
+        {
+            return all(UnavailableReason::OlderMembers);
         }
         let are_in_force =
             matches!(action, Action::Check(Consistency::Local)) || self.policies_in_force(began + deadline).await;
@@ -261,7 +271,7 @@ impl<P: Platform> Limiter<P> {
         let charges_nothing = matched
             .iter()
             .flat_map(|matched| &matched.charges)
-            .all(|charge| charge.hits == 0 || charge.counters.is_empty());
+            .all(|charge| (charge.hits == 0 && !charge.has_cost()) || charge.counters.is_empty());
         let is_denied = |outcome: &Outcome| matches!(outcome, Outcome::Decided(decision) if !decision.admitted);
         match action {
             Action::Check(Consistency::Local) => {
@@ -331,13 +341,15 @@ fn command(action: Action<'_>, matched: &Matched) -> Command {
     }
 }
 
-/// Allows the request only if at least one enforced policy matches, and all of them set `Allow`.
+/// Allows the request only if at least one enforced policy matches, and all of them set `Allow`. A report must be sent again.
 fn unavailable(reason: UnavailableReason, rules: &Rules, charges: &[Charge]) -> Unavailable {
     let mut policies = charges
         .iter()
         .filter_map(|charge| rules.policy(charge.policy))
         .filter(|policy| policy.enforcement == Enforcement::Enforce)
         .peekable();
-    let allow = policies.peek().is_some() && policies.all(|policy| policy.on_unavailable == OnUnavailable::Allow);
+    let allow = policies.peek().is_some()
+        && policies.all(|policy| policy.on_unavailable == OnUnavailable::Allow)
+        && !charges.iter().all(Charge::is_report);
     Unavailable { reason, on_unavailable: if allow { OnUnavailable::Allow } else { OnUnavailable::Deny } }
 }

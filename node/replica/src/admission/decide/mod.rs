@@ -1,5 +1,6 @@
 //! Decides requests: checks, resets and attempts. All of them take the same way through [`evaluation`].
 
+mod adjustments;
 mod attempts;
 mod evaluation;
 mod local;
@@ -10,6 +11,7 @@ use std::time::Duration;
 use quorate_limits::{Decision, Outcome, Request, SmallVec};
 use quorate_node_platform::Platform;
 
+pub use self::adjustments::AdjustRequest;
 pub use self::attempts::{AttemptOptions, AttemptVerdict, Reservation};
 use self::evaluation::{Action, Evaluated};
 use self::local::lease_id;
@@ -51,14 +53,15 @@ impl<P: Platform> Limiter<P> {
         self.evaluate_one(request, Action::Check(consistency), deadline).await
     }
 
-    /// Resets the counters that a request matches, as if they had never been used.
+    /// Resets the counters that a request matches, as if they had never been used. Accounts are skipped; the verdict then has all
+    /// limits, and says which these are.
     ///
     /// # Errors
     /// When it is not known within `deadline` whether it took effect.
-    pub async fn reset(&self, request: &Request, deadline: Duration) -> Result<(), Unavailable> {
-        self.evaluate_one(request, Action::Reset, deadline).await?;
+    pub async fn reset(&self, request: &Request, deadline: Duration) -> Result<Verdict, Unavailable> {
+        let verdict = self.evaluate_one(request, Action::Reset, deadline).await?;
         self.others_forget(FORGOTTEN).await;
-        Ok(())
+        Ok(verdict)
     }
 
     async fn evaluate_one(

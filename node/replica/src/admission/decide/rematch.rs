@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_limits::{Date, Matched, Outcome, Request, Resolved, Rules};
+use quorate_limits::{Charge, Date, Matched, Outcome, Request, Resolved, Rules};
 use quorate_node_platform::Platform;
 
 use crate::admission::{Limiter, TimeSlice, UnavailableReason};
@@ -24,6 +24,20 @@ pub(super) struct Corrections {
 }
 
 impl Corrections {
+    pub fn date(&self) -> Option<Date> {
+        self.date
+    }
+
+    /// Lets apply accept a charge whatever overrides were written since, once it is matched against recent enough ones.
+    pub fn accept_overrides(&self, charge: &mut Charge) {
+        let is_recent_enough = self.overrides.is_some();
+        #[cfg(feature = "testing")]
+        let is_recent_enough = is_recent_enough || crate::bugs::active(crate::bugs::Bug::StaleOverrideMatch);
+        if is_recent_enough {
+            charge.resolved.overrides_revision = Resolved::RECENT_ENOUGH;
+        }
+    }
+
     pub fn note(&mut self, outcome: &Outcome) {
         match outcome {
             Outcome::Rematch => self.awaits = Some(UnavailableReason::Deadline),
@@ -49,12 +63,7 @@ impl<P: Platform> Limiter<P> {
         {
             rules.resolve_periods(&mut matched, date);
         }
-        let is_recent_enough = corrections.overrides.is_some();
-        #[cfg(feature = "testing")]
-        let is_recent_enough = is_recent_enough || crate::bugs::active(crate::bugs::Bug::StaleOverrideMatch);
-        if is_recent_enough {
-            matched.charges.iter_mut().for_each(|charge| charge.resolved.overrides_revision = Resolved::RECENT_ENOUGH);
-        }
+        matched.charges.iter_mut().for_each(|charge| corrections.accept_overrides(charge));
         matched
     }
 

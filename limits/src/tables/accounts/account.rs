@@ -1,0 +1,317 @@
+//! The account of one client for one limit, as it is stored in that limit's counter.
+//!
+//! The counter's words are those of a [calendar window](calendar_window) for the newest period. So an account takes the place of
+//! such a counter, and is one again when its book has ended. The extension has the [`Head`], and then the [`History`].
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::{AccountClock, Book, Books, Tally, placing};
+use crate::base::codec;
+use crate::base::date::Date;
+use crate::base::time::ClusterTime;
+use crate::log::accounts::AccountPeriod;
+use crate::log::command::CounterId;
+use crate::log::spending::ClientValues;
+use crate::policy::calendar::{Bounds, Calendar};
+use crate::tables::algorithm::{CounterLayout, CounterValue, CounterWords, calendar_window, extension_weight};
+
+/// The encoded size that an account pays for in advance: that of its head, and of each ended period.
+const HEAD_BYTES: usize = 80;
+const PERIOD_BYTES: usize = 40;
+
+/// Identifies a period among all that the counter of its account ever had.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct PeriodId {
+    /// See [`AccountRegister::opened`](super::AccountRegister::opened).
+    pub account: u64,
+    pub number: u32,
+}
+
+/// What every decision reads.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Head {
+    /// The first field, for [`weight_of`].
+    weight: u64,
+    book: u64,
+    serial: u64,
+    newest: Tally,
+    /// [`DatePeaks::count`](super::DatePeaks::count) when the newest period got its end.
+    set_backs: u32,
+    /// The cluster time that this end had then. A date that is wrong for a while cannot move it.
+    ends_at: ClusterTime,
+    is_end_estimated: bool,
+    client_bytes: usize,
+    /// The latest adjustment, and how many there have been.
+    adjustments: Option<(CounterId, u64)>,
+}
+
+/// What a decision only copies, unless it begins a period.
+#[derive(Default, Serialize, Deserialize)]
+struct History {
+    client: ClientValues,
+    /// The periods before the newest, the oldest first.
+    older: Vec<Tally>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Account {
+    pub id: CounterId,
+    head: Head,
+    /// The counter's first and third word.
+    opened: u64,
+    end_word: u64,
+    /// The encoded [`History`] begins at this offset.
+    history: (Arc<[u8]>, usize),
+}
+
+/// The [weight](CounterValue::weight) of an account with this extension.
+pub(crate) fn weight_of(extension: &[u8]) -> u64 {
+    postcard::take_from_bytes(extension).map_or(1, |(weight, _)| weight)
+}
+
+impl Account {
+    /// An account with an unused `Balance`. For a calendar limit, [`Self::begin_first`] must follow.
+    pub fn new(
+        id: CounterId,
+        (book, serial): (&Book, u64),
+        client: &ClientValues,
+        limit: u64,
+        clock: AccountClock<'_>,
+    ) -> Self {
+        let head = Head {
+            weight: 0,
+            book: book.number,
+            serial,
+            newest: Tally { start: clock.today.seconds(), limit, ..Tally::default() },
+            set_backs: 0,
+            ends_at: ClusterTime(0),
+            is_end_estimated: false,
+            client_bytes: client.bytes(),
+            adjustments: None,
+        };
+        let history = codec::encode(&History { client: client.clone(), older: Vec::new() });
+        Self { id, head, opened: clock.now.0, end_word: 0, history: (history.into(), 0) }
+    }
+
+    /// Gives a new account its first period, and the hits of the `counter` that it replaces.
+    pub fn begin_first(
+        &mut self,
+        (bounds, calendar): (Bounds, &Calendar),
+        counter: Option<&CounterValue>,
+        clock: AccountClock<'_>,
+    ) {
+        self.place((bounds, false), calendar, clock);
+        if let Some(&CounterValue { words: CounterWords([opened, used, _]), .. }) = counter {
+            self.opened = opened;
+            self.head.newest.charge(used);
+        }
+    }
+
+    /// The account in a counter, whatever has become of its book. `None` for any other counter.
+    pub fn decode(id: CounterId, value: &CounterValue) -> Option<Self> {
+        let CounterLayout::Account(bytes) = &value.layout else { return None };
+        let ((head, history), [opened, _, end_word]) = (postcard::take_from_bytes(bytes).ok()?, value.words.0);
+        Some(Self { id, head, opened, end_word, history: (Arc::clone(bytes), bytes.len() - history.len()) })
+    }
+
+    /// The account in a counter, with its book. `None` also if the book has ended, or the account has been idle for too long.
+    pub fn read<'a>(
+        id: CounterId,
+        value: &CounterValue,
+        books: &'a Books,
+        clock: AccountClock<'_>,
+    ) -> Option<(Self, &'a Book)> {
+        let account = Self::decode(id, value)?;
+        let book = books.get(account.head.book, clock.now)?;
+        (!account.is_idle(book, books, clock)).then_some((account, book))
+    }
+
+    /// Whether bytes from a snapshot are an account.
+    pub fn is_valid(extension: &[u8]) -> bool {
+        codec::decode::<(Head, History)>(extension, "account").is_ok()
+    }
+
+    pub fn store(mut self, book: &Book) -> CounterValue {
+        let history = &self.history.0[self.history.1..];
+        let periods = if book.calendar.is_some() { usize::from(book.keep_periods) } else { 0 };
+        let bytes = HEAD_BYTES + history.len().max(self.head.client_bytes + periods * PERIOD_BYTES);
+        self.head.weight = extension_weight(bytes) + book.other_counters;
+        let mut bytes = codec::append(Vec::with_capacity(HEAD_BYTES + history.len()), &self.head);
+        bytes.extend_from_slice(history);
+        let words = CounterWords([self.opened, self.head.newest.total, self.end_word]);
+        CounterValue { words, layout: CounterLayout::Account(bytes.into()) }
+    }
+
+    fn history(&self) -> History {
+        postcard::from_bytes(&self.history.0[self.history.1..]).unwrap_or_default()
+    }
+
+    fn set_history(&mut self, history: &History) {
+        self.history = (codec::encode(history).into(), 0);
+    }
+
+    pub fn newest(&self) -> &Tally {
+        &self.head.newest
+    }
+
+    pub fn newest_mut(&mut self) -> &mut Tally {
+        &mut self.head.newest
+    }
+
+    /// When the newest period got its first charge.
+    pub fn opened_at(&self) -> ClusterTime {
+        ClusterTime(self.opened)
+    }
+
+    pub fn id_of(&self, tally: &Tally) -> PeriodId {
+        PeriodId { account: self.head.serial, number: tally.number }
+    }
+
+    pub fn adjustments(&self) -> Option<(CounterId, u64)> {
+        self.head.adjustments
+    }
+
+    pub fn add_adjustment(&mut self, entry: CounterId) {
+        self.head.adjustments = Some((entry, self.head.adjustments.map_or(1, |(_, count)| count + 1)));
+    }
+
+    pub fn reserved(&self, tally: &Tally, clock: AccountClock<'_>) -> u64 {
+        clock.open.of(self.id, self.id_of(tally)).unwrap_or(0).min(tally.total)
+    }
+
+    pub fn used(&self, tally: &Tally, clock: AccountClock<'_>) -> u64 {
+        tally.total - self.reserved(tally, clock)
+    }
+
+    fn can_be_settled(&self, tally: &Tally, clock: AccountClock<'_>) -> bool {
+        clock.open.of(self.id, self.id_of(tally)).is_some()
+    }
+
+    /// Whether the newest period has ended.
+    pub fn has_ended(&self, clock: AccountClock<'_>) -> bool {
+        (1..=clock.latest_since(self.head.set_backs)).contains(&self.head.newest.end)
+    }
+
+    /// Whether its newest period has been over for `keepPeriods` of the policy's longest periods, by date and by cluster time.
+    fn is_idle(&self, book: &Book, books: &Books, clock: AccountClock<'_>) -> bool {
+        let is_over = |seconds: u64| {
+            clock.latest_since(self.head.set_backs) >= self.head.newest.end + seconds
+                && clock.now >= self.head.ends_at.after(Date::from_seconds(seconds).0)
+        };
+        self.has_ended(clock)
+            && books.longest_period(clock.now).is_some_and(|longest| is_over(longest * u64::from(book.keep_periods)))
+            && !clock.open.has_any(self.id, self.head.serial)
+    }
+
+    /// The present period if the client's calendar and its offset from UTC have not changed, for callers without a request.
+    pub fn estimate_period(&self, calendar: &Calendar, clock: AccountClock<'_>) -> Bounds {
+        calendar_window::period_like(self.end_word, calendar, clock.today)
+    }
+
+    /// Whether the newest period got its end from this calendar.
+    pub fn is_by(&self, calendar: &Calendar) -> bool {
+        self.end_word == calendar_window::end_word(self.head.newest.end, calendar)
+    }
+
+    /// Makes the newest period the one that is charged now. The client's calendar has the `present` bounds, exactly or
+    /// [estimated](Self::estimate_period).
+    pub fn enter(
+        &mut self,
+        (present, is_exact): (Bounds, bool),
+        calendar: &Calendar,
+        book: &Book,
+        clock: AccountClock<'_>,
+    ) {
+        let (newest, period) = (self.head.newest, calendar.period);
+        let following = |previous_end| {
+            let (bounds, is_estimated) = placing::following(previous_end, present, calendar);
+            (bounds, is_estimated || !is_exact)
+        };
+        if self.has_ended(clock) {
+            let older = self.ended(book, clock).into_iter().map(|tally| Tally { is_late: false, ..tally }).collect();
+            self.set_history(&History { older, ..self.history() });
+            self.head.newest = Tally { number: newest.number.wrapping_add(1), limit: newest.limit, ..Tally::default() };
+            self.opened = clock.now.0;
+            self.place(following(Some(newest.end)), calendar, clock);
+        } else if newest.start > clock.today.seconds() + 2 * period.longest_seconds() {
+            // It was opened under a wrong date, and would last until the date is there again.
+            let previous_end = self.history().older.last().map(|tally| tally.end);
+            if previous_end != Some(newest.start) {
+                self.place(following(previous_end), calendar, clock);
+            }
+        } else if self.head.is_end_estimated && is_exact && period.ends_alike(newest.end, present.end) {
+            self.place((Bounds { start: newest.start, end: present.end }, false), calendar, clock);
+        }
+    }
+
+    fn place(&mut self, (bounds, is_estimated): (Bounds, bool), calendar: &Calendar, clock: AccountClock<'_>) {
+        let head = &mut self.head;
+        (head.newest.start, head.newest.end, head.is_end_estimated) = (bounds.start, bounds.end, is_estimated);
+        (head.set_backs, head.ends_at) = (clock.peaks.count, clock.time_of(bounds.end));
+        self.end_word = calendar_window::end_word(bounds.end, calendar);
+    }
+
+    /// The ended periods that it keeps, the oldest first.
+    pub fn ended(&self, book: &Book, clock: AccountClock<'_>) -> Vec<Tally> {
+        let mut ended = self.history().older;
+        if self.has_ended(clock) {
+            ended.push(self.head.newest);
+            ended.retain(|it| it.is_late || !self.is_too_old(it, book, clock) || self.can_be_settled(it, clock));
+        }
+        ended
+    }
+
+    /// Whether `keepPeriods` later periods have ended.
+    pub fn is_too_old(&self, tally: &Tally, book: &Book, clock: AccountClock<'_>) -> bool {
+        let later = self.head.newest.number.wrapping_sub(tally.number);
+        later.saturating_sub((!self.has_ended(clock)).into()) >= book.keep_periods.into()
+    }
+
+    /// Changes a period, and returns it as it is afterwards. `None` if the account has no such period.
+    pub fn change(&mut self, period: PeriodId, change: impl FnOnce(&Self, &mut Tally)) -> Option<Tally> {
+        let changed = |mut tally: Tally| {
+            change(self, &mut tally);
+            tally
+        };
+        if period == self.id_of(&self.head.newest) {
+            self.head.newest = changed(self.head.newest);
+            return Some(self.head.newest);
+        }
+        let mut history = self.history();
+        let stored = history.older.iter_mut().find(|tally| self.id_of(tally) == period)?;
+        let tally = changed(*stored);
+        *stored = tally;
+        self.set_history(&history);
+        Some(tally)
+    }
+
+    /// Its client's keys and values.
+    pub fn client(&self, book: &Book) -> Arc<[(String, String)]> {
+        book.keys.iter().cloned().zip(self.history().client.iter().map(ToOwned::to_owned)).collect()
+    }
+
+    /// One of its periods, for people.
+    pub fn show(
+        &self,
+        tally: &Tally,
+        client: Arc<[(String, String)]>,
+        book: &Book,
+        clock: AccountClock<'_>,
+    ) -> AccountPeriod {
+        let has_ended = tally.number != self.head.newest.number || self.has_ended(clock);
+        AccountPeriod {
+            client,
+            name: Arc::clone(&book.name),
+            unit: book.unit.clone(),
+            start: Date::from_seconds(tally.start),
+            end: (tally.end > 0).then(|| Date::from_seconds(tally.end)),
+            limit: tally.limit,
+            granted: tally.granted,
+            used: self.used(tally, clock),
+            reserved: self.reserved(tally, clock),
+            is_final: has_ended && !self.can_be_settled(tally, clock),
+        }
+    }
+}

@@ -1,0 +1,28 @@
+//! Accounts are [counters](super::counters) that carry the name of their client and its ended periods. This module has their
+//! content, and the little that all of them share.
+
+mod account;
+mod adjustment;
+mod books;
+mod closing;
+mod events;
+mod placing;
+mod tally;
+
+use serde::{Deserialize, Serialize};
+
+pub(crate) use self::account::{Account, PeriodId, weight_of};
+pub(crate) use self::adjustment::StoredAdjustment;
+pub(crate) use self::books::{Book, Books};
+pub(crate) use self::closing::{AccountClock, DatePeaks};
+pub use self::events::{EVENTS_BYTES_MAX, NAMESPACE_EVENTS_BYTES_MAX};
+pub(crate) use self::events::{Events, StoredEvents};
+pub(crate) use self::tally::Tally;
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct AccountRegister {
+    /// The number of decisions and adjustments that have created accounts. It tells an account from a deleted one with the
+    /// same id.
+    pub opened: u64,
+    pub peaks: DatePeaks,
+}

@@ -1,0 +1,87 @@
+//! Changes accounts. An adjustment is matched like a request, because the client's override may set its limit and its period.
+
+use std::time::Duration;
+
+use openraft_rt::Instant as _;
+use quorate_limits::feature_level::ACCOUNTS;
+use quorate_limits::{AccountChange, AccountCommand, AccountOutcome, Adjust, Command, EncodedCommands, PolicyName};
+use quorate_node_platform::Platform;
+
+use super::rematch::Corrections;
+use crate::admission::known_denials::FORGOTTEN;
+use crate::admission::{Limiter, UnavailableReason};
+
+/// A grant or a correction.
+#[derive(Clone, Debug)]
+pub struct AdjustRequest {
+    pub policy: PolicyName,
+    /// The `countBy` keys with their values, and any further keys, sorted.
+    pub client: Vec<(String, String)>,
+    /// The name of the limit.
+    pub limit: String,
+    pub change: AccountChange,
+    pub id: String,
+    /// The name of the sender.
+    pub by: String,
+}
+
+impl<P: Platform> Limiter<P> {
+    /// Adjusts an account, and waits until no node denies by its earlier state.
+    ///
+    /// # Errors
+    /// When it is not known within `deadline` whether it took effect. The same request again counts once.
+    pub async fn adjust(
+        &self,
+        request: &AdjustRequest,
+        deadline: Duration,
+    ) -> Result<AccountOutcome, UnavailableReason> {
+        let until = P::now() + deadline;
+        let (mut rules, mut corrections) = (self.rules_with_accounts(deadline).await?, Corrections::default());
+        let AdjustRequest { policy, client, limit, change, id, by } = request;
+        let fingerprint = Adjust::fingerprint(client, limit, *change);
+        loop {
+            let date = corrections.date().or_else(|| rules.date(self.consensus.clock().now()));
+            let Some((revision, mut charge)) = rules.match_account(policy, client, date) else {
+                return Ok(AccountOutcome::NoAccounts);
+            };
+            corrections.accept_overrides(&mut charge);
+            let (limit, id, by) = (limit.clone(), id.clone(), by.clone());
+            let adjust = Adjust { revision, charge, limit, change: *change, id, fingerprint, by };
+            let command = Command::Account(AccountCommand::Adjust(Box::new(adjust)));
+            let outcomes = self.commits.submit(EncodedCommands::from_iter([command]), until).await?;
+            (corrections.awaits, corrections.is_outdated) = (None, false);
+            outcomes.iter().for_each(|outcome| corrections.note(outcome));
+            if !corrections.is_outdated {
+                self.forget_denials().await;
+                return self.only("to adjust an account", outcomes);
+            }
+            let left = until.saturating_duration_since(P::now());
+            let newer = P::timeout(left, self.corrected_rules(&rules, &corrections)).await;
+            rules = newer.ok_or(corrections.awaits.unwrap_or(UnavailableReason::Deadline))?;
+        }
+    }
+
+    /// Forgets a client, and waits until no node denies by its account.
+    ///
+    /// # Errors
+    /// When it is not known within `deadline` whether it took effect.
+    pub async fn forget_account(
+        &self,
+        policy: PolicyName,
+        client: Vec<(String, String)>,
+        deadline: Duration,
+    ) -> Result<AccountOutcome, UnavailableReason> {
+        if !self.reaches(ACCOUNTS).await {
+            return Err(UnavailableReason::OlderMembers);
+        }
+        let command = Command::Account(AccountCommand::Forget { policy, client });
+        let outcome = self.one(&self.commits, "to forget a client", command, P::now() + deadline).await?;
+        self.forget_denials().await;
+        Ok(outcome)
+    }
+
+    async fn forget_denials(&self) {
+        self.freshness.forget();
+        self.others_forget(FORGOTTEN).await;
+    }
+}

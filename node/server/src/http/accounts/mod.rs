@@ -1,0 +1,101 @@
+//! `/v1/accounts` and `/v1/events`: what each client has used, corrections of that, and the thresholds that it has reached.
+
+mod changes;
+mod csv;
+mod events;
+mod list;
+mod query;
+mod scan;
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::body::Body;
+use axum::http::{Response, StatusCode};
+use axum::response::IntoResponse;
+use axum::routing::{get, post};
+use quorate_api::http::policy_ref;
+use quorate_limits::{AccountPage, PolicyName};
+use quorate_node_replica::admission::UnavailableReason;
+
+use super::answer::{self, bad_request};
+use super::{DECISION_DEADLINE, Doors};
+use crate::access::Sender;
+
+const PATH: &str = "/v1/accounts/{namespace}/{policy}";
+
+pub(super) fn read_routes() -> Router<Arc<Doors>> {
+    Router::new().route(PATH, get(list::list)).route("/v1/events/{namespace}", get(events::list))
+}
+
+/// The router cannot match a suffix, so `adjust` finds `:adjust` in its policy's name.
+pub(super) fn change_routes() -> Router<Arc<Doors>> {
+    Router::new().route(PATH, post(changes::adjust).delete(changes::delete))
+}
+
+/// Why a request about accounts is not served.
+enum Refusal {
+    Invalid(String),
+    /// Also for a policy of a domain that the sender may not use, which must look the same.
+    NoAccounts(PolicyName),
+    Unavailable(UnavailableReason),
+}
+
+impl From<String> for Refusal {
+    fn from(error: String) -> Self {
+        Self::Invalid(error)
+    }
+}
+
+impl From<UnavailableReason> for Refusal {
+    fn from(reason: UnavailableReason) -> Self {
+        Self::Unavailable(reason)
+    }
+}
+
+impl IntoResponse for Refusal {
+    fn into_response(self) -> Response<Body> {
+        match self {
+            Self::Invalid(error) => bad_request(error).into_response(),
+            Self::NoAccounts(policy) => {
+                let name: String = policy_ref(&policy).chars().take(512).collect();
+                let text = format!(
+                    "there is no policy {name:?} with accounts; check its name, or add the field accounts to it"
+                );
+                answer::error(StatusCode::NOT_FOUND, text)
+            }
+            Self::Unavailable(reason) => answer::unavailable(reason),
+        }
+    }
+}
+
+/// A page, if its policy has accounts that the sender may see.
+fn visible(page: Option<AccountPage>, policy: &PolicyName, sender: &Sender) -> Result<AccountPage, Refusal> {
+    let page = page.filter(|page| sender.check_domain(&page.policy().domain).is_ok());
+    page.ok_or_else(|| Refusal::NoAccounts(policy.clone()))
+}
+
+/// The accounts of one client, no older than this call. Without a client, the page only describes the policy.
+async fn current(
+    doors: &Doors,
+    sender: &Sender,
+    policy: &PolicyName,
+    client: &[(String, String)],
+) -> Result<AccountPage, Refusal> {
+    let limiter = doors.node.limiter();
+    limiter.catch_up_accounts(DECISION_DEADLINE).await?;
+    visible(limiter.account(policy, client).await?, policy, sender)
+}
+
+/// Refuses a key by which no account of the policy is counted. It would select nobody, which looks like an answer.
+fn check_keys(page: &AccountPage, client: &[(String, String)]) -> Result<(), String> {
+    let keys = page.keys();
+    match client.iter().find(|(key, _)| !keys.contains(key)) {
+        Some((key, _)) => Err(format!("the policy does not count by the key {key:?}; give {}", parameters(&keys))),
+        None => Ok(()),
+    }
+}
+
+fn parameters(keys: &[String]) -> String {
+    keys.iter().map(|key| format!("key.{key}")).collect::<Vec<_>>().join(" and ")
+}

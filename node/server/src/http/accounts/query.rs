@@ -1,0 +1,163 @@
+//! The parameters of requests about accounts. An unknown one is refused, because an invoice must not ignore a misspelt filter.
+
+use quorate_api::accounts::PAGE_MAX;
+use quorate_api::http::ENTRIES_MAX;
+use quorate_limits::long_value::COUNTED_BYTES_MAX;
+use quorate_limits::{AccountPeriod, AccountPosition, Date, PeriodSpan};
+
+use crate::http::query::{BadEncoding, parameters};
+
+/// Which periods are wanted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Filter {
+    pub span: PeriodSpan,
+    /// Keys that the client must have, with their values.
+    pub client: Vec<(String, String)>,
+    /// The name of the limit.
+    pub name: Option<String>,
+    /// What one of the client's values must contain, in lower case.
+    pub search: Option<String>,
+}
+
+impl Filter {
+    pub fn admits(&self, period: &AccountPeriod) -> bool {
+        let is_found = |text: &String| period.client.iter().any(|(_, value)| value.to_lowercase().contains(text));
+        self.client.iter().all(|entry| period.client.contains(entry))
+            && self.name.as_deref().is_none_or(|name| name == &*period.name)
+            && self.search.as_ref().is_none_or(is_found)
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct ListQuery {
+    pub filter: Filter,
+    pub top: Option<usize>,
+    pub after: Option<AccountPosition>,
+    pub limit: Option<usize>,
+    pub is_csv: bool,
+}
+
+impl ListQuery {
+    pub fn parse(query: Option<&str>) -> Result<Self, String> {
+        let (mut client, mut name, mut search, mut ended_after, mut ended_by) = (Vec::new(), None, None, None, None);
+        let (mut top, mut after, mut limit, mut is_csv) = (None, None, None, false);
+        for (key, value) in distinct(query)? {
+            match key.as_str() {
+                "endedAfter" => ended_after = Some(date(&key, &value)?),
+                "endedBy" => ended_by = Some(date(&key, &value)?),
+                "name" => name = Some(value),
+                "search" => search = Some(value.to_lowercase()),
+                "top" => top = Some(count(&key, &value)?),
+                "limit" => limit = Some(count(&key, &value)?),
+                "after" => after = Some(position(&value).ok_or("after: is no cursor; give `next` of the page before")?),
+                "format" if value == "json" || value == "csv" => is_csv = value == "csv",
+                "format" => return Err("format: is neither json nor csv".to_owned()),
+                _ => client.push(entry(
+                    &key,
+                    value,
+                    "endedAfter, endedBy, key.KEY, name, search, top, after, limit or format",
+                )?),
+            }
+        }
+        if (after.is_some() || limit.is_some()) && (top.is_some() || is_csv) {
+            return Err("top and format=csv have no pages; leave out after and limit".to_owned());
+        }
+        let span = match (ended_after.unwrap_or_default(), ended_by.unwrap_or(Date(u64::MAX))) {
+            _ if ended_after.or(ended_by).is_none() => PeriodSpan::Open,
+            (after, by) if after < by => PeriodSpan::Ended { after, by },
+            _ => {
+                return Err(
+                    "endedAfter is not before endedBy, so no period can match; for March give 1 March and 1 April"
+                        .to_owned(),
+                );
+            }
+        };
+        Ok(Self { filter: Filter { span, client, name, search }, top, after, limit, is_csv })
+    }
+}
+
+/// The client that a query names, which has no other parameters.
+pub(super) fn client(query: Option<&str>) -> Result<Vec<(String, String)>, String> {
+    distinct(query)?.into_iter().map(|(key, value)| entry(&key, value, "key.KEY")).collect()
+}
+
+/// The parameters, each of which may occur once.
+pub(super) fn distinct(query: Option<&str>) -> Result<Vec<(String, String)>, String> {
+    let all = parameters(query).map_err(|BadEncoding| "the query is not percent-encoded UTF-8")?;
+    if all.len() > 2 * ENTRIES_MAX || all.iter().any(|(key, value)| key.len().max(value.len()) > COUNTED_BYTES_MAX) {
+        return Err(format!(
+            "the query is too long; give at most {ENTRIES_MAX} keys, and values of at most {COUNTED_BYTES_MAX} bytes"
+        ));
+    }
+    match all.iter().enumerate().find(|(at, (key, _))| all[..*at].iter().any(|(other, _)| other == key)) {
+        Some((_, (key, _))) => Err(format!("the parameter {key:?} occurs twice; give it once")),
+        None => Ok(all),
+    }
+}
+
+fn entry(parameter: &str, value: String, known: &str) -> Result<(String, String), String> {
+    let key =
+        parameter.strip_prefix("key.").ok_or_else(|| format!("there is no parameter {parameter:?}; use {known}"))?;
+    Ok((key.to_owned(), value))
+}
+
+fn date(parameter: &str, value: &str) -> Result<Date, String> {
+    // In a query a plus sign stands for a space.
+    let parsed = Date::parse(value).or_else(|| Date::parse(&value.replace(' ', "+")));
+    parsed.ok_or_else(|| format!("{parameter}: {value:?} is no time; give RFC 3339, as in 2027-04-01T00:00:00Z"))
+}
+
+pub(super) fn count(parameter: &str, value: &str) -> Result<usize, String> {
+    let count = value.parse().ok().filter(|count| (1..=PAGE_MAX).contains(count));
+    count.ok_or_else(|| format!("{parameter}: {value:?} is out of bounds; give 1 to {PAGE_MAX}"))
+}
+
+/// The cursor of the page that begins at this position.
+pub(super) fn cursor(AccountPosition { account, period }: AccountPosition) -> String {
+    format!("{:032x}{period:08x}", u128::from_be_bytes(account))
+}
+
+fn position(cursor: &str) -> Option<AccountPosition> {
+    let (account, period) = cursor.split_at_checked(32).filter(|(_, period)| period.len() == 8)?;
+    let account = u128::from_str_radix(account, 16).ok()?.to_be_bytes();
+    Some(AccountPosition { account, period: u32::from_str_radix(period, 16).ok()? })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn either_end_of_a_span_may_be_left_out() {
+        let span = |query| ListQuery::parse(Some(query)).unwrap().filter.span;
+        let april = Date::parse("2027-04-01T00:00:00Z").unwrap();
+        assert_eq!(span("key.team=a"), PeriodSpan::Open);
+        assert_eq!(span("endedBy=2027-04-01T02:00:00+02:00"), PeriodSpan::Ended { after: Date(0), by: april });
+        assert_eq!(span("endedAfter=2027-04-01T00:00:00Z"), PeriodSpan::Ended { after: april, by: Date(u64::MAX) });
+    }
+
+    #[test]
+    fn cursor_gives_its_position() {
+        let position = AccountPosition { account: *b"\0sixteen  bytes\xff", period: 7 };
+        assert_eq!(ListQuery::parse(Some(&format!("after={}", cursor(position)))).unwrap().after, Some(position));
+    }
+
+    #[test]
+    fn what_would_be_ignored_is_refused() {
+        for (query, expected) in [
+            ("team=a", "there is no parameter \"team\"; use endedAfter"),
+            ("key.team=a&key.team=b", "occurs twice"),
+            ("endedBy=2027-04-01", "give RFC 3339"),
+            ("endedAfter=2027-04-01T00:00:00Z&endedBy=2027-04-01T00:00:00Z", "no period can match"),
+            ("top=0", "give 1 to 1000"),
+            ("limit=1001", "give 1 to 1000"),
+            ("top=5&limit=3", "no pages"),
+            ("format=csv&limit=3", "no pages"),
+            ("format=xml", "neither json nor csv"),
+            ("after=%C3%A9", "is no cursor"),
+        ] {
+            let error = ListQuery::parse(Some(query)).unwrap_err();
+            assert!(error.contains(expected), "{query}: {error}");
+        }
+    }
+}
