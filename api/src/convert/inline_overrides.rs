@@ -6,7 +6,8 @@ use quorate_limits::{Algorithm, KeyMatch, Limit, Override};
 
 use super::checks::Errors;
 use super::limits::{
-    LIMITS_MAX, burst, change_calendar, has_window, hits, hits_spec, refuse_calendar_fields, window_ns, window_spec,
+    LIMITS_MAX, burst, change_calendar, has_window, hits, hits_spec, refuse_calendar_fields, soft, window_ns,
+    window_spec,
 };
 use super::matches::{key_matches, match_spec};
 use crate::error::quoted;
@@ -31,7 +32,7 @@ pub(super) fn overrides(
         }
         let matches = key_matches(&match_path, &spec.matches, errors);
         if matches.len() == spec.matches.len() && !matches.is_empty() {
-            let first = *seen.entry(sorted(&matches)).or_insert(i);
+            let first = *seen.entry((spec.priority, sorted(&matches))).or_insert(i);
             if first != i {
                 errors
                     .add(&match_path, format!("is the same as in spec.overrides[{first}]; make one override of them"));
@@ -40,7 +41,7 @@ pub(super) fn overrides(
         check_limits_or_exempt(&path, !spec.limits.is_empty(), spec.exempt, errors);
         let limits =
             if spec.exempt { Vec::new() } else { override_limits(&path, &spec.limits, limit_specs, limits, errors) };
-        parsed.push(Override { matches, limits, priority: 0 });
+        parsed.push(Override { matches, limits, priority: spec.priority });
     }
     parsed
 }
@@ -82,7 +83,7 @@ fn override_limits(
         if !seen.insert(&spec.name) {
             errors.add(&name_path, format!("{name} is a duplicate; name each limit once"));
         } else if *spec == (OverrideLimit { name: spec.name.clone(), ..OverrideLimit::default() }) {
-            errors.add(&path, "changes nothing; give limit, window, burst, timeZone or startsOn");
+            errors.add(&path, "changes nothing; give limit, window, burst, timeZone, startsOn or soft");
         } else if let Some(limit) = &mut limits[index] {
             override_limit(&path, spec, limit, errors);
         }
@@ -101,8 +102,10 @@ fn override_limit(path: &str, spec: &OverrideLimit, limit: &mut Limit, errors: &
         if limit.algorithm == Algorithm::Concurrency {
             errors.add(&format!("{path}.window"), "is not valid for Concurrency; only its limit can be changed");
         } else if limit.algorithm == Algorithm::CalendarWindow {
-            let message = "is not valid for CalendarWindow; only its limit, timeZone and startsOn can be changed";
+            let message = "is not valid for CalendarWindow; only its limit, timeZone, startsOn and soft can be changed";
             errors.add(&format!("{path}.window"), message);
+        } else if limit.algorithm == Algorithm::Balance {
+            errors.add(&format!("{path}.window"), "is not valid for Balance; only its limit and soft can be changed");
         } else if let Some(window_ns) = window_ns(path, given, errors) {
             limit.window_ns = window_ns;
         }
@@ -115,6 +118,9 @@ fn override_limit(path: &str, spec: &OverrideLimit, limit: &mut Limit, errors: &
     } else {
         let given = [("timeZone", spec.time_zone.is_some()), ("startsOn", spec.starts_on.is_some())];
         refuse_calendar_fields(path, limit.algorithm, &given, errors);
+    }
+    if let Some(given) = spec.soft {
+        limit.soft = soft(path, limit.algorithm, given, errors);
     }
 }
 
@@ -135,7 +141,12 @@ pub(super) fn override_spec(given: &Override, base: &[Limit]) -> OverrideSpec {
             OverrideLimit { limit: Some(hits_spec(same.limit)), ..same_spec }
         });
     }
-    OverrideSpec { matches: given.matches.iter().map(match_spec).collect(), limits, exempt: given.is_exempt() }
+    OverrideSpec {
+        matches: given.matches.iter().map(match_spec).collect(),
+        limits,
+        exempt: given.is_exempt(),
+        priority: given.priority,
+    }
 }
 
 fn override_limit_spec(own: &Limit, base: &Limit) -> OverrideLimit {
@@ -151,5 +162,6 @@ fn override_limit_spec(own: &Limit, base: &Limit) -> OverrideLimit {
         time_zone: calendars
             .and_then(|(own, base)| (own.time_zone != base.time_zone).then(|| own.time_zone.to_string())),
         starts_on: calendars.and_then(|(own, base)| (own.starts_on != base.starts_on).then_some(own.starts_on.into())),
+        soft: (own.soft != base.soft).then_some(own.soft),
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use quorate_limits::calendar::time_zone_name;
-use quorate_limits::{Algorithm, Calendar, Limit, Period};
+use quorate_limits::{Algorithm, Calendar, Costs, Limit, Period};
 
 use super::checks::{Errors, check_limit_name};
 use crate::duration::Duration;
@@ -46,14 +46,42 @@ fn limit(path: &str, spec: &LimitSpec, errors: &mut Errors) -> Option<Limit> {
         refuse_calendar_fields(path, algorithm, &given, errors);
         (span_ns(path, spec, errors), None)
     };
+    let unit = spec.unit.as_deref().and_then(|given| unit(path, algorithm, given, errors));
+    let soft = soft(path, algorithm, spec.soft, errors);
     let (limit, window_ns) = (limit?, window_ns?);
     let burst = burst(path, algorithm, spec.burst, limit, limit, errors)?;
-    Some(Limit { name: spec.name.clone(), algorithm, limit, window_ns, burst, calendar, soft: false, unit: None })
+    Some(Limit { name: spec.name.clone(), algorithm, limit, window_ns, burst, calendar, unit, soft })
 }
 
-/// The `window`, or the `holdTimeout` of a limit on slots.
+fn unit(path: &str, algorithm: Algorithm, given: &str, errors: &mut Errors) -> Option<Arc<str>> {
+    let max = Costs::UNIT_BYTES_MAX;
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+    let message = if algorithm == Algorithm::Concurrency {
+        "is not valid for Concurrency, which counts slots; leave it out".to_owned()
+    } else if (1..=max).contains(&given.len()) && given.bytes().all(is_allowed) {
+        return Some(given.into());
+    } else {
+        format!("{} is not a valid unit; use 1 to {max} letters, digits, '.', '_' and '-'", quoted(given))
+    };
+    errors.add(&format!("{path}.unit"), message);
+    None
+}
+
+pub(super) fn soft(path: &str, algorithm: Algorithm, given: bool, errors: &mut Errors) -> bool {
+    if given && !has_periods(algorithm) {
+        let message = format!("is only valid for CalendarWindow and Balance; leave it out of a {algorithm:?}");
+        errors.add(&format!("{path}.soft"), message);
+    }
+    given
+}
+
+/// The `window`, or the `holdTimeout` of a limit on slots. A `Balance` has 0.
 fn span_ns(path: &str, spec: &LimitSpec, errors: &mut Errors) -> Option<u64> {
     let algorithm = spec.algorithm;
+    if algorithm == Algorithm::Balance {
+        refuse_spans(path, spec, "is not valid for Balance, which never resets; leave it out", errors);
+        return Some(0);
+    }
     match (spec.window, spec.hold_timeout) {
         (Some(window), None) if algorithm != Algorithm::Concurrency => window_ns(path, window, errors),
         (None, Some(timeout)) if algorithm == Algorithm::Concurrency => hold_timeout_ns(path, timeout, errors),
@@ -74,12 +102,16 @@ fn span_ns(path: &str, spec: &LimitSpec, errors: &mut Errors) -> Option<u64> {
     }
 }
 
-fn calendar(path: &str, spec: &LimitSpec, errors: &mut Errors) -> Option<Calendar> {
+fn refuse_spans(path: &str, spec: &LimitSpec, message: &str, errors: &mut Errors) {
     for (field, given) in [("window", spec.window), ("holdTimeout", spec.hold_timeout)] {
         if given.is_some() {
-            errors.add(&format!("{path}.{field}"), "is not valid for CalendarWindow; give period instead");
+            errors.add(&format!("{path}.{field}"), message);
         }
     }
+}
+
+fn calendar(path: &str, spec: &LimitSpec, errors: &mut Errors) -> Option<Calendar> {
+    refuse_spans(path, spec, "is not valid for CalendarWindow; give period instead", errors);
     let Some(period) = spec.period else {
         let message = "is required for CalendarWindow; give Minute, Hour, Day, Week, Month or Year";
         errors.add(&format!("{path}.period"), message);
@@ -191,23 +223,30 @@ pub(super) fn burst(
 
 pub(super) fn limit_spec(limit: &Limit) -> LimitSpec {
     let has_burst = limit.algorithm == Algorithm::TokenBucket && limit.burst != limit.limit;
-    let (span, calendar) = (window_spec(limit.window_ns), limit.calendar.as_ref());
+    let (span, calendar) = (|| window_spec(limit.window_ns), limit.calendar.as_ref());
     LimitSpec {
         name: limit.name.clone(),
         algorithm: limit.algorithm,
         limit: hits_spec(limit.limit),
-        window: has_window(limit.algorithm).then_some(span),
-        hold_timeout: (limit.algorithm == Algorithm::Concurrency).then_some(span),
+        window: has_window(limit.algorithm).then(span),
+        hold_timeout: (limit.algorithm == Algorithm::Concurrency).then(span),
         burst: has_burst.then(|| hits_spec(limit.burst)),
         period: calendar.map(|calendar| calendar.period),
         time_zone: calendar.map(|it| &*it.time_zone).filter(|zone| *zone != TIME_ZONE_DEFAULT).map(str::to_owned),
         starts_on: calendar.map(|calendar| i64::from(calendar.starts_on)).filter(|day| *day != 1),
+        unit: limit.unit.as_deref().map(str::to_owned),
+        soft: limit.soft,
     }
 }
 
 /// Whether the spec of such a limit has the field `window`.
 pub(super) fn has_window(algorithm: Algorithm) -> bool {
-    !matches!(algorithm, Algorithm::Concurrency | Algorithm::CalendarWindow)
+    !matches!(algorithm, Algorithm::Concurrency | Algorithm::CalendarWindow | Algorithm::Balance)
+}
+
+/// As [`Limit::has_periods`], for a limit that may be invalid.
+pub(super) fn has_periods(algorithm: Algorithm) -> bool {
+    matches!(algorithm, Algorithm::CalendarWindow | Algorithm::Balance)
 }
 
 pub(super) fn hits_spec(hits: u64) -> i64 {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use quorate_limits::{Limit, Policy, PolicyName, PolicyOptions};
 
+use self::accounts::{account_options, accounts_spec, check_consistency};
 use self::checks::{Errors, TEXT_BYTES_MAX, metadata, object_name};
 use self::inline_overrides::{override_spec, overrides};
 use self::limits::{limit_spec, limits};
@@ -14,6 +15,7 @@ use crate::duration::Duration;
 use crate::error::{InvalidPolicy, quoted};
 use crate::spec::{PolicyDocument, PolicyMetadata, QuotaPolicySpec};
 
+mod accounts;
 mod checks;
 mod inline_overrides;
 mod limits;
@@ -39,9 +41,11 @@ impl TryFrom<&PolicyDocument> for Policy {
         let addresses = address_keys(&spec.addresses, &spec.count_by, &mut errors);
         let limits = limits(&spec.limits, &mut errors);
         let overrides = overrides(&spec.overrides, &spec.limits, &limits, &mut errors);
+        check_consistency(spec, &mut errors);
         if let Some(long) = spec.keep_use_for.filter(|time| time.as_nanos() > Limit::WINDOW_NS_MAX) {
             errors.add("spec.keepUseFor", format!("{long} is too long; give at most 8784h (366 days)"));
         }
+        let accounts = account_options(spec, &mut errors);
         errors.finish()?;
         let fallback = FALLBACKS.contains(&(&name.namespace, &name.name));
         Ok(Self {
@@ -60,7 +64,7 @@ impl TryFrom<&PolicyDocument> for Policy {
                 consistency: spec.consistency,
                 addresses,
                 keep_use_ns: spec.keep_use_for.map(Duration::as_nanos),
-                accounts: None,
+                accounts,
             },
         })
     }
@@ -103,6 +107,7 @@ impl From<&Policy> for PolicyDocument {
             on_expiry: policy.options.on_expiry,
             consistency: policy.options.consistency,
             keep_use_for: policy.options.keep_use_ns.and_then(Duration::from_nanos),
+            accounts: policy.options.accounts.as_ref().map(accounts_spec),
         };
         Self::new(metadata(&policy.name), spec)
     }

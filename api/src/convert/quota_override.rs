@@ -38,7 +38,7 @@ impl TryFrom<&OverrideDocument> for QuotaOverride {
         let limits = all_values(&spec.limits, &mut errors);
         let expires_at = spec.expires_at.as_deref().and_then(|text| expiry(text, &mut errors));
         errors.finish()?;
-        Ok(Self { name, policy, matches, limits, expires_at, priority: 0 })
+        Ok(Self { name, policy, matches, limits, expires_at, priority: spec.priority })
     }
 }
 
@@ -62,7 +62,7 @@ fn values(path: &str, spec: &ObjectLimit, errors: &mut Errors) -> LimitValues {
     if spec.window.is_some() {
         errors.add(&format!("{path}.window"), NO_WINDOW);
     } else if *spec == (ObjectLimit { name: spec.name.clone(), ..ObjectLimit::default() }) {
-        errors.add(path, "changes nothing; give limit, burst, timeZone or startsOn");
+        errors.add(path, "changes nothing; give limit, burst, timeZone, startsOn or soft");
     }
     let limit = spec.limit.and_then(|given| hits(&format!("{path}.limit"), given, errors));
     // The policy is unknown, so these are checked for the limit that allows the most: a bucket, and a month.
@@ -70,7 +70,7 @@ fn values(path: &str, spec: &ObjectLimit, errors: &mut Errors) -> LimitValues {
         spec.burst.and_then(|given| burst(path, Algorithm::TokenBucket, Some(given), 0, limit.unwrap_or(1), errors));
     let time_zone = spec.time_zone.as_deref().and_then(|zone| time_zone(path, zone, errors));
     let starts_on = spec.starts_on.and_then(|day| starts_on(path, Period::Month, day, errors));
-    LimitValues { name: spec.name.clone(), limit, burst, time_zone, starts_on, soft: None }
+    LimitValues { name: spec.name.clone(), limit, burst, time_zone, starts_on, soft: spec.soft }
 }
 
 fn expiry(text: &str, errors: &mut Errors) -> Option<Date> {
@@ -95,6 +95,7 @@ impl From<&QuotaOverride> for OverrideDocument {
             burst: values.burst.map(hits_spec),
             time_zone: values.time_zone.as_deref().map(str::to_owned),
             starts_on: values.starts_on.map(i64::from),
+            soft: values.soft,
             window: None,
         });
         let spec = QuotaOverrideSpec {
@@ -102,6 +103,7 @@ impl From<&QuotaOverride> for OverrideDocument {
             matches: object.matches.iter().map(match_spec).collect(),
             limits: limits.collect(),
             exempt: object.is_exempt(),
+            priority: object.priority,
             expires_at: object.expires_at.map(|date| date.to_string()),
         };
         Self::new(metadata(&object.name), spec)

@@ -54,8 +54,11 @@ pub(super) fn unreachable_overrides<'a>(
     let first_of = |policy: &Policy| {
         let (objects, mut with_one) = (overrides.get(&policy.name)?, policy.clone());
         objects.iter().take_while(|_| is_affordable()).find_map(|object| {
-            with_one.overrides =
-                vec![Override { matches: object.matches.clone(), limits: object.limits_in(policy).ok()?, priority: 0 }];
+            with_one.overrides = vec![Override {
+                matches: object.matches.clone(),
+                limits: object.limits_in(policy).ok()?,
+                priority: object.priority,
+            }];
             let may_apply = |other: &&QuotaOverride| !is_affordable() || may_overlap(&other.matches, &object.matches);
             let raises = |general: &Policy| overrides.get(&general.name).is_some_and(|all| all.iter().any(may_apply));
             let others = index.candidates(policy).take_while(|_| is_affordable());

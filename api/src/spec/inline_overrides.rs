@@ -26,6 +26,11 @@ pub struct OverrideSpec {
     /// `true` exempts these requests from the policy: it neither counts nor denies them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub exempt: bool,
+    /// Of the overrides that match a request, those with the highest priority come first, however specific the others
+    /// are. Defaults to 0, and may be negative. Needs feature level 4.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    #[schemars(range(min = i32::MIN, max = i32::MAX))]
+    pub priority: i32,
 }
 
 /// Values that replace those of the limit with the same name. At least one is required.
@@ -33,8 +38,9 @@ pub struct OverrideSpec {
 #[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object with `name` and the figures that differ")]
 #[schemars(extend("x-kubernetes-validations" = [
     {
-        "rule": "has(self.limit) || has(self.window) || has(self.burst) || has(self.timeZone) || has(self.startsOn)",
-        "message": "changes nothing; give limit, window, burst, timeZone or startsOn",
+        "rule": "has(self.limit) || has(self.window) || has(self.burst) || has(self.timeZone) || has(self.startsOn) || \
+                 has(self.soft)",
+        "message": "changes nothing; give limit, window, burst, timeZone, startsOn or soft",
     },
 ]))]
 pub struct OverrideLimit {
@@ -61,6 +67,9 @@ pub struct OverrideLimit {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 31))]
     pub starts_on: Option<i64>,
+    /// Whether a `CalendarWindow` or `Balance` only counts, and denies nothing. Needs feature level 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub soft: Option<bool>,
 }
 
 pub(super) fn limits_or_exempt() -> Value {

@@ -1,6 +1,6 @@
 //! A limit of a policy, and the schemas of the values that overrides may replace.
 
-use quorate_limits::{Algorithm, Limit, Period};
+use quorate_limits::{Algorithm, Costs, Limit, Period};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -16,7 +16,8 @@ use crate::duration::Duration;
 )]
 #[schemars(extend("x-kubernetes-validations" = [
     {
-        "rule": "has(self.window) || self.algorithm == 'Concurrency' || self.algorithm == 'CalendarWindow'",
+        "rule": "has(self.window) || self.algorithm == 'Concurrency' || self.algorithm == 'CalendarWindow' || \
+                 self.algorithm == 'Balance'",
         "message": "window is missing; give the time within which the limit counts",
         "fieldPath": ".window",
     },
@@ -69,6 +70,21 @@ use crate::duration::Duration;
         "message": "startsOn is out of bounds for a Week; give 1 (Monday) to 7 (Sunday)",
         "fieldPath": ".startsOn",
     },
+    {
+        "rule": "!has(self.window) || self.algorithm != 'Balance'",
+        "message": "window is not valid for Balance, which never resets; leave it out",
+        "fieldPath": ".window",
+    },
+    {
+        "rule": "!has(self.unit) || self.algorithm != 'Concurrency'",
+        "message": "unit is not valid for Concurrency, which counts slots; leave it out",
+        "fieldPath": ".unit",
+    },
+    {
+        "rule": "!has(self.soft) || !self.soft || self.algorithm == 'CalendarWindow' || self.algorithm == 'Balance'",
+        "message": "soft is only valid for CalendarWindow and Balance; leave it out of other limits",
+        "fieldPath": ".soft",
+    },
 ]))]
 pub struct LimitSpec {
     /// Unique within the policy; lower case letters, digits and dashes.
@@ -76,13 +92,14 @@ pub struct LimitSpec {
     pub name: String,
     /// How it counts: `FixedWindow` (starts with its first hit), `SlidingWindow` (counts the hits of the last window at
     /// any time), `TokenBucket` (refills steadily), `CalendarWindow` (a day, a month or another period of the
-    /// calendar), `Concurrency` (slots that reservations take).
+    /// calendar), `Concurrency` (slots that reservations take), `Balance` (never resets; needs `accounts`).
     #[schemars(schema_with = "algorithm")]
     pub algorithm: Algorithm,
-    /// Hits per window, or slots for `Concurrency`; 0 denies everything.
+    /// Hits per window, or slots for `Concurrency`; 0 denies everything. For a `Balance`, the amount with which a new
+    /// account starts.
     #[schemars(schema_with = "hits")]
     pub limit: i64,
-    /// The window's length, from 1ms to 8784h (366 days). Required except for `CalendarWindow` and `Concurrency`.
+    /// The window's length, from 1ms to 8784h (366 days). Required except for `CalendarWindow`, `Concurrency` and `Balance`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-validations" = [window_bounds()]))]
     pub window: Option<Duration>,
@@ -113,6 +130,14 @@ pub struct LimitSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 31))]
     pub starts_on: Option<i64>,
+    /// The limit counts a request's cost in this unit, such as `tokens`, instead of its hits. Letters, digits, `.`, `_`
+    /// and `-`. Not for `Concurrency`. Needs feature level 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = Costs::UNIT_BYTES_MAX), regex(pattern = r"^[-._A-Za-z0-9]+$"))]
+    pub unit: Option<String>,
+    /// `true` makes a `CalendarWindow` or `Balance` count beyond its limit, and deny nothing. Needs feature level 4.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub soft: bool,
 }
 
 pub(super) fn window_bounds() -> Value {
@@ -125,7 +150,7 @@ pub(super) fn window_bounds() -> Value {
 fn algorithm(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "string",
-        "enum": ["FixedWindow", "SlidingWindow", "TokenBucket", "Concurrency", "CalendarWindow"],
+        "enum": ["FixedWindow", "SlidingWindow", "TokenBucket", "Concurrency", "CalendarWindow", "Balance"],
     })
 }
 

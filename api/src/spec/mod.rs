@@ -9,6 +9,7 @@ pub use quorate_limits::{Algorithm, Consistency, Enforcement, OnExpiry, OnUnavai
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
+pub use self::accounts::AccountsSpec;
 pub use self::inline_overrides::{OverrideLimit, OverrideSpec};
 use self::inline_overrides::{for_each_override, no_override_with};
 pub use self::limits::LimitSpec;
@@ -18,6 +19,7 @@ pub(crate) use self::quota_override::{NO_WINDOW, ONLY_NEGATED};
 pub use self::quota_override::{OVERRIDE_KIND, ObjectLimit, OverrideDocument, PolicyRef, QuotaOverrideSpec};
 use crate::duration::Duration;
 
+mod accounts;
 mod inline_overrides;
 mod limits;
 mod matches;
@@ -56,6 +58,9 @@ pub struct PolicyMetadata {
 
 const STARTS_ON_UNFIT: &str =
     "an override's startsOn does not fit the period; give 1 to 7 for Week, 1 to 31 for Month, and none for others";
+pub(crate) const NO_ACCOUNT_LIMIT: &str =
+    "needs a CalendarWindow or Balance limit; add one to limits, or remove accounts";
+pub(crate) const NO_ACCOUNTS: &str = "is required for a Balance; write accounts: {}";
 
 /// How many requests a client may make, and what happens beyond that.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -91,7 +96,7 @@ const STARTS_ON_UNFIT: &str =
     no_override_with(
         "has(l.window)",
         "has(b.period)",
-        "an override's window is not valid for CalendarWindow; only its limit, timeZone and startsOn can be changed",
+        "an override's window is not valid for CalendarWindow; only its limit, timeZone, startsOn and soft can be changed",
     ),
     no_override_with(
         "has(l.timeZone) || has(l.startsOn)",
@@ -100,6 +105,33 @@ const STARTS_ON_UNFIT: &str =
     ),
     no_override_with("has(l.startsOn)", "has(b.period) && b.period != 'Month' && b.period != 'Week'", STARTS_ON_UNFIT),
     no_override_with("has(l.startsOn) && l.startsOn > 7", "has(b.period) && b.period == 'Week'", STARTS_ON_UNFIT),
+    no_override_with(
+        "has(l.window)",
+        "b.algorithm == 'Balance'",
+        "an override's window is not valid for Balance; only its limit and soft can be changed",
+    ),
+    no_override_with(
+        "has(l.soft) && l.soft",
+        "!has(b.period) && b.algorithm != 'Balance'",
+        "an override's soft is only valid for CalendarWindow and Balance; leave it out of other limits",
+    ),
+    {
+        "rule": "has(self.accounts) || !self.limits.exists(b, b.algorithm == 'Balance')",
+        "message": NO_ACCOUNTS,
+        "fieldPath": ".accounts",
+    },
+    {
+        "rule": "!has(self.accounts) || self.limits.exists(b, b.algorithm == 'CalendarWindow' || b.algorithm == 'Balance')",
+        "message": NO_ACCOUNT_LIMIT,
+        "fieldPath": ".accounts",
+    },
+    {
+        "rule": "!has(self.consistency) || self.consistency != 'Leased' || !(has(self.accounts) || \
+                 self.limits.exists(b, has(b.unit) || (has(b.soft) && b.soft)) || (has(self.overrides) && \
+                 self.overrides.exists(o, has(o.limits) && o.limits.exists(l, has(l.soft) && l.soft))))",
+        "message": "Leased cannot be combined with unit, soft or accounts, because a lost lease counts as used; use Exact",
+        "fieldPath": ".consistency",
+    },
 ]))]
 pub struct QuotaPolicySpec {
     /// The cluster that enforces the policy. A cluster in another namespace must admit the policy's namespace. Ignored
@@ -136,8 +168,8 @@ pub struct QuotaPolicySpec {
     #[schemars(length(min = 1, max = 16))]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub limits: Vec<LimitSpec>,
-    /// Different limits for more specific matches. The most specific override applies; an exact value precedes the
-    /// longest prefix. For more than a few clients, use `QuotaOverride` objects.
+    /// Different limits for more specific matches. Of those with the highest priority, the most specific override
+    /// applies; an exact value precedes the longest prefix. For more than a few clients, use `QuotaOverride` objects.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 256))]
     pub overrides: Vec<OverrideSpec>,
@@ -165,13 +197,17 @@ pub struct QuotaPolicySpec {
     #[schemars(schema_with = "consistency")]
     pub consistency: Consistency,
     /// For how long the cluster keeps what clients have used after the policy is deleted, up to 366d. A policy with the same
-    /// name that is created in that time continues from there. Without it, or with 0s, deleting the policy resets all its
-    /// clients. Needs version 0.4 on all members.
+    /// name that is created in that time continues from there. With 0s, deleting the policy resets all its clients.
+    /// Defaults to 35d with `accounts`, and otherwise to 0s. Needs version 0.4 on all members.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-validations" = [
         {"rule": Duration::rule("self", "0s", "8784h"), "message": "is out of bounds; give at most 8784h (366 days)"},
     ]))]
     pub keep_use_for: Option<Duration>,
+    /// Keeps an account for each client: its name, and its use of each `CalendarWindow` and `Balance` limit by period.
+    /// Accounts can be listed and adjusted. Needs feature level 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub accounts: Option<AccountsSpec>,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {

@@ -55,6 +55,11 @@ pub struct QuotaOverrideSpec {
     /// `true` exempts these requests from the policy: it neither counts nor denies them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub exempt: bool,
+    /// Of the overrides that match a request, those with the highest priority come first, however specific the others
+    /// are. Defaults to 0, and may be negative. Needs feature level 4.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    #[schemars(range(min = i32::MIN, max = i32::MAX))]
+    pub priority: i32,
     /// The time from which it has no effect, in RFC 3339, such as `2027-01-31T00:00:00Z`. The object stays until it is
     /// deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -76,8 +81,9 @@ pub struct PolicyRef {
 #[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object with `name` and the values that differ")]
 #[schemars(extend("x-kubernetes-validations" = [
     {
-        "rule": "has(self.limit) || has(self.burst) || has(self.timeZone) || has(self.startsOn) || has(self.window)",
-        "message": "changes nothing; give limit, burst, timeZone or startsOn",
+        "rule": "has(self.limit) || has(self.burst) || has(self.timeZone) || has(self.startsOn) || has(self.soft) || \
+                 has(self.window)",
+        "message": "changes nothing; give limit, burst, timeZone, startsOn or soft",
     },
     {"rule": "!has(self.window)", "message": NO_WINDOW, "fieldPath": ".window"},
     {
@@ -106,6 +112,9 @@ pub struct ObjectLimit {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 31))]
     pub starts_on: Option<i64>,
+    /// Whether a `CalendarWindow` or `Balance` only counts, and denies nothing. Needs feature level 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub soft: Option<bool>,
     /// Always refused: only an inline override can change a window.
     // In the schema, so that the API server gives the reason instead of dropping an unknown field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
