@@ -267,6 +267,11 @@ impl Answer {
         serde_json::from_slice(&self.body).map_err(unexpected)
     }
 
+    /// Parses the body if the status is 200. Any other status is a refusal.
+    pub fn parse_ok<T: DeserializeOwned>(&self) -> Result<T, Error> {
+        if self.status == StatusCode::OK { self.parse() } else { Err(self.refused()) }
+    }
+
     /// The error that this answer is.
     pub fn refused(&self) -> Error {
         Error::Refused { status: self.status.as_u16(), reason: error_text(self) }

@@ -1,5 +1,6 @@
 //! What to ask the limiter, and what it decides.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
 use chrono::{DateTime, Utc};
@@ -20,6 +21,8 @@ pub struct Check {
     domain: String,
     descriptors: Vec<Vec<Entry>>,
     hits: i64,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    costs: BTreeMap<String, u64>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     partial: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -54,6 +57,7 @@ impl Check {
             domain: "default".to_owned(),
             descriptors: vec![],
             hits: 1,
+            costs: BTreeMap::new(),
             partial: false,
             id: None,
             limit: None,
@@ -76,10 +80,19 @@ impl Check {
         self
     }
 
-    /// How many hits to charge, at most 1,000,000,000. 0 only reads the quota, and a negative number gives back what
-    /// was used.
+    /// How many hits to charge, at most 1,000,000,000. 0 without a [cost](Self::cost) only reads the quota, and a
+    /// negative number gives back what was used.
     pub fn hits(mut self, hits: i64) -> Self {
         self.hits = hits;
+        self
+    }
+
+    /// What limits with this unit charge instead of the hits: at most 10^15, in at most 8 units. A limit whose unit the
+    /// check does not name charges nothing, and denies it when nothing is left.
+    ///
+    /// Nodes refuse costs together with [`partial`](Self::partial) or negative hits.
+    pub fn cost(mut self, unit: impl Into<String>, cost: u64) -> Self {
+        self.costs.insert(unit.into(), cost);
         self
     }
 
@@ -118,7 +131,11 @@ impl Check {
     }
 
     pub(crate) fn is_repeatable(&self) -> bool {
-        self.id.is_some() || self.hits == 0
+        self.id.is_some() || (self.hits == 0 && self.costs.values().all(|cost| *cost == 0))
+    }
+
+    pub(crate) fn units(&self) -> impl Iterator<Item = &str> {
+        self.costs.keys().map(String::as_str)
     }
 }
 
@@ -167,6 +184,8 @@ pub struct Decision {
     pub is_unavailable: bool,
     /// `RateLimit-Policy`, `RateLimit` and `Retry-After`, for your own clients.
     pub headers: HeaderMap,
+    /// The units of the request that no matching limit has, such as misspelled ones. Their costs were not charged.
+    pub unused_costs: Vec<String>,
 }
 
 /// What is left of a limit.
@@ -177,14 +196,23 @@ pub struct LimitState {
     pub policy: String,
     /// The name of the limit in its policy.
     pub name: String,
-    /// Hits in a window.
+    /// Hits in a window, or costs if it has a `unit`. For an account it includes the grants.
     pub limit: u64,
-    /// Hits that are left.
+    /// What is left of it.
     pub remaining: u64,
     /// When the whole limit is available again, rounded up to a second.
     pub reset: Duration,
     /// When the window of a calendar limit ends, by the date of the cluster. `None` for other limits.
     pub reset_at: Option<SystemTime>,
+    /// What is used or reserved, also beyond the limit. Only a `CalendarWindow` and a `Balance` have it.
+    pub used: Option<u64>,
+    /// What its numbers count. `None` for hits.
+    pub unit: Option<String>,
+    /// Whether it only counts, and denies nothing.
+    pub is_soft: bool,
+    /// Whether the check's negative hits or own limit had no effect here, because only
+    /// [`adjust`](crate::Accounts::adjust) corrects an account.
+    pub is_skipped: bool,
 }
 
 #[derive(Deserialize)]
@@ -196,6 +224,8 @@ struct DecisionBody {
     denied_by: Option<DeniedBy>,
     #[serde(default)]
     unavailable: bool,
+    #[serde(default)]
+    unused_costs: Vec<String>,
 }
 
 #[derive(Deserialize)]
@@ -207,6 +237,12 @@ struct LimitBody {
     remaining: u64,
     reset_seconds: u64,
     reset_at: Option<DateTime<Utc>>,
+    used: Option<u64>,
+    unit: Option<String>,
+    #[serde(default)]
+    soft: bool,
+    #[serde(default)]
+    skipped: bool,
 }
 
 #[derive(Deserialize)]
@@ -242,6 +278,10 @@ impl Decision {
             remaining: limit.remaining,
             reset: Duration::from_secs(limit.reset_seconds),
             reset_at: limit.reset_at.map(SystemTime::from),
+            used: limit.used,
+            unit: limit.unit,
+            is_soft: limit.soft,
+            is_skipped: limit.skipped,
         });
         Ok(Self {
             admitted: body.admitted,
@@ -251,12 +291,24 @@ impl Decision {
             retry_after: seconds.map(Duration::from_secs),
             is_unavailable: body.unavailable,
             headers,
+            unused_costs: body.unused_costs,
         })
     }
 
-    /// The fewest hits that are left under any limit. `None` if no limit applies, as for an exempt client.
+    /// The fewest hits that are left under any limit that is not soft and has no unit. `None` if no such limit applies,
+    /// as for an exempt client.
     pub fn remaining(&self) -> Option<u64> {
-        self.limits.iter().map(|limit| limit.remaining).min()
+        self.least_remaining(None)
+    }
+
+    /// Like [`remaining`](Self::remaining), for the limits with this unit.
+    pub fn remaining_in(&self, unit: &str) -> Option<u64> {
+        self.least_remaining(Some(unit))
+    }
+
+    fn least_remaining(&self, unit: Option<&str>) -> Option<u64> {
+        let limits = self.limits.iter().filter(|limit| !limit.is_soft && limit.unit.as_deref() == unit);
+        limits.map(|limit| limit.remaining).min()
     }
 }
 
@@ -290,6 +342,7 @@ mod tests {
         let is_repeatable = |check: Check| check.with_id(false).is_repeatable();
         assert!(!is_repeatable("a".into()) && !is_repeatable(Check::client("a").partial().hits(-1)));
         assert!(is_repeatable(Check::client("a").hits(0)) && is_repeatable(Check::client("a").id("x")));
+        assert!(!is_repeatable(Check::client("a").hits(0).cost("tokens", 1)));
         let once = Check::client("a").exactly_once();
         assert_ne!(once.clone().with_id(false), once.with_id(false), "each call has its own id");
     }

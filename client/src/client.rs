@@ -4,14 +4,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::{Method, Response};
+use http::{Method, Response, StatusCode};
 
 use crate::calls::{Call, Caller};
 use crate::connection::{Answer, Connections};
 use crate::credentials::{Identity, Source, authorization};
 use crate::nodes::Nodes;
 use crate::origin::Origin;
-use crate::{Check, Credentials, Decision, Download, Error, LockRequest, ReservationRequest, tls};
+use crate::{
+    Accounts, Check, Credentials, Decision, Download, Error, Events, LockRequest, Report, ReservationRequest, tls,
+};
 
 /// A second longer than nodes wait for a decision, which is longer than the election of a leader takes.
 const DEADLINE: Duration = Duration::from_secs(4);
@@ -90,6 +92,29 @@ impl Client {
     /// [`Reservation`](crate::Reservation).
     pub fn reserve(&self, check: impl Into<Check>) -> ReservationRequest {
         ReservationRequest::new(self.clone(), check.into())
+    }
+
+    /// Charges what was already spent to every limit, whatever is left of it. The report gets an id if it has none, so
+    /// the client repeats it until its deadline, and it counts once.
+    ///
+    /// # Errors
+    /// [`Error::Refused`], and [`Error::Unavailable`] whatever [`OnUnavailable`] says. To send the report again
+    /// yourself, give it an [`id`](Report::id).
+    pub async fn report(&self, report: Report) -> Result<Decision, Error> {
+        let check = report.0.with_id(true);
+        let call = Call::new(Method::POST, "/v1/report").json(&check)?.repeatable(true);
+        let answer = self.call(&call).await?;
+        if answer.status == StatusCode::OK { Decision::read(&answer, &check) } else { Err(answer.refused()) }
+    }
+
+    /// The accounts of a policy, which is `namespace/name`, or a name in the namespace `default`.
+    pub fn accounts(&self, policy: &str) -> Accounts {
+        Accounts::new(self.clone(), policy)
+    }
+
+    /// Follows the events of the policies in a namespace, from the oldest one or [after a cursor](Events::after).
+    pub fn events(&self, namespace: &str) -> Events {
+        Events::new(self.clone(), namespace)
     }
 
     /// Acquires a lock, or one of several permits. Await the request to get a [`Lock`](crate::Lock).

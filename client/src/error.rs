@@ -43,6 +43,12 @@ pub enum Error {
     /// The lock or the reservation had already ended.
     #[error("{0} had already ended")]
     Ended(String),
+    /// Events after the cursor may be missing: it is too old, from before a restore, or from another namespace.
+    #[error("events after this cursor may be missing; read the accounts to catch up, and continue after {oldest}")]
+    MissedEvents {
+        /// The cursor before the oldest event that the nodes still have.
+        oldest: String,
+    },
 }
 
 impl Error {

@@ -3,7 +3,8 @@
 //! A [`Client`] sends requests to any node that answers. It offers
 //!
 //! * decisions: [`Client::check`];
-//! * budgets for costs that are known later: [`Client::reserve`];
+//! * budgets for costs that are known later: [`Client::reserve`] and [`Client::report`];
+//! * what each customer has used, and alerts about it: [`Client::accounts`] and [`Client::events`];
 //! * locks and semaphores: [`Client::lock`];
 //! * a layer that limits the requests to a service: [`RateLimitLayer`];
 //! * all other routes of the HTTP API: [`Client::send`].
@@ -23,8 +24,10 @@
 //! ```
 //!
 //! A request whose answer was lost may have had its effect. The client repeats it only if it is harmless to do so:
-//! [`Check::exactly_once`] and [`Check::id`] make a check repeatable, and reservations and locks always are.
+//! [`Check::exactly_once`] and [`Check::id`] make a check repeatable, and reservations, reports and locks always
+//! are.
 
+mod accounts;
 mod calls;
 mod check;
 mod client;
@@ -33,16 +36,21 @@ mod connection;
 mod credentials;
 mod download;
 mod error;
+mod events;
 mod key;
 mod layer;
 mod lock;
 mod nodes;
 mod notice;
 mod origin;
+mod period;
 mod pool;
+mod report;
 mod reservation;
+mod settlement;
 mod tls;
 
+pub use accounts::{Account, Accounts, Adjusted, Adjustment, Change, Periods};
 pub use calls::Call;
 pub use check::{Check, Decision, LimitState};
 pub use client::{Client, ClientBuilder, OnUnavailable};
@@ -50,8 +58,12 @@ pub use clock::Deadline;
 pub use credentials::Credentials;
 pub use download::Download;
 pub use error::Error;
+pub use events::{Event, EventBatch, Events};
 pub use key::hashed_key;
 pub use layer::{RateLimit, RateLimitLayer, header, header_bytes};
 pub use lock::{Lock, LockRequest};
 pub use notice::LockNotice;
-pub use reservation::{Reservation, ReservationRequest, Settlement};
+pub use period::Period;
+pub use report::Report;
+pub use reservation::{Reservation, ReservationRequest};
+pub use settlement::{Settlement, SettlementByUnit};

@@ -221,7 +221,7 @@ struct HeldBody {
     expires_in_seconds: Option<f64>,
 }
 
-fn encoded(text: &str) -> String {
+pub(crate) fn encoded(text: &str) -> String {
     utf8_percent_encode(text, NON_ALPHANUMERIC).to_string()
 }
 

@@ -1,11 +1,10 @@
-//! Reservations: hits that are charged first, and settled when their real number is known.
+//! Reservations: hits and costs that are charged first, and settled when their real number is known.
 
 use std::pin::Pin;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use http::{Method, StatusCode};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::runtime::Handle;
@@ -15,7 +14,8 @@ use crate::calls::Call;
 use crate::check::duration;
 use crate::clock::Deadline;
 use crate::connection::Answer;
-use crate::{Check, Client, Decision, Error, OnUnavailable};
+use crate::settlement::Usage;
+use crate::{Check, Client, Decision, Error, OnUnavailable, Settlement, SettlementByUnit};
 
 const TTL: Duration = Duration::from_mins(1);
 /// How long after its end a reservation can be settled.
@@ -82,11 +82,11 @@ impl ReservationRequest {
         let call = Call::new(Method::POST, "/v1/holds").json(&body)?.repeatable(true).waits(self.wait);
         let result = self.client.call(&call).await;
         if matches!(result, Err(Error::Unavailable { may_have_happened: true, .. })) {
-            tokio::spawn(cancel(self.client.clone(), call, self.ttl));
+            tokio::spawn(cancel(self.client.clone(), call, self.ttl, Usage::cancelled(&check)));
         }
         let answer = match (result, self.client.on_unavailable()) {
             (Err(Error::Unavailable { .. }), OnUnavailable::Allow) => {
-                return Ok(Reservation::new(None, Decision::unavailable(true)));
+                return Ok(Reservation::new(None, &check, Decision::unavailable(true)));
             }
             (Err(Error::Unavailable { .. }), OnUnavailable::Deny) => {
                 return Err(Error::Denied(Box::new(Decision::unavailable(false))));
@@ -99,7 +99,7 @@ impl ReservationRequest {
         }
         let hold = Hold::read(self.client, &answer)?;
         let keeper = self.is_renewed.then(|| tokio::spawn(hold.clone().keep(self.ttl)).abort_handle());
-        Ok(Reservation::new(Some((hold, keeper)), decision))
+        Ok(Reservation::new(Some((hold, keeper)), &check, decision))
     }
 }
 
@@ -114,13 +114,13 @@ impl IntoFuture for ReservationRequest {
 }
 
 /// Gives back what a request without an answer may have reserved: the same request returns that reservation.
-async fn cancel(client: Client, call: Call, ttl: Duration) {
+async fn cancel(client: Client, call: Call, ttl: Duration, nothing: Usage) {
     let give_up = Deadline::now().after(ttl);
     while !give_up.has_passed() {
         if let Ok(answer) = client.call(&call).await {
             // A denial has no reservation.
             if let Ok(hold) = Hold::read(client, &answer) {
-                hold.settle_in_background(0, None).await;
+                hold.settle_in_background(nothing, None).await;
             }
             return;
         }
@@ -151,16 +151,19 @@ pub(crate) fn seconds(value: f64) -> Duration {
     Duration::try_from_secs_f64(value).unwrap_or_default()
 }
 
-/// Hits that are charged until their real number is known.
+/// Hits and costs that are charged until their real number is known.
 ///
 /// Count what is used with [`add`](Self::add). [`settle`](Self::settle) charges that number instead of the reserved
 /// one. Dropping the reservation does the same in the background, so nothing that was counted is lost if the work
 /// fails. If the process ends before that, the reserved hits stay charged.
+///
+/// Count [costs](Check::cost) in the same way with [`add_cost`](Self::add_cost). With costs, the hits stand for the
+/// request itself, so they stay as reserved unless you call `add`.
 #[derive(Debug)]
 #[must_use = "it is settled when it is dropped"]
 pub struct Reservation {
     hold: Option<(Hold, Option<AbortHandle>)>,
-    used: Arc<AtomicU64>,
+    used: Mutex<Usage>,
     decision: Decision,
     runtime: Handle,
 }
@@ -174,32 +177,30 @@ struct Hold {
     end: Deadline,
 }
 
-/// What became of the hits of a reservation.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
-#[non_exhaustive]
-pub struct Settlement {
-    /// Hits that were used.
-    pub charged: u64,
-    /// Reserved hits that are available again.
-    pub refunded: u64,
-    /// Hits that were charged beyond a limit.
-    pub overdrawn: u64,
-}
-
 impl Reservation {
-    fn new(hold: Option<(Hold, Option<AbortHandle>)>, decision: Decision) -> Self {
-        Self { hold, used: Arc::default(), decision, runtime: Handle::current() }
+    fn new(hold: Option<(Hold, Option<AbortHandle>)>, check: &Check, decision: Decision) -> Self {
+        Self { hold, used: Mutex::new(Usage::of(check)), decision, runtime: Handle::current() }
     }
 
     /// Counts hits that were used, in addition to those counted before. They may exceed the reserved ones.
     pub fn add(&self, hits: u64) {
-        let add = |used: u64| Some(used.saturating_add(hits));
-        let _ = self.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add);
+        self.used.lock().add(hits);
+    }
+
+    /// Like [`add`](Self::add), for a cost in this unit, which need not have been reserved. Nodes refuse to settle more
+    /// than 8 units, or more than 10^15 of one.
+    pub fn add_cost(&self, unit: &str, cost: u64) {
+        self.used.lock().add_cost(unit, cost);
     }
 
     /// The hits counted so far.
     pub fn used(&self) -> u64 {
-        self.used.load(Ordering::Relaxed)
+        self.used.lock().hits()
+    }
+
+    /// The cost counted so far in this unit.
+    pub fn used_in(&self, unit: &str) -> u64 {
+        self.used.lock().cost(unit)
     }
 
     /// The hits that are reserved: fewer than requested only if the check was [partial](Check::partial). It is 0 if no
@@ -213,17 +214,25 @@ impl Reservation {
         &self.decision
     }
 
-    /// Charges the hits counted so far instead of the reserved ones.
+    /// Charges the hits and costs counted so far instead of the reserved ones, and returns what became of the hits.
     ///
     /// # Errors
     /// After [`Error::Unavailable`] the client continues in the background. [`Error::Ended`] if the reservation ended
     /// more than a minute ago: then the reserved hits stay charged.
-    pub async fn settle(mut self) -> Result<Settlement, Error> {
-        let used = self.used();
-        let Some((hold, keeper)) = self.hold.take() else { return Ok(Settlement::default()) };
+    pub async fn settle(self) -> Result<Settlement, Error> {
+        Ok(self.settle_by_unit().await?.hits)
+    }
+
+    /// Like [`settle`](Self::settle), but also returns what became of each cost.
+    ///
+    /// # Errors
+    /// As for `settle`.
+    pub async fn settle_by_unit(mut self) -> Result<SettlementByUnit, Error> {
+        let used = std::mem::take(self.used.get_mut());
+        let Some((hold, keeper)) = self.hold.take() else { return Ok(SettlementByUnit::default()) };
         // In a task of its own it ends even if the caller gives up.
         let settle = async move {
-            let result = hold.settle(used).await;
+            let result = hold.settle(&used).await;
             if result.as_ref().is_err_and(Error::is_unavailable) {
                 tokio::spawn(hold.settle_in_background(used, keeper));
             } else if let Some(keeper) = keeper {
@@ -238,7 +247,7 @@ impl Reservation {
 impl Drop for Reservation {
     fn drop(&mut self) {
         if let Some((hold, keeper)) = self.hold.take() {
-            self.runtime.spawn(hold.settle_in_background(self.used(), keeper));
+            self.runtime.spawn(hold.settle_in_background(std::mem::take(self.used.get_mut()), keeper));
         }
     }
 }
@@ -250,8 +259,8 @@ impl Hold {
         Ok(Self { client, path: format!("/v1/holds/{}", hold.id), end })
     }
 
-    async fn settle(&self, hits: u64) -> Result<Settlement, Error> {
-        let call = Call::new(Method::POST, format!("{}/settle", self.path)).json(&json!({ "hits": hits }))?;
+    async fn settle(&self, used: &Usage) -> Result<SettlementByUnit, Error> {
+        let call = Call::new(Method::POST, format!("{}/settle", self.path)).json(&used.body())?;
         let answer = self.client.call(&call.repeatable(true)).await?;
         match answer.status {
             StatusCode::OK => answer.parse(),
@@ -261,16 +270,16 @@ impl Hold {
     }
 
     /// Tries until a node answers, or until nobody can settle the reservation any more.
-    async fn settle_in_background(self, hits: u64, keeper: Option<AbortHandle>) {
+    async fn settle_in_background(self, used: Usage, keeper: Option<AbortHandle>) {
         if let Some(keeper) = keeper {
             keeper.abort();
         }
         let give_up = self.end.max(Deadline::now()).after(SETTLED_AFTER_END);
         loop {
-            match self.settle(hits).await {
+            match self.settle(&used).await {
                 Ok(_) => return,
                 Err(error) if !error.is_unavailable() || give_up.has_passed() => {
-                    tracing::warn!(%error, hits, "a reservation was not settled, so all of it stays charged");
+                    tracing::warn!(%error, hits = used.hits(), "a reservation was not settled, so all of it stays charged");
                     return;
                 }
                 Err(_) => tokio::time::sleep(PAUSE).await,

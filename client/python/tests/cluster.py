@@ -48,6 +48,7 @@ class Cluster:
         contacts = ",".join(f"127.0.0.1:{discovery}" for *_, discovery in ports)
         scheme = "https" if settings and "SERVER_TLS_DIR" in settings else "http"
         self.urls = [f"{scheme}://127.0.0.1:{server}" for server, *_ in ports]
+        self.admin_urls = [f"http://127.0.0.1:{admin}" for _, admin, *_ in ports]
         self._settings = [
             {
                 "NODE_ID": f"node-{i}",

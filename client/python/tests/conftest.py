@@ -34,6 +34,35 @@ spec:
   domain: web
   limits: [{name: hour, algorithm: FixedWindow, limit: 12, window: 1h}]
 """
+ACCOUNT_POLICIES = """
+apiVersion: quorate.dev/v1alpha1
+kind: QuotaPolicy
+metadata: {name: plan}
+spec:
+  domain: llm
+  countBy: [team]
+  limits:
+  - {name: requests, algorithm: FixedWindow, limit: 10, window: 1h}
+  - {name: yearly, algorithm: CalendarWindow, limit: 1000, period: Year, unit: tokens, soft: true}
+  - {name: credit, algorithm: Balance, limit: 100, unit: usd}
+  accounts: {thresholds: [80, 100]}
+---
+apiVersion: quorate.dev/v1alpha1
+kind: QuotaPolicy
+metadata: {name: calls}
+spec:
+  domain: calls
+  limits: [{name: yearly, algorithm: CalendarWindow, limit: 10, period: Year}]
+  accounts: {}
+---
+apiVersion: quorate.dev/v1alpha1
+kind: QuotaPolicy
+metadata: {name: short}
+spec:
+  domain: short
+  limits: [{name: minute, algorithm: CalendarWindow, limit: 10, period: Minute}]
+  accounts: {keepPeriods: 13}
+"""
 
 
 @pytest.fixture(scope="session")
@@ -45,6 +74,19 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 @pytest.fixture(scope="session")
 def client(cluster: Cluster) -> Iterator[Client]:
     with Client(cluster.urls, timeout=10) as client:
+        yield client
+
+
+@pytest.fixture(scope="session")
+def billing(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    """One node whose policies have units and accounts. Its data port does not serve the accounts."""
+    with Cluster(tmp_path_factory.mktemp("billing"), ACCOUNT_POLICIES, nodes=1, settings={"UI": "false"}) as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def spender(billing: Cluster) -> Iterator[Client]:
+    with Client(billing.urls, timeout=10) as client:
         yield client
 
 

@@ -109,6 +109,7 @@ def test_examples_of_the_guide_print_what_it_shows(
     settings.configure(ROOT_URLCONF=type("Urls", (), {"urlpatterns": []}), ALLOWED_HOSTS=["localhost"])
     variables = run(GUIDE, cluster, folder, capsys)
     assert [part for part, _ in variables["reports"]] == ["sales", "stock"]
+    variables["admin"].close()
 
     def left(team: str) -> int | None:
         return client.check({"team": team}, domain="llm", hits=0).remaining

@@ -1,7 +1,7 @@
 //! The examples work, and the pages show no other code.
 
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use axum::body::Body;
 use http::Request;
@@ -10,6 +10,9 @@ use tower::ServiceExt as _;
 
 use crate::{Nodes, remaining};
 
+#[path = "../../examples/accounts.rs"]
+#[allow(dead_code, reason = "its `main` is not used")]
+mod accounts;
 #[path = "../../examples/check.rs"]
 #[allow(dead_code, reason = "its `main` is not used")]
 mod check;
@@ -58,10 +61,10 @@ fn impatient() -> Result<Client, Error> {
 
 #[test]
 fn pages_show_only_code_that_is_tested() {
-    let sources = ["check", "layer", "lock", "tokens"].map(|name| format!("examples/{name}.rs"));
+    let sources = ["accounts", "check", "layer", "lock", "tokens"].map(|name| format!("examples/{name}.rs"));
     let sources = sources.iter().map(String::as_str).chain(["tests/integration/documentation.rs"]);
     let tested: String = sources.map(|source| without_spaces(&read(source))).collect();
-    for (page, count) in [("README.md", 2), (GUIDE, 9)] {
+    for (page, count) in [("README.md", 2), (GUIDE, 15)] {
         let shown = blocks(page, "rust");
         assert_eq!(shown.len(), count, "{page}");
         for block in shown {
@@ -74,7 +77,7 @@ fn pages_show_only_code_that_is_tested() {
 async fn examples_work() {
     assert!(secured(vec![], "3b1f").is_ok() && impatient().is_ok());
     let policies = tempfile::tempdir().unwrap();
-    std::fs::write(policies.path().join("guide.yaml"), blocks(GUIDE, "yaml").concat()).unwrap();
+    std::fs::write(policies.path().join("guide.yaml"), blocks(GUIDE, "yaml").join("---\n")).unwrap();
     let nodes = Nodes::start(1, &[("POLICIES", policies.path().to_str().unwrap())]).await;
     let client = nodes.client();
 
@@ -94,6 +97,19 @@ async fn examples_work() {
     assert_eq!(tokens::answer(&client, "How many?").await.unwrap(), "It depends on the limit.");
     let left = client.check(Check::by([("team", "search")]).domain("llm").hits(0)).await.unwrap();
     assert_eq!(left.remaining(), Some(1_000_000 - 1730));
+
+    let admin = crate::accounts::admin(&nodes);
+    accounts::spend(&client).await.unwrap();
+    accounts::bill(&admin, UNIX_EPOCH).await.unwrap();
+    let account = admin.accounts("plan").get([("team", "search")]).await.unwrap();
+    let periods: Vec<_> = account.periods.iter().map(|period| (period.used, period.remaining())).collect();
+    assert_eq!(periods, [(8700, 1300), (1300, 13_700)]);
+    let (sender, mut saved) = tokio::sync::mpsc::unbounded_channel();
+    let newest = admin.events("default").next().await.unwrap().cursor;
+    tokio::select! {
+        ended = accounts::alert(&admin, crate::accounts::STALE_CURSOR, |cursor| drop(sender.send(cursor))) => panic!("{ended:?}"),
+        cursor = saved.recv() => assert_eq!(cursor, Some(newest)),
+    }
 
     let storage = lock::Storage::default();
     lock::run(&client, &storage).await.unwrap();

@@ -3,7 +3,9 @@
 
 use std::time::Duration;
 
+mod accounts;
 mod concurrency;
+mod costs;
 mod decisions;
 mod documentation;
 mod layer;

@@ -73,7 +73,7 @@ async fn renewal_is_refused_while_the_token_is_replaced_and_the_lock_is_kept() {
 }
 
 /// What the program prints to its standard output, and to its standard error.
-fn run(folder: &Path, arguments: &[&str]) -> (String, String) {
+pub fn run(folder: &Path, arguments: &[&str]) -> (String, String) {
     let output = Command::new(binary()).args(arguments).current_dir(folder).output().unwrap();
     let [out, err] = [output.stdout, output.stderr].map(|text| String::from_utf8(text).unwrap());
     assert!(output.status.success(), "{err}");

@@ -1,4 +1,4 @@
-"""Client of Quorate, a distributed rate limiter: quotas, budgets for costs that are known later, and locks.
+"""Client of Quorate, a distributed rate limiter: quotas, budgets for costs that are known later, accounts and locks.
 
 `Client` is for threads and `AsyncClient` for asyncio. `RateLimitMiddleware` limits the requests to an ASGI application,
 and `WSGIRateLimitMiddleware` those to a WSGI application.
@@ -8,24 +8,32 @@ from ._check import Descriptors, OnUnavailable
 from ._count_by import address, hashed_key, header
 from ._lock import Lock
 from ._reservation import Reservation
+from .accounts import Account, Adjusted, Adjustment, Event, EventBatch, Period
 from .answers import Decision, Limit, Settled
 from .asgi import RateLimitMiddleware
 from .async_client import AsyncClient
 from .client import Client
-from .errors import Denied, LockLost, NotAcquired, QuorateError, RequestRejected, Unavailable
+from .errors import Denied, LockLost, MissedEvents, NotAcquired, QuorateError, RequestRejected, Unavailable
 from .wsgi import WSGIRateLimitMiddleware
 
 __all__ = [
+    "Account",
+    "Adjusted",
+    "Adjustment",
     "AsyncClient",
     "Client",
     "Decision",
     "Denied",
     "Descriptors",
+    "Event",
+    "EventBatch",
     "Limit",
     "Lock",
     "LockLost",
+    "MissedEvents",
     "NotAcquired",
     "OnUnavailable",
+    "Period",
     "QuorateError",
     "RateLimitMiddleware",
     "RequestRejected",

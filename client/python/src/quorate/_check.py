@@ -1,4 +1,4 @@
-"""Checks: from what the caller counts to a decision."""
+"""Checks and reports: from what the caller counts to a decision."""
 
 from __future__ import annotations
 
@@ -9,10 +9,10 @@ from collections.abc import Iterable, Mapping, Sequence
 from numbers import Real
 from typing import Any, Literal
 
-from ._counts import whole
+from ._counts import check_unit, check_used, whole
 from ._nodes import Nodes
-from ._steps import Request, Steps, call, duration, turn
-from .answers import Decision, read_decision
+from ._steps import Request, Steps, call, duration, insist, turn
+from .answers import Decision, read, read_decision
 from .errors import Unavailable
 
 Descriptors = str | Mapping[str, str] | Sequence[Mapping[str, str]]
@@ -23,6 +23,8 @@ OnUnavailable = Literal["deny", "allow", "raise"]
 log = logging.getLogger("quorate")
 REPORT_EVERY = 60.0
 """Seconds between two warnings about requests without a decision."""
+REPEAT_MAX = 50.0
+"""Seconds for which a report is repeated at most. Nodes remember its id for a minute, and would then charge again."""
 
 
 class Undecided:
@@ -70,8 +72,9 @@ def check_body(
     partial: bool,
     id: str | None,
     limit: tuple[int, float] | None,
+    costs: Mapping[str, int] | None,
 ) -> dict[str, Any]:
-    """Returns the body that checks and reservations share."""
+    """Returns the body that checks, reservations and reports share."""
     if isinstance(descriptors, str):
         descriptors = {"client_id": descriptors}
     if isinstance(descriptors, Mapping):
@@ -80,6 +83,10 @@ def check_body(
         raise TypeError(f"descriptors: {descriptors!r} is not a client's id; use a string, such as str(user_id)")
     entries = [[{"key": key, "value": value} for key, value in each.items()] for each in descriptors]
     body: dict[str, Any] = {"domain": domain, "descriptors": entries, "hits": whole(hits)}
+    if costs is not None and not isinstance(costs, Mapping):
+        raise TypeError(f"costs: {costs!r} is not a mapping; give a cost for each unit, such as {{'tokens': 4000}}")
+    if costs:
+        body["costs"] = {check_unit(unit): check_used(cost, unit) for unit, cost in costs.items()}
     if partial:
         body["partial"] = True
     if id is not None:
@@ -96,10 +103,20 @@ def check(
     if choice is not None:
         check_choice(choice)
     hits = body["hits"]
-    request = Request("POST", "/v1/check", body, is_repeatable="id" in body or hits == 0)
+    only_reads = hits == 0 and not any(body.get("costs", {}).values())
+    request = Request("POST", "/v1/check", body, is_repeatable="id" in body or only_reads)
     try:
         left = yield from turn("ask", timeout)
         reply = yield from call(nodes, request, left)
         return read_decision(reply, hits)[0]
     except Unavailable as error:
         return undecided.decide(error, choice, hits)
+
+
+def report(nodes: Nodes, body: dict[str, Any], timeout: float) -> Steps[Decision]:
+    """Charges what was spent, once. Raises `Unavailable`, because admitting it without a decision would lose it."""
+    request = Request("POST", "/v1/report", {"id": new_id(), **body})
+    reply = yield from insist(nodes, request, min(timeout, REPEAT_MAX), "ask")
+    # No node denies a report, so a 429 is from a proxy.
+    read(reply, 200)
+    return read_decision(reply, body["hits"])[0]

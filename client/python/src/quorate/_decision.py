@@ -15,12 +15,21 @@ class Limit:
     """Namespace and name of the policy."""
     name: str
     limit: int
-    """Hits in each window. The capacity of a token bucket."""
+    """Hits in each window, or costs if it has a `unit`. The capacity of a token bucket. It includes grants."""
     remaining: int
     reset_seconds: int
     """Seconds until the whole limit is available again, rounded up."""
     reset_at: datetime | None = None
     """When the window of a calendar limit ends, in UTC. None for other limits."""
+    # Not compared, so that a `Limit` that is written without it still equals the state of a calendar limit.
+    used: int | None = field(default=None, compare=False)
+    """What is used or reserved, also beyond the limit. Only a `CalendarWindow` and a `Balance` have it."""
+    unit: str | None = None
+    """What its numbers count. None for hits."""
+    is_soft: bool = False
+    """It only counts, and denies nothing."""
+    is_skipped: bool = False
+    """The request's negative hits or own limit had no effect here, because only `adjust` corrects an account."""
 
 
 @dataclass(frozen=True)
@@ -42,11 +51,17 @@ class Decision:
     """`RateLimit-Policy`, `RateLimit` and `Retry-After`, in lower case, to pass on to your own clients."""
     denied_by: str | None = None
     """The limit that denies the request for the longest time, as `namespace/policy/limit`."""
+    unused_costs: tuple[str, ...] = ()
+    """The units of the request that no matching limit has, such as misspelled ones. Their costs were not charged."""
 
     def __bool__(self) -> bool:
         return self.admitted
 
     @property
     def remaining(self) -> int | None:
-        """The smallest remainder of all limits that apply. None if there are none."""
-        return min((limit.remaining for limit in self.limits), default=None)
+        """The fewest hits left under any limit that is not soft and has no unit. None if no such limit applies."""
+        return self.remaining_in(None)
+
+    def remaining_in(self, unit: str | None) -> int | None:
+        """As `remaining`, for the limits with this unit."""
+        return min((limit.remaining for limit in self.limits if limit.unit == unit and not limit.is_soft), default=None)

@@ -3,19 +3,23 @@
 from __future__ import annotations
 
 import threading
+from collections.abc import Mapping
 from typing import Any
 
 from ._check import OnUnavailable, Undecided, check_seconds, log, new_id
-from ._counts import HITS_MAX, check_used, whole
+from ._counts import COST_MAX, HITS_MAX, UNITS_MAX, check_unit, check_used, whole
 from ._holding import Holding
 from ._nodes import Nodes
 from ._steps import Pause, Purpose, Request, Steps, call, duration, insist, line_up, turn
-from .answers import Decision, Settled, not_from_a_node, read, read_decision
+from .answers import Decision, Settled, not_from_a_node, read, read_decision, read_settled
 from .errors import Denied, QuorateError, RequestRejected, Unavailable
 
 
 class Reservation(Holding):
-    """Reserved hits, of which those that were used are charged when the `with` block of either client ends."""
+    """Reserved hits and costs, of which those that were used are charged when the `with` block of either client ends.
+
+    With costs, the hits stand for the request itself, so they stay as reserved unless the block counts hits.
+    """
 
     def __init__(
         self,
@@ -29,7 +33,7 @@ class Reservation(Holding):
         timeout: float,
     ) -> None:
         super().__init__(nodes, timeout, ttl)
-        if body["hits"] < 1:
+        if body["hits"] < (0 if "costs" in body else 1):
             raise ValueError(f"hits: {body['hits']} cannot be reserved; use 1 or more")
         self._undecided = undecided
         if not 0 <= check_seconds("wait", wait) <= 60:
@@ -38,11 +42,16 @@ class Reservation(Holding):
         self._wait = wait
         self._choice = choice
         self._path: str | None = None
-        self._used = 0
+        self._used: int | None = None
+        """None until hits are counted."""
+        self._costs: dict[str, int] = dict.fromkeys(body.get("costs", ()), 0)
+        """It has each reserved unit, because nodes charge the reserved cost for one that a settlement does not name."""
         self._has_warned = False
         self._mutex = threading.Lock()
         self._decision = Decision(admitted=False)
         self._settled: Settled | None = None
+        self._settled_costs: dict[str, Settled] = {}
+        self._unused_costs: tuple[str, ...] = ()
 
     @property
     def decision(self) -> Decision:
@@ -57,25 +66,42 @@ class Reservation(Holding):
     @property
     def total(self) -> int:
         """The hits counted so far."""
-        return self._used
+        return self._used or 0
+
+    def total_in(self, unit: str) -> int:
+        """The cost counted so far in this unit."""
+        return self._costs.get(unit, 0)
 
     @property
     def settled(self) -> Settled | None:
-        """What was charged. None before the block ends, and if no node settled the reservation."""
+        """The hits that were charged. None before the block ends, and if no node settled the reservation."""
         return self._settled
 
-    def used(self, hits: float) -> None:
+    @property
+    def settled_costs(self) -> Mapping[str, Settled]:
+        """What was charged in each unit of the reservation's limits. Empty while `settled` is None."""
+        return self._settled_costs
+
+    @property
+    def unused_costs(self) -> tuple[str, ...]:
+        """The units of the settlement that no limit has, so that they were not charged. Empty before it."""
+        return self._unused_costs
+
+    def used(self, hits: float, unit: str | None = None) -> None:
         """Counts hits that were used, in addition to those before. They may be more than were reserved.
 
+        With a unit it counts a cost, which need not have been reserved: `used(700, "tokens")`.
         2.0 counts as 2, and a fraction raises `ValueError`.
         """
-        self._count(check_used(hits), is_total=False)
+        self._count(hits, unit, is_total=False)
 
-    def used_in_total(self, hits: float) -> None:
+    def used_in_total(self, hits: float, unit: str | None = None) -> None:
         """Replaces what was counted so far, for example when a reply ends with its exact cost."""
-        self._count(check_used(hits), is_total=True)
+        self._count(hits, unit, is_total=True)
 
-    def _count(self, hits: int, is_total: bool) -> None:
+    def _count(self, number: float, unit: str | None, is_total: bool) -> None:
+        name, most = ("hits", HITS_MAX) if unit is None else (check_unit(unit), COST_MAX)
+        total = check_used(number, name)
         if self._is_inherited and not self._has_warned:
             # A thread of the parent may have had the mutex during the fork.
             self._has_warned, self._mutex = True, threading.Lock()
@@ -83,10 +109,16 @@ class Reservation(Holding):
         with self._mutex:
             if self._is_over:
                 raise RuntimeError("the reservation is settled already; count inside its `with` block")
-            total = hits if is_total else self._used + hits
-            if total > HITS_MAX:
-                raise ValueError(f"hits: a total of {total} cannot be settled; count at most {HITS_MAX} in one block")
-            self._used = total
+            if not is_total:
+                total += self.total if unit is None else self.total_in(unit)
+            if total > most:
+                raise ValueError(f"{name}: a total of {total} cannot be settled; count at most {most} in one block")
+            if unit is None:
+                self._used = total
+            elif unit in self._costs or len(self._costs) < UNITS_MAX:
+                self._costs[unit] = total
+            else:
+                raise ValueError(f"unit: {unit!r} cannot be settled; count at most {UNITS_MAX} units in one block")
 
     def _begin(self) -> Steps[None]:
         try:
@@ -136,13 +168,19 @@ class Reservation(Holding):
             was_over, self._is_over = self._is_over, True
         if was_over or self._path is None:
             return
-        request = Request("POST", f"{self._path}/settle", {"hits": self._used})
+        # Nodes before 0.4 refuse the field `costs`.
+        used: dict[str, Any] = {"costs": self._costs} if self._costs else {}
+        if self._used is not None or not self._costs:
+            used["hits"] = self.total
+        request = Request("POST", f"{self._path}/settle", used)
         try:
             reply = yield from insist(self._nodes, request, self._timeout)
             body = read(reply, 200)
             try:
-                self._settled = Settled(int(body["charged"]), int(body["refunded"]), int(body["overdrawn"]))
-            except (KeyError, TypeError, ValueError):
+                self._settled = read_settled(body)
+                self._settled_costs = {unit: read_settled(cost) for unit, cost in body.get("costs", {}).items()}
+                self._unused_costs = tuple(body.get("unusedCosts", ()))
+            except (AttributeError, KeyError, TypeError, ValueError):
                 raise not_from_a_node(reply) from None
         except QuorateError as error:
             log.warning("a reservation of %d hits was not settled and stays charged: %s", self.granted, error)
@@ -156,4 +194,6 @@ class Reservation(Holding):
             self._decision = yield from self._reserve("end", self._timeout, wait=0.0)
         except QuorateError:
             return
+        # The work never began, so the hits go back too.
+        self._used = 0
         yield from self._end()

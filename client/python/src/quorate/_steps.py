@@ -190,13 +190,14 @@ def call(nodes: Nodes, request: Request, timeout: float, wait: float = 0.0) -> S
             return outcome
         reasons[outcome.reason] = None
         if outcome.may_have_arrived and not request.is_repeatable:
-            raise Unavailable(f"{outcome.reason}. The request may have been charged, so it was not repeated")
+            effect = "taken effect" if request.method == "DELETE" else "been charged"
+            raise Unavailable(f"{outcome.reason}. The request may have {effect}, so it was not repeated")
     raise Unavailable("no node answered: " + ("; ".join(reasons) or f"the timeout of {timeout} s is over"))
 
 
-def insist(nodes: Nodes, request: Request, timeout: float) -> Steps[Reply]:
-    """Sends the request that ends something in rounds until a node answers. Raises `Unavailable` after `timeout` s."""
-    left = yield from turn("end", timeout)
+def insist(nodes: Nodes, request: Request, timeout: float, purpose: Purpose = "end") -> Steps[Reply]:
+    """Sends a request that must not be lost in rounds until a node answers. Raises `Unavailable` after `timeout` s."""
+    left = yield from turn(purpose, timeout)
     deadline = time.monotonic() + left
     while True:
         try:
@@ -205,7 +206,7 @@ def insist(nodes: Nodes, request: Request, timeout: float) -> Steps[Reply]:
             if deadline - time.monotonic() <= RETRY_PAUSE:
                 raise
         yield Pause(RETRY_PAUSE)
-        yield from turn("end", deadline - time.monotonic())
+        yield from turn(purpose, deadline - time.monotonic())
 
 
 def duration(seconds: float) -> str:

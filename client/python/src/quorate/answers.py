@@ -19,7 +19,7 @@ FORWARDED_HEADERS = ("ratelimit-policy", "ratelimit", "retry-after")
 
 @dataclass(frozen=True)
 class Settled:
-    """What a reservation cost in the end, in hits."""
+    """What a reservation cost in the end, in hits or in one unit."""
 
     charged: int
     refunded: int
@@ -61,7 +61,11 @@ def read_decision(reply: Reply, hits: int) -> tuple[Decision, dict[str, Any]]:
                 limit=int(limit["limit"]),
                 remaining=int(limit["remaining"]),
                 reset_seconds=int(limit["resetSeconds"]),
-                reset_at=_read_date(limit.get("resetAt")),
+                reset_at=None if limit.get("resetAt") is None else read_date(limit["resetAt"]),
+                used=None if limit.get("used") is None else int(limit["used"]),
+                unit=limit.get("unit"),
+                is_soft=limit.get("soft") is True,
+                is_skipped=limit.get("skipped") is True,
             )
             for limit in body["limits"]
         )
@@ -75,15 +79,22 @@ def read_decision(reply: Reply, hits: int) -> tuple[Decision, dict[str, Any]]:
             is_unavailable=body.get("unavailable") is True,
             headers={name: reply.headers[name] for name in FORWARDED_HEADERS if name in reply.headers},
             denied_by=None if denied_by is None else f"{denied_by['policy']}/{denied_by['name']}",
+            unused_costs=tuple(body.get("unusedCosts", ())),
         )
     except (KeyError, TypeError, ValueError):
         raise not_from_a_node(reply) from None
     return decision, body
 
 
-def _read_date(text: object) -> datetime | None:
+def read_settled(body: Mapping[str, Any]) -> Settled:
+    """Returns what became of the hits or of one cost."""
+    return Settled(int(body["charged"]), int(body["refunded"]), int(body["overdrawn"]))
+
+
+def read_date(text: object) -> datetime:
+    """Reads RFC 3339."""
     # Python 3.10 does not read the suffix Z.
-    return None if text is None else datetime.fromisoformat(str(text).replace("Z", "+00:00"))
+    return datetime.fromisoformat(str(text).replace("Z", "+00:00"))
 
 
 def read_seconds(reply: Reply, body: Mapping[str, Any]) -> float:

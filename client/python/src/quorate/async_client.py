@@ -5,22 +5,27 @@ from __future__ import annotations
 import asyncio
 import os
 import ssl
-from collections.abc import AsyncIterator, Callable, Iterable
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from datetime import datetime
 from types import TracebackType
 from typing import TypeVar
 
-from ._check import Descriptors, OnUnavailable, Undecided, check, check_body, check_seconds, new_id
+from ._account_calls import AccountCalls, Keys, Query, period_query
+from ._check import Descriptors, OnUnavailable, Undecided, check, check_body, check_seconds, new_id, report
 from ._holding import Holding
 from ._http import Options
 from ._lock import Lock
 from ._loops import Loops
 from ._nodes import Nodes
 from ._reservation import Reservation
+from ._steps import Steps
+from .accounts import Account, Adjusted, EventBatch, Period
 from .answers import Decision
 from .errors import QuorateError
 
 H = TypeVar("H", bound=Holding)
+T = TypeVar("T")
 
 
 class AsyncClient:
@@ -43,6 +48,7 @@ class AsyncClient:
         self._nodes = Nodes(urls)
         self._undecided = Undecided(on_unavailable)
         self._timeout = check_seconds("timeout", timeout)
+        self._accounts = AccountCalls(self._nodes, self._timeout)
         self._loops = Loops(Options.of(self._nodes, token, verify, ca))
 
     async def check(
@@ -50,6 +56,7 @@ class AsyncClient:
         descriptors: Descriptors,
         *,
         hits: int = 1,
+        costs: Mapping[str, int] | None = None,
         domain: str = "default",
         partial: bool = False,
         id: str | None = None,
@@ -60,15 +67,15 @@ class AsyncClient:
         """As `Client.check`."""
         if exactly_once and id is None:
             id = new_id()
-        body = check_body(descriptors, hits, domain, partial, id, limit)
-        transport = await self._loops.transport()
-        return await transport.run(check(self._nodes, self._undecided, body, on_unavailable, self._timeout))
+        body = check_body(descriptors, hits, domain, partial, id, limit, costs)
+        return await self._run(check(self._nodes, self._undecided, body, on_unavailable, self._timeout))
 
     def reserve(
         self,
         descriptors: Descriptors,
         hits: int = 1,
         *,
+        costs: Mapping[str, int] | None = None,
         ttl: float = 60.0,
         domain: str = "default",
         partial: bool = False,
@@ -78,7 +85,7 @@ class AsyncClient:
         on_unavailable: OnUnavailable | None = None,
     ) -> AbstractAsyncContextManager[Reservation]:
         """As `Client.reserve`, for `async with`."""
-        body = check_body(descriptors, hits, domain, partial, None, limit)
+        body = check_body(descriptors, hits, domain, partial, None, limit, costs)
         return self._held(
             lambda: Reservation(self._nodes, self._undecided, body, ttl, slots, wait, on_unavailable, self._timeout)
         )
@@ -96,6 +103,67 @@ class AsyncClient:
     ) -> AbstractAsyncContextManager[Lock]:
         """As `Client.lock`, for `async with`."""
         return self._held(lambda: Lock(self._nodes, self._timeout, name, ttl, wait, permits, owner, domain, lock_delay))
+
+    async def report(
+        self,
+        descriptors: Descriptors,
+        *,
+        costs: Mapping[str, int] | None = None,
+        hits: int = 0,
+        domain: str = "default",
+        id: str | None = None,
+        limit: tuple[int, float] | None = None,
+    ) -> Decision:
+        """As `Client.report`."""
+        body = check_body(descriptors, hits, domain, False, id, limit, costs)
+        return await self._run(report(self._nodes, body, self._timeout))
+
+    async def account(self, policy: str, client: Keys) -> Account:
+        """As `Client.account`."""
+        return await self._run(self._accounts.account(policy, client))
+
+    async def periods(
+        self,
+        policy: str,
+        *,
+        client: Keys | None = None,
+        name: str | None = None,
+        ended_after: datetime | None = None,
+        ended_by: datetime | None = None,
+        page_size: int = 1000,
+    ) -> AsyncIterator[Period]:
+        """As `Client.periods`, for `async for`."""
+        query: Query | None = period_query(client, name, ended_after, ended_by, page_size)
+        while query is not None:
+            periods, query = await self._run(self._accounts.page(policy, query))
+            for period in periods:
+                yield period
+
+    async def adjust(
+        self, policy: str, client: Keys, name: str, *, id: str, grant: int | None = None, used: int | None = None
+    ) -> Adjusted:
+        """As `Client.adjust`."""
+        return await self._run(self._accounts.adjust(policy, client, name, id, grant, used))
+
+    async def delete_account(self, policy: str, client: Keys) -> bool:
+        """As `Client.delete_account`."""
+        return await self._run(self._accounts.delete(policy, client))
+
+    async def events(
+        self, namespace: str = "default", *, after: str | None = None, follow: bool = True
+    ) -> AsyncIterator[EventBatch]:
+        """As `Client.events`, for `async for`."""
+        while True:
+            batch = await self._run(self._accounts.events(namespace, after, follow))
+            if batch.cursor != after:
+                after = batch.cursor
+                yield batch
+            elif not follow:
+                return
+
+    async def _run(self, steps: Steps[T]) -> T:
+        transport = await self._loops.transport()
+        return await transport.run(steps)
 
     def _held(self, create: Callable[[], H]) -> AbstractAsyncContextManager[H]:
         # Wrong arguments raise here. Each entry into the block creates its own: two with one id would be one holder.

@@ -5,23 +5,28 @@ from __future__ import annotations
 import os
 import ssl
 import threading
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager
+from datetime import datetime
 from types import TracebackType
 from typing import TypeVar
 
-from ._check import Descriptors, OnUnavailable, Undecided, check, check_body, check_seconds, new_id
+from ._account_calls import AccountCalls, Keys, Query, period_query
+from ._check import Descriptors, OnUnavailable, Undecided, check, check_body, check_seconds, new_id, report
 from ._holding import Holding
 from ._http import Options
 from ._lock import Lock
 from ._nodes import Nodes
 from ._process import PerProcess
 from ._reservation import Reservation
+from ._steps import Steps
 from ._transport import SyncTransport
+from .accounts import Account, Adjusted, EventBatch, Period
 from .answers import Decision
 from .errors import QuorateError
 
 H = TypeVar("H", bound=Holding)
+T = TypeVar("T")
 
 
 class _Stopped(Exception):
@@ -70,6 +75,7 @@ class Client:
         self._nodes = Nodes(urls)
         self._undecided = Undecided(on_unavailable)
         self._timeout = check_seconds("timeout", timeout)
+        self._accounts = AccountCalls(self._nodes, self._timeout)
         options = Options.of(self._nodes, token, verify, ca)
         self._transport = PerProcess(lambda: SyncTransport(options))
 
@@ -78,6 +84,7 @@ class Client:
         descriptors: Descriptors,
         *,
         hits: int = 1,
+        costs: Mapping[str, int] | None = None,
         domain: str = "default",
         partial: bool = False,
         id: str | None = None,
@@ -90,6 +97,8 @@ class Client:
         Args:
             descriptors: a client id; or keys with values, such as `{"tenant": "acme"}`; or a list of these.
             hits: what the request costs. 0 only reads the quota, and a negative number gives back what was used.
+            costs: what limits with a unit charge instead of the hits, such as `{"tokens": 4000}`. A limit whose unit is
+                not named charges nothing, and denies the request when nothing is left.
             domain: the domain of the policies.
             partial: charge as many hits as are left. `granted` in the answer is their number.
             id: at most 64 bytes. Requests with the same id within a minute are charged once.
@@ -100,14 +109,15 @@ class Client:
         """
         if exactly_once and id is None:
             id = new_id()
-        body = check_body(descriptors, hits, domain, partial, id, limit)
-        return self._transport.get().run(check(self._nodes, self._undecided, body, on_unavailable, self._timeout))
+        body = check_body(descriptors, hits, domain, partial, id, limit, costs)
+        return self._run(check(self._nodes, self._undecided, body, on_unavailable, self._timeout))
 
     def reserve(
         self,
         descriptors: Descriptors,
         hits: int = 1,
         *,
+        costs: Mapping[str, int] | None = None,
         ttl: float = 60.0,
         domain: str = "default",
         partial: bool = False,
@@ -123,6 +133,7 @@ class Client:
         Args:
             descriptors: as for `check`.
             hits: the most that the work may cost. In the end, only what `Reservation.used` has counted is charged.
+            costs: the same for limits with a unit. With costs, the hits stay as reserved unless the block counts hits.
             ttl: seconds after which all hits count as used if this process vanishes. The block may take longer.
             domain: the domain of the policies.
             partial: reserve as many hits as are left. `granted` is their number.
@@ -131,7 +142,7 @@ class Client:
             wait: how many seconds to wait if the reservation would be denied, at most 60.
             on_unavailable: replaces the choice of the client. With `allow`, the work is not counted.
         """
-        body = check_body(descriptors, hits, domain, partial, None, limit)
+        body = check_body(descriptors, hits, domain, partial, None, limit, costs)
         return self._held(
             lambda: Reservation(self._nodes, self._undecided, body, ttl, slots, wait, on_unavailable, self._timeout)
         )
@@ -162,6 +173,112 @@ class Client:
             lock_delay: seconds for which nobody gets the lock after this process vanishes.
         """
         return self._held(lambda: Lock(self._nodes, self._timeout, name, ttl, wait, permits, owner, domain, lock_delay))
+
+    def report(
+        self,
+        descriptors: Descriptors,
+        *,
+        costs: Mapping[str, int] | None = None,
+        hits: int = 0,
+        domain: str = "default",
+        id: str | None = None,
+        limit: tuple[int, float] | None = None,
+    ) -> Decision:
+        """Charges what was already spent to every limit, whatever is left of it.
+
+        The report is repeated until `timeout`, and counts once. Then it raises `Unavailable`, whatever `on_unavailable`
+        says.
+
+        Args:
+            descriptors: as for `check`.
+            costs: what limits with a unit charge, such as `{"tokens": 4000}`.
+            hits: what limits without a unit charge.
+            domain: the domain of the policies.
+            id: at most 64 bytes. Give one to send the report again yourself: within a minute it is charged once.
+            limit: as for `check`.
+        """
+        body = check_body(descriptors, hits, domain, False, id, limit, costs)
+        return self._run(report(self._nodes, body, self._timeout))
+
+    def account(self, policy: str, client: Keys) -> Account:
+        """Reads the account of one client.
+
+        The admin port serves accounts and events. The data port does if it requires tokens, and with `UI=true` it only
+        reads them. These methods raise `Unavailable` whatever `on_unavailable` says.
+
+        Args:
+            policy: `namespace/name`, or a name in the namespace `default`.
+            client: a client id, or the policy's `countBy` keys with their values, such as `{"team": "search"}`.
+        """
+        return self._run(self._accounts.account(policy, client))
+
+    def periods(
+        self,
+        policy: str,
+        *,
+        client: Keys | None = None,
+        name: str | None = None,
+        ended_after: datetime | None = None,
+        ended_by: datetime | None = None,
+        page_size: int = 1000,
+    ) -> Iterator[Period]:
+        """Yields the open periods, in no particular order. Each account that exists throughout is listed once.
+
+        Args:
+            policy: as for `account`.
+            client: only the clients with these values. It need not be all of the policy's keys.
+            name: only the limit with this name.
+            ended_after: the periods that ended after this time, instead of the open ones. It needs a time zone.
+            ended_by: the same for those that ended at this time or before.
+            page_size: how many periods one request reads, at most 1000.
+        """
+        query: Query | None = period_query(client, name, ended_after, ended_by, page_size)
+        while query is not None:
+            periods, query = self._run(self._accounts.page(policy, query))
+            yield from periods
+
+    def adjust(
+        self, policy: str, client: Keys, name: str, *, id: str, grant: int | None = None, used: int | None = None
+    ) -> Adjusted:
+        """Corrects an account, and creates it if necessary. Give either `grant` or `used`.
+
+        Args:
+            policy: as for `account`.
+            client: as for `account`. It may have further keys, which choose an override.
+            name: the name of a `CalendarWindow` or `Balance` limit.
+            id: at most 64 bytes. It counts once for 35 days, so use that of the payment, and repeat the call after
+                `Unavailable`. The same id with other arguments raises `RequestRejected` with status 409.
+            grant: adds to the limit, and may be negative. On a calendar limit it ends with the period.
+            used: sets what is used in the open period.
+        """
+        return self._run(self._accounts.adjust(policy, client, name, id, grant, used))
+
+    def delete_account(self, policy: str, client: Keys) -> bool:
+        """Deletes the account of one client with all its periods, and returns whether it had one."""
+        return self._run(self._accounts.delete(policy, client))
+
+    def events(
+        self, namespace: str = "default", *, after: str | None = None, follow: bool = True
+    ) -> Iterator[EventBatch]:
+        """Yields the events of a namespace's policies in batches, the oldest first.
+
+        Raises `MissedEvents` if some after the cursor may be missing, and `Unavailable` if no node answers.
+
+        Args:
+            namespace: the namespace of the policies.
+            after: the cursor of the last batch that was handled. None begins with the oldest event.
+            follow: wait for new events without end. Otherwise stop after the newest.
+        """
+        while True:
+            batch = self._run(self._accounts.events(namespace, after, follow))
+            if batch.cursor != after:
+                after = batch.cursor
+                yield batch
+            elif not follow:
+                return
+
+    def _run(self, steps: Steps[T]) -> T:
+        return self._transport.get().run(steps)
 
     def _held(self, create: Callable[[], H]) -> AbstractContextManager[H]:
         # Wrong arguments raise here. Each entry into the block creates its own: two with one id would be one holder.

@@ -34,6 +34,16 @@ class RequestRejected(QuorateError):
         """The HTTP status, such as 400 for an invalid field, or 401 and 403 for a token."""
 
 
+class MissedEvents(RequestRejected):
+    """Events after the cursor may be missing: it is too old, from before a restore, or from another namespace."""
+
+    def __init__(self, oldest: str) -> None:
+        reason = f"events after this cursor may be missing; read the accounts to catch up, and continue after {oldest}"
+        super().__init__(410, reason)
+        self.oldest = oldest
+        """The cursor before the oldest event that the nodes still have."""
+
+
 def _what_is_left(decision: Decision) -> str:
     """Names the limit that denied a request. It may have several states, one for each descriptor that it matched."""
     states = [limit for limit in decision.limits if f"{limit.policy}/{limit.name}" == decision.denied_by]

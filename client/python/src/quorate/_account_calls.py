@@ -1,0 +1,179 @@
+"""Requests about accounts and events, and the parsing of their answers. None of them fails open."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from datetime import datetime, timezone
+from typing import Any
+from urllib.parse import quote, urlencode
+
+from ._counts import whole
+from ._nodes import Nodes
+from ._steps import Reply, Request, Steps, call, duration, insist, turn
+from .accounts import Account, Adjusted, Adjustment, Event, EventBatch, Period
+from .answers import not_from_a_node, read, read_date
+from .errors import MissedEvents, Unavailable
+
+Keys = str | Mapping[str, str]
+"""Whose account it is: a client id, or the policy's `countBy` keys with their values."""
+Query = dict[str, str]
+
+EVENT_WAIT = 30.0
+"""Seconds for which a node waits for an event."""
+THRESHOLD_REACHED = "dev.quorate.threshold.reached"
+
+
+def period_query(
+    client: Keys | None, name: str | None, ended_after: datetime | None, ended_by: datetime | None, page_size: int
+) -> Query:
+    """Returns the parameters of the first page of a list."""
+    query = {"limit": str(whole(page_size)), **({} if client is None else _key_query(client))}
+    if name is not None:
+        query["name"] = name
+    if ended_after is not None:
+        query["endedAfter"] = _time("ended_after", ended_after)
+    if ended_by is not None:
+        query["endedBy"] = _time("ended_by", ended_by)
+    return query
+
+
+class AccountCalls:
+    """The steps that both clients take."""
+
+    def __init__(self, nodes: Nodes, timeout: float) -> None:
+        self._nodes = nodes
+        self._timeout = timeout
+
+    def account(self, policy: str, client: Keys) -> Steps[Account]:
+        """Reads the open periods and the adjustments of one client."""
+        reply = yield from self._insist(Request("GET", f"{_path(policy)}?{urlencode(_key_query(client))}"))
+        with _body(reply) as body:
+            periods = {period.name: period for period in map(_period, body["periods"])}
+            if "adjustments" in body:
+                return Account(periods=periods, adjustments=tuple(map(_adjustment, body["adjustments"])))
+        raise ValueError(f"client: {client!r} does not name one client; give each countBy key of the policy")
+
+    def page(self, policy: str, query: Query) -> Steps[tuple[list[Period], Query | None]]:
+        """Returns a page, and the parameters of the next one unless it is the last."""
+        reply = yield from self._insist(Request("GET", f"{_path(policy)}?{urlencode(query)}"))
+        with _body(reply) as body:
+            following = None if body["next"] is None else {**query, "after": body["next"]}
+            return list(map(_period, body["periods"])), following
+
+    def adjust(
+        self, policy: str, client: Keys, name: str, id: str, grant: int | None, used: int | None
+    ) -> Steps[Adjusted]:
+        """Corrects an account, once for each id."""
+        if (grant is None) == (used is None):
+            raise ValueError("grant, used: give exactly one of them")
+        change = {"grant": whole(grant)} if used is None else {"used": whole(used)}
+        adjustment = {"id": id, "client": _keys(client), "name": name, **change}
+        reply = yield from self._insist(Request("POST", f"{_path(policy)}:adjust", adjustment))
+        with _body(reply) as body:
+            return Adjusted(period=_period(body) if "name" in body else None, is_repeated=body["repeated"] is True)
+
+    def delete(self, policy: str, client: Keys) -> Steps[bool]:
+        """Deletes an account. It is not repeated, because the client may have a new one by then."""
+        request = Request("DELETE", f"{_path(policy)}?{urlencode(_key_query(client))}", is_repeatable=False)
+        left = yield from turn("ask", self._timeout)
+        reply = yield from call(self._nodes, request, left)
+        with _body(reply) as body:
+            return body["deleted"] is True
+
+    def events(self, namespace: str, after: str | None, follow: bool) -> Steps[EventBatch]:
+        """Reads the next events, and with `follow` waits for them."""
+        path = f"/v1/events/{quote(namespace, safe='')}?{urlencode({'after': after or ''})}"
+        reply = (yield from self._wait(path)) if follow else None
+        if reply is None:
+            reply = yield from self._insist(Request("GET", path))
+        with _body(reply, 410) as body:
+            if reply.status == 410:
+                raise MissedEvents(str(body["next"]))
+            # A type of newer nodes must not stop the reader.
+            events = tuple(_event(event) for event in body["events"] if event["type"] == THRESHOLD_REACHED)
+            return EventBatch(events=events, cursor=str(body["next"]))
+
+    def _wait(self, path: str) -> Steps[Reply | None]:
+        request = Request("GET", f"{path}&wait={duration(EVENT_WAIT)}")
+        try:
+            left = yield from turn("ask", self._timeout)
+            return (yield from call(self._nodes, request, left, EVENT_WAIT))
+        except Unavailable:
+            # If a node fails during the wait, the timeout passes while the next one waits. That is no outage.
+            return None
+
+    def _insist(self, request: Request) -> Steps[Reply]:
+        return insist(self._nodes, request, self._timeout, "ask")
+
+
+def _path(policy: str) -> str:
+    namespace, name = policy.split("/", 1) if "/" in policy else ("default", policy)
+    return f"/v1/accounts/{quote(namespace, safe='')}/{quote(name, safe='')}"
+
+
+def _keys(client: Keys) -> dict[str, str]:
+    keys = {"client_id": client} if isinstance(client, str) else client
+    # A query would take any value as text, and so name another client.
+    if not isinstance(keys, Mapping) or not all(isinstance(value, str) for value in keys.values()):
+        raise TypeError(f"client: {client!r} does not name a client; use strings, such as {{'team': str(team_id)}}")
+    return dict(keys)
+
+
+def _key_query(client: Keys) -> Query:
+    return {f"key.{key}": value for key, value in _keys(client).items()}
+
+
+def _time(name: str, time: datetime) -> str:
+    if not isinstance(time, datetime) or time.utcoffset() is None:
+        raise ValueError(f"{name}: {time!r} is not a datetime with a time zone; give one with tzinfo=timezone.utc")
+    # Periods end at whole seconds, so rounding down selects the same ones.
+    return time.astimezone(timezone.utc).isoformat(timespec="seconds")
+
+
+@contextmanager
+def _body(reply: Reply, *other_statuses: int) -> Iterator[dict[str, Any]]:
+    """Raises `Unavailable` if the block finds that the body does not have the form of the API."""
+    body = read(reply, 200, *other_statuses)
+    try:
+        yield body
+    except (KeyError, TypeError, ValueError):
+        raise not_from_a_node(reply) from None
+
+
+def _period(body: Mapping[str, Any]) -> Period:
+    return Period(
+        client=dict(body["client"]),
+        name=str(body["name"]),
+        unit=body["unit"],
+        start=read_date(body["start"]),
+        end=None if body["end"] is None else read_date(body["end"]),
+        limit=int(body["limit"]),
+        granted=int(body["granted"]),
+        used=int(body["used"]),
+        reserved=int(body["reserved"]),
+        overage=int(body["overage"]),
+        is_final=body["final"] is True,
+    )
+
+
+def _adjustment(body: Mapping[str, Any]) -> Adjustment:
+    return Adjustment(
+        id=str(body["id"]),
+        name=str(body["name"]),
+        grant=body.get("grant"),
+        used=body.get("used"),
+        time=read_date(body["time"]),
+        by=str(body["by"]),
+    )
+
+
+def _event(body: Mapping[str, Any]) -> Event:
+    data = body["data"]
+    return Event(
+        id=str(body["id"]),
+        time=read_date(body["time"]),
+        policy=str(data["policy"]),
+        threshold=int(data["threshold"]),
+        period=_period(data),
+    )

@@ -1,0 +1,98 @@
+"""What the nodes answer about accounts and their events."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from datetime import datetime
+
+
+@dataclass(frozen=True, kw_only=True)
+class Period:
+    """What one client has used of one limit in one period."""
+
+    client: Mapping[str, str] = field(hash=False)
+    """The policy's `countBy` keys with their values."""
+    name: str
+    """The name of the limit."""
+    unit: str | None
+    """What its numbers count. None for hits."""
+    start: datetime
+    """In UTC. For a `Balance`, when the account was created."""
+    end: datetime | None
+    """None for a `Balance`."""
+    limit: int
+    """Without the grants."""
+    granted: int
+    used: int
+    """What is settled."""
+    reserved: int
+    """What reservations have that can still be settled."""
+    overage: int
+    """What is used beyond `limit + granted`."""
+    is_final: bool
+    """It has ended and nothing of it can be settled, so it can be invoiced."""
+
+    @property
+    def remaining(self) -> int:
+        """`limit + granted - used - reserved`. Negative if the client is overdrawn."""
+        return self.limit + self.granted - self.used - self.reserved
+
+
+@dataclass(frozen=True, kw_only=True)
+class Adjustment:
+    """An adjustment that has taken effect. It has either `grant` or `used`."""
+
+    id: str
+    name: str
+    """The name of the limit."""
+    grant: int | None
+    used: int | None
+    time: datetime
+    by: str
+    """The name of its sender's token or certificate."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Account:
+    """The current state of one client. Both fields are empty if it was never charged or adjusted."""
+
+    periods: Mapping[str, Period] = field(hash=False)
+    """The open period of each `CalendarWindow` and `Balance` limit, by the name of the limit."""
+    adjustments: tuple[Adjustment, ...]
+    """At most 100, the newest first."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Adjusted:
+    """The result of `adjust`."""
+
+    period: Period | None
+    """The open period now. None only for a repetition whose account was deleted since."""
+    is_repeated: bool
+    """The id had already counted. That may have been in this call, if an answer was lost."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Event:
+    """A client has reached a threshold of its account."""
+
+    id: str
+    """The same each time the event is read, so it identifies one that was already handled."""
+    time: datetime
+    policy: str
+    """Namespace and name of the policy."""
+    threshold: int
+    """A percentage."""
+    period: Period
+    """Its state at that time."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class EventBatch:
+    """The events that one request has read."""
+
+    events: tuple[Event, ...]
+    """The oldest first. Empty if only the cursor has changed."""
+    cursor: str
+    """Save it when you have handled the events, and give it as `after` when your program restarts."""

@@ -1,0 +1,134 @@
+"""Costs in checks, reservations and reports."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from dataclasses import astuple
+from decimal import Decimal
+from typing import Any
+
+import pytest
+
+from quorate import AsyncClient, Client, Limit, Settled, Unavailable
+
+from .cluster import Cluster
+from .fake_node import FakeNode
+from .waiting import eventually
+
+
+def used(client: Client, team: str) -> tuple[int | None, ...]:
+    """The requests, tokens and dollars that are charged or reserved."""
+    requests, tokens, usd = client.check({"team": team}, domain="llm", hits=0).limits
+    return 10 - requests.remaining, tokens.used, usd.used
+
+
+def hang_up(connection: socket.socket) -> None:
+    connection.shutdown(socket.SHUT_RDWR)
+
+
+def test_check_charges_each_unit_and_names_those_without_a_limit(spender: Client, name: str) -> None:
+    costs: Any = {"tokens": 1500.0, "usd": Decimal(98), "tokns": 1}
+    decision = spender.check({"team": name}, domain="llm", costs=costs)
+    assert (decision.admitted, decision.unused_costs) == (True, ("tokns",))
+    limits = [(limit.unit, limit.used, limit.is_soft) for limit in decision.limits]
+    assert limits == [(None, None, False), ("tokens", 1500, True), ("usd", 98, False)]
+    assert (decision.remaining, decision.remaining_in("usd"), decision.remaining_in("tokens")) == (9, 2, None)
+    denied = spender.check({"team": name}, domain="llm", costs={"usd": 3})
+    assert (denied.denied_by, denied.retry_after) == ("default/plan/credit", None)
+
+
+def test_limit_equals_one_without_the_new_fields_until_it_is_skipped(spender: Client, name: str) -> None:
+    (limit,) = spender.check(name, domain="calls").limits
+    assert limit == Limit("default/calls", "yearly", 10, 9, limit.reset_seconds, limit.reset_at)
+    (limit,) = spender.check(name, domain="calls", hits=-1).limits
+    assert (limit.used, limit.is_skipped) == (1, True)
+
+
+def test_reservation_charges_the_counted_costs_and_keeps_its_hit(spender: Client, name: str) -> None:
+    with spender.reserve({"team": name}, domain="llm", costs={"tokens": 400}) as budget:
+        budget.used(9, "tokens")
+        budget.used_in_total(100, "tokens")
+        budget.used(50, "tokens")
+        budget.used(130, "usd")
+        budget.used(1, "eur")
+        assert (budget.total, budget.total_in("tokens")) == (0, 150)
+    assert budget.settled is not None
+    assert astuple(budget.settled) == (1, 0, 0)
+    assert budget.settled_costs == {"tokens": Settled(150, 250, 0), "usd": Settled(130, 0, 30)}
+    assert (budget.unused_costs, used(spender, name)) == (("eur",), (1, 150, 130))
+
+
+@pytest.mark.parametrize(("reserved", "counted"), [(5, 2), (5, 0), (0, 0)])
+def test_counted_hits_are_charged_and_an_uncounted_unit_is_refunded(
+    spender: Client, name: str, reserved: int, counted: int
+) -> None:
+    with spender.reserve({"team": name}, reserved, domain="llm", costs={"tokens": 400, "usd": 40}) as budget:
+        assert used(spender, name) == (reserved, 400, 40)
+        budget.used(counted)
+        budget.used(7, "usd")
+    assert used(spender, name) == (counted, 0, 7)
+
+
+@pytest.mark.parametrize(
+    ("cost", "unit", "message"),
+    [
+        (0.5, "usd", "usd: 0.5 is not a whole number"),
+        (-1, "usd", "usd: -1 is negative"),
+        (10**15, "usd", "usd: a total of 1000000000000003 cannot be settled"),
+        (1, "", "use a name of 1 to 63 bytes"),
+        (1, "ninth", "count at most 8 units"),
+    ],
+)
+def test_cost_that_cannot_be_settled_raises_at_once_and_the_rest_is_charged(
+    spender: Client, name: str, cost: float, unit: str, message: str
+) -> None:
+    with spender.reserve({"team": name}, domain="llm", costs=dict.fromkeys(["usd", *"abcdefg"], 40)) as budget:
+        budget.used(3, "usd")
+        with pytest.raises(ValueError, match=message):
+            budget.used(cost, unit)
+    assert used(spender, name) == (1, 0, 3)
+
+
+def test_task_cancelled_while_it_reserves_gives_back_hits_and_costs(
+    billing: Cluster, spender: Client, name: str
+) -> None:
+    async def reserve(client: AsyncClient) -> None:
+        async with client.reserve({"team": name}, domain="llm", costs={"usd": 40}):
+            pytest.fail("this block must not run")
+
+    async def main() -> None:
+        async with AsyncClient(billing.urls, timeout=30) as client:
+            billing.freeze(0)
+            try:
+                task = asyncio.create_task(reserve(client))
+                await asyncio.wait([task], timeout=0.2)
+            finally:
+                billing.thaw(0)
+            # This blocks the loop, so the task cannot read the answer before it is cancelled.
+            eventually(lambda: used(spender, name) == (1, 0, 40))
+            task.cancel()
+            with pytest.raises(asyncio.CancelledError):
+                await task
+
+    asyncio.run(main())
+    assert used(spender, name) == (0, 0, 0)
+
+
+def test_report_is_charged_beyond_the_limit_and_once_for_an_id(spender: Client, name: str) -> None:
+    for id in (None, None, name, name):
+        assert spender.report({"team": name}, domain="llm", costs={"usd": 60}, id=id)
+    assert used(spender, name) == (0, 0, 180)
+    assert not spender.check({"team": name}, domain="llm")
+
+
+def test_report_is_repeated_with_one_id_and_never_fails_open(monkeypatch: pytest.MonkeyPatch) -> None:
+    ids = iter(["only"])
+    monkeypatch.setattr("quorate._check.new_id", lambda: next(ids))
+    with FakeNode(hang_up) as node, Client(node.url, timeout=2, on_unavailable="allow") as client:
+        assert client.check("a", hits=0, costs={"usd": 1}).is_unavailable
+        assert node.requests == 1, "a check with a cost and no id is not repeated"
+        with pytest.raises(Unavailable):
+            client.report("a", costs={"usd": 1})
+        assert node.requests > 2
+    assert list(ids) == [], "the report has an id"

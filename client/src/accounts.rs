@@ -1,0 +1,242 @@
+//! Reads and corrects the accounts of a policy.
+
+use std::collections::BTreeMap;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use chrono::{DateTime, SecondsFormat};
+use http::Method;
+use serde::{Deserialize, Serialize};
+
+use crate::lock::encoded;
+use crate::{Call, Client, Error, Period};
+
+/// The end of the year 9999, the last time in RFC 3339.
+const SECONDS_MAX: u64 = 253_402_300_799;
+
+/// The accounts of one policy; see [`Client::accounts`]. A client is named by the policy's `countBy` keys with their
+/// values, such as `[("team", "search")]`.
+///
+/// The admin port serves all methods. The data port serves them if it requires tokens, and with `UI=true` those that
+/// read. Each returns [`Error::Unavailable`] whatever [`OnUnavailable`](crate::OnUnavailable) says, and
+/// [`Error::Refused`] with status 404 if the port does not serve it or the policy has no accounts.
+#[derive(Clone, Debug)]
+pub struct Accounts {
+    client: Client,
+    path: String,
+}
+
+/// The current state of one client. Both lists are empty if it was never charged or adjusted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Account {
+    /// The open period of each `CalendarWindow` and `Balance` limit.
+    pub periods: Vec<Period>,
+    /// At most 100, the newest first.
+    pub adjustments: Vec<Adjustment>,
+}
+
+impl Account {
+    /// The open period of the limit with this name.
+    pub fn period(&self, name: &str) -> Option<&Period> {
+        self.periods.iter().find(|period| period.name == name)
+    }
+}
+
+/// How to correct an account.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub enum Change {
+    /// Adds to the limit, or takes from it. On a calendar limit, a grant ends with the period.
+    Grant(i64),
+    /// Sets what is used in the open period.
+    Used(u64),
+}
+
+/// An adjustment that has taken effect.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[non_exhaustive]
+pub struct Adjustment {
+    /// The id that its sender chose.
+    pub id: String,
+    /// The name of the limit.
+    pub name: String,
+    /// What it did.
+    #[serde(flatten)]
+    pub change: Change,
+    /// By the date of the cluster.
+    #[serde(deserialize_with = "crate::period::time")]
+    pub time: SystemTime,
+    /// The name of its sender's token or certificate.
+    pub by: String,
+}
+
+/// The result of [`Accounts::adjust`].
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[non_exhaustive]
+pub struct Adjusted {
+    /// The open period now. `None` only for a repetition whose account was deleted since.
+    #[serde(flatten)]
+    pub period: Option<Period>,
+    /// Whether the id had already counted. That may have been in this call, if an answer was lost.
+    #[serde(rename = "repeated")]
+    pub is_repeated: bool,
+}
+
+#[derive(Deserialize)]
+struct Page {
+    periods: Vec<Period>,
+    next: Option<String>,
+    /// Only if the request names one client.
+    adjustments: Option<Vec<Adjustment>>,
+}
+
+type Query = BTreeMap<String, String>;
+
+impl Accounts {
+    pub(crate) fn new(client: Client, policy: &str) -> Self {
+        let (namespace, name) = policy.split_once('/').unwrap_or(("default", policy));
+        Self { client, path: format!("/v1/accounts/{}/{}", encoded(namespace), encoded(name)) }
+    }
+
+    /// Reads the account of one client.
+    ///
+    /// # Errors
+    /// See [`Accounts`]. [`Error::Invalid`] if one of the policy's keys is missing.
+    pub async fn get<K: Into<String>, V: Into<String>>(
+        &self,
+        client: impl IntoIterator<Item = (K, V)>,
+    ) -> Result<Account, Error> {
+        let Page { periods, adjustments, .. } = self.page(&keys(client)).await?;
+        let several = || Error::Invalid("these keys do not name one client; give each countBy key".to_owned());
+        Ok(Account { periods, adjustments: adjustments.ok_or_else(several)? })
+    }
+
+    /// Lists the open periods of all clients. The methods of [`Periods`] select others.
+    pub fn periods(&self) -> Periods {
+        Periods { accounts: self.clone(), query: Query::new(), page: Vec::new().into_iter(), is_last: false }
+    }
+
+    /// Corrects the limit `name` of a client, and creates its account if necessary. `client` may have further keys,
+    /// which choose an override.
+    ///
+    /// An `id` has at most 64 bytes and counts once for 35 days, so use that of the payment or ticket, and repeat the
+    /// call after [`Error::Unavailable`].
+    ///
+    /// # Errors
+    /// See [`Accounts`]. The status is 409 if the id was used for another adjustment, and 507 if the policy has no
+    /// memory left for it.
+    pub async fn adjust<K: Into<String>, V: Into<String>>(
+        &self,
+        id: &str,
+        client: impl IntoIterator<Item = (K, V)>,
+        name: &str,
+        change: Change,
+    ) -> Result<Adjusted, Error> {
+        #[derive(Serialize)]
+        struct Body<'a> {
+            id: &'a str,
+            client: BTreeMap<String, String>,
+            name: &'a str,
+            #[serde(flatten)]
+            change: Change,
+        }
+        let client = client.into_iter().map(|(key, value)| (key.into(), value.into())).collect();
+        let call = Call::new(Method::POST, format!("{}:adjust", self.path)).json(&Body { id, client, name, change })?;
+        self.client.call(&call.repeatable(true)).await?.parse_ok()
+    }
+
+    /// Deletes the account of one client with all its periods, and returns whether it had one. It is not repeated after
+    /// a lost answer, because the client may have a new account by then.
+    ///
+    /// # Errors
+    /// See [`Accounts`].
+    pub async fn delete<K: Into<String>, V: Into<String>>(
+        &self,
+        client: impl IntoIterator<Item = (K, V)>,
+    ) -> Result<bool, Error> {
+        #[derive(Deserialize)]
+        struct Body {
+            deleted: bool,
+        }
+        let answer = self.client.call(&Call::new(Method::DELETE, self.path_with(&keys(client)))).await?;
+        Ok(answer.parse_ok::<Body>()?.deleted)
+    }
+
+    async fn page(&self, query: &Query) -> Result<Page, Error> {
+        self.client.call(&Call::new(Method::GET, self.path_with(query)).repeatable(true)).await?.parse_ok()
+    }
+
+    fn path_with(&self, query: &Query) -> String {
+        let parameters: Vec<_> = query.iter().map(|(key, value)| [encoded(key), encoded(value)].join("=")).collect();
+        format!("{}?{}", self.path, parameters.join("&"))
+    }
+}
+
+fn keys<K: Into<String>, V: Into<String>>(client: impl IntoIterator<Item = (K, V)>) -> Query {
+    client.into_iter().map(|(key, value)| (format!("key.{}", key.into()), value.into())).collect()
+}
+
+/// A list of periods in no particular order, which is read page by page. Choose the periods before the first call of
+/// [`next`](Self::next).
+#[derive(Debug)]
+#[must_use = "it is read by `next`"]
+pub struct Periods {
+    accounts: Accounts,
+    /// Of the next page.
+    query: Query,
+    page: std::vec::IntoIter<Period>,
+    is_last: bool,
+}
+
+impl Periods {
+    /// Lists the periods that ended after this time, instead of the open ones.
+    pub fn ended_after(self, time: SystemTime) -> Self {
+        self.with("endedAfter", rfc_3339(time))
+    }
+
+    /// Lists the periods that ended at this time or before, instead of the open ones.
+    pub fn ended_by(self, time: SystemTime) -> Self {
+        self.with("endedBy", rfc_3339(time))
+    }
+
+    /// Only those of the clients with these values. It need not be all of the policy's keys.
+    pub fn of<K: Into<String>, V: Into<String>>(mut self, client: impl IntoIterator<Item = (K, V)>) -> Self {
+        self.query.extend(keys(client));
+        self
+    }
+
+    /// Only those of the limit with this name.
+    pub fn name(self, name: impl Into<String>) -> Self {
+        self.with("name", name.into())
+    }
+
+    /// How many periods one request reads: 1 to 1,000, which is the default.
+    pub fn page_size(self, periods: usize) -> Self {
+        self.with("limit", periods.to_string())
+    }
+
+    /// The next period, or `None` after the last. Each account that exists throughout is listed exactly once.
+    ///
+    /// # Errors
+    /// See [`Accounts`]. After an error, or if the call is cancelled, the next call continues at the same place.
+    pub async fn next(&mut self) -> Result<Option<Period>, Error> {
+        while self.page.as_slice().is_empty() && !self.is_last {
+            let Page { periods, next, .. } = self.accounts.page(&self.query).await?;
+            (self.page, self.is_last) = (periods.into_iter(), next.is_none());
+            self.query.extend(next.map(|cursor| ("after".to_owned(), cursor)));
+        }
+        Ok(self.page.next())
+    }
+
+    fn with(mut self, parameter: &str, value: String) -> Self {
+        self.query.insert(parameter.to_owned(), value);
+        self
+    }
+}
+
+/// Periods end at whole seconds, so rounding down selects the same ones.
+fn rfc_3339(time: SystemTime) -> String {
+    let seconds = time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs().min(SECONDS_MAX);
+    DateTime::from_timestamp(seconds.cast_signed(), 0).unwrap_or_default().to_rfc3339_opts(SecondsFormat::Secs, true)
+}

@@ -1,0 +1,149 @@
+//! Follows the events of a namespace with a cursor.
+
+use std::time::{Duration, SystemTime};
+
+use http::{Method, StatusCode};
+use serde::Deserialize;
+
+use crate::check::duration;
+use crate::connection::Answer;
+use crate::lock::encoded;
+use crate::{Call, Client, Error, Period};
+
+const WAIT: Duration = Duration::from_secs(30);
+/// Nodes refuse a longer wait.
+const WAIT_MAX: Duration = Duration::from_mins(1);
+
+/// A reader of events; see [`Client::events`]. It needs a port that reads [`Accounts`](crate::Accounts).
+#[derive(Clone, Debug)]
+#[must_use = "it is read by `next`"]
+pub struct Events {
+    client: Client,
+    path: String,
+    /// Empty for the oldest event.
+    cursor: String,
+    wait: Duration,
+}
+
+/// The events that one request has read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct EventBatch {
+    /// The oldest first. Empty if none came during the wait.
+    pub events: Vec<Event>,
+    /// Save it when you have handled the events, and continue [after](Events::after) it when your program restarts.
+    pub cursor: String,
+}
+
+/// A client has reached a threshold of its account.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Event {
+    /// It is the same each time the event is read, so it identifies one that was already handled.
+    pub id: String,
+    /// By the date of the cluster.
+    pub time: SystemTime,
+    /// The policy, as `namespace/name`.
+    pub policy: String,
+    /// A percentage.
+    pub threshold: u16,
+    /// Its state at that time.
+    pub period: Period,
+}
+
+#[derive(Deserialize)]
+struct Page {
+    /// Absent with status 410.
+    #[serde(default)]
+    events: Vec<CloudEvent>,
+    next: String,
+}
+
+#[derive(Deserialize)]
+#[serde(tag = "type")]
+enum CloudEvent {
+    #[serde(rename = "dev.quorate.threshold.reached")]
+    ThresholdReached {
+        id: String,
+        #[serde(deserialize_with = "crate::period::time")]
+        time: SystemTime,
+        data: Box<Threshold>,
+    },
+    /// A type of newer nodes must not stop the reader.
+    #[serde(other)]
+    Unknown,
+}
+
+#[derive(Deserialize)]
+struct Threshold {
+    policy: String,
+    threshold: u16,
+    #[serde(flatten)]
+    period: Period,
+}
+
+impl CloudEvent {
+    fn known(self) -> Option<Event> {
+        let Self::ThresholdReached { id, time, data } = self else { return None };
+        let Threshold { policy, threshold, period } = *data;
+        Some(Event { id, time, policy, threshold, period })
+    }
+}
+
+impl Events {
+    pub(crate) fn new(client: Client, namespace: &str) -> Self {
+        Self { client, path: format!("/v1/events/{}", encoded(namespace)), cursor: String::new(), wait: WAIT }
+    }
+
+    /// Continues after the [cursor](EventBatch::cursor) of a batch. An empty one begins with the oldest event.
+    pub fn after(mut self, cursor: impl Into<String>) -> Self {
+        self.cursor = cursor.into();
+        self
+    }
+
+    /// How long [`next`](Self::next) waits for an event, in addition to the client's deadline. The default is 30 s, and
+    /// the maximum a minute.
+    pub fn wait(mut self, wait: Duration) -> Self {
+        self.wait = wait.min(WAIT_MAX);
+        self
+    }
+
+    /// Returns the next events as soon as there are any, or an empty batch when the wait is over. After an error, or if
+    /// the call is cancelled, the cursor is unchanged.
+    ///
+    /// # Errors
+    /// [`Error::MissedEvents`] until you continue [after](Self::after) its cursor, [`Error::Refused`] and
+    /// [`Error::Unavailable`].
+    pub async fn next(&mut self) -> Result<EventBatch, Error> {
+        let answer = match self.read(self.wait).await {
+            // If a node fails during the wait, the deadline passes while the next one waits. That is no outage.
+            Err(Error::Unavailable { may_have_happened: true, .. }) if !self.wait.is_zero() => {
+                self.read(Duration::ZERO).await
+            }
+            answer => answer,
+        }?;
+        if answer.status == StatusCode::GONE {
+            return Err(Error::MissedEvents { oldest: answer.parse::<Page>()?.next });
+        }
+        let Page { events, next } = answer.parse_ok()?;
+        self.cursor.clone_from(&next);
+        Ok(EventBatch { events: events.into_iter().filter_map(CloudEvent::known).collect(), cursor: next })
+    }
+
+    async fn read(&self, wait: Duration) -> Result<Answer, Error> {
+        let path = format!("{}?after={}&wait={}", self.path, encoded(&self.cursor), duration(wait));
+        self.client.call(&Call::new(Method::GET, path).repeatable(true).waits(wait)).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn event_of_an_unknown_type_is_skipped() {
+        let page = r#"{"events": [{"type": "dev.quorate.later", "id": "1", "data": [2]}], "next": "a"}"#;
+        let Page { events, .. } = serde_json::from_str(page).unwrap();
+        assert_eq!(events.into_iter().map(CloudEvent::known).collect::<Vec<_>>(), [None]);
+    }
+}

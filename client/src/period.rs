@@ -1,0 +1,55 @@
+//! A period of an account, as lists, adjustments and events have it.
+
+use std::collections::BTreeMap;
+use std::time::SystemTime;
+
+use chrono::{DateTime, Utc};
+use serde::{Deserialize, Deserializer};
+
+/// What one client has used of one limit in one period.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[non_exhaustive]
+pub struct Period {
+    /// The policy's `countBy` keys with their values.
+    pub client: BTreeMap<String, String>,
+    /// The name of the limit in its policy.
+    pub name: String,
+    /// What its numbers count. `None` for hits.
+    pub unit: Option<String>,
+    /// For a `Balance`, when the account was created.
+    #[serde(deserialize_with = "time")]
+    pub start: SystemTime,
+    /// `None` for a `Balance`.
+    #[serde(deserialize_with = "optional_time")]
+    pub end: Option<SystemTime>,
+    /// Without the grants.
+    pub limit: u64,
+    /// The sum of the grants.
+    pub granted: i64,
+    /// What is settled.
+    pub used: u64,
+    /// What reservations have that can still be settled.
+    pub reserved: u64,
+    /// What is used beyond `limit + granted`.
+    pub overage: u64,
+    /// Whether it has ended and nothing of it can be settled, so that it can be invoiced.
+    #[serde(rename = "final")]
+    pub is_final: bool,
+}
+
+impl Period {
+    /// `limit + granted - used - reserved`. It is negative if the client is overdrawn.
+    pub fn remaining(&self) -> i64 {
+        let allowed = self.granted.saturating_add_unsigned(self.limit);
+        allowed.saturating_sub_unsigned(self.used).saturating_sub_unsigned(self.reserved)
+    }
+}
+
+/// Reads RFC 3339.
+pub(crate) fn time<'de, D: Deserializer<'de>>(deserializer: D) -> Result<SystemTime, D::Error> {
+    DateTime::<Utc>::deserialize(deserializer).map(SystemTime::from)
+}
+
+fn optional_time<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<SystemTime>, D::Error> {
+    Ok(Option::<DateTime<Utc>>::deserialize(deserializer)?.map(SystemTime::from))
+}

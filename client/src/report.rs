@@ -1,0 +1,53 @@
+//! Reports: what was spent before the limiter knew of it.
+
+use std::time::Duration;
+
+use crate::Check;
+
+/// What was already spent, and by whom; see [`Client::report`](crate::Client::report). Unlike a [`Check`], it begins
+/// with 0 hits.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Report(pub(crate) Check);
+
+impl Report {
+    /// As [`Check::client`].
+    pub fn client(id: impl Into<String>) -> Self {
+        Self::by([("client_id", id)])
+    }
+
+    /// As [`Check::by`].
+    pub fn by<K: Into<String>, V: Into<String>>(entries: impl IntoIterator<Item = (K, V)>) -> Self {
+        Self(Check::by(entries).hits(0))
+    }
+
+    /// Charges the same to something else too, at most 16 in total.
+    pub fn and_by<K: Into<String>, V: Into<String>>(self, entries: impl IntoIterator<Item = (K, V)>) -> Self {
+        Self(self.0.and_by(entries))
+    }
+
+    /// The domain of the policies that apply.
+    pub fn domain(self, domain: impl Into<String>) -> Self {
+        Self(self.0.domain(domain))
+    }
+
+    /// What limits without a unit charge, at most 1,000,000,000.
+    pub fn hits(self, hits: u64) -> Self {
+        Self(self.0.hits(hits.try_into().unwrap_or(i64::MAX)))
+    }
+
+    /// What limits with this unit charge: at most 10^15, in at most 8 units.
+    pub fn cost(self, unit: impl Into<String>, cost: u64) -> Self {
+        Self(self.0.cost(unit, cost))
+    }
+
+    /// Names this report, in at most 64 bytes. Of all reports with the same id within a minute, one is charged. It may
+    /// be the id of the check before it.
+    pub fn id(self, id: impl Into<String>) -> Self {
+        Self(self.0.id(id))
+    }
+
+    /// As [`Check::limit`].
+    pub fn limit(self, hits: u64, window: Duration) -> Self {
+        Self(self.0.limit(hits, window))
+    }
+}
