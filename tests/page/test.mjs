@@ -1,6 +1,6 @@
 // Tests the page at /ui in a real browser, with a cluster of three processes and 2,000 policies: with the keyboard only,
 // for accessibility (axe-core and the accessibility tree), in light and dark, on a phone, with a token, with odd names, and
-// while nodes are missing.
+// while nodes are missing. A node of its own has the accounts of 100,000 customers.
 
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
@@ -13,10 +13,11 @@ import { chromium } from "playwright-core";
 
 const HOST = "127.67.0.1";
 const POLICIES = 2000;
+const CUSTOMERS = 100_000;
 const url = (node) => `http://${HOST}:${21000 + node}`;
 const shots = process.env.SHOTS;
 
-let folder, browser, traffic;
+let folder, browser, traffic, minuteEnd;
 const nodes = [];
 
 function start(node, settings = {}) {
@@ -98,6 +99,7 @@ before(async () => {
   await post(1, "/v1/locks/thumbnails", { domain: "files", owner: "worker-2", ttl: "10m" });
   const hold = { descriptors: [[{ key: "client_id", value: "c5-acme" }]], hits: 3, ttl: "10m", owner: "batch-7" };
   await fetch(`${url(1)}/v1/holds`, { method: "POST", body: JSON.stringify(hold) });
+  await startBilling();
   await send(1, [check("s-acme", 90), check("u-acme", 40, "files")]);
   traffic = setInterval(sendWave, 200);
   const isRoot = process.getuid?.() === 0;
@@ -107,12 +109,12 @@ before(async () => {
 after(async () => {
   clearInterval(traffic);
   await browser?.close();
-  await Promise.all([1, 2, 3, 4, 5].map(stop));
+  await Promise.all([1, 2, 3, 4, 5, 6].map(stop));
   if (folder) await rm(folder, { recursive: true, force: true });
 });
 
 // Opens the page, and fails at its end if it has used anything but its node, or has logged an error.
-async function open(context, node, options = {}) {
+async function open(context, node, { fragment = "", ...options } = {}) {
   const page = await (await browser.newContext({ viewport: { width: 1100, height: 900 }, ...options })).newPage();
   const foreign = [], errors = [];
   page.on("request", (request) => {
@@ -123,14 +125,14 @@ async function open(context, node, options = {}) {
     await page.context().close();
     assert.deepEqual({ foreign, errors }, { foreign: [], errors: [] });
   });
-  const response = await page.goto(`${url(node)}/ui`);
+  const response = await page.goto(`${url(node)}/ui${fragment}`);
   assert.match(response.headers()["content-security-policy"], /default-src 'none'/);
   return page;
 }
 
 async function openLoaded(context, node, options) {
   const page = await open(context, node, options);
-  await page.locator("#locks tr").first().waitFor();
+  await page.locator("#locks tr").first().waitFor({ state: "attached" });
   return page;
 }
 
@@ -200,23 +202,79 @@ const clicked = (page, text) =>
 const tooWide = (page) => page.locator("html, .scroll, dialog").evaluateAll((boxes) =>
   boxes.filter((box) => box.scrollWidth > box.clientWidth).map((box) => box.getAttribute("aria-labelledby")));
 
-// Starts node 5 as a cluster of its own. Each of these policies admits one hit a day, unless it has other limits.
-async function startAlone(context, specs) {
+// Starts a node as a cluster of its own. Each of these policies admits one hit a day, unless it has other limits.
+async function startWith(node, specs, settings = {}) {
   const own = await mkdtemp(join(folder, "alone-"));
   const limits = [{ name: "day", algorithm: "FixedWindow", limit: 1, window: "24h" }];
   const documents = Object.entries(specs).map(([name, spec]) =>
     JSON.stringify({ apiVersion: "quorate.dev/v1alpha1", kind: "QuotaPolicy", metadata: { name }, spec: { limits, ...spec } }));
   await mkdir(join(own, "policies"));
   await writeFile(join(own, "policies", "all.yaml"), documents.join("\n---\n"));
-  start(5, { CLUSTERS: `${HOST}:23005`, DATA_DIR: join(own, "data"), POLICIES: join(own, "policies") });
-  context.after(() => stop(5));
-  for (const path of [`/v1/policies/default/${Object.keys(specs)[0]}`, "/v1/locks"]) {
-    await until(`${path} answers`, async () => (await fetch(`${url(5)}${path}`)).ok);
+  start(node, { CLUSTERS: `${HOST}:${23000 + node}`, DATA_DIR: join(own, "data"), POLICIES: join(own, "policies"), ...settings });
+}
+
+async function untilServing(node, name) {
+  for (const path of [`/v1/policies/default/${name}`, "/v1/locks"]) {
+    await until(`${path} answers`, async () => (await fetch(`${url(node)}${path}`)).ok);
   }
+}
+
+async function startAlone(context, specs) {
+  await startWith(5, specs);
+  context.after(() => stop(5));
+  await untilServing(5, Object.keys(specs)[0]);
 }
 
 const entries = (client) => Object.entries(client).map(([key, value]) => ({ key, value }));
 const use = (domain, client) => post(5, "/v1/check", { domain, descriptors: [entries(client)] });
+
+// No month ends during the test.
+const startsOn = new Date(Date.now() + 3_600_000).getUTCMonth() === new Date().getUTCMonth() ? 1 : 15;
+const monthly = { name: "monthly", algorithm: "CalendarWindow", period: "Month", startsOn, limit: 5_000_000, unit: "tokens" };
+const credit = { name: "credit", algorithm: "Balance", limit: 0, unit: "usd-micro" };
+const ofTeams = (domain, limits, more) => ({ domain, countBy: ["team"], limits, accounts: {}, ...more });
+const spending = (domain, team, costs) => ({ domain, descriptors: [entries({ team })], costs });
+
+async function adjust(node, name, team, change) {
+  const body = JSON.stringify({ client: { team }, ...change });
+  const response = await fetch(`http://${HOST}:${21100 + node}/v1/accounts/default/${name}:adjust`, { method: "POST", body });
+  assert.ok(response.ok, await response.text());
+}
+
+// Starts node 6 before all tests, so that a period has ended by the time that one needs it.
+async function startBilling() {
+  await startWith(6, {
+    llm: ofTeams("llm", [{ ...monthly, soft: true }], { accounts: { thresholds: [80, 100], keepPeriods: 3 } }),
+    prepaid: ofTeams("prepaid", [{ name: "minute", algorithm: "CalendarWindow", period: "Minute", limit: 1000, unit: "tokens" }, credit],
+      { accounts: { keepPeriods: 13 } }),
+  });
+  await untilServing(6, "prepaid");
+  await until("the node has a date", () => post(6, "/v1/explain", spending("llm", "any", {})));
+  await adjust(6, "prepaid", "search", { id: "pay-81", name: "credit", grant: 5_000_000 });
+  await post(6, "/v1/report", spending("prepaid", "search", { tokens: 1200, "usd-micro": 1_300_000 }));
+  await adjust(6, "prepaid", "open", { id: "pay-82", name: "credit", grant: 1 });
+  const { limits } = await post(6, "/v1/holds", { ...spending("prepaid", "open", { tokens: 300 }), ttl: "30m" });
+  minuteEnd = limits[0].resetAt;
+}
+
+// The texts of a table's cells, each on one line.
+const table = (page, id) => page.locator(`#${id} tr`).evaluateAll((rows) =>
+  rows.map((row) => [...row.cells].map((cell) => cell.innerText.replace(/\s+/g, " ").trim())));
+
+// Does something that reads the customers, and returns their table.
+async function listed(page, read) {
+  await Promise.all([page.waitForRequest("**/v1/accounts/**"), read()]);
+  await page.locator("#customers-time").getByText(/Read at|failed/).waitFor({ timeout: 60_000 });
+  return table(page, "customers");
+}
+
+const searched = (page, text) => listed(page, async () => {
+  await page.getByRole("searchbox", { name: "Customer" }).fill(text);
+  await page.keyboard.press("Enter");
+});
+
+const customersAreRead = (page) => page.locator("#customers-time").getByText("Read at").waitFor({ timeout: 60_000 });
+const customerIsRead = (page) => page.locator("#customer-time").getByText("Read at").waitFor();
 
 test("a client is looked up with the keyboard only", async (context) => {
   const page = await openLoaded(context, 2);
@@ -239,6 +297,7 @@ test("members, the most used policies, clients, locks and reservations are shown
   assert.deepEqual((await row("locks", "nightly-report")).slice(1, 3), ["default", "worker-1"]);
   assert.deepEqual((await row("locks", "thumbnails")).slice(1, 3), ["files", "worker-2"]);
   assert.deepEqual((await row("holds", "shop/api-5 day: 3")).slice(1, 3), ["default", "batch-7"]);
+  assert.ok(await page.locator("#customers-section").isHidden(), "no policy has accounts");
   await assertNothingIsRepeated(page);
   // Two answers later there is a rate.
   await page.locator("#policies svg").first().waitFor();
@@ -271,6 +330,7 @@ test("health and totals are at the top, without denials of shadow policies", asy
   assert.ok(box.y + box.height <= 640, "they fit on the first screen of a phone");
   assert.match((await rowOf(page, "policies", "trial"))[0], /^default\/trial\sshadow/);
   assert.equal((await rowOf(page, "locks", "job"))[0], "job\nno-policy", "a phone shows the domain below the name");
+  assert.ok(await page.getByRole("heading", { name: "Reservations" }).isHidden(), "there are none");
 });
 
 test("a curve is drawn to its scale, and forgotten hits are no dip in it", async (context) => {
@@ -514,6 +574,262 @@ test("the id of a bucket is masked, and its client can still be explained", asyn
   await page.locator("#policies").getByRole("button", { name: "default/named" }).click();
   await page.getByRole("dialog").getByText("api_id is 0a1b2c3d...").waitFor();
   assert.doesNotMatch(await page.content() + await page.locator("#client").inputValue(), new RegExp(`${id}|${named}`));
+});
+
+test("units, soft limits, balances and priorities are shown, and Explain takes costs", async (context) => {
+  const overrides = [{ match: [{ key: "team", exact: "trial" }], limits: [{ name: "monthly", limit: 9000, soft: false }], priority: -1 }];
+  await startAlone(context, {
+    llm: ofTeams("llm", [{ ...monthly, startsOn: undefined, soft: true }, { ...credit, limit: 700 }],
+      { overrides, accounts: { thresholds: [80, 100], keepPeriods: 3 } }),
+  });
+  const deal = {
+    apiVersion: "quorate.dev/v1alpha1", kind: "QuotaOverride", metadata: { name: "deal" },
+    spec: {
+      policyRef: { name: "llm" }, match: [{ key: "team", exact: "big" }], limits: [{ name: "monthly", limit: 8_000_000 }], priority: 10,
+    },
+  };
+  const batch = { method: "POST", body: JSON.stringify([deal]) };
+  await until("the override is written", async () => (await fetch(`http://${HOST}:21105/v1/overrides:batch`, batch)).ok);
+  await until("a cost is reserved", () => post(5, "/v1/holds", { ...spending("llm", "a", { tokens: 4000, "usd-micro": 200 }), ttl: "10m" }));
+  const page = await openLoaded(context, 5);
+  assert.equal((await rowOf(page, "policies", "default/llm"))[2], "5,000,000 tokens/month soft, balance starting at 700 usd-micro");
+  assert.equal((await table(page, "holds"))[0][0], "default/llm monthly: 4,000 tokens, default/llm credit: 200 usd-micro");
+  assert.match(await typed(page, "team=b cost.tokens=5200000 cost.usd-micro=100", "llm"), new RegExp(
+    String.raw`Admitted.*monthly: 5,200,000 of 5,000,000 tokens used \(200,000 over\) until \S+ \(soft: denies nothing\); ` +
+    "credit: 600 of 700 usd-micro left in the balance", "s"));
+  assert.match(await typed(page, "team=a cost.usd-micro=501", "llm"), /Denied: the limit credit .* 500 of 700 usd-micro left/);
+  assert.match(await typed(page, "team=a cost.tokens=1.5", "llm"), /costs/);
+  await page.locator("#policies").getByRole("button", { name: "default/llm" }).click();
+  const dialog = page.getByRole("dialog");
+  await dialog.getByText("deal").waitFor();
+  assert.deepEqual((await dialog.locator("dt, dd").allInnerTexts()).slice(6, 13), [
+    "Limits", "monthly: 5,000,000 tokens/month soft (CalendarWindow)", "credit: balance starting at 700 usd-micro (Balance)",
+    "Accounts", "3 earlier periods kept; events at 80\u00a0%, 100\u00a0%",
+    "Inline overrides", "if team is trial, monthly: 9,000 tokens not soft (priority -1)",
+  ]);
+  assert.equal((await rowOf(page, "overrides", "deal"))[2], "monthly: 8,000,000 tokens (priority 10)");
+  assert.deepEqual(await dialog.getByRole("heading", { level: 3 }).allInnerTexts(),
+    ["Customers exact, nearest to a limit first", "QuotaOverrides", "Traffic", "Heaviest clients estimates"]);
+  await dialog.getByText("Read at").waitFor();
+  await assertAccessible(page);
+  await dialog.getByRole("link", { name: "team=a" }).first().click();
+  await customerIsRead(page);
+  assert.ok(await dialog.isHidden());
+});
+
+test("of 100,000 customers the nearest to their limits are listed, and any is found", async (context) => {
+  for (let first = 0; first < CUSTOMERS; first += 1000) {
+    const checks = Array.from({ length: 1000 }, (_, i) => spending("llm", `team-${first + i}`, { tokens: 30 * (first + i + 1) }));
+    const { results } = await post(6, "/v1/check", { checks });
+    assert.equal(results.filter((result) => result.admitted).length, 1000);
+  }
+  await adjust(6, "llm", "support", { id: "extra", name: "monthly", grant: 1_000_000 });
+  for (const [team, tokens] of Object.entries({ search: 6_000_000, ads: 4_999_999, support: 4_200_000, mobile: 3_700_000 })) {
+    await post(6, "/v1/report", spending("llm", team, { tokens }));
+  }
+  await post(6, "/v1/holds", { ...spending("llm", "support", { tokens: 900_000 }), ttl: "10m" });
+  const page = await openLoaded(context, 6);
+  await customersAreRead(page);
+  const nearest = await table(page, "customers");
+  assert.deepEqual([nearest.length, ...nearest.slice(0, 5)], [10,
+    ["team=search", "monthly", "6,000,000 of 5,000,000 tokens 120 %", "0", "1,000,000"],
+    ["team=ads", "monthly", "4,999,999 of 5,000,000 tokens 99 %", "1", "–"],
+    ["team=support", "monthly", "4,200,000 + 900,000 reserved of 6,000,000 tokens 85 %", "900,000", "–"],
+    ["team=mobile", "monthly", "3,700,000 of 5,000,000 tokens 74 %", "1,300,000", "–"],
+    ["team=team-99999", "monthly", "3,000,000 of 5,000,000 tokens 60 %", "2,000,000", "–"],
+  ]);
+  const bars = await page.locator("#customers .bar").evaluateAll((bars) => bars.map((bar) =>
+    [...bar.children].map((part) => `${part.className} ${Math.round(100 * part.offsetWidth / bar.offsetWidth)}`).join(", ")));
+  assert.deepEqual(bars.slice(0, 4), ["used 83, overage 17", "used 100", "used 70, reserved 15", "used 74"]);
+  assert.deepEqual((await page.getByRole("heading", { level: 2 }).allInnerTexts()).slice(3, 5),
+    ["Customers exact, nearest to a limit first", "Heaviest clients"]);
+  await assertAccessible(page);
+  if (shots) await page.locator("#customers-section").screenshot({ path: join(shots, "page-customers.png") });
+
+  const scans = [];
+  page.on("request", (request) => request.url().includes("/v1/accounts/") && scans.push(request.url()));
+  await page.locator("#customers-more").click();
+  await page.getByText("These are the 100 nearest").waitFor();
+  assert.equal((await table(page, "customers")).length, 100);
+  await page.getByRole("searchbox", { name: "Customer" }).pressSequentially("team-1");
+  await refreshes(page, 2);
+  assert.deepEqual(scans, [], "neither Show more, typing nor time makes the node read all accounts");
+
+  assert.deepEqual((await searched(page, "AM-7777")).map(([name]) => name),
+    [..."9876543210", ""].map((digit) => `team=team-7777${digit}`));
+  const [file] = await Promise.all([page.waitForEvent("download", { timeout: 60_000 }), page.locator("#customers-csv").click()]);
+  const lines = (await readFile(await file.path(), "utf8")).trim().split("\r\n");
+  assert.deepEqual([file.suggestedFilename(), lines.length], ["default-llm.csv", 12]);
+  assert.deepEqual(await searched(page, "team=team-0"), [["team=team-0", "monthly", "30 of 5,000,000 tokens < 1 %", "4,999,970", "–"]]);
+  await post(6, "/v1/report", spending("llm", "team-0", { tokens: 499_970 }));
+  assert.equal((await listed(page, () => page.locator("#customers-refresh").click()))[0][2], "500,000 of 5,000,000 tokens 10 %");
+  await page.getByRole("link", { name: "team=team-0" }).click();
+  await customerIsRead(page);
+  const before = scans.length;
+  await page.goBack();
+  await page.locator("#customers").getByRole("link", { name: "team=team-0" }).waitFor();
+  assert.equal(scans.length, before, "the list is kept");
+  await until("the list is in view again", () =>
+    page.locator("#customers a").evaluate((link) => link.getBoundingClientRect().bottom <= innerHeight));
+  assert.deepEqual(await searched(page, "team=nobody"), [["No customer matches this search."]]);
+});
+
+test("the link to a customer shows its open and earlier periods and its adjustments", async (context) => {
+  await adjust(6, "prepaid", "search", { id: "ticket-7", name: "credit", used: 1_250_000 });
+  await adjust(6, "prepaid", "search", { id: "refund-3", name: "credit", grant: -1_000_000 });
+  // Only if this test runs alone is the minute not over yet.
+  await new Promise((resolve) => setTimeout(resolve, Date.parse(minuteEnd) - Date.now()));
+  await until("the period has ended", async () => {
+    const answer = await fetch(`${url(6)}/v1/accounts/default/prepaid?key.team=open&endedBy=${minuteEnd}`);
+    return (await answer.json()).periods.length > 0;
+  });
+  const page = await openLoaded(context, 6, { fragment: "#accounts/default/prepaid?key.team=search" });
+  await customerIsRead(page);
+  const timeless = async (id) => (await table(page, id)).map((row) => row.map((cell) => cell.replace(/\d{4}-\d\d-\d\d [\d:]+/g, "T")));
+  assert.deepEqual(await timeless("customer-open"), [
+    ["minute", "T to T", "0 of 1,000 tokens 0 %", "–", "1,000", "–"],
+    ["credit", "balance since T", "1,250,000 of 4,000,000 usd-micro 31 %", "+4,000,000", "2,750,000", "–"],
+  ]);
+  assert.deepEqual(await timeless("customer-ended"), [["minute", "T to T", "1,200 of 1,000 tokens 120 %", "–", "final", "200"]]);
+  assert.deepEqual((await timeless("customer-adjustments")).map((row) => row.slice(0, 4)), [
+    ["T", "credit", "grant of -1,000,000 usd-micro", "refund-3"],
+    ["T", "credit", "used set to 1,250,000 usd-micro", "ticket-7"],
+    ["T", "credit", "grant of +5,000,000 usd-micro", "pay-81"],
+  ]);
+  assert.equal(await page.title(), "team=search – Quorate: Healthy");
+  assert.ok(await page.locator(".tiles").isHidden());
+  await assertAccessible(page);
+  await shoot(page, "page-customer");
+  await page.setViewportSize({ width: 360, height: 640 });
+  await page.emulateMedia({ colorScheme: "dark" });
+  assert.deepEqual(await tooWide(page), []);
+  assert.match((await table(page, "customer-open"))[1][2], /\+4,000,000 granted, 2,750,000 left$/);
+  await assertAccessible(page);
+  await page.setViewportSize({ width: 1100, height: 900 });
+
+  assert.match(await explained(page, () => page.getByRole("button", { name: "Explain a decision" }).click()),
+    /team=search in the domain prepaid\s+Admitted.*credit: 2,750,000 of 4,000,000 usd-micro left/s);
+  assert.equal(await page.title(), "Quorate: Healthy");
+  await page.goto(`${url(6)}/ui#accounts/default/prepaid?key.team=open`);
+  await page.locator("#customer-ended").getByText("300 reserved").waitFor();
+  assert.deepEqual(await table(page, "customer-ended").then(([row]) => [row[1].slice(-16), ...row.slice(2)]),
+    [minuteEnd.slice(0, 16).replace("T", " "), "0 + 300 reserved of 1,000 tokens 30 %", "–", "not final", "–"]);
+  await listed(page, () => page.getByRole("link", { name: "All customers" }).click());
+  const ofCredit = await listed(page, () => page.getByRole("combobox", { name: "Limit" }).selectOption("credit"));
+  assert.deepEqual(ofCredit.map((row) => row.slice(0, 2)), [["team=search", "credit"], ["team=open", "credit"]]);
+});
+
+test("names of customers stay text, and each leads to its own page", async (context) => {
+  await startAlone(context, { odd: ofTeams("llm", [{ ...monthly, limit: 1e12 }]) });
+  const names = new Map([
+    ["=1+1"], ["<script>alert(1)</script>"], ["a\u202eb\u001b[31m", String.raw`"a\u202eb\u001b[31m"`], ["a&key.team=b#c?%41/.."],
+    ["two words", '"two words"'], ["אב"], ["w".repeat(256)],
+  ].map(([name, shown = name]) => [name, `team=${shown}`]));
+  await until("the node has a date", () => post(5, "/v1/explain", spending("llm", "any", {})));
+  for (const [index, name] of [...names.keys()].entries()) {
+    await adjust(5, "odd", name, { id: `<b>\u202e${"i".repeat(40)}${index}`, name: "monthly", used: 9e15 - index });
+  }
+  const page = await openLoaded(context, 5, { viewport: { width: 360, height: 900 } });
+  await customersAreRead(page);
+  assert.deepEqual(await page.locator("#customers a").allTextContents(), [...names.values()]);
+  assert.deepEqual(await tooWide(page), []);
+  await assertAccessible(page);
+  for (const [index, shown] of [...names.values()].entries()) {
+    await page.locator("#customers a").nth(index).click();
+    await page.locator("#customer-open").getByText(`${(9e15 - index).toLocaleString("en")} of`).waitFor();
+    assert.equal(await page.locator("#customer-title").textContent(), shown);
+    assert.doesNotMatch(await page.locator("html").textContent(), /\u202e/);
+    assert.deepEqual(await tooWide(page), []);
+    await page.getByRole("link", { name: "All customers" }).click();
+  }
+  const parts = [["=1+1", "team==1+1"], ["<SCRIPT>", "team=<script>alert(1)</script>"]];
+  for (const [text, shown] of [...parts, ...[...names.values()].map((whole) => [whole, whole])]) {
+    await searched(page, text);
+    assert.deepEqual(await page.locator("#customers a").allTextContents(), [shown]);
+  }
+});
+
+test("a customer with several keys, or with a network, has a page too", async (context) => {
+  await startAlone(context, {
+    sites: {
+      countBy: ["org", "address"], addresses: [{ key: "address", ipv4Prefix: 24 }],
+      limits: [{ ...monthly, unit: undefined }], accounts: {},
+    },
+  });
+  await until("a hit is counted", () => use("default", { org: "acme", address: "192.0.2.7" }));
+  await use("default", { org: "zen", address: "192.0.2.8" });
+  const page = await openLoaded(context, 5);
+  await customersAreRead(page);
+  assert.deepEqual((await searched(page, "org=acme")).map(([name]) => name), ["address=192.0.2.0/24 org=acme"]);
+  await page.locator("#customers a").click();
+  await customerIsRead(page);
+  assert.deepEqual((await table(page, "customer-open")).map((row) => row[2]), ["1 of 5,000,000 < 1 %"]);
+  assert.deepEqual(await table(page, "customer-adjustments"), [["none"]]);
+});
+
+test("missing customers, wrong links and failed lists say what is wrong", async (context) => {
+  await startAlone(context, { llm: ofTeams("llm", [monthly]), plain: {} });
+  await until("the node has a date", () => post(5, "/v1/explain", spending("llm", "any", {})));
+  const page = await openLoaded(context, 5);
+  await page.locator("#customers").getByText("No customers yet").waitFor();
+  await post(5, "/v1/report", spending("llm", "search", { tokens: 1 }));
+  for (const [link, message] of [
+    ["llm?key.team=nobody", "This client has no account"], ["llm?key.org=search", 'does not count by the key "org"'],
+    ["plain?key.client_id=a", 'no policy "default/plain" with accounts'], ["gone", 'no policy "default/gone" with accounts'],
+  ]) {
+    await page.goto(`${url(5)}/ui#accounts/default/${link}`);
+    await page.getByText(message).waitFor();
+    await assertAccessible(page);
+  }
+  await page.goto(`${url(5)}/ui#accounts/default/gone?key.team=search`);
+  await page.getByRole("button", { name: "default/gone" }).click();
+  await page.getByRole("dialog").getByText("deleted").waitFor();
+  await page.goBack();
+
+  // The answer for the first search comes after that for the second.
+  await listed(page, () => page.getByRole("combobox", { name: "Policy" }).selectOption("default/llm"));
+  let delayed;
+  await page.route(/search=sea/, (route) => {
+    delayed = route;
+  });
+  await page.getByRole("searchbox", { name: "Customer" }).fill("sea");
+  await page.keyboard.press("Enter");
+  await until("the search is sent", async () => delayed);
+  assert.deepEqual(await table(page, "customers"), [["Reading the accounts…"]]);
+  await searched(page, "other");
+  await delayed.continue();
+  await refreshes(page, 1);
+  assert.deepEqual(await table(page, "customers"), [["No customer matches this search."]]);
+
+  await listed(page, () => page.getByRole("searchbox", { name: "Customer" }).clear());
+  await page.locator("#customers").getByRole("link", { name: "team=search" }).click();
+  await customerIsRead(page);
+  await stop(5);
+  await page.getByRole("button", { name: "Refresh" }).click();
+  await page.getByText("The account could not be read").waitFor();
+  assert.equal((await table(page, "customer-open"))[0][2], "1 of 5,000,000 tokens < 1 %");
+  await page.goBack();
+  assert.match((await listed(page, () => page.locator("#customers-refresh").click()))[0][0], /^The accounts could not be read/);
+});
+
+test("the link to a customer leads to it after the token is entered", async (context) => {
+  const { stdout, stderr } = spawnSync(process.env.RATELIMITER_BIN, ["token", "support", "read,adjust"], { encoding: "utf8" });
+  const token = stderr.split("\n")[1];
+  await writeFile(join(folder, "billing-tokens"), stdout);
+  await startWith(5, { prepaid: ofTeams("llm", [credit]) }, { TOKENS_FILE: join(folder, "billing-tokens"), ADMIN_OPEN: undefined });
+  context.after(() => stop(5));
+  const grant = {
+    method: "POST", headers: { Authorization: `Bearer ${token}` },
+    body: JSON.stringify({ id: "pay-1", client: { team: "search" }, name: "credit", grant: 50 }),
+  };
+  await until("the grant counts", async () => (await fetch(`${url(5)}/v1/accounts/default/prepaid:adjust`, grant)).ok);
+  const page = await open(context, 5, { fragment: "#accounts/default/prepaid?key.team=search" });
+  await page.getByLabel("This node asks for a token").fill(token);
+  assert.ok(await page.locator("#customer-account").isHidden());
+  await page.keyboard.press("Enter");
+  await customerIsRead(page);
+  assert.deepEqual((await table(page, "customer-adjustments"))[0].slice(1), ["credit", "grant of +50 usd-micro", "pay-1", "support"]);
+  assert.equal((await listed(page, () => page.getByRole("link", { name: "All customers" }).click()))[0][0], "team=search");
 });
 
 for (const [colorScheme, width] of [["light", 1100], ["dark", 360]]) {

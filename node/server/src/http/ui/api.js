@@ -5,16 +5,19 @@
  * @typedef {{key: string, exact?: string, in?: string[], prefix?: string, suffix?: string, cidr?: string[],
  *   not?: boolean}} Condition
  * @typedef {{name: string, algorithm?: string, limit?: number, window?: string, burst?: number, holdTimeout?: string,
- *   period?: string, timeZone?: string, startsOn?: number}} Limit
- * @typedef {{match: Condition[], limits?: Limit[], exempt?: boolean, expiresAt?: string}} Override
+ *   period?: string, timeZone?: string, startsOn?: number, unit?: string, soft?: boolean}} Limit
+ * @typedef {{match: Condition[], limits?: Limit[], exempt?: boolean, expiresAt?: string, priority?: number}} Override
  * @typedef {{domain: string, match?: Condition[], countBy: string[], limits: Limit[], enforcement: string,
  *   overrides?: Override[], onUnavailable: string, consistency?: string, overdraft?: string,
- *   onExpiry?: string, keepUseFor?: string,
+ *   onExpiry?: string, keepUseFor?: string, accounts?: {thresholds?: number[], keepPeriods?: number},
  *   addresses?: {key: string, ipv4Prefix?: number, ipv6Prefix?: number}[]}} Spec
  * @typedef {{spec: Spec, owner: string, revision: number}} Policy
  * @typedef {{client: Client, hits: number, denied: number, nearLimit: number}} ClientUsage
  * @typedef {{policy: string, domain: string, hits: number, denied: number, error: number, clients: ClientUsage[]}} PolicyUsage
  * @typedef {{seconds: number, reporting: number, hits: number, denied: number, policies: PolicyUsage[]}} Usage
+ * @typedef {{client: Client, name: string, unit: string | null, start: string, end: string | null, limit: number,
+ *   granted: number, used: number, reserved: number, overage: number, final: boolean}} Period
+ * @typedef {{id: string, name: string, grant?: number, used?: number, time: string, by: string}} Adjustment
  * @typedef {{id: string, name: string, role: string, reachable: boolean}} Member
  * @typedef {{clusterId: string, leader: string | null, members: Member[]}} Cluster
  */
@@ -26,21 +29,23 @@ export const session = { token: sessionStorage.getItem("token") };
 /**
  * @param {string} path
  * @param {object} [body]
+ * @param {AbortSignal} signal
  */
-const send = (path, body) => fetch(path, {
+const send = (path, body, signal = AbortSignal.timeout(TIMEOUT)) => fetch(path, {
   method: body ? "POST" : "GET",
   headers: session.token ? { Authorization: `Bearer ${session.token}` } : {},
   body: JSON.stringify(body),
-  signal: AbortSignal.timeout(TIMEOUT),
+  signal,
 });
 
 /**
  * Saves an answer as a file. A plain link would not send the token.
  * @param {string} path
  * @param {string} name
+ * @param {AbortSignal} [signal] Replaces the usual timeout.
  */
-export async function download(path, name) {
-  const response = await send(path);
+export async function download(path, name, signal) {
+  const response = await send(path, undefined, signal);
   if (!response.ok) throw new Error(`${path}: status ${response.status}`);
   const href = URL.createObjectURL(await response.blob());
   Object.assign(document.createElement("a"), { href, download: name }).click();
@@ -51,9 +56,10 @@ export async function download(path, name) {
  * Sends a GET, or with a body a POST. The error of a refused request has its `status`.
  * @param {string} path
  * @param {object} [body]
+ * @param {AbortSignal} [signal] Replaces the usual timeout.
  */
-export async function ask(path, body) {
-  const response = await send(path, body);
+export async function ask(path, body, signal) {
+  const response = await send(path, body, signal);
   // A proxy in front of the node may send its errors as HTML.
   const answer = await response.json().catch(() => undefined);
   if (response.ok && answer) return answer;

@@ -1,6 +1,6 @@
 // Builds elements and tables. All texts are set as text, never as HTML, and all pass through `visible`.
 
-import { entryTexts, visible } from "./names.js";
+import { entryTexts, shownValue, visible } from "./names.js";
 
 /** @import {Client} from "./api.js" */
 /** @typedef {string | number | Node} Content */
@@ -11,15 +11,21 @@ const UNBROKEN_MAX = 20;
 /** @param {string} id */
 export const find = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
 
-/** @param {number} value */
+/** @param {number | bigint} value */
 export const number = (value) => value.toLocaleString("en");
 
 /**
- * @param {number} amount
+ * @param {number | bigint} value
+ * @param {string | null} [unit] Hits have none.
+ */
+export const amount = (value, unit) => (unit ? `${number(value)} ${unit}` : number(value));
+
+/**
+ * @param {number} value
  * @param {string} one
  * @param {string} many
  */
-export const count = (amount, one, many = `${one}s`) => `${number(amount)} ${amount === 1 ? one : many}`;
+export const count = (value, one, many = `${one}s`) => `${number(value)} ${value === 1 ? one : many}`;
 
 /**
  * @param {string} tag
@@ -43,6 +49,14 @@ export function setText(id, text) {
   if (find(id).textContent !== visible(text)) find(id).textContent = visible(text);
 }
 
+const title = { page: "", state: "" };
+
+/** @param {Partial<typeof title>} parts */
+export function setTitle(parts) {
+  const { page, state } = Object.assign(title, parts);
+  document.title = `${page ? `${page} – ` : ""}Quorate${state ? `: ${state}` : ""}`;
+}
+
 /**
  * A name that somebody else has chosen. If it is written from right to left, it does not move its neighbours.
  * @param {string} text
@@ -55,6 +69,13 @@ export const foreign = (text) => element("bdi", text, { className: text.length >
  */
 export const clientName = (client) =>
   entryTexts(client).flatMap(([key, value], index) => [index > 0 ? " " : "", foreign(key), "=", element("wbr"), foreign(value)]);
+
+/**
+ * The same for the client of an account, whose values the node has not masked.
+ * @param {Client} client
+ */
+export const customerName = (client, domain = "") =>
+  clientName(Object.fromEntries(Object.entries(client).map(([key, value]) => [key, shownValue(domain, key, value)])));
 
 /**
  * A button that looks like a link.

@@ -1,15 +1,16 @@
 // Asks what would be decided about a client, and shows why.
 
 import { ask } from "./api.js";
-import { action, clientName, count, element, find, foreign, number } from "./dom.js";
+import { action, amount, clientName, count, element, find, foreign, number } from "./dom.js";
 import { entryTexts, quoted, readEntries, shownValue, unquoted } from "./names.js";
 import { example, firstAddress } from "./spec.js";
 
 /** @import {Client, Spec} from "./api.js" */
 /**
+ * @typedef {{name: string, algorithm: string, remaining: number, limit: number, used?: number, unit?: string, soft?: boolean,
+ *   resetAt?: string}} AppliedLimit
  * @typedef {{policy: string, client: Client, enforcement: string, overriddenFor?: string, quotaOverride?: string,
- *   exempt?: boolean, warnings?: string[], overrideKeys?: string[],
- *   limits: {name: string, remaining: number, limit: number, resetAt?: string}[]}} Applied
+ *   exempt?: boolean, warnings?: string[], overrideKeys?: string[], limits: AppliedLimit[]}} Applied
  * @typedef {{admitted: boolean, summary: string, domain: string, otherDomains: string[], policies: Applied[],
  *   others: {policy: string, reason: string}[], othersOmitted: number}} Explanation
  * @typedef {{entries: Client, certain: Set<string>, spec?: Spec}} Clicked A client in a table. The other keys are guessed.
@@ -17,6 +18,7 @@ import { example, firstAddress } from "./spec.js";
 
 // How the usage shortens a value of more than 64 bytes.
 const SHORTENED = /^.{8,32}\.\.\..{5,20}#[0-9a-f]{8}$/su;
+const COST = "cost.";
 
 const clientField = /** @type {HTMLInputElement} */ (find("client"));
 const domainField = /** @type {HTMLInputElement} */ (find("domain"));
@@ -41,7 +43,16 @@ export function learnPolicies(specs, domains) {
  * @param {string} domain
  * @param {Spec} [spec] The policy that has counted it.
  */
-export const clientLink = (client, domain, spec) => action(clientName(client), "Explain this client", () => {
+export const clientLink = (client, domain, spec) =>
+  action(clientName(client), "Explain this client", () => explainClient(client, domain, spec));
+
+/**
+ * Fills in the fields for a client that a policy has counted, and explains it.
+ * @param {Client} client
+ * @param {string} domain
+ * @param {Spec} [spec]
+ */
+export function explainClient(client, domain, spec) {
   // The usage has only the entries that the policy counts by. Without the others, the policy would not apply.
   const required = (spec?.match ?? []).filter(({ key, not }) => !not && !Object.hasOwn(client, key))
     .map((condition) => [condition.key, shownValue(domain, condition.key, example(condition))]);
@@ -61,7 +72,7 @@ export const clientLink = (client, domain, spec) => action(clientName(client), "
   const notes = required.length > 0 ? [`Added for the conditions of the policy: ${required.map(([key]) => key).join(", ")}.`] : [];
   const fixed = (spec?.match ?? []).filter(({ exact, in: values, not }) => !not && (exact !== undefined || values?.length === 1));
   explain(notes, { entries, certain: new Set([...Object.keys(client), ...fixed.map(({ key }) => key)]), spec });
-});
+}
 
 /** @param {Client} entries */
 function setClient(entries) {
@@ -102,14 +113,16 @@ function askFor(keys, { entries, spec }) {
 /** The body of a check for what the fields contain. */
 function question() {
   const entries = readEntries(clientField.value.trim(), knownKeys);
-  // As in GET /v1/explain, these two words are parameters, unless policies use them as keys.
+  // As in GET /v1/explain, `domain`, `hits` and `cost.UNIT` are parameters, unless policies use them as keys.
   /** @type {(name: string) => string | undefined} */
   const parameter = (name) => {
     const at = knownKeys.has(name) ? -1 : entries.findIndex(({ key }) => key === name);
     return at < 0 ? undefined : entries.splice(at, 1)[0].value;
   };
   const domain = parameter("domain") ?? (unquoted(domainField.value.trim()) || "default");
-  return { domain, hits: Number(parameter("hits") ?? 1), descriptors: [entries] };
+  const costKeys = entries.map(({ key }) => key).filter((key) => key.startsWith(COST) && !knownKeys.has(key));
+  const costs = Object.fromEntries(costKeys.map((key) => [key.slice(COST.length), Number(parameter(key))]));
+  return { domain, hits: Number(parameter("hits") ?? 1), costs: costKeys.length > 0 ? costs : undefined, descriptors: [entries] };
 }
 
 /**
@@ -159,10 +172,18 @@ function describe({ admitted, summary, otherDomains, policies, others, othersOmi
   return [...parts, element("details", [title, element("ul", reasons)])];
 }
 
+/** @param {AppliedLimit} applied */
+function describeLimit({ name, algorithm, remaining, limit, used = 0, unit, soft, resetAt }) {
+  const over = used > limit ? ` (${number(used - limit)} over)` : "";
+  // What is left of a soft limit stops at 0, and says nothing about a decision.
+  const figures = soft ? `${number(used)} of ${amount(limit, unit)} used` : `${number(remaining)} of ${amount(limit, unit)} left`;
+  const end = algorithm === "Balance" ? " in the balance" : resetAt ? ` until ${resetAt}` : "";
+  return `${name}: ${figures}${over}${end}${soft ? " (soft: denies nothing)" : ""}`;
+}
+
 /** @param {Applied} applied */
 function describeApplied({ policy, client, enforcement, limits, overriddenFor, quotaOverride, exempt, warnings = [] }) {
-  const left = limits.map(({ name, remaining, limit, resetAt }) =>
-    `${name}: ${number(remaining)} of ${number(limit)} left${resetAt ? ` until ${resetAt}` : ""}`).join(", ");
+  const left = limits.map(describeLimit).join("; ");
   const override = overriddenFor ? ` (${quotaOverride ? `QuotaOverride ${quotaOverride}` : "override"}: ${overriddenFor})` : "";
   const shadow = enforcement === "Shadow" ? " (shadow: denies nothing)" : "";
   const text = exempt ? [`${policy} exempts `, ...clientName(client), override]

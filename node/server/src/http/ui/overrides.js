@@ -4,13 +4,15 @@ import { ask } from "./api.js";
 import { element, fill, find, foreign, row, setText } from "./dom.js";
 import { conditionsText, effectText } from "./spec.js";
 
-/** @import {Override} from "./api.js" */
+/** @import {Override, Spec} from "./api.js" */
 /** @typedef {{metadata: {name: string}, spec: Override, status: {state: string, message?: string, warnings?: string[]}}} QuotaOverride */
 
 const PAGE_SIZE = 10;
 
 // `afters` has the parameter `after` of each page up to the current one.
 let shown = { policy: "", domain: "", afters: [""], next: "" };
+/** @type {Spec | undefined} */
+let policySpec;
 let requests = 0;
 
 /**
@@ -23,7 +25,9 @@ export function openOverrides(policy, domain) {
   find("overrides-section").hidden = true;
 }
 
-export async function refreshOverrides() {
+/** @param {Spec} [spec] The policy, if it has changed. */
+export async function refreshOverrides(spec = policySpec) {
+  policySpec = spec;
   const own = ++requests;
   const query = new URLSearchParams({ policy: shown.policy, after: shown.afters.at(-1) ?? "", limit: String(PAGE_SIZE) });
   const { overrides = [], next = "", error } = await ask(`v1/overrides?${query}`).catch((error) => ({ error }));
@@ -47,7 +51,7 @@ function describe({ metadata, spec, status }) {
   const note = isEnforced ? spec.expiresAt && `until ${spec.expiresAt}` : status.message;
   const details = note ? [element("br"), element("small", note, { className: "long" })] : [];
   for (const warning of status.warnings ?? []) details.push(element("br"), element("small", warning, { className: "long warning" }));
-  return row([foreign(metadata.name), conditionsText(shown.domain, spec.match), effectText(spec), [state, ...details]]);
+  return row([foreign(metadata.name), conditionsText(shown.domain, spec.match), effectText(spec, policySpec), [state, ...details]]);
 }
 
 find("overrides-previous").addEventListener("click", () => {

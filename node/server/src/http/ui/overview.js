@@ -1,7 +1,7 @@
 // The top of the page: whether the cluster is healthy, and how much it does.
 
 import { largeCurve, ratesOf, rateText, TOTAL } from "./curves.js";
-import { count, find, number, setText } from "./dom.js";
+import { count, find, number, setText, setTitle } from "./dom.js";
 
 /** @import {Cluster, Usage} from "./api.js" */
 
@@ -14,7 +14,7 @@ export function showState(level, word, summary) {
   find("health-tile").dataset.level = level;
   setText("health", word);
   setText("summary", summary);
-  document.title = `Quorate: ${word}`;
+  setTitle({ state: word });
 }
 
 /** @param {Cluster} cluster */

@@ -2,11 +2,14 @@
 
 import { ask, download, session } from "./api.js";
 import { remember, smallCurve } from "./curves.js";
-import { action, count, element, fill, find, foreign, number, row, rowInDomain, setText } from "./dom.js";
-import { clientLink, learnPolicies } from "./explain.js";
+import { openCustomer, readCustomer } from "./customer.js";
+import { forgetCustomers, offerCustomers, showCustomers } from "./customers.js";
+import { action, amount, count, element, fill, find, foreign, number, row, rowInDomain, setText, setTitle } from "./dom.js";
+import { clientLink, explainClient, learnPolicies } from "./explain.js";
+import { linked } from "./links.js";
 import { minutesOf, showHealth, showState, showTile, showTotals } from "./overview.js";
 import { clientFigures, LOWER_BOUNDS, openPolicy, refreshPolicy } from "./policy.js";
-import { limitText } from "./spec.js";
+import { limitText, unitOf } from "./spec.js";
 
 const INTERVAL = 2000;
 // Policies and clients in their tables, and policies after "Show more".
@@ -51,6 +54,7 @@ function showCluster(cluster) {
 
 async function loadPolicies() {
   const list = await ask("v1/policies");
+  const isFirst = revision < 0;
   revision = list.revision;
   policies = new Map(list.policies.map((policy) => [`${policy.metadata.namespace}/${policy.metadata.name}`, policy]));
   const specs = list.policies.map((policy) => policy.spec);
@@ -59,6 +63,33 @@ async function loadPolicies() {
   const unenforced = specs.filter((spec) => spec.enforcement !== "Enforce").length;
   const note = `in ${count(domains.length, "domain")}${unenforced > 0 ? `, ${number(unenforced)} not enforced` : ""}`;
   showTile("policies", number(specs.length), note);
+  offerCustomers(policies);
+  if (isFirst) followLink();
+  else if (!linked().client) showCustomers();
+}
+
+/** Shows the page of one customer or that of the cluster, as the address says. */
+function followLink() {
+  const { policy, client } = linked();
+  for (const dialog of document.querySelectorAll("dialog")) dialog.close();
+  document.body.classList.toggle("of-customer", Boolean(client));
+  find("customer").hidden = !client;
+  if (client) openCustomer(policy, client, policies.get(policy)?.spec.domain);
+  else setTitle({ page: "" });
+  // Until the policies are known, the node may still ask for a token.
+  if (revision < 0) return;
+  if (client) {
+    find("customer-explain").hidden = !policies.has(policy);
+    scrollTo(0, 0);
+    find("customer-title").focus({ preventScroll: true });
+    readCustomer(policy, client);
+    return;
+  }
+  offerCustomers(policies, policy);
+  showCustomers();
+  if (!policy) return;
+  find("customers-section").scrollIntoView();
+  find("customers-title").focus({ preventScroll: true });
 }
 
 // What a shadow policy counts as denied was admitted, so its name never comes without that word.
@@ -95,7 +126,7 @@ function showClients() {
   const clients = all.sort((a, b) => (b.hits - b.error) - (a.hits - a.error)).slice(0, ROWS_FIRST);
   const inexact = clients.some(({ error }) => error > 0) ? `. ${LOWER_BOUNDS}` : "";
   const reporting = `from ${usage.reporting} of ${count(usage.members, "member")}`;
-  setText("span", `In the last ${minutesOf(usage)} min, ${reporting}${restarted}${inexact}`);
+  setText("span", `Estimates for the last ${minutesOf(usage)} min, ${reporting}${restarted}${inexact}`);
   fill("clients", clients.map(({ policy, domain, client, error, ...counted }) => {
     const line = rowInDomain(clientLink(client, domain, policies.get(policy)?.spec), domain,
       [policyLink(policy), ...clientFigures(counted, error)]);
@@ -107,12 +138,19 @@ function showClients() {
 
 const inSeconds = (seconds) => `${Math.ceil(seconds)}\u00a0s`;
 
+// Most clusters have no locks or reservations. A section that has appeared stays, so that the page does not jump.
+function fillRare(id, rows, empty = "none") {
+  fill(id, rows, empty);
+  if (rows.length > 0 || empty !== "none") find(id).closest("section").hidden = false;
+}
+
 async function showHolds() {
   const { holds } = await ask("v1/holds");
-  fill("holds", holds.map(({ owner, expiresInSeconds, charges }) => rowInDomain(
-    charges.map(({ policy, limit, hits }) => `${policy} ${limit}: ${hits}`).join(", ") || "no limit applies",
+  const chargeText = ({ policy, limit, hits }) => `${policy} ${limit}: ${amount(hits, unitOf(policies.get(policy)?.spec, limit))}`;
+  fillRare("holds", holds.map(({ owner, expiresInSeconds, charges }) => rowInDomain(
+    charges.map(chargeText).join(", ") || "no limit applies",
     policies.get(charges[0]?.policy)?.spec.domain ?? "", [foreign(owner ?? ""), inSeconds(expiresInSeconds)],
-  )), "none");
+  )));
 }
 
 async function showLocks() {
@@ -120,15 +158,15 @@ async function showLocks() {
     // One more shows whether there are more.
     const { locks } = await ask(`v1/locks?allDomains=true&limit=${LOCKS_MAX + 1}`);
     const shown = locks.slice(0, LOCKS_MAX);
-    fill("locks", shown.map((lock) => rowInDomain(foreign(lock.name), lock.domain, [
+    fillRare("locks", shown.map((lock) => rowInDomain(foreign(lock.name), lock.domain, [
       [foreign(lock.owner), lock.holders > 1 ? ` and ${lock.holders - 1} more` : ""],
       lock.token, inSeconds(lock.expiresInSeconds), lock.waiting,
-    ])), "none");
+    ])));
     const waiting = `${number(shown.reduce((sum, lock) => sum + lock.waiting, 0))} waiting`;
     if (locks.length > LOCKS_MAX) showTile("locks", `> ${LOCKS_MAX}`, `held, the first ${LOCKS_MAX} are listed`);
     else showTile("locks", number(locks.length), `held, ${waiting}`);
   } catch (error) {
-    fill("locks", [], error.message);
+    fillRare("locks", [], error.message);
     showTile("locks", "–", error.status === 403 ? "needs the role hold" : "unknown");
   }
 }
@@ -143,6 +181,22 @@ find("more").addEventListener("click", () => {
 find("csv").addEventListener("click", () =>
   download("v1/usage?format=csv&bom=true", "usage.csv").catch((error) => showProblem(`The download failed: ${error.message}`)));
 
+addEventListener("hashchange", followLink);
+
+find("customer-refresh").addEventListener("click", () => readCustomer(linked().policy, linked().client));
+
+find("customer-policy").addEventListener("click", () => {
+  if (revision >= 0) openPolicy(linked().policy, policies, usage);
+});
+
+find("customer-explain").addEventListener("click", () => {
+  const { policy, client } = linked();
+  const spec = policies.get(policy)?.spec;
+  history.pushState(null, "", "#client");
+  followLink();
+  explainClient(client, spec?.domain ?? "default", spec);
+});
+
 find("login").addEventListener("submit", (event) => {
   event.preventDefault();
   const given = find("token").value.trim();
@@ -151,6 +205,8 @@ find("login").addEventListener("submit", (event) => {
     return;
   }
   session.token = given;
+  revision = -1;
+  forgetCustomers();
   find("login").hidden = true;
   refresh();
 });
@@ -199,4 +255,5 @@ async function run() {
   }
 }
 
+followLink();
 run();

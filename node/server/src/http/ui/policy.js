@@ -1,12 +1,13 @@
 // The details of one policy, in a dialog.
 
 import { largeCurve } from "./curves.js";
-import { element, fill, find, foreign, number, row, setText } from "./dom.js";
+import { showNearest } from "./customers.js";
+import { count, element, fill, find, foreign, number, row, setText } from "./dom.js";
 import { clientLink } from "./explain.js";
 import { openOverrides, refreshOverrides } from "./overrides.js";
 import { conditionsText, effectText, namedLimitText } from "./spec.js";
 
-/** @import {ClientUsage, Limit, Policy, Usage} from "./api.js" */
+/** @import {ClientUsage, Limit, Policy, Spec, Usage} from "./api.js" */
 /** @import {Content} from "./dom.js" */
 
 /** @type {Record<string, string>} */
@@ -28,6 +29,12 @@ export const LOWER_BOUNDS = "≥ marks lower bounds: there are too many clients 
 export const clientFigures = ({ hits, denied, nearLimit }, error) =>
   [Math.max(hits - error - denied, nearLimit), denied, nearLimit].map((least) => (error > 0 ? `≥\u00a0${number(least)}` : least));
 
+/** @param {NonNullable<Spec["accounts"]>} accounts */
+function accountsText({ thresholds = [], keepPeriods = 2 }) {
+  const events = thresholds.length > 0 ? `events at ${thresholds.map((percent) => `${number(percent)}\u00a0%`).join(", ")}` : "no events";
+  return `${count(keepPeriods, "earlier period")} kept; ${events}`;
+}
+
 /**
  * @param {string} name
  * @param {Policy} policy
@@ -45,14 +52,15 @@ function facts(name, { spec, owner, revision }) {
     ["Applies to", [[...applies, FALLBACKS.includes(name) ? ", if no other policy applies" : ""]]],
     ["Counts by", spec.countBy.map((key) => [foreign(key), networks.get(key) ?? ""])],
     ["Limits", spec.limits.map((limit) => [`${namedLimitText(limit)} (${kind(limit)})`])],
+    ["Accounts", spec.accounts ? [[accountsText(spec.accounts)]] : []],
     ["Inline overrides", overrides.map((override) =>
-      ["if ", ...conditionsText(domain, override.match), `, ${effectText(override)}`])],
+      ["if ", ...conditionsText(domain, override.match), `, ${effectText(override, spec)}`])],
     ["Enforcement", [[`${spec.enforcement}: ${ENFORCEMENT[spec.enforcement]}`]]],
     ["Without a decision", [[spec.onUnavailable]]],
     ["Consistency", [[spec.consistency ?? "Exact"]]],
     ["Overdraft", spec.overdraft ? [[spec.overdraft]] : []],
     ["On expiry", spec.onExpiry ? [[spec.onExpiry]] : []],
-    ["Use kept after deletion", spec.keepUseFor ? [[spec.keepUseFor]] : []],
+    ["Use kept after deletion", spec.keepUseFor || spec.accounts ? [[spec.keepUseFor ?? "35d"]] : []],
     ["Owner", [[`${owner}, since revision ${revision}`]]],
   ];
   return terms.filter(([, lines]) => lines.length > 0)
@@ -65,7 +73,7 @@ function facts(name, { spec, owner, revision }) {
  * @param {Usage} usage
  */
 export function openPolicy(name, policies, usage) {
-  shown = { name };
+  shown = { name, revision: -1 };
   setText("policy-title", name);
   openOverrides(name, policies.get(name)?.spec.domain ?? "");
   dialog.showModal();
@@ -85,8 +93,10 @@ export function refreshPolicy(policies, usage) {
     find("policy-clients").replaceChildren();
     const deleted = [element("dt", "State"), element("dd", "deleted")];
     find("policy-facts").replaceChildren(...(policy ? facts(shown.name, policy) : deleted));
+    find("policy-accounts").hidden = !policy?.spec.accounts;
+    if (policy?.spec.accounts) showNearest(shown.name);
   }
-  refreshOverrides();
+  refreshOverrides(policy?.spec);
   find("policy-curve").replaceChildren(largeCurve(shown.name));
   const used = usage.policies.find((used) => used.policy === shown.name);
   const rows = used?.clients.map((counted) =>
@@ -96,3 +106,9 @@ export function refreshPolicy(policies, usage) {
 }
 
 find("policy-close").addEventListener("click", () => dialog.close());
+
+// A link to the present address changes no fragment, and would leave the dialog open.
+find("policy-accounts").addEventListener("click", ({ target }) => {
+  const link = target instanceof Element && target.closest("a");
+  if (link && link.hash === location.hash) dispatchEvent(new HashChangeEvent("hashchange"));
+});

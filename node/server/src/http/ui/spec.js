@@ -1,9 +1,9 @@
 // The parts of a spec as text: limits, conditions and overrides.
 
-import { foreign, number } from "./dom.js";
+import { amount, foreign, number } from "./dom.js";
 import { quoted, shownValue } from "./names.js";
 
-/** @import {Condition, Limit, Override} from "./api.js" */
+/** @import {Condition, Limit, Override, Spec} from "./api.js" */
 
 // The longest list of values or networks that is written in full.
 const LISTED_MAX = 8;
@@ -12,10 +12,14 @@ const LISTED_MAX = 8;
  * The figures of a limit, or those that an override changes.
  * @param {Limit} limit
  */
-export function limitText({ algorithm, limit, window, burst, period }) {
+export function limitText({ algorithm, limit, window, burst, period, unit, soft }) {
   const span = window ?? period?.toLowerCase();
-  const rate = limit === undefined ? window && `window ${window}` : `${number(limit)}${span ? `/${span}` : ""}`;
-  const parts = [rate, algorithm === "Concurrency" && "at once", burst !== undefined && `burst ${number(burst)}`];
+  const rate = limit === undefined ? window && `window ${window}` : `${amount(limit, unit)}${span ? `/${span}` : ""}`;
+  const balance = limit ? `balance starting at ${rate}` : `balance${unit ? ` in ${unit}` : ""}`;
+  // Only an override has no algorithm, and only there `soft: false` changes something.
+  const softness = soft ? "soft" : soft === false && !algorithm && "not soft";
+  const parts = [algorithm === "Balance" ? balance : rate, algorithm === "Concurrency" && "at once",
+    burst !== undefined && `burst ${rate ? number(burst) : amount(burst, unit)}`, softness];
   return parts.filter(Boolean).join(" ");
 }
 
@@ -28,8 +32,26 @@ export function namedLimitText(limit) {
   return `${limit.name}: ${parts.filter(Boolean).join(" ")}`;
 }
 
-/** @param {Override} override */
-export const effectText = ({ limits = [], exempt }) => (exempt ? "exempt" : limits.map(namedLimitText).join(", "));
+/**
+ * Whether accounts have periods for it.
+ * @param {Limit} limit
+ */
+export const hasPeriods = ({ algorithm }) => algorithm === "CalendarWindow" || algorithm === "Balance";
+
+/**
+ * @param {Spec | undefined} spec
+ * @param {string} name The name of one of its limits.
+ */
+export const unitOf = (spec, name) => spec?.limits.find((limit) => limit.name === name)?.unit;
+
+/**
+ * @param {Override} override
+ * @param {Spec} [spec] Its policy, which has the units.
+ */
+export function effectText({ limits = [], exempt, priority }, spec) {
+  const effects = exempt ? ["exempt"] : limits.map((limit) => namedLimitText({ ...limit, unit: unitOf(spec, limit.name) }));
+  return effects.join(", ") + (priority ? ` (priority ${number(priority)})` : "");
+}
 
 /**
  * The verb of a condition, its negation, and its values.
