@@ -332,6 +332,7 @@ async fn every_route_listed_is_served_on_its_ports_and_no_other() {
     let SingleNode { data, admin, health, .. } = &SingleNode::before_bootstrap().await;
     for (method, path, ports) in ROUTES {
         let path = path.replace("{namespace}", "n").replace("{name}", "p").replace("{id}", "1").replace("{owner}", "o");
+        let path = path.replace("{policy}", "p");
         let method: Method = method.parse().unwrap();
         let mut served = vec![];
         for (port, routes) in [(DATA, data), (ADMIN, admin), (HEALTH, health)] {
@@ -345,13 +346,14 @@ async fn every_route_listed_is_served_on_its_ports_and_no_other() {
     }
 }
 
-/// Every route, and the ports that serve it.
+/// Every route, and the ports that serve it without tokens.
 const ROUTES: &[(&str, &str, &[&str])] = &[
     ("POST", "/rate/increment", &[DATA]),
     ("GET", "/rate/check", &[DATA]),
     ("POST", "/rate/reset", &[DATA]),
     ("GET", "/raft/stats", &[DATA]),
     ("POST", "/v1/check", &[DATA]),
+    ("POST", "/v1/report", &[DATA]),
     ("POST", "/v1/holds", &[DATA]),
     ("GET", "/v1/holds/{id}", &[DATA]),
     ("DELETE", "/v1/holds/{id}", &[DATA]),
@@ -387,6 +389,10 @@ const ROUTES: &[(&str, &str, &[&str])] = &[
     ("POST", "/v1/explain", &[DATA, ADMIN]),
     ("GET", "/v1/usage", &[DATA, ADMIN]),
     ("GET", "/v1/usage/{namespace}/{name}", &[DATA, ADMIN]),
+    ("GET", "/v1/accounts/{namespace}/{policy}", &[DATA, ADMIN]),
+    ("POST", "/v1/accounts/{namespace}/{policy}:adjust", &[ADMIN]),
+    ("DELETE", "/v1/accounts/{namespace}/{policy}", &[ADMIN]),
+    ("GET", "/v1/events/{namespace}", &[DATA, ADMIN]),
     ("GET", "/v1/cluster", &[DATA, ADMIN]),
     ("PUT", "/v1/cluster/members/{id}/decommission", &[ADMIN]),
     ("POST", "/v1/cluster/transfer-leader", &[ADMIN]),
