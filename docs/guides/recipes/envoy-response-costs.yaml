@@ -1,4 +1,4 @@
-# Envoy charges a request at its end, with the number that the backend returns in the header x-tokens. Start it with:
+# Envoy reports the tokens of a request at its end: the number that the backend returns in the header x-tokens. Start it with:
 # envoy -c envoy-response-costs.yaml
 # Change the addresses: where Envoy listens, the backend, and the nodes' GRPC_PORTs.
 static_resources:
@@ -22,13 +22,14 @@ static_resources:
                   envoy.filters.http.ratelimit:
                     "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimitPerRoute
                     rate_limits:
-                    # Before the request: is anything left?
+                    # Before the request: charge one hit, and deny it if no tokens are left.
                     - actions:
                       - request_headers: {header_name: x-client-id, descriptor_key: client_id}
-                      hits_addend: {number: 0}
-                    # After the response: charge what it has cost.
+                    # After the response: report what it has cost.
                     - actions:
                       - request_headers: {header_name: x-client-id, descriptor_key: client_id}
+                      - generic_key: {descriptor_key: quorate.unit, descriptor_value: tokens}
+                      - generic_key: {descriptor_key: quorate.report, descriptor_value: "true"}
                       hits_addend: {format: "%RESP(x-tokens)%"}
                       apply_on_stream_done: true
           http_filters:

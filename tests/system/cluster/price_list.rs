@@ -1,141 +1,182 @@
 //! Runs docs/guides/price-list.md: saves its files, runs its commands, and compares what they print with the guide.
 
-use std::process::Command;
-use std::time::{Duration, SystemTime};
+use std::fs;
+use std::process::{Command, Stdio};
 
-use quorate_harness::cluster::{ADMIN_PORT, Cluster, ClusterBuilder, DATA_PORT, TIMEOUT, binary, eventually, pause};
+use quorate_harness::cluster::{ADMIN_PORT, Cluster, ClusterBuilder, TIMEOUT, binary, eventually};
 use quorate_harness::files::{repository_path, repository_text};
+use quorate_harness::overrides::date;
 use quorate_harness::readme::{ReadmeCommand, commands_with_output, run_curl, split_words};
-use quorate_limits::{Calendar, Date, Period};
-use serde_json::Value;
+use quorate_limits::Date;
+use serde_json::{Value, json};
+
+use crate::released_data::{build_clock, clock};
 
 const GUIDE: &str = "docs/guides/price-list.md";
-/// The date of the guide's answers.
-const SHOWN_DATE: &str = "2027-03-10T12:00:00Z";
-const SHOWN_EXPIRY: &str = "2027-03-24T12:00:00Z";
-/// The end of the day on which the guide's trial expires. In this test it expires today.
-const END_OF_THE_TRIALS_DAY: &str = "2027-03-25T00:00:00Z";
-const AFTER_THE_TRIAL: &str = "### After the trial";
-/// No period may end within this many seconds of the start. The commands need a few.
-const MARGIN_SECONDS: u64 = 120;
+/// The day on which the guides begin.
+const FIRST_DAY: &str = "2027-03-10";
+/// The sections that begin on a later day.
+const LATER_DAYS: [(&str, &str); 2] =
+    [("### After the trial", "2027-03-25"), ("### After the month has ended", "2027-04-01")];
 
 #[tokio::test(flavor = "multi_thread")]
 async fn commands_of_the_guide_print_what_it_shows() {
-    let cluster = ClusterBuilder::new(3).set("DEFAULT_LIMIT", "10/60s").start().await;
-    for node in cluster.nodes() {
-        eventually(TIMEOUT, "the node knows the date", async || {
-            let known = node.client().metric("quorate_date_known").await?;
-            if known == 1 { Ok(()) } else { Err(known.to_string()) }
-        })
-        .await;
-    }
-    let today = wait_out_the_end_of_a_period().await;
-    let commands = commands_with_output(&repository_path(GUIDE), "# Build a price list");
-    assert_eq!(commands.len(), repository_text(GUIDE).matches("\n$ ").count());
-    // The same command also runs during the trial, with other output.
-    let after_the_trial = commands_with_output(&repository_path(GUIDE), AFTER_THE_TRIAL).remove(0);
-
-    save_files(&cluster, Date::from_seconds(today.seconds() + 14 * 86_400));
-    for shown in &commands {
-        if *shown == after_the_trial {
-            save_files(&cluster, Date::from_seconds(now().seconds() + 2));
-            run(&cluster, "./ratelimiter apply --prune=false -f trial.yaml").await;
+    let mut guide = Guide::start(GUIDE).await;
+    for shown in guide.commands() {
+        for (heading, day) in LATER_DAYS {
+            if commands_with_output(&repository_path(GUIDE), heading)[0] == shown {
+                guide.cluster.node(0).stop().await;
+                guide.begin_day(day).await;
+            }
         }
-        expect_output(&cluster, shown, today).await;
+        guide.expect_output(&shown).await;
     }
 
-    let mut client = cluster.node(0).client();
+    let mut client = guide.cluster.node(0).admin_client();
     let trial: Value = client.get("/v1/overrides/shop/initech-trial").await.unwrap().expect_status(200).json();
     assert_eq!(trial["status"]["state"], "Expired");
     client.get("/v1/overrides/shop/globex").await.unwrap().expect_status(404);
+
+    assert_eq!(send_alerts(&guide, "false"), None, "the cursor must not pass an event that was not sent");
+    assert_eq!(send_alerts(&guide, "cat").unwrap(), ["initech 80", "umbrella 80", "umbrella 100"]);
+    assert_eq!(send_alerts(&guide, "cat"), Some(Vec::new()));
+    let report = json!({"domain": "api", "hits": 8000, "descriptors": [[{"key": "org", "value": "hooli"}]]});
+    guide.cluster.node(0).client().post("/v1/report", &report).await.unwrap().expect_status(200);
+    assert_eq!(send_alerts(&guide, "cat").unwrap(), ["hooli 80"]);
+    // A cursor of another cluster, as after a restore.
+    fs::write(guide.cluster.dir().join("cursor"), "0".repeat(32)).unwrap();
+    assert_eq!(send_alerts(&guide, "cat").unwrap(), ["initech 80", "umbrella 80", "umbrella 100", "hooli 80"]);
 }
 
-fn now() -> Date {
-    Date::from_seconds(SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs())
+/// Runs the guide's script with a command in the place of `send-mail`. Returns the organisation and threshold of each event
+/// that the command has printed, or `None` if the script fails.
+fn send_alerts(guide: &Guide, send_mail: &str) -> Option<Vec<String>> {
+    let (dir, node) = (guide.cluster.dir(), guide.cluster.node(0));
+    let script = fs::read_to_string(dir.join("alerts.sh")).unwrap();
+    let script = script.replace("./ratelimiter", r#""$0""#).replace("./send-mail", send_mail);
+    let mut shell = Command::new("sh");
+    shell.args(["-c", &script]).arg(binary()).env("QUORATE_SERVER", node.data().to_string()).current_dir(dir);
+    let output = tokio::task::block_in_place(|| shell.stderr(Stdio::inherit()).output()).unwrap();
+    let summary = |line| {
+        let event: Value = serde_json::from_str(line).unwrap();
+        format!("{} {}", event["data"]["client"]["org"].as_str().unwrap(), event["data"]["threshold"])
+    };
+    output.status.success().then(|| str::from_utf8(&output.stdout).unwrap().lines().map(summary).collect())
 }
 
-/// The ends of the periods that the guide's answers show: the day, the month, and the month of globex.
-fn period_ends(date: Date) -> [Date; 3] {
-    [(Period::Day, 1), (Period::Month, 1), (Period::Month, 15)].map(|(period, starts_on)| {
-        Date::from_seconds(Calendar { period, time_zone: "UTC".into(), starts_on }.bounds(date).end)
-    })
+/// A guide, with a node whose wall clock shows the guide's dates. One node serves all ports of the guide, because such a
+/// clock is set in whole seconds at the start of a process, and those of several might not agree.
+pub struct Guide {
+    pub cluster: Cluster,
+    path: &'static str,
+    /// The variables that set the wall clock of a process.
+    clock: Vec<(&'static str, String)>,
+    /// The ids and cursors that the guide has shown so far, each with the node's own.
+    ids: Vec<(String, String)>,
 }
 
-/// Returns the date. All periods that the guide charges end at midnight UTC, and the cluster's date may differ from this
-/// host's by a second.
-async fn wait_out_the_end_of_a_period() -> Date {
-    let day = |seconds| period_ends(Date::from_seconds(seconds))[0];
-    while day(now().seconds() - 5) != day(now().seconds() + MARGIN_SECONDS) {
-        pause(Duration::from_secs(1)).await;
-    }
-    now()
-}
-
-/// Saves the code block after each "Save this as `NAME`" in the cluster's folder.
-fn save_files(cluster: &Cluster, trial_ends: Date) {
-    let page = repository_text(GUIDE).replace(SHOWN_EXPIRY, &trial_ends.to_string());
-    let files: Vec<_> = page.split("Save this as `").skip(1).collect();
-    assert_eq!(files.len(), page.matches("```yaml").count() + page.matches("```json").count());
-    for file in files {
-        let (name, rest) = file.split_once('`').unwrap();
-        let (_language, text) = rest.split("```").nth(1).unwrap().split_once('\n').unwrap();
-        std::fs::write(cluster.dir().join(name), text).unwrap();
-    }
-}
-
-async fn expect_output(cluster: &Cluster, ReadmeCommand { command, output }: &ReadmeCommand, today: Date) {
-    let shown = without_varying_numbers(&with_dates_of(today, &output.join("\n")));
-    let printed = async || without_varying_numbers(run(cluster, command).await.trim_end());
-    if command.contains(" explain ") {
-        // It charges nothing, so it can wait for what a reader's pace brings: a full bucket, or the end of the trial.
-        eventually(TIMEOUT, &format!("{command} prints\n{shown}\n"), async || {
-            let printed = printed().await;
-            if printed == shown { Ok(()) } else { Err(format!("\n{printed}")) }
-        })
-        .await;
-    } else {
-        assert_eq!(printed().await, shown, "{command}");
-    }
-}
-
-/// Runs a command in the cluster's folder, and returns all that it prints.
-async fn run(cluster: &Cluster, command: &str) -> String {
-    let mut words = split_words(command);
-    if words[0] == "curl" {
-        if let Some(at) = words.iter().position(|word| word == "--data-binary") {
-            let body = std::fs::read_to_string(cluster.dir().join(words[at + 1].strip_prefix('@').unwrap())).unwrap();
-            words.splice(at..=at + 1, ["-d".to_owned(), body]);
+impl Guide {
+    /// Also saves the code block after each "Save this as `NAME`" in the cluster's folder.
+    pub async fn start(path: &'static str) -> Self {
+        let cluster = ClusterBuilder::new(1).set("DEFAULT_LIMIT", "10/60s").build().await;
+        build_clock(&cluster);
+        let page = repository_text(path);
+        let files: Vec<_> = page.split("Save this as `").skip(1).collect();
+        let blocks = ["```yaml", "```json", "```bash"].map(|fence| page.matches(fence).count());
+        assert_eq!(files.len(), blocks.iter().sum::<usize>());
+        for file in files {
+            let (name, rest) = file.split_once('`').unwrap();
+            let (_language, text) = rest.split("```").nth(1).unwrap().split_once('\n').unwrap();
+            fs::write(cluster.dir().join(name), text).unwrap();
         }
-        return run_curl(&words, |port| match port.checked_sub(ADMIN_PORT) {
-            Some(node) => cluster.node(node.into()).admin(),
-            None => cluster.node((port - DATA_PORT).into()).data(),
+        let mut guide = Self { cluster, path, clock: Vec::new(), ids: Vec::new() };
+        guide.begin_day(FIRST_DAY).await;
+        guide
+    }
+
+    /// Starts the node at noon of this day.
+    async fn begin_day(&mut self, day: &str) {
+        self.clock = clock(&self.cluster, Date::parse(&format!("{day}T12:00:00Z")).unwrap().seconds()).into();
+        let node = self.cluster.node(0);
+        for (name, value) in &self.clock {
+            node.set(name, value);
+        }
+        self.cluster.start_nodes(..).await;
+        eventually(TIMEOUT, "the node has the guide's date", async || match date(node).await {
+            date if date.starts_with(day) => Ok(()),
+            other => Err(other),
         })
         .await;
     }
-    assert_eq!(words[0], "./ratelimiter");
-    let server = if words[1] == "apply" { cluster.node(0).admin() } else { cluster.node(0).data() };
-    let mut program = Command::new(binary());
-    program.args(&words[1..]).env("QUORATE_SERVER", server.to_string()).current_dir(cluster.dir());
-    let output = tokio::task::block_in_place(|| program.output()).unwrap();
-    let printed = String::from_utf8([output.stderr, output.stdout].concat()).unwrap();
-    assert!(output.status.success(), "{command}: {printed}");
-    printed
+
+    pub fn commands(&self) -> Vec<ReadmeCommand> {
+        let page = repository_text(self.path);
+        let commands = commands_with_output(&repository_path(self.path), page.lines().next().unwrap());
+        assert_eq!(commands.len(), page.matches("\n$ ").count());
+        commands
+    }
+
+    pub async fn expect_output(&mut self, ReadmeCommand { command, output }: &ReadmeCommand) {
+        let (command, shown) = (self.with_own_ids(command), output.join("\n"));
+        if command.contains(" explain ") {
+            // It charges nothing, so it can wait for what a reader's pace brings: a full bucket.
+            return eventually(TIMEOUT, &format!("{command} prints\n{shown}\n"), async || {
+                let printed = self.run(&command).await;
+                if printed.trim_end() == shown { Ok(()) } else { Err(format!("\n{printed}")) }
+            })
+            .await;
+        }
+        let printed = self.run(&command).await;
+        for (shown, own) in ids(&shown).zip(ids(&printed)) {
+            if self.ids.iter().all(|(known, _)| known != shown) {
+                self.ids.push((shown.to_owned(), own.to_owned()));
+            }
+        }
+        assert_eq!(comparable(&printed), comparable(&self.with_own_ids(&shown)), "{command}");
+    }
+
+    fn with_own_ids(&self, text: &str) -> String {
+        self.ids.iter().fold(text.to_owned(), |text, (shown, own)| text.replace(shown, own))
+    }
+
+    /// Runs a command in the cluster's folder, and returns all that it prints.
+    async fn run(&self, command: &str) -> String {
+        let (node, dir, mut words) = (self.cluster.node(0), self.cluster.dir(), split_words(command));
+        if words[0] == "curl" {
+            if let Some(at) = words.iter().position(|word| word == "--data-binary") {
+                let body = fs::read_to_string(dir.join(words[at + 1].strip_prefix('@').unwrap())).unwrap();
+                words.splice(at..=at + 1, ["-d".to_owned(), body]);
+            }
+            return run_curl(&words, |port| if port >= ADMIN_PORT { node.admin() } else { node.data() }).await;
+        }
+        assert_eq!(words[0], "./ratelimiter");
+        let server = if words[1] == "apply" { node.admin() } else { node.data() };
+        let mut program = Command::new(binary());
+        program.args(&words[1..]).env("QUORATE_SERVER", server.to_string()).envs(self.clock.clone()).current_dir(dir);
+        let output = tokio::task::block_in_place(|| program.output()).unwrap();
+        let printed = String::from_utf8([output.stderr, output.stdout].concat()).unwrap();
+        assert!(output.status.success(), "{command}: {printed}");
+        printed
+    }
 }
 
-/// Replaces the ends of the periods of [`SHOWN_DATE`] with those of `today`.
-fn with_dates_of(today: Date, shown: &str) -> String {
-    let shown_date = Date::parse(SHOWN_DATE).unwrap();
-    let ends = period_ends(shown_date).into_iter().zip(period_ends(today));
-    let shown = shown.replace(END_OF_THE_TRIALS_DAY, &period_ends(shown_date)[0].to_string());
-    // The mark keeps a date that was put in from being replaced again.
-    let marked = |real: Date| real.to_string().replace('T', "\0");
-    ends.fold(shown, |text, (shown, real)| text.replace(&shown.to_string(), &marked(real))).replace('\0', "T")
+/// The random texts in an output: ids of reservations and events, and cursors.
+fn ids(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|c: char| !c.is_ascii_hexdigit() && c != '-').filter(|word| word.len() > 16)
 }
 
-/// Removes the seconds until a reset, which depend on the time, and revisions, which count this test's own write too.
-fn without_varying_numbers(text: &str) -> String {
-    [r#""resetSeconds":"#, r#"{"revision":"#].into_iter().fold(text.to_owned(), |text, label| {
-        let pieces = text.split(label).map(|piece| piece.trim_start_matches(|c: char| c.is_ascii_digit()));
-        pieces.collect::<Vec<_>>().join(label)
-    })
+/// The lines of an output, without the times that depend on the test's pace. The rows of CSV have no order, and are sorted.
+fn comparable(text: &str) -> Vec<String> {
+    let text =
+        [r#""resetSeconds":"#, r#""expiresInSeconds":"#, "T12:"].into_iter().fold(text.to_owned(), |text, label| {
+            let is_of_time = |c: char| c.is_ascii_digit() || c == '.' || c == ':';
+            let pieces = text.split(label).enumerate();
+            let pieces = pieces.map(|(at, piece)| if at == 0 { piece } else { piece.trim_start_matches(is_of_time) });
+            pieces.collect::<Vec<_>>().join(label)
+        });
+    let mut lines: Vec<_> = text.lines().map(str::to_owned).collect();
+    if text.starts_with("client.") {
+        lines[1..].sort();
+    }
+    lines
 }

@@ -3,10 +3,13 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use hyper::Method;
 use quorate_harness::client::{Client, HttpResponse, limit, policy};
 use quorate_harness::cluster::{Cluster, ClusterBuilder, Node, TIMEOUT, eventually, figure};
+use quorate_harness::files::repository_text;
 use quorate_harness::gateways::{Backend, Gateway};
 use quorate_harness::load::{Exchange, count, statuses};
+use quorate_harness::overrides::dated_cluster;
 use serde_json::json;
 
 use super::{PATH, cluster_without_quorum, decision, put_edge_policy, remaining};
@@ -148,32 +151,35 @@ async fn absent_optional_headers_8_kb_paths_and_300_descriptors_are_decided_by_q
     }
 }
 
-/// The recipe for costs that the response reports, in which a route sets the hits.
+/// The recipe for costs that the response reports, with the guide's policy.
 #[tokio::test(flavor = "multi_thread")]
 async fn requests_are_charged_at_their_end_with_the_cost_in_the_response() {
-    let cluster = ClusterBuilder::new(3).start().await;
-    let mut policy = policy("tokens", "a", &json!([limit("FixedWindow", 1000, "24h")]));
-    policy["spec"]["domain"] = json!("edge");
-    policy["spec"]["overdraft"] = json!("Allow");
-    cluster.node(0).admin_client().put_policy(&policy).await.unwrap();
+    let cluster = dated_cluster(ClusterBuilder::new(3), &[]).await;
+    let guide = repository_text("docs/guides/envoy.md");
+    let mut blocks = guide.split("```").filter_map(|block| block.strip_prefix("yaml\n"));
+    let policy = blocks.find(|block| block.contains("{name: response-costs}")).unwrap();
+    // So that no window ends during the test.
+    let policy = policy.replace("window: 1m", "window: 24h").replace("CalendarWindow", "Balance");
+    let (path, policy) = ("/v1/policies/default/response-costs", policy.replace(" period: Month,", ""));
+    let mut admin = cluster.node(0).admin_client();
+    admin.send(Method::PUT, path, policy.into()).await.unwrap().expect_status(200);
     let backend = Backend::start(&cluster).await;
     let nodes: Vec<_> = cluster.nodes().iter().map(Node::grpc).collect();
     let envoy = Gateway::envoy(&cluster, 0, "envoy-response-costs.yaml", &backend, &nodes, &[]).await;
-    let left = async |expected: u64| {
-        eventually(TIMEOUT, "the cost is charged", async || match remaining(&cluster, 1, "a").await {
-            left if left == expected => Ok(()),
-            other => Err(format!("{other} left instead of {expected}")),
-        })
-        .await;
-    };
-    for (cost, after) in [("400", 600), ("599", 1), ("5000", 0)] {
+    // The last cost is more than the 100,000 of `tpm` have left, and the account gets all of it.
+    for (cost, total) in [("40000", 40_000), ("59999", 99_999), ("5000", 104_999)] {
         let response = envoy.client("a").header("x-tokens", cost.as_bytes()).get("/").await.unwrap();
         assert_eq!(decision(&response), (200, "admit"), "{cost}");
-        left(after).await;
+        eventually(TIMEOUT, "the cost is charged", async || {
+            let list: serde_json::Value = admin.get("/v1/accounts/default/response-costs").await.unwrap().json();
+            if list["periods"][0]["used"] == total { Ok(()) } else { Err(format!("{list} instead of {total}")) }
+        })
+        .await;
     }
     let denied = envoy.client("a").header("x-tokens", b"1").get("/").await.unwrap();
     assert_eq!(decision(&denied), (429, "deny"));
     assert!(denied.header("retry-after").parse::<u64>().unwrap() > 80_000);
+    assert_eq!(remaining(&cluster, 1, "a").await, 97, "each admitted request is one hit, and its report is none");
 }
 
 #[tokio::test(flavor = "multi_thread")]
