@@ -254,7 +254,7 @@ pub async fn reset_counter(run: &Run, running: &RunningNode, key: Key) {
     let sent = SentRequest::new(run, running, vec![key], 1);
     let what = format!("reset {}", names_of(&sent.keys));
     let call = running.node.limiter().reset(&sent.request, sent.deadline);
-    send(run, running, &what, sent.deadline, call, |()| "done".to_owned()).await;
+    send(run, running, &what, sent.deadline, call, |_| "done".to_owned()).await;
 }
 
 async fn create_or_delete_name(run: &Run, running: &RunningNode) {
@@ -375,7 +375,7 @@ pub async fn use_leases(run: &Run, running: &RunningNode) {
         let request = workload::leased_request(name, 1);
         let call = running.node.limiter().reset(&request, LARGE_DEADLINE);
         let what = format!("reset leased {name}");
-        send(run, running, &what, LARGE_DEADLINE, call, |()| "done".to_owned()).await;
+        send(run, running, &what, LARGE_DEADLINE, call, |_| "done".to_owned()).await;
     }
     for _ in 0..10 + chance::below(40) {
         let request = workload::leased_request(name, 1 + i64::try_from(chance::below(3)).unwrap());

@@ -18,6 +18,8 @@
     reason = "only the tests of this repository use this crate"
 )]
 
+mod account_clients;
+mod account_readers;
 mod calendar_clients;
 pub mod campaign;
 pub mod chance;

@@ -21,6 +21,7 @@ use super::hold_clients::nanos;
 use super::host::{HostInstant, TRUE_RATE};
 use super::nemesis::{self, FaultCounts};
 use super::network::NetworkCounts;
+use super::oracles::accounts::AccountCounts;
 use super::oracles::date;
 use super::oracles::ledger::Ledger;
 use super::oracles::witness::Witness;
@@ -28,7 +29,7 @@ use super::totals::Totals;
 use super::wall_clock::{MIDNIGHT, SECOND};
 use super::workload::{self, Key, Kind};
 use super::world::{World, WorldConfig};
-use super::{Sim, chance, clients, panics, without_traffic};
+use super::{Sim, account_clients, account_readers, chance, clients, panics, without_traffic};
 
 /// How long faults are injected.
 const FAULTS_DURATION: Duration = Duration::from_secs(8);
@@ -47,6 +48,12 @@ const OLD_BUILDS_PERMILLE: u64 = 300;
 /// The number of concurrent clients, and of those that use only calendar limits and overrides.
 const CLIENTS: u64 = 5;
 const PLAN_CLIENTS: u64 = 2;
+/// How many of a thousand worlds have clients of accounts.
+const ACCOUNTS_PERMILLE: u64 = 500;
+/// The number of those that change accounts, and of those that read them. Together they take the place of one of the
+/// [`CLIENTS`], which sends as many requests.
+const ACCOUNT_CLIENTS: u64 = 3;
+const ACCOUNT_READERS: u64 = 2;
 
 /// The result of a seed.
 #[derive(Clone, Debug)]
@@ -96,6 +103,7 @@ pub fn run_scenario<F: Future<Output = ()>>(
     let ledger = Arc::new(Mutex::new(Ledger::default()));
     let counts = Arc::new(Mutex::new(FaultCounts::default()));
     let (network, is_large) = (Mutex::new(NetworkCounts::default()), AtomicBool::new(false));
+    let accounts = Mutex::new(AccountCounts::default());
     let panicked = panics::caught(|| {
         std::panic::catch_unwind(AssertUnwindSafe(|| {
             runtime.block_on(async {
@@ -105,6 +113,7 @@ pub fn run_scenario<F: Future<Output = ()>>(
                 let run = Run::new(config, Arc::clone(&history), Arc::clone(&ledger), Arc::clone(&counts));
                 scenario(Arc::clone(&run)).await;
                 *network.lock() = run.world.network().counts();
+                *accounts.lock() = run.witness().accounts.counts();
                 run.world.stop_all();
             });
         }))
@@ -121,7 +130,7 @@ pub fn run_scenario<F: Future<Output = ()>>(
         hash: history.hash(),
         violation: violation(history.violation(), panicked),
         events: history.take_events(),
-        totals: Totals::of(nemesis, network, ledger),
+        totals: Totals::of(nemesis, network, ledger, accounts.into_inner()),
     }
 }
 
@@ -288,8 +297,18 @@ impl Run {
 
     /// Bootstraps the cluster, waits for `events` while clients send requests, and then checks the final state.
     pub async fn with_clients(self: &Arc<Self>, events: impl Future<Output = ()>) {
+        self.with_clients_of(false, events).await;
+    }
+
+    /// The same, optionally with clients of accounts.
+    async fn with_clients_of(self: &Arc<Self>, has_accounts: bool, events: impl Future<Output = ()>) {
         self.bootstrap();
-        let mut clients: Vec<_> = (0..CLIENTS).map(|_| SimRuntime::spawn(clients::client(Arc::clone(self)))).collect();
+        let count = CLIENTS - u64::from(has_accounts);
+        let mut clients: Vec<_> = (0..count).map(|_| SimRuntime::spawn(clients::client(Arc::clone(self)))).collect();
+        if has_accounts {
+            clients.extend((0..ACCOUNT_CLIENTS).map(|_| SimRuntime::spawn(account_clients::client(Arc::clone(self)))));
+            clients.extend((0..ACCOUNT_READERS).map(|_| SimRuntime::spawn(account_readers::client(Arc::clone(self)))));
+        }
         clients.extend((0..PLAN_CLIENTS).map(|_| SimRuntime::spawn(clients::plan_client(Arc::clone(self)))));
         events.await;
         *self.has_clients.lock() = false;
@@ -448,8 +467,12 @@ async fn with_random_faults(run: Arc<Run>) {
             run.repair().await;
         }
     };
-    run.with_clients(events).await;
+    let has_accounts = chance::happens(ACCOUNTS_PERMILLE);
+    run.with_clients_of(has_accounts, events).await;
     without_traffic::check(&run).await;
+    if has_accounts {
+        account_readers::read_from_every_node(&run).await;
+    }
 }
 
 fn config() -> WorldConfig {

@@ -5,13 +5,14 @@ use std::fmt;
 
 use super::nemesis::FaultCounts;
 use super::network::NetworkCounts;
+use super::oracles::accounts::AccountCounts;
 use super::oracles::ledger::LogCounts;
 
 /// The name and the count of each event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Totals([(&'static str, u64); EVENTS]);
 
-const EVENTS: usize = 54;
+const EVENTS: usize = 65;
 
 impl Default for Totals {
     fn default() -> Self {
@@ -21,7 +22,7 @@ impl Default for Totals {
 
 impl Totals {
     /// The totals of one run.
-    pub fn of(faults: FaultCounts, network: NetworkCounts, log: LogCounts) -> Self {
+    pub fn of(faults: FaultCounts, network: NetworkCounts, log: LogCounts, accounts: AccountCounts) -> Self {
         Self([
             ("crashes", faults.crashes),
             ("partitions", faults.partitions),
@@ -73,6 +74,17 @@ impl Totals {
             ("expired overrides", log.expired_overrides),
             ("leases under overrides", log.override_leases),
             ("requests matched before an override changed", log.override_rematches),
+            ("checks with costs", accounts.checks),
+            ("reports", accounts.reports),
+            ("settlements with costs", accounts.settlements),
+            ("grants", accounts.grants),
+            ("denials by a balance", accounts.balance_denials),
+            ("repeated requests to accounts", accounts.repetitions),
+            ("unanswered requests to accounts", accounts.unanswered),
+            ("lists of accounts", accounts.lists),
+            ("accounts listed with an exact sum", accounts.exact_sums),
+            ("final periods", accounts.final_periods),
+            ("threshold events", accounts.events),
             ("pieces of policy sets", log.staged_pieces),
             ("large entries", log.large_entries),
             ("upgraded clusters", log.upgraded),

@@ -7,17 +7,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quorate_limits::encoded::{BATCH_BYTES_MAX, BATCH_BYTES_TARGET};
-use quorate_limits::feature_level::SLIDING_BINS;
+use quorate_limits::feature_level::{ACCOUNTS, SLIDING_BINS};
 use quorate_limits::{
     Algorithm, Batch, Charge, Command, CounterId, Decision, Limit, LockOutcome, Outcome, Overridden, Owner, Part,
-    PartOutcome, Policy, PolicyChange, PolicyConflict, PolicyId, PolicyOutcome, ReservationId, Sequence, SessionId,
-    SetId, StagedOutcome, StagingCommand, StateMachine,
+    PartOutcome, Policy, PolicyChange, PolicyConflict, PolicyId, PolicyOutcome, ReservationCommand, ReservationId,
+    Sequence, SessionId, SetId, StagedOutcome, StagingCommand, StateMachine,
 };
 use quorate_node_replica::probe::Step;
 use quorate_node_storage::LogId;
 
 pub use self::counts::LogCounts;
 use self::holds::Reserved;
+use self::kept_accounts::KeptAccounts;
+use super::accounts;
 use super::date::DateCheck;
 use super::leases::{self, LeaseLedger};
 use super::locks::LockQueues;
@@ -31,6 +33,7 @@ use super::time::ClusterTimeCheck;
 mod counts;
 mod dates;
 mod holds;
+mod kept_accounts;
 
 /// The largest size of an entry's data before its parts.
 const ENTRY_HEAD_BYTES_MAX: usize = 32;
@@ -68,8 +71,9 @@ pub struct Ledger {
     override_versions: OverrideVersions,
     first_outcomes: BTreeMap<(SessionId, Sequence), Arc<Vec<Outcome>>>,
     policies: BTreeMap<PolicyId, (Owner, Policy)>,
-    /// Deleted policies with `keepUseFor`, and when that ends.
+    /// Deleted policies, and when their `keepUseFor` ends.
     kept: BTreeMap<PolicyId, (Policy, u64)>,
+    kept_accounts: KeptAccounts,
     /// The highest id of any policy so far.
     last_policy: u32,
     /// The staged pieces of policy sets.
@@ -335,6 +339,7 @@ impl Ledger {
                 PolicyId(self.last_policy)
             });
             let Some((_, before)) = self.policies.insert(id, (owner, policy.clone())) else { continue };
+            self.kept_accounts.edit(id, (&before, policy), self.now);
             if before.limits != policy.limits {
                 self.edit_reserved(id);
             }
@@ -354,7 +359,8 @@ impl Ledger {
 
     fn delete(&mut self, is_deleted: impl Fn(Owner, &Policy) -> bool) {
         for (id, (_, policy)) in self.policies.extract_if(.., |_, (owner, policy)| is_deleted(*owner, policy)) {
-            self.kept.extend(policy.options.keep_use_ns.map(|keep_ns| (id, (policy, self.now + keep_ns))));
+            let until = (self.now + policy.keep_use_ns()).max(self.kept_accounts.last_end(id));
+            self.kept.insert(id, (policy, until));
         }
     }
 
@@ -388,6 +394,10 @@ impl Ledger {
     }
 
     fn command(&mut self, command: &Command, outcome: &Outcome) -> CheckResult {
+        // A simulated old build has the current code, so it would not stop at such a command as a real one does.
+        ensure(self.level >= ACCOUNTS || !needs_accounts(command), || {
+            format!("members at feature level {} cannot read {command:?}", self.level)
+        })?;
         self.follow_dates_and_overrides(command, outcome);
         if let Some(checked) = self.model.apply(command, outcome) {
             self.counts.modelled += 1;
@@ -395,6 +405,14 @@ impl Ledger {
             return checked;
         }
         match (command, outcome) {
+            // The witness checks what clients of accounts are answered. All other costs are settled in the model's domains.
+            (Command::Account(_) | Command::Reservation(ReservationCommand::SettleCosts { .. }), _) => Ok(()),
+            (Command::Decide { charges, .. }, _) if self.is_in(accounts::DOMAIN, charges) => Ok(()),
+            (Command::Reservation(ReservationCommand::Attempt(attempt)), _)
+                if self.is_in(accounts::DOMAIN, &attempt.charges) =>
+            {
+                Ok(())
+            }
             // The witness checks by which limit these are decided.
             (Command::Decide { charges, .. }, Outcome::Decided(_) | Outcome::OverridesChanged { .. })
                 if self.is_in(IMPORT_DOMAIN, charges) =>
@@ -535,6 +553,19 @@ impl Ledger {
             })?;
         }
         Ok(())
+    }
+}
+
+/// Whether a command has accounts, costs, a report or a priority.
+fn needs_accounts(command: &Command) -> bool {
+    let spends = |charges: &[Charge]| charges.iter().any(|charge| charge.resolved.spending.is_some());
+    match command {
+        Command::Account(_) | Command::Reservation(ReservationCommand::SettleCosts { .. }) => true,
+        Command::Decide { charges, .. } | Command::Reset { charges, .. } => spends(charges),
+        Command::Reservation(ReservationCommand::Attempt(attempt)) => spends(&attempt.charges),
+        Command::ChangePolicies(change) => change.feature_level() >= ACCOUNTS,
+        Command::ChangeOverrides(change) => change.feature_level() >= ACCOUNTS,
+        _ => false,
     }
 }
 

@@ -6,8 +6,9 @@
 //! [`locks`] checks that a lock never has two holders, and [`slots`] the same for limits on slots. [`leases`] checks what
 //! nodes admit by themselves. [`model`] follows the clients that combine all options. [`date`] and [`calendar`]
 //! compare the cluster's date and its calendar windows with the true date, and [`overrides`] checks which limit decides.
-//! [`increments`] checks the replies about one key.
+//! [`increments`] checks the replies about one key. [`accounts`] compares periods and events with what clients were answered.
 
+pub mod accounts;
 pub mod calendar;
 pub mod date;
 pub mod increments;

@@ -61,6 +61,7 @@ impl ModelCheck {
             Command::Reservation(ReservationCommand::Lease(lease)) => (is_own(&lease.charges), Some(lease.reservation)),
             Command::Reservation(
                 ReservationCommand::Settle { reservation, .. }
+                | ReservationCommand::SettleCosts { reservation, .. }
                 | ReservationCommand::Renew { reservation, .. }
                 | ReservationCommand::GiveUp { reservation, .. }
                 | ReservationCommand::ReturnLease { reservation, .. }
@@ -70,6 +71,7 @@ impl ModelCheck {
             Command::Lock(LockCommand::RenewOwner { domain, .. }) => (**domain == *DOMAIN, None),
             Command::ChangeOverrides(_) | Command::Key(_) => (true, None),
             Command::Lock(_)
+            | Command::Account(_)
             | Command::ChangePolicies(_)
             | Command::Staging(_)
             | Command::ClientName(_)

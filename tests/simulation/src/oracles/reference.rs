@@ -96,7 +96,7 @@ impl Charges {
                 let units = counted.saturating_sub(u128::from(kept) * window).min(used);
                 self.change_bucket(limit, level, now, -units.cast_signed());
             }
-            Algorithm::Concurrency | Algorithm::CalendarWindow => {}
+            Algorithm::Concurrency | Algorithm::CalendarWindow | Algorithm::Balance => {}
         }
     }
 
@@ -112,7 +112,7 @@ impl Charges {
                     if *at >= since { since.min(refilled_before(*at, *rate)) } else { since }
                 })
             }
-            Algorithm::SlidingWindow | Algorithm::Concurrency | Algorithm::CalendarWindow => {
+            Algorithm::SlidingWindow | Algorithm::Concurrency | Algorithm::CalendarWindow | Algorithm::Balance => {
                 (now + 1).saturating_sub(limit.window_ns)
             }
         }
@@ -143,7 +143,7 @@ impl Charges {
                 }
                 u64::try_from(units.div_ceil(window)).unwrap()
             }
-            Algorithm::SlidingWindow | Algorithm::Concurrency | Algorithm::CalendarWindow => 0,
+            Algorithm::SlidingWindow | Algorithm::Concurrency | Algorithm::CalendarWindow | Algorithm::Balance => 0,
         }
     }
 
@@ -186,8 +186,8 @@ impl Charges {
                 let used = self.bucket_use(limit, level, now).div_ceil(limit.window_ns.into());
                 limit.burst.saturating_sub(used.try_into().unwrap())
             }
-            // See the oracles for slots and for the calendar.
-            Algorithm::Concurrency | Algorithm::CalendarWindow => limit.limit,
+            // See the oracles for slots, for the calendar and for accounts.
+            Algorithm::Concurrency | Algorithm::CalendarWindow | Algorithm::Balance => limit.limit,
         }
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use quorate_limits::CounterId;
 
 use super::super::workload::{Key, Kind};
+use super::accounts::ObservedAccounts;
 use super::calendar::ObservedWindows;
 use super::increments::Increments;
 use super::leases::ObservedLeases;
@@ -27,6 +28,7 @@ pub struct Witness {
     pub windows: ObservedWindows,
     pub overrides: ObservedOverrides,
     pub increments: Increments,
+    pub accounts: ObservedAccounts,
 }
 
 #[derive(Default)]

@@ -92,8 +92,14 @@ pub struct Cluster {
 impl Cluster {
     /// Starts all hosts, and waits until they are ready and [`LEADER`] leads, or a guarantee is violated.
     pub async fn bootstrap(&self) {
+        self.bootstrap_at(FEATURE_LEVEL).await;
+    }
+
+    /// The same for a cluster whose oldest build has this feature level.
+    pub async fn bootstrap_at(&self, level: u32) {
         self.start(&HOSTS).await;
-        let is_ready = || self.run.is_upgraded() && HOSTS.iter().all(|host| self.node(*host).is_ready());
+        let has_level = || self.run.ledger().level() == level;
+        let is_ready = || has_level() && HOSTS.iter().all(|host| self.node(*host).is_ready());
         until("all nodes are ready", COMMIT_TIME, || is_ready() || !self.run.is_passing()).await;
         if !self.run.is_passing() {
             return;

@@ -4,6 +4,7 @@
 //! [`cluster`], so the seed only varies delays and ids. The scenarios in [`under_load`] and [`openraft_issues`] run
 //! among random clients instead.
 
+pub mod accounts;
 pub mod clocks;
 pub mod cluster;
 pub mod dates;

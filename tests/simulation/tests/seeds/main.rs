@@ -1,6 +1,7 @@
 //! Runs the node's own code in a simulated world on many seeds, and verifies that this catches deliberate bugs.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "test code")]
 
+mod accounts;
 mod durations;
 mod idle;
 
@@ -299,4 +300,9 @@ fn override_that_expires_during_an_outage_has_no_effect_afterwards() {
 #[test]
 fn leader_crashes_during_an_import_all_overrides_take_effect() {
     assert_passes(scenarios::overrides::leader_crashes_during_an_import);
+}
+
+#[test]
+fn older_member_delays_costs_reports_adjustments_and_priorities() {
+    assert_passes(scenarios::accounts::older_member);
 }

@@ -1,0 +1,272 @@
+//! Simulated clients that change accounts: checks with costs, reservations, reports and grants. Each request has an id, and is
+//! sent again through any node until it is answered.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_limits::{
+    AccountChange, AccountOptions, AccountOutcome, Algorithm, Calendar, Consistency, Costs, Descriptor, Limit, Period,
+    Policy, PolicyName, Request, ReservationCommand, ReservationId, ReservationOutcome,
+};
+use quorate_node_platform::Platform as _;
+use quorate_node_replica::admission::{
+    AdjustRequest, AttemptOptions, AttemptVerdict, Unavailable, UnavailableReason, Verdict,
+};
+
+use super::clients::{any_deadline, any_running, describe, ensure_policies, send};
+use super::hold_clients::reserve_slots;
+use super::host::HostInstant;
+use super::oracles::accounts::{
+    Amounts, CREDIT, DOMAIN, LIMITS, Operation, PeriodEnds, ReadingStart, THRESHOLDS, TOKENS, Ticket,
+};
+use super::run::Run;
+use super::wall_clock::TIME_ZONE;
+use super::world::RunningNode;
+use super::{Sim, chance, workload};
+
+pub const CUSTOMERS: [&str; 3] = ["a", "b", "c"];
+const POLICY: &str = "billed";
+/// For how long a request and its settlement are repeated. The cluster remembers an id for a minute, its clock may be fast, and
+/// a copy may wait on a paused node.
+const REPEATED_FOR: Duration = Duration::from_secs(30);
+
+pub fn policy_name() -> PolicyName {
+    PolicyName { namespace: DOMAIN.to_owned(), name: POLICY.to_owned() }
+}
+
+pub fn policy() -> Policy {
+    let limit = |at: usize| {
+        let ((name, limit), is_balance) = (LIMITS[at], at == CREDIT);
+        Limit {
+            name: name.to_owned(),
+            algorithm: if is_balance { Algorithm::Balance } else { Algorithm::CalendarWindow },
+            limit,
+            window_ns: if is_balance { 0 } else { Period::Minute.nominal_ns() },
+            burst: limit,
+            calendar: (!is_balance).then(|| Calendar {
+                period: Period::Minute,
+                time_zone: TIME_ZONE.into(),
+                starts_on: 1,
+            }),
+            soft: at == TOKENS,
+            unit: (at > 0).then(|| name.into()),
+        }
+    };
+    let mut policy = workload::policy_in(DOMAIN, POLICY, limit(0), Consistency::Exact);
+    policy.limits.extend([TOKENS, CREDIT].map(limit));
+    policy.options.accounts =
+        Some(AccountOptions { thresholds: THRESHOLDS.into(), keep_periods: AccountOptions::KEEP_PERIODS_MAX });
+    policy
+}
+
+/// The `countBy` key with a customer's value.
+pub fn keys_of(customer: &str) -> Vec<(String, String)> {
+    vec![("client_id".to_owned(), customer.to_owned())]
+}
+
+pub fn costs(amounts: Amounts) -> Costs {
+    [TOKENS, CREDIT].into_iter().map(|at| (LIMITS[at].0, amounts[at])).collect()
+}
+
+pub fn request(customer: &str, operation: Operation, amounts: Amounts) -> Request {
+    let descriptor = Descriptor {
+        costs: costs(amounts),
+        is_report: operation == Operation::Report,
+        ..Descriptor::of([("kind", POLICY), ("client_id", customer)])
+    };
+    Request { domain: DOMAIN.to_owned(), descriptors: vec![descriptor], hits: amounts[0].cast_signed() }
+}
+
+pub fn grant_request(customer: &str, limit: usize, amount: u64, id: String) -> AdjustRequest {
+    AdjustRequest {
+        policy: policy_name(),
+        client: keys_of(customer),
+        limit: LIMITS[limit].0.to_owned(),
+        change: AccountChange::Grant(amount.cast_signed()),
+        id,
+        by: "billing".to_owned(),
+    }
+}
+
+/// Changes accounts until the run stops its clients.
+pub async fn client(run: Arc<Run>) {
+    let run = &*run;
+    while run.clients_should_run() {
+        Sim::sleep(chance::millis(1, 80)).await;
+        let Some(running) = any_running(run).filter(|_| run.is_upgraded()) else { continue };
+        if !ensure_policies(run, &running, vec![policy()]).await {
+            continue;
+        }
+        let customer = CUSTOMERS[chance::index(CUSTOMERS.len())];
+        match chance::below(20) {
+            0..9 => _ = charge(run, customer, Operation::Check, any_amounts(1)).await,
+            9..12 => _ = charge(run, customer, Operation::Reserve, any_amounts(1)).await,
+            12..15 => _ = charge(run, customer, Operation::Report, any_amounts(chance::below(2))).await,
+            15..18 => top_up(run, &running, customer).await,
+            _ => {
+                let limit = chance::index(CREDIT);
+                grant(run, customer, limit, 1 + chance::below(LIMITS[limit].1)).await;
+            }
+        }
+    }
+}
+
+/// Sometimes the cost in credit is not known yet.
+fn any_amounts(calls: u64) -> Amounts {
+    [calls, 1 + chance::below(40), if chance::happens(150) { 0 } else { 1 + chance::below(30) }]
+}
+
+/// Sends a request until it is answered, or `until` has passed. Also returns whether an earlier copy may take effect.
+async fn repeat<T: Send, F: Future<Output = Result<T, Unavailable>> + Send>(
+    run: &Run,
+    (what, until): (&str, HostInstant),
+    call: impl Fn(RunningNode, Duration) -> F + Send,
+    describe: fn(&T) -> String,
+) -> (Option<T>, bool) {
+    let mut has_lost_copy = false;
+    while Sim::now() < until && run.is_passing() {
+        if let Some(running) = any_running(run) {
+            if has_lost_copy {
+                run.witness().accounts.count_repetition();
+            }
+            let deadline = any_deadline();
+            let sent = call(running.clone(), deadline);
+            match send(run, &running, what, deadline, sent, describe).await {
+                Some(Ok(answer)) => return (Some(answer), has_lost_copy),
+                Some(Err(unavailable)) => has_lost_copy |= unavailable.reason.may_have_taken_effect(),
+                None => has_lost_copy = true,
+            }
+        }
+        Sim::sleep(chance::millis(1, 100)).await;
+    }
+    (None, has_lost_copy)
+}
+
+fn unexpected(run: &Run, what: &str, answer: &dyn std::fmt::Debug) {
+    run.world().history().record_violation(format_args!("{what} has the unexpected answer {answer:?}"));
+}
+
+/// Sends a check, a report, or a reservation that it usually settles. Returns whether the request was charged.
+pub async fn charge(run: &Run, customer: &'static str, operation: Operation, amounts: Amounts) -> bool {
+    let began = run.witness().accounts.begin();
+    let ticket = run.witness().accounts.send(customer, operation, amounts);
+    let (what, until) = (format!("{operation:?} {amounts:?} of {customer} as {ticket}"), Sim::now() + REPEATED_FOR);
+    let reservation = reserve_slots(1, chance::millis(300, 3000), Duration::ZERO)
+        .reservation
+        .filter(|_| operation == Operation::Reserve);
+    let call = |running: RunningNode, deadline| {
+        let (request, reservation) = (request(customer, operation, amounts), reservation.clone());
+        async move {
+            let rules = running.node.rules();
+            // The ledger recognizes these requests by their policy, which a node that lags may not know yet.
+            rules.find(&policy_name()).ok_or(UnavailableReason::AwaitsPolicies)?;
+            let key = rules.request_key("client", DOMAIN, &ticket.to_string(), b"");
+            let options = AttemptOptions { key: Some(key), reservation, is_partial: false };
+            running.node.limiter().attempt(&request, options, deadline).await
+        }
+    };
+    let describe_answer = |answer: &Result<AttemptVerdict, ReservationOutcome>| match answer {
+        Ok(attempt) => describe(&attempt.verdict),
+        Err(outcome) => format!("{outcome:?}"),
+    };
+    let (answer, has_lost_copy) = repeat(run, (&what, until), call, describe_answer).await;
+    match answer {
+        Some(Ok(AttemptVerdict { verdict, reservation, .. })) if verdict.admitted => {
+            let ends = std::array::from_fn(|at| verdict.limits().nth(at).and_then(|limit| limit.reset_at));
+            run.verify(|witness, _| witness.accounts.charged(ticket, ends));
+            if let Some((reservation, _)) = reservation.filter(|_| chance::happens(900)) {
+                Sim::sleep(chance::millis(0, 800)).await;
+                settle(run, (ticket, reservation), until).await;
+            }
+            return true;
+        }
+        // The lost copy has made a reservation, whose time is over.
+        Some(Err(ReservationOutcome::Ended)) if has_lost_copy && operation == Operation::Reserve => {
+            run.verify(|witness, _| witness.accounts.charged(ticket, PeriodEnds::default()));
+            return true;
+        }
+        Some(Ok(AttemptVerdict { verdict, .. })) if operation != Operation::Report => {
+            // A denial is not remembered, so a lost copy may still be admitted.
+            if !has_lost_copy {
+                run.witness().accounts.refused(ticket);
+            }
+            report_denial(run, customer, amounts, began, &verdict);
+        }
+        Some(answer) => unexpected(run, &what, &describe_answer(&answer)),
+        None if has_lost_copy => {}
+        None => run.witness().accounts.refused(ticket),
+    }
+    false
+}
+
+fn report_denial(run: &Run, customer: &str, amounts: Amounts, began: ReadingStart, verdict: &Verdict) {
+    let is_exceeded = |at: usize| verdict.limits().nth(at).is_some_and(|limit| limit.exceeded);
+    if is_exceeded(CREDIT) {
+        run.verify(|witness, _| witness.accounts.denied_by_balance(customer, amounts[CREDIT], began));
+    } else if !is_exceeded(0) {
+        run.world().history().record_violation(format_args!("{customer} was denied, but not by a hard limit"));
+    }
+}
+
+async fn settle(run: &Run, (ticket, reservation): (Ticket, ReservationId), until: HostInstant) {
+    let used = any_amounts(chance::below(3));
+    run.witness().accounts.send_settlement(ticket, used);
+    let call = |running: RunningNode, deadline| async move {
+        let command = ReservationCommand::SettleCosts { reservation, hits: Some(used[0]), costs: costs(used) };
+        match running.node.limiter().change_reservation(command, deadline).await? {
+            // This node is catching up with an upgrade.
+            ReservationOutcome::NotYet => Err(UnavailableReason::OlderMembers.into()),
+            outcome => Ok(outcome),
+        }
+    };
+    let what = format!("settle {ticket} with {used:?}");
+    match repeat(run, (&what, until), call, |outcome| format!("{outcome:?}")).await.0 {
+        Some(ReservationOutcome::SettledCosts(_)) => run.witness().accounts.settled(ticket),
+        Some(outcome) => unexpected(run, &what, &outcome),
+        None => {}
+    }
+}
+
+/// Adds to the limit at this position. Returns whether that was acknowledged.
+pub async fn grant(run: &Run, customer: &'static str, limit: usize, amount: u64) -> bool {
+    let amounts = std::array::from_fn(|at| if at == limit { amount } else { 0 });
+    let ticket = run.witness().accounts.send(customer, Operation::Grant, amounts);
+    let call = |running: RunningNode, deadline| async move {
+        let request = grant_request(customer, limit, amount, ticket.to_string());
+        running.node.limiter().adjust(&request, deadline).await.map_err(Unavailable::from)
+    };
+    let what = format!("grant {amounts:?} to {customer} as {ticket}");
+    let until = Sim::now() + REPEATED_FOR;
+    match repeat(run, (&what, until), call, |outcome| format!("{outcome:?}")).await {
+        (Some(AccountOutcome::Adjusted { period: Some(period), is_repeated }), has_lost_copy)
+            if has_lost_copy || !is_repeated =>
+        {
+            run.witness().accounts.granted(ticket, (!is_repeated).then_some(&*period));
+            return true;
+        }
+        (Some(outcome), _) => unexpected(run, &what, &outcome),
+        (None, true) => {}
+        (None, false) => run.witness().accounts.refused(ticket),
+    }
+    false
+}
+
+/// Adds credit through any node, while this one may remember that the customer had none left.
+async fn top_up(run: &Run, running: &RunningNode, customer: &'static str) {
+    for _ in 0..2 {
+        ask(run, running, customer).await;
+    }
+    grant(run, customer, CREDIT, 1 + chance::below(150)).await;
+    ask(run, running, customer).await;
+}
+
+/// Asks whether any credit is left. That charges nothing and needs no id, so a node may deny it by itself.
+async fn ask(run: &Run, running: &RunningNode, customer: &str) {
+    let (nothing, began) = (Amounts::default(), run.witness().accounts.begin());
+    let (request, deadline) = (request(customer, Operation::Check, nothing), any_deadline());
+    let call = running.node.limiter().decide(&request, deadline);
+    let response = send(run, running, &format!("ask for credit of {customer}"), deadline, call, describe).await;
+    if let Some(verdict) = response.and_then(Result::ok).filter(|verdict| !verdict.admitted) {
+        report_denial(run, customer, nothing, began, &verdict);
+    }
+}

@@ -1,0 +1,149 @@
+//! Simulated clients that read periods and events from any node, with the same calls as the HTTP API.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_limits::{AccountPage, AccountPeriod, AccountPosition, Adjustment, Date, Event, EventCursor, PeriodSpan};
+use quorate_node_platform::Platform as _;
+use quorate_node_replica::admission::{Limiter, Unavailable};
+
+use super::account_clients::{CUSTOMERS, keys_of, policy_name};
+use super::clients::{LARGE_DEADLINE, any_deadline, any_running, send};
+use super::oracles::accounts::DOMAIN;
+use super::run::Run;
+use super::world::RunningNode;
+use super::{Sim, chance};
+
+/// How long a node may take to answer a reader after all faults are repaired.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The events behind a cursor and the cursor behind them, or the oldest cursor if that one is stale.
+type EventsResponse = Result<(Vec<Event>, EventCursor), EventCursor>;
+
+/// Keeps its cursor from one node to the next.
+#[derive(Default)]
+struct Reader {
+    cursor: Option<EventCursor>,
+}
+
+/// Reads until the run stops its clients.
+pub async fn client(run: Arc<Run>) {
+    let run = &*run;
+    let mut reader = Reader::default();
+    while run.clients_should_run() {
+        Sim::sleep(chance::millis(1, 400)).await;
+        let Some(running) = any_running(run).filter(|_| run.is_upgraded()) else { continue };
+        let customer = chance::happens(300).then(|| CUSTOMERS[chance::index(CUSTOMERS.len())]);
+        let listed = list(run, &running, customer, any_deadline()).await.unwrap_or_default();
+        if let Some(running) = any_running(run) {
+            reader.read_events(run, &running, &listed, any_deadline()).await;
+        }
+    }
+}
+
+/// Reads all periods and all events from every node, after the faults are repaired.
+pub async fn read_from_every_node(run: &Run) {
+    for host in 0..run.world().config().hosts() {
+        let until = Sim::now() + ANSWER_TIMEOUT;
+        while run.is_passing() && !reads_everything(run, host).await {
+            if Sim::now() >= until {
+                run.world().history().record_violation(format_args!("node {host} does not list the accounts"));
+            }
+            Sim::sleep(Duration::from_millis(100)).await;
+        }
+    }
+}
+
+async fn reads_everything(run: &Run, host: usize) -> bool {
+    let Some(running) = run.world().running(host) else { return false };
+    let Some(listed) = list(run, &running, None, LARGE_DEADLINE).await else { return false };
+    Reader::default().read_events(run, &running, &listed, LARGE_DEADLINE).await
+}
+
+/// Lists the periods of one customer, or of all.
+async fn list(
+    run: &Run,
+    running: &RunningNode,
+    customer: Option<&str>,
+    deadline: Duration,
+) -> Option<Vec<AccountPeriod>> {
+    let began = run.witness().accounts.begin();
+    let what = format!("list the periods of {}", customer.unwrap_or("all"));
+    let call = fetch_periods(running.node.limiter(), customer, deadline);
+    let describe = |(periods, _): &(Vec<_>, _)| format!("{} periods", periods.len());
+    let (periods, adjustments) = send(run, running, &what, deadline, call, describe).await?.ok()?;
+    run.verify(|witness, _| {
+        let Some(customer) = customer else { return witness.accounts.listed(began, &CUSTOMERS, &periods) };
+        witness.accounts.listed(began, &[customer], &periods)?;
+        witness.accounts.listed_adjustments(began, customer, &adjustments)
+    });
+    Some(periods)
+}
+
+/// Takes the open and the ended periods from the same page, so that they show an account at one log entry.
+async fn fetch_periods(
+    limiter: &Limiter<Sim>,
+    customer: Option<&str>,
+    deadline: Duration,
+) -> Result<(Vec<AccountPeriod>, Vec<Adjustment>), Unavailable> {
+    limiter.catch_up_accounts(deadline).await?;
+    let (mut periods, mut adjustments, mut next) = (Vec::new(), Vec::new(), Some(AccountPosition::default()));
+    while let Some(from) = next {
+        let page: Option<AccountPage> = match customer {
+            Some(customer) => limiter.account(&policy_name(), &keys_of(customer)).await?,
+            None => limiter.accounts(&policy_name(), from).await?,
+        };
+        // The policy does not exist yet.
+        let Some(page) = page else { break };
+        for span in [PeriodSpan::Ended { after: Date(0), by: Date(u64::MAX) }, PeriodSpan::Open] {
+            periods.extend(page.periods(span).map(|(_, period)| period));
+        }
+        (adjustments, next) = (page.adjustments, page.next);
+    }
+    Ok((periods, adjustments))
+}
+
+impl Reader {
+    /// Reads up to the newest event. Returns whether the node has answered.
+    async fn read_events(
+        &mut self,
+        run: &Run,
+        running: &RunningNode,
+        listed: &[AccountPeriod],
+        deadline: Duration,
+    ) -> bool {
+        let began = run.witness().accounts.begin();
+        let what = format!("read the events from {:?}", self.cursor.map(|cursor| cursor.number));
+        let call = fetch_events(running.node.limiter(), self.cursor, deadline);
+        let describe = |response: &EventsResponse| format!("{:?}", response.as_ref().map(|(events, _)| events.len()));
+        let Some(Ok(response)) = send(run, running, &what, deadline, call, describe).await else { return false };
+        let events = response.as_ref().map(|(events, _)| events.as_slice()).map_err(|oldest| *oldest);
+        run.verify(|witness, _| witness.accounts.read_events(began, self.cursor, events, listed));
+        self.cursor = Some(response.map_or_else(|oldest| oldest, |(_, next)| next));
+        true
+    }
+}
+
+async fn fetch_events(
+    limiter: &Limiter<Sim>,
+    mut after: Option<EventCursor>,
+    deadline: Duration,
+) -> Result<EventsResponse, Unavailable> {
+    limiter.rules_with_accounts(deadline).await?;
+    let mut events = Vec::new();
+    loop {
+        let page = match limiter.events(DOMAIN, after) {
+            Ok(page) => page,
+            Err(oldest) => return Ok(Err(oldest)),
+        };
+        let mut next = page.from;
+        for (event, behind) in page.events() {
+            events.push(event);
+            next = behind;
+        }
+        if page.is_last {
+            return Ok(Ok((events, next)));
+        }
+        after = Some(next);
+    }
+}
