@@ -36,8 +36,8 @@ pub(crate) async fn bill(admin: &Client, last_invoice: SystemTime) -> Result<(),
     Ok(())
 }
 
-pub(crate) async fn alert(admin: &Client, saved_cursor: &str, save_cursor: impl Fn(String)) -> Result<(), Error> {
-    let mut events = admin.events("default").after(saved_cursor);
+pub(crate) async fn alert(admin: &Client, last_cursor: &str, save_cursor: impl Fn(String)) -> Result<(), Error> {
+    let mut events = admin.events("default").after(last_cursor);
     loop {
         match events.next().await {
             Ok(batch) => {

@@ -67,7 +67,7 @@ enum CloudEvent {
         id: String,
         #[serde(deserialize_with = "crate::period::time")]
         time: SystemTime,
-        data: Box<Threshold>,
+        data: Box<EventData>,
     },
     /// A type of newer nodes must not stop the reader.
     #[serde(other)]
@@ -75,7 +75,7 @@ enum CloudEvent {
 }
 
 #[derive(Deserialize)]
-struct Threshold {
+struct EventData {
     policy: String,
     threshold: u16,
     #[serde(flatten)]
@@ -85,7 +85,7 @@ struct Threshold {
 impl CloudEvent {
     fn known(self) -> Option<Event> {
         let Self::ThresholdReached { id, time, data } = self else { return None };
-        let Threshold { policy, threshold, period } = *data;
+        let EventData { policy, threshold, period } = *data;
         Some(Event { id, time, policy, threshold, period })
     }
 }

@@ -78,7 +78,8 @@ async fn all(mut periods: Periods) -> Vec<Period> {
 }
 
 fn status<T: std::fmt::Debug>(result: Result<T, Error>) -> u16 {
-    let Err(Error::Refused { status, .. }) = result else { panic!("{result:?}") };
+    let error = result.unwrap_err();
+    let Error::Refused { status, .. } = error else { panic!("{error}") };
     status
 }
 
