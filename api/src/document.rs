@@ -158,16 +158,24 @@ fn as_yaml_1_1(value: &mut Value) {
     match value {
         Value::Sequence(items) => items.iter_mut().for_each(as_yaml_1_1),
         Value::Mapping(fields) => {
+            fields.retain(|key, value| {
+                !(value.is_null() && matches!(key.as_str(), Some("soft" | "priority" | "thresholds")))
+            });
             for (key, value) in fields {
                 match (key.as_str(), value.as_str()) {
-                    (Some("any" | "not" | "exempt"), Some("y" | "Y" | "yes" | "Yes" | "YES" | "on" | "On" | "ON")) => {
+                    (
+                        Some("any" | "not" | "exempt" | "soft"),
+                        Some("y" | "Y" | "yes" | "Yes" | "YES" | "on" | "On" | "ON"),
+                    ) => {
                         *value = true.into();
                     }
-                    (Some("not" | "exempt"), Some("n" | "N" | "no" | "No" | "NO" | "off" | "Off" | "OFF")) => {
+                    (Some("not" | "exempt" | "soft"), Some("n" | "N" | "no" | "No" | "NO" | "off" | "Off" | "OFF")) => {
                         *value = false.into();
                     }
                     (Some("not" | "exempt"), None) if value.is_null() => *value = false.into(),
-                    (Some("limit" | "burst"), Some(text)) if text.contains('_') && !text.starts_with(['0', '_']) => {
+                    (Some("limit" | "burst" | "priority"), Some(text))
+                        if text.contains('_') && !text.starts_with(['0', '_']) =>
+                    {
                         if let Ok(number) = text.replace('_', "").parse::<i64>() {
                             *value = number.into();
                         }
@@ -189,12 +197,16 @@ fn as_text(value: &mut Value) {
     }
 }
 
-/// Names the cause of an unknown field that is the rest of a value in `{…}`.
+/// Names the cause of an unknown field that is the rest of a value in `{…}`, or that only a policy's own limit has.
 fn with_hint(mut error: FieldError) -> FieldError {
     let field = error.path.rsplit('.').next().filter(|_| error.message.starts_with("is not a known field"));
     match field {
         Some(digits) if digits.bytes().all(|byte| byte.is_ascii_digit()) => {
             "is read as a field, because a comma ends a value; write numbers without commas"
+                .clone_into(&mut error.message);
+        }
+        Some("unit") if error.path.contains("limits[") => {
+            "cannot be changed by an override; leave it out, or add a limit with that unit to the policy"
                 .clone_into(&mut error.message);
         }
         Some(field) if field.contains(':') => {

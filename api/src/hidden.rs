@@ -1,7 +1,9 @@
 //! Finds what takes precedence over a `QuotaOverride`: an inline override of its policy, or a *twin*, which is another
 //! `QuotaOverride` of that policy with the same conditions.
 
-use quorate_limits::{KeyMatch, Policy, QuotaOverride, ValueMatch, outranks};
+use std::cmp::{Ordering, Reverse};
+
+use quorate_limits::{Date, KeyMatch, Override, Policy, PolicyName, QuotaOverride, ValueMatch, outranks};
 
 use crate::conditions::{implies, may_overlap};
 use crate::error::{FieldError, quoted};
@@ -30,16 +32,17 @@ impl Hidden {
             let message = "has no effect: its conditions exclude those of the policy; change one of them".to_owned();
             return Some(Self { is_always: true, message });
         }
-        let earlier = twins.into_iter().filter(|twin| twin.name < object.name && twin.limits_in(policy).is_ok());
+        let earlier =
+            twins.into_iter().filter(|twin| twin_order(twin) < twin_order(object) && twin.limits_in(policy).is_ok());
         let by_twins = earlier.take(TWINS_MAX).map(|twin| Self::by_twin(object, twin));
         let by_inline = policy.overrides.iter().enumerate().filter_map(|(at, inline)| {
-            let is_always = precedes(&inline.matches, object, policy)? && is_whole;
-            Some((at, &inline.matches, is_always))
+            let is_always = precedes(inline, object, policy)? && is_whole;
+            Some((at, inline, is_always))
         });
         let winners: Vec<_> = by_inline.collect();
         let by_inline = winners.iter().min_by_key(|(.., is_always)| !is_always).map(|&(at, _, is_always)| {
-            let conditions: Vec<_> = winners.iter().map(|(_, conditions, _)| conditions.as_slice()).collect();
-            Self::by_inline((object, policy), (at, is_always), &conditions)
+            let all: Vec<_> = winners.iter().map(|(_, inline, _)| *inline).collect();
+            Self::by_inline((object, policy), (at, is_always), &all)
         });
         by_twins.chain(by_inline).min_by_key(|hidden| !hidden.is_always)
     }
@@ -49,23 +52,26 @@ impl Hidden {
     }
 
     fn by_twin(object: &QuotaOverride, twin: &QuotaOverride) -> Self {
-        let end = twin.expires_at.filter(|end| object.expires_at.is_none_or(|own| *end < own));
+        let end = earlier_end(twin, object);
         let until = end.map(|end| format!(" until {end}")).unwrap_or_default();
-        let remedy = if end.is_some() { "" } else { "; delete one of the two" };
+        let why = if twin.priority > object.priority { "a higher priority" } else { "comes first by name" };
+        let remedy = if end.is_some() {
+            String::new()
+        } else {
+            format!("; delete one of the two, or give this one a priority above {}", twin.priority)
+        };
         let twin = policy_ref(&twin.name);
         Self {
             is_always: end.is_none(),
-            message: format!(
-                "has no effect{until}: the override {twin} has the same conditions, and comes first by name{remedy}"
-            ),
+            message: format!("has no effect{until}: the override {twin} has the same conditions, and {why}{remedy}"),
         }
     }
 
-    /// `winners` are the conditions of all inline overrides that take precedence, and `at` is the one to name.
+    /// `winners` are all inline overrides that take precedence, and `at` is the one to name.
     fn by_inline(
         (object, policy): (&QuotaOverride, &Policy),
         (at, is_always): (usize, bool),
-        winners: &[&[KeyMatch]],
+        winners: &[&Override],
     ) -> Self {
         let inline = format!("spec.overrides[{at}] of {}", policy_ref(&policy.name));
         let others = if winners.len() > 1 { format!(" (as with {} more)", winners.len() - 1) } else { String::new() };
@@ -74,30 +80,53 @@ impl Hidden {
         } else {
             format!("has no effect on requests that also match {inline}, which takes precedence{others}")
         };
+        let highest = winners.iter().map(|it| it.priority).max().unwrap_or(object.priority);
+        let by_priority = format!("give it a priority above {highest}");
+        if highest > object.priority {
+            return Self { is_always, message: format!("{effect}; if it should win, {by_priority}") };
+        }
         // One more condition wins a tie.
-        let key = winners.first().and_then(|it| it.first()).map(|it| &it.key).filter(|key| {
+        let key = winners.first().and_then(|it| it.matches.first()).map(|it| &it.key).filter(|key| {
             let more =
                 [object.matches.as_slice(), &[KeyMatch { key: (*key).clone(), value: ValueMatch::Any }]].concat();
-            object.matches.iter().all(|own| own.key != **key) && winners.iter().all(|it| outranks(it, &more).is_none())
+            object.matches.iter().all(|own| own.key != **key)
+                && winners.iter().all(|it| outranks(&it.matches, &more).is_none())
         });
         let remedy =
             key.map_or_else(|| "more conditions".to_owned(), |key| format!("{{key: {}, any: true}}", quoted(key)));
-        Self { is_always, message: format!("{effect}; if it should win, add {remedy} to its match") }
+        Self { is_always, message: format!("{effect}; if it should win, add {remedy} to its match, or {by_priority}") }
     }
 }
 
-/// The warning for an override whose twin comes later by name.
-pub(crate) fn hides(twin: &QuotaOverride) -> FieldError {
+/// Of twins, the least applies.
+pub(crate) fn twin_order(object: &QuotaOverride) -> (Reverse<i32>, &PolicyName) {
+    (Reverse(object.priority), &object.name)
+}
+
+/// The expiry of `one`, if `other` outlasts it.
+fn earlier_end(one: &QuotaOverride, other: &QuotaOverride) -> Option<Date> {
+    one.expires_at.filter(|end| other.expires_at.is_none_or(|other| *end < other))
+}
+
+/// The warning for an override that takes precedence over its twin. A higher priority for a limited time is intended.
+pub(crate) fn hides(object: &QuotaOverride, twin: &QuotaOverride) -> Option<FieldError> {
+    let why = match object.priority.cmp(&twin.priority) {
+        Ordering::Equal if object.name < twin.name => "comes later by name",
+        Ordering::Greater if earlier_end(object, twin).is_none() => "a lower priority",
+        _ => return None,
+    };
     let twin = policy_ref(&twin.name);
-    FieldError::new(
-        "spec.match",
-        format!("hides the override {twin}, which has the same conditions, and comes later by name"),
-    )
+    Some(FieldError::new("spec.match", format!("hides the override {twin}, which has the same conditions, and {why}")))
 }
 
 /// Whether an inline override wins for all requests of `object`; `None` if it wins for none.
-fn precedes(inline: &[KeyMatch], object: &QuotaOverride, policy: &Policy) -> Option<bool> {
-    let is_always = outranks(inline, &object.matches)?;
+fn precedes(inline: &Override, object: &QuotaOverride, policy: &Policy) -> Option<bool> {
+    let is_always = match inline.priority.cmp(&object.priority) {
+        Ordering::Greater => true,
+        Ordering::Equal => outranks(&inline.matches, &object.matches)?,
+        Ordering::Less => return None,
+    };
+    let inline = &inline.matches;
     let is_implied = |condition| object.matches.iter().chain(&policy.matches).any(|own| implies(own, condition));
     let overlaps = may_overlap(inline, &object.matches) && may_overlap(inline, &policy.matches);
     overlaps.then(|| is_always && inline.iter().all(is_implied))
@@ -156,10 +185,50 @@ mod tests {
         };
         let tie = message("{key: org, exact: acme}");
         assert!(
-            tie.ends_with(r#"(as with 1 more); if it should win, add {key: "plan", any: true} to its match"#),
+            tie.ends_with(r#"(as with 1 more); if it should win, add {key: "plan", any: true} to its match, or give it a priority above 0"#),
             "{tie}"
         );
-        assert!(message("{key: org, prefix: acme}").ends_with("add more conditions to its match"));
+        assert!(
+            message("{key: org, prefix: acme}")
+                .ends_with("add more conditions to its match, or give it a priority above 0")
+        );
+    }
+
+    #[test]
+    fn priority_decides_before_the_conditions_of_an_inline_override() {
+        let (acme, any) = ("{key: org, exact: acme}", "{key: org, any: true}");
+        for (inline, inline_priority, own_priority, expected) in [
+            (acme, 0, 1, None),
+            (acme, -1, 0, None),
+            (any, 3, 3, None),
+            (any, 3, 2, Some((true, "takes precedence; if it should win, give it a priority above 3"))),
+            (any, 0, -1, Some((true, "takes precedence; if it should win, give it a priority above 0"))),
+            ("{key: plan, any: true}", 3, 0, Some((false, "if it should win, give it a priority above 3"))),
+            (acme, 3, 3, Some((true, "to its match, or give it a priority above 3"))),
+            ("{key: org, exact: b}", 3, 0, None),
+        ] {
+            let policy = policy(&format!("{{match: [{inline}], exempt: true, priority: {inline_priority}}}"));
+            let own = object("o", &format!("match: [{acme}], exempt: true, priority: {own_priority}"));
+            let found = Hidden::of(&own, &policy, [], true);
+            assert_eq!(found.as_ref().map(|it| it.is_always), expected.map(|it| it.0), "{inline}: {found:?}");
+            assert!(found.zip(expected).is_none_or(|(found, (_, end))| found.message.ends_with(end)), "{inline}");
+        }
+    }
+
+    #[test]
+    fn hiding_a_twin_is_a_warning_unless_a_priority_does_it_for_a_time() {
+        let twin = |name, fields| object(name, &format!("match: [{{key: org, exact: acme}}], exempt: true, {fields}"));
+        let hiding = "hides the override default/m, which has the same conditions, and";
+        for (name, fields, expected) in [
+            ("a", "", Some("comes later by name")),
+            ("z", "", None),
+            ("a", "priority: -1", None),
+            ("z", "priority: 1", Some("a lower priority")),
+            ("z", "priority: 1, expiresAt: '2030-01-01T00:00:00Z'", None),
+        ] {
+            let found = hides(&twin(name, fields), &twin("m", "")).map(|warning| warning.message);
+            assert_eq!(found, expected.map(|why| format!("{hiding} {why}")), "{name}: {fields}");
+        }
     }
 
     #[test]
@@ -173,6 +242,13 @@ mod tests {
             ("a", "limits: [{name: missing, limit: 1}]", None),
             ("m", "exempt: true", None),
             ("z", "exempt: true", None),
+            ("a", "exempt: true, priority: -1", None),
+            (
+                "z",
+                "exempt: true, priority: 2",
+                Some((true, "a higher priority; delete one of the two, or give this one")),
+            ),
+            ("z", "exempt: true, priority: 2, expiresAt: '2030-01-01T00:00:00Z'", Some((false, "until 2030"))),
         ] {
             let found = Hidden::of(&own, &policy, [&object(name, &format!("{acme}, {fields}"))], true);
             assert_eq!(found.as_ref().map(|it| it.is_always), expected.map(|it| it.0), "{name}: {fields}");

@@ -1,13 +1,15 @@
 //! Finds what is valid in a policy or override, but most likely never matches, or loses much use by one slip.
 //! Released versions accept it, so it only warns.
 
+use std::collections::BTreeMap;
+
 use quorate_limits::{KeyMatch, Period};
 
 use crate::conditions::exclude_each_other;
 use crate::convert::condition;
 use crate::duration::Duration;
 use crate::error::{FieldError, quoted};
-use crate::spec::{Match, QuotaOverrideSpec, QuotaPolicySpec};
+use crate::spec::{Match, OverrideSpec, QuotaOverrideSpec, QuotaPolicySpec};
 
 const TYPOGRAPHIC_QUOTES: [char; 8] = ['“', '”', '„', '‘', '’', '‚', '«', '»'];
 const INVISIBLE: [char; 6] = ['\u{a0}', '\u{200b}', '\u{200e}', '\u{200f}', '\u{2060}', '\u{feff}'];
@@ -17,14 +19,37 @@ pub fn warnings(spec: &QuotaPolicySpec) -> Vec<FieldError> {
     let mut found = Warnings::default();
     found.add("spec.domain".to_owned(), odd_value(&spec.domain));
     let own = found.check("spec.match", &spec.matches, &[], "policy");
+    let mut outranked = outranked(&spec.overrides);
     for (i, inline) in spec.overrides.iter().enumerate() {
-        found.check(&format!("spec.overrides[{i}].match"), &inline.matches, &own, "override");
+        let path = format!("spec.overrides[{i}].match");
+        found.check(&path, &inline.matches, &own, "override");
+        found.add(path, outranked.remove(&i));
     }
     for (i, key) in spec.count_by.iter().enumerate() {
         found.add(format!("spec.countBy[{i}]"), odd_key(key));
     }
     found.add("spec.keepUseFor".to_owned(), unprotected_use(spec));
     found.0
+}
+
+/// The warning for each inline override whose conditions another one has with a higher priority, by position.
+fn outranked(overrides: &[OverrideSpec]) -> BTreeMap<usize, String> {
+    let mut twins = BTreeMap::<_, Vec<_>>::new();
+    for (i, inline) in overrides.iter().enumerate() {
+        let mut conditions: Vec<_> = inline.matches.iter().filter_map(condition).collect();
+        conditions.sort();
+        twins.entry(conditions).or_default().push((inline.priority, i));
+    }
+    let mut found = BTreeMap::new();
+    for twins in twins.into_values() {
+        let Some(&(highest, winner)) = twins.iter().max() else { continue };
+        let message = format!(
+            "the override never applies: spec.overrides[{winner}] has the same conditions, and a higher priority; remove \
+             one of the two"
+        );
+        found.extend(twins.iter().filter(|(priority, _)| *priority < highest).map(|(_, i)| (*i, message.clone())));
+    }
+    found
 }
 
 /// The limit that counts for longest, with that time in days rounded up, if it is more than a day.
@@ -41,7 +66,7 @@ pub fn long_limit(spec: &QuotaPolicySpec) -> Option<(&str, u64)> {
 }
 
 fn unprotected_use(spec: &QuotaPolicySpec) -> Option<String> {
-    let (name, days) = long_limit(spec).filter(|_| spec.keep_use_for.is_none())?;
+    let (name, days) = long_limit(spec).filter(|_| spec.kept_use().is_none())?;
     Some(format!(
         "is not set, so deleting the policy even for a moment resets the limit {name} for all clients; set it to \
          {days}d, or to 0s if that is intended (needs version 0.4 on all members)"
@@ -181,6 +206,11 @@ mod tests {
                 "match: [{key: k, prefix: pro-}], overrides: [{match: [{key: k, exact: acme}], limits: []}]",
                 "spec.overrides[0].match[0]: the override never applies",
             ),
+            (
+                "overrides: [{match: [{key: k, exact: a}, {key: l, any: true}], exempt: true}, \
+                 {match: [{key: l, any: true}, {key: k, exact: a}], exempt: true, priority: 1}]",
+                "spec.overrides[0].match: the override never applies: spec.overrides[1] has the same conditions, and a higher",
+            ),
             ("match: [{key: k, in: [a, b]}, {key: k, in: [c, d]}]", "spec.match[1]: the policy never applies"),
             ("match: [{key: k, suffix: .com}, {key: k, suffix: .org}]", "spec.match[1]: the policy never applies"),
             (
@@ -216,6 +246,7 @@ mod tests {
             ("algorithm: Concurrency, holdTimeout: 24h", "", None),
             ("algorithm: CalendarWindow, period: Month", "keepUseFor: 1h", None),
             ("algorithm: CalendarWindow, period: Month", "keepUseFor: 0s", None),
+            ("algorithm: CalendarWindow, period: Month", "accounts: {}", None),
         ] {
             let spec = serde_yaml::from_str(&format!("{{limits: [{{name: a, limit: 1, {limit}}}], {more}}}")).unwrap();
             let found: Vec<_> = warnings(&spec).iter().map(ToString::to_string).collect();

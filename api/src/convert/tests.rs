@@ -5,6 +5,7 @@ use super::inline_overrides::sorted;
 use super::*;
 use crate::parse_policy;
 
+mod accounts;
 mod client_quotas;
 
 /// Parses a policy with this spec, or returns every error.
@@ -299,7 +300,7 @@ fn invalid_override_is_refused_with_its_path() {
             "{name: hourly, limit: 1}",
             r#"limits[0].name: "hourly" is not a limit of this policy; its limits are "daily", "bucket""#,
         ),
-        ("{name: daily}", "limits[0]: changes nothing; give limit, window, burst, timeZone or startsOn"),
+        ("{name: daily}", "limits[0]: changes nothing; give limit, window, burst, timeZone, startsOn or soft"),
         (
             "{name: daily, limit: 1}, {name: daily, limit: 2}",
             r#"limits[1].name: "daily" is a duplicate; name each limit once"#,
@@ -438,9 +439,9 @@ fn policy() -> impl Strategy<Value = Policy> {
                 let mut overrides: Vec<_> = overrides
                     .into_iter()
                     .map(|(matches, picks)| Override {
+                        priority: [0, 0, i32::MIN, 7][picks[3]],
                         matches,
                         limits: limits.iter().zip(picks).map(|((_, others), pick)| others[pick].clone()).collect(),
-                        priority: 0,
                     })
                     .collect();
                 overrides.dedup_by_key(|o| sorted(&o.matches));

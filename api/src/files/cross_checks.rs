@@ -8,7 +8,7 @@ use quorate_limits::{Override, Policy, PolicyName, QuotaOverride};
 
 use crate::conditions::may_overlap;
 use crate::error::FieldError;
-use crate::hidden::{Hidden, TWINS_MAX, hides};
+use crate::hidden::{Hidden, TWINS_MAX, hides, twin_order};
 use crate::http::policy_ref;
 use crate::unreachable::{PolicyIndex, unreachable_limits};
 
@@ -102,13 +102,13 @@ pub(super) fn hidden<'a>(
     let mut twins = BTreeMap::<_, BTreeMap<_, _>>::new();
     let compared = overrides.iter().take(COMPARISONS_MAX / policy.overrides.len().max(1));
     for object in compared.filter(|it| it.limits_in(policy).is_ok() && may_overlap(&it.matches, &policy.matches)) {
-        twins.entry(object.match_digest()).or_default().insert(&object.name, *object);
+        twins.entry(object.match_digest()).or_default().insert(twin_order(object), *object);
     }
     let mut causes = BTreeMap::new();
     for (object, written) in twins.values().flat_map(|twins| twins.values().map(move |object| (*object, twins))) {
         let stored = stored(object);
         let hidden = Hidden::of(object, policy, written.values().copied().take(TWINS_MAX).chain(&stored), true);
-        let later = stored.iter().find(|twin| twin.name > object.name).map(hides);
+        let later = stored.iter().find_map(|twin| hides(object, twin));
         for FieldError { path, message } in hidden.map(Hidden::into_warning).into_iter().chain(later) {
             let (first, count) = causes.entry((path, message)).or_insert((object, 0));
             (*first, *count) = (min_by_key(*first, object, |it| &it.name), *count + 1);

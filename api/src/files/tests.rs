@@ -193,7 +193,10 @@ fn file_of_ten_megabytes_is_refused_without_loading_it() {
 fn sample_policies_are_valid() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../manifests/samples/policies");
     let policies = read(&folder).unwrap();
-    assert_eq!(names(&policies), ["shop/search", "shop/acme-hourly", "shop/acme-uploads", "default/per-client"]);
+    assert_eq!(
+        names(&policies),
+        ["shop/search", "shop/acme-hourly", "shop/acme-uploads", "default/per-client", "llm/teams"]
+    );
     assert_eq!(policies[0].overrides[1].limits[0].burst, 200);
 }
 
@@ -323,7 +326,11 @@ fn overrides_with_the_same_conditions_are_a_warning_at_the_one_that_loses() {
     let twin = OVERRIDE.replacen("name: acme", "name: a-first", 1);
     let files = read_text(&format!("{POLICY}---\n{OVERRIDE}---\n{twin}")).unwrap();
     let expected = "a.yaml: document 2: spec.match: has no effect: the override shop/a-first has the same conditions, and \
-                    comes first by name; delete one of the two";
+                    comes first by name; delete one of the two, or give this one a priority above 0";
+    assert_eq!(words(&files.warnings), [expected]);
+    let files = read_text(&format!("{POLICY}---\n{OVERRIDE}  priority: 4\n---\n{twin}")).unwrap();
+    let expected = "a.yaml: document 3: spec.match: has no effect: the override shop/acme has the same conditions, and a \
+                    higher priority; delete one of the two, or give this one a priority above 4";
     assert_eq!(words(&files.warnings), [expected]);
 }
 

@@ -5,6 +5,7 @@
 //! Every string, list and map has a bound. Without it the API server could not estimate the cost of the rules and would
 //! reject the definition. `maxLength` counts characters and the limiter counts bytes, so the rules use `bytes(…)`.
 
+use quorate_limits::AccountOptions;
 pub use quorate_limits::{Algorithm, Consistency, Enforcement, OnExpiry, OnUnavailable, Overdraft, Period};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
@@ -208,6 +209,13 @@ pub struct QuotaPolicySpec {
     /// Accounts can be listed and adjusted. Needs feature level 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accounts: Option<AccountsSpec>,
+}
+
+impl QuotaPolicySpec {
+    /// `keepUseFor`, or its default with accounts. `None` if neither is set, so that a deletion keeps nothing.
+    pub fn kept_use(&self) -> Option<Duration> {
+        self.keep_use_for.or_else(|| self.accounts.as_ref().and(Duration::from_nanos(AccountOptions::KEEP_USE_NS)))
+    }
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {

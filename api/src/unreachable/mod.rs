@@ -134,7 +134,10 @@ impl<'a> MatchedRequests<'a> {
         let applying = general.overrides.iter().filter(|inline| {
             may_overlap(&inline.matches, &self.policy.matches) && may_overlap(&inline.matches, self.matches)
         });
-        let mut tighter = general.limits.iter().enumerate().filter(|(_, it)| is_tighter(it, limit, same_requests));
+        // A grant can raise the limit of an account.
+        let is_fixed = |it: &Limit| general.options.accounts.is_none() || !it.has_periods();
+        let mut tighter =
+            general.limits.iter().enumerate().filter(|(_, it)| is_fixed(it) && is_tighter(it, limit, same_requests));
         let stays = |i: usize| {
             applying.clone().all(|it| it.limits.get(i).is_some_and(|it| is_tighter(it, limit, same_requests)))
         };

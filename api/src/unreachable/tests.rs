@@ -108,6 +108,28 @@ fn limit_is_reported_only_if_no_timing_reaches_it() {
 }
 
 #[test]
+fn limit_that_is_soft_adjustable_or_in_another_unit_hides_nothing() {
+    let (wide, tight) = ("CalendarWindow, period: Month, limit: 1000", "CalendarWindow, period: Month, limit: 10");
+    let own = policy("own", ACME, &format!("{wide}, unit: Tokens"));
+    let softened = format!("overrides: [{{{ACME} limits: [{{name: l, soft: true}}]}}],");
+    for (fields, limit) in [
+        ("", tight.to_owned()),
+        ("", format!("{tight}, unit: bytes")),
+        ("", format!("{tight}, unit: Tokens, soft: true")),
+        (&softened, format!("{tight}, unit: Tokens")),
+        ("accounts: {},", format!("{tight}, unit: Tokens")),
+        ("accounts: {},", "Balance, limit: 0, unit: Tokens".to_owned()),
+    ] {
+        assert_eq!(found(&own, &policy("general", fields, &limit)), [""; 0], "{fields} {limit}");
+    }
+    let general = policy("general", "", &format!("{tight}, unit: Tokens"));
+    assert!(found(&own, &general)[0].starts_with("spec.limits[0]: the limit l (1000 Tokens per month) can never"));
+    for limit in [&format!("{wide}, unit: Tokens, soft: true"), "Balance, limit: 1000, unit: Tokens"] {
+        assert_eq!(found(&policy("own", "accounts: {},", limit), &general), [""; 0], "{limit}");
+    }
+}
+
+#[test]
 fn raised_limit_of_an_inline_override_is_reported() {
     let own = daily("own", &format!("overrides: [{{{ACME} limits: [{{name: l, limit: 500}}]}}],"), 5);
     let found = found(&own, &daily("general", "", 10));

@@ -1,4 +1,4 @@
-//! Compares two limits that count the same hits.
+//! Compares two limits that count the same requests.
 
 use quorate_limits::{Algorithm, Limit, Period};
 
@@ -9,6 +9,11 @@ const HOUR_NS: u64 = 3600 * 1_000_000_000;
 /// Whether `tight` denies before `wide` is used up, whenever the hits arrive. With `same_requests`, `tight` counts no
 /// other hits than `wide`, so equal fixed windows start together.
 pub(super) fn is_tighter(tight: &Limit, wide: &Limit, same_requests: bool) -> bool {
+    // Use can pass a soft limit, and grants raise a balance.
+    let is_bound = |limit: &Limit| !limit.soft && limit.algorithm != Algorithm::Balance;
+    if tight.unit != wide.unit || !is_bound(tight) || !is_bound(wide) {
+        return false;
+    }
     let same_windows = tight.algorithm == wide.algorithm
         && tight.window_ns == wide.window_ns
         && tight.calendar == wide.calendar
@@ -59,8 +64,9 @@ fn longest_window_ns(limit: &Limit) -> u64 {
 
 pub(super) fn describe(limit: &Limit) -> String {
     let (hits, window) = (limit.limit, Duration::from_nanos(limit.window_ns).unwrap_or(Duration::MAX));
+    let hits = limit.unit.as_ref().map_or_else(|| hits.to_string(), |unit| format!("{hits} {unit}"));
     match (&limit.calendar, limit.algorithm) {
-        (Some(calendar), _) => format!("{hits} per {:?}", calendar.period).to_lowercase(),
+        (Some(calendar), _) => format!("{hits} per {}", format!("{:?}", calendar.period).to_lowercase()),
         (None, Algorithm::Concurrency) => format!("{hits} slots"),
         (None, Algorithm::TokenBucket) => format!("{hits} per {window} with a burst of {}", limit.burst),
         (None, _) => format!("{hits} per {window}"),

@@ -9,14 +9,14 @@ const MONTHLY: &str = "{name: monthly, algorithm: CalendarWindow, limit: 100, pe
 const ACME: &str = "match: [{key: client_id, exact: acme}]";
 
 /// Also checks that the policy is unchanged after it is written as JSON and read again.
-fn parse_and_back(spec: &str) -> Policy {
+pub(super) fn parse_and_back(spec: &str) -> Policy {
     let policy = parse(spec).unwrap();
     let json = serde_json::to_vec(&PolicyDocument::from(&policy)).unwrap();
     assert_eq!(parse_policy(&json, false).unwrap(), policy, "{spec} and back");
     policy
 }
 
-fn object(spec: &str) -> Result<QuotaOverride, Vec<String>> {
+pub(super) fn object(spec: &str) -> Result<QuotaOverride, Vec<String>> {
     let text = format!(
         "{{apiVersion: quorate.dev/v1alpha1, kind: QuotaOverride, metadata: {{name: acme, namespace: shop}}, spec: {{{spec}}}}}"
     );
@@ -27,7 +27,7 @@ fn object(spec: &str) -> Result<QuotaOverride, Vec<String>> {
     Ok(parsed)
 }
 
-fn assert_one_error<T: std::fmt::Debug>(parsed: Result<T, Vec<String>>, start: &str) {
+pub(super) fn assert_one_error<T: std::fmt::Debug>(parsed: Result<T, Vec<String>>, start: &str) {
     let errors = parsed.unwrap_err();
     assert!(errors.len() == 1 && errors[0].starts_with(start), "{start}: {errors:?}");
 }
@@ -36,7 +36,21 @@ fn assert_one_error<T: std::fmt::Debug>(parsed: Result<T, Vec<String>>, start: &
 fn policy_of_an_earlier_release_is_written_without_new_fields() {
     let inline = format!("{{{ACME}, limits: [{{name: daily, limit: 1}}]}}");
     let json = serde_json::to_string(&PolicyDocument::from(&parse(&overrides_with(&inline)).unwrap())).unwrap();
-    for field in ["in", "suffix", "cidr", "not", "addresses", "exempt", "period", "timeZone", "startsOn"] {
+    for field in [
+        "in",
+        "suffix",
+        "cidr",
+        "not",
+        "addresses",
+        "exempt",
+        "period",
+        "timeZone",
+        "startsOn",
+        "unit",
+        "soft",
+        "priority",
+        "accounts",
+    ] {
         assert!(!json.contains(&format!("\"{field}\"")), "{json}");
     }
 }

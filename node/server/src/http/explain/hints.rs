@@ -88,14 +88,21 @@ pub(super) fn about_unused_overrides(
 ) -> Vec<String> {
     let is_applied = |it: &QuotaOverride| matches!(applied, Some(AppliedOverride::Object(own)) if own.name == it.name);
     let unused = matching.filter(|it| !is_applied(it)).take(UNUSED_OVERRIDES_MAX).map(|it| {
-        let why = it.limits_in(policy).map_or_else(
-            |misfit| misfit.to_string(),
-            |_| "another override takes precedence; to prefer this one, give it more exact conditions".to_owned(),
-        );
+        let why = it.limits_in(policy).map_or_else(|misfit| misfit.to_string(), |_| outranked(&it, applied));
         format!("the override {} matches too, but does not apply: {why}", policy_ref(&it.name))
     });
     let mut hints: Vec<_> = unused.collect();
     hints.sort();
     hints.dedup();
     hints
+}
+
+fn outranked(loser: &QuotaOverride, applied: Option<&AppliedOverride<'_>>) -> String {
+    let priority = match applied {
+        Some(AppliedOverride::Inline(_, inline)) => inline.priority,
+        Some(AppliedOverride::Object(object)) => object.priority,
+        None => loser.priority,
+    };
+    let conditions = if priority > loser.priority { "" } else { "more exact conditions, or " };
+    format!("another override takes precedence; to prefer this one, give it {conditions}a priority above {priority}")
 }
