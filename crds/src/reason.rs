@@ -339,7 +339,7 @@ reasons! {
         "Correct `spec.limits`, or add the limit to the policy.";
     Hidden [Enforced = False]:
         "The override never applies: another takes precedence for all its requests, or its policy matches none of them.",
-        "Change its conditions, or delete one of the two that the message names.";
+        "Raise its `spec.priority`, change its conditions, or delete one of the two that the message names.";
     Expired [Enforced = False]:
         "The cluster's date has reached `spec.expiresAt`, so the override has no effect.",
         "Delete the override, or set a later `spec.expiresAt`.";

@@ -45,6 +45,30 @@ spec:
           spec:
             description: How many requests a client may make, and what happens beyond that.
             properties:
+              accounts:
+                description: |-
+                  Keeps an account for each client: its name, and its use of each `CalendarWindow` and `Balance` limit by period.
+                  Accounts can be listed and adjusted. Needs feature level 4.
+                nullable: true
+                properties:
+                  keepPeriods:
+                    description: How many ended periods an account keeps, from 1 to 13. Defaults to 2.
+                    format: int64
+                    maximum: 13.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                  thresholds:
+                    description: The percentages of a limit, from 1 to 1000, at which a client's use causes an event.
+                    items:
+                      format: int64
+                      maximum: 1000.0
+                      minimum: 1.0
+                      type: integer
+                    maxItems: 8
+                    type: array
+                    x-kubernetes-list-type: set
+                type: object
               addresses:
                 description: The keys of `countBy` whose values are IP addresses, which are then counted by network.
                 items:
@@ -143,8 +167,8 @@ spec:
               keepUseFor:
                 description: |-
                   For how long the cluster keeps what clients have used after the policy is deleted, up to 366d. A policy with the same
-                  name that is created in that time continues from there. Without it, or with 0s, deleting the policy resets all its
-                  clients. Needs version 0.4 on all members.
+                  name that is created in that time continues from there. With 0s, deleting the policy resets all its clients.
+                  Defaults to 35d with `accounts`, and otherwise to 0s. Needs version 0.4 on all members.
                 maxLength: 40
                 nullable: true
                 pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -161,13 +185,14 @@ spec:
                       description: |-
                         How it counts: `FixedWindow` (starts with its first hit), `SlidingWindow` (counts the hits of the last window at
                         any time), `TokenBucket` (refills steadily), `CalendarWindow` (a day, a month or another period of the
-                        calendar), `Concurrency` (slots that reservations take).
+                        calendar), `Concurrency` (slots that reservations take), `Balance` (never resets; needs `accounts`).
                       enum:
                       - FixedWindow
                       - SlidingWindow
                       - TokenBucket
                       - Concurrency
                       - CalendarWindow
+                      - Balance
                       type: string
                     burst:
                       description: The capacity of a `TokenBucket` in hits. Defaults to `limit`.
@@ -188,7 +213,9 @@ spec:
                       - message: is out of bounds; give 1s to 24h
                         rule: 'self.matches(''^[0-9]+w$'') ? int(self.replace(''w'', '''')) >= 1 && int(self.replace(''w'', '''')) <= 0 : self.matches(''^[0-9]+d$'') ? int(self.replace(''d'', '''')) >= 1 && int(self.replace(''d'', '''')) <= 1 : self.matches(''[dw]'') ? false : duration(self) >= duration(''1s'') && duration(self) <= duration(''24h'')'
                     limit:
-                      description: Hits per window, or slots for `Concurrency`; 0 denies everything.
+                      description: |-
+                        Hits per window, or slots for `Concurrency`; 0 denies everything. For a `Balance`, the amount with which a new
+                        account starts.
                       format: int64
                       maximum: 1000000000000000.0
                       minimum: 0.0
@@ -210,6 +237,9 @@ spec:
                       - Year
                       nullable: true
                       type: string
+                    soft:
+                      description: '`true` makes a `CalendarWindow` or `Balance` count beyond its limit, and deny nothing. Needs feature level 4.'
+                      type: boolean
                     startsOn:
                       description: |-
                         The day on which a period starts: for `Month` 1 to 31, where a shorter month uses its last day; for `Week` 1
@@ -228,8 +258,17 @@ spec:
                       x-kubernetes-validations:
                       - message: is not a known time zone; give an IANA name in its exact case, such as Europe/Berlin or UTC
                         rule: self != 'Local' && self < 'a' && timestamp('2000-01-01T00:00:00Z').getHours(self) >= 0
+                    unit:
+                      description: |-
+                        The limit counts a request's cost in this unit, such as `tokens`, instead of its hits. Letters, digits, `.`, `_`
+                        and `-`. Not for `Concurrency`. Needs feature level 4.
+                      maxLength: 63
+                      minLength: 1
+                      nullable: true
+                      pattern: ^[-._A-Za-z0-9]+$
+                      type: string
                     window:
-                      description: The window's length, from 1ms to 8784h (366 days). Required except for `CalendarWindow` and `Concurrency`.
+                      description: The window's length, from 1ms to 8784h (366 days). Required except for `CalendarWindow`, `Concurrency` and `Balance`.
                       maxLength: 40
                       nullable: true
                       pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -245,7 +284,7 @@ spec:
                   x-kubernetes-validations:
                   - fieldPath: .window
                     message: window is missing; give the time within which the limit counts
-                    rule: has(self.window) || self.algorithm == 'Concurrency' || self.algorithm == 'CalendarWindow'
+                    rule: has(self.window) || self.algorithm == 'Concurrency' || self.algorithm == 'CalendarWindow' || self.algorithm == 'Balance'
                   - fieldPath: .window
                     message: window is not valid for Concurrency; give holdTimeout
                     rule: '!has(self.window) || self.algorithm != ''Concurrency'''
@@ -275,6 +314,15 @@ spec:
                   - fieldPath: .startsOn
                     message: startsOn is out of bounds for a Week; give 1 (Monday) to 7 (Sunday)
                     rule: '!has(self.startsOn) || !has(self.period) || self.period != ''Week'' || self.startsOn <= 7'
+                  - fieldPath: .window
+                    message: window is not valid for Balance, which never resets; leave it out
+                    rule: '!has(self.window) || self.algorithm != ''Balance'''
+                  - fieldPath: .unit
+                    message: unit is not valid for Concurrency, which counts slots; leave it out
+                    rule: '!has(self.unit) || self.algorithm != ''Concurrency'''
+                  - fieldPath: .soft
+                    message: soft is only valid for CalendarWindow and Balance; leave it out of other limits
+                    rule: '!has(self.soft) || !self.soft || self.algorithm == ''CalendarWindow'' || self.algorithm == ''Balance'''
                 maxItems: 16
                 minItems: 1
                 type: array
@@ -391,8 +439,8 @@ spec:
                 type: string
               overrides:
                 description: |-
-                  Different limits for more specific matches. The most specific override applies; an exact value precedes the
-                  longest prefix. For more than a few clients, use `QuotaOverride` objects.
+                  Different limits for more specific matches. Of those with the highest priority, the most specific override
+                  applies; an exact value precedes the longest prefix. For more than a few clients, use `QuotaOverride` objects.
                 items:
                   description: Different limits for more specific matches.
                   properties:
@@ -423,6 +471,10 @@ spec:
                             maxLength: 63
                             minLength: 1
                             type: string
+                          soft:
+                            description: Whether a `CalendarWindow` or `Balance` only counts, and denies nothing. Needs feature level 4.
+                            nullable: true
+                            type: boolean
                           startsOn:
                             description: The day on which the `Month` (1 to 31) or `Week` (1 to 7) of a `CalendarWindow` starts.
                             format: int64
@@ -452,8 +504,8 @@ spec:
                         - name
                         type: object
                         x-kubernetes-validations:
-                        - message: changes nothing; give limit, window, burst, timeZone or startsOn
-                          rule: has(self.limit) || has(self.window) || has(self.burst) || has(self.timeZone) || has(self.startsOn)
+                        - message: changes nothing; give limit, window, burst, timeZone, startsOn or soft
+                          rule: has(self.limit) || has(self.window) || has(self.burst) || has(self.timeZone) || has(self.startsOn) || has(self.soft)
                       maxItems: 16
                       minItems: 1
                       type: array
@@ -544,6 +596,14 @@ spec:
                       x-kubernetes-validations:
                       - message: an entry is a duplicate; remove one of them
                         rule: self.all(m, self.exists_one(n, n == m))
+                    priority:
+                      description: |-
+                        Of the overrides that match a request, those with the highest priority come first, however specific the others
+                        are. Defaults to 0, and may be negative. Needs feature level 4.
+                      format: int32
+                      maximum: 2147483647.0
+                      minimum: -2147483648.0
+                      type: integer
                   required:
                   - match
                   type: object
@@ -579,7 +639,7 @@ spec:
               message: an override's window is not valid for Concurrency; only its limit can be changed
               rule: '!has(self.overrides) || !self.limits.exists(b, b.algorithm == ''Concurrency'') || self.overrides.all(o, !has(o.limits) || !o.limits.exists(l, has(l.window)) || !sets.intersects(o.limits.map(l, has(l.window), l.name), self.limits.map(b, b.algorithm == ''Concurrency'', b.name)))'
             - fieldPath: .overrides
-              message: an override's window is not valid for CalendarWindow; only its limit, timeZone and startsOn can be changed
+              message: an override's window is not valid for CalendarWindow; only its limit, timeZone, startsOn and soft can be changed
               rule: '!has(self.overrides) || !self.limits.exists(b, has(b.period)) || self.overrides.all(o, !has(o.limits) || !o.limits.exists(l, has(l.window)) || !sets.intersects(o.limits.map(l, has(l.window), l.name), self.limits.map(b, has(b.period), b.name)))'
             - fieldPath: .overrides
               message: an override's timeZone and startsOn are only valid for CalendarWindow; leave them out of other limits
@@ -590,6 +650,21 @@ spec:
             - fieldPath: .overrides
               message: an override's startsOn does not fit the period; give 1 to 7 for Week, 1 to 31 for Month, and none for others
               rule: '!has(self.overrides) || !self.limits.exists(b, has(b.period) && b.period == ''Week'') || self.overrides.all(o, !has(o.limits) || !o.limits.exists(l, has(l.startsOn) && l.startsOn > 7) || !sets.intersects(o.limits.map(l, has(l.startsOn) && l.startsOn > 7, l.name), self.limits.map(b, has(b.period) && b.period == ''Week'', b.name)))'
+            - fieldPath: .overrides
+              message: an override's window is not valid for Balance; only its limit and soft can be changed
+              rule: '!has(self.overrides) || !self.limits.exists(b, b.algorithm == ''Balance'') || self.overrides.all(o, !has(o.limits) || !o.limits.exists(l, has(l.window)) || !sets.intersects(o.limits.map(l, has(l.window), l.name), self.limits.map(b, b.algorithm == ''Balance'', b.name)))'
+            - fieldPath: .overrides
+              message: an override's soft is only valid for CalendarWindow and Balance; leave it out of other limits
+              rule: '!has(self.overrides) || !self.limits.exists(b, !has(b.period) && b.algorithm != ''Balance'') || self.overrides.all(o, !has(o.limits) || !o.limits.exists(l, has(l.soft) && l.soft) || !sets.intersects(o.limits.map(l, has(l.soft) && l.soft, l.name), self.limits.map(b, !has(b.period) && b.algorithm != ''Balance'', b.name)))'
+            - fieldPath: .accounts
+              message: 'is required for a Balance; write accounts: {}'
+              rule: has(self.accounts) || !self.limits.exists(b, b.algorithm == 'Balance')
+            - fieldPath: .accounts
+              message: needs a CalendarWindow or Balance limit; add one to limits, or remove accounts
+              rule: '!has(self.accounts) || self.limits.exists(b, b.algorithm == ''CalendarWindow'' || b.algorithm == ''Balance'')'
+            - fieldPath: .consistency
+              message: Leased cannot be combined with unit, soft or accounts, because a lost lease counts as used; use Exact
+              rule: '!has(self.consistency) || self.consistency != ''Leased'' || !(has(self.accounts) || self.limits.exists(b, has(b.unit) || (has(b.soft) && b.soft)) || (has(self.overrides) && self.overrides.exists(o, has(o.limits) && o.limits.exists(l, has(l.soft) && l.soft))))'
           status:
             default:
               observedGeneration: -1

@@ -77,3 +77,9 @@
   spec: {policyRef: {name: search}, match: [{key: client_id, exact: acme}], exempt: true, expiresAt: '2027-01-31'}
   refused: 'must be of type date-time'
   refusedByNode: 'is not a time in RFC 3339'
+- name: priority_and_soft
+  spec: {policyRef: {name: search}, match: [{key: client_id, exact: acme}], priority: 2147483647, limits: [{name: a, soft: true}, {name: b, soft: false}]}
+- name: priority_beyond_32_bits
+  spec: {policyRef: {name: search}, match: [{key: client_id, exact: acme}], exempt: true, priority: -2147483649}
+  refused: 'spec.priority'
+  refusedByNode: 'spec.priority'

@@ -362,7 +362,7 @@
   refusedByNode: '"hourly" is not a limit of this policy'
 - name: override_that_changes_nothing
   spec: {clusterRef: {name: edge}, limits: [{name: daily, algorithm: FixedWindow, limit: 100, window: 24h}, {name: bucket, algorithm: TokenBucket, limit: 10, window: 1s, burst: 20}], overrides: [{match: [{key: k, exact: v}], limits: [{name: daily}]}]}
-  refused: 'changes nothing; give limit, window, burst, timeZone or startsOn'
+  refused: 'changes nothing; give limit, window, burst, timeZone, startsOn or soft'
   refusedByNode: 'changes nothing'
 - name: override_that_names_a_limit_twice
   spec: {clusterRef: {name: edge}, limits: [{name: daily, algorithm: FixedWindow, limit: 100, window: 24h}, {name: bucket, algorithm: TokenBucket, limit: 10, window: 1s, burst: 20}], overrides: [{match: [{key: k, exact: v}], limits: [{name: daily, limit: 1}, {name: daily, limit: 2}]}]}
@@ -564,3 +564,101 @@
   spec: {clusterRef: {name: edge}, limits: [{name: a, algorithm: FixedWindow, limit: 1, window: 1h}], keepUseFor: '35'}
   refused: 'spec.keepUseFor'
   refusedByNode: 'spec.keepUseFor'
+- name: accounts_with_all_fields
+  spec: {clusterRef: {name: edge}, limits: [{name: f, algorithm: FixedWindow, limit: 5, window: 1m, unit: Tokens_v1.5}, {name: m, algorithm: CalendarWindow, limit: 5, period: Month, unit: tokens, soft: true}, {name: b, algorithm: Balance, limit: 0, unit: usd-micro, soft: true}], accounts: {thresholds: [1000, 1, 80], keepPeriods: 13}, overrides: [{match: [{key: k, exact: v}], priority: -2147483648, limits: [{name: m, soft: false}, {name: b, limit: 9, soft: true}, {name: f, soft: false}]}]}
+- name: accounts_with_defaults
+  spec: {clusterRef: {name: edge}, limits: [{name: m, algorithm: CalendarWindow, limit: 5, period: Month}], accounts: {}}
+- name: accounts_without_a_limit_for_them
+  spec: {clusterRef: {name: edge}, limits: [{name: f, algorithm: FixedWindow, limit: 5, window: 1m}], accounts: {}}
+  refused: 'needs a CalendarWindow or Balance limit'
+  refusedByNode: 'needs a CalendarWindow or Balance limit'
+- name: balance_without_accounts
+  spec: {clusterRef: {name: edge}, limits: [{name: b, algorithm: Balance, limit: 0}]}
+  refused: 'is required for a Balance'
+  refusedByNode: 'is required for a Balance'
+- name: balance_with_a_window
+  spec: {clusterRef: {name: edge}, limits: [{name: b, algorithm: Balance, limit: 0, window: 1h}], accounts: {}}
+  refused: 'is not valid for Balance'
+  refusedByNode: 'is not valid for Balance'
+- name: balance_with_a_period
+  spec: {clusterRef: {name: edge}, limits: [{name: b, algorithm: Balance, limit: 0, period: Day}], accounts: {}}
+  refused: 'only valid for CalendarWindow'
+  refusedByNode: 'only valid for CalendarWindow'
+- name: threshold_of_0
+  spec: {clusterRef: {name: edge}, limits: [{name: b, algorithm: Balance, limit: 0}], accounts: {thresholds: [0]}}
+  refused: 'spec.accounts.thresholds[0]'
+  refusedByNode: 'spec.accounts.thresholds[0]'
+- name: threshold_of_1001
+  spec: {clusterRef: {name: edge}, limits: [{name: b, algorithm: Balance, limit: 0}], accounts: {thresholds: [1001]}}
+  refused: 'spec.accounts.thresholds[0]'
+  refusedByNode: 'spec.accounts.thresholds[0]'
+- name: threshold_twice
+  spec: {clusterRef: {name: edge}, limits: [{name: b, algorithm: Balance, limit: 0}], accounts: {thresholds: [80, 80]}}
+  refused: 'spec.accounts.thresholds[1]: Duplicate value'
+  refusedByNode: '80 is a duplicate'
+- name: nine_thresholds
+  spec: {clusterRef: {name: edge}, limits: [{name: b, algorithm: Balance, limit: 0}], accounts: {thresholds: [1, 2, 3, 4, 5, 6, 7, 8, 9]}}
+  refused: 'must have at most 8 items'
+  refusedByNode: 'give at most 8'
+- name: no_period_is_kept
+  spec: {clusterRef: {name: edge}, limits: [{name: b, algorithm: Balance, limit: 0}], accounts: {keepPeriods: 0}}
+  refused: 'spec.accounts.keepPeriods'
+  refusedByNode: 'spec.accounts.keepPeriods'
+- name: fourteen_periods_are_kept
+  spec: {clusterRef: {name: edge}, limits: [{name: b, algorithm: Balance, limit: 0}], accounts: {keepPeriods: 14}}
+  refused: 'spec.accounts.keepPeriods'
+  refusedByNode: 'spec.accounts.keepPeriods'
+- name: unit_of_63_bytes
+  spec: {clusterRef: {name: edge}, limits: [{name: f, algorithm: FixedWindow, limit: 5, window: 1m, unit: uuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuu}]}
+- name: unit_of_64_bytes
+  spec: {clusterRef: {name: edge}, limits: [{name: f, algorithm: FixedWindow, limit: 5, window: 1m, unit: uuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuu}]}
+  refused: 'spec.limits[0].unit'
+  refusedByNode: 'spec.limits[0].unit'
+- name: unit_is_empty
+  spec: {clusterRef: {name: edge}, limits: [{name: f, algorithm: FixedWindow, limit: 5, window: 1m, unit: ''}]}
+  refused: 'spec.limits[0].unit'
+  refusedByNode: 'spec.limits[0].unit'
+- name: unit_with_a_slash
+  spec: {clusterRef: {name: edge}, limits: [{name: f, algorithm: FixedWindow, limit: 5, window: 1m, unit: usd/1000}]}
+  refused: 'spec.limits[0].unit'
+  refusedByNode: 'spec.limits[0].unit'
+- name: unit_of_slots
+  spec: {clusterRef: {name: edge}, limits: [{name: c, algorithm: Concurrency, limit: 1, holdTimeout: 1m, unit: u}]}
+  refused: 'is not valid for Concurrency'
+  refusedByNode: 'is not valid for Concurrency'
+- name: soft_fixed_window
+  spec: {clusterRef: {name: edge}, limits: [{name: f, algorithm: FixedWindow, limit: 5, window: 1m, soft: true}]}
+  refused: 'is only valid for CalendarWindow and Balance'
+  refusedByNode: 'is only valid for CalendarWindow and Balance'
+- name: override_makes_a_fixed_window_soft
+  spec: {clusterRef: {name: edge}, limits: [{name: f, algorithm: FixedWindow, limit: 5, window: 1m}, {name: m, algorithm: CalendarWindow, limit: 5, period: Month}], overrides: [{match: [{key: k, exact: v}], limits: [{name: f, soft: true}]}]}
+  refused: 'is only valid for CalendarWindow and Balance'
+  refusedByNode: 'is only valid for CalendarWindow and Balance'
+- name: override_gives_a_balance_a_window
+  spec: {clusterRef: {name: edge}, limits: [{name: b, algorithm: Balance, limit: 0}], accounts: {}, overrides: [{match: [{key: k, exact: v}], limits: [{name: b, window: 1h}]}]}
+  refused: 'is not valid for Balance'
+  refusedByNode: 'is not valid for Balance'
+- name: priority_beyond_32_bits
+  spec: {clusterRef: {name: edge}, limits: [{name: f, algorithm: FixedWindow, limit: 5, window: 1m}], overrides: [{match: [{key: k, exact: v}], exempt: true, priority: 2147483648}]}
+  refused: 'spec.overrides[0].priority'
+  refusedByNode: 'spec.overrides[0].priority'
+- name: same_conditions_with_another_priority
+  spec: {clusterRef: {name: edge}, limits: [{name: f, algorithm: FixedWindow, limit: 5, window: 1m}], overrides: [{match: [{key: k, exact: v}], exempt: true}, {match: [{key: k, exact: v}], exempt: true, priority: 1}]}
+- name: leased_with_a_priority_and_nothing_soft
+  spec: {clusterRef: {name: edge}, limits: [{name: m, algorithm: CalendarWindow, limit: 5, period: Month, soft: false}], consistency: Leased, overrides: [{match: [{key: k, exact: v}], priority: 1, limits: [{name: m, soft: false}]}]}
+- name: leased_with_a_unit
+  spec: {clusterRef: {name: edge}, limits: [{name: f, algorithm: FixedWindow, limit: 5, window: 1m, unit: u}], consistency: Leased}
+  refused: 'Leased cannot be combined with'
+  refusedByNode: 'Leased cannot be combined with'
+- name: leased_with_a_soft_limit
+  spec: {clusterRef: {name: edge}, limits: [{name: m, algorithm: CalendarWindow, limit: 5, period: Month, soft: true}], consistency: Leased}
+  refused: 'Leased cannot be combined with'
+  refusedByNode: 'Leased cannot be combined with'
+- name: leased_with_a_soft_override
+  spec: {clusterRef: {name: edge}, limits: [{name: m, algorithm: CalendarWindow, limit: 5, period: Month}], consistency: Leased, overrides: [{match: [{key: k, exact: v}], limits: [{name: m, soft: true}]}]}
+  refused: 'Leased cannot be combined with'
+  refusedByNode: 'Leased cannot be combined with'
+- name: leased_with_accounts
+  spec: {clusterRef: {name: edge}, limits: [{name: b, algorithm: Balance, limit: 0}], consistency: Leased, accounts: {}}
+  refused: 'Leased cannot be combined with'
+  refusedByNode: 'Leased cannot be combined with'

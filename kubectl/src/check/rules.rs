@@ -377,7 +377,7 @@ fn overrides(overrides: &[Value]) -> Vec<Finding> {
     let partly_hidden = overrides.iter().filter(is_partly_hidden).count();
     findings.extend((partly_hidden > 0).then(|| {
         let what = format!("QuotaOverrides that lose against another override for some requests: {partly_hidden}");
-        Finding::advice(what, format!("check that this is intended; {see} --output wide"))
+        Finding::advice(what, format!("check that this is intended, or raise their spec.priority; {see} --output wide"))
     }));
     let delete = format!("delete them, because they use the cluster's capacity; {see}");
     findings

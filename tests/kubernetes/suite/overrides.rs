@@ -11,7 +11,7 @@ use quorate_kubernetes_tests::commands::{kubectl, operator_metric, wait_for_oper
 use quorate_kubernetes_tests::eventually;
 use quorate_kubernetes_tests::lab::{Lab, TIMEOUT};
 use quorate_kubernetes_tests::namespace::TestNamespace;
-use quorate_kubernetes_tests::objects::{policy, quota_override};
+use quorate_kubernetes_tests::objects::{cluster, policy, quota_override};
 use serde_json::{Value, json};
 
 const KIND: &str = "QuotaOverride";
@@ -22,7 +22,10 @@ const STATUS_WRITES: &str = "quorate_operator_override_status_writes_total";
 const BATCHES: &str = "quorate_operator_override_batches_total";
 
 pub async fn override_raises_a_limit_expires_and_follows_its_policy(lab: &Lab) {
-    let namespace = lab.create_cluster("overrides", "api", 2, TIMEOUT).await;
+    let mut edge = cluster("edge", 3);
+    // So that the data port lists accounts.
+    edge["spec"]["ui"] = true.into();
+    let namespace = lab.create_cluster_from("overrides", &edge, "api", 2, TIMEOUT).await;
     namespace.wait_for_condition(TIMEOUT, ("RateLimitCluster", "edge"), "ClocksSynchronized", "True").await;
     let mut client = Client::new(namespace.service("edge").await);
     for expected in [Outcome::Admitted, Outcome::Admitted, Outcome::Denied] {
@@ -84,6 +87,42 @@ pub async fn override_raises_a_limit_expires_and_follows_its_policy(lab: &Lab) {
     namespace.delete(KIND, "api-acme").await;
     wait_for_count(&namespace, 2).await;
     assert_eq!(client.increment("api-acme").await, Outcome::Denied, "it keeps what it has used");
+
+    assert_account_is_charged(&namespace, &mut client).await;
+}
+
+/// Units, soft limits, a balance and priorities pass the API server and the operator.
+async fn assert_account_is_charged(namespace: &TestNamespace<'_>, client: &mut Client) {
+    let mut metered = policy("metered", "edge", "metered", 0, "1h");
+    metered["spec"]["limits"] = json!([
+        {"name": "only", "algorithm": "CalendarWindow", "limit": 10, "period": "Year", "unit": "tokens"},
+        {"name": "credit", "algorithm": "Balance", "limit": 0, "unit": "usd", "soft": true},
+    ]);
+    metered["spec"]["accounts"] = json!({"thresholds": [100, 80], "keepPeriods": 3});
+    metered["spec"]["overrides"] =
+        json!([{"match": [{"key": "client_id", "exact": "metered-acme"}], "priority": 1, "exempt": true}]);
+    namespace.apply(&metered).await;
+    namespace.wait_until_enforced(TIMEOUT, "metered").await;
+    let status = &namespace.get("QuotaPolicy", "metered").await.unwrap()["status"];
+    assert_eq!(status["limits"], "10 tokens/Year, 0 usd balance soft (1 override, accounts)");
+
+    let mut deal = quota_override("metered-acme", "metered", 20);
+    deal["spec"]["limits"][0]["soft"] = true.into();
+    apply_until(namespace, &deal, ("False", "Hidden")).await;
+    deal["spec"]["priority"] = 2.into();
+    apply_until(namespace, &deal, ("True", "OnEveryMember")).await;
+
+    let check =
+        json!({"descriptors": [[{"key": "client_id", "value": "metered-acme"}]], "costs": {"tokens": 25, "usd": 7}});
+    assert_eq!(client.post("/v1/check", &check).await.unwrap().json::<Value>()["admitted"], true);
+    let list = client.get(&format!("/v1/accounts/{}/metered", namespace.name())).await.unwrap();
+    let list: Value = list.expect_status(200).json();
+    let figures = |name: &str| {
+        let period = list["periods"].as_array().unwrap().iter().find(|period| period["name"] == name).unwrap();
+        json!([period["client"]["client_id"], period["limit"], period["used"], period["overage"]])
+    };
+    assert_eq!(figures("only"), json!(["metered-acme", 20, 25, 5]));
+    assert_eq!(figures("credit"), json!(["metered-acme", 0, 7, 7]));
 }
 
 pub async fn nightly_twenty_thousand_overrides_fit_the_default_memory_limit(lab: &Lab) {

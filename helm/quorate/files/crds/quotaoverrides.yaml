@@ -84,6 +84,10 @@ spec:
                       minLength: 1
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
+                    soft:
+                      description: Whether a `CalendarWindow` or `Balance` only counts, and denies nothing. Needs feature level 4.
+                      nullable: true
+                      type: boolean
                     startsOn:
                       description: The day on which the `Month` (1 to 31) or `Week` (1 to 7) of a `CalendarWindow` starts.
                       format: int64
@@ -110,8 +114,8 @@ spec:
                   - name
                   type: object
                   x-kubernetes-validations:
-                  - message: changes nothing; give limit, burst, timeZone or startsOn
-                    rule: has(self.limit) || has(self.burst) || has(self.timeZone) || has(self.startsOn) || has(self.window)
+                  - message: changes nothing; give limit, burst, timeZone, startsOn or soft
+                    rule: has(self.limit) || has(self.burst) || has(self.timeZone) || has(self.startsOn) || has(self.soft) || has(self.window)
                   - fieldPath: .window
                     message: cannot be changed by a QuotaOverride, because open reservations would be settled in the wrong window; change limit instead, or use an inline override in the policy
                     rule: '!has(self.window)'
@@ -224,6 +228,14 @@ spec:
                 required:
                 - name
                 type: object
+              priority:
+                description: |-
+                  Of the overrides that match a request, those with the highest priority come first, however specific the others
+                  are. Defaults to 0, and may be negative. Needs feature level 4.
+                format: int32
+                maximum: 2147483647.0
+                minimum: -2147483648.0
+                type: integer
             required:
             - match
             - policyRef

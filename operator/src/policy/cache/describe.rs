@@ -42,6 +42,7 @@ pub fn limits_text(spec: &QuotaPolicySpec) -> String {
         1 => notes.push("1 override".to_owned()),
         count => notes.push(format!("{count} overrides")),
     }
+    notes.extend(spec.accounts.as_ref().map(|_| "accounts".to_owned()));
     match spec.enforcement {
         Enforcement::Enforce => {}
         Enforcement::Shadow => notes.push("shadow".to_owned()),
@@ -55,8 +56,12 @@ pub fn limits_text(spec: &QuotaPolicySpec) -> String {
 
 fn limit_text(limit: &LimitSpec) -> String {
     let mut text = limit.limit.to_string();
+    if let Some(unit) = &limit.unit {
+        let _ = write!(text, " {}", unit.escape_debug());
+    }
     let _ = match (limit.algorithm, limit.period, limit.window) {
         (Algorithm::Concurrency, ..) => write!(text, " at once"),
+        (Algorithm::Balance, ..) => write!(text, " balance"),
         (Algorithm::CalendarWindow, Some(period), _) => write!(text, "/{period:?}"),
         (_, _, Some(window)) => write!(text, "/{window}"),
         // It is invalid, and its condition says why.
@@ -70,6 +75,9 @@ fn limit_text(limit: &LimitSpec) -> String {
     }
     if let Some(day) = limit.starts_on.filter(|day| *day != 1) {
         let _ = write!(text, " from day {day}");
+    }
+    if limit.soft {
+        text += " soft";
     }
     text
 }

@@ -5,18 +5,28 @@ use std::sync::Arc;
 use quorate_api::Hidden;
 use quorate_api::http::policy_ref;
 use quorate_crds::Reason;
+use quorate_limits::feature_level::ACCOUNTS;
 use quorate_limits::{Misfit, Policy, QuotaOverride};
 
 use super::parent::Parent;
 use super::status::OverrideState;
 use super::stored::StoredOverride;
 use crate::policy::admission::Rejection;
-use crate::policy::cache::override_summary::OverrideSummary;
+use crate::policy::cache::override_summary::{OverrideContent, OverrideSummary};
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum OverrideWrite {
     Put(Arc<OverrideSummary>),
     Delete,
+}
+
+impl OverrideWrite {
+    /// Whether it has `priority` or `soft`, so that a cluster refuses its batch while a member is older than 0.4.
+    pub fn needs_accounts(&self) -> bool {
+        let Self::Put(summary) = self else { return false };
+        let definition = summary.content.as_ref().ok().and_then(OverrideContent::definition);
+        definition.is_some_and(|definition| definition.feature_level() >= ACCOUNTS)
+    }
 }
 
 /// An override that the cluster has refused.

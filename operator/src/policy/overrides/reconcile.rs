@@ -21,7 +21,7 @@ use super::status::{OverrideState, changed_override_status};
 use super::stored::{StoredOverride, StoredOverrides};
 use crate::context::Context;
 use crate::heartbeat::Heartbeat;
-use crate::limiter::Failure;
+use crate::limiter::{CallError, Failure};
 use crate::names::ClusterKey;
 use crate::policy::admission::Rejection;
 use crate::policy::cache::ObjectCache;
@@ -36,6 +36,7 @@ use crate::policy::status_writer::{StatusWrite, StatusWriter};
 
 /// The interval at which stray and refused overrides are checked. It is shorter than that of idle reconciliations.
 pub const RECHECK: Duration = Duration::from_secs(4);
+const OLDER_MEMBER: &str = "a member runs an older version, or has just joined";
 
 /// The cluster and the state of its policies.
 pub struct ClusterInputs<'a> {
@@ -65,6 +66,10 @@ pub struct OverrideReconciler {
     retried_at: u64,
     /// Why the cluster takes no overrides at all.
     unsupported: Option<Rejection>,
+    /// The version of a live member that does not know `priority` and `soft`. Overrides with them are not sent.
+    older_version: Option<String>,
+    /// Whether the cluster has refused the last overrides with these fields for its feature level.
+    has_refused_newer: bool,
     /// The policies as the last decisions about their overrides have seen them.
     parents: HashMap<PolicyName, Parent>,
     /// The overrides that have changed, or that the cluster does not have as it should.
@@ -101,6 +106,10 @@ impl OverrideReconciler {
         self.policies_changed(inputs, policies);
         self.recheck(inputs);
         let Some(view) = view else { return };
+        if self.older_version.as_deref() != view.version_without_accounts() {
+            self.older_version = view.version_without_accounts().map(str::to_owned);
+            self.add_all(inputs);
+        }
         let unsupported = match view.version_without_client_quotas() {
             Some(version) => Some(unsupported(inputs.key, &format!("a member runs version {version}"))),
             None => self.send(inputs, view).await.unwrap_or_else(|problem| {
@@ -192,6 +201,7 @@ impl OverrideReconciler {
     async fn send(&mut self, inputs: &ClusterInputs<'_>, view: &ClusterView) -> Result<Option<Rejection>, String> {
         let node = &NodeCalls { context: inputs.context, heartbeat: inputs.heartbeat, target: &view.newest };
         self.read(inputs, node, &view.cluster_id).await?;
+        self.has_refused_newer = false;
         let mut writes = Vec::new();
         let pending = std::mem::take(&mut self.pending);
         for name in &pending {
@@ -203,15 +213,13 @@ impl OverrideReconciler {
         let Some(stored) = self.stored.as_mut().filter(|_| !writes.is_empty() && !inputs.cluster.spec.paused) else {
             return postponed.map_or(Ok(None), Err);
         };
-        if let Err(error) = (OverridePusher { node, stored, refusals: &mut self.refusals }).send(writes).await {
-            return match &error.failure {
-                // A member that is down reports no version, so only this text says that it is too old.
-                Failure::Refused { message, .. } if message.contains("upgrade all members first") => {
-                    Ok(Some(unsupported(inputs.key, "a member runs an older version, or has just joined")))
-                }
-                _ => Err(error.to_string()),
-            };
+        // In batches of their own, so that they hold up no others.
+        let (newer, others) = writes.into_iter().partition(|(_, write)| write.needs_accounts());
+        let mut pusher = OverridePusher { node, stored, refusals: &mut self.refusals };
+        if is_refused_for_level(pusher.send(others).await)? {
+            return Ok(Some(unsupported(inputs.key, OLDER_MEMBER)));
         }
+        self.has_refused_newer = is_refused_for_level(pusher.send(newer).await)?;
         // One that has expired already is never reported as enforced.
         self.read(inputs, node, &view.cluster_id).await.map(|()| None)
     }
@@ -295,7 +303,29 @@ impl OverrideReconciler {
         if let (Some(OverrideState::NotSent), Some(rejection)) = (&decision.state, &self.unsupported) {
             decision.state = Some(OverrideState::Rejected { rejection: rejection.clone(), has_previous: false });
         }
+        self.wait_for_upgrade(&mut decision, stored.is_some_and(|stored| !stored.is_expired));
         (Some(summary), decision)
+    }
+
+    /// Rejects an override with `priority` or `soft` while the cluster cannot take it.
+    fn wait_for_upgrade(&self, decision: &mut OverrideDecision, has_previous: bool) {
+        let is_behind = self.older_version.is_some() || self.has_refused_newer;
+        if !is_behind || !decision.write.as_ref().is_some_and(OverrideWrite::needs_accounts) {
+            return;
+        }
+        let why = match &self.older_version {
+            Some(version) => {
+                decision.write = None;
+                format!("a member runs version {version}")
+            }
+            None => OLDER_MEMBER.to_owned(),
+        };
+        if decision.state == Some(OverrideState::NotSent) {
+            let message =
+                format!("{why}, and priority and soft need 0.4; raise the cluster's spec.version, or remove that part");
+            let rejection = Rejection::new(Reason::Unsupported, message);
+            decision.state = Some(OverrideState::Rejected { rejection, has_previous });
+        }
     }
 
     /// Remembers when the override has to be decided again. Returns its new status, if that differs.
@@ -316,6 +346,15 @@ impl OverrideReconciler {
         let summary = summary?;
         let status = changed_override_status(&summary, &state?, Timestamp::now())?;
         Some(StatusWrite::Override(summary, status))
+    }
+}
+
+/// A member that is down reports no version, so only the text of a refusal says that it is too old. Other errors are returned.
+fn is_refused_for_level(result: Result<(), CallError>) -> Result<bool, String> {
+    let Err(error) = result else { return Ok(false) };
+    match &error.failure {
+        Failure::Refused { message, .. } if message.contains("upgrade all members first") => Ok(true),
+        _ => Err(error.to_string()),
     }
 }
 

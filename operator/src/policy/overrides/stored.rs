@@ -1,6 +1,7 @@
 //! What the operator remembers of its overrides in a cluster: a digest of each, and what the cluster should report about
 //! each namespace. Pure.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
@@ -40,6 +41,7 @@ pub struct StoredOverride {
     pub digest: Option<u64>,
     /// See [`QuotaOverride::match_digest`].
     match_digest: u64,
+    priority: i32,
     /// The name of its policy; empty without a digest.
     pub policy: Box<str>,
     pub expires_at: Option<Date>,
@@ -50,7 +52,14 @@ impl StoredOverride {
     /// `definition` may lack a part of its conditions.
     pub fn new(definition: &QuotaOverride, digest: u64, match_digest: u64) -> Self {
         let (policy, expires_at) = (definition.policy.as_str().into(), definition.expires_at);
-        Self { digest: Some(digest), match_digest, policy, expires_at, is_expired: false }
+        Self {
+            digest: Some(digest),
+            match_digest,
+            priority: definition.priority,
+            policy,
+            expires_at,
+            is_expired: false,
+        }
     }
 
     pub fn of(listed: &ListedOverride) -> Self {
@@ -97,18 +106,21 @@ impl StoredOverrides {
         self.namespaces.get(&name.namespace)?.overrides.get(name.name.as_str())
     }
 
-    /// The first of the other overrides that have the policy and the conditions of this one and have not expired, by name.
+    /// The first of the other overrides that have the policy and the conditions of this one and have not expired, by priority
+    /// and name.
     pub fn twins(&self, name: &PolicyName) -> Vec<PolicyName> {
         let Some((namespace, own)) = self.namespaces.get(&name.namespace).zip(self.get(name)) else {
             return Vec::new();
         };
         let alike = namespace.by_match.range((own.match_digest, Arc::default())..);
         let alike = alike.map_while(|(digest, other)| (*digest == own.match_digest).then_some(other));
-        let is_in_force = |it: &StoredOverride| it.digest.is_some() && !it.is_expired;
-        let twins = alike
-            .take(ALIKE_READ_MAX)
-            .filter(|it| ***it != name.name && namespace.overrides.get(*it).is_some_and(is_in_force));
-        twins.take(TWINS_MAX).map(|twin| named(&name.namespace, twin)).collect()
+        let is_in_force = |it: &&StoredOverride| it.digest.is_some() && !it.is_expired;
+        let others = alike.take(ALIKE_READ_MAX).filter(|it| ***it != name.name);
+        let mut twins: Vec<_> = others
+            .filter_map(|twin| Some((Reverse(namespace.overrides.get(twin).filter(is_in_force)?.priority), twin)))
+            .collect();
+        twins.sort_unstable();
+        twins.into_iter().take(TWINS_MAX).map(|(_, twin)| named(&name.namespace, twin)).collect()
     }
 
     pub fn count(&self) -> usize {

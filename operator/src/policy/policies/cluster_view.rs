@@ -10,8 +10,8 @@ use crate::version::numbers;
 
 /// The first version whose nodes know overrides as objects, calendar windows and further conditions.
 const CLIENT_QUOTAS_SINCE: [u64; 2] = [0, 3];
-/// The first version whose nodes know `keepUseFor`.
-const KEPT_USE_SINCE: [u64; 2] = [0, 4];
+/// The first version whose nodes know `keepUseFor`, accounts, units, soft limits and priorities.
+const ACCOUNTS_SINCE: [u64; 2] = [0, 4];
 /// The first version whose nodes know `"prune":false`.
 const SINGLE_POLICIES_SINCE: [u64; 2] = [0, 3];
 
@@ -73,9 +73,9 @@ impl ClusterView {
         self.version_before(CLIENT_QUOTAS_SINCE)
     }
 
-    /// The version of a live member that does not know `keepUseFor`.
-    pub fn version_without_kept_use(&self) -> Option<&str> {
-        self.version_before(KEPT_USE_SINCE)
+    /// The version of a live member that keeps the cluster below the feature level `ACCOUNTS`.
+    pub fn version_without_accounts(&self) -> Option<&str> {
+        self.version_before(ACCOUNTS_SINCE)
     }
 
     fn version_before(&self, first: [u64; 2]) -> Option<&str> {

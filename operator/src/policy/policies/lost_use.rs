@@ -11,7 +11,7 @@ use crate::policy::cache::describe::limits_text;
 /// How many policies one Event names.
 const NAMED_MAX: usize = 3;
 
-/// The deleted policies that had no `keepUseFor`: whether each had a limit longer than a day, and its description.
+/// The deleted policies that had neither `keepUseFor` nor `accounts`: whether each had a limit longer than a day, and its description.
 #[derive(Debug, Default)]
 pub struct LostUse(Vec<(bool, String)>);
 
@@ -30,7 +30,7 @@ impl LostUse {
             let spec: QuotaPolicySpec = serde_json::from_str(row.spec.get()).ok()?;
             let spec = QuotaPolicySpec { enforcement: Enforcement::Enforce, ..spec };
             let text = format!("{}: {}", policy_ref(&name), limits_text(&spec));
-            spec.keep_use_for.is_none().then(|| (long_limit(&spec).is_some(), text))
+            spec.kept_use().is_none().then(|| (long_limit(&spec).is_some(), text))
         };
         Self(rows.iter().filter_map(lost).collect())
     }

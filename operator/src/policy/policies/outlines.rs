@@ -29,7 +29,8 @@ impl Outlines {
             self.bytes += bytes;
             self.namespaces.insert(policy.name.namespace.clone(), used + bytes);
         } else {
-            let options = PolicyOptions::default();
+            // Whether a soft override fits depends on it.
+            let options = PolicyOptions { consistency: policy.options.consistency, ..PolicyOptions::default() };
             policy = Policy { matches: Vec::new(), count_by: Vec::new(), overrides: Vec::new(), options, ..policy };
         }
         self.policies.insert(policy.name.clone(), (Arc::new(policy), bytes));

@@ -8,7 +8,7 @@ use futures::stream::{FuturesUnordered, StreamExt as _};
 use hyper::StatusCode;
 use quorate_api::http::{Fault, PolicyChanged, PolicySet, policy_ref};
 use quorate_crds::Reason;
-use quorate_limits::feature_level::{CLIENT_QUOTAS, ISOLATION};
+use quorate_limits::feature_level::{ACCOUNTS, CLIENT_QUOTAS};
 use quorate_limits::{Owner, PolicyName};
 use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, sleep};
@@ -127,7 +127,9 @@ impl PolicyPusher {
         for (name, change) in changes {
             let Change::Put(_, Fingerprint { digest, feature_level, .. }) = change else { continue };
             let (older, needs) = match *feature_level {
-                ISOLATION.. => (view.version_without_kept_use(), "keepUseFor needs 0.4"),
+                ACCOUNTS.. => {
+                    (view.version_without_accounts(), "keepUseFor, accounts, Balance, unit, soft and priority need 0.4")
+                }
                 CLIENT_QUOTAS => (
                     view.version_without_client_quotas(),
                     "CalendarWindow, addresses, exempt and the conditions in, suffix, cidr and not need 0.3",

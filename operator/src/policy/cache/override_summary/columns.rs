@@ -26,7 +26,7 @@ fn value_text(value: &ValueMatch) -> String {
     }
 }
 
-/// `daily=1000000, second=10 burst 20`, or `exempt`.
+/// `daily=1000000, second=10 burst 20`, or `exempt (priority 5)`.
 pub fn values_text(definition: &QuotaOverride) -> Box<str> {
     let one = |values: &LimitValues| {
         let parts = [
@@ -34,10 +34,12 @@ pub fn values_text(definition: &QuotaOverride) -> Box<str> {
             values.burst.map(|burst| format!("burst {burst}")),
             values.time_zone.as_deref().map(ToOwned::to_owned),
             values.starts_on.map(|day| format!("from day {day}")),
+            values.soft.map(|soft| if soft { "soft" } else { "hard" }.to_owned()),
         ];
         format!("{}={}", values.name, parts.into_iter().flatten().collect::<Vec<_>>().join(" "))
     };
-    if definition.is_exempt() { "exempt".into() } else { column(definition.limits.iter().map(one)) }
+    let values = if definition.is_exempt() { "exempt".into() } else { column(definition.limits.iter().map(one)) };
+    if definition.priority == 0 { values } else { format!("{values} (priority {})", definition.priority).into() }
 }
 
 /// Terminals print a column as it is, so it has no control characters.
@@ -73,5 +75,12 @@ mod tests {
         let [client, limits] = columns(json!({ "match": [{ "key": "k", "prefix": long }], "exempt": true }));
         assert!(client.starts_with("k=\u{fffd}ä") && client.ends_with('…'), "{client}");
         assert_eq!((client.chars().count(), &*limits), (CHARS_MAX, "exempt"));
+    }
+
+    #[test]
+    fn limits_show_soft_and_priority() {
+        let values = json!([{ "name": "m", "limit": 5, "soft": true }, { "name": "c", "soft": false }]);
+        let [_, limits] = columns(json!({ "match": [{ "key": "a", "any": true }], "limits": values, "priority": -3 }));
+        assert_eq!(&*limits, "m=5 soft, c=hard (priority -3)");
     }
 }

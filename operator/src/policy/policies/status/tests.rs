@@ -193,12 +193,19 @@ fn limits_are_shown_as_people_write_them() {
 
 #[test]
 fn status_shows_the_limit_of_every_algorithm() {
-    use quorate_api::spec::Algorithm::{CalendarWindow, Concurrency, FixedWindow, SlidingWindow, TokenBucket};
+    use quorate_api::spec::Algorithm::{Balance, CalendarWindow, Concurrency, FixedWindow, SlidingWindow, TokenBucket};
     use serde_json::json;
 
-    for algorithm in [FixedWindow, SlidingWindow, TokenBucket, Concurrency, CalendarWindow] {
+    for algorithm in [FixedWindow, SlidingWindow, TokenBucket, Concurrency, CalendarWindow, Balance] {
         let cases = match algorithm {
-            FixedWindow | SlidingWindow => vec![(json!({ "window": "90s" }), "10000/1m30s")],
+            FixedWindow | SlidingWindow => vec![
+                (json!({ "window": "90s" }), "10000/1m30s"),
+                (json!({ "window": "1m", "unit": "tokens" }), "10000 tokens/1m"),
+            ],
+            Balance => vec![
+                (json!({}), "10000 balance (accounts)"),
+                (json!({ "unit": "usd-micro", "soft": true }), "10000 usd-micro balance soft (accounts)"),
+            ],
             TokenBucket => vec![(json!({ "window": "1s", "burst": 5 }), "10000/1s burst 5")],
             Concurrency => vec![(json!({ "holdTimeout": "1m" }), "10000 at once")],
             CalendarWindow => vec![
@@ -211,6 +218,7 @@ fn status_shows_the_limit_of_every_algorithm() {
                     json!({ "period": "Month", "timeZone": "Asia/Tokyo", "startsOn": 15 }),
                     "10000/Month Asia/Tokyo from day 15",
                 ),
+                (json!({ "period": "Month", "unit": "tokens", "soft": true }), "10000 tokens/Month soft"),
                 (json!({ "period": "Year" }), "10000/Year"),
             ],
         };
@@ -218,6 +226,7 @@ fn status_shows_the_limit_of_every_algorithm() {
             (limit["name"], limit["algorithm"], limit["limit"]) = (json!("l"), json!(algorithm), json!(10_000));
             let mut policy = policy("shop/a", "edge", 1);
             policy.spec.limits = vec![serde_json::from_value(limit).unwrap()];
+            policy.spec.accounts = (algorithm == Balance).then(quorate_api::spec::AccountsSpec::default);
             let (summary, members) = (summary(&policy, None), LiveMembers(vec![7]));
             assert!(summary.content.is_ok(), "{:?}", summary.content);
             let status = policy_status(&summary, &accepted(7, &members), DeniedRequests::default(), &at(1)).status;

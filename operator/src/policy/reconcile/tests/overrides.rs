@@ -345,6 +345,46 @@ async fn older_members_refuse_overrides_with_the_reason_until_the_upgrade() {
 }
 
 #[tokio::test]
+async fn override_with_a_priority_waits_alone_for_the_upgrade() {
+    let mut scene = PolicyScene::with_overrides(2).await;
+    scene.kubernetes.set_versions(["0.4.0", "0.3.0", "0.4.0"]);
+    edit_override(&scene.kubernetes, "shop/o0", &json!({ "priority": 1, "limits": limit(6)["limits"] }));
+    edit_override(&scene.kubernetes, "shop/o1", &limit(7));
+    assert!(scene.reconcile_overrides().await);
+    let message = "a member runs version 0.3.0, and priority and soft need 0.4; raise the cluster's spec.version, or remove \
+                   that part. The previous version stays in force";
+    scene.assert_reported("shop/o0", "Unsupported", message);
+    assert_eq!(scene.kubernetes.overrides(), ["shop/o0=5", "shop/o1=7"]);
+    scene.assert_at_rest().await;
+
+    // The older member is down, or the level has not risen yet.
+    scene.kubernetes.set_versions(["0.4.0"; 3]);
+    for ordinal in 0..3 {
+        let error = json!({ "error": "a member runs an older release; upgrade all members first" });
+        scene.kubernetes.respond_once(&format!("POST node {ordinal} /v1/overrides:batch"), 503, error);
+    }
+    assert!(!scene.reconcile_overrides().await);
+    scene.assert_reported("shop/o0", "Unsupported", "has just joined, and priority and soft need 0.4");
+    assert_eq!(scene.reason("shop/o1"), IN_FORCE);
+    assert!(scene.reconcile_overrides().await);
+    assert_eq!((scene.reason("shop/o0").as_str(), scene.kubernetes.overrides()[0].as_str()), (IN_FORCE, "shop/o0=6"));
+}
+
+#[tokio::test]
+async fn twin_with_the_highest_priority_hides_all_others() {
+    let mut scene = PolicyScene::with_overrides(10).await;
+    scene.kubernetes.set_versions(["0.4.0"; 3]);
+    for number in 0..10 {
+        let spec = json!({ "match": [{ "key": "client_id", "exact": "acme" }], "priority": i32::from(number == 9) });
+        edit_override(&scene.kubernetes, &format!("shop/o{number}"), &spec);
+    }
+    scene.reconcile_overrides().await;
+    scene.recheck().await;
+    scene.assert_reported("shop/o0", "Hidden", "the override shop/o9 has the same conditions, and a higher priority");
+    assert_eq!(scene.reason("shop/o9"), IN_FORCE);
+}
+
+#[tokio::test]
 async fn paused_or_silent_cluster_gets_nothing_and_statuses_stay() {
     let mut scene = PolicyScene::with_overrides(2).await;
     scene.change_cluster(&json!({ "spec": { "paused": true } }));

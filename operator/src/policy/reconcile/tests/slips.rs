@@ -162,6 +162,7 @@ async fn deletion_without_keep_use_for_says_what_was_lost() {
         (json!({ "limits": month }), true, vec![format!("edge Warning {lost} 10000/Month")]),
         (json!({}), false, vec![format!("edge Normal {lost} 1/1m")]),
         (json!({ "limits": month, "keepUseFor": "35d" }), false, vec![]),
+        (json!({ "limits": month, "accounts": {} }), false, vec![]),
     ] {
         let mut scene = PolicyScene::new().await;
         scene.kubernetes.set_versions(["0.4.0"; 3]);
@@ -184,10 +185,25 @@ async fn keep_use_for_is_refused_until_all_members_know_it() {
     assert!(scene.reconcile().await);
     assert_eq!(
         scene.message("shop/p"),
-        "a member of the cluster runs version 0.3.0, and keepUseFor needs 0.4; raise the cluster's spec.version, or remove \
-         that part. The previous version stays in force"
+        "a member of the cluster runs version 0.3.0, and keepUseFor, accounts, Balance, unit, soft and priority need 0.4; \
+         raise the cluster's spec.version, or remove that part. The previous version stays in force"
     );
     scene.kubernetes.set_versions(["0.4.0"; 3]);
     assert!(scene.reconcile().await);
     assert_eq!(scene.kubernetes.policy_spec("shop/p")["keepUseFor"], "840h");
+}
+
+#[tokio::test]
+async fn accounts_wait_for_all_members_and_keep_the_default_of_keep_use_for() {
+    let mut scene = PolicyScene::enforcing(&[("shop/p", 1)]).await;
+    scene.kubernetes.set_versions(["0.4.0", "0.3.0", "0.4.0"]);
+    apply(&scene.kubernetes, "shop/p", "edge", 2);
+    let credit = json!([{ "name": "credit", "algorithm": "Balance", "limit": 0, "unit": "usd" }]);
+    scene.kubernetes.change(&path("shop/p"), &json!({ "spec": { "limits": credit, "accounts": {} } }));
+    assert!(scene.reconcile().await);
+    assert!(scene.message("shop/p").contains("0.3.0, and keepUseFor, accounts,"), "{}", scene.message("shop/p"));
+    scene.kubernetes.set_versions(["0.4.0"; 3]);
+    assert!(scene.reconcile().await);
+    let spec = scene.kubernetes.policy_spec("shop/p");
+    assert_eq!((&spec["limits"], &spec["accounts"], spec.get("keepUseFor")), (&credit, &json!({}), None));
 }
