@@ -83,9 +83,13 @@ fn source(before: &[&str], last: &str) -> (Source, KubectlArgs) {
         }
         Some("cluster") => Source::Kubectl("get ratelimitclusters".to_owned()),
         Some("pod") => Source::Kubectl(format!("get pods --selector={}", pods_of(positionals[0]))),
-        Some("namespace") => Source::Kubectl("get namespaces".to_owned()),
+        Some("namespace" | "policy_namespace") => Source::Kubectl("get namespaces".to_owned()),
         Some("context") => Source::Kubectl("config get-contexts".to_owned()),
-        Some("file" | "output" | "kubeconfig") => Source::Files,
+        Some("file" | "output" | "kubeconfig" | "cursor_file") => Source::Files,
+        Some("format") => {
+            let formats = argument.into_iter().flat_map(Arg::get_possible_values);
+            Source::Words(formats.map(|format| format.get_name().to_owned()).collect())
+        }
         None if positionals.is_empty() => {
             let commands = command.get_subcommands().filter(|command| !command.is_hide_set());
             Source::Words(commands.map(|command| command.get_name().to_owned()).collect())
@@ -122,6 +126,7 @@ mod tests {
         assert_eq!(complete("check "), ":4\n", "it takes no cluster");
         assert_eq!(complete("logs edge --f"), "--follow\n:4\n");
         assert_eq!(complete("logs --tail "), ":4\n");
+        assert_eq!(complete("accounts edge teams -o "), "table\ncsv\njson\n:4\n");
         assert_eq!([complete("plan -f "), complete("plan --filename=")], [":0\n"; 2]);
     }
 

@@ -159,6 +159,11 @@ impl Kubectl {
         self.text(&[&["exec", pod, "--container", CONTAINER, "--", "/ratelimiter"], arguments].concat())
     }
 
+    /// The limiter's program in this pod, still without arguments.
+    pub fn exec(&self, pod: &str) -> Command {
+        self.command(&["exec", pod, "--container", CONTAINER, "--", "/ratelimiter"])
+    }
+
     /// Like [`in_pod`](Self::in_pod), with a file as the program's output or input.
     ///
     /// # Errors
@@ -246,7 +251,7 @@ impl Kubectl {
 }
 
 #[allow(clippy::needless_pass_by_value, reason = "for map_err")]
-fn cannot_run(error: std::io::Error) -> String {
+pub fn cannot_run(error: std::io::Error) -> String {
     format!("cannot run kubectl: {error}")
 }
 

@@ -5,6 +5,7 @@
 
 #![allow(clippy::doc_markdown, reason = "some docs are the texts of --help")]
 
+mod accounts;
 mod adopt;
 mod backup_file;
 mod check;
@@ -60,7 +61,16 @@ enum Command {
         /// The hits of the request
         #[arg(long, value_name = "NUMBER", default_value_t = 1)]
         hits: u64,
+        /// What the request takes from limits with this unit, as in tokens=4000. Repeat it for further units
+        #[arg(long, value_name = "UNIT=AMOUNT")]
+        cost: Vec<String>,
     },
+    /// Show what the clients of a policy have used, or export that as CSV or JSON
+    Accounts(accounts::AccountsArgs),
+    /// Grant an amount to a client, set what it has used, or delete its account
+    Adjust(accounts::AdjustArgs),
+    /// Show which accounts have reached a threshold; --follow waits for more
+    Events(accounts::EventsArgs),
     /// Show what the operator would do after a change of a RateLimitCluster, without changing anything
     Plan {
         /// The file with the changed RateLimitCluster; - for standard input
@@ -151,11 +161,15 @@ fn run(command: &Command, kubectl: &Kubectl) -> Result<ExitCode, String> {
             print!("\n{}", kubectl.in_node(cluster, &["status"])?);
         }
         Command::Policies { cluster } => print!("{}", kubectl.in_node(cluster, &["top", "--once"])?),
-        Command::Explain { cluster, client, domain, hits } => {
-            let (domain, hits) = (format!("--domain={domain}"), format!("--hits={hits}"));
-            let arguments = ["explain", &domain, &hits].into_iter().chain(client.iter().map(String::as_str));
+        Command::Explain { cluster, client, domain, hits, cost } => {
+            let flags = [format!("--domain={domain}"), format!("--hits={hits}")].into_iter();
+            let flags: Vec<_> = flags.chain(cost.iter().map(|cost| format!("--cost={cost}"))).collect();
+            let arguments = ["explain"].into_iter().chain(flags.iter().chain(client).map(String::as_str));
             print!("{}", kubectl.in_node(cluster, &arguments.collect::<Vec<_>>())?);
         }
+        Command::Accounts(args) => return accounts::accounts(kubectl, args),
+        Command::Adjust(args) => return accounts::adjust(kubectl, args),
+        Command::Events(args) => return accounts::events(kubectl, args),
         Command::Plan { file } => {
             let file = file.to_str().ok_or("the file's name is not UTF-8")?;
             // The API server validates it and adds the defaults, but stores nothing.

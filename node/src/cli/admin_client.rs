@@ -24,7 +24,7 @@ use crate::config::loopback;
 /// The admin port of a node with default settings.
 pub(super) const ADMIN_PORT: u16 = 20101;
 /// How long a node may take to answer a question. It waits for other nodes for less than a second.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a command waits for an answer before it says so.
 const SILENCE_MAX: Duration = Duration::from_secs(2);
 /// How long a change may take: longer than a node itself waits for it to take effect.
@@ -37,8 +37,8 @@ const VARIABLE: &str = "QUORATE_SERVER";
 #[derive(clap::Args, Clone, Debug, Default)]
 pub struct ServerArgs {
     /// A node: HOST[:PORT], https://HOST[:PORT] or unix:PATH. Of several, separated by commas, the next one is used when
-    /// one does not respond or cannot decide. Without PORT, `apply`, `call`, `backup` and `restore` use the admin port
-    /// 20101, and other commands the data port 20001 [default: the socket in DATA_DIR, or else 127.0.0.1]
+    /// one does not respond or cannot decide. Without PORT, `apply`, `adjust`, `call`, `backup` and `restore` use the admin
+    /// port 20101, and other commands the data port 20001 [default: the socket in DATA_DIR, or else 127.0.0.1]
     #[arg(long, value_name = "SERVER", env = VARIABLE)]
     pub server: Option<String>,
     /// The certificate of the authority that issued the node's certificate, for https

@@ -19,7 +19,9 @@ pub(super) fn columns(rows: &[Vec<String>]) -> String {
     let widths: Vec<_> = (0..count).map(|column| cells(column).map(|cell| cell.chars().count()).max()).collect();
     // The first row may be a header.
     let is_number = |cell: &String| {
-        cell.is_empty() || cell == "-" || cell.trim_start_matches(">= ").starts_with(|c: char| c.is_ascii_digit())
+        cell.is_empty()
+            || cell == "-"
+            || cell.trim_start_matches(">= ").trim_start_matches('-').starts_with(|c: char| c.is_ascii_digit())
     };
     let right: Vec<_> = (0..count).map(|column| column > 0 && cells(column).skip(1).all(is_number)).collect();
     let mut text = String::new();

@@ -5,15 +5,16 @@
 use std::fmt::Write as _;
 
 use axum::http::Method;
-use quorate_api::http::{CheckBody, Entry};
+use quorate_api::http::{CheckBody, CostsBody, Entry};
 use quorate_api::spec::DEFAULT_DOMAIN;
 use quorate_api::usage::{AppliedPolicy, ExplainAnswer, ExplainedLimit};
+use quorate_limits::Algorithm;
 
 use super::admin_client::{ServerArgs, read};
 use super::columns::columns;
 use super::output::escaped;
 use super::status::DATA_PORT;
-use super::{Failure, client_name};
+use super::{Failure, client_entries, client_name};
 
 #[derive(clap::Args, Clone, Debug)]
 pub struct ExplainArgs {
@@ -27,28 +28,37 @@ pub struct ExplainArgs {
     /// The hits of the request
     #[arg(long, value_name = "NUMBER", default_value_t = 1)]
     pub hits: i64,
+    /// What the request takes from limits with this unit, as in tokens=4000. Repeat it for further units
+    #[arg(long, value_name = "UNIT=AMOUNT", value_delimiter = ',', value_parser = cost)]
+    pub cost: Vec<(String, u64)>,
     #[command(flatten)]
     pub server: ServerArgs,
 }
 
+fn cost(text: &str) -> Result<(String, u64), String> {
+    let cost = text.split_once('=').and_then(|(unit, amount)| Some((unit.to_owned(), amount.parse().ok()?)));
+    cost.ok_or_else(|| "give a unit and a whole number from 0, as in tokens=4000".to_owned())
+}
+
+fn costs(given: &[(String, u64)]) -> Result<CostsBody, Failure> {
+    match given.iter().enumerate().find(|(at, (unit, _))| given[..*at].iter().any(|(earlier, _)| earlier == unit)) {
+        Some((_, (unit, _))) => Err(Failure::Invalid(vec![format!("--cost: {unit} is given twice; give the sum")])),
+        None => Ok(CostsBody(given.iter().cloned().collect())),
+    }
+}
+
 pub(super) async fn run(args: &ExplainArgs) -> Result<(), Failure> {
     let server = args.server.server(DATA_PORT)?;
-    let entry = |text: &String| {
-        let (key, value) = text.split_once('=').unwrap_or(("client_id", text));
-        Entry { key: key.to_owned(), value: value.to_owned() }
-    };
-    let entries: Vec<_> = args.client.iter().map(entry).collect();
-    let is_repeated = |(at, entry): &(usize, &Entry)| entries[..*at].iter().any(|earlier| earlier.key == entry.key);
-    if let Some((_, entry)) = entries.iter().enumerate().find(is_repeated) {
-        return Err(Failure::Invalid(vec![format!("{} is given twice; ask for one client at a time", entry.key)]));
-    }
+    let (entries, costs) = (client_entries(&args.client)?, costs(&args.cost)?);
     for Entry { key, .. } in entries.iter().filter(|entry| entry.key == "hits" || entry.key == "domain") {
         eprintln!("note: {key}=… is an entry of the descriptor here; --{key} sets the {key} of the request");
     }
+    if let Some(Entry { key, .. }) = entries.iter().find(|entry| entry.key.starts_with("cost.")) {
+        eprintln!("note: {key}=… is an entry of the descriptor here; --cost UNIT=AMOUNT sets a cost of the request");
+    }
     let descriptors = vec![entries];
     let (domain, hits) = (args.domain.clone(), args.hits);
-    let check =
-        CheckBody { domain, descriptors, hits, limit: None, partial: false, id: None, costs: Default::default() };
+    let check = CheckBody { domain, descriptors, hits, limit: None, partial: false, id: None, costs };
     let body = serde_json::to_vec(&check).map_err(Failure::of)?;
     let answer = server.with_progress(server.ask(Method::POST, "/v1/explain", body.into())).await;
     print!("{}", describe(&read(&server, answer.map_err(Failure::Failed)?)?));
@@ -58,18 +68,15 @@ pub(super) async fn run(args: &ExplainArgs) -> Result<(), Failure> {
 fn describe(answer: &ExplainAnswer) -> String {
     let mut text = escaped(&answer.summary) + "\n";
     if !answer.policies.is_empty() {
-        let mut rows = vec![["APPLIES", "COUNTS", "LIMIT", "LEFT", "OF", "NOTE"].map(str::to_owned).to_vec()];
+        let limits = || answer.policies.iter().flat_map(|policy| &policy.limits);
+        let (has_used, has_unit) = (limits().any(|it| it.used.is_some()), limits().any(|it| it.unit.is_some()));
+        let is_shown = [true, true, true, has_used, true, true, has_unit, true];
+        let shown = |row: [String; 8]| row.into_iter().zip(is_shown).filter(|cell| cell.1).map(|cell| cell.0).collect();
+        let mut rows: Vec<Vec<_>> =
+            vec![shown(["APPLIES", "COUNTS", "LIMIT", "USED", "LEFT", "OF", "UNIT", "NOTE"].map(str::to_owned))];
         for policy in &answer.policies {
-            let row = |cells: [String; 3], limit| {
-                let start = [policy.policy.clone(), client_name(&policy.client)];
-                start.into_iter().chain(cells).chain([notes(policy, limit)]).collect::<Vec<_>>()
-            };
-            if policy.exempt {
-                rows.push(row(["-"; 3].map(str::to_owned), None));
-            }
-            for limit in &policy.limits {
-                rows.push(row([limit.name.clone(), limit.remaining.to_string(), limit.limit.to_string()], Some(limit)));
-            }
+            rows.extend(policy.exempt.then(|| shown(row(policy, None))));
+            rows.extend(policy.limits.iter().map(|limit| shown(row(policy, Some(limit)))));
         }
         let _ = write!(text, "\n{}", columns(&rows));
     }
@@ -89,13 +96,34 @@ fn describe(answer: &ExplainAnswer) -> String {
     text
 }
 
-/// The note of one limit of a policy; `None` for a policy from which the request is exempt.
+/// The cells of one limit of a policy; `None` for a policy from which the request is exempt.
+fn row(policy: &AppliedPolicy, limit: Option<&ExplainedLimit>) -> [String; 8] {
+    let number = |number: Option<u64>| number.map_or_else(|| "-".to_owned(), |number| number.to_string());
+    [
+        policy.policy.clone(),
+        client_name(&policy.client),
+        limit.map_or("-", |limit| &limit.name).to_owned(),
+        number(limit.and_then(|limit| limit.used)),
+        number(limit.map(|limit| limit.remaining)),
+        number(limit.map(|limit| limit.limit)),
+        limit.map_or("-", |limit| limit.unit.as_deref().unwrap_or("hits")).to_owned(),
+        notes(policy, limit),
+    ]
+}
+
 fn notes(policy: &AppliedPolicy, limit: Option<&ExplainedLimit>) -> String {
     let mut notes = Vec::new();
     if let Some(limit) = limit {
-        if limit.exceeded {
+        let is_balance = limit.algorithm == Algorithm::Balance;
+        if limit.soft {
+            let over = limit.used.and_then(|used| used.checked_sub(limit.limit)).filter(|over| *over > 0);
+            notes.push(over.map_or("soft, denies nothing".to_owned(), |over| format!("soft, {over} over")));
+        } else if limit.exceeded && is_balance {
+            notes.push("exceeded, needs a grant".to_owned());
+        } else if limit.exceeded {
             notes.push(limit.retry_seconds.map_or("exceeded".to_owned(), |s| format!("exceeded, retry in {s} s")));
         }
+        notes.extend(is_balance.then(|| "balance, never resets".to_owned()));
         notes.extend(limit.reset_at.iter().map(|date| format!("resets at {date}")));
     } else {
         notes.push("exempt".to_owned());
@@ -111,7 +139,7 @@ fn notes(policy: &AppliedPolicy, limit: Option<&ExplainedLimit>) -> String {
 #[cfg(test)]
 mod tests {
     use quorate_api::usage::OtherPolicy;
-    use quorate_limits::{Algorithm, Enforcement};
+    use quorate_limits::Enforcement;
 
     use super::*;
 
@@ -122,6 +150,9 @@ mod tests {
             algorithm: Algorithm::FixedWindow,
             limit: 100,
             remaining: 0,
+            used: None,
+            unit: None,
+            soft: false,
             exceeded: true,
             reset_seconds: 60,
             reset_at: None,

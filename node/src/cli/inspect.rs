@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
-use quorate_limits::{Batch, ClusterTime, Command, Date, Part};
+use quorate_api::http::policy_ref;
+use quorate_limits::{AccountCommand, Batch, ClusterTime, Command, Date, Part};
 use quorate_node_replica::consensus::{StoredEntry, check_snapshot, decode_entry, decode_snapshot};
 use quorate_node_storage::{
     LogCopy, LogId, LogState, LogStore as _, Record, SnapshotStore as _, read_identity, read_snapshots,
 };
 
+use super::output::escaped;
 use super::{Failure, backup, count, count_objects, stopped_node};
 
 /// Payload bytes of log entries that are in memory at a time. One entry may have more.
@@ -195,16 +197,22 @@ fn parts(batch: &Batch) -> String {
     if kinds.is_empty() { "-".to_owned() } else { kinds.join(", ") }
 }
 
-/// What a part does to the date and to overrides.
+/// What a part does to the date, to overrides and to accounts. It names no client.
 fn details(part: &Part, stamp: ClusterTime) -> Vec<String> {
     match part {
         Part::SetDate(Some(offset)) => vec![format!("date {}", Date(stamp.0.saturating_add_signed(*offset)))],
         Part::SetDate(None) => vec!["the clocks disagree".to_owned()],
         Part::Commands { commands, .. } => {
-            let described = commands.iter().filter_map(|command| {
-                let Command::ChangeOverrides(change) = command else { return None };
-                let (owner, put, deleted) = (change.owner.name(), change.put.len(), change.delete.len());
-                Some(format!("overrides of {owner} ({put} written, {deleted} deleted)"))
+            let described = commands.iter().filter_map(|command| match command {
+                Command::ChangeOverrides(change) => {
+                    let (owner, put, deleted) = (change.owner.name(), change.put.len(), change.delete.len());
+                    Some(format!("overrides of {owner} ({put} written, {deleted} deleted)"))
+                }
+                Command::Account(AccountCommand::Adjust(adjust)) => Some(format!("adjustment {}", escaped(&adjust.id))),
+                Command::Account(AccountCommand::Forget { policy, .. }) => {
+                    Some(format!("deletion of an account of {}", escaped(&policy_ref(policy))))
+                }
+                _ => None,
             });
             described.collect()
         }

@@ -1,5 +1,5 @@
 //! The program `ratelimiter`, with a file for each command. Exit codes: 0 for success, 1 for failure, 2 for an invalid
-//! command or setting.
+//! command or setting. A command's help names further ones.
 
 #![allow(clippy::doc_markdown, reason = "these docs are the texts of --help")]
 
@@ -10,6 +10,7 @@ use std::io;
 use std::process::ExitCode;
 
 use quorate_api::PolicyMetadata;
+use quorate_api::http::Entry;
 
 use crate::config::ServeArgs;
 
@@ -17,6 +18,7 @@ use crate::config::ServeArgs;
 #[macro_use]
 mod output;
 
+mod accounts;
 mod admin_client;
 mod apply;
 mod backup;
@@ -69,6 +71,15 @@ pub enum Command {
     Top(top::TopArgs),
     /// Show what would be decided about a request of a client, and why
     Explain(explain::ExplainArgs),
+    /// Show what the clients of a policy have used, or export that as CSV or JSON
+    #[command(after_help = accounts::HELP)]
+    Accounts(accounts::AccountsArgs),
+    /// Grant an amount to a client, set what it has used, or delete its account. Needs an admin port, or a token
+    #[command(after_help = accounts::adjust::HELP)]
+    Adjust(accounts::adjust::AdjustArgs),
+    /// Show which accounts have reached a threshold; --follow waits for more
+    #[command(after_help = accounts::events::HELP)]
+    Events(accounts::events::EventsArgs),
     /// Send a request to the admin API of a node, and print the response
     Call(call::CallArgs),
     /// Run a command while holding a lock: ratelimiter lock NAME -- COMMAND
@@ -123,6 +134,9 @@ pub fn run(cli: Cli) -> ExitCode {
         Some(Command::Status(args)) => runtime.block_on(status::run(&args)),
         Some(Command::Top(args)) => runtime.block_on(top::run(&args)),
         Some(Command::Explain(args)) => runtime.block_on(explain::run(&args)),
+        Some(Command::Accounts(args)) => runtime.block_on(accounts::run(&args)),
+        Some(Command::Adjust(args)) => runtime.block_on(accounts::adjust::run(&args)),
+        Some(Command::Events(args)) => runtime.block_on(accounts::events::run(&args)),
         Some(Command::Call(args)) => runtime.block_on(call::run(&args)),
         Some(Command::Lock(_)) => runtime.block_on(lock::front::run()),
         Some(Command::Supervise { socket, args }) => runtime.block_on(lock::supervise::run(&socket, &args)),
@@ -178,6 +192,19 @@ fn texts(errors: &[impl ToString]) -> Vec<String> {
 fn client_name(entries: &BTreeMap<String, String>) -> String {
     let entries: Vec<_> = entries.iter().map(|(key, value)| format!("{key}={value}")).collect();
     entries.join(" ")
+}
+
+/// Parses the arguments `CLIENT|KEY=VALUE`. A value without a key is a `client_id`.
+fn client_entries(arguments: &[String]) -> Result<Vec<Entry>, Failure> {
+    let mut entries: Vec<Entry> = Vec::new();
+    for text in arguments {
+        let (key, value) = text.split_once('=').filter(|(key, _)| !key.is_empty()).unwrap_or(("client_id", text));
+        if entries.iter().any(|earlier| earlier.key == key) {
+            return Err(Failure::Invalid(vec![format!("{key} is given twice; ask for one client at a time")]));
+        }
+        entries.push(Entry { key: key.to_owned(), value: value.to_owned() });
+    }
+    Ok(entries)
 }
 
 /// A count with its noun: `1 policy`, `2 policies`.

@@ -72,7 +72,17 @@ pub(super) fn print(text: fmt::Arguments<'_>) {
 
 /// Prints the body of a response as a line. JSON keeps its meaning.
 pub(super) fn print_body(body: &[u8]) {
-    write(&(escape(&String::from_utf8_lossy(body), Form::Json) + "\n"));
+    print_json(&(String::from_utf8_lossy(body) + "\n"));
+}
+
+/// Prints JSON or a part of it, which keeps its meaning.
+pub(super) fn print_json(text: &str) {
+    write(&escape(text, Form::Json));
+}
+
+/// Shows `kubectl quorate` that the output is complete, and passes it a line. No other text contains a NUL.
+pub(super) fn print_end_mark(line: &str) {
+    write(&format!("\0{}\n", escaped(line)));
 }
 
 /// Replaces what the terminal shows.

@@ -10,28 +10,38 @@ const INTERVAL: Duration = Duration::from_secs(2);
 
 /// Prints a line every two seconds, until it is dropped.
 pub(super) struct Progress {
-    bytes: Arc<AtomicU64>,
+    done: Arc<AtomicU64>,
     printing: JoinHandle<()>,
 }
 
 impl Progress {
+    /// Counts bytes.
     pub fn of(step: String) -> Self {
-        let bytes = Arc::new(AtomicU64::new(0));
-        let counted = Arc::clone(&bytes);
+        Self::in_units(step, 1 << 20, "MiB")
+    }
+
+    /// Counts things, which `noun` names in the plural.
+    pub fn counting(step: String, noun: &'static str) -> Self {
+        Self::in_units(step, 1, noun)
+    }
+
+    fn in_units(step: String, size: u64, unit: &'static str) -> Self {
+        let done = Arc::new(AtomicU64::new(0));
+        let counted = Arc::clone(&done);
         let printing = tokio::spawn(async move {
             loop {
                 tokio::time::sleep(INTERVAL).await;
-                match counted.load(Ordering::Relaxed) >> 20 {
+                match counted.load(Ordering::Relaxed) / size {
                     0 => eprintln!("{step}…"),
-                    mebibytes => eprintln!("{step}: {mebibytes} MiB…"),
+                    units => eprintln!("{step}: {units} {unit}…"),
                 }
             }
         });
-        Self { bytes, printing }
+        Self { done, printing }
     }
 
-    pub fn set(&self, bytes: u64) {
-        self.bytes.store(bytes, Ordering::Relaxed);
+    pub fn set(&self, done: u64) {
+        self.done.store(done, Ordering::Relaxed);
     }
 }
 

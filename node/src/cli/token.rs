@@ -12,7 +12,7 @@ use super::Failure;
 pub struct TokenArgs {
     /// The client's name, which appears in logs
     pub name: String,
-    /// What it may do: decide, count, read, hold, reset, policy, member; separated by commas
+    /// What it may do: decide, count, read, hold, reset, adjust, policy, member; separated by commas
     pub roles: String,
     /// The domains that it may use [default: all]. The role count allows only one [default: redis]
     pub domains: Vec<String>,

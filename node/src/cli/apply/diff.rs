@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use quorate_api::http::Owner;
-use quorate_api::{OverrideDocument, PolicyDocument, PolicyMetadata, long_limit};
-use quorate_limits::{OverrideRefusal, Policy, PolicyConflict, PolicyName};
+use quorate_api::{Duration, OverrideDocument, PolicyDocument, PolicyMetadata, long_limit};
+use quorate_limits::{AccountOptions, OverrideRefusal, Policy, PolicyConflict, PolicyName};
 use quorate_node_server::http::conflict_text;
 use serde_json::Value;
 
@@ -23,6 +23,10 @@ pub(super) trait Document: PartialEq {
     fn too_many(count: usize) -> Option<String>;
     /// What its deletion does to the use of clients, if that is worth a note.
     fn deletion_note(&self) -> Option<String> {
+        None
+    }
+    /// The same for its change into `after`.
+    fn change_note(&self, _after: &Self) -> Option<String> {
         None
     }
 }
@@ -47,12 +51,29 @@ impl Document for PolicyDocument {
     }
 
     fn deletion_note(&self) -> Option<String> {
+        if self.spec.accounts.is_some() {
+            return Some(accounts_note(self.spec.keep_use_for));
+        }
         match self.spec.keep_use_for.filter(|time| time.as_nanos() > 0) {
             Some(time) => Some(format!(", whose use is kept for {time}")),
             None => {
                 long_limit(&self.spec).map(|(name, _)| format!(", and what its clients have used of the limit {name}"))
             }
         }
+    }
+
+    fn change_note(&self, after: &Self) -> Option<String> {
+        let ends_accounts = self.spec.accounts.is_some() && after.spec.accounts.is_none();
+        ends_accounts.then(|| accounts_note(after.spec.keep_use_for.or(self.spec.keep_use_for)))
+    }
+}
+
+/// What becomes of the accounts of a policy that is deleted, or loses the field `accounts`.
+fn accounts_note(keep_use_for: Option<Duration>) -> String {
+    let kept_ns = keep_use_for.map_or(AccountOptions::KEEP_USE_NS, Duration::as_nanos);
+    match Duration::from_nanos(kept_ns).filter(|_| kept_ns > 0) {
+        Some(time) => format!(", whose accounts are deleted after {time}"),
+        None => ", whose accounts are deleted now".to_owned(),
     }
 }
 
@@ -102,7 +123,11 @@ impl<D: Document> Change<'_, D> {
         };
         let note =
             if self.is_built_in { ", which is then no longer built in: a later apply can delete it" } else { "" };
-        let of_use = self.before.filter(|_| self.after.is_none()).and_then(D::deletion_note).unwrap_or_default();
+        let of_use = self.before.and_then(|before| match self.after {
+            Some(after) => before.change_note(after),
+            None => before.deletion_note(),
+        });
+        let of_use = of_use.unwrap_or_default();
         format!("{verb} {}{}{note}{of_use}", D::LABEL, self.name)
     }
 }
@@ -199,7 +224,8 @@ fn fields<D: Document>(object: &D) -> BTreeMap<String, Value> {
     let mut open = vec![("spec".to_owned(), object.spec())];
     while let Some((path, value)) = open.pop() {
         match value {
-            Value::Object(fields) => {
+            // An empty one is a value: `accounts: {}` turns accounts on.
+            Value::Object(fields) if !fields.is_empty() => {
                 open.extend(fields.into_iter().map(|(key, value)| (format!("{path}.{key}"), value)));
             }
             Value::Array(items) => {

@@ -44,6 +44,10 @@ pub async fn inspect(path: &Path, is_json: bool) -> Result<(), Failure> {
     if state.keys() > 0 {
         println!("keys       {} of the counters", state.keys());
     }
+    let with_accounts = state.account_memory().len();
+    if with_accounts > 0 {
+        println!("accounts   of {}, with the names of clients", count(with_accounts, "policy", "policies"));
+    }
     println!("pause      a restore grants no lock or slot for {pause}s");
     Ok(())
 }

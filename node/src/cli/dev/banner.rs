@@ -5,6 +5,7 @@ use std::path::Path;
 
 use quorate_api::PolicyDocument;
 use quorate_api::http::PolicyView;
+use quorate_limits::Algorithm;
 
 use super::CERTS;
 use super::plan::{LocalNode, SERVER_PORT};
@@ -18,6 +19,7 @@ pub(super) fn banner(members: &[LocalNode], policies: &[PolicyView], data: &Path
         let redis = listen.resp.map(|address| format!("  redis{}://{address}", if is_secure { "s" } else { "" }));
         let _ = writeln!(text, "  {name}  {scheme}://{}{}", listen.server, redis.unwrap_or_default());
     }
+    let with_accounts = policies.iter().find(|view| view.policy.spec.accounts.is_some());
     let policies: Vec<_> = policies.iter().map(|view| format!("  {}", limits(&view.policy))).collect();
     if policies.is_empty() {
         text.push_str("\nThere are no policies, so every request is admitted.\n");
@@ -52,6 +54,9 @@ pub(super) fn banner(members: &[LocalNode], policies: &[PolicyView], data: &Path
         let server = member.listen.server;
         let flag = if server.port() == SERVER_PORT { String::new() } else { format!(" --server {server}") };
         let _ = writeln!(text, "  ratelimiter top{flag}");
+        if let Some(view) = with_accounts {
+            let _ = writeln!(text, "  ratelimiter accounts {}{flag}", object_name(&view.policy.metadata));
+        }
         if !flag.is_empty() {
             let admin = member.listen.admin;
             let _ = writeln!(text, "\nChange policies:\n\n  ratelimiter apply --prune=false --server {admin} -f FILE");
@@ -68,10 +73,16 @@ pub(super) fn banner(members: &[LocalNode], policies: &[PolicyView], data: &Path
 /// The name of a policy with its limits, as in `shop/search: 10 in 1m for each client_id`.
 fn limits(policy: &PolicyDocument) -> String {
     let spec = &policy.spec;
-    let limits = spec.limits.iter().map(|limit| match (limit.window, limit.period) {
-        (Some(window), _) => format!("{} in {window}", limit.limit),
-        (None, Some(period)) => format!("{} per {period:?}", limit.limit).to_lowercase(),
-        (None, None) => format!("{} at once", limit.limit),
+    let limits = spec.limits.iter().map(|limit| {
+        let amount =
+            limit.unit.as_ref().map_or_else(|| limit.limit.to_string(), |unit| format!("{} {unit}", limit.limit));
+        let text = match (limit.window, limit.period) {
+            (Some(window), _) => format!("{amount} in {window}"),
+            (None, Some(period)) => format!("{amount} per {}", format!("{period:?}").to_lowercase()),
+            (None, None) if limit.algorithm == Algorithm::Balance => format!("a balance of {amount}"),
+            (None, None) => format!("{amount} at once"),
+        };
+        if limit.soft { text + " (soft)" } else { text }
     });
     let limits: Vec<_> = limits.collect();
     format!("{}: {} for each {}", object_name(&policy.metadata), limits.join(" and "), spec.count_by.join(" and "))

@@ -1,0 +1,125 @@
+//! `ratelimiter adjust`: grants an amount to a client, sets what it has used, or deletes its account.
+
+#![allow(clippy::doc_markdown, reason = "these docs are the texts of --help")]
+
+use axum::body::Bytes;
+use axum::http::Method;
+use quorate_api::accounts::{AdjustAnswer, AdjustBody, DeletedAnswer};
+use quorate_api::http::{Entry, policy_ref};
+use quorate_certificates::hex;
+use quorate_limits::PolicyName;
+
+use super::request::{self, ApiPath, accepted, answered};
+use super::{LineFormat, table};
+use crate::cli::admin_client::{ADMIN_PORT, CHANGE_TIMEOUT, Server, ServerArgs};
+use crate::cli::output::{escaped, print_body, print_end_mark};
+use crate::cli::{Failure, client_entries, client_name};
+
+pub(in crate::cli) const HELP: &str = "Examples:
+  ratelimiter adjust llm/teams team=search --name credit --grant 5000 --id payment-81
+  ratelimiter adjust llm/teams team=search --name monthly --used 0
+  ratelimiter adjust llm/teams team=search --delete
+
+If a grant fails without an answer, repeat it with the same --id: it counts once. With tokens, this command needs the \
+role adjust.";
+
+#[derive(clap::Args, Clone, Debug)]
+#[command(group = clap::ArgGroup::new("change").required(true).args(["grant", "used", "delete"]))]
+pub struct AdjustArgs {
+    /// NAMESPACE/NAME, or the NAME of a policy in the namespace default
+    #[arg(value_parser = request::policy)]
+    pub policy: PolicyName,
+    /// The client's value for each countBy key of the policy, as in team=search. A value alone is a client_id. Add
+    /// the keys that select its override, as in plan=pro
+    #[arg(required = true, value_name = "CLIENT|KEY=VALUE")]
+    pub client: Vec<String>,
+    /// The name of a CalendarWindow or Balance limit
+    #[arg(long, value_name = "LIMIT", required_unless_present = "delete")]
+    pub name: Option<String>,
+    /// Add this to the limit; a negative amount takes away. On a CalendarWindow it ends with the period
+    #[arg(long, value_name = "AMOUNT", allow_negative_numbers = true)]
+    pub grant: Option<i64>,
+    /// Set what the client has used in the open period
+    #[arg(long, value_name = "AMOUNT")]
+    pub used: Option<u64>,
+    /// Delete the client's account, with its balances and ended periods. This cannot be undone
+    #[arg(long, conflicts_with_all = ["name", "id"])]
+    pub delete: bool,
+    /// Identifies the adjustment, such as the id of a payment. For 35 days, a repetition with this id changes nothing
+    /// [default: a random id, which is printed first]
+    #[arg(long, value_name = "ID")]
+    pub id: Option<String>,
+    /// json is the answer of the HTTP API
+    #[arg(short, long, value_name = "FORMAT", default_value = "text")]
+    pub output: LineFormat,
+    /// For `kubectl quorate`: ends a complete output with a mark.
+    #[arg(long, hide = true)]
+    pub end_mark: bool,
+    #[command(flatten)]
+    pub server: ServerArgs,
+}
+
+pub(in crate::cli) async fn run(args: &AdjustArgs) -> Result<(), Failure> {
+    let (client, server) = (client_entries(&args.client)?, args.server.server(ADMIN_PORT)?);
+    let (json, text) = match &args.name {
+        Some(name) => adjust(args, &server, client, name).await?,
+        None => delete(args, &server, client).await?,
+    };
+    match args.output {
+        LineFormat::Text => print!("{text}"),
+        LineFormat::Json => print_body(&json),
+    }
+    if args.end_mark {
+        print_end_mark("");
+    }
+    Ok(())
+}
+
+/// Returns the answer as JSON and as text.
+async fn adjust(
+    args: &AdjustArgs,
+    server: &Server,
+    client: Vec<Entry>,
+    name: &str,
+) -> Result<(Bytes, String), Failure> {
+    let id = args.id.clone().unwrap_or_else(|| {
+        // Before the request, so that it is known however this command ends.
+        let id = hex(&rand::random::<[u8; 12]>());
+        eprintln!("to repeat this adjustment safely, add --id {id}");
+        id
+    });
+    let shown_id = escaped(&id);
+    let client = client.into_iter().map(|Entry { key, value }| (key, value)).collect();
+    let body = AdjustBody { id, client, name: name.to_owned(), grant: args.grant, used: args.used };
+    let (path, body) = (ApiPath::of_accounts(&args.policy, ":adjust"), serde_json::to_vec(&body).map_err(Failure::of)?);
+    let (status, json) =
+        answered(server.with_progress(server.post(path.as_str(), body.into())).await).map_err(|why| {
+            Failure::Failed(format!("{why}; the adjustment may have taken effect. Repeat it with --id {shown_id}"))
+        })?;
+    let AdjustAnswer { period, repeated } = accepted(server, (status, json.clone()))?;
+    let done = if repeated {
+        format!("nothing was changed: the adjustment {shown_id} has counted before\n")
+    } else {
+        format!("adjusted, with the id {shown_id}\n")
+    };
+    let now = period.map_or_else(|| "the account was deleted since\n".to_owned(), |period| table::periods(&[period]));
+    Ok((json, done + &now))
+}
+
+/// Returns the answer as JSON and as text.
+async fn delete(args: &AdjustArgs, server: &Server, client: Vec<Entry>) -> Result<(Bytes, String), Failure> {
+    let path = ApiPath::of_accounts(&args.policy, "").with_client(&client);
+    let response = server.with_progress(server.call(Method::DELETE, path.as_str(), Bytes::new(), CHANGE_TIMEOUT)).await;
+    let (status, json) = answered(response).map_err(|why| {
+        Failure::Failed(format!("{why}; the account may have been deleted. Check with `ratelimiter accounts`"))
+    })?;
+    let DeletedAnswer { deleted } = accepted(server, (status, json.clone()))?;
+    let client = client_name(&client.into_iter().map(|Entry { key, value }| (key, value)).collect());
+    let policy = policy_ref(&args.policy);
+    let text = if deleted {
+        format!("deleted the account of {client} in {policy}")
+    } else {
+        format!("nothing was deleted: {client} has no account in {policy}")
+    };
+    Ok((json, escaped(&text) + "\n"))
+}
