@@ -208,6 +208,37 @@ tests:
         summary: a policy or a domain uses 85% of the counters that it may have
         runbook_url: docs/guides/runbook.md#too-many-clients
   - {eval_time: 23m, alertname: QuorateCountersNearlyFull, exp_alerts: []}
+- name: the accounts of one policy fill its share, and the bound is raised
+  interval: 1m
+  input_series:
+  - {series: 'quorate_accounts_share_used_ratio{namespace="shop", app_kubernetes_io_instance="edge", pod="edge-0", policy="llm/teams"}', values: '0.69x9 0.75x20 0.4x10'}
+  - {series: 'quorate_accounts_share_used_ratio{namespace="shop", app_kubernetes_io_instance="edge", pod="edge-1", policy="llm/teams"}', values: '0.69x9 0.74x20 0.4x10'}
+  - {series: 'quorate_accounts_share_used_ratio{namespace="shop", app_kubernetes_io_instance="edge", pod="edge-0", policy="llm/users"}', values: '0.69x40'}
+  alert_rule_test:
+  - {eval_time: 24m, alertname: QuorateAccountsNearlyFull, exp_alerts: []}
+  - eval_time: 26m
+    alertname: QuorateAccountsNearlyFull
+    exp_alerts:
+    - exp_labels: {namespace: shop, app_kubernetes_io_instance: edge, policy: llm/teams, severity: warning}
+      exp_annotations:
+        summary: the accounts of llm/teams use 75% of the memory that they may have
+        runbook_url: docs/guides/runbook.md#too-many-accounts
+  - {eval_time: 32m, alertname: QuorateAccountsNearlyFull, exp_alerts: []}
+- name: a gateway misspells a unit for half an hour, and a person does so in one minute
+  interval: 1m
+  input_series:
+  - {series: 'quorate_unused_costs_total{namespace="shop", app_kubernetes_io_instance="edge", pod="edge-0", door="rls"}', values: '0+2x30 60x20'}
+  - {series: 'quorate_unused_costs_total{namespace="shop", app_kubernetes_io_instance="edge", pod="edge-0", door="http"}', values: '0x10 5x40'}
+  alert_rule_test:
+  - {eval_time: 14m, alertname: QuorateCostsUnused, exp_alerts: []}
+  - eval_time: 18m
+    alertname: QuorateCostsUnused
+    exp_alerts:
+    - exp_labels: {namespace: shop, app_kubernetes_io_instance: edge, door: rls, severity: warning}
+      exp_annotations:
+        summary: requests to the API rls have costs in a unit that no matching limit has, so those are not counted
+        runbook_url: docs/guides/runbook.md#costs-are-not-counted
+  - {eval_time: 42m, alertname: QuorateCostsUnused, exp_alerts: []}
 - name: a node on an old disk, and an unexpected answer
   interval: 1m
   input_series:

@@ -28,7 +28,11 @@ LABELS = {"namespace": "test", "app_kubernetes_io_instance": "edge"}
 POLICY = """apiVersion: quorate.dev/v1alpha1
 kind: QuotaPolicy
 metadata: { name: search, namespace: shop }
-spec: { limits: [{ name: day, algorithm: FixedWindow, limit: 10, window: 24h }] }
+spec:
+  limits:
+  - { name: day, algorithm: FixedWindow, limit: 10, window: 24h }
+  - { name: credit, algorithm: Balance, limit: 1000 }
+  accounts: {}
 """
 # What fires when two of three nodes are gone. The others have no leader, and leave requests undecided.
 EXPECTED = {"QuorateNoLeader", "QuorateNodeDown", "QuorateRequestsUndecided", "QuorateRequestsOftenUndecided"}

@@ -116,6 +116,22 @@ groups:
     annotations:
       summary: 'a policy or a domain uses {{ $value | humanizePercentage }} of the counters that it may have'
       runbook_url: docs/guides/runbook.md#too-many-clients
+  # Accounts stay for months or forever, so this does not pass by itself. It fires before the alert above.
+  - alert: QuorateAccountsNearlyFull
+    expr: max by (namespace, app_kubernetes_io_instance, policy) (quorate_accounts_share_used_ratio) > 0.7
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: 'the accounts of {{ $labels.policy }} use {{ $value | humanizePercentage }} of the memory that they may have'
+      runbook_url: docs/guides/runbook.md#too-many-accounts
+  # A person who tries a few requests does not fire it.
+  - alert: QuorateCostsUnused
+    expr: sum by (namespace, app_kubernetes_io_instance, door) (rate(quorate_unused_costs_total[10m])) > 0
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: 'requests to the API {{ $labels.door }} have costs in a unit that no matching limit has, so those are not counted'
+      runbook_url: docs/guides/runbook.md#costs-are-not-counted
   # A cluster takes 200,000 overrides or 96 MiB, and one namespace half of what the others leave free.
   - alert: QuorateManyOverrides
     expr: >-
