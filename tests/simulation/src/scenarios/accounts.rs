@@ -1,4 +1,6 @@
-//! Accounts, costs and priorities wait until every member can apply them.
+//! Accounts: a repeated request counts once, and nothing new reaches a member that cannot apply it.
+
+use std::time::Duration;
 
 use quorate_limits::feature_level::ACCOUNTS;
 use quorate_limits::{
@@ -7,7 +9,7 @@ use quorate_limits::{
 use quorate_node_replica::admission::{AttemptOptions, Limiter, Unavailable, UnavailableReason};
 use quorate_node_replica::bugs::Bug;
 
-use super::cluster::{COMMIT_TIME, Cluster, HOSTS, TIMEOUT, config, until};
+use super::cluster::{COMMIT_TIME, Cluster, HOSTS, LEADER, TIMEOUT, config, script, until};
 use crate::Sim;
 use crate::account_clients::{self, charge, costs, grant, grant_request, keys_of, policy_name, request};
 use crate::account_readers::read_from_every_node;
@@ -20,6 +22,21 @@ use crate::world::WorldConfig;
 
 const AMOUNTS: Amounts = [1, 150, 10];
 const CUSTOMER: Customer = Customer { policy: EXACT, number: 0 };
+
+/// The network is so slow that many reports take effect after their deadline, and are sent again.
+pub fn reports_are_repeated(seed: u64, bug: Option<Bug>) -> Report {
+    script(seed, bug, config, async |cluster| {
+        let run = &cluster.run;
+        ensure_policies(run, &cluster.node(LEADER), vec![account_clients::policy()]).await;
+        for host in HOSTS {
+            cluster.world().network().slow_down(LEADER, host, Duration::from_millis(100));
+        }
+        while run.witness().accounts.counts().repetitions < 10 {
+            assert!(charge(run, "a", Operation::Report, AMOUNTS).await, "a report was not charged");
+        }
+        read_from_every_node(run).await;
+    })
+}
 
 /// One member has an older build: the leader with even seeds, a follower with odd ones. The others refuse everything that it could
 /// not apply, and the ledger checks that none of it reaches the log. After its upgrade they accept it.

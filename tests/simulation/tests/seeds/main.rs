@@ -306,3 +306,10 @@ fn leader_crashes_during_an_import_all_overrides_take_effect() {
 fn older_member_delays_costs_reports_adjustments_and_priorities() {
     assert_passes(scenarios::accounts::older_member);
 }
+
+#[test]
+fn repeated_report_that_is_billed_twice_is_caught() {
+    assert_passes(scenarios::accounts::reports_are_repeated);
+    let report = scenarios::accounts::reports_are_repeated(0, Some(Bug::ForgottenAnswer));
+    assert!(report.violation.as_ref().is_some_and(|violation| violation.contains("but clients know of")), "{report}");
+}
