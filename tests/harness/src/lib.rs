@@ -20,6 +20,7 @@
     reason = "only the tests of this repository use this crate"
 )]
 
+pub mod accounts;
 pub mod backups;
 pub mod certificates;
 pub mod client;

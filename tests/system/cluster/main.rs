@@ -4,6 +4,8 @@
 //! exclusively.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 
+mod account_commands;
+mod accounts;
 mod addresses;
 mod authorize;
 mod backup_clocks;
@@ -53,6 +55,7 @@ mod released_names;
 mod saved_files;
 mod security;
 mod slow_nodes;
+mod token_budgets;
 mod traces;
 mod two_clusters;
 mod usage;

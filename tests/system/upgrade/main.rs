@@ -15,6 +15,7 @@ use quorate_harness::overrides::{
 use quorate_harness::redis::{Connection, start_cluster};
 use serde_json::{Value, json};
 
+mod accounts;
 mod levels;
 mod under_load;
 
@@ -39,14 +40,7 @@ fn level_2_requests() -> [(&'static str, Value); 3] {
 /// Makes a node write a snapshot, as it does when it is low on disk space. Its next start reads it.
 async fn write_snapshot(node: &Node) {
     node.stop().await;
-    node.set("DISK_RESERVE", "1000000GiB");
-    node.start();
-    eventually(TIMEOUT, "the node has a snapshot", async || match node.client().stats().await? {
-        stats if stats["last_snapshot_index"] != "0" => Ok(()),
-        stats => Err(format!("{stats:?}")),
-    })
-    .await;
-    node.unset("DISK_RESERVE");
+    node.start_and_write_snapshot().await;
 }
 
 /// Applies a policy set that needs feature level 2: it is larger than a log entry of version 0.1.0.

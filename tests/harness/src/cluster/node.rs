@@ -148,6 +148,19 @@ impl Node {
         *self.child.lock() = Some(child);
     }
 
+    /// Starts the node as if it were low on disk space, and waits for the snapshot that it writes then. Its next start is a
+    /// normal one, and reads that snapshot.
+    pub async fn start_and_write_snapshot(&self) {
+        self.set("DISK_RESERVE", "1000000GiB");
+        self.start();
+        eventually(TIMEOUT, "the node has a snapshot", async || match self.client().stats().await? {
+            stats if stats["last_snapshot_index"] != "0" => Ok(()),
+            stats => Err(format!("{stats:?}")),
+        })
+        .await;
+        self.unset("DISK_RESERVE");
+    }
+
     /// The id of the process. With a launcher, it is the node's own id from its first response on.
     pub fn pid(&self) -> u32 {
         self.child.lock().as_ref().unwrap_or_else(|| panic!("{} is not running", self.name)).id()
