@@ -10,8 +10,8 @@ local requests = {}
 local count = 0
 local at = 0
 
-local function check(key)
-  return '{"descriptors":[[{"key":"client_id","value":"' .. key .. '"}]]}'
+local function check(key, more)
+  return '{"descriptors":[[{"key":"client_id","value":"' .. key .. '"}]]' .. (more or "") .. "}"
 end
 
 -- Creates a request with the keys that `next_key` returns.
@@ -21,6 +21,13 @@ local make = {
   end,
   check = function(next_key)
     return wrk.format("GET", "/rate/check?client_id=" .. next_key())
+  end,
+  hits = function(next_key)
+    return wrk.format("POST", "/v1/check", { ["Content-Type"] = "application/json" }, check(next_key()))
+  end,
+  costs = function(next_key)
+    local body = check(next_key(), ',"costs":{"input":4000,"output":500,"usd":63600}')
+    return wrk.format("POST", "/v1/check", { ["Content-Type"] = "application/json" }, body)
   end,
   throttle = function(next_key)
     local body = '{"key":"' .. next_key() .. '","max_burst":1000000000,"count_per_period":1000000000,"period":86400}'

@@ -30,6 +30,7 @@ use clap::ValueEnum;
 
 use self::report::Figure;
 
+mod accounts;
 mod apply;
 mod background_load;
 mod backup;
@@ -88,6 +89,8 @@ pub struct Sizes {
     operator: operator::OperatorSizes,
     #[command(flatten)]
     overrides: overrides::OverrideSizes,
+    #[command(flatten)]
+    accounts: accounts::AccountSizes,
 }
 
 /// A part has its own servers, and its own table in `tests/bench/tables`.
@@ -125,6 +128,8 @@ pub enum Part {
     Locks,
     /// Decisions, writes and memory with many overrides, and their import under load.
     Overrides,
+    /// Decisions with accounts and with units, the memory of an account, and exports under load.
+    Accounts,
     /// The operator with many clusters and many policies; etcd and kube-apiserver must be installed.
     Operator,
     /// A restart of the operator with many `QuotaOverrides`; it needs the same.
@@ -155,6 +160,7 @@ impl Part {
             Self::Redis => peers::redis_protocol::measure(options).await,
             Self::Locks => locks::measure(options).await,
             Self::Overrides => overrides::measure(options, sizes.overrides).await,
+            Self::Accounts => accounts::measure(options, sizes.accounts).await,
             Self::Operator => {
                 let mut figures = operator::many_clusters(sizes.operator).await?;
                 figures.extend(operator::many_policies(sizes.operator).await?);

@@ -13,6 +13,10 @@ pub enum RequestKind {
     Check,
     /// `POST /v1/check` with [`PER_BATCH`] checks, all admitted.
     Batch,
+    /// `POST /v1/check` with one check of one hit, admitted.
+    Hits,
+    /// The same with costs in three units.
+    Costs,
     /// `POST /throttle` of throttlecrab-server.
     Throttle,
     /// Envoy's rate limit service over gRPC, admitted. All requests are of one client.
@@ -38,6 +42,8 @@ impl RequestKind {
             Self::Increment | Self::Denied | Self::Leased => "increment",
             Self::Check => "check",
             Self::Batch => "batch",
+            Self::Hits => "hits",
+            Self::Costs => "costs",
             Self::Throttle => "throttle",
             Self::Envoy => unreachable!("wrk does not speak gRPC"),
         }
@@ -48,7 +54,9 @@ impl RequestKind {
         match self {
             Self::Denied => DENIED_PREFIX,
             Self::Leased => LEASED_PREFIX,
-            Self::Increment | Self::Check | Self::Batch | Self::Throttle | Self::Envoy => PREFIX,
+            Self::Increment | Self::Check | Self::Batch | Self::Hits | Self::Costs | Self::Throttle | Self::Envoy => {
+                PREFIX
+            }
         }
     }
 
