@@ -71,7 +71,9 @@ impl ShiftedCluster {
     pub async fn restart_all(&self) {
         let nodes = self.cluster.nodes();
         nodes.iter().for_each(Node::kill);
-        nodes.iter().for_each(|node| self.start_node(node));
+        for node in nodes {
+            self.start_node(node);
+        }
         self.cluster.wait_until_ready().await;
         for node in nodes {
             date(node).await;

@@ -26,8 +26,8 @@ async fn invalid_costs_are_refused_on_every_route_and_charge_nothing() {
         body["ttl"] = "1h".into();
         body
     };
-    let held: Value = post(node, "/v1/holds", &hold("a", &json!({"tokens": 7}))).await.expect_status(200).json();
-    let settle = format!("/v1/holds/{}/settle", held["hold"]["id"].as_str().unwrap());
+    let reserved: Value = post(node, "/v1/holds", &hold("a", &json!({"tokens": 7}))).await.expect_status(200).json();
+    let settle = format!("/v1/holds/{}/settle", reserved["hold"]["id"].as_str().unwrap());
     let before = periods(&mut admin(node), "").await;
     for (costs, message) in [
         (units(9), "give at most 8"),
