@@ -86,6 +86,10 @@ fn answers_are_converted_to_the_documented_json_and_back() {
         name: "minute".to_owned(),
         limit: 100,
         remaining: 99,
+        used: None,
+        unit: None,
+        soft: false,
+        skipped: false,
         reset_seconds: 60,
         reset_at: None,
     };
@@ -95,6 +99,7 @@ fn answers_are_converted_to_the_documented_json_and_back() {
         hold: None,
         limits: vec![limit],
         denied_by: None,
+        unused_costs: Vec::new(),
         revision: 7,
         unavailable: false,
     };

@@ -18,7 +18,10 @@ pub(super) fn ids_of(state: &ReplicatedState, row: &PolicyRow, client: &[(String
         let counted =
             book.keys.iter().zip(&given).map(|(key, value)| row.policy.counted_value(key, value, state.level));
         let identity = CounterIdentity::of_book(&state.settings.secret, &row.policy.name, book);
-        let (own, counted) = (identity.with(&given), identity.with(&counted.collect::<Vec<Cow<'_, str>>>()));
+        let (own, counted) = (
+            identity.with(&given.iter().copied().map(Cow::Borrowed).collect::<Vec<_>>()),
+            identity.with(&counted.collect::<Vec<_>>()),
+        );
         ids.push(own);
         ids.extend((counted != own).then_some(counted));
     }

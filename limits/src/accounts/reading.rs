@@ -14,11 +14,10 @@ use crate::log::command::CounterId;
 use crate::policy::conditions::value_of;
 use crate::policy::{Policy, PolicyId, PolicyName};
 use crate::state::ReplicatedState;
-use crate::tables::accounts::{Account, AccountClock, Book, DatePeaks, StoredAdjustment, Tally};
+use crate::tables::accounts::{Account, AccountClock, Book, DatePeaks, OpenCharges, StoredAdjustment, Tally};
 use crate::tables::algorithm::CounterValue;
 use crate::tables::counters::CounterKind;
 use crate::tables::policy_table::{PolicyRow, PolicyTable};
-use crate::tables::reservation_table::OpenCharges;
 
 /// How many counters one page visits, and how many accounts it takes.
 const VISITED_MAX: usize = 8192;

@@ -42,3 +42,20 @@ pub(crate) fn deserialize<'de, T: Deserialize<'de>, D: Deserializer<'de>, const 
 
     deserializer.deserialize_seq(SmallVecVisitor(PhantomData))
 }
+
+/// One value as a list of one. With a second caller, the compiler would no longer inline the value's encoding into that of lists,
+/// which costs each decision 3 % more instructions.
+pub(crate) mod single {
+    use serde::de::Error as _;
+
+    use super::{Deserialize, Deserializer, Serialize, Serializer, SmallVec};
+
+    pub fn serialize<T: Serialize + Clone, S: Serializer>(value: &T, serializer: S) -> Result<S::Ok, S::Error> {
+        super::serialize(&SmallVec::from([value.clone()]), serializer)
+    }
+
+    pub fn deserialize<'de, T: Deserialize<'de>, D: Deserializer<'de>>(deserializer: D) -> Result<T, D::Error> {
+        let list = super::deserialize::<T, D, 1>(deserializer)?.into_inner();
+        list.map(|[value]| value).map_err(|list| D::Error::invalid_length(list.len(), &"one value"))
+    }
+}

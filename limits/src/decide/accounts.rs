@@ -11,6 +11,7 @@ use crate::policy::{Enforcement, Limit, Overdraft};
 use crate::tables::accounts::{Account, AccountClock, Book, Tally};
 use crate::tables::algorithm::CounterValue;
 use crate::tables::algorithm::calendar_window::OpenWindow;
+use crate::tables::counters::Label;
 use crate::tables::policy_table::PolicyRow;
 
 /// An account whose newest period is the one that a request charges.
@@ -101,6 +102,10 @@ impl<'a> DecisionContext<'a> {
             self.charged_account(row, charge, limit, id)?;
         let (clock, before, earlier) = (self.account_clock(), *account.newest(), writes.get(id));
         let (is_skipped, was_charged) = (is_given || hits < 0, earlier.is_some_and(|write| write.charged.is_some()));
+        // A charge that only reads has no name with it.
+        if is_new && let Some(first) = earlier.and_then(|write| Account::decode(id, write.charged.as_ref()?)) {
+            account.name_like(&first);
+        }
         let amount = hits.max(0).saturating_add(earlier.map_or(0, |write| write.hits));
         let needed = match admission {
             Admission::Checked(Overdraft::Allow) if hits >= 0 => 1,
@@ -111,7 +116,8 @@ impl<'a> DecisionContext<'a> {
         // A shadow policy denies nothing, so what it would deny was spent.
         let is_counted = !exceeded || row.policy.enforcement == Enforcement::Shadow;
         let mut after = before;
-        if is_counted && (was_charged || self.reserve.is_some() || charge.spends_in(&row.policy)) {
+        if is_counted && account.has_name() && (was_charged || self.reserve.is_some() || charge.spends_in(&row.policy))
+        {
             let used = account.used(&before, clock);
             after.rearm(used);
             after.charge(amount.unsigned_abs());
@@ -123,7 +129,7 @@ impl<'a> DecisionContext<'a> {
             *account.newest_mut() = after;
             charged = Some(account.store(book));
         }
-        let (policy, algorithm, label) = (charge.policy, limit.algorithm, self.label(limit));
+        let (policy, algorithm, label) = (charge.policy, limit.algorithm, Label::of(&limit.name, limit.algorithm));
         let write = Write { charged, id, policy, algorithm, label, hits: amount, forgiven: 0, weight, repeated: false };
         writes.put(write, may_repeat);
         let state = state_of(if exceeded { &before } else { &after }, is_skipped, clock);

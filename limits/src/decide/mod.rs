@@ -67,12 +67,12 @@ impl DecisionContext<'_> {
         }
         let mut limits: SmallVec<[LimitState; 2]> = SmallVec::new();
         let mut denied = false;
-        let mut uncharged = BTreeSet::new();
+        let mut uncharged = SmallVec::<[PolicyId; 2]>::new();
         for charge in charges {
             let Some(row) = self.table.row(charge.policy) else { continue };
             let shadow = row.policy.enforcement == Enforcement::Shadow;
             if shadow && self.awaits_date(row, charge) {
-                uncharged.insert(charge.policy);
+                uncharged.push(charge.policy);
             }
             let may_repeat = charges.len() > 1
                 || (!self.level.has_variants() && (row.has_views() || charge.resolved.overrides_revision > 0));
@@ -86,7 +86,7 @@ impl DecisionContext<'_> {
                 limits.push(limit_state);
                 denied |= limit_state.exceeded && !shadow;
                 if limit_state.exceeded && shadow {
-                    uncharged.insert(charge.policy);
+                    uncharged.push(charge.policy);
                 }
             }
         }
@@ -96,18 +96,30 @@ impl DecisionContext<'_> {
             self.retry_after_expiry(charges, &mut limits);
             return Outcome::Decided(Decision { admitted: false, limits });
         }
-        // Most requests charge all their policies, and need no more memory.
-        if !uncharged.is_empty() || writes.list.iter().any(|write| write.growth() > 0) {
-            // A shadow policy that would have denied the request is not charged, as if it were enforced. Its accounts are.
-            writes.drop_policies(&uncharged, true);
-            let mut full = BTreeSet::new();
-            if let Some(policy) = self.find_full(charges, writes, &mut full) {
-                writes.clear();
-                return Outcome::CountersFull(policy);
-            }
-            writes.drop_policies(&full, false);
-            uncharged.append(&mut full);
+        // Most requests charge all their policies once, and need no more memory.
+        if uncharged.is_empty() && !writes.list.iter().any(|write| write.repeated || write.growth() > 0) {
+            return Outcome::Decided(Decision { admitted: true, limits });
         }
+        self.finish_admission(charges, limits, uncharged.into_iter().collect(), writes)
+    }
+
+    /// Admits a request if its counters have room. `uncharged` are the shadow policies that would have denied it. They are not
+    /// charged, as if they were enforced, but their accounts are.
+    fn finish_admission(
+        &self,
+        charges: &[Charge],
+        mut limits: SmallVec<[LimitState; 2]>,
+        mut uncharged: BTreeSet<PolicyId>,
+        writes: &mut Writes,
+    ) -> Outcome {
+        writes.drop_policies(&uncharged, true);
+        let mut full = BTreeSet::new();
+        if let Some(policy) = self.find_full(charges, writes, &mut full) {
+            writes.clear();
+            return Outcome::CountersFull(policy);
+        }
+        writes.drop_policies(&full, false);
+        uncharged.append(&mut full);
         if !uncharged.is_empty() {
             self.restate_uncharged(charges, &mut limits, |policy| uncharged.contains(&policy));
         }

@@ -22,7 +22,12 @@ impl DecisionContext<'_> {
                     && row.policy.enforcement != Enforcement::Disabled
             });
             let Some(row) = row else { return Some(Outcome::Rematch) };
-            self.other_override(row, charge).or_else(|| self.other_date(row, charge))
+            let is_plain = charge.resolved.overridden == Overridden::None
+                && row.calendars == 0
+                && row.books.is_empty()
+                && charge.resolved.overrides_revision >= self.overrides.revision_of(row)
+                && charge.counters.len() == row.policy.limits.len();
+            if is_plain { None } else { self.other_override(row, charge).or_else(|| self.other_date(row, charge)) }
         })
     }
 
@@ -71,7 +76,9 @@ impl DecisionContext<'_> {
             Overridden::Object(id) => self.overrides.in_force_for(row, id).is_some_and(|it| it.expires_at.is_some()),
             _ => false,
         };
-        ((row.calendars > 0 && !charge.counters.is_empty()) || expires())
+        // A `Balance` needs the date only to show it, so any will do.
+        let needs_date = row.calendars > 0 || (!row.books.is_empty() && self.date.offset_ns.is_none());
+        ((needs_date && !charge.counters.is_empty()) || expires())
             && self.level.has_one_rule_without_date()
             && self.date.at(self.now).is_none()
     }

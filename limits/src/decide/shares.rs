@@ -42,6 +42,9 @@ impl DecisionContext<'_> {
                 need.growth += growth;
             }
         }
+        if needs.is_empty() {
+            return None;
+        }
         let mut room = self.counters_max.saturating_sub(self.counters.weight());
         let (mut squeezed, mut new_clients, mut least_growth) = (BTreeSet::new(), None, None);
         let prepaid = self.prepaid_policies(charges);

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::codec;
 use crate::base::date::Date;
-use crate::log::command::Charge;
+use crate::base::{codec, small_vec};
+use crate::log::charge::Charge;
 use crate::policy::PolicyName;
 use crate::policy::quota_override::digest;
 
@@ -30,6 +30,7 @@ pub struct Adjust {
     /// As in [`Command::Decide`](crate::Command::Decide).
     pub revision: u64,
     /// From [`Rules::match_account`](crate::Rules::match_account).
+    #[serde(with = "small_vec::single")]
     pub charge: Charge,
     /// The name of a `CalendarWindow` or `Balance` limit.
     pub limit: String,

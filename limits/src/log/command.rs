@@ -1,6 +1,5 @@
 //! The content of the log: batches of parts, which contain commands.
 
-use std::borrow::Cow;
 use std::hash::Hasher;
 use std::sync::Arc;
 
@@ -14,15 +13,13 @@ use crate::base::time::ClusterTime;
 use crate::client_names::ClientNameCommand;
 use crate::locks::LockCommand;
 use crate::log::accounts::AccountCommand;
+pub use crate::log::charge::Charge;
 pub use crate::log::counter_id::CounterId;
 use crate::log::keys::KeyCommand;
 use crate::log::overrides::OverrideChange;
-use crate::log::resolved::Resolved;
-use crate::policy::calendar::Bounds;
 use crate::policy::costs::Costs;
-use crate::policy::request::GivenLimit;
 use crate::policy::staging::StagingCommand;
-use crate::policy::{Limit, Owner, Policy, PolicyId, PolicyName};
+use crate::policy::{Owner, Policy, PolicyName};
 
 /// One run of a node's process. A disk counts its starts, and each start generates a random name. So a disk that was
 /// copied, or restored to an earlier state, is detected: it starts under a number that was already used.
@@ -237,74 +234,6 @@ pub struct Reserve {
     /// How long the client waits for slots. Meanwhile the request has a place in the queue, and its node learns when to
     /// send it again.
     pub wait_ns: u64,
-}
-
-/// The charge of one matching policy for one descriptor.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Charge {
-    pub policy: PolicyId,
-    pub resolved: Resolved,
-    /// How much to charge. 0 only reads, and a negative number is a refund.
-    pub hits: i64,
-    /// One for each limit of the policy, in its order. None if the request is exempt.
-    #[serde(with = "small_vec")]
-    pub counters: SmallVec<[CounterId; 2]>,
-    pub given: Option<GivenLimit>,
-}
-
-impl Charge {
-    /// What it charges to the limit at this position in its policy: its hits, or its cost in the limit's unit.
-    #[inline]
-    pub fn amount(&self, limit: &Limit, at: usize) -> i64 {
-        if limit.unit.is_none() {
-            self.hits
-        } else {
-            self.costs().get(at).map_or(0, |cost| Limit::LIMIT_MAX.min(*cost).cast_signed())
-        }
-    }
-
-    fn costs(&self) -> &[u64] {
-        self.resolved.spending.as_ref().map_or(&[], |spending| &spending.costs)
-    }
-
-    /// Whether its request names a cost, even 0 or one in a unit that the policy does not have.
-    pub(crate) fn names_costs(&self) -> bool {
-        !self.costs().is_empty()
-    }
-
-    /// Whether a limit of its policy gets a cost above 0.
-    pub fn has_cost(&self) -> bool {
-        self.costs().iter().any(|cost| *cost > 0)
-    }
-
-    #[inline]
-    pub fn is_report(&self) -> bool {
-        self.resolved.spending.as_ref().is_some_and(|spending| spending.is_report)
-    }
-
-    /// Whether any limit of its policy gets more than 0.
-    pub(crate) fn spends_in(&self, policy: &Policy) -> bool {
-        self.has_cost() || (self.hits > 0 && policy.limits.iter().any(|limit| limit.unit.is_none()))
-    }
-
-    /// The present period of one of its policy's calendar limits.
-    pub(crate) fn period_of(&self, policy: &Policy, limit: &Limit) -> Option<Bounds> {
-        let calendars = policy.limits.iter().filter(|it| it.calendar.is_some());
-        calendars.zip(&self.resolved.periods).find(|(it, _)| it.name == limit.name).map(|(_, bounds)| *bounds)
-    }
-
-    /// A limit of the charge's policy, with the number that the request itself sets, if there is one.
-    pub fn effective_limit<'a>(&self, limit: &'a Limit) -> Cow<'a, Limit> {
-        self.counted_limit(limit, limit)
-    }
-
-    /// The same for a limit that is `counted` with another window than the policy has `stated`.
-    pub(crate) fn counted_limit<'a>(&self, stated: &Limit, counted: &'a Limit) -> Cow<'a, Limit> {
-        match self.given {
-            Some(given) if given.replaces(stated) => Cow::Owned(Limit { limit: given.hits, ..counted.clone() }),
-            _ => Cow::Borrowed(counted),
-        }
-    }
 }
 
 /// A change of policies by one owner. It takes effect at one revision.

@@ -34,24 +34,19 @@ enum StoredResolved<Periods> {
     Inline(u16),
     Whole(Overridden, u64, Periods),
     /// Since [`ISOLATION`](crate::base::level::ISOLATION).
-    Expiring(Overridden, u64, Periods, Overridden),
-    /// Since [`ACCOUNTS`](crate::base::level::ACCOUNTS).
-    Spending(Overridden, u64, Periods, Overridden, Arc<Spending>),
+    Extended(Overridden, u64, Periods, Overridden, Option<Arc<Spending>>),
 }
 
 impl Serialize for Resolved {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        match (self.overridden, self.overrides_revision, &*self.periods) {
-            (overridden, revision, periods) if let Some(spending) = &self.spending => {
-                StoredResolved::Spending(overridden, revision, periods, self.after_expiry, Arc::clone(spending))
-            }
-            (Overridden::None, 0, []) => StoredResolved::Plain,
-            (Overridden::Inline(index), 0, []) => StoredResolved::Inline(index),
-            (overridden, revision, periods) if self.after_expiry == Overridden::None => {
+        match (self.overridden, self.overrides_revision, &*self.periods, &self.spending) {
+            (Overridden::None, 0, [], None) => StoredResolved::Plain,
+            (Overridden::Inline(index), 0, [], None) => StoredResolved::Inline(index),
+            (overridden, revision, periods, None) if self.after_expiry == Overridden::None => {
                 StoredResolved::Whole(overridden, revision, periods)
             }
-            (overridden, revision, periods) => {
-                StoredResolved::Expiring(overridden, revision, periods, self.after_expiry)
+            (overridden, revision, periods, spending) => {
+                StoredResolved::Extended(overridden, revision, periods, self.after_expiry, spending.clone())
             }
         }
         .serialize(serializer)
@@ -66,11 +61,8 @@ impl From<StoredResolved<Box<[Bounds]>>> for Resolved {
             StoredResolved::Whole(overridden, overrides_revision, periods) => {
                 Self { overridden, overrides_revision, periods, after_expiry: Overridden::None, spending: None }
             }
-            StoredResolved::Expiring(overridden, overrides_revision, periods, after_expiry) => {
-                Self { overridden, overrides_revision, periods, after_expiry, spending: None }
-            }
-            StoredResolved::Spending(overridden, overrides_revision, periods, after_expiry, spending) => {
-                Self { overridden, overrides_revision, periods, after_expiry, spending: Some(spending) }
+            StoredResolved::Extended(overridden, overrides_revision, periods, after_expiry, spending) => {
+                Self { overridden, overrides_revision, periods, after_expiry, spending }
             }
         }
     }

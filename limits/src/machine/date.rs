@@ -30,7 +30,7 @@ impl StateMachine {
             if let Some((before, after)) =
                 before.zip(self.state.date.estimate(now)).filter(|_| self.state.register.opened > 0)
             {
-                self.state.register.peaks.note(before, after);
+                self.state.register.peaks.note(before, after, now);
             }
             self.expire_overrides();
         }

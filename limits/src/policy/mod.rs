@@ -11,7 +11,7 @@ pub mod long_value;
 pub mod quota_override;
 pub mod request;
 pub mod staging;
-pub(crate) mod stored;
+mod stored;
 
 use std::borrow::Cow;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The encoding of limits, overrides and options. What a later feature level has added takes a value that was invalid before, so
+//! The encoding of limits, inline overrides and options. What a later feature level has added takes a value that was invalid before, so
 //! everything else keeps the bytes of the first release.
 
 use std::fmt;
@@ -8,11 +8,9 @@ use serde::de::{self, SeqAccess, Visitor};
 use serde::ser::SerializeTuple as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::base::date::Date;
 use crate::policy::calendar::Calendar;
-use crate::policy::quota_override::{LimitValues, QuotaOverride};
 use crate::policy::{
-    Algorithm, Consistency, KeyMatch, Limit, OnExpiry, Overdraft, Override, PolicyName, PolicyOptions, ValueMatch,
+    Algorithm, Consistency, KeyMatch, Limit, OnExpiry, Overdraft, Override, PolicyOptions, ValueMatch,
 };
 
 #[derive(Serialize, Deserialize)]
@@ -98,94 +96,6 @@ impl From<StoredOverride> for Override {
         };
         matches.pop_if(|_| priority != 0);
         Self { matches, limits, priority }
-    }
-}
-
-/// The conditions are the last field, so that apply can read the others without decoding them.
-#[derive(Serialize, Deserialize)]
-pub(super) struct StoredQuotaOverride {
-    name: PolicyName,
-    policy: String,
-    expiry: StoredExpiry,
-    limits: Vec<LimitValues>,
-    matches: Vec<KeyMatch>,
-}
-
-/// The first two variants are the `Option<Date>` of releases without priorities.
-#[derive(Serialize, Deserialize)]
-enum StoredExpiry {
-    Never,
-    At(Date),
-    WithPriority(Option<Date>, i32),
-}
-
-impl StoredExpiry {
-    fn split(self) -> (Option<Date>, i32) {
-        match self {
-            Self::Never => (None, 0),
-            Self::At(date) => (Some(date), 0),
-            Self::WithPriority(date, priority) => (date, priority),
-        }
-    }
-}
-
-/// Reads only [`QuotaOverride::expires_at`] from its place in an encoded override.
-pub(crate) fn expiry<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Date>, D::Error> {
-    Ok(StoredExpiry::deserialize(deserializer)?.split().0)
-}
-
-impl From<QuotaOverride> for StoredQuotaOverride {
-    fn from(QuotaOverride { name, policy, expires_at, priority, limits, matches }: QuotaOverride) -> Self {
-        let expiry = match priority {
-            0 => expires_at.map_or(StoredExpiry::Never, StoredExpiry::At),
-            _ => StoredExpiry::WithPriority(expires_at, priority),
-        };
-        Self { name, policy, expiry, limits, matches }
-    }
-}
-
-impl From<StoredQuotaOverride> for QuotaOverride {
-    fn from(StoredQuotaOverride { name, policy, expiry, limits, matches }: StoredQuotaOverride) -> Self {
-        let (expires_at, priority) = expiry.split();
-        Self { name, policy, expires_at, priority, limits, matches }
-    }
-}
-
-#[derive(Serialize, Deserialize)]
-pub(super) struct StoredLimitValues {
-    name: String,
-    limit: Option<u64>,
-    burst: Option<u64>,
-    time_zone: Option<Arc<str>>,
-    start: StoredStart,
-}
-
-/// The first two variants are the `Option<u8>` of releases without soft limits.
-#[derive(Serialize, Deserialize)]
-enum StoredStart {
-    Same,
-    On(u8),
-    WithSoft(Option<u8>, bool),
-}
-
-impl From<LimitValues> for StoredLimitValues {
-    fn from(LimitValues { name, limit, burst, time_zone, starts_on, soft }: LimitValues) -> Self {
-        let start = match soft {
-            None => starts_on.map_or(StoredStart::Same, StoredStart::On),
-            Some(soft) => StoredStart::WithSoft(starts_on, soft),
-        };
-        Self { name, limit, burst, time_zone, start }
-    }
-}
-
-impl From<StoredLimitValues> for LimitValues {
-    fn from(StoredLimitValues { name, limit, burst, time_zone, start }: StoredLimitValues) -> Self {
-        let (starts_on, soft) = match start {
-            StoredStart::Same => (None, None),
-            StoredStart::On(day) => (Some(day), None),
-            StoredStart::WithSoft(day, soft) => (day, Some(soft)),
-        };
-        Self { name, limit, burst, time_zone, starts_on, soft }
     }
 }
 

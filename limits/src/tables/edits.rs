@@ -37,7 +37,7 @@ pub(crate) struct Edits {
 }
 
 pub(crate) fn is_same_limit(one: &Limit, other: &Limit) -> bool {
-    one.algorithm == other.algorithm && one.name == other.name
+    one.algorithm == other.algorithm && one.name == other.name && one.unit == other.unit
 }
 
 impl Edits {

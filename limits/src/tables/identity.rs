@@ -1,6 +1,7 @@
 //! The ids of counters: keyed hashes of what they belong to. Each text follows its length, so that two different identities never
 //! give the same input.
 
+use std::borrow::Cow;
 use std::hash::Hasher as _;
 
 use siphasher::sip128::{Hasher128 as _, SipHasher13};
@@ -52,11 +53,12 @@ impl CounterIdentity {
 
     /// The counter of the client whose keys have these values.
     #[inline]
-    pub fn with(mut self, values: &[impl AsRef<str>]) -> CounterId {
+    pub fn with(&self, values: &[Cow<'_, str>]) -> CounterId {
+        let mut hasher = self.0;
         for value in values {
-            absorb(&mut self.0, value.as_ref());
+            absorb(&mut hasher, value);
         }
-        CounterId(self.0.finish128().as_bytes())
+        CounterId(hasher.finish128().as_bytes())
     }
 }
 

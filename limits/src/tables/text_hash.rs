@@ -13,6 +13,7 @@ pub(crate) fn domain_hash(settings: &Settings, domain: &str) -> u64 {
     hasher.finish128().h1
 }
 
+#[inline]
 pub(super) fn absorb(hasher: &mut SipHasher13, text: &str) {
     hasher.write_u64(text.len() as u64);
     hasher.write(text.as_bytes());

@@ -194,6 +194,17 @@ impl Sender {
         }
     }
 
+    /// Checks whether the sender may read what belongs to all domains.
+    pub fn check_all_domains(&self) -> Result<(), Denied> {
+        match self.0.as_ref().filter(|client| !client.domains.is_empty()) {
+            Some(client) => Err(Denied::Forbidden(format!(
+                "{} has domains, so it reads only their accounts and events; use a token without domains",
+                client.name
+            ))),
+            None => Ok(()),
+        }
+    }
+
     /// Whether the sender may ask for decisions of the domain that `is_it` recognizes.
     pub fn may_use(&self, is_it: impl Fn(&str) -> bool) -> bool {
         self.0.as_ref().is_none_or(|client| client.may_use_one(is_it))

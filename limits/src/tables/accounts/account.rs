@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::{AccountClock, Book, Books, Tally, placing};
+use super::{AccountClock, Book, Books, PeriodId, Tally, placing};
 use crate::base::codec;
 use crate::base::date::Date;
 use crate::base::time::ClusterTime;
@@ -21,18 +21,10 @@ use crate::tables::algorithm::{CounterLayout, CounterValue, CounterWords, calend
 const HEAD_BYTES: usize = 80;
 const PERIOD_BYTES: usize = 40;
 
-/// Identifies a period among all that the counter of its account ever had.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct PeriodId {
-    /// See [`AccountRegister::opened`](super::AccountRegister::opened).
-    pub account: u64,
-    pub number: u32,
-}
-
 /// What every decision reads.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Head {
-    /// The first field, for [`weight_of`].
+    /// The first field, where [`CounterValue::weight`] reads it.
     weight: u64,
     book: u64,
     serial: u64,
@@ -64,11 +56,6 @@ pub(crate) struct Account {
     end_word: u64,
     /// The encoded [`History`] begins at this offset.
     history: (Arc<[u8]>, usize),
-}
-
-/// The [weight](CounterValue::weight) of an account with this extension.
-pub(crate) fn weight_of(extension: &[u8]) -> u64 {
-    postcard::take_from_bytes(extension).map_or(1, |(weight, _)| weight)
 }
 
 impl Account {
@@ -123,9 +110,37 @@ impl Account {
         books: &'a Books,
         clock: AccountClock<'_>,
     ) -> Option<(Self, &'a Book)> {
-        let account = Self::decode(id, value)?;
+        let mut account = Self::decode(id, value)?;
         let book = books.get(account.head.book, clock.now)?;
+        if let Some(calendar) = book.calendar.as_ref().filter(|_| clock.peaks.has_leaps()) {
+            account.follow_leaps(calendar, clock);
+        }
         (!account.is_idle(book, books, clock)).then_some((account, book))
+    }
+
+    /// Moves an open period back that a wrong date has put more than two periods ahead, because it would last until the date is
+    /// there again. This happens at each read, because a client that is denied writes nothing.
+    fn follow_leaps(&mut self, calendar: &Calendar, clock: AccountClock<'_>) {
+        let first = self.head.set_backs;
+        for leap in clock.peaks.leaps.iter().filter(|leap| leap.count >= first) {
+            let newest = self.head.newest;
+            if leap.from >= newest.end {
+                return;
+            }
+            let is_ahead = newest.start > leap.to + 2 * calendar.period.longest_seconds();
+            let previous_end = || self.history().older.last().map(|tally| tally.end);
+            if !is_ahead || previous_end() == Some(newest.start) {
+                continue;
+            }
+            let then = calendar_window::period_like(self.end_word, calendar, Date::from_seconds(leap.to));
+            let starts_on = calendar_window::starts_on(self.end_word);
+            let (Bounds { start, end }, _) = placing::following(previous_end(), then, (calendar.period, starts_on));
+            let head = &mut self.head;
+            (head.newest, head.is_end_estimated) = (Tally { start, end, ..newest }, true);
+            (head.set_backs, head.ends_at) =
+                (leap.count + 1, leap.at.after(Date::from_seconds(end.saturating_sub(leap.to)).0));
+            self.end_word = calendar_window::with_end(self.end_word, end);
+        }
     }
 
     /// Whether bytes from a snapshot are an account.
@@ -150,6 +165,15 @@ impl Account {
 
     fn set_history(&mut self, history: &History) {
         self.history = (codec::encode(history).into(), 0);
+    }
+
+    pub fn has_name(&self) -> bool {
+        self.head.client_bytes > 0
+    }
+
+    /// Gives a new account the name of another new one.
+    pub fn name_like(&mut self, other: &Self) {
+        (self.history, self.head.client_bytes) = (other.history.clone(), other.head.client_bytes);
     }
 
     pub fn newest(&self) -> &Tally {
@@ -226,7 +250,7 @@ impl Account {
     ) {
         let (newest, period) = (self.head.newest, calendar.period);
         let following = |previous_end| {
-            let (bounds, is_estimated) = placing::following(previous_end, present, calendar);
+            let (bounds, is_estimated) = placing::following(previous_end, present, (period, calendar.starts_on));
             (bounds, is_estimated || !is_exact)
         };
         if self.has_ended(clock) {
@@ -235,12 +259,6 @@ impl Account {
             self.head.newest = Tally { number: newest.number.wrapping_add(1), limit: newest.limit, ..Tally::default() };
             self.opened = clock.now.0;
             self.place(following(Some(newest.end)), calendar, clock);
-        } else if newest.start > clock.today.seconds() + 2 * period.longest_seconds() {
-            // It was opened under a wrong date, and would last until the date is there again.
-            let previous_end = self.history().older.last().map(|tally| tally.end);
-            if previous_end != Some(newest.start) {
-                self.place(following(previous_end), calendar, clock);
-            }
         } else if self.head.is_end_estimated && is_exact && period.ends_alike(newest.end, present.end) {
             self.place((Bounds { start: newest.start, end: present.end }, false), calendar, clock);
         }

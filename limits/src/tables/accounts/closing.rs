@@ -1,16 +1,30 @@
 //! When a period has ended. Once the date has reached its end it stays ended, even if the date is set back, because somebody
-//! may have invoiced it. No account is written then, so the dates before each step back are kept here.
+//! may have invoiced it. No account is written then, so the steps back are kept here.
 
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::OpenCharges;
 use crate::base::date::Date;
 use crate::base::time::ClusterTime;
-use crate::tables::reservation_table::OpenCharges;
 
 /// Only steps back that follow each other, each before the date has caught up with the last, add up.
 const PEAKS_MAX: usize = 32;
+/// A shorter step back leaves no period more than two periods ahead.
+const LEAP_SECONDS: u64 = 120;
+const LEAPS_MAX: usize = 32;
+
+/// A long step back of the date. The dates are in seconds.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Leap {
+    /// [`DatePeaks::count`] before it.
+    pub count: u32,
+    pub at: ClusterTime,
+    /// The latest date that it has taken back.
+    pub from: u64,
+    pub to: u64,
+}
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct DatePeaks {
@@ -18,12 +32,25 @@ pub(crate) struct DatePeaks {
     pub count: u32,
     /// For some of these steps the `count` before it, and the date before it in seconds. The dates descend.
     peaks: Arc<[(u32, u64)]>,
+    /// The latest ones, the oldest first.
+    pub(super) leaps: Arc<[Leap]>,
 }
 
 impl DatePeaks {
-    pub fn note(&mut self, before: Date, after: Date) {
+    pub fn has_leaps(&self) -> bool {
+        !self.leaps.is_empty()
+    }
+
+    pub fn note(&mut self, before: Date, after: Date, at: ClusterTime) {
         if after.seconds() >= before.seconds() {
             return;
+        }
+        if after.seconds() + LEAP_SECONDS <= before.seconds() {
+            // Short steps just before it belong to it.
+            let near = self.peaks.iter().map(|(_, peak)| *peak).filter(|peak| *peak < before.seconds() + LEAP_SECONDS);
+            let leap = Leap { count: self.count, at, from: near.fold(before.seconds(), u64::max), to: after.seconds() };
+            let kept = self.leaps.iter().skip((self.leaps.len() + 1).saturating_sub(LEAPS_MAX));
+            self.leaps = kept.copied().chain([leap]).collect();
         }
         let higher = self.peaks.iter().copied().filter(|(_, peak)| *peak > before.seconds());
         let mut peaks: Vec<_> = higher.chain([(self.count, before.seconds())]).collect();

@@ -6,17 +6,19 @@ mod adjustment;
 mod books;
 mod closing;
 mod events;
+mod open_charges;
 mod placing;
 mod tally;
 
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::account::{Account, PeriodId, weight_of};
+pub(crate) use self::account::Account;
 pub(crate) use self::adjustment::StoredAdjustment;
 pub(crate) use self::books::{Book, Books};
 pub(crate) use self::closing::{AccountClock, DatePeaks};
 pub use self::events::{EVENTS_BYTES_MAX, NAMESPACE_EVENTS_BYTES_MAX};
 pub(crate) use self::events::{Events, StoredEvents};
+pub(crate) use self::open_charges::{OpenCharges, PeriodId};
 pub(crate) use self::tally::Tally;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

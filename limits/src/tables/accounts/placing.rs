@@ -1,12 +1,15 @@
 //! Where a new period of an account begins and ends, so that it neither overlaps the one before nor adds to the calendar's.
 
-use crate::policy::calendar::{Bounds, Calendar};
+use crate::policy::calendar::{Bounds, Period};
 
 /// The period that follows one that ended at `previous_end`, if the client's calendar has the `present` bounds. Also returns
 /// whether its end is estimated: it lies beyond the present period, and a change of the clocks may move it.
-pub(super) fn following(previous_end: Option<u64>, present: Bounds, calendar: &Calendar) -> (Bounds, bool) {
+pub(super) fn following(
+    previous_end: Option<u64>,
+    present: Bounds,
+    (period, starts_on): (Period, u8),
+) -> (Bounds, bool) {
     let Some(previous_end) = previous_end else { return (present, false) };
-    let Calendar { period, starts_on, .. } = *calendar;
     let end_after = |date| period.bounds_in_step_with(present.end, starts_on, date).end;
     // The date may have gone back.
     let mut end = if present.end <= previous_end { end_after(previous_end) } else { present.end };

@@ -45,7 +45,7 @@ pub enum CounterLayout {
     Bins(Option<Arc<[u8]>>),
     /// As [`variants`](super::variants) defines them, with the encoded variants. No algorithm reads such a counter.
     Variants(Arc<[u8]>),
-    /// As an [`Account`](super::accounts::Account) defines them, with its extension.
+    /// As an [`Account`](super::accounts::Account) defines them, with its extension, which begins with its weight.
     Account(Arc<[u8]>),
     /// As a [`StoredAdjustment`](super::accounts::StoredAdjustment) defines them, with its extension.
     Adjustment(Arc<[u8]>),
@@ -71,7 +71,7 @@ impl CounterValue {
     pub fn weight(&self) -> u64 {
         match &self.layout {
             CounterLayout::Bins(Some(bytes)) | CounterLayout::Adjustment(bytes) => extension_weight(bytes.len()),
-            CounterLayout::Account(bytes) => super::accounts::weight_of(bytes),
+            CounterLayout::Account(bytes) => postcard::take_from_bytes(bytes).map_or(1, |(weight, _)| weight),
             // Rounded to the nearest, so that the usual counter with one override counts as two.
             CounterLayout::Variants(bytes) => 1 + (OLDER_BYTES + bytes.len() as u64 + WEIGHT_BYTES / 2) / WEIGHT_BYTES,
             CounterLayout::Words | CounterLayout::Bins(None) => 1,

@@ -188,7 +188,9 @@ fn reference(limit: &Limit, level: u32) -> Box<dyn Reference> {
         Algorithm::SlidingWindow if level >= SLIDING_BINS => Box::new(HitLog { window, hits: vec![] }),
         Algorithm::SlidingWindow => Box::new(SlidingLog { window, anchor: None, last: 0, hits: vec![] }),
         Algorithm::TokenBucket => Box::new(Leaky { window, limit: limit.limit, level: 0, at: 0 }),
-        Algorithm::Concurrency | Algorithm::CalendarWindow => unreachable!("it is not counted here"),
+        Algorithm::Concurrency | Algorithm::CalendarWindow | Algorithm::Balance => {
+            unreachable!("it is not counted here")
+        }
     }
 }
 

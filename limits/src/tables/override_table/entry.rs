@@ -33,7 +33,7 @@ pub(crate) struct OverrideHead<'a> {
     pub namespace: &'a str,
     _name: &'a str,
     pub policy: &'a str,
-    #[serde(deserialize_with = "crate::policy::stored::expiry")]
+    #[serde(deserialize_with = "crate::policy::quota_override::expiry")]
     pub expires_at: Option<Date>,
     pub limits: Vec<LimitValues>,
 }

@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
 
-use super::OpenCharges;
 use super::record::Reservation;
 use crate::base::indexes::{change_sum, set_member};
 use crate::base::time::ClusterTime;
 use crate::log::command::{CounterId, ReservationId};
 use crate::policy::PolicyId;
+use crate::tables::accounts::OpenCharges;
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ChargeIndex {

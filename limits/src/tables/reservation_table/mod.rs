@@ -6,7 +6,6 @@
 mod charges;
 mod idempotency;
 pub mod legacy;
-mod open_charges;
 mod owners;
 mod record;
 mod restore;
@@ -19,7 +18,6 @@ use imbl::{OrdMap, OrdSet};
 
 pub(crate) use self::charges::ChargeIndex;
 use self::idempotency::IdempotencyRecord;
-pub(crate) use self::open_charges::OpenCharges;
 pub(crate) use self::owners::OwnerKey;
 use self::owners::Owners;
 use self::record::KEPT_NS;

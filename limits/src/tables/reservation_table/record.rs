@@ -239,7 +239,7 @@ impl ReservedCharge {
             window_ns,
             burst: self.capacity,
             calendar: None,
-            unit: None,
+            unit: self.cost().map(|(unit, _)| Arc::clone(unit)),
             soft: false,
         }
     }

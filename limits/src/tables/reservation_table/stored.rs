@@ -106,7 +106,7 @@ mod tests {
         let (mut reservations, mut records) = (table.to_stored(), table.to_stored());
         reservations.reservations.extend_from_within(..);
         records.records.extend_from_within(..);
-        let refusal = |stored| ReservationTable::from_stored(stored, table.additions()).err();
+        let refusal = |stored| ReservationTable::from_stored(stored, table.additions(), table.spendings()).err();
         assert_eq!(refusal(reservations), Some("reservations out of order"));
         assert_eq!(refusal(records), Some("answers out of order"));
     }

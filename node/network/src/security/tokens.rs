@@ -21,7 +21,7 @@ const LINES_MAX: usize = 10_000;
 pub enum Role {
     /// Decide requests, and read the remaining quota.
     Decide,
-    /// Read the state: policies, members, who was denied.
+    /// Read the state: policies, members, who was denied, accounts. With domains, only the accounts and events of these.
     Read,
     /// Keep amounts for a while: reservations, concurrency, locks.
     Hold,
@@ -80,7 +80,7 @@ impl FromStr for Roles {
             let found = Role::ALL.iter().find(|(_, known)| known.eq_ignore_ascii_case(name));
             // The word may be a secret in the wrong column.
             found.map(|(role, _)| *role).ok_or_else(|| {
-                "the second word must be roles: decide, count, read, hold, reset, policy or member, separated by commas"
+                "the second word must be roles: decide, count, read, hold, reset, adjust, policy or member, separated by commas"
                     .to_owned()
             })
         };
@@ -151,9 +151,9 @@ impl Tokens {
             roles: roles.parse()?,
             domains: domains.map(str::to_owned).collect(),
         });
-        let is_limited = [Role::Read, Role::Policy, Role::Member].iter().all(|role| !client.roles.contains(*role));
+        let is_limited = [Role::Policy, Role::Member].iter().all(|role| !client.roles.contains(*role));
         if !client.domains.is_empty() && !is_limited {
-            return Err("domains do not limit the roles read, policy and member; use another token for them".to_owned());
+            return Err("domains do not limit the roles policy and member; use another token for them".to_owned());
         }
         if client.roles.contains(Role::Count) && client.domains.len() > 1 {
             return Err("the role count is for the keys of one domain; use a token for each domain".to_owned());

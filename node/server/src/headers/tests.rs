@@ -182,3 +182,18 @@ fn durations_are_rounded_up_to_whole_seconds() {
         assert_eq!(whole_seconds(Duration::from_millis(millis)), seconds, "{millis}");
     }
 }
+
+#[test]
+fn soft_limit_is_left_out_and_a_balance_has_a_unit_but_no_times() {
+    let mut policy = policy("p", &[("soft", 10, 60_000), ("credit", 0, 0)]);
+    policy.limits[0].soft = true;
+    (policy.limits[1].algorithm, policy.limits[1].unit) = (Algorithm::Balance, Some("usd-micro".into()));
+    let total = quorate_limits::Total::OfAccount { used: 497, allowance: 500, is_skipped: false };
+    let verdict = verdict(vec![policy], vec![admits(0, 60_000), LimitState { total, ..exceeded(3, None) }]);
+    let expected = pairs([
+        ("ratelimit", r#""test/p/credit";r=3"#),
+        ("ratelimit-policy", r#""test/p/credit";q=500;quorate-unit="usd-micro""#),
+        ("x-ratelimit-decision", "deny"),
+    ]);
+    assert_eq!(headers(&verdict), expected);
+}

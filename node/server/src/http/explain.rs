@@ -4,7 +4,6 @@
 mod conditions;
 mod hints;
 
-use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -18,11 +17,12 @@ use quorate_limits::Consistency::Leased;
 use quorate_limits::leases::{counted, lease_ns};
 use quorate_limits::{AppliedOverride, Descriptor, Level, Limit, Miss, Policy, Request};
 use quorate_node_replica::admission::{Consistency, LimitReport, Verdict};
-use quorate_node_replica::built_in_policies::{masked_ids, shown_value};
+use quorate_node_replica::built_in_policies::shown_value;
 
 use super::answer::{BoundedBody, HandlerResult, bad_request};
 use super::check_json::{bounded, denied_by};
 use super::guard::{Callers, refuse};
+use super::masked_ids::unmask;
 use super::query::{BadEncoding, parameters};
 use super::{CHECK_BODY_BYTES_MAX, DECISION_DEADLINE, Doors, SharedDoors, answer};
 use crate::access::Sender;
@@ -74,28 +74,12 @@ async fn answer(doors: &Doors, sender: &Sender, check: CheckBody) -> HandlerResu
         return Ok(refuse(&denied, Callers::Clients));
     }
     let mut request = bounded(check).map_err(bad_request)?;
-    unmask(doors, &mut request).map_err(bad_request)?;
+    let entries = request.descriptors.iter_mut().flat_map(|descriptor| &mut descriptor.entries);
+    unmask(doors, &request.domain, entries).map_err(bad_request)?;
     Ok(match doors.node.limiter().check(&request, Consistency::Linearizable, DECISION_DEADLINE).await {
         Ok(verdict) => answer::json(StatusCode::OK, &to_answer(&request, &verdict, sender)),
         Err(unavailable) => answer::unavailable(unavailable.reason),
     })
-}
-
-/// Replaces masked ids of the bucket API by the real ones, so that a client can be named as `/v1/usage` shows it.
-fn unmask(doors: &Doors, request: &mut Request) -> Result<(), String> {
-    let Request { domain, descriptors, .. } = request;
-    let buckets = LazyCell::new(|| doors.node.limiter().buckets());
-    let entries = descriptors.iter_mut().flat_map(|descriptor| &mut descriptor.entries);
-    for (key, value) in entries {
-        let Some(range) = masked_ids(domain, key, value) else { continue };
-        let ids = buckets.iter().map(|(_, id)| id).filter(|id| range.contains(id));
-        *value = match ids.collect::<Vec<_>>()[..] {
-            [id] => id.to_string(),
-            [] => return Err(format!("{key}: no bucket has an id like {value:?}; it may have been deleted")),
-            _ => return Err(format!("{key}: several buckets have an id like {value:?}; give the whole id")),
-        };
-    }
-    Ok(())
 }
 
 fn to_answer(request: &Request, verdict: &Verdict, sender: &Sender) -> ExplainAnswer {

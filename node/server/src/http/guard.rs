@@ -27,13 +27,15 @@ pub(super) enum Callers {
     /// They forward the `Authorization` of their own clients, so they send their token in another header. Whatever is
     /// wrong with it must not look like a decision about their client.
     Gateways,
+    /// Readers of what belongs to all domains.
+    ReadersOfAll,
 }
 
 impl Callers {
     /// The header in which they send their token.
     pub fn header(self) -> HeaderName {
         match self {
-            Self::Clients | Self::ClientsOf(_) => AUTHORIZATION,
+            Self::Clients | Self::ClientsOf(_) | Self::ReadersOfAll => AUTHORIZATION,
             Self::Gateways => GATEWAY_TOKEN,
         }
     }
@@ -42,6 +44,7 @@ impl Callers {
     pub fn check(self, sender: Sender) -> Result<Sender, Denied> {
         match self {
             Self::ClientsOf(domain) => sender.check_domain(domain).map(|()| sender),
+            Self::ReadersOfAll => sender.check_all_domains().map(|()| sender),
             Self::Clients | Self::Gateways => Ok(sender),
         }
     }

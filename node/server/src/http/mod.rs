@@ -40,6 +40,7 @@ mod health;
 mod holds;
 mod idempotency_key;
 mod locks;
+mod masked_ids;
 mod not_found;
 mod overrides;
 mod policies;
@@ -170,7 +171,7 @@ impl Doors {
         // Metrics name clients and policies.
         let reads = state_routes().route("/raft/stats", get(stats::stats)).route("/metrics", get(scrapes::metrics));
         let mut routes = open_routes()
-            .merge(guard(access, Role::Read, Callers::Clients, reads))
+            .merge(guard(access, Role::Read, Callers::ReadersOfAll, reads))
             .merge(guard(access, Role::Policy, Callers::Clients, Router::new().route("/bucket", post(bucket::create))))
             .merge(decide(
                 Callers::Clients,
@@ -192,12 +193,7 @@ impl Doors {
         }
         // It names clients, which is nobody else's business on an open port, unless the page is wanted there.
         if self.settings.ui || access.is_required {
-            routes = routes.merge(guard(
-                access,
-                Role::Read,
-                Callers::Clients,
-                usage::routes().merge(accounts::read_routes()),
-            ));
+            routes = routes.merge(use_routes(access));
         }
         // Accounts are money, so an open port does not change them.
         if access.is_required {
@@ -242,14 +238,13 @@ impl Doors {
             .merge(guard(
                 access,
                 Role::Read,
-                Callers::Clients,
+                Callers::ReadersOfAll,
                 state_routes()
-                    .merge(usage::routes())
-                    .merge(accounts::read_routes())
                     .route("/v1/overrides:digests", get(overrides::digests))
                     .route("/v1/buckets", get(bucket::list))
                     .route("/v1/settings", get(settings::get)),
             ))
+            .merge(use_routes(access))
             .merge(guard(access, Role::Policy, Callers::Clients, self.audited(policies)))
             .merge(guard(access, Role::Member, Callers::Clients, self.audited(members)))
             .merge(guard(access, Role::Adjust, Callers::Clients, self.audited(accounts::change_routes())))
@@ -282,6 +277,12 @@ fn state_routes() -> Router<Arc<Doors>> {
         .route("/v1/denied", get(scrapes::denied))
         .route("/v1/cluster", get(cluster::cluster))
         .route("/v1/explain", get(explain::explain_client).post(explain::explain))
+}
+
+/// The routes that report what clients have used. A token with domains reads only accounts and events.
+fn use_routes(access: &Access) -> Router<Arc<Doors>> {
+    let estimates = guard(access, Role::Read, Callers::ReadersOfAll, usage::routes());
+    estimates.merge(guard(access, Role::Read, Callers::Clients, accounts::read_routes()))
 }
 
 fn probe_routes() -> Router<Arc<Doors>> {

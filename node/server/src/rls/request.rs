@@ -107,6 +107,7 @@ pub(super) fn has_too_many_hits(request: &Request) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::rls::messages::envoy::extensions::common::ratelimit::v3::rate_limit_descriptor::Entry;
 
     fn asked(descriptor: RateLimitDescriptor) -> Request {
         read(
@@ -141,6 +142,31 @@ mod tests {
         ] {
             assert_eq!(given, hits);
         }
+    }
+
+    fn marked(entries: &[(&str, &str)], hits: u64) -> RateLimitDescriptor {
+        let entry = |(key, value): &(&str, &str)| Entry { key: (*key).to_owned(), value: (*value).into() };
+        RateLimitDescriptor {
+            entries: entries.iter().map(entry).collect(),
+            hits_addend: Some(hits),
+            ..Default::default()
+        }
+    }
+
+    #[test]
+    fn unit_makes_hits_a_cost_and_only_hits_above_zero_are_a_report() {
+        for (hits, is_report) in [(0, false), (5_000_000_000, true)] {
+            let request = asked(marked(&[(UNIT_KEY, "tokens"), ("team", "a"), (REPORT_KEY, "true")], hits));
+            let costs = [("tokens", hits)].into_iter().collect();
+            assert_eq!(
+                request.descriptors,
+                [Descriptor { hits: Some(0), costs, is_report, ..Descriptor::of([("team", "a")]) }]
+            );
+            assert!(!has_too_many_hits(&request));
+        }
+        let negative = RateLimitDescriptor { is_negative_hits: true, ..marked(&[(UNIT_KEY, "tokens")], 1) };
+        assert!(has_too_many_hits(&asked(negative)));
+        assert!(has_too_many_hits(&asked(marked(&[(UNIT_KEY, "tokens")], Limit::LIMIT_MAX + 1))));
     }
 
     #[test]

@@ -198,6 +198,16 @@ pub fn end_seconds(end_word: u64) -> u64 {
     StoredEnd(end_word).seconds()
 }
 
+/// A counter's third word with another end, by the same calendar.
+pub fn with_end(end_word: u64, end: u64) -> u64 {
+    StoredEnd(end_word).with_seconds(end).0
+}
+
+/// [`Calendar::starts_on`] in a counter's third word.
+pub fn starts_on(end_word: u64) -> u8 {
+    StoredEnd(end_word).starts_on()
+}
+
 /// The period that contains a date, by the calendar and the offset from UTC of a counter's third word.
 pub fn period_like(end_word: u64, calendar: &Calendar, date: Date) -> Bounds {
     StoredEnd(end_word).period_at(date.seconds(), calendar).0

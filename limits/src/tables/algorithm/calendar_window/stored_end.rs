@@ -26,6 +26,14 @@ impl StoredEnd {
         self.0 & END_MASK
     }
 
+    pub fn with_seconds(self, end: u64) -> Self {
+        Self(self.0 & !END_MASK | end.min(END_MASK))
+    }
+
+    pub fn starts_on(self) -> u8 {
+        (self.0 >> DAY_SHIFT & 31).try_into().unwrap_or(1)
+    }
+
     pub fn period(self) -> Option<Period> {
         let periods = [Period::Minute, Period::Hour, Period::Day, Period::Week, Period::Month, Period::Year];
         periods.into_iter().find(|period| *period as u64 + 1 == self.0 >> PERIOD_SHIFT & 7)
@@ -48,12 +56,11 @@ impl StoredEnd {
     /// The period that contains a date, and its end, by the same calendar and the same offset from UTC as this end.
     pub fn period_at(self, seconds: u64, present: &Calendar) -> (Bounds, Self) {
         let known = if self.period().is_some() { self } else { Self::new(self.seconds(), present) };
-        let starts_on = (known.0 >> DAY_SHIFT & 31).try_into().unwrap_or(1);
-        let bounds = present.period.bounds_in_step_with(self.seconds(), starts_on, seconds);
+        let bounds = present.period.bounds_in_step_with(self.seconds(), known.starts_on(), seconds);
         let is_exact = present.period == Period::Minute
             || known.0 >> ZONE_SHIFT & ZONE_MASK == zone_hash("UTC")
             || bounds.end == self.seconds();
-        (bounds, Self(known.0 & !END_MASK | bounds.end.min(END_MASK) | if is_exact { 0 } else { ESTIMATED }))
+        (bounds, Self(known.with_seconds(bounds.end).0 | if is_exact { 0 } else { ESTIMATED }))
     }
 }
 

@@ -7,7 +7,7 @@ use axum::extract::{RawQuery, State};
 use axum::http::{Response, StatusCode};
 use axum::response::IntoResponse as _;
 use quorate_api::accounts::{EventAnswer, EventList, MissedEvents, PAGE_MAX};
-use quorate_limits::EventCursor;
+use quorate_limits::{Event, EventCursor};
 
 use super::Refusal;
 use super::query::{count, distinct};
@@ -15,6 +15,7 @@ use crate::access::Sender;
 use crate::half_close::Connection;
 use crate::http::answer::{self, PathParts};
 use crate::http::locks::{WAIT_MAX, span};
+use crate::http::masked_ids::mask;
 use crate::http::{DECISION_DEADLINE, Doors, SharedDoors};
 
 struct EventQuery {
@@ -81,6 +82,7 @@ async fn first_events(
             if events.len() == query.limit {
                 break;
             }
+            let event = Event { period: mask(&event.domain, event.period), ..event };
             events.extend(sender.check_domain(&event.domain).is_ok().then(|| EventAnswer::new(namespace, &event)));
             next = behind;
         }

@@ -12,6 +12,7 @@ use axum::response::IntoResponse as _;
 use futures::stream;
 use quorate_api::accounts::{PAGE_MAX, PeriodList};
 use quorate_limits::{AccountPeriod, PolicyName};
+use quorate_node_replica::built_in_policies::BUCKET_DOMAIN;
 
 use super::csv::Table;
 use super::query::{ListQuery, cursor};
@@ -20,6 +21,7 @@ use super::{Refusal, check_keys, current};
 use crate::access::Sender;
 use crate::http::SharedDoors;
 use crate::http::answer::{self, PathParts};
+use crate::http::masked_ids::unmask;
 
 /// A page ends early when the names of its clients have this size.
 const PAGE_NAMES_BYTES: usize = 512 << 10;
@@ -32,8 +34,13 @@ pub(super) async fn list(
     PathParts((namespace, name)): PathParts<(String, String)>,
     RawQuery(query): RawQuery,
 ) -> Result<Response<Body>, Refusal> {
-    let ListQuery { filter, top, after, limit, is_csv } = ListQuery::parse(query.as_deref())?;
-    let page = current(&doors, &sender, &PolicyName { namespace, name }, &filter.client).await?;
+    let ListQuery { mut filter, top, after, limit, is_csv } = ListQuery::parse(query.as_deref())?;
+    let policy = PolicyName { namespace, name };
+    let mut page = current(&doors, &sender, &policy, &filter.client).await?;
+    if page.policy().domain == BUCKET_DOMAIN {
+        unmask(&doors, BUCKET_DOMAIN, &mut filter.client)?;
+        page = current(&doors, &sender, &policy, &filter.client).await?;
+    }
     check_keys(&page, &filter.client)?;
     let names = page.names();
     if let Some(name) = filter.name.as_ref().filter(|name| !names.contains(name)) {

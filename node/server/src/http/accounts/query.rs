@@ -5,6 +5,7 @@ use quorate_api::http::ENTRIES_MAX;
 use quorate_limits::long_value::COUNTED_BYTES_MAX;
 use quorate_limits::{AccountPeriod, AccountPosition, Date, PeriodSpan};
 
+use crate::http::masked_ids::mask;
 use crate::http::query::{BadEncoding, parameters};
 
 /// Which periods are wanted.
@@ -20,11 +21,14 @@ pub(super) struct Filter {
 }
 
 impl Filter {
-    pub fn admits(&self, period: &AccountPeriod) -> bool {
+    /// A wanted period of a policy in this domain, as readers may see it.
+    pub fn select(&self, domain: &str, period: AccountPeriod) -> Option<AccountPeriod> {
+        let is_named = self.client.iter().all(|entry| period.client.contains(entry))
+            && self.name.as_deref().is_none_or(|name| name == &*period.name);
+        // After the mask, or a search would reveal an id digit by digit.
+        let period = is_named.then(|| mask(domain, period))?;
         let is_found = |text: &String| period.client.iter().any(|(_, value)| value.to_lowercase().contains(text));
-        self.client.iter().all(|entry| period.client.contains(entry))
-            && self.name.as_deref().is_none_or(|name| name == &*period.name)
-            && self.search.as_ref().is_none_or(is_found)
+        self.search.as_ref().is_none_or(is_found).then_some(period)
     }
 }
 

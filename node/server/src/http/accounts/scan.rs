@@ -48,9 +48,11 @@ impl Scan {
     /// Passes the next periods to `take`, until that breaks or none is left. The period at which it breaks comes again.
     pub async fn run(&mut self, mut take: impl FnMut(AccountPeriod) -> ControlFlow<()>) -> Result<(), Refusal> {
         while let Some(from) = self.next {
-            let is_wanted = |(at, period): &(AccountPosition, AccountPeriod)| *at >= from && self.filter.admits(period);
+            let wanted = |page: &AccountPage, (at, period): (AccountPosition, AccountPeriod)| {
+                self.filter.select(&page.policy().domain, period).filter(|_| at >= from).map(|period| (at, period))
+            };
             if let Some(page) = &self.of_client {
-                let mut periods: Vec<_> = page.periods(self.filter.span).filter(is_wanted).collect();
+                let mut periods: Vec<_> = page.periods(self.filter.span).filter_map(|it| wanted(page, it)).collect();
                 periods.sort_by_key(|(at, _)| *at);
                 self.next = periods.into_iter().find_map(|(at, period)| take(period).is_break().then_some(at));
                 return Ok(());
@@ -61,8 +63,10 @@ impl Scan {
                 visible(self.doors.node.limiter().accounts(&self.policy, from).await?, &self.policy, &self.sender)?;
             let mut slice = TimeSlice::<Tokio>::begin();
             for listed in page.periods(self.filter.span) {
-                if is_wanted(&listed) && take(listed.1).is_break() {
-                    self.next = Some(listed.0);
+                if let Some((at, period)) = wanted(&page, listed)
+                    && take(period).is_break()
+                {
+                    self.next = Some(at);
                     return Ok(());
                 }
                 slice.yield_if_over().await;

@@ -19,13 +19,17 @@ fn answer_lists_every_limit_that_can_deny() {
         "limits": [{ "policy": "test/p", "name": "minute", "limit": 100, "remaining": 99, "resetSeconds": 60 }],
         "revision": 1,
     });
-    assert_eq!(serde_json::to_value(to_answer(&verdict)).unwrap(), expected);
+    assert_eq!(serde_json::to_value(to_answer(&Request::of_client("a"), &verdict)).unwrap(), expected);
 }
 
 #[test]
 fn denial_names_the_limit_that_denies_longest() {
     let limits: &[_] = &[("a", 10, 60_000), ("b", 10, 60_000), ("c", 10, 60_000)];
-    let denied_by = |states| to_answer(&verdict(vec![policy("p", limits)], states)).denied_by.map(|limit| limit.name);
+    let denied_by = |states| {
+        to_answer(&Request::of_client("a"), &verdict(vec![policy("p", limits)], states))
+            .denied_by
+            .map(|limit| limit.name)
+    };
     assert_eq!(denied_by(vec![exceeded(0, Some(1)), exceeded(0, Some(9)), admits(1, 99)]).as_deref(), Some("b"));
     assert_eq!(denied_by(vec![exceeded(9, None), exceeded(0, Some(9)), admits(1, 99)]).as_deref(), Some("a"));
     assert_eq!(denied_by(vec![admits(1, 1), admits(1, 1), admits(1, 1)]), None);

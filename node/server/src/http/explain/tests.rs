@@ -24,7 +24,12 @@ async fn put(alone: &SingleNode, name: &str, spec: Value) {
 
 #[test]
 fn summary_names_the_limit_that_decides() {
-    let of = |states| summary(&verdict(vec![policy("p", &[("a", 10, 60_000), ("b", 20, 60_000)])], states), 30);
+    let of = |states| {
+        summary(
+            &verdict(vec![policy("p", &[("a", 10, 60_000), ("b", 20, 60_000)])], states),
+            &Request { hits: 30, ..Request::of_client("a") },
+        )
+    };
     assert_eq!(of(vec![admits(4, 1), admits(3, 1)]), "Admitted: the limit b of test/p then has 3 of 20 left.");
     assert_eq!(
         of(vec![exceeded(0, Some(1500)), exceeded(1, Some(900))]),
@@ -36,7 +41,7 @@ fn summary_names_the_limit_that_decides() {
     );
     assert_eq!([119, 120, 7199, 7200, 259_201].map(rough), ["119 s", "2 min", "120 min", "2 h", "4 days"]);
     let watched = verdict(vec![shadow("s", &[("a", 1, 1000)])], vec![exceeded(0, Some(1))]);
-    assert_eq!(summary(&watched, 1), "Admitted: no enforced policy applies.");
+    assert_eq!(summary(&watched, &Request::of_client("a")), "Admitted: no enforced policy applies.");
 }
 
 #[test]

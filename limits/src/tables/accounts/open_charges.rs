@@ -1,9 +1,17 @@
 //! What reservations have of the periods of accounts. A period is not final while it has any, even of the amount 0.
 
 use imbl::OrdMap;
+use serde::{Deserialize, Serialize};
 
 use crate::log::command::CounterId;
-use crate::tables::accounts::PeriodId;
+
+/// Identifies a period among all that the counter of its account ever had.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct PeriodId {
+    /// See [`AccountRegister::opened`](super::AccountRegister::opened).
+    pub account: u64,
+    pub number: u32,
+}
 
 /// The number of charges and their sum. Clones share all entries that neither of them changes.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -11,7 +19,7 @@ pub(crate) struct OpenCharges(OrdMap<(CounterId, PeriodId), (u64, u128)>);
 
 impl OpenCharges {
     /// Adds a charge, or removes it.
-    pub(super) fn index(&mut self, key: (CounterId, PeriodId), amount: u64, is_added: bool) {
+    pub fn index(&mut self, key: (CounterId, PeriodId), amount: u64, is_added: bool) {
         let (count, sum) = self.0.get(&key).copied().unwrap_or_default();
         if is_added {
             self.0.insert(key, (count + 1, sum + u128::from(amount)));

@@ -1,17 +1,20 @@
 //! An override that is an object of its own, in validated form. It stores only what it changes, so it exists independently
 //! of its policy. Everything here needs [`CLIENT_QUOTAS`].
 
+mod stored;
+
 use std::hash::Hasher;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use siphasher::sip::SipHasher13;
 
+pub(crate) use self::stored::expiry;
+use self::stored::{StoredLimitValues, StoredQuotaOverride};
 use crate::base::codec;
 use crate::base::date::Date;
 use crate::base::level::{ACCOUNTS, CLIENT_QUOTAS};
 use crate::policy::conditions::KeyMatch;
-use crate::policy::stored::{StoredLimitValues, StoredQuotaOverride};
 use crate::policy::{Algorithm, Consistency, Limit, Policy, PolicyName};
 
 /// The number of a [`QuotaOverride`] in the replicated state. It stays while the policy and the conditions do, and is never

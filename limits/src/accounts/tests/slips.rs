@@ -1,0 +1,77 @@
+//! Accounts across changes of their policy, and restores.
+
+use super::*;
+
+#[test]
+fn turning_accounts_on_keeps_the_count_and_settles_earlier_reservations() {
+    let mut world = world(plain(vec![monthly()]));
+    assert!(world.admits(&tokens("a", 300)));
+    world.hold(1, &tokens("a", 400));
+    world.put(billed(vec![monthly()]));
+    assert_eq!((world.open("a"), world.remaining("a")), (vec![], 300));
+    assert!(world.admits(&tokens("a", 1)));
+    assert_eq!((world.settle_tokens(1, 100).refunded, world.open("a")), (300, vec![(401, 0)]));
+}
+
+#[test]
+fn what_comes_back_within_35_days_continues() {
+    let whole = || billed(vec![monthly(), credit()]);
+    let slips = [
+        None,
+        Some(billed(vec![monthly()])),
+        Some(plain(vec![monthly()])),
+        Some(Policy { count_by: vec!["typo".to_owned()], ..whole() }),
+        Some(billed(vec![monthly(), Limit { unit: Some("typo".into()), ..credit() }])),
+    ];
+    for (slip, days) in slips.iter().flat_map(|slip| [(slip, 34), (slip, 36)]) {
+        let mut world = world(whole());
+        world.grant("pay-1", ("a", "credit"), 500);
+        assert!(world.admits(&tokens("a", 200)));
+        match slip {
+            None => _ = world.change(PolicyChange::Delete(Owner::Api, vec![policy_name("p")])),
+            Some(policy) => world.put(policy.clone()),
+        }
+        assert_eq!(world.advance(SECOND).open("a"), [(200, 0); 2], "it can be listed meanwhile: {slip:?}");
+        world.advance(days * DAY).put(whole());
+        let balance = world.decision(&client("a", 0)).limits[1].remaining;
+        assert_eq!(balance, if days < 35 { 300 } else { 0 }, "{slip:?}");
+        assert!(days > 35 || world.ended("a") == ["03-01T00 04-01T00 200/0 final"], "{slip:?}");
+    }
+}
+
+#[test]
+fn window_goes_on_counting_when_its_account_ends() {
+    let mut world = world(billed(vec![monthly()]));
+    assert!(world.admits(&tokens("a", 900)));
+    world.put(Policy {
+        options: PolicyOptions { keep_use_ns: Some(0), ..PolicyOptions::default() },
+        ..plain(vec![monthly()])
+    });
+    assert!(world.advance(SECOND).machine.account(&policy_name("p"), &named("a")).is_none());
+    assert_eq!([101, 100].map(|cost| world.admits(&tokens("a", cost))), [false, true]);
+    assert_eq!(world.machine.counters(), 1, "the name has gone");
+}
+
+#[test]
+fn reservation_is_settled_in_its_period_while_the_policy_is_deleted() {
+    let mut world = world(billed(vec![monthly()]));
+    world.hold(1, &tokens("a", 400));
+    world.change(PolicyChange::Delete(Owner::Api, vec![policy_name("p")]));
+    assert_eq!((world.settle_tokens(1, 130).refunded, world.open("a")), (270, vec![(130, 0)]));
+}
+
+#[test]
+fn restore_keeps_accounts_and_events_and_makes_cursors_stale() {
+    let mut world = world(billed(vec![monthly(), credit()]));
+    world.grant("pay-1", ("a", "credit"), 5000);
+    assert!(world.admits(&tokens("a", 800)));
+    world.hold(1, &tokens("a", 100));
+    let events =
+        |machine: &StateMachine, after| machine.events("test", after).map(|page| page.events().collect::<Vec<_>>());
+    let (event, cursor) = events(&world.machine, None).unwrap().remove(0);
+    let restore = Restore { backup: 1, age_ns: 0, wall_clock_us: 1, pause_ns: None, voters: 1 };
+    world.machine = StateMachine::decode(&world.bytes()).unwrap().restore(&restore).unwrap();
+    assert_eq!(world.open("a"), [(800, 100); 2]);
+    let oldest = events(&world.machine, Some(cursor)).unwrap_err();
+    assert_eq!(events(&world.machine, Some(oldest)).unwrap()[0].0, event);
+}
