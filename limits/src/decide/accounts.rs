@@ -150,7 +150,7 @@ impl<'a> DecisionContext<'a> {
         let row = self.table.row(charge.policy).filter(|row| !row.books.is_empty())?;
         let (OpenAccount { account, .. }, is_given) = self.charged_account(row, charge, limit, id)?;
         let written = writes.and_then(|writes| Account::decode(id, writes.charged(id)?));
-        let tally = Tally { limit: account.newest().limit, ..*written.as_ref().unwrap_or(&account).newest() };
+        let tally = Tally { total: written.as_ref().unwrap_or(&account).newest().total, ..*account.newest() };
         Some(state_of(&tally, is_given || (charge.hits < 0 && limit.unit.is_none()), self.account_clock()))
     }
 }

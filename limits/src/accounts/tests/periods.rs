@@ -115,3 +115,14 @@ fn date_that_was_a_year_ahead_loses_nothing_and_locks_nobody_out() {
     assert!(world.advance_to("2027-05-01T00:00:00Z").admits(&tokens("a", 1)));
     assert_eq!(world.ended("a"), ["03-01T00 04-01T00 10/0 final", "04-01T00 05-01T00 1000/0 final"]);
 }
+
+#[test]
+fn date_that_goes_back_and_returns_changes_nothing() {
+    let mut world = world(billed(vec![monthly()]));
+    assert!(world.admits(&tokens("idle", 10)) && world.admits(&tokens("busy", 10)));
+    world.set_date("2026-06-10T00:00:00Z");
+    assert!(world.pass(DAY).admits(&tokens("busy", 5)));
+    world.set_date("2027-03-31T12:00:00Z");
+    let seen = ["idle", "busy"].map(|id| (describe(&world.periods(id, PeriodSpan::Open)[0]), world.ended(id).len()));
+    assert_eq!(seen, [("03-01T00 04-01T00 10/0".to_owned(), 0), ("03-01T00 04-01T00 15/0".to_owned(), 0)]);
+}

@@ -56,6 +56,8 @@ pub(crate) struct Account {
     end_word: u64,
     /// The encoded [`History`] begins at this offset.
     history: (Arc<[u8]>, usize),
+    /// The stored head and third word, if [a step back of the date](Self::follow_leaps) has moved the newest period.
+    unmoved: Option<Box<(Head, u64)>>,
 }
 
 impl Account {
@@ -79,7 +81,7 @@ impl Account {
             adjustments: None,
         };
         let history = codec::encode(&History { client: client.clone(), older: Vec::new() });
-        Self { id, head, opened: clock.now.0, end_word: 0, history: (history.into(), 0) }
+        Self { id, head, opened: clock.now.0, end_word: 0, history: (history.into(), 0), unmoved: None }
     }
 
     /// Gives a new account its first period, and the hits of the `counter` that it replaces.
@@ -100,7 +102,14 @@ impl Account {
     pub fn decode(id: CounterId, value: &CounterValue) -> Option<Self> {
         let CounterLayout::Account(bytes) = &value.layout else { return None };
         let ((head, history), [opened, _, end_word]) = (postcard::take_from_bytes(bytes).ok()?, value.words.0);
-        Some(Self { id, head, opened, end_word, history: (Arc::clone(bytes), bytes.len() - history.len()) })
+        Some(Self {
+            id,
+            head,
+            opened,
+            end_word,
+            history: (Arc::clone(bytes), bytes.len() - history.len()),
+            unmoved: None,
+        })
     }
 
     /// The account in a counter, with its book. `None` also if the book has ended, or the account has been idle for too long.
@@ -119,7 +128,8 @@ impl Account {
     }
 
     /// Moves an open period back that a wrong date has put more than two periods ahead, because it would last until the date is
-    /// there again. This happens at each read, because a client that is denied writes nothing.
+    /// there again. This happens at each read, because a client that is denied writes nothing. It is stored only with
+    /// the next period, because the date may return before.
     fn follow_leaps(&mut self, calendar: &Calendar, clock: AccountClock<'_>) {
         let first = self.head.set_backs;
         for leap in clock.peaks.leaps.iter().filter(|leap| leap.count >= first) {
@@ -135,8 +145,12 @@ impl Account {
             let then = calendar_window::period_like(self.end_word, calendar, Date::from_seconds(leap.to));
             let starts_on = calendar_window::starts_on(self.end_word);
             let (Bounds { start, end }, _) = placing::following(previous_end(), then, (calendar.period, starts_on));
+            if leap.undone_at.is_some_and(|latest| latest < end) {
+                continue;
+            }
+            self.unmoved.get_or_insert_with(|| Box::new((self.head.clone(), self.end_word)));
             let head = &mut self.head;
-            (head.newest, head.is_end_estimated) = (Tally { start, end, ..newest }, true);
+            (head.newest, head.is_end_estimated) = (Tally { start, end, ..newest }, false);
             (head.set_backs, head.ends_at) =
                 (leap.count + 1, leap.at.after(Date::from_seconds(end.saturating_sub(leap.to)).0));
             self.end_word = calendar_window::with_end(self.end_word, end);
@@ -149,6 +163,10 @@ impl Account {
     }
 
     pub fn store(mut self, book: &Book) -> CounterValue {
+        if let Some((stored, end_word)) = self.unmoved.take().map(|it| *it) {
+            let newest = Tally { start: stored.newest.start, end: stored.newest.end, ..self.head.newest };
+            (self.head, self.end_word) = (Head { newest, adjustments: self.head.adjustments, ..stored }, end_word);
+        }
         let history = &self.history.0[self.history.1..];
         let periods = if book.calendar.is_some() { usize::from(book.keep_periods) } else { 0 };
         let bytes = HEAD_BYTES + history.len().max(self.head.client_bytes + periods * PERIOD_BYTES);
@@ -257,7 +275,7 @@ impl Account {
             let older = self.ended(book, clock).into_iter().map(|tally| Tally { is_late: false, ..tally }).collect();
             self.set_history(&History { older, ..self.history() });
             self.head.newest = Tally { number: newest.number.wrapping_add(1), limit: newest.limit, ..Tally::default() };
-            self.opened = clock.now.0;
+            (self.opened, self.unmoved) = (clock.now.0, None);
             self.place(following(Some(newest.end)), calendar, clock);
         } else if self.head.is_end_estimated && is_exact && period.ends_alike(newest.end, present.end) {
             self.place((Bounds { start: newest.start, end: present.end }, false), calendar, clock);

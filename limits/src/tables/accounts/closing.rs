@@ -24,6 +24,8 @@ pub(super) struct Leap {
     /// The latest date that it has taken back.
     pub from: u64,
     pub to: u64,
+    /// If the date has jumped forward again: the latest date in between.
+    pub undone_at: Option<u64>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -41,14 +43,38 @@ impl DatePeaks {
         !self.leaps.is_empty()
     }
 
+    fn latest_since(&self, count: u32, today: Date) -> u64 {
+        let peak = self.peaks.iter().find(|(before, _)| *before >= count);
+        peak.map_or(0, |(_, peak)| *peak).max(today.seconds())
+    }
+
+    /// Notes a change of the date.
     pub fn note(&mut self, before: Date, after: Date, at: ClusterTime) {
         if after.seconds() >= before.seconds() {
+            let is_undone = |leap: &Leap| {
+                leap.undone_at.is_none()
+                    && (before.seconds() + LEAP_SECONDS / 2..after.seconds() + LEAP_SECONDS).contains(&leap.from)
+            };
+            if self.leaps.iter().any(is_undone) {
+                let undone_at = |leap: &Leap| is_undone(leap).then(|| self.latest_since(leap.count + 1, before));
+                self.leaps = self
+                    .leaps
+                    .iter()
+                    .map(|leap| Leap { undone_at: leap.undone_at.or(undone_at(leap)), ..*leap })
+                    .collect();
+            }
             return;
         }
         if after.seconds() + LEAP_SECONDS <= before.seconds() {
             // Short steps just before it belong to it.
             let near = self.peaks.iter().map(|(_, peak)| *peak).filter(|peak| *peak < before.seconds() + LEAP_SECONDS);
-            let leap = Leap { count: self.count, at, from: near.fold(before.seconds(), u64::max), to: after.seconds() };
+            let leap = Leap {
+                count: self.count,
+                at,
+                from: near.fold(before.seconds(), u64::max),
+                to: after.seconds(),
+                undone_at: None,
+            };
             let kept = self.leaps.iter().skip((self.leaps.len() + 1).saturating_sub(LEAPS_MAX));
             self.leaps = kept.copied().chain([leap]).collect();
         }
@@ -75,8 +101,7 @@ pub(crate) struct AccountClock<'a> {
 impl AccountClock<'_> {
     /// The latest date in seconds since [`DatePeaks::count`] had this value.
     pub fn latest_since(&self, count: u32) -> u64 {
-        let peak = self.peaks.peaks.iter().find(|(before, _)| *before >= count);
-        peak.map_or(0, |(_, peak)| *peak).max(self.today.seconds())
+        self.peaks.latest_since(count, self.today)
     }
 
     /// The cluster time at which the date reaches this second, or now if it has.
