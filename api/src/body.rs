@@ -110,12 +110,14 @@ impl<'de> Visitor<'de> for &mut RewrittenJson {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut fields: A) -> Result<(), A::Error> {
+        // JavaScript writes a number that it could not compute as `null`. Such a cost must be refused, not left out.
+        let keeps_null = self.json.ends_with(br#""costs":"#);
         self.json.push(b'{');
         let mut start = self.json.len();
         while fields.next_key_seed(&mut *self)?.is_some() {
             self.json.push(b':');
             fields.next_value_seed(&mut *self)?;
-            if self.json.ends_with(b":null") {
+            if self.json.ends_with(b":null") && !keeps_null {
                 self.json.truncate(start);
                 self.differs = true;
             } else {

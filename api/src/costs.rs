@@ -103,6 +103,7 @@ mod tests {
         for (costs, expected) in [
             (r#"{"t": 1000000000000001}"#, "costs.t: 1000000000000001 is no cost; give a whole number from 0 to"),
             (r#"{"t": 1.5}"#, "in a smaller unit"),
+            (r#"{"t": null}"#, "costs.t"),
             (r#"{"t": -1}"#, "-1 is no cost"),
             (r#"{"t": 1, "t": 2}"#, "twice"),
             (r#"{"": 1}"#, "give 1 to 63"),

@@ -8,6 +8,7 @@ use crate::log::accounts::{
 };
 use crate::log::command::CounterId;
 use crate::log::outcome::Outcome;
+use crate::policy::quota_override::Overridden;
 use crate::policy::{Algorithm, PolicyId, PolicyName};
 use crate::state::ReplicatedState;
 use crate::tables::accounts::{Account, AccountClock, StoredAdjustment};
@@ -47,7 +48,8 @@ fn adjust_once(state: &mut ReplicatedState, adjust: &Adjust) -> Option<AccountOu
             continue;
         };
         if limit.name == adjust.limit {
-            if has_new_period {
+            // Without an override, the sender may only have left out the key that chooses it.
+            if has_new_period || (limit.calendar.is_some() && adjust.charge.resolved.overridden != Overridden::None) {
                 account.newest_mut().limit = limit.limit;
             }
             let (id, by, name) = (adjust.id.clone(), adjust.by.clone(), book.name.clone());

@@ -295,3 +295,22 @@ fn balance_waits_for_the_first_date_but_not_for_a_new_leader() {
     world.machine.begin_term();
     assert!(world.admits(&tokens("a", 1)));
 }
+
+#[test]
+fn adjustment_takes_the_limit_of_an_override_and_otherwise_keeps_that_of_the_last_charge() {
+    let mut world = world(billed(vec![Limit { name: "minute".to_owned(), ..monthly() }]));
+    assert!(world.admits(&tokens("a", 1)));
+    let mut limit_after = |id, change: fn(&mut World)| {
+        change(&mut world);
+        world.grant(id, ("a", "minute"), 0);
+        world.periods("a", PeriodSpan::Open)[0].limit
+    };
+    assert_eq!(
+        limit_after("1", |world| world.put(billed(vec![of_tokens(calendar("minute", 7, Period::Month))]))),
+        1000
+    );
+    assert_eq!(
+        limit_after("2", |world| world.put_overrides(vec![crate::testing::quota_override("a", "p", 5000)])),
+        5000
+    );
+}

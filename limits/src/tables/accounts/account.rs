@@ -134,7 +134,7 @@ impl Account {
         let first = self.head.set_backs;
         for leap in clock.peaks.leaps.iter().filter(|leap| leap.count >= first) {
             let newest = self.head.newest;
-            if leap.from >= newest.end {
+            if leap.latest_since(self.head.set_backs) >= newest.end {
                 return;
             }
             let is_ahead = newest.start > leap.to + 2 * calendar.period.longest_seconds();

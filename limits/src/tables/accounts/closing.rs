@@ -15,25 +15,40 @@ const PEAKS_MAX: usize = 32;
 const LEAP_SECONDS: u64 = 120;
 const LEAPS_MAX: usize = 32;
 
+/// For some steps back, [`DatePeaks::count`] and the date in seconds before them. The dates descend.
+type Peaks = Arc<[(u32, u64)]>;
+
+/// The latest date since [`DatePeaks::count`] had this value.
+fn latest_since(peaks: &Peaks, count: u32, today: u64) -> u64 {
+    peaks.iter().find(|(before, _)| *before >= count).map_or(today, |(_, peak)| today.max(*peak))
+}
+
 /// A long step back of the date. The dates are in seconds.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Leap {
     /// [`DatePeaks::count`] before it.
     pub count: u32,
     pub at: ClusterTime,
-    /// The latest date that it has taken back.
-    pub from: u64,
+    /// [`DatePeaks::peaks`] before it.
+    peaks: Peaks,
+    from: u64,
     pub to: u64,
     /// If the date has jumped forward again: the latest date in between.
     pub undone_at: Option<u64>,
+}
+
+impl Leap {
+    /// The latest date before it, since [`DatePeaks::count`] had this value.
+    pub fn latest_since(&self, count: u32) -> u64 {
+        latest_since(&self.peaks, count, self.from)
+    }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct DatePeaks {
     /// How often the date was set back.
     pub count: u32,
-    /// For some of these steps the `count` before it, and the date before it in seconds. The dates descend.
-    peaks: Arc<[(u32, u64)]>,
+    peaks: Peaks,
     /// The latest ones, the oldest first.
     pub(super) leaps: Arc<[Leap]>,
 }
@@ -41,11 +56,6 @@ pub(crate) struct DatePeaks {
 impl DatePeaks {
     pub fn has_leaps(&self) -> bool {
         !self.leaps.is_empty()
-    }
-
-    fn latest_since(&self, count: u32, today: Date) -> u64 {
-        let peak = self.peaks.iter().find(|(before, _)| *before >= count);
-        peak.map_or(0, |(_, peak)| *peak).max(today.seconds())
     }
 
     /// Notes a change of the date.
@@ -56,27 +66,21 @@ impl DatePeaks {
                     && (before.seconds() + LEAP_SECONDS / 2..after.seconds() + LEAP_SECONDS).contains(&leap.from)
             };
             if self.leaps.iter().any(is_undone) {
-                let undone_at = |leap: &Leap| is_undone(leap).then(|| self.latest_since(leap.count + 1, before));
+                let undone_at =
+                    |leap: &Leap| is_undone(leap).then(|| latest_since(&self.peaks, leap.count + 1, before.seconds()));
                 self.leaps = self
                     .leaps
                     .iter()
-                    .map(|leap| Leap { undone_at: leap.undone_at.or(undone_at(leap)), ..*leap })
+                    .map(|leap| Leap { undone_at: leap.undone_at.or(undone_at(leap)), ..leap.clone() })
                     .collect();
             }
             return;
         }
         if after.seconds() + LEAP_SECONDS <= before.seconds() {
-            // Short steps just before it belong to it.
-            let near = self.peaks.iter().map(|(_, peak)| *peak).filter(|peak| *peak < before.seconds() + LEAP_SECONDS);
-            let leap = Leap {
-                count: self.count,
-                at,
-                from: near.fold(before.seconds(), u64::max),
-                to: after.seconds(),
-                undone_at: None,
-            };
+            let (from, to, peaks) = (before.seconds(), after.seconds(), Arc::clone(&self.peaks));
+            let leap = Leap { count: self.count, at, peaks, from, to, undone_at: None };
             let kept = self.leaps.iter().skip((self.leaps.len() + 1).saturating_sub(LEAPS_MAX));
-            self.leaps = kept.copied().chain([leap]).collect();
+            self.leaps = kept.cloned().chain([leap]).collect();
         }
         let higher = self.peaks.iter().copied().filter(|(_, peak)| *peak > before.seconds());
         let mut peaks: Vec<_> = higher.chain([(self.count, before.seconds())]).collect();
@@ -101,7 +105,7 @@ pub(crate) struct AccountClock<'a> {
 impl AccountClock<'_> {
     /// The latest date in seconds since [`DatePeaks::count`] had this value.
     pub fn latest_since(&self, count: u32) -> u64 {
-        self.peaks.latest_since(count, self.today)
+        latest_since(&self.peaks.peaks, count, self.today.seconds())
     }
 
     /// The cluster time at which the date reaches this second, or now if it has.
