@@ -283,7 +283,7 @@ impl Decision {
             is_soft: limit.soft,
             is_skipped: limit.skipped,
         });
-        Ok(Self {
+        let decision = Self {
             admitted: body.admitted,
             granted: body.granted.unwrap_or(requested),
             limits: limits.collect(),
@@ -292,7 +292,13 @@ impl Decision {
             is_unavailable: body.unavailable,
             headers,
             unused_costs: body.unused_costs,
-        })
+        };
+        crate::mistakes::warn_of_unused_costs(&decision.unused_costs);
+        // One hit is the default, and stands for the request itself.
+        if check.hits > 1 {
+            crate::mistakes::warn_of_unused_hits(&decision);
+        }
+        Ok(decision)
     }
 
     /// The fewest hits that are left under any limit that is not soft and has no unit. `None` if no such limit applies,

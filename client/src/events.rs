@@ -19,7 +19,7 @@ const WAIT_MAX: Duration = Duration::from_mins(1);
 #[must_use = "it is read by `next`"]
 pub struct Events {
     client: Client,
-    path: String,
+    namespace: String,
     /// Empty for the oldest event.
     cursor: String,
     wait: Duration,
@@ -92,7 +92,7 @@ impl CloudEvent {
 
 impl Events {
     pub(crate) fn new(client: Client, namespace: &str) -> Self {
-        Self { client, path: format!("/v1/events/{}", encoded(namespace)), cursor: String::new(), wait: WAIT }
+        Self { client, namespace: namespace.to_owned(), cursor: String::new(), wait: WAIT }
     }
 
     /// Continues after the [cursor](EventBatch::cursor) of a batch. An empty one begins with the oldest event.
@@ -113,8 +113,14 @@ impl Events {
     ///
     /// # Errors
     /// [`Error::MissedEvents`] until you continue [after](Self::after) its cursor, [`Error::Refused`] and
-    /// [`Error::Unavailable`].
+    /// [`Error::Unavailable`]. [`Error::Invalid`] if the namespace is empty, or names a policy.
     pub async fn next(&mut self) -> Result<EventBatch, Error> {
+        if self.namespace.is_empty() || self.namespace.contains('/') {
+            return Err(Error::Invalid(format!(
+                "{:?} is not a valid namespace; give only a namespace, whose events are those of all its policies",
+                self.namespace
+            )));
+        }
         let answer = match self.read(self.wait).await {
             // If a node fails during the wait, the deadline passes while the next one waits. That is no outage.
             Err(Error::Unavailable { may_have_happened: true, .. }) if !self.wait.is_zero() => {
@@ -131,7 +137,8 @@ impl Events {
     }
 
     async fn read(&self, wait: Duration) -> Result<Answer, Error> {
-        let path = format!("{}?after={}&wait={}", self.path, encoded(&self.cursor), duration(wait));
+        let (namespace, cursor) = (encoded(&self.namespace), encoded(&self.cursor));
+        let path = format!("/v1/events/{namespace}?after={cursor}&wait={}", duration(wait));
         self.client.call(&Call::new(Method::GET, path).repeatable(true).waits(wait)).await
     }
 }

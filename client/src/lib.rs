@@ -40,6 +40,7 @@ mod events;
 mod key;
 mod layer;
 mod lock;
+mod mistakes;
 mod nodes;
 mod notice;
 mod origin;

@@ -38,10 +38,9 @@ pub struct Period {
 }
 
 impl Period {
-    /// `limit + granted - used - reserved`. It is negative if the client is overdrawn.
-    pub fn remaining(&self) -> i64 {
-        let allowed = self.granted.saturating_add_unsigned(self.limit);
-        allowed.saturating_sub_unsigned(self.used).saturating_sub_unsigned(self.reserved)
+    /// `limit + granted - used - reserved`. It is 0 if the client is overdrawn; `overage` says by how much.
+    pub fn remaining(&self) -> u64 {
+        self.limit.saturating_add_signed(self.granted).saturating_sub(self.used).saturating_sub(self.reserved)
     }
 }
 

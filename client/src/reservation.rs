@@ -15,7 +15,7 @@ use crate::check::duration;
 use crate::clock::Deadline;
 use crate::connection::Answer;
 use crate::settlement::Usage;
-use crate::{Check, Client, Decision, Error, OnUnavailable, Settlement, SettlementByUnit};
+use crate::{Check, Client, Decision, Error, OnUnavailable, Settlement, SettlementByUnit, mistakes};
 
 const TTL: Duration = Duration::from_mins(1);
 /// How long after its end a reservation can be settled.
@@ -158,7 +158,8 @@ pub(crate) fn seconds(value: f64) -> Duration {
 /// fails. If the process ends before that, the reserved hits stay charged.
 ///
 /// Count [costs](Check::cost) in the same way with [`add_cost`](Self::add_cost). With costs, the hits stand for the
-/// request itself, so they stay as reserved unless you call `add`.
+/// request itself, so they stay as reserved unless you call `add`. If you count nothing, all costs are refunded. If you
+/// count anything, a reserved unit that you did not count stays charged, so count 0 to refund it.
 #[derive(Debug)]
 #[must_use = "it is settled when it is dropped"]
 pub struct Reservation {
@@ -228,8 +229,8 @@ impl Reservation {
     /// # Errors
     /// As for `settle`.
     pub async fn settle_by_unit(mut self) -> Result<SettlementByUnit, Error> {
-        let used = std::mem::take(self.used.get_mut());
         let Some((hold, keeper)) = self.hold.take() else { return Ok(SettlementByUnit::default()) };
+        let used = self.take_usage();
         // In a task of its own it ends even if the caller gives up.
         let settle = async move {
             let result = hold.settle(&used).await;
@@ -242,12 +243,23 @@ impl Reservation {
         };
         tokio::spawn(settle).await.map_err(|error| Error::unknown(error.to_string()))?
     }
+
+    /// What is to be settled.
+    fn take_usage(&mut self) -> Usage {
+        let used = std::mem::take(self.used.get_mut());
+        mistakes::warn_of_uncounted_units(&used.uncounted_units());
+        if used.hits() > 0 {
+            mistakes::warn_of_unused_hits(&self.decision);
+        }
+        used
+    }
 }
 
 impl Drop for Reservation {
     fn drop(&mut self) {
         if let Some((hold, keeper)) = self.hold.take() {
-            self.runtime.spawn(hold.settle_in_background(std::mem::take(self.used.get_mut()), keeper));
+            let used = self.take_usage();
+            self.runtime.spawn(hold.settle_in_background(used, keeper));
         }
     }
 }
@@ -263,7 +275,9 @@ impl Hold {
         let call = Call::new(Method::POST, format!("{}/settle", self.path)).json(&used.body())?;
         let answer = self.client.call(&call.repeatable(true)).await?;
         match answer.status {
-            StatusCode::OK => answer.parse(),
+            StatusCode::OK => {
+                answer.parse().inspect(|it: &SettlementByUnit| mistakes::warn_of_unused_costs(&it.unused_costs))
+            }
             StatusCode::NOT_FOUND => Err(Error::Ended("the reservation".to_owned())),
             _ => Err(answer.refused()),
         }

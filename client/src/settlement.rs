@@ -40,19 +40,20 @@ pub struct SettlementByUnit {
 pub(crate) struct Usage {
     /// `None` until hits are counted.
     hits: Option<u64>,
-    /// It has each reserved unit, because nodes charge the reserved cost for one that a settlement does not name.
+    /// Only the units that were counted.
     costs: BTreeMap<String, u64>,
+    reserved_units: Vec<String>,
 }
 
 impl Usage {
     /// Nothing is counted yet.
     pub fn of(check: &Check) -> Self {
-        Self { hits: None, costs: check.units().map(|unit| (unit.to_owned(), 0)).collect() }
+        Self { reserved_units: check.units().map(str::to_owned).collect(), ..Self::default() }
     }
 
     /// The work never began, so the hits go back too.
     pub fn cancelled(check: &Check) -> Self {
-        Self { hits: Some(0), ..Self::of(check) }
+        Self { hits: Some(0), costs: zeros(check.units()), ..Self::of(check) }
     }
 
     pub fn add(&mut self, hits: u64) {
@@ -71,12 +72,25 @@ impl Usage {
         self.costs.get(unit).copied().unwrap_or(0)
     }
 
-    /// The body of the settlement. Nodes before 0.4 refuse the field `costs`.
+    /// The reserved units that stay charged, because only something else was counted.
+    pub fn uncounted_units(&self) -> Vec<&str> {
+        let has_counted = self.hits.is_some() || !self.costs.is_empty();
+        let units = self.reserved_units.iter().map(String::as_str);
+        units.filter(|unit| has_counted && !self.costs.contains_key(*unit)).collect()
+    }
+
+    /// The body of the settlement. Nodes charge as reserved what it does not name. Those before 0.4 refuse `costs`.
     pub fn body(&self) -> Value {
-        match self.hits {
-            _ if self.costs.is_empty() => json!({ "hits": self.hits() }),
-            Some(hits) => json!({ "hits": hits, "costs": self.costs }),
-            None => json!({ "costs": self.costs }),
+        match (self.hits, self.costs.is_empty()) {
+            (Some(hits), true) => json!({ "hits": hits }),
+            (Some(hits), false) => json!({ "hits": hits, "costs": self.costs }),
+            (None, false) => json!({ "costs": self.costs }),
+            (None, true) if self.reserved_units.is_empty() => json!({ "hits": 0 }),
+            (None, true) => json!({ "costs": zeros(self.reserved_units.iter().map(String::as_str)) }),
         }
     }
+}
+
+fn zeros<'a>(units: impl Iterator<Item = &'a str>) -> BTreeMap<String, u64> {
+    units.map(|unit| (unit.to_owned(), 0)).collect()
 }

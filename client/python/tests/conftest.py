@@ -57,6 +57,13 @@ spec:
 ---
 apiVersion: quorate.dev/v1alpha1
 kind: QuotaPolicy
+metadata: {name: tokens}
+spec:
+  domain: tokens
+  limits: [{name: hour, algorithm: FixedWindow, limit: 1000, window: 1h, unit: tokens}]
+---
+apiVersion: quorate.dev/v1alpha1
+kind: QuotaPolicy
 metadata: {name: short}
 spec:
   domain: short

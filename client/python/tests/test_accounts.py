@@ -56,7 +56,7 @@ def test_account_is_read_adjusted_once_and_deleted(
     with spender.reserve(team, domain="llm", costs={"usd": 5}):
         periods = admin.account("plan", team).periods
     yearly, credit = periods["yearly"], periods["credit"]
-    assert (yearly.used, yearly.overage, yearly.remaining, yearly.is_final) == (1200, 200, -200, False)
+    assert (yearly.used, yearly.overage, yearly.remaining, yearly.is_final) == (1200, 200, 0, False)
     assert yearly.end == yearly.start.replace(year=yearly.start.year + 1)
     assert (credit.limit, credit.granted, credit.used, credit.reserved, credit.remaining) == (100, 50, 30, 5, 115)
     assert (credit.client, credit.unit, credit.end) == (team, "usd", None)

@@ -19,6 +19,7 @@ def wrong(value: object) -> Any:
     [
         (lambda: quorate.Client(f"{URL},{URL}"), "give them as a list"),
         (lambda: quorate.Client(URL).check(wrong(42)), "use a string"),
+        (lambda: next(quorate.Client(URL).events("llm/plans")), "give only a namespace"),
         (lambda: quorate.RateLimitMiddleware(wrong(None), wrong(quorate.Client(URL))), "use a quorate.AsyncClient"),
         (lambda: quorate.WSGIRateLimitMiddleware(wrong(None), quorate.Client(URL), wrong("X-Key")), "quorate.header"),
     ],

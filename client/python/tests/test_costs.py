@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 import socket
 from dataclasses import astuple
 from decimal import Decimal
@@ -10,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from quorate import AsyncClient, Client, Limit, Settled, Unavailable
+from quorate import AsyncClient, Client, Denied, Limit, Settled, Unavailable
 
 from .cluster import Cluster
 from .fake_node import FakeNode
@@ -60,14 +61,79 @@ def test_reservation_charges_the_counted_costs_and_keeps_its_hit(spender: Client
 
 
 @pytest.mark.parametrize(("reserved", "counted"), [(5, 2), (5, 0), (0, 0)])
-def test_counted_hits_are_charged_and_an_uncounted_unit_is_refunded(
+def test_counted_hits_are_charged_and_an_uncounted_unit_stays_charged(
     spender: Client, name: str, reserved: int, counted: int
 ) -> None:
     with spender.reserve({"team": name}, reserved, domain="llm", costs={"tokens": 400, "usd": 40}) as budget:
         assert used(spender, name) == (reserved, 400, 40)
         budget.used(counted)
         budget.used(7, "usd")
-    assert used(spender, name) == (counted, 0, 7)
+    assert used(spender, name) == (counted, 400, 7)
+
+
+@pytest.fixture
+def log(caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch) -> pytest.LogCaptureFixture:
+    """The log of a process that has not warned of a mistake yet."""
+    monkeypatch.setattr("quorate._mistakes._warned_at", {})
+    return caplog
+
+
+@pytest.mark.parametrize(
+    ("counts", "charged", "warnings"),
+    [
+        ({}, (1, 0, 0), []),
+        ({"tokens": 170, "usd": 0}, (1, 170, 0), []),
+        ({None: 3}, (3, 400, 40), ["reserved costs in 'tokens', 'usd' were not counted"]),
+        (
+            {"token": 170, "usd": 7},
+            (1, 400, 7),
+            ["reserved costs in 'tokens' were not counted", "costs in 'token' were not charged"],
+        ),
+    ],
+)
+def test_uncounted_unit_is_refunded_only_if_nothing_was_counted(
+    spender: Client,
+    name: str,
+    log: pytest.LogCaptureFixture,
+    counts: dict[str | None, int],
+    charged: tuple[int, ...],
+    warnings: list[str],
+) -> None:
+    with spender.reserve({"team": name}, domain="llm", costs={"tokens": 400, "usd": 40}) as budget:
+        for unit, count in counts.items():
+            budget.used_in_total(count, unit)
+    assert used(spender, name) == charged
+    assert [re.split(", (so|because) ", message)[0] for message in log.messages] == warnings
+
+
+@pytest.mark.parametrize(("reserved", "counted"), [(400, 0), (1, 170)])
+def test_hits_that_no_limit_takes_are_logged(
+    spender: Client, name: str, log: pytest.LogCaptureFixture, reserved: int, counted: int
+) -> None:
+    assert spender.check(name, domain="tokens")
+    assert spender.check(name, domain="calls", hits=2)
+    with spender.reserve(name, domain="tokens") as budget:
+        budget.used(5, "tokens")
+    assert log.messages == []
+    with spender.reserve(name, reserved, domain="tokens") as budget:
+        budget.used(counted)
+    assert log.messages == ["hits were not charged, because every matching limit has a unit; give costs in 'tokens'"]
+
+
+def test_repeated_unused_cost_is_logged_once(spender: Client, name: str, log: pytest.LogCaptureFixture) -> None:
+    for _ in range(2):
+        spender.report(name, domain="tokens", costs={"token": 5})
+    (message,) = log.messages
+    assert message.startswith("costs in 'token' were not charged")
+
+
+def test_denial_by_a_balance_names_its_unit_and_suggests_a_grant(spender: Client, name: str) -> None:
+    spender.report({"team": name}, domain="llm", costs={"usd": 100})
+    reservation = spender.reserve({"team": name}, domain="llm", costs={"usd": 1})
+    with pytest.raises(Denied, match="has 0 of 100 usd left; a balance does not reset, so top it up"), reservation:
+        pass
+    with pytest.raises(Denied, match="10 of 10 left; waiting does not help"), spender.reserve(name, 11, domain="calls"):
+        pass
 
 
 @pytest.mark.parametrize(

@@ -97,7 +97,7 @@ async fn account_is_read_adjusted_once_and_deleted() {
 
     let account = plan.get(TEAM).await.unwrap();
     let (yearly, credit) = (account.period("yearly").unwrap(), account.period("credit").unwrap());
-    assert_eq!((yearly.used, yearly.overage, yearly.remaining(), yearly.is_final), (1200, 200, -200, false));
+    assert_eq!((yearly.used, yearly.overage, yearly.remaining(), yearly.is_final), (1200, 200, 0, false));
     assert!((yearly.start..yearly.end.unwrap()).contains(&SystemTime::now()), "{yearly:?}");
     assert_eq!((credit.limit, credit.granted, credit.used, credit.reserved, credit.end), (100, 50, 30, 5, None));
     assert_eq!((&*credit.client["team"], credit.unit.as_deref()), (TEAM[0].1, Some("usd")));
@@ -191,6 +191,7 @@ async fn events_are_followed_and_a_stale_cursor_gives_the_oldest() {
     let nodes = start(&[("UI", "false")]).await;
     let (client, admin) = (nodes.client(), admin(&nodes));
     assert_eq!(status(client.events("default").next().await), 404, "an open data port names no clients");
+    assert!(matches!(admin.events("default/plan").next().await, Err(Error::Invalid(_))));
     let mut events = admin.events("default");
     let (first, reported) = tokio::join!(events.next(), client.report(spent("tokens", 850)));
     let (first, _) = (first.unwrap(), reported.unwrap());

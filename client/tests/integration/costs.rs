@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_client::{Check, Client, Error, OnUnavailable, Report, Settlement};
+use quorate_client::{Check, Client, Error, OnUnavailable, Report, Reservation, Settlement};
 
 use crate::accounts::start;
 use crate::proxy::{Network, Proxy};
@@ -61,7 +61,24 @@ async fn reservation_charges_the_counted_costs_and_keeps_its_hit() {
     reservation.add(2);
     reservation.add_cost("usd", 7);
     drop(reservation);
-    eventually("the rest is back", async || (used(&nodes, "b").await == [2, 0, 7]).then_some(())).await;
+    eventually("the rest is back", async || (used(&nodes, "b").await == [2, 400, 7]).then_some(())).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn uncounted_unit_is_refunded_only_if_nothing_was_counted() {
+    let nodes = start(&[]).await;
+    let client = nodes.client();
+    for (name, count, expected) in [
+        ("nothing", (|_| ()) as fn(&Reservation), [1, 0, 0]),
+        ("no unit", |it| it.add(3), [3, 400, 40]),
+        ("misspelled", |it| it.add_cost("token", 170), [1, 400, 40]),
+        ("zero", |it| it.add_cost("usd", 0), [1, 400, 0]),
+    ] {
+        let reservation = client.reserve(team(name).cost("tokens", 400).cost("usd", 40)).await.unwrap();
+        count(&reservation);
+        reservation.settle().await.unwrap();
+        assert_eq!(used(&nodes, name).await, expected, "{name}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

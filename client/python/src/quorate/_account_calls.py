@@ -83,6 +83,9 @@ class AccountCalls:
 
     def events(self, namespace: str, after: str | None, follow: bool) -> Steps[EventBatch]:
         """Reads the next events, and with `follow` waits for them."""
+        if not namespace or "/" in namespace:
+            remedy = "give only a namespace, whose events are those of all its policies"
+            raise ValueError(f"namespace: {namespace!r} is not a valid namespace; {remedy}")
         path = f"/v1/events/{quote(namespace, safe='')}?{urlencode({'after': after or ''})}"
         reply = (yield from self._wait(path)) if follow else None
         if reply is None:

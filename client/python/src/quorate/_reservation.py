@@ -9,6 +9,7 @@ from typing import Any
 from ._check import OnUnavailable, Undecided, check_seconds, log, new_id
 from ._counts import COST_MAX, HITS_MAX, UNITS_MAX, check_unit, check_used, whole
 from ._holding import Holding
+from ._mistakes import warn_of_uncounted_units, warn_of_unused_costs, warn_of_unused_hits
 from ._nodes import Nodes
 from ._steps import Pause, Purpose, Request, Steps, call, duration, insist, line_up, turn
 from .answers import Decision, Settled, not_from_a_node, read, read_decision, read_settled
@@ -19,6 +20,8 @@ class Reservation(Holding):
     """Reserved hits and costs, of which those that were used are charged when the `with` block of either client ends.
 
     With costs, the hits stand for the request itself, so they stay as reserved unless the block counts hits.
+    If the block counts nothing, all costs are refunded. If it counts anything, a reserved unit that it did not count
+    stays charged, so count 0 to refund it.
     """
 
     def __init__(
@@ -44,8 +47,9 @@ class Reservation(Holding):
         self._path: str | None = None
         self._used: int | None = None
         """None until hits are counted."""
-        self._costs: dict[str, int] = dict.fromkeys(body.get("costs", ()), 0)
-        """It has each reserved unit, because nodes charge the reserved cost for one that a settlement does not name."""
+        self._costs: dict[str, int] = {}
+        """Only the units that were counted."""
+        self._reserved_units = frozenset[str](body.get("costs", ()))
         self._has_warned = False
         self._mutex = threading.Lock()
         self._decision = Decision(admitted=False)
@@ -115,7 +119,7 @@ class Reservation(Holding):
                 raise ValueError(f"{name}: a total of {total} cannot be settled; count at most {most} in one block")
             if unit is None:
                 self._used = total
-            elif unit in self._costs or len(self._costs) < UNITS_MAX:
+            elif len({unit, *self._costs, *self._reserved_units}) <= UNITS_MAX:
                 self._costs[unit] = total
             else:
                 raise ValueError(f"unit: {unit!r} cannot be settled; count at most {UNITS_MAX} units in one block")
@@ -168,9 +172,14 @@ class Reservation(Holding):
             was_over, self._is_over = self._is_over, True
         if was_over or self._path is None:
             return
-        # Nodes before 0.4 refuse the field `costs`.
-        used: dict[str, Any] = {"costs": self._costs} if self._costs else {}
-        if self._used is not None or not self._costs:
+        has_counted = self._used is not None or bool(self._costs)
+        costs = self._costs if has_counted else dict.fromkeys(self._reserved_units, 0)
+        warn_of_uncounted_units(self._reserved_units.difference(costs))
+        if self.total > 0:
+            warn_of_unused_hits(self._decision)
+        # Nodes charge as reserved what a settlement does not name. Those before 0.4 refuse the field `costs`.
+        used: dict[str, Any] = {"costs": costs} if costs else {}
+        if self._used is not None or not costs:
             used["hits"] = self.total
         request = Request("POST", f"{self._path}/settle", used)
         try:
@@ -182,6 +191,7 @@ class Reservation(Holding):
                 self._unused_costs = tuple(body.get("unusedCosts", ()))
             except (AttributeError, KeyError, TypeError, ValueError):
                 raise not_from_a_node(reply) from None
+            warn_of_unused_costs(self._unused_costs)
         except QuorateError as error:
             log.warning("a reservation of %d hits was not settled and stays charged: %s", self.granted, error)
 
@@ -195,5 +205,5 @@ class Reservation(Holding):
         except QuorateError:
             return
         # The work never began, so the hits go back too.
-        self._used = 0
+        self._used, self._costs = 0, dict.fromkeys(self._reserved_units, 0)
         yield from self._end()

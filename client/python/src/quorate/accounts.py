@@ -35,8 +35,8 @@ class Period:
 
     @property
     def remaining(self) -> int:
-        """`limit + granted - used - reserved`. Negative if the client is overdrawn."""
-        return self.limit + self.granted - self.used - self.reserved
+        """`limit + granted - used - reserved`. 0 if the client is overdrawn; `overage` says by how much."""
+        return max(self.limit + self.granted - self.used - self.reserved, 0)
 
 
 @dataclass(frozen=True, kw_only=True)

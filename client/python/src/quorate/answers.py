@@ -10,6 +10,7 @@ from typing import Any
 
 from ._decision import Decision as Decision
 from ._decision import Limit as Limit
+from ._mistakes import warn_of_unused_costs, warn_of_unused_hits
 from ._steps import Reply
 from .errors import RequestRejected, Unavailable
 
@@ -83,6 +84,10 @@ def read_decision(reply: Reply, hits: int) -> tuple[Decision, dict[str, Any]]:
         )
     except (KeyError, TypeError, ValueError):
         raise not_from_a_node(reply) from None
+    warn_of_unused_costs(decision.unused_costs)
+    # One hit is the default, and stands for the request itself.
+    if hits > 1:
+        warn_of_unused_hits(decision)
     return decision, body
 
 

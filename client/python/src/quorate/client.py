@@ -134,6 +134,7 @@ class Client:
             descriptors: as for `check`.
             hits: the most that the work may cost. In the end, only what `Reservation.used` has counted is charged.
             costs: the same for limits with a unit. With costs, the hits stay as reserved unless the block counts hits.
+                A unit that it does not count stays charged, unless it counts nothing at all.
             ttl: seconds after which all hits count as used if this process vanishes. The block may take longer.
             domain: the domain of the policies.
             partial: reserve as many hits as are left. `granted` is their number.

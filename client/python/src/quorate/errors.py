@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from ._decision import Decision
+from ._decision import Decision, Limit
 
 
 class QuorateError(Exception):
@@ -44,25 +44,31 @@ class MissedEvents(RequestRejected):
         """The cursor before the oldest event that the nodes still have."""
 
 
-def _what_is_left(decision: Decision) -> str:
-    """Names the limit that denied a request. It may have several states, one for each descriptor that it matched."""
+def _denying_limit(decision: Decision) -> Limit | None:
+    """The limit that denied a request. It may have several states, one for each descriptor that it matched."""
     states = [limit for limit in decision.limits if f"{limit.policy}/{limit.name}" == decision.denied_by]
-    if not states:
-        return "there is not enough quota left"
-    fewest = min(states, key=lambda limit: limit.remaining)
-    return f"limit {decision.denied_by} has {fewest.remaining} of {fewest.limit} left"
+    return min(states, key=lambda limit: limit.remaining, default=None)
+
+
+def _why_denied(decision: Decision) -> str:
+    limit = _denying_limit(decision)
+    left = "there is not enough quota left"
+    if limit is not None:
+        unit = f" {limit.unit}" if limit.unit else ""
+        left = f"limit {decision.denied_by} has {limit.remaining} of {limit.limit}{unit} left"
+    if decision.retry_after is not None:
+        return f"{left}; try again in {decision.retry_after} s"
+    # Only a balance has a use but no end.
+    if limit is not None and limit.used is not None and limit.reset_at is None:
+        return f"{left}; a balance does not reset, so top it up with a grant"
+    return f"{left}; waiting does not help, so reserve less"
 
 
 class Denied(QuorateError):
     """There was not enough quota for a reservation, so nothing was reserved."""
 
     def __init__(self, decision: Decision) -> None:
-        if decision.is_unavailable:
-            reason = f"no node decided: {decision.error}"
-        elif decision.retry_after is None:
-            reason = f"{_what_is_left(decision)}; waiting does not help, so reserve less"
-        else:
-            reason = f"{_what_is_left(decision)}; try again in {decision.retry_after} s"
+        reason = f"no node decided: {decision.error}" if decision.is_unavailable else _why_denied(decision)
         super().__init__(f"the reservation was denied: {reason}")
         self.decision = decision
 
