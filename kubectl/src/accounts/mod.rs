@@ -8,6 +8,7 @@ mod remote;
 use std::hash::{BuildHasher as _, RandomState};
 use std::io;
 use std::process::ExitCode;
+use std::str::FromStr;
 
 pub use self::events::{EventsArgs, events};
 use self::remote::Pod;
@@ -61,10 +62,10 @@ pub struct AdjustArgs {
     #[arg(long, value_name = "LIMIT", required_unless_present = "delete")]
     name: Option<String>,
     /// Add this to the limit; a negative amount takes away. On a CalendarWindow it ends with the period
-    #[arg(long, value_name = "AMOUNT", allow_negative_numbers = true)]
+    #[arg(long, value_name = "AMOUNT", allow_negative_numbers = true, value_parser = amount::<i64>)]
     grant: Option<i64>,
     /// Set what the client has used in the open period
-    #[arg(long, value_name = "AMOUNT")]
+    #[arg(long, value_name = "AMOUNT", value_parser = amount::<u64>)]
     used: Option<u64>,
     /// Delete the client's account, with its balances and ended periods. This cannot be undone
     #[arg(long, conflicts_with_all = ["name", "id"])]
@@ -76,6 +77,10 @@ pub struct AdjustArgs {
     /// json is the answer of the HTTP API
     #[arg(short = 'o', long = "output", default_value = "text", value_parser = ["text", "json"])]
     format: String,
+}
+
+fn amount<T: FromStr>(text: &str) -> Result<T, &'static str> {
+    text.parse().or(Err("give a whole number in the limit's unit; fractions need a smaller unit, such as cents"))
 }
 
 /// A flag with its value in one word, so that the value may begin with a hyphen.

@@ -143,7 +143,8 @@ team=ads       tokens   500         0   500  1000   50  tokens  never
     assert!(cut.len() == 4 && cut[3].starts_with("… only the 2 nearest"), "{cut:?}");
     let found = run(node, "accounts llm/teams --search SEARCH --name credit").await.lines();
     assert_eq!(found[1..], ["research", "search"].map(|team| format!("team={team} credit 1 0 99 100 1 cents never")));
-    assert!(run(node, "accounts llm/teams --ended").await.lines()[0].starts_with("No periods."));
+    assert!(run(node, "accounts llm/teams --ended").await.lines()[0].starts_with("No ended periods match."));
+    assert!(run(node, "accounts llm/teams --search x").await.lines()[0].starts_with("No periods match."));
 
     let (march, april) = ("2027-03-01T00:00:00Z", "2027-04-01T00:00:00+02:00");
     for (arguments, code, words) in [
@@ -280,6 +281,9 @@ async fn adjustment_counts_once_for_its_id_and_an_account_can_be_deleted() {
 
     for flags in ["--name credit", "--grant 1", "--name credit --grant 1 --used 1", "--delete --name credit"] {
         adjust(flags).await.assert_fails(2, "Usage: ratelimiter adjust");
+    }
+    for flag in ["--grant", "--used"] {
+        adjust(&format!("--name credit {flag} 20.50")).await.assert_fails(2, "give a whole number");
     }
     adjust("--name debit --grant 1").await.assert_fails(2, "give credit or tokens");
     assert_eq!(adjust("--delete").await.lines(), ["deleted the account of team=a in llm/teams"]);
@@ -447,6 +451,8 @@ async fn plugin_prints_what_the_program_prints_and_notices_a_cut_stream() {
     let explained = run(node, "explain team=a --cost tokens=5 --cost cents=2").await.lines();
     assert_eq!(kubectl("explain edge team=a --cost tokens=5 --cost cents=2").await.lines(), explained);
     kubectl("accounts edge other/teams").await.assert_fails(1, "there is no policy \"other/teams\"");
+    kubectl("adjust edge teams team=a --name credit --grant 20.50").await.assert_fails(2, "a smaller unit");
+    assert_eq!(kubectl("events edge other").await.err.matches("Namespaces with accounts: llm\n").count(), 1);
     kubectl("accounts edge teams --ended-by today").await.assert_fails(2, "give a time with its offset");
 
     let file = cluster.dir().join("cursor");
@@ -505,4 +511,57 @@ async fn dry_run_shows_that_accounts_begin_and_when_they_would_be_deleted() {
     assert!(removed[1].starts_with("- spec.accounts"), "{removed:?}");
     plain["metadata"]["name"] = json!("renamed");
     assert_eq!(apply(&plain, "").await[0], "deleted llm/teams, whose accounts are deleted after 840h");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn apply_says_which_accounts_an_edit_retires() {
+    let cluster = with_teams(ClusterBuilder::new(1)).await;
+    let (node, file) = (cluster.node(0), cluster.dir().join("policy.json"));
+    let mut before = teams();
+    before["spec"]["limits"][1] = json!({"name": "use", "algorithm": "CalendarWindow", "limit": 1, "period": "Year"});
+    node.admin_client().put_policy(&before).await.unwrap();
+    let first_line = async |field: &str, value: Value, flags: &str| {
+        let mut policy = before.clone();
+        *policy["spec"].pointer_mut(field).unwrap() = value;
+        fs::write(&file, policy.to_string()).unwrap();
+        run(node, &format!("apply -f {}{flags}", file.display())).await.lines().remove(0)
+    };
+    let retired = |old: &str| format!("changed llm/teams, whose accounts of {old} are deleted after 840h");
+    let replaced = |old: &str, new: &str| format!("{}; clients start from zero in {new}", retired(old));
+    let locked = |old: &str, new: &str| replaced(old, new) + "; a Balance without their grants can lock them out";
+    for (field, value, expected) in [
+        ("/limits/0/limit", json!(7), "changed llm/teams".to_owned()),
+        ("/limits/0/unit", json!("usd"), locked("credit", "credit")),
+        ("/limits/1/name", json!("yearly"), replaced("use", "yearly")),
+        ("/limits/1/period", json!("Month"), replaced("use", "use")),
+        ("/countBy", json!(["team", "org"]), locked("credit and use", "credit and use")),
+        ("/limits", json!([before["spec"]["limits"][0]]), retired("use")),
+    ] {
+        assert_eq!(first_line(field, value, " --dry-run").await, expected, "{field}");
+    }
+    assert_eq!(first_line("/limits/0/name", json!("wallet"), "").await, locked("credit", "wallet"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn wrong_policy_namespace_or_future_end_gets_a_hint() {
+    let cluster = with_teams(ClusterBuilder::new(1)).await;
+    let node = cluster.node(0);
+    for command in ["accounts llm", "accounts llm -o csv", "accounts llm -o json", "adjust llm team=a --delete"] {
+        run(node, command).await.assert_fails(1, ". Policies with accounts: llm/teams\n");
+    }
+    let warning = "warning: no policy in the namespace default has accounts, so it gets no events. Namespaces with accounts: llm\n";
+    run(node, "events").await.assert_fails(0, warning);
+    let early = run(node, "accounts llm/teams -o json --ended-by 2999-01-01T00:00:00Z").await;
+    assert!(early.json()["periods"] == json!([]) && early.err.contains("still open are left out"), "{early:?}");
+    for command in ["events llm", "accounts llm/teams --ended-by 2020-01-01T00:00:00Z"] {
+        let ended = run(node, command).await;
+        assert!(ended.code == 0 && !ended.err.contains("warning"), "{ended:?}");
+    }
+
+    for number in 10..31 {
+        let mut policy = teams();
+        policy["metadata"]["name"] = json!(format!("p{number}"));
+        node.admin_client().put_policy(&policy).await.unwrap();
+    }
+    run(node, "accounts llm").await.assert_fails(1, "llm/p28, llm/p29 and 2 more\n");
 }

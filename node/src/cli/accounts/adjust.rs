@@ -2,6 +2,8 @@
 
 #![allow(clippy::doc_markdown, reason = "these docs are the texts of --help")]
 
+use std::str::FromStr;
+
 use axum::body::Bytes;
 use axum::http::Method;
 use quorate_api::accounts::{AdjustAnswer, AdjustBody, DeletedAnswer};
@@ -10,7 +12,7 @@ use quorate_certificates::hex;
 use quorate_limits::PolicyName;
 
 use super::request::{self, ApiPath, accepted, answered};
-use super::{LineFormat, table};
+use super::{LineFormat, hints, table};
 use crate::cli::admin_client::{ADMIN_PORT, CHANGE_TIMEOUT, Server, ServerArgs};
 use crate::cli::output::{escaped, print_body, print_end_mark};
 use crate::cli::{Failure, client_entries, client_name};
@@ -37,10 +39,10 @@ pub struct AdjustArgs {
     #[arg(long, value_name = "LIMIT", required_unless_present = "delete")]
     pub name: Option<String>,
     /// Add this to the limit; a negative amount takes away. On a CalendarWindow it ends with the period
-    #[arg(long, value_name = "AMOUNT", allow_negative_numbers = true)]
+    #[arg(long, value_name = "AMOUNT", allow_negative_numbers = true, value_parser = amount::<i64>)]
     pub grant: Option<i64>,
     /// Set what the client has used in the open period
-    #[arg(long, value_name = "AMOUNT")]
+    #[arg(long, value_name = "AMOUNT", value_parser = amount::<u64>)]
     pub used: Option<u64>,
     /// Delete the client's account, with its balances and ended periods. This cannot be undone
     #[arg(long, conflicts_with_all = ["name", "id"])]
@@ -59,12 +61,17 @@ pub struct AdjustArgs {
     pub server: ServerArgs,
 }
 
+fn amount<T: FromStr>(text: &str) -> Result<T, &'static str> {
+    text.parse().or(Err("give a whole number in the limit's unit; fractions need a smaller unit, such as cents"))
+}
+
 pub(in crate::cli) async fn run(args: &AdjustArgs) -> Result<(), Failure> {
     let (client, server) = (client_entries(&args.client)?, args.server.server(ADMIN_PORT)?);
-    let (json, text) = match &args.name {
-        Some(name) => adjust(args, &server, client, name).await?,
-        None => delete(args, &server, client).await?,
+    let answer = match &args.name {
+        Some(name) => adjust(args, &server, client, name).await,
+        None => delete(args, &server, client).await,
     };
+    let (json, text) = hints::naming_policies(&server, answer).await?;
     match args.output {
         LineFormat::Text => print!("{text}"),
         LineFormat::Json => print_body(&json),

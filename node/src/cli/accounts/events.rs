@@ -11,7 +11,7 @@ use quorate_api::accounts::{EventList, MissedEvents};
 use quorate_api::spec::DEFAULT_NAMESPACE;
 
 use super::request::{self, ApiPath, RETRY_PAUSE, accepted};
-use super::{LineFormat, cursor_file, table};
+use super::{LineFormat, cursor_file, hints, table};
 use crate::cli::admin_client::{ANSWER_TIMEOUT, Server, ServerArgs, parse};
 use crate::cli::output::{escaped, print_end_mark, print_json};
 use crate::cli::status::DATA_PORT;
@@ -81,6 +81,10 @@ pub(in crate::cli) async fn run(args: &EventsArgs) -> Result<(), Failure> {
         let is_gap = response.0 == StatusCode::GONE;
         let page = if is_gap { after_gap(&server, &response.1)? } else { accepted(&server, response)? };
         print(&page, args.output)?;
+        // `kubectl quorate` runs this command for each page, and with --follow only after the first.
+        if is_first && page.events.is_empty() && !(args.follow && args.end_mark) {
+            hints::warn_of_namespace_without_accounts(&server, &args.namespace).await;
+        }
         if args.end_mark {
             print_end_mark(&format!("{}{}", page.next, if is_gap { " missed" } else { "" }));
             return Ok(());

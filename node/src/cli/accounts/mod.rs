@@ -7,10 +7,11 @@ pub(super) mod adjust;
 mod cursor_file;
 pub(super) mod events;
 mod export;
+mod hints;
 mod request;
 mod table;
 
-use quorate_api::accounts::{PAGE_MAX, PeriodList};
+use quorate_api::accounts::{PAGE_MAX, PeriodAnswer, PeriodList};
 use quorate_api::http::Entry;
 use quorate_limits::{Date, PolicyName};
 
@@ -95,6 +96,21 @@ impl AccountsArgs {
         self.ended || self.ended_after.is_some() || self.ended_by.is_some()
     }
 
+    /// The table of these periods, or why it may be empty.
+    fn table(&self, periods: &[PeriodAnswer]) -> String {
+        if !periods.is_empty() {
+            return table::periods(periods);
+        }
+        let text = if self.wants_ended() {
+            "No ended periods match. Without --ended, --ended-after and --ended-by, the open ones are shown.\n"
+        } else if self.client.is_empty() && self.name.is_none() && self.search.is_none() {
+            "No periods. A client gets an account with its first charge or adjustment.\n"
+        } else {
+            "No periods match. A client gets an account with its first charge or adjustment.\n"
+        };
+        text.to_owned()
+    }
+
     /// The list with all filters, but without `--top`.
     fn path(&self, client: &[Entry]) -> ApiPath {
         let after = self.ended_after.map(|after| after.to_string());
@@ -119,15 +135,18 @@ pub(super) async fn run(args: &AccountsArgs) -> Result<(), Failure> {
         // A list may take long, so a node that hangs must be found earlier. If none is ready, the list says why.
         let _ = server.find_ready().await;
     }
-    match args.output {
-        ListFormat::Table => {
-            let text = as_table(args, &server, path).await?;
+    if let Some(ended_by) = args.ended_by {
+        hints::warn_of_future_end(&server, ended_by).await;
+    }
+    let printed = match args.output {
+        ListFormat::Table => as_table(args, &server, path).await.map(|text| {
             drop(progress);
             print!("{text}");
-        }
-        ListFormat::Csv => export::csv(&server, path.with_some("top", args.top), &progress, args.end_mark).await?,
-        ListFormat::Json => export::json(&server, path.with_some("top", args.top), &progress).await?,
-    }
+        }),
+        ListFormat::Csv => export::csv(&server, path.with_some("top", args.top), &progress, args.end_mark).await,
+        ListFormat::Json => export::json(&server, path.with_some("top", args.top), &progress).await,
+    };
+    hints::naming_policies(&server, printed).await?;
     if args.end_mark {
         print_end_mark("");
     }
@@ -149,10 +168,10 @@ async fn as_table(args: &AccountsArgs, server: &Server, path: ApiPath) -> Result
             periods.extend(ended);
         }
         periods.sort_by(|one, other| (&one.name, &other.start).cmp(&(&other.name, &one.start)));
-        return Ok(table::periods(&periods) + &table::adjustments(&adjustments.unwrap_or_default()));
+        return Ok(args.table(&periods) + &table::adjustments(&adjustments.unwrap_or_default()));
     }
     let is_cut = periods.len() > rows || periods.len() == PAGE_MAX;
     periods.truncate(rows);
     let more = format!("… only the {rows} nearest to their limits; --top shows up to {PAGE_MAX}, and -o csv all\n");
-    Ok(table::periods(&periods) + if is_cut { &more } else { "" })
+    Ok(args.table(&periods) + if is_cut { &more } else { "" })
 }

@@ -12,9 +12,6 @@ fn allowance(period: &PeriodAnswer) -> i128 {
 }
 
 pub(super) fn periods(periods: &[PeriodAnswer]) -> String {
-    if periods.is_empty() {
-        return "No periods. A client gets an account with its first charge or adjustment.\n".to_owned();
-    }
     let head = ["CLIENT", "LIMIT", "USED", "RESERVED", "LEFT", "OF", "%", "UNIT", "END", "NOTE"].map(str::to_owned);
     columns(&[head.to_vec()].into_iter().chain(periods.iter().map(row)).collect::<Vec<_>>())
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use quorate_api::http::Owner;
 use quorate_api::{Duration, OverrideDocument, PolicyDocument, PolicyMetadata, long_limit};
-use quorate_limits::{AccountOptions, OverrideRefusal, Policy, PolicyConflict, PolicyName};
+use quorate_limits::{AccountOptions, Algorithm, Limit, OverrideRefusal, Policy, PolicyConflict, PolicyName};
 use quorate_node_server::http::conflict_text;
 use serde_json::Value;
 
@@ -52,7 +52,7 @@ impl Document for PolicyDocument {
 
     fn deletion_note(&self) -> Option<String> {
         if self.spec.accounts.is_some() {
-            return Some(accounts_note(self.spec.keep_use_for));
+            return Some(accounts_note("", self.spec.keep_use_for));
         }
         match self.spec.keep_use_for.filter(|time| time.as_nanos() > 0) {
             Some(time) => Some(format!(", whose use is kept for {time}")),
@@ -63,17 +63,44 @@ impl Document for PolicyDocument {
     }
 
     fn change_note(&self, after: &Self) -> Option<String> {
-        let ends_accounts = self.spec.accounts.is_some() && after.spec.accounts.is_none();
-        ends_accounts.then(|| accounts_note(after.spec.keep_use_for.or(self.spec.keep_use_for)))
+        self.spec.accounts.as_ref()?;
+        let keep_use_for = after.spec.keep_use_for.or(self.spec.keep_use_for);
+        if after.spec.accounts.is_none() {
+            return Some(accounts_note("", keep_use_for));
+        }
+        let (before, after) = (Policy::try_from(self).ok()?, Policy::try_from(after).ok()?);
+        let (retired, new) = (accounts_only_in(&before, &after), accounts_only_in(&after, &before));
+        if retired.is_empty() {
+            return None;
+        }
+        let names = |limits: &[&Limit]| limits.iter().map(|it| it.name.as_str()).collect::<Vec<_>>().join(" and ");
+        let mut notes = vec![accounts_note(&format!(" of {}", names(&retired)), keep_use_for)];
+        if !new.is_empty() {
+            notes.push(format!("clients start from zero in {}", names(&new)));
+        }
+        if new.iter().any(|limit| limit.algorithm == Algorithm::Balance && !limit.soft) {
+            notes.push("a Balance without their grants can lock them out".to_owned());
+        }
+        Some(notes.join("; "))
     }
 }
 
-/// What becomes of the accounts of a policy that is deleted, or loses the field `accounts`.
-fn accounts_note(keep_use_for: Option<Duration>) -> String {
+/// The limits of `policy` whose accounts no limit of `other` continues.
+fn accounts_only_in<'a>(policy: &'a Policy, other: &Policy) -> Vec<&'a Limit> {
+    let period = |limit: &Limit| limit.calendar.as_ref().map(|calendar| calendar.period);
+    let is_same = |one: &Limit, two: &Limit| {
+        (&one.name, one.algorithm, &one.unit, period(one)) == (&two.name, two.algorithm, &two.unit, period(two))
+    };
+    let continues = |limit| policy.count_by == other.count_by && other.limits.iter().any(|it| is_same(it, limit));
+    policy.limits.iter().filter(|limit| limit.has_periods() && !continues(limit)).collect()
+}
+
+/// What becomes of accounts that lose their policy, their limit or the field `accounts`. `which` is empty for all.
+fn accounts_note(which: &str, keep_use_for: Option<Duration>) -> String {
     let kept_ns = keep_use_for.map_or(AccountOptions::KEEP_USE_NS, Duration::as_nanos);
     match Duration::from_nanos(kept_ns).filter(|_| kept_ns > 0) {
-        Some(time) => format!(", whose accounts are deleted after {time}"),
-        None => ", whose accounts are deleted now".to_owned(),
+        Some(time) => format!(", whose accounts{which} are deleted after {time}"),
+        None => format!(", whose accounts{which} are deleted now"),
     }
 }
 
