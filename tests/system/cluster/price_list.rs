@@ -46,6 +46,17 @@ async fn commands_of_the_guide_print_what_it_shows() {
     // A cursor of another cluster, as after a restore.
     fs::write(guide.cluster.dir().join("cursor"), "0".repeat(32)).unwrap();
     assert_eq!(send_alerts(&guide, "cat").unwrap(), ["initech 80", "umbrella 80", "umbrella 100", "hooli 80"]);
+
+    // What the guide says about the limit of a period: a grant of 0 updates it only if an override applies.
+    for (id, plan, limit) in [("upgrade", "pro", 100_000), ("downgrade", "free", 100_000)] {
+        let body = json!({"id": id, "client": {"org": "hooli", "plan": plan}, "name": "monthly", "grant": 0});
+        let period: Value =
+            client.post("/v1/accounts/shop/orgs:adjust", &body).await.unwrap().expect_status(200).json();
+        assert_eq!(period["limit"], limit, "{id}");
+    }
+    guide.cluster.node(0).client().post("/v1/report", &report).await.unwrap().expect_status(200);
+    let list: Value = client.get("/v1/accounts/shop/orgs?key.org=hooli").await.unwrap().expect_status(200).json();
+    assert_eq!([&list["periods"][0]["limit"], &list["periods"][0]["overage"]], [10_000, 6000], "without the key plan");
 }
 
 /// Runs the guide's script with a command in the place of `send-mail`. Returns the organisation and threshold of each event
