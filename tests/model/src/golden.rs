@@ -42,6 +42,9 @@ fn record(seed: u64, level: u32, entries: usize) -> Vec<u8> {
     let (mut history, mut machine) = (History::new(seed, level), StateMachine::default());
     history.is_checked = false;
     while history.log.len() < entries {
+        if history.log.len() >= entries / 2 {
+            history.favour_accounts();
+        }
         history.step().unwrap();
     }
     let record = |batch: &Batch| {

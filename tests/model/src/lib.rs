@@ -4,6 +4,9 @@
 //! arithmetic. It reads each command with the product's outcome, and reports a [`Violation`] if the documentation allows no
 //! such outcome. [`Generator`] makes random policies and requests, and [`History`] sends them to both.
 //!
+//! The [`Model`] needs only commands and their outcomes, so it leaves the numbers of accounts open. A [`History`] also lists all
+//! accounts and events after each step, and compares them with an exact model of their own.
+//!
 //! The module `relations` needs no model: it compares two runs of the product.
 #![allow(
     missing_docs,
@@ -15,6 +18,7 @@
     reason = "all of this crate is test code, which panics to fail a test"
 )]
 
+mod adjusting;
 mod generator;
 #[cfg(test)]
 mod golden;

@@ -12,23 +12,41 @@ pub fn setting(name: &str, unless_set: u64) -> u64 {
     std::env::var(name).map_or(unless_set, |value| value.parse().unwrap())
 }
 
-fn first_violation(seed: u64, level: u32) -> Option<(Violation, History)> {
-    let mut history = History::new(seed, level);
+fn first_violation(mut history: History) -> Option<(Violation, History)> {
     let violation = (0..HISTORY_STEPS).find_map(|_| history.step().err())?;
     Some((violation, history))
 }
 
+/// `STORIES` is how many violations it collects. It prints the shortest history of each class, and the log of the last.
+fn assert_allowed(what: &str, steps: u64, prepare: fn(&mut History)) {
+    let (first, steps) = (setting("FIRST", 0), setting("STEPS", steps));
+    let found = (first..first + steps.div_ceil(HISTORY_STEPS)).filter_map(|seed| {
+        let mut history = History::new(seed, LATEST);
+        prepare(&mut history);
+        Some((seed, first_violation(history)?))
+    });
+    let mut found: Vec<_> = found.take(setting("STORIES", 1).try_into().unwrap()).collect();
+    let (count, mut classes, mut text) = (found.len(), BTreeSet::new(), String::new());
+    found.sort_by_key(|(_, (_, history))| history.log.len());
+    found.retain(|(_, (violation, _))| classes.insert(violation.class.clone()));
+    for batch in found.last().into_iter().flat_map(|(_, (_, history))| &history.log) {
+        writeln!(text, "{batch:?}").unwrap();
+    }
+    for (seed, (violation, _)) in &found {
+        writeln!(text, "{violation}\nrepeat it with FIRST={seed} STEPS=1").unwrap();
+    }
+    assert!(count == 0, "{text}{count} violations");
+    println!("figure: {steps} steps of {what} without a difference");
+}
+
 #[test]
 fn random_histories_have_only_outcomes_that_the_documentation_allows() {
-    let (first, steps) = (setting("FIRST", 0), setting("STEPS", 200_000));
-    for seed in first..first + steps.div_ceil(HISTORY_STEPS) {
-        if let Some((violation, history)) = first_violation(seed, LATEST) {
-            let mut log = String::new();
-            history.log.iter().for_each(|batch| writeln!(log, "{batch:?}").unwrap());
-            panic!("{log}{violation}\nrepeat it with FIRST={seed} STEPS=1");
-        }
-    }
-    println!("figure: {steps} steps of the model without a difference");
+    assert_allowed("the model", 200_000, |_| {});
+}
+
+#[test]
+fn random_histories_with_accounts_add_up_and_have_each_event_once() {
+    assert_allowed("the model of accounts", 60_000, History::favour_accounts);
 }
 
 /// Feature level 2 has known defects, so it shows that the model and its generator find them.
@@ -50,7 +68,7 @@ fn defects_of_feature_level_2_are_found_in_random_histories() {
         "FixedWindow shared by overrides has too much left, at a check",
     ]);
     for seed in 0..5000 {
-        if let Some((violation, _)) = first_violation(seed, RESERVATIONS)
+        if let Some((violation, _)) = first_violation(History::new(seed, RESERVATIONS))
             && wanted.remove(violation.class.as_str())
         {
             println!("figure: seed {seed} finds: {}", violation.class);

@@ -3,22 +3,25 @@
 //! Each struct is built with all of its fields, and each choice lists all variants of its enum. So a new field or variant
 //! does not compile until it is generated. There are few names and values, so that requests meet.
 
+mod accounts;
 mod keys;
 
 use std::sync::Arc;
 
-use quorate_limits::feature_level::{CLIENT_QUOTAS, ISOLATION, RESERVATIONS};
+use quorate_limits::feature_level::{ACCOUNTS, CLIENT_QUOTAS, ISOLATION, RESERVATIONS};
 use quorate_limits::{
-    Acquire, AddressKey, Algorithm, Calendar, Consistency, Date, Descriptor, Enforcement, GivenLimit, KeyMatch, Limit,
-    LimitValues, LockName, OnExpiry, OnUnavailable, Overdraft, Override, Period, Policy, PolicyName, PolicyOptions,
-    QuotaOverride, Request, ValueMatch, Wait,
+    Acquire, AddressKey, Algorithm, Calendar, Consistency, Costs, Date, Descriptor, Enforcement, GivenLimit, KeyMatch,
+    Limit, LimitValues, LockName, OnExpiry, OnUnavailable, Overdraft, Override, Period, Policy, PolicyName,
+    PolicyOptions, QuotaOverride, Request, ValueMatch, Wait,
 };
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt as _, SeedableRng as _};
 
+use self::accounts::make_valid;
 use crate::SECOND;
 
-const WINDOWS: [u64; 4] = [2 * SECOND, 10 * SECOND, 60 * SECOND, 3600 * SECOND];
+pub const LONGEST_WINDOW: u64 = 3600 * SECOND;
+const WINDOWS: [u64; 4] = [2 * SECOND, 10 * SECOND, 60 * SECOND, LONGEST_WINDOW];
 pub const CLIENTS: [&str; 2] = ["10.0.0.1", "10.0.0.2"];
 const ZONES: [&str; 3] = ["UTC", "Asia/Kathmandu", "Australia/Lord_Howe"];
 pub const PLANS: [&str; 3] = ["none", "gold", "trial"];
@@ -39,6 +42,8 @@ pub struct Generator {
     /// The same for calendar windows, exemptions, addresses and the conditions that came with them.
     newest: u64,
     has_kept_use: bool,
+    has_accounts: bool,
+    favours_accounts: bool,
 }
 
 impl Generator {
@@ -49,6 +54,8 @@ impl Generator {
             newer: u64::from(feature_level >= RESERVATIONS),
             newest: u64::from(feature_level >= CLIENT_QUOTAS),
             has_kept_use: feature_level >= ISOLATION,
+            has_accounts: feature_level >= ACCOUNTS,
+            favours_accounts: false,
         }
     }
 
@@ -79,8 +86,9 @@ impl Generator {
 
     pub fn policy(&mut self, name: PolicyName) -> Policy {
         let newer = self.newer;
-        let limits: Vec<_> = ["one", "two"][..=usize::from(self.happens(25))].iter().map(|it| self.limit(it)).collect();
-        Policy {
+        let has_two = self.happens(if self.favours_accounts { 50 } else { 25 });
+        let limits: Vec<_> = ["one", "two"][..=usize::from(has_two)].iter().map(|it| self.limit(it)).collect();
+        make_valid(Policy {
             name,
             domain: self.domain.to_owned(),
             matches: self.happens(10).then(|| self.condition()).into_iter().collect(),
@@ -100,15 +108,18 @@ impl Generator {
                     .collect(),
                 keep_use_ns: (self.has_kept_use && self.happens(50))
                     .then(|| self.one_of(&[0, 10 * SECOND, 3600 * SECOND, Limit::WINDOW_NS_MAX])),
-                accounts: None,
+                accounts: self.account_options(),
             },
-        }
+        })
     }
 
     /// The policy with one of its parts taken from another random one.
     pub fn changed(&mut self, policy: &Policy) -> Policy {
         let (other, mut policy) = (self.policy(policy.name.clone()), policy.clone());
         match self.below(10) {
+            _ if self.happens_with_accounts(if self.favours_accounts { 35 } else { 15 }) => {
+                self.change_accounting(&mut policy);
+            }
             0 => return other,
             1 => policy.options = other.options,
             2 => (policy.enforcement, policy.on_unavailable) = (other.enforcement, other.on_unavailable),
@@ -120,39 +131,37 @@ impl Generator {
             _ => policy.limits[0] = self.other_values(&policy.limits[0]),
         }
         policy.overrides.truncate(3);
-        policy
+        make_valid(policy)
     }
 
     fn limit(&mut self, name: &str) -> Limit {
         let (newer, newest) = (self.newer, self.newest);
+        let favoured = u64::from(self.favours_accounts);
         let algorithm = variant!(self, Algorithm:
-            FixedWindow => 2, SlidingWindow => 2, TokenBucket => 3, Concurrency => newer, CalendarWindow => 2 * newest, Balance => 0);
+            FixedWindow => 2, SlidingWindow => 2, TokenBucket => 3, Concurrency => newer,
+            CalendarWindow => 2 * newest + 14 * favoured, Balance => 4 * favoured);
+        let (name, unit, soft) = (name.to_owned(), self.unit(algorithm), self.soft(algorithm));
         if algorithm == Algorithm::CalendarWindow {
             let period = variant!(self, Period: Minute => 10, Hour => 3, Day => 1, Week => 1, Month => 2, Year => 1);
             let (limit, calendar) = (self.amount(), Some(self.calendar(period)));
             return Limit {
-                name: name.to_owned(),
+                name,
                 algorithm,
                 limit,
                 window_ns: period.nominal_ns(),
                 burst: limit,
                 calendar,
-                soft: false,
-                unit: None,
+                soft,
+                unit,
             };
+        }
+        if algorithm == Algorithm::Balance {
+            let limit = if self.happens(20) { 0 } else { self.amount() };
+            return Limit { name, algorithm, limit, window_ns: 0, burst: limit, calendar: None, soft, unit };
         }
         let limit = if algorithm == Algorithm::Concurrency { self.below(4) } else { self.amount() };
         let burst = if self.happens(70) { limit } else { self.amount().max(1) };
-        Limit {
-            name: name.to_owned(),
-            algorithm,
-            limit,
-            window_ns: self.one_of(&WINDOWS),
-            burst,
-            calendar: None,
-            soft: false,
-            unit: None,
-        }
+        Limit { name, algorithm, limit, window_ns: self.one_of(&WINDOWS), burst, calendar: None, soft, unit }
     }
 
     fn calendar(&mut self, period: Period) -> Calendar {
@@ -167,6 +176,8 @@ impl Generator {
     fn other_values(&mut self, limit: &Limit) -> Limit {
         let amount = if limit.algorithm == Algorithm::Concurrency { self.below(4) } else { self.amount() };
         match self.below(5) {
+            _ if limit.has_periods() && self.happens_with_accounts(15) => Limit { soft: !limit.soft, ..limit.clone() },
+            _ if limit.algorithm == Algorithm::Balance => Limit { limit: amount, burst: amount, ..limit.clone() },
             0..3 if let Some(calendar) = &limit.calendar => {
                 Limit { calendar: Some(self.calendar(calendar.period)), ..limit.clone() }
             }
@@ -181,7 +192,7 @@ impl Generator {
         Override {
             matches: vec![self.condition()],
             limits: limits.iter().map(|it| self.other_values(it)).collect(),
-            priority: 0,
+            priority: self.priority(),
         }
     }
 
@@ -202,12 +213,12 @@ impl Generator {
             expires_at,
             limits,
             matches,
-            priority: 0,
+            priority: self.priority(),
         }
     }
 
     fn limit_values(&mut self, plain: &Limit) -> LimitValues {
-        let Limit { name, limit, burst, calendar, algorithm, .. } = self.other_values(plain);
+        let Limit { name, limit, burst, calendar, algorithm, soft, .. } = self.other_values(plain);
         let has_burst = algorithm == Algorithm::TokenBucket && burst > 0 && self.happens(40);
         let (time_zone, starts_on) =
             calendar.map(|it| (it.time_zone, it.period.starts_on_max().map(|_| it.starts_on))).unzip();
@@ -218,7 +229,7 @@ impl Generator {
             burst: has_burst.then_some(burst),
             time_zone,
             starts_on: starts_on.flatten(),
-            soft: None,
+            soft: (soft != plain.soft).then_some(soft),
         }
     }
 
@@ -264,7 +275,7 @@ impl Generator {
         self.hits().cast_signed() * self.one_of(&[1, 1, 1, 1, 1, 1, 0, -1])
     }
 
-    /// A request whose descriptors all have these hits.
+    /// A request whose descriptors all have these hits. [`Self::spend`] gives it costs.
     pub fn request(&mut self, hits: i64) -> Request {
         let limit = self.happens(10).then(|| GivenLimit { hits: self.amount(), window_ns: self.one_of(&WINDOWS) });
         let count = self.one_of(&[1, 1, 1, 1, 1, 1, 2, 3]);
@@ -275,7 +286,7 @@ impl Generator {
                 entries: Descriptor::of([("client_id", client), ("plan", plan)]).entries,
                 hits: None,
                 limit,
-                costs: Default::default(),
+                costs: Costs::default(),
                 is_report: false,
             }
         });
@@ -287,12 +298,21 @@ impl Generator {
         let hits = self.signed_hits();
         let mut request = self.request(hits);
         request.descriptors.iter_mut().for_each(|it| it.hits = self.happens(10).then(|| self.signed_hits()));
+        self.spend(&mut request, true);
+        if self.happens_with_accounts(10) && request.spends() && request.descriptors[0].hits.is_none() {
+            request.descriptors[0].costs = self.costs();
+        }
         request
     }
 
     /// How long a reservation or a lock lasts.
     pub fn ttl(&mut self) -> u64 {
         self.one_of(&[1, 1, 3, 10, 30, 120]) * SECOND
+    }
+
+    /// How long a reservation lasts.
+    pub fn reservation_ttl(&mut self) -> u64 {
+        self.long_ttl().unwrap_or_else(|| self.ttl())
     }
 
     pub fn wait(&mut self) -> u64 {
@@ -319,6 +339,8 @@ impl Generator {
     pub fn span(&mut self) -> u64 {
         let end = self.one_of(&[SECOND / 10, SECOND, SECOND, 3 * SECOND, 3 * SECOND, 12 * SECOND, 70 * SECOND]);
         match self.below(40) {
+            1..6 if self.favours_accounts => self.below(90 * SECOND),
+            6 if self.favours_accounts && self.happens(10) => self.below(50 * 86_400 * SECOND),
             0 => self.below(20_000 * SECOND),
             1..20 => self.below(end).next_multiple_of(SECOND),
             _ => self.below(end),

@@ -65,7 +65,7 @@ impl Window {
     }
 
     /// It may be gone, or last until `latest`.
-    fn become_unsure(&mut self, latest: u64) {
+    pub fn become_unsure(&mut self, latest: u64) {
         (self.used.0, self.is_sure, self.end, self.corrected_at) = (0, false, self.end.max(latest), None);
     }
 
@@ -80,11 +80,11 @@ impl Model {
         self.offset.filter(|_| self.is_confirmed).map(|_| Date(self.today_ns()))
     }
 
-    fn today_ns(&self) -> u64 {
-        self.now.saturating_add_signed(self.offset.unwrap_or(0))
+    pub(super) fn today_ns(&self) -> u64 {
+        self.offset.map_or(0, |offset| self.now.saturating_add_signed(offset))
     }
 
-    fn today(&self) -> u64 {
+    pub(super) fn today(&self) -> u64 {
         self.today_ns() / SECOND
     }
 

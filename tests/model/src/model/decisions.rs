@@ -3,19 +3,29 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_limits::{
-    Algorithm, Bounds, Charge, Consistency, Decision, Enforcement, LimitState, Overdraft, Overridden, Period, Policy,
-    PolicyId,
+    Algorithm, Bounds, Charge, Consistency, Decision, Enforcement, Limit, LimitState, Overdraft, Overridden, Period,
+    Policy, PolicyId, Total,
 };
 
+use super::books::Book;
 use super::counter::Counter;
 use super::slots::SlotRequest;
-use super::terms::View;
+use super::terms::{View, label, replaces};
 use super::{Checked, CounterKey, Model, Violation, ensure};
 
 /// One limit of one charge.
 pub struct Line {
     pub key: CounterKey,
+    /// The [`label`] of its limit.
     pub name: String,
+    /// With the values of its override.
+    pub limit: Limit,
+    /// The hits of the charge, or its cost in the limit's unit.
+    pub amount: i64,
+    /// Whether its limit is soft, or its request a report.
+    pub is_unchecked: bool,
+    /// Whether its counter is an account, or becomes one with a charge.
+    pub has_accounts: bool,
     pub view: View,
     pub charge: Charge,
     /// That of its charge in the request.
@@ -31,22 +41,57 @@ pub struct Charged {
     pub added: u64,
 }
 
+impl Line {
+    /// Whether it has a unit, and its request has yet to learn the cost. Such a request needs something to be left.
+    pub fn asks(&self) -> bool {
+        let is_read = self.charge.hits == 0 && costs(&self.charge).is_empty();
+        self.limit.unit.is_some() && self.amount == 0 && self.charge.hits >= 0 && !is_read
+    }
+
+    pub fn has_given_limit(&self) -> bool {
+        self.charge.given.is_some_and(|given| replaces(given, &self.limit))
+    }
+
+    /// Whether both are of one policy and one client.
+    pub fn client_is(&self, other: &Self) -> bool {
+        self.charge.counters == other.charge.counters
+    }
+}
+
+/// One for each limit, if the request names any.
+pub fn costs(charge: &Charge) -> &[u64] {
+    charge.resolved.spending.as_ref().map_or(&[], |spending| &spending.costs)
+}
+
 impl Model {
+    pub(super) fn book_of(&self, line: &Line) -> Option<Book> {
+        Book::of((line.key.0, &self.policies[&line.key.0]), &line.limit)
+    }
+
     pub(super) fn lines(&self, charges: &[Charge]) -> Vec<Line> {
         let mut lines = Vec::new();
         for (position, charge) in charges.iter().enumerate() {
             let policy = &self.policies[&charge.policy];
             let (overridden, mut periods) = (charge.resolved.overridden, charge.resolved.periods.iter().copied());
             let limits = self.limits(policy, overridden).unwrap_or_default();
-            lines.extend(limits.iter().zip(&charge.counters).map(|(limit, id)| Line {
-                key: (charge.policy, *id),
-                name: limit.name.clone(),
-                view: View { is_overridden: overridden != Overridden::None, ..View::of(policy, limit, charge.given) },
-                period: limit.calendar.as_ref().and_then(|calendar| Some((calendar.period, periods.next()?))),
-                charge: charge.clone(),
-                position,
-                is_enforced: policy.enforcement == Enforcement::Enforce,
-            }));
+            for (at, (limit, id)) in limits.into_iter().zip(&charge.counters).enumerate() {
+                let has_accounts = policy.options.accounts.is_some() && limit.has_periods();
+                let view = View::of(policy, &limit, charge.given.filter(|_| !has_accounts));
+                let cost = costs(charge).get(at).map_or(0, |cost| cost.cast_signed());
+                lines.push(Line {
+                    key: (charge.policy, *id),
+                    name: label(&limit),
+                    amount: if limit.unit.is_some() { cost } else { charge.hits },
+                    is_unchecked: limit.soft || charge.is_report(),
+                    has_accounts,
+                    view: View { is_overridden: overridden != Overridden::None, ..view },
+                    period: limit.calendar.as_ref().and_then(|calendar| Some((calendar.period, periods.next()?))),
+                    charge: charge.clone(),
+                    position,
+                    is_enforced: policy.enforcement == Enforcement::Enforce,
+                    limit,
+                });
+            }
         }
         lines
     }
@@ -75,6 +120,10 @@ impl Model {
             if line.view.terms.algorithm == Algorithm::Concurrency {
                 let earlier = lines[..=at].iter().filter(|other| other.key == line.key);
                 self.check_slots(line, request, earlier.count() as u64, state)?;
+            } else if self.was_account(line) {
+                ensure(!state.exceeded || !line.is_unchecked, "a soft limit or a report is denied", || {
+                    format!("{state:?}")
+                })?;
             } else {
                 self.check_verdict(&lines[..=at], charges, state)?;
             }
@@ -85,27 +134,44 @@ impl Model {
         let exceeded: BTreeSet<_> = states().filter(|(_, state)| state.exceeded).map(|(line, _)| line.key.0).collect();
         let exceeded = &exceeded | &undated;
         let mut by_counter = BTreeMap::<CounterKey, Vec<Line>>::new();
-        for line in self.lines(charges).into_iter().filter(|line| !is_denied && !exceeded.contains(&line.key.0)) {
-            by_counter.entry(line.key).or_default().push(line);
+        for (line, state) in self.lines(charges).into_iter().zip(&decision.limits).filter(|_| !is_denied) {
+            // Its accounts count all that was admitted.
+            if matches!(state.total, Total::OfAccount { .. }) || !exceeded.contains(&line.key.0) {
+                by_counter.entry(line.key).or_default().push(line);
+            }
         }
+        let spends = |line: &Line| request.is_some() || lines.iter().any(|it| it.amount > 0 && it.client_is(line));
+        let opened = by_counter.values().flatten().filter(|line| line.has_accounts && spends(line));
+        let opened: Vec<_> = opened.map(|line| line.key).collect();
         let mut counters = Vec::new();
         for lines in by_counter.into_values() {
             counters.push(Charged { added: self.charge(&lines, request)?, lines });
         }
         self.forget_leases(charges.iter().filter(|charge| charge.hits < 0 && !is_denied));
-        let mut dated = states().filter(|(line, _)| !undated.contains(&line.key.0));
+        // A shadow policy that would deny the request does not say what its accounts have got. And a new account has the period
+        // of only one of its lines.
+        let has_other_period = |line: &Line| lines.iter().any(|it| it.key == line.key && it.period != line.period);
+        let is_unsaid =
+            |line: &Line| line.has_accounts && !is_denied && (exceeded.contains(&line.key.0) || has_other_period(line));
+        let mut dated = states().filter(|(line, _)| !undated.contains(&line.key.0) && !is_unsaid(line));
         dated.try_for_each(|(line, state)| self.check_remaining(line, state))?;
+        self.accounts.extend(opened);
         Ok(counters)
     }
 
     fn charge(&mut self, lines: &[Line], request: Option<SlotRequest>) -> Result<u64, Violation> {
-        let (first, hits) = (&lines[0], lines.iter().map(|line| line.charge.hits).sum::<i64>());
-        if hits == 0 || first.view.terms.algorithm == Algorithm::Concurrency {
+        let (first, hits) = (&lines[0], sum(lines.iter()));
+        let is_undated = first.limit.calendar.is_some() && self.date().is_none();
+        if hits == 0 || first.view.terms.algorithm == Algorithm::Concurrency || is_undated || self.was_account(first) {
             return Ok(0);
         }
         let views: Vec<View> = lines.iter().map(|line| line.view).collect();
         if hits < 0 {
             return self.refund(lines.last().unwrap(), &views, hits.unsigned_abs()).map(|()| 0);
+        }
+        if first.view.terms.algorithm == Algorithm::Balance {
+            self.accounts.insert(first.key);
+            return Ok(hits.unsigned_abs());
         }
         if let Some(period) = lines.last().unwrap().period {
             self.charge_window(first, period, hits.unsigned_abs(), request.map(|request| request.id));
@@ -124,7 +190,9 @@ impl Model {
     pub(super) fn check_full(&self, charges: &[Charge], policy: PolicyId) -> Checked {
         let is_counted = |line: &Line| self.used(line, 0).0 > 0 || self.slots_in_use(line.key.1).0 > 0;
         // The short maximum is below what is stored already, so there may be no room even for a counted client's next counter.
-        let may_grow = |line: &Line| !is_counted(line) || self.may_need_variant(line);
+        let may_grow = |line: &Line| {
+            !is_counted(line) || line.has_accounts || self.was_account(line) || self.may_need_variant(line)
+        };
         let grows = |charge: &Charge| self.lines(std::slice::from_ref(charge)).iter().any(may_grow);
         let needs_room = charges.iter().any(|charge| charge.policy == policy && grows(charge));
         ensure(self.is_memory_short && needs_room, "a client is refused for space", || format!("{charges:?}"))
@@ -152,18 +220,38 @@ impl Model {
         Ok(())
     }
 
-    pub(super) fn reset(&mut self, charges: &[Charge]) -> Checked {
+    /// There is a `decision` if the reset has skipped accounts.
+    pub(super) fn reset(&mut self, charges: &[Charge], decision: Option<&Decision>) -> Checked {
         self.check_current(charges)?;
         self.forget_leases(charges);
-        self.lines(charges).iter().try_for_each(|line| self.refund(line, &[line.view], u64::MAX))
+        for (at, line) in self.lines(charges).iter().enumerate() {
+            let total = decision.and_then(|decision| decision.limits.get(at)).map(|state| state.total);
+            let is_skipped = matches!(total, Some(Total::OfAccount { .. }));
+            let is_right = is_skipped == line.has_accounts || self.was_account(line) || self.awaits_date(&line.charge);
+            ensure(is_right, "a reset skips a wrong limit", || format!("{decision:?}"))?;
+            if !is_skipped {
+                self.refund(line, &[line.view], u64::MAX)?;
+            }
+        }
+        Ok(())
     }
 
     /// The hits that a limit must have left for the last of these lines, which includes those of the others on its counter.
     pub(super) fn needed(&self, lines: &[Line]) -> u64 {
-        let key = lines.last().unwrap().key;
-        let hits: i64 = lines.iter().filter(|line| line.key == key).map(|line| line.charge.hits).sum();
-        let overdraft = self.policies[&key.0].options.overdraft == Overdraft::Allow && !self.is_partial;
-        if overdraft && hits >= 0 { 1 } else { hits.max(0).unsigned_abs() }
+        let last = lines.last().unwrap();
+        let hits = sum(lines.iter().filter(|line| line.key == last.key));
+        let overdraft = self.policies[&last.key.0].options.overdraft == Overdraft::Allow && !self.is_partial;
+        // A refund concerns neither an account nor a limit with a unit.
+        let is_skipped = last.charge.hits < 0 && (last.has_accounts || last.limit.unit.is_some());
+        if last.is_unchecked || is_skipped {
+            0
+        } else if last.asks() || (overdraft && hits >= 0) {
+            1
+        } else if last.has_accounts && last.amount == 0 {
+            0
+        } else {
+            hits.max(0).unsigned_abs()
+        }
     }
 
     /// Checks whether the last of these lines of a request is exceeded, and when it no longer is.
@@ -188,6 +276,10 @@ impl Model {
 
     fn check_remaining(&self, line: &Line, state: &LimitState) -> Checked {
         if line.view.terms.algorithm == Algorithm::Concurrency {
+            return Ok(());
+        }
+        self.check_total(line, state)?;
+        if self.was_account(line) {
             return Ok(());
         }
         let ((least, most), capacity) = (self.used(line, 0), line.view.capacity);
@@ -229,4 +321,9 @@ impl Model {
             )
         })
     }
+}
+
+/// What lines on one counter add to it. Negative hits skip an account.
+fn sum<'a>(lines: impl Iterator<Item = &'a Line>) -> i64 {
+    lines.map(|line| if line.has_accounts { line.amount.max(0) } else { line.amount }).sum()
 }

@@ -1,21 +1,26 @@
 //! The model's state, and how it follows the log.
 
+mod accounts;
+mod books;
 mod calendar;
 mod counter;
 mod decisions;
 mod keys;
 mod locks;
+mod matching;
 mod overrides;
 mod reservations;
 mod slots;
 mod tally;
 mod terms;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use quorate_limits::{Algorithm, Command, CounterId, LockEvent, Outcome, Policy, PolicyId, PolicyName, ReservationId};
 
+pub use self::accounts::Accounts;
+use self::books::Book;
 use self::calendar::Window;
 use self::counter::Counter;
 use self::keys::Keys;
@@ -23,7 +28,7 @@ use self::locks::Holder;
 use self::overrides::Object;
 use self::reservations::{FirstAnswer, Reservation};
 use self::slots::Waiter;
-use self::terms::{Terms, View};
+use self::terms::{Terms, View, label};
 
 /// An outcome that the documentation does not allow.
 #[derive(Clone, Debug)]
@@ -73,8 +78,14 @@ pub struct Model {
     windows: BTreeMap<CounterKey, Window>,
     /// The calendar and the end of the window that each reservation was charged to.
     reserved_ends: BTreeMap<(ReservationId, CounterKey), (quorate_limits::Calendar, u64)>,
+    /// The limits that have accounts, and until when for those that have lost their limit or the field `accounts`.
+    books: BTreeMap<Book, Option<u64>>,
+    /// The counters that are accounts, or have been.
+    accounts: BTreeSet<CounterKey>,
     keys: Keys,
     reservations: BTreeMap<ReservationId, Reservation>,
+    /// Those that have expired at the beginning of the present entry.
+    expired: Vec<ReservationId>,
     answers: BTreeMap<u128, FirstAnswer>,
     waiters: Vec<Waiter>,
     /// Until when the node of all waiters is known to be alive. Only then do they block others for certain.
@@ -96,6 +107,7 @@ impl Model {
         for id in ended {
             self.forget_policy(id);
         }
+        self.end_books();
         self.keys.advance(now, self.offset);
         self.forget_uncalled();
         self.expire_objects();
@@ -111,10 +123,10 @@ impl Model {
     pub fn set_policies(&mut self, policies: BTreeMap<PolicyId, Policy>) -> Checked {
         self.kept_until.retain(|id, _| !policies.contains_key(id));
         let missing = self.policies.iter().filter(|(id, _)| !policies.contains_key(id));
-        for (id, keep_ns) in missing.map(|(id, policy)| (*id, policy.options.keep_use_ns)).collect::<Vec<_>>() {
-            match keep_ns {
-                None | Some(0) => self.forget_policy(id),
-                Some(keep_ns) => drop(self.kept_until.entry(id).or_insert(self.now + keep_ns)),
+        for (id, until) in missing.map(|(id, _)| (*id, self.end_of_use(*id))).collect::<Vec<_>>() {
+            if *self.kept_until.entry(id).or_insert(until) <= self.now {
+                self.kept_until.remove(&id);
+                self.forget_policy(id);
             }
         }
         for name in self.kept_until.keys().map(|id| &self.policies[id].name) {
@@ -122,12 +134,13 @@ impl Model {
             ensure(!is_back, "a policy that comes back does not find its use", || format!("{name:?}"))?;
         }
         for (id, new) in &policies {
+            self.change_books(*id, new);
             for limit in &new.limits {
                 let after = View::of(new, limit, None);
-                let before = self.plain_terms.insert((*id, limit.name.clone(), limit.algorithm), after.terms);
+                let before = self.plain_terms.insert((*id, label(limit), limit.algorithm), after.terms);
                 let Some(before) = before.filter(|before| *before != after.terms) else { continue };
                 let own = self.counters.iter_mut().filter(|((policy, _), counter)| {
-                    policy == id && counter.limit == limit.name && counter.algorithm() == Some(limit.algorithm)
+                    policy == id && counter.limit == label(limit) && counter.algorithm() == Some(limit.algorithm)
                 });
                 own.for_each(|(_, counter)| counter.edit(self.now, before, after));
             }
@@ -140,6 +153,8 @@ impl Model {
         self.policies.remove(&id);
         self.counters.retain(|(policy, _), _| *policy != id);
         self.windows.retain(|(policy, _), _| *policy != id);
+        self.accounts.retain(|(policy, _)| *policy != id);
+        self.books.retain(|book, _| book.policy != id);
     }
 
     /// Checks the outcome of a command that was matched against the current policies, and follows it.
@@ -152,7 +167,9 @@ impl Model {
             (Command::Decide { charges, .. } | Command::Reset { charges, .. }, Outcome::Recalled(_)) => {
                 self.recalled(charges)
             }
-            (Command::Reset { charges, .. }, Outcome::Reset) => self.reset(charges),
+            (Command::Reset { charges, .. }, Outcome::Reset) => self.reset(charges, None),
+            (Command::Reset { charges, .. }, Outcome::Decided(decision)) => self.reset(charges, Some(decision)),
+            (Command::Account(command), _) => self.apply_to_accounts(command, outcome),
             (Command::Reservation(command), _) => self.apply_to_reservations(command, outcome),
             (Command::Key(command), Outcome::Key(reply)) => self.keys.apply(command, *reply),
             (Command::Lock(command), Outcome::Lock(outcome)) => self.apply_to_locks(command, outcome),
@@ -166,9 +183,7 @@ impl Model {
             (Command::Decide { charges, .. } | Command::Reset { charges, .. }, _) => {
                 self.check_outdated(charges, outcome)
             }
-            (Command::Lock(_) | Command::ChangeOverrides(_) | Command::Key(_) | Command::Account(_), _) => {
-                unexpected(command, outcome)
-            }
+            (Command::Lock(_) | Command::ChangeOverrides(_) | Command::Key(_), _) => unexpected(command, outcome),
         }
     }
 
@@ -181,6 +196,7 @@ impl Model {
             .max(self.now + 60 * crate::SECOND);
         (self.paused_until, self.heard_until) = (self.now + pause, 0);
         self.waiters.clear();
+        self.expired.clear();
         self.begin_term();
         self.restore_locks();
         self.restore_reservations();

@@ -3,16 +3,17 @@
 use std::collections::BTreeMap;
 
 use quorate_limits::{
-    Algorithm, Calendar, Charge, Date, Enforcement, Limit, LimitState, Outcome, Overridden, OverrideChange, OverrideId,
-    OverrideOutcome, OverrideRefusal, Owner, Policy, PolicyId, QuotaOverride, Resolved,
+    Algorithm, Calendar, Charge, Consistency, Date, Enforcement, Limit, LimitState, Outcome, Overridden,
+    OverrideChange, OverrideId, OverrideOutcome, OverrideRefusal, Owner, Policy, PolicyId, QuotaOverride, Resolved,
 };
 
 use super::decisions::Line;
+use super::terms::label;
 use super::{Checked, Model, ensure, unexpected};
 
 pub struct Object {
     pub definition: QuotaOverride,
-    id: OverrideId,
+    pub id: OverrideId,
     owner: Owner,
     /// The revision at which it was written.
     revision: u64,
@@ -69,7 +70,7 @@ impl Model {
         ensure(own == *in_force, "other overrides are in force", || format!("{in_force:?}, not {own:?}"))
     }
 
-    fn objects_of<'a>(&'a self, policy: &'a Policy) -> impl Iterator<Item = &'a Object> {
+    pub(super) fn objects_of<'a>(&'a self, policy: &'a Policy) -> impl Iterator<Item = &'a Object> {
         let is_own = |it: &QuotaOverride| it.policy == policy.name.name && it.name.namespace == policy.name.namespace;
         self.objects.values().filter(move |object| !object.is_expired && is_own(&object.definition))
     }
@@ -115,10 +116,13 @@ impl Model {
     /// Whether a charge has a calendar limit or an override that may have expired, while the date is unknown.
     pub(super) fn awaits_date(&self, charge: &Charge) -> bool {
         let mut limits = self.policies[&charge.policy].limits.iter().take(charge.counters.len());
-        self.date().is_none() && (self.expiry_of(charge).is_some() || limits.any(|it| it.calendar.is_some()))
+        // Accounts show dates, so a `Balance` waits until there has been one.
+        let has_accounts = !charge.counters.is_empty() && self.books.keys().any(|book| book.policy == charge.policy);
+        let needs_date = self.expiry_of(charge).is_some() || limits.any(|it| it.calendar.is_some());
+        self.date().is_none() && (needs_date || (has_accounts && self.offset.is_none()))
     }
 
-    fn expiry_of(&self, charge: &Charge) -> Option<Date> {
+    pub(super) fn expiry_of(&self, charge: &Charge) -> Option<Date> {
         let mut objects = self.objects_of(&self.policies[&charge.policy]);
         objects.find(|it| Overridden::Object(it.id) == charge.resolved.overridden)?.definition.expires_at
     }
@@ -142,6 +146,9 @@ impl Model {
         }
         let mut later = self.lines(&charges);
         later.retain(|it| it.view.terms.algorithm != Algorithm::Concurrency);
+        if later.iter().any(|it| it.position == line.position && self.was_account(it)) {
+            return Some(Ok(()));
+        }
         let fits = |line: &Line, needed: u64, used: u64| needed == 0 || used + needed <= line.view.capacity;
         let all_fit = |used: &dyn Fn(&Line) -> u64| {
             let mut own = later.iter().enumerate().filter(|(_, it)| it.position == line.position);
@@ -160,21 +167,21 @@ impl Model {
 
     pub(super) fn calendar_of(&self, line: &Line) -> Option<Calendar> {
         let limits = self.limits(&self.policies[&line.key.0], line.charge.resolved.overridden)?;
-        limits.into_iter().find(|limit| limit.name == line.name)?.calendar
+        limits.into_iter().find(|limit| label(limit) == line.name)?.calendar
     }
 
-    /// The calendars of the limit with this name, without an override and with each.
+    /// The calendars of the limit with this label, without an override and with each.
     pub(super) fn calendars(&self, policy: PolicyId, name: &str) -> Vec<Calendar> {
         let Some(policy) = self.policies.get(&policy) else { return Vec::new() };
         let stated = policy.limits.iter().chain(policy.overrides.iter().flat_map(|it| &it.limits)).cloned();
         let of_objects = self.objects_of(policy).filter_map(|object| applied(&object.definition, policy)).flatten();
-        stated.chain(of_objects).filter(|limit| limit.name == name).filter_map(|limit| limit.calendar).collect()
+        stated.chain(of_objects).filter(|limit| label(limit) == name).filter_map(|limit| limit.calendar).collect()
     }
 
     fn needs_other_date(&self, charge: &Charge) -> bool {
         let (policy, periods) = (&self.policies[&charge.policy], &charge.resolved.periods);
         if self.awaits_date(charge) {
-            return policy.enforcement == Enforcement::Enforce;
+            return policy.enforcement == Enforcement::Enforce || charge.is_report();
         }
         let calendars = policy.limits.iter().take(charge.counters.len()).filter(|it| it.calendar.is_some()).count();
         let today = self.date().map(quorate_limits::Date::seconds);
@@ -194,6 +201,10 @@ fn applied(definition: &QuotaOverride, policy: &Policy) -> Option<Vec<Limit>> {
         if let Some(burst) = values.burst {
             limit.burst =
                 (limit.algorithm == Algorithm::TokenBucket && (burst > 0 || limit.limit == 0)).then_some(burst)?;
+        }
+        if let Some(soft) = values.soft {
+            let may_be_soft = limit.has_periods() && policy.options.consistency != Consistency::Leased;
+            limit.soft = (may_be_soft || !soft).then_some(soft)?;
         }
         if let Some(zone) = &values.time_zone {
             limit.calendar.as_mut()?.time_zone.clone_from(zone);

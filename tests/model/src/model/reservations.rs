@@ -1,20 +1,23 @@
 //! Checks reservations, leases and repeated requests, by docs/reference/http.md.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quorate_limits::{
-    Algorithm, Attempt, Attempted, Charge, CounterId, Enforcement, Lease, Leased, LimitState, OnExpiry, Outcome,
-    ReservationCommand, ReservationId, ReservationOutcome, Settled,
+    Algorithm, Attempt, Attempted, Charge, Costs, CounterId, Enforcement, Lease, Leased, LimitState, OnExpiry, Outcome,
+    ReservationCommand, ReservationId, ReservationOutcome, Settled, Total,
 };
 
 use super::counter::{Counter, OpenCharge};
-use super::decisions::{Charged, Line};
+use super::decisions::{Charged, Line, costs};
 use super::slots::SlotRequest;
 use super::terms::View;
 use super::{Checked, CounterKey, Model, ensure, unexpected};
 use crate::SECOND;
 
 const MINUTE: u64 = 60 * SECOND;
+/// For how long after the end of an account's period its reservations can be renewed.
+const RENEWABLE: u64 = 24 * 60 * MINUTE;
 
 pub struct Reservation {
     charged_at: u64,
@@ -22,6 +25,11 @@ pub struct Reservation {
     end: u64,
     /// The longest time for which a renewal extends it.
     timeout: u64,
+    /// No renewal extends it beyond this time.
+    deadline: u64,
+    hits: u64,
+    /// The hits and costs with which it was settled, and the answer.
+    settlement: Option<(u64, Costs, ReservationOutcome)>,
     owner: Option<Arc<str>>,
     parts: Vec<Part>,
     /// Its slots of each limit, and that limit's `holdTimeout`.
@@ -36,7 +44,7 @@ pub struct Reservation {
 enum State {
     InForce,
     Expired,
-    Settled(Settled),
+    Settled,
     Released,
 }
 
@@ -45,6 +53,8 @@ struct Part {
     line: Line,
     /// How often the request was charged to it.
     times: u64,
+    /// The hits or the cost that the request has reserved.
+    reserved: u64,
     /// The hits of the request that are still charged: at most, and for certain.
     hits: u64,
     added: u64,
@@ -77,25 +87,20 @@ impl Model {
             _ => return unexpected(command, outcome),
         };
         let expected = match command {
-            ReservationCommand::SettleCosts { .. } => unimplemented!(),
             ReservationCommand::Attempt(attempt) => return self.attempt(attempt, outcome),
             ReservationCommand::Lease(lease) => {
                 let ReservationOutcome::Leased(leased) = outcome else { return unexpected(command, outcome) };
                 return self.lease(lease, leased);
             }
-            ReservationCommand::Settle { reservation, hits } => match (self.state(*reservation), outcome) {
-                (Some(State::InForce | State::Expired), ReservationOutcome::Settled(settled)) => {
-                    return self.settle(*reservation, *hits, *settled);
-                }
-                (Some(State::Settled(first)), _) if first.charged == *hits => ReservationOutcome::Settled(first),
-                (Some(State::Settled(_)), _) => ReservationOutcome::OtherRequest,
-                (Some(State::Released), _) => ReservationOutcome::Ended,
-                (Some(_), _) => return unexpected(command, outcome),
-                (None, _) => ReservationOutcome::Unknown,
-            },
+            ReservationCommand::Settle { reservation, hits } => {
+                return self.settle(*reservation, Some(*hits), &Costs::default(), outcome);
+            }
+            ReservationCommand::SettleCosts { reservation, hits, costs } => {
+                return self.settle(*reservation, *hits, costs, outcome);
+            }
             ReservationCommand::ReturnLease { reservation, used } => match (self.state(*reservation), outcome) {
-                (Some(_), ReservationOutcome::Settled(settled)) => {
-                    self.settle(*reservation, *used, *settled)?;
+                (Some(_), ReservationOutcome::Settled(_)) => {
+                    self.settle(*reservation, Some(*used), &Costs::default(), outcome)?;
                     self.reservations.remove(reservation);
                     return Ok(());
                 }
@@ -116,7 +121,7 @@ impl Model {
                 self.give_up(*reservation);
                 let is_unclaimed = *place == reservation.0 && self.live(*reservation).is_some();
                 if is_unclaimed {
-                    self.replace_hits(*reservation, 0, |_| true);
+                    self.replace_hits(*reservation, |_| Some(0));
                     // Nobody knows its id, so nobody asks how it has ended.
                     self.reservations.remove(reservation);
                 }
@@ -128,6 +133,10 @@ impl Model {
 
     fn state(&self, id: ReservationId) -> Option<State> {
         Some(self.reservations.get(&id)?.state)
+    }
+
+    pub(super) fn can_be_settled(&self, id: ReservationId) -> bool {
+        matches!(self.state(id), Some(State::InForce | State::Expired))
     }
 
     fn live(&self, id: ReservationId) -> Option<ReservationOutcome> {
@@ -171,10 +180,15 @@ impl Model {
             ensure(answer.reservation == expected, "a reservation has a wrong time", || format!("{answer:?}"))?;
             if let Some((id, ttl)) = expected {
                 let reservation = self.reservation(counters, request.slots, ttl);
-                self.reservations.insert(id, Reservation { timeout, owner: owner.clone(), ..reservation });
+                let accounts = answer.decision.limits.iter().filter(|it| matches!(it.total, Total::OfAccount { .. }));
+                let ends = accounts.filter(|state| state.reset_at().is_some()).map(|state| state.reset_ns);
+                let deadline = ends.min().map_or(u64::MAX, |left| self.now + left + RENEWABLE);
+                let (hits, owner) = (hits.unsigned_abs(), owner.clone());
+                self.reservations.insert(id, Reservation { timeout, deadline, hits, owner, ..reservation });
             }
         }
-        if let Some(key) = key.filter(|_| is_admitted && (hits != 0 || charges.is_empty())) {
+        let is_read = hits == 0 && reserve.is_none() && charges.iter().all(|charge| costs(charge).is_empty());
+        if let Some(key) = key.filter(|_| is_admitted && (!is_read || charges.is_empty())) {
             let states = self.lines(&charges).into_iter().zip(&answer.decision.limits);
             let limits = states.filter(|(line, _)| line.is_enforced).map(|(_, state)| *state).collect();
             let reservation = answer.reservation.map(|(id, _)| id);
@@ -191,8 +205,14 @@ impl Model {
         let is_full = |(line, state): (&Line, &LimitState)| {
             let times = lines.iter().filter(|other| other.key == line.key).count() as u64;
             let more = times * (answer.hits.unsigned_abs() + 1);
-            let is_slots = line.view.terms.algorithm == Algorithm::Concurrency;
-            line.is_enforced && if is_slots { state.exceeded } else { self.used(line, 0).1 + more > line.view.capacity }
+            let lacks_room = if line.view.terms.algorithm == Algorithm::Concurrency || line.limit.unit.is_some() {
+                state.exceeded
+            } else if line.has_accounts || self.was_account(line) {
+                state.exceeded || state.remaining < times
+            } else {
+                self.used(line, 0).1 + more > line.view.capacity
+            };
+            line.is_enforced && !line.is_unchecked && lacks_room
         };
         // More hits can make a variant a byte longer, for which there may be no room.
         let lacks_memory = self.is_memory_short && lines.iter().any(|line| self.may_need_variant(line));
@@ -222,7 +242,7 @@ impl Model {
         let (mut parts, mut taken) = (Vec::new(), Vec::new());
         for Charged { mut lines, added } in charged {
             let (times, line) = (lines.len() as u64, lines.swap_remove(0));
-            let (policy, hits) = (&self.policies[&line.key.0], line.charge.hits.unsigned_abs());
+            let (policy, hits) = (&self.policies[&line.key.0], line.amount.unsigned_abs());
             if line.view.terms.algorithm == Algorithm::Concurrency {
                 taken.push((line.key.1, slots * times, line.view.terms.window));
             } else {
@@ -231,6 +251,7 @@ impl Model {
                     was_plain: plain.is_some_and(|plain| plain.terms == line.view.terms),
                     line,
                     times,
+                    reserved: hits,
                     hits,
                     added: added / times,
                     on_expiry: policy.options.on_expiry,
@@ -245,6 +266,9 @@ impl Model {
             renewed_at,
             end,
             timeout: 0,
+            deadline: u64::MAX,
+            hits: 0,
+            settlement: None,
             owner: None,
             parts,
             slots: taken,
@@ -273,24 +297,67 @@ impl Model {
         Ok(())
     }
 
-    fn settle(&mut self, id: ReservationId, used: u64, settled: Settled) -> Checked {
-        let is_shown =
-            |part: &&Part| self.policies.get(&part.line.key.0).is_some_and(|it| it.enforcement == Enforcement::Enforce);
-        let parts = || self.reservations[&id].parts.iter().filter(is_shown);
-        let refundable = parts().filter(|part| part.is_refundable && !part.is_refunded);
-        let unused = refundable.map(|part| part.hits.saturating_sub(used)).max().unwrap_or(0);
-        let beyond = parts().map(|part| part.beyond(used).1).max().unwrap_or(0);
-        let is_possible = settled.charged == used && settled.refunded <= unused && settled.overdrawn <= beyond;
-        ensure(is_possible, "a settlement reports wrong hits", || format!("{settled:?} for {used}"))?;
-        self.replace_hits(id, used, |_| true);
+    /// What a settlement does not name stays as it was reserved.
+    fn settle(&mut self, id: ReservationId, hits: Option<u64>, costs: &Costs, outcome: &ReservationOutcome) -> Checked {
+        let is = |expected: &ReservationOutcome| {
+            ensure(expected == outcome, "a reservation is in a wrong state", || {
+                format!("{outcome:?}, not {expected:?}")
+            })
+        };
+        let Some(reservation) = self.reservations.get(&id) else { return is(&ReservationOutcome::Unknown) };
+        let hits = hits.unwrap_or(reservation.hits);
+        match (&reservation.settlement, reservation.state) {
+            (Some((first_hits, first_costs, first)), _) if (*first_hits, first_costs) == (hits, costs) => {
+                return is(first);
+            }
+            (Some(_), _) => return is(&ReservationOutcome::OtherRequest),
+            (None, State::Released) => return is(&ReservationOutcome::Ended),
+            (None, _) => {}
+        }
+        let used = |part: &Part| part.unit().map_or(hits, |unit| costs.get(unit).unwrap_or(part.reserved));
+        let units: BTreeMap<_, _> = reservation.parts.iter().filter_map(|it| Some((it.unit()?, used(it)))).collect();
+        match outcome {
+            ReservationOutcome::Settled(settled) if units.is_empty() && costs.is_empty() => {
+                self.check_settled(id, None, hits, *settled)?;
+            }
+            ReservationOutcome::SettledCosts(all) if !units.is_empty() || !costs.is_empty() => {
+                let unused = costs.iter().map(|(unit, _)| unit).filter(|unit| !units.contains_key(unit));
+                let is_right =
+                    all.costs.iter().map(|(unit, _)| &**unit).eq(units.keys().copied()) && unused.eq(&all.unused);
+                ensure(is_right, "a settlement reports wrong units", || format!("{all:?}, not {units:?}"))?;
+                self.check_settled(id, None, hits, all.hits)?;
+                all.costs.iter().try_for_each(|(unit, it)| self.check_settled(id, Some(unit), units[&**unit], *it))?;
+            }
+            _ => return unexpected(&(id, hits, costs), outcome),
+        }
+        self.replace_hits(id, |part| Some(used(part)));
         let reservation = self.reservations.get_mut(&id).unwrap();
-        (reservation.state, reservation.end) = (State::Settled(settled), reservation.end.min(self.now));
+        (reservation.state, reservation.end) = (State::Settled, reservation.end.min(self.now));
+        reservation.settlement = Some((hits, costs.clone(), outcome.clone()));
         Ok(())
     }
 
-    fn replace_hits(&mut self, id: ReservationId, used: u64, of: impl Fn(&Part) -> bool) {
+    fn check_settled(&self, id: ReservationId, unit: Option<&str>, used: u64, settled: Settled) -> Checked {
+        let is_shown =
+            |part: &&Part| self.policies.get(&part.line.key.0).is_some_and(|it| it.enforcement == Enforcement::Enforce);
+        let parts = || self.reservations[&id].parts.iter().filter(|part| part.unit() == unit).filter(is_shown);
+        let refundable =
+            parts().filter(|part| (part.is_refundable || self.was_account(&part.line)) && !part.is_refunded);
+        let unused = refundable.map(|part| part.hits.saturating_sub(used)).max().unwrap_or(0);
+        let beyond = parts().map(|part| part.beyond(used).1).max().unwrap_or(0);
+        let is_possible = settled.charged == used && settled.refunded <= unused && settled.overdrawn <= beyond;
+        ensure(is_possible, "a settlement reports wrong hits", || format!("{settled:?} for {used}"))
+    }
+
+    /// Parts for which nothing is `used` stay as they are.
+    fn replace_hits(&mut self, id: ReservationId, used: impl Fn(&Part) -> Option<u64>) {
         let mut reservation = self.reservations.remove(&id).unwrap();
-        for part in reservation.parts.iter_mut().filter(|part| of(part)) {
+        for part in &mut reservation.parts {
+            let Some(used) = used(part) else { continue };
+            if self.was_account(&part.line) {
+                (part.added, part.is_refunded) = (0, true);
+                continue;
+            }
             let (least, most) = self.give_back(part, (id, reservation.charged_at), used);
             self.charge_beyond(part, id, used);
             (part.hits, part.added, part.is_refunded) = (part.hits - least, part.added.saturating_sub(most), true);
@@ -345,7 +412,7 @@ impl Model {
 
     fn renew(&mut self, id: ReservationId, ttl: u64) {
         if let Some(live) = self.reservations.get_mut(&id).filter(|reservation| reservation.state == State::InForce) {
-            (live.renewed_at, live.end) = (self.now, live.end.max(self.now + ttl.min(live.timeout)));
+            (live.renewed_at, live.end) = (self.now, live.end.max(live.deadline.min(self.now + ttl.min(live.timeout))));
             live.is_restored = false;
         }
     }
@@ -373,8 +440,9 @@ impl Model {
         let due = self.reservations.iter().filter(|(_, it)| it.state == State::InForce && it.end <= now);
         let mut due: Vec<(u64, ReservationId)> = due.map(|(id, reservation)| (reservation.end, *id)).collect();
         due.sort_unstable();
+        self.expired = due.iter().map(|(_, id)| *id).collect();
         for (_, id) in due {
-            self.replace_hits(id, 0, |part| part.on_expiry == OnExpiry::Refund);
+            self.replace_hits(id, |part| (part.on_expiry == OnExpiry::Refund).then_some(0));
             self.end(id, State::Expired);
         }
         self.reservations.retain(|_, it| now < it.end + if it.is_lease { 5 * SECOND } else { MINUTE });
@@ -461,6 +529,10 @@ impl Model {
 }
 
 impl Part {
+    fn unit(&self) -> Option<&str> {
+        self.line.limit.unit.as_deref()
+    }
+
     /// The hits that a settlement must add: at least, and at most. What was not given back is not charged again.
     fn beyond(&self, used: u64) -> (u64, u64) {
         (used.saturating_sub(self.hits), used.saturating_sub(if self.is_refunded { self.added } else { self.hits }))

@@ -47,7 +47,7 @@ impl Model {
         state: &LimitState,
     ) -> Checked {
         let (counter, limit, place) = (line.key.1, line.view.capacity, request.map(|request| request.place));
-        let wanted = request.map_or(u64::from(line.charge.hits > 0), |request| request.slots * times);
+        let wanted = request.map_or(u64::from(line.amount > 0 && !line.is_unchecked), |request| request.slots * times);
         let (least, most) = self.slots_in_use(counter);
         let has_place = self.waiters.iter().any(|waiter| Some(waiter.request.place) == place);
         let ahead = if has_place || self.now >= self.heard_until { 0 } else { self.awaited(counter, None) };

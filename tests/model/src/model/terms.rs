@@ -21,6 +21,11 @@ pub struct View {
     pub is_overridden: bool,
 }
 
+/// A limit with another name or unit has other counters.
+pub fn label(limit: &Limit) -> String {
+    format!("{} {}", limit.name, limit.unit.as_deref().unwrap_or_default())
+}
+
 impl View {
     pub fn of(policy: &Policy, stated: &Limit, given: Option<GivenLimit>) -> Self {
         let &Limit { name: _, algorithm, limit, window_ns: window, burst, calendar: _, unit: _, soft: _ } = stated;
@@ -32,7 +37,7 @@ impl View {
             let capacity = if limit == 0 { 0 } else { burst };
             return Self { terms: Terms { algorithm, window, rate: limit, burst }, capacity, is_overridden: false };
         }
-        let given = given.filter(|given| given.window_ns == window && algorithm != Algorithm::Concurrency);
+        let given = given.filter(|given| replaces(*given, stated));
         let window = if algorithm == Algorithm::SlidingWindow { window + lease } else { window };
         Self {
             terms: Terms { algorithm, window, rate: 0, burst: 0 },
@@ -41,11 +46,17 @@ impl View {
         }
     }
 
-    /// The limit with this name and algorithm, without an override.
+    /// The limit with this [`label`] and algorithm, without an override.
     pub fn plain(policy: &Policy, name: &str, algorithm: Algorithm) -> Option<Self> {
-        let limit = policy.limits.iter().find(|limit| limit.name == name && limit.algorithm == algorithm)?;
+        let limit = policy.limits.iter().find(|limit| label(limit) == name && limit.algorithm == algorithm)?;
         Some(Self::of(policy, limit, None))
     }
+}
+
+/// Whether the limit that a request sets is meant for this one.
+pub fn replaces(given: GivenLimit, limit: &Limit) -> bool {
+    let is_window = !matches!(limit.algorithm, Algorithm::TokenBucket | Algorithm::Concurrency | Algorithm::Balance);
+    is_window && given.window_ns == limit.window_ns && limit.unit.is_none()
 }
 
 impl Terms {

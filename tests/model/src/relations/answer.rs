@@ -1,14 +1,17 @@
 //! What a client learns, without revisions, reservation ids and fencing tokens.
 
 use std::fmt;
+use std::sync::Arc;
 
-use quorate_limits::{Algorithm, Charge, Decision, Enforcement, LimitState, Rules};
+use quorate_limits::{AccountPeriod, Algorithm, Charge, Decision, Enforcement, LimitState, Rules, Settled, Total};
 
 use super::story::Span;
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Answer {
     pub verdict: String,
+    /// What a settlement has charged beyond the limits.
+    pub overdrawn: String,
     /// The enforced limits, by name.
     pub limits: Vec<Quota>,
     /// For how long the client has a reservation or a lock.
@@ -29,8 +32,16 @@ pub struct Quota {
 impl Quota {
     /// Whether hits of the client count against it.
     pub fn is_in_use(&self) -> bool {
-        self.algorithm != Algorithm::Concurrency && self.state.remaining < self.capacity && self.state.reset_ns > 0
+        let has_less = self.state.remaining < self.capacity && self.state.reset_ns > 0;
+        self.state.total.used().map_or(self.algorithm != Algorithm::Concurrency && has_less, |used| used > 0)
     }
+}
+
+/// A period in words.
+pub fn period(period: &AccountPeriod) -> String {
+    let AccountPeriod { client, name, unit, start, end, limit, granted, used, reserved, is_final } = period;
+    let (end, state) = (end.map(|end| end.to_string()).unwrap_or_default(), if *is_final { ", final" } else { "" });
+    format!("{client:?} {name} {start} to {end}: {used} + {reserved} of {limit} + {granted} {unit:?}{state}")
 }
 
 impl Answer {
@@ -40,6 +51,29 @@ impl Answer {
 
     pub fn granted(left_ns: u64) -> Self {
         Self { granted_ns: Some(left_ns), ..Self::of("granted") }
+    }
+
+    /// Without what only repeats the request, and without the units, which include those of shadow policies.
+    pub fn settled(hits: Settled, costs: &[(Arc<str>, Settled)]) -> Self {
+        let all = || [("hits", &hits)].into_iter().chain(costs.iter().map(|(unit, settled)| (&**unit, settled)));
+        let words = |what: &str, amount: fn(&Settled) -> u64| {
+            let changed = all().filter(|(unit, settled)| *unit == "hits" || amount(settled) > 0);
+            changed.map(|(unit, settled)| format!(", {what}: {} {unit}", amount(settled))).collect::<Vec<_>>().concat()
+        };
+        Self {
+            overdrawn: words("overdrawn", |it| it.overdrawn),
+            ..Self::of("settled".to_owned() + &words("refunded", |it| it.refunded))
+        }
+    }
+
+    pub fn is_decision(&self) -> bool {
+        matches!(&*self.verdict, "admitted" | "denied")
+    }
+
+    /// A reset that has skipped accounts has the outcome of a decision. Its client learns only which these are.
+    pub fn of_reset(mut self) -> Self {
+        self.limits.retain(|quota| matches!(quota.state.total, Total::OfAccount { is_skipped: true, .. }));
+        Self { limits: self.limits, ..Self::of("reset") }
     }
 
     pub fn decided(rules: &Rules, charges: &[Charge], decision: &Decision) -> Self {
@@ -65,7 +99,7 @@ impl Answer {
 
 impl fmt::Display for Answer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.verdict)?;
+        write!(f, "{}{}", self.verdict, self.overdrawn)?;
         if let Some(granted_ns) = self.granted_ns {
             write!(f, " for {}", Span(granted_ns))?;
         }
@@ -76,6 +110,9 @@ impl fmt::Display for Answer {
                 state.remaining,
                 Span(state.reset_ns)
             )?;
+            if let Some(used) = state.total.used() {
+                write!(f, ", {used} used")?;
+            }
             if state.retry_ns > 0 {
                 write!(f, ", retry in {}", Span(state.retry_ns))?;
             }

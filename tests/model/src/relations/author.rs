@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quorate_limits::{ClusterTime, Date, KeyMatch, Policy, PolicyName, QuotaOverride, Request, ValueMatch};
+use quorate_limits::{ClusterTime, Costs, Date, KeyMatch, Policy, PolicyName, QuotaOverride, Request, ValueMatch};
 
 use super::cluster::{DOMAIN, FIRST_DATE};
 use super::step::{Line, Name, Step};
 use crate::Generator;
+use crate::adjusting::Adjusting;
 use crate::generator::CLIENTS;
 
 /// No client of the generator has this plan.
@@ -29,6 +30,8 @@ pub struct Author {
     policies: BTreeMap<PolicyName, Policy>,
     /// The steps that ask for a grant.
     asks: BTreeMap<Who, Vec<Step>>,
+    /// The percentage of client steps that change an account.
+    account_steps: u64,
     offset_ns: i64,
     now: u64,
 }
@@ -50,9 +53,14 @@ impl Author {
             restrict,
             policies: BTreeMap::new(),
             asks: BTreeMap::new(),
+            account_steps: 2,
             offset_ns: Date::parse(FIRST_DATE).unwrap().offset_from(ClusterTime(0)),
             now: 0,
         };
+        if author.generator.happens_with_accounts(40) {
+            author.generator.favour_accounts();
+            author.account_steps = 12;
+        }
         let step = author.policy_edit();
         author.push(step, false);
         author
@@ -81,8 +89,11 @@ impl Author {
     }
 
     pub fn client_step(&mut self, who: Who) -> Step {
+        if self.generator.happens_with_accounts(self.account_steps) {
+            return self.account_step(who);
+        }
         let name = self.next_name();
-        let ask = match self.generator.below(100) {
+        let mut ask = match self.generator.below(100) {
             0..30 => return Step::Check(self.request(who, Generator::check)),
             30..34 => return Step::Reset(self.request(who, |generator| generator.request(0))),
             34..36 => return Step::RenewOwner { owner: self.owner(who), ttl_ns: self.generator.ttl() },
@@ -101,8 +112,27 @@ impl Author {
                 partial: self.generator.happens(20),
             },
         };
+        if let Step::Reserve { request, partial: false, .. } = &mut ask {
+            self.generator.spend(request, false);
+        }
         self.asks.entry(who).or_default().push(ask.clone());
         ask
+    }
+
+    /// Ids are few, so that some are repeated, or come with another body.
+    fn account_step(&mut self, who: Who) -> Step {
+        let policy = self.policy();
+        let client = self.request(who, |generator| generator.request(0)).descriptors[0].entries.to_vec();
+        if self.generator.happens(10) {
+            return Step::Forget(policy.name, client);
+        }
+        let id = format!("{}-{}", u8::from(who == Who::Other), self.generator.below(12));
+        let is_same = |line: &&Line| matches!(&line.step, Step::Adjust(earlier) if earlier.id == id);
+        if let Some(earlier) = self.lines.iter().find(is_same).filter(|_| self.generator.happens(70)) {
+            return earlier.step.clone();
+        }
+        let (limit, change) = (self.generator.one_of(&policy.limits).name, self.generator.account_change());
+        Step::Adjust(Adjusting { policy: policy.name, client, limit, change, id })
     }
 
     pub fn next_name(&self) -> Name {
@@ -114,8 +144,11 @@ impl Author {
         let ask = generator.one_of(&asks[asks.len().saturating_sub(3)..]);
         Some(match (&ask, generator.below(10)) {
             (&Step::Lease { name, .. }, _) => Step::Return { name, used_percent: generator.one_of(&[0, 50, 100]) },
-            (&Step::Reserve { name, .. }, 0..3) => Step::Settle { name, hits: 0 },
-            (&Step::Reserve { name, .. }, 3..7) => Step::Settle { name, hits: generator.hits() },
+            (&Step::Reserve { name, .. }, 0..3) => Step::Settle { name, hits: Some(0), costs: Costs::default() },
+            (&Step::Reserve { name, .. }, 3..7) => {
+                let hits = (!generator.happens_with_accounts(20)).then(|| generator.hits());
+                Step::Settle { name, hits, costs: generator.costs() }
+            }
             (&(Step::Reserve { name, .. } | Step::Lock { name, .. }), 0..3 | 7) => Step::Release(name),
             (&(Step::Reserve { name, .. } | Step::Lock { name, .. }), 3..9) => {
                 Step::Renew { name, ttl_ns: generator.ttl() }

@@ -1,16 +1,19 @@
 //! Performs steps on a state machine, as the only node of a cluster would.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quorate_limits::{
-    Acquire, Attempt, Attempted, Batch, Charge, ClusterTime, Command, Date, Descriptor, Lease, LockCommand, LockName,
-    LockOutcome, LockQuery, Matched, OnExpiry, OnUnavailable, Outcome, Override, OverrideChange, Owner, Part,
-    PartOutcome, Policy, PolicyChange, PolicyName, QuotaOverride, Request, RequestKey, ReservationCommand,
-    ReservationId, ReservationOutcome, Reserve, Restore, Run, SessionId, Settings, StateMachine,
+    AccountCommand, AccountOutcome, AccountPeriod, AccountPosition, Acquire, Attempt, Attempted, Batch, Charge,
+    ClusterTime, Command, Consistency, Costs, Date, Descriptor, Lease, LockCommand, LockName, LockOutcome, LockQuery,
+    Matched, OnExpiry, OnUnavailable, Outcome, Override, OverrideChange, Owner, Part, PartOutcome, PeriodSpan, Policy,
+    PolicyChange, PolicyName, QuotaOverride, Request, RequestKey, ReservationCommand, ReservationId,
+    ReservationOutcome, Reserve, Restore, Run, SessionId, Settings, StateMachine,
 };
 
-use super::answer::Answer;
+use super::accounts::hidden;
+use super::answer::{Answer, period};
+use super::author::named;
 use super::step::{Name, Step};
 
 pub const DOMAIN: &str = "default";
@@ -30,6 +33,8 @@ enum Proof {
 
 pub struct Cluster {
     pub machine: StateMachine,
+    /// Whether answers are as if there were no accounts.
+    pub hides_accounts: bool,
     now: u64,
     offset_ns: i64,
     is_date_wrong: bool,
@@ -52,7 +57,9 @@ pub fn request_of(client: &str, plan: &str, hits: i64) -> Request {
 
 pub fn without_hits(request: &Request) -> Request {
     let mut read = Request { hits: 0, ..request.clone() };
-    read.descriptors.iter_mut().for_each(|descriptor| descriptor.hits = None);
+    for descriptor in &mut read.descriptors {
+        (descriptor.hits, descriptor.costs, descriptor.is_report) = (None, Costs::default(), false);
+    }
     read
 }
 
@@ -60,6 +67,7 @@ impl Cluster {
     pub fn new(level: u32) -> Self {
         let mut cluster = Self {
             machine: StateMachine::default(),
+            hides_accounts: false,
             now: 0,
             offset_ns: Date::parse(FIRST_DATE).unwrap().offset_from(ClusterTime(0)),
             is_date_wrong: false,
@@ -122,6 +130,39 @@ impl Cluster {
         self.answer(&charges, self.machine.evaluate(ClusterTime(self.now), &command))
     }
 
+    /// The periods and adjustments that a client has in a policy, and its events without their ids and times.
+    pub fn statement(&self, policy: &PolicyName, client: &[(String, String)]) -> Vec<String> {
+        let Some(page) = self.machine.account(policy, client).filter(|_| !self.hides_accounts) else {
+            return Vec::new();
+        };
+        let spans = [PeriodSpan::Ended { after: Date(0), by: Date(u64::MAX) }, PeriodSpan::Open];
+        let periods = spans.into_iter().flat_map(|span| page.periods(span)).map(|(_, it)| period(&it));
+        let adjustments = page.adjustments.iter().map(|it| format!("{} {} {:?}", it.id, it.name, it.change));
+        let mut lines: Vec<_> = periods.chain(adjustments).collect();
+        let mut cursor = None;
+        loop {
+            let page = self.machine.events(&policy.namespace, cursor).unwrap();
+            for (event, behind) in page.events() {
+                let is_own = event.policy == policy.name && event.period.client.iter().all(|key| client.contains(key));
+                // A wrong date shows in whether it was final then.
+                let then = AccountPeriod { is_final: false, ..event.period };
+                lines.extend(is_own.then(|| format!("{} % at {}", event.threshold, period(&then))));
+                cursor = Some(behind);
+            }
+            if page.is_last {
+                break;
+            }
+        }
+        lines.sort();
+        lines
+    }
+
+    /// Whether the client of a request has an account in a policy.
+    pub fn has_account(&self, policy: &PolicyName, request: &Request) -> bool {
+        let page = self.machine.account(policy, &request.descriptors[0].entries);
+        page.is_some_and(|page| page.periods(PeriodSpan::Open).next().is_some())
+    }
+
     /// Whether a client has not got its grant anew since `earlier`.
     pub fn has_same_proof(&self, earlier: &Self, name: Name) -> bool {
         self.proofs.get(&name) == earlier.proofs.get(&name)
@@ -152,6 +193,14 @@ impl Cluster {
         let mut reservations = self.proofs.iter().filter(|(_, proof)| matches!(proof, Proof::Reservation(_)));
         self.policies().iter().any(refunds)
             && reservations.any(|(name, _)| self.left_ns(*name).is_some_and(|left_ns| left_ns <= span_ns))
+    }
+
+    /// Whether the open period of an account ends within this time.
+    pub fn ends_a_period_within(&self, span_ns: u64) -> bool {
+        let end = Date(self.machine.last_date().unwrap().0 + span_ns);
+        let pages =
+            ["p", "q"].into_iter().filter_map(|name| self.machine.accounts(&named(name), AccountPosition::default()));
+        pages.into_iter().any(|page| page.periods(PeriodSpan::Open).any(|(_, it)| it.end.is_some_and(|own| own <= end)))
     }
 
     /// Steps of administrators and of time have an empty answer.
@@ -214,7 +263,8 @@ impl Cluster {
         let command = self.command(step, matched.clone(), id)?;
         let outcome = self.send(vec![command]).remove(0);
         self.keep_proof(step, &outcome, id);
-        Some(self.answer(&matched.charges, outcome))
+        let answer = self.answer(&matched.charges, outcome);
+        Some(if matches!(step, Step::Reset(_)) && answer.is_decision() { answer.of_reset() } else { answer })
     }
 
     fn command(&self, step: &Step, matched: Matched, reservation: ReservationId) -> Option<Command> {
@@ -228,6 +278,11 @@ impl Cluster {
         Some(match (step.clone(), name.and_then(|name| self.proofs.get(name)).cloned()) {
             (Step::Check(_), _) => Command::Decide { revision, charges },
             (Step::Reset(_), _) => Command::Reset { revision, charges },
+            (Step::Adjust(adjusting), _) => {
+                let adjust = adjusting.command(&self.machine.rules(), ClusterTime(self.now))?;
+                Command::Account(AccountCommand::Adjust(Box::new(adjust)))
+            }
+            (Step::Forget(policy, client), _) => Command::Account(AccountCommand::Forget { policy, client }),
             (Step::Reserve { name, ttl_ns, owner, has_id, partial, .. }, _) => {
                 let id = self.machine.rules().id_in(DOMAIN, name | 1 << 63);
                 let key = has_id.then_some(RequestKey { id, fingerprint: 0 });
@@ -253,9 +308,10 @@ impl Cluster {
             (Step::RenewOwner { owner, ttl_ns }, _) => {
                 Command::Lock(LockCommand::RenewOwner { domain: DOMAIN.into(), owner, ttl_ns })
             }
-            (Step::Settle { hits, .. }, Some(Proof::Reservation(reservation))) => {
-                ReservationCommand::Settle { reservation, hits }.into()
-            }
+            (Step::Settle { hits, costs, .. }, Some(Proof::Reservation(reservation))) => match hits {
+                Some(hits) if costs.is_empty() => ReservationCommand::Settle { reservation, hits }.into(),
+                _ => ReservationCommand::SettleCosts { reservation, hits, costs }.into(),
+            },
             (Step::Renew { ttl_ns, .. }, Some(Proof::Reservation(reservation))) => {
                 ReservationCommand::Renew { reservation, ttl_ns }.into()
             }
@@ -296,7 +352,16 @@ impl Cluster {
         self.proofs.extend(proof.map(|proof| (*name, proof)));
     }
 
-    fn answer(&self, charges: &[Charge], outcome: Outcome) -> Answer {
+    fn answer(&self, charges: &[Charge], mut outcome: Outcome) -> Answer {
+        let decision = match &mut outcome {
+            Outcome::Decided(decision) => Some(decision),
+            Outcome::Reservation(ReservationOutcome::Attempted(it)) => Some(&mut it.decision),
+            Outcome::Reservation(ReservationOutcome::Repeated(it)) => Some(&mut it.attempted.decision),
+            _ => None,
+        };
+        for state in decision.filter(|_| self.hides_accounts).into_iter().flat_map(|decision| &mut decision.limits) {
+            state.total = hidden(state.total);
+        }
         let rules = self.machine.rules();
         let attempted = |charges: &[Charge], it: &Attempted| {
             let answer = Answer::decided(&rules, charges, &it.decision);
@@ -330,8 +395,17 @@ impl Cluster {
             Outcome::Lock(LockOutcome::Held(it) | LockOutcome::NotHolder(it)) => {
                 Answer::of(format!("refused, {} holders", it.holders))
             }
+            Outcome::Reservation(ReservationOutcome::Settled(hits)) => Answer::settled(hits, &[]),
+            Outcome::Reservation(ReservationOutcome::SettledCosts(all)) => Answer::settled(all.hits, &all.costs),
             Outcome::Reservation(other) => Answer::of(format!("{other:?}")),
             Outcome::Lock(other) => Answer::of(format!("{other:?}")),
+            Outcome::Account(AccountOutcome::Adjusted { period: open, is_repeated }) => {
+                Answer::of(format!("adjusted, repeated: {is_repeated}, {:?}", open.as_deref().map(period)))
+            }
+            Outcome::Account(AccountOutcome::Full) => {
+                Answer { full: Some(String::new()), ..Answer::of("507, no room") }
+            }
+            Outcome::Account(other) => Answer::of(format!("{other:?}")),
             Outcome::Reset => Answer::of("reset"),
             other => panic!("a request that was just matched got {other:?}"),
         }
@@ -354,9 +428,15 @@ impl Cluster {
 
     fn add_inline(&mut self, name: &PolicyName, inline: &Override) {
         let kinds = |limits: &[quorate_limits::Limit]| -> Vec<_> {
-            limits.iter().map(|it| (it.name.clone(), it.algorithm, it.calendar.as_ref().map(|it| it.period))).collect()
+            let period = |limit: &quorate_limits::Limit| limit.calendar.as_ref().map(|it| it.period);
+            limits.iter().map(|it| (it.name.clone(), it.algorithm, it.unit.clone(), period(it))).collect()
         };
-        let fits = |policy: &Policy| inline.is_exempt() || kinds(&inline.limits) == kinds(&policy.limits);
+        let may_be_soft = |policy: &Policy| {
+            policy.options.consistency == Consistency::Exact || inline.limits.iter().all(|it| !it.soft)
+        };
+        let fits = |policy: &Policy| {
+            inline.is_exempt() || (kinds(&inline.limits) == kinds(&policy.limits) && may_be_soft(policy))
+        };
         if let Some(mut policy) = self.policies().into_iter().find(|policy| policy.name == *name && fits(policy)) {
             policy.overrides.insert(0, inline.clone());
             self.put(vec![policy]);
@@ -392,8 +472,12 @@ impl Cluster {
     }
 
     fn crowd(&mut self) {
+        let units: BTreeSet<_> =
+            self.policies().into_iter().flat_map(|it| it.limits).filter_map(|it| it.unit).collect();
+        let costs: Costs = units.iter().map(|unit| (&**unit, 1)).collect();
         let checks = (0..=COUNTERS_MAX / 2).map(|client| {
-            let request = request_of(&format!("new-{}-{client}", self.sequence), "none", 1);
+            let mut request = request_of(&format!("new-{}-{client}", self.sequence), "none", 1);
+            request.descriptors[0].costs = costs.clone();
             let Matched { revision, charges, .. } = self.matched(&request);
             Command::Decide { revision, charges }
         });

@@ -1,7 +1,10 @@
 //! Runs a history with and without its extra lines, and compares all answers.
 
+use quorate_limits::Total;
+
 use super::Difference;
 use super::answer::{Answer, Quota};
+use super::author::named;
 use super::cluster::{Cluster, request_of, without_hits};
 use super::step::{Line, Step};
 use super::story::Asking;
@@ -20,6 +23,10 @@ pub fn difference(history: &[Line], level: u32, perform: fn(&mut Cluster, &Step)
         if matches!(step, Step::Wait(span_ns) if second.is_date_wrong() && second.refunds_on_expiry_within(*span_ns)) {
             return None;
         }
+        // A period that has moved back with the date is final once it has ended there.
+        if matches!(step, Step::Wait(span_ns) if second.is_date_wrong() && second.ends_a_period_within(*span_ns)) {
+            return None;
+        }
         let answer = perform(&mut second, step);
         if !is_extra {
             // Memory is finite, so a full share may refuse a client that it does not count yet. The runs then differ for good.
@@ -32,7 +39,11 @@ pub fn difference(history: &[Line], level: u32, perform: fn(&mut Cluster, &Step)
             if is_crowded && matches!(step, Step::Lease { .. }) && answer.limits.iter().any(is_new) {
                 return None;
             }
-            let expected = first.perform(step);
+            let mut expected = first.perform(step);
+            // An account measures it against its period's limit, and a plain counter against that of the reservation.
+            if second.hides_accounts {
+                expected.overdrawn.clone_from(&answer.overdrawn);
+            }
             if expected != answer {
                 return differs("the answer differs", &expected, &answer);
             }
@@ -44,13 +55,39 @@ pub fn difference(history: &[Line], level: u32, perform: fn(&mut Cluster, &Step)
                 return differs(&format!("then a check of {} differs", Asking(read)), &expected, &answer);
             }
         }
+        let is_readable = !second.is_date_wrong() && !second.lacks_policies();
+        if let Some(text) = is_readable.then(|| other_statement(&first, &second)).flatten() {
+            return Some(Difference { line, text });
+        }
     }
     None
 }
 
+/// Compares the accounts and events of the first client.
+pub fn other_statement(first: &Cluster, second: &Cluster) -> Option<String> {
+    let client = &request_of(CLIENTS[0], PLANS[0], 0).descriptors[0].entries;
+    ["p", "q"].into_iter().find_map(|policy| {
+        let [expected, found] = [first, second].map(|cluster| cluster.statement(&named(policy), client));
+        let only = |one: &[String], other: &[String]| -> Vec<_> {
+            one.iter().filter(|line| !other.contains(line)).cloned().collect()
+        };
+        (expected != found).then(|| {
+            let (first, second) = (only(&expected, &found).join("; "), only(&found, &expected).join("; "));
+            format!("then the accounts of {policy} differ\n  first run:  {first}\n  second run: {second}")
+        })
+    })
+}
+
 fn is_counted(cluster: &Cluster, step: &Step, policy: &str) -> bool {
     let (Step::Check(request) | Step::Reserve { request, .. } | Step::Lease { request, .. }) = step else {
-        return true;
+        // An adjustment needs room for its id.
+        return !matches!(step, Step::Adjust(_));
     };
-    cluster.read(&without_hits(request)).limits.iter().any(|quota| quota.policy == policy && quota.is_in_use())
+    let mut limits = cluster.read(&without_hits(request)).limits;
+    limits.retain(|quota| quota.policy == policy);
+    // A client pays for its account when it gets it.
+    if limits.iter().any(|quota| matches!(quota.state.total, Total::OfAccount { .. })) {
+        return cluster.has_account(&named(policy), request);
+    }
+    limits.iter().any(Quota::is_in_use)
 }

@@ -24,7 +24,7 @@ pub fn perform(cluster: &mut Cluster, step: &Step) -> Answer {
         Step::Apply(mut policy) => {
             policy.matches.reverse();
             let inline = std::mem::take(&mut policy.overrides);
-            let put = inline.iter().enumerate().map(|(index, it)| object(&policy.name, index, it)).collect();
+            let put = inline.iter().enumerate().map(|(index, it)| object(&policy, index, it)).collect();
             let delete = (inline.len()..INLINE_MAX).map(|index| object_name(&policy.name, index)).collect();
             cluster.apply_set(policy, put, delete);
             Answer::default()
@@ -42,21 +42,21 @@ fn object_name(policy: &PolicyName, index: usize) -> PolicyName {
     PolicyName { namespace: policy.namespace.clone(), name: format!("a-{}-{index}", policy.name) }
 }
 
-fn object(policy: &PolicyName, index: usize, inline: &Override) -> QuotaOverride {
-    let values = |limit: &Limit| LimitValues {
+fn object(policy: &Policy, index: usize, inline: &Override) -> QuotaOverride {
+    let values = |(limit, plain): (&Limit, &Limit)| LimitValues {
         name: limit.name.clone(),
         limit: Some(limit.limit),
         burst: (limit.algorithm == Algorithm::TokenBucket).then_some(limit.burst),
         time_zone: limit.calendar.clone().map(|it| it.time_zone),
         starts_on: limit.calendar.as_ref().and_then(|it| it.period.starts_on_max().map(|_| it.starts_on)),
-        soft: None,
+        soft: (limit.soft != plain.soft).then_some(limit.soft),
     };
     QuotaOverride {
-        name: object_name(policy, index),
-        policy: policy.name.clone(),
+        name: object_name(&policy.name, index),
+        policy: policy.name.name.clone(),
         expires_at: None,
-        limits: inline.limits.iter().map(values).collect(),
+        limits: inline.limits.iter().zip(&policy.limits).map(values).collect(),
         matches: inline.matches.iter().rev().cloned().collect(),
-        priority: 0,
+        priority: inline.priority,
     }
 }

@@ -8,7 +8,7 @@ use super::author::{Author, OTHER_PLAN, Who, exact, named};
 use super::cluster::DOMAIN;
 use super::recovery::{JOB, SLOTS};
 use super::step::{Line, Step};
-use super::{Relation, addresses, form};
+use super::{Relation, accounts, form};
 use crate::SECOND;
 use crate::generator::CLIENTS;
 
@@ -21,17 +21,14 @@ impl Relation {
             Self::Isolation => count_each_client,
             Self::Memory => show_all_use,
             Self::Form => form::restrict,
+            Self::Accounts => accounts::restrict,
             Self::KeptUse => |policy: &mut Policy| policy.options.keep_use_ns = Some(Limit::WINDOW_NS_MAX),
             Self::Addresses | Self::HarmlessEdits | Self::Restart | Self::Recovery | Self::Date => |_: &mut Policy| {},
         };
         let mut author = Author::new(seed, level, restrict);
         match self {
             Self::Isolation => isolation(&mut author),
-            Self::Form => mix(&mut author, Who::Anybody, 0, |_| Step::ApplyAgain),
-            Self::Addresses => {
-                mix(&mut author, Who::Anybody, 0, |_| Step::ApplyAgain);
-                author.lines.iter_mut().for_each(|line| addresses::restrict(&mut line.step));
-            }
+            Self::Form | Self::Addresses => mix(&mut author, Who::Anybody, 0, |_| Step::ApplyAgain),
             Self::HarmlessEdits => mix(&mut author, Who::Anybody, 15, |author| {
                 author.generator.one_of(&[Step::ApplyAgain, Step::ToggleOnUnavailable])
             }),
@@ -42,6 +39,11 @@ impl Relation {
             Self::KeptUse => mix(&mut author, Who::Anybody, 20, |author| {
                 author.generator.one_of(&[Step::DeleteForAWhile, Step::DeleteForAWhile, Step::Restart])
             }),
+            Self::Accounts => {
+                author.generator.favour_accounts();
+                mix(&mut author, Who::Anybody, 0, |_| Step::ApplyAgain);
+                accounts::restrict_steps(&mut author.lines);
+            }
             Self::Recovery => recovery(&mut author),
             Self::Memory => memory(&mut author),
         }

@@ -1,6 +1,6 @@
 //! No counter is left soon after the last reset that the cluster has announced to a client.
 
-use quorate_limits::Period;
+use quorate_limits::{AccountOptions, Algorithm, Period};
 
 use super::Difference;
 use super::answer::Answer;
@@ -8,7 +8,7 @@ use super::cluster::{Cluster, request_of, without_hits};
 use super::step::{Line, Step};
 use super::story::Span;
 use crate::SECOND;
-use crate::generator::{CLIENTS, PLANS};
+use crate::generator::{CLIENTS, LONGEST_WINDOW, PLANS};
 
 /// How long a counter may outlast its use.
 const GRACE_NS: u64 = 60 * SECOND;
@@ -22,9 +22,15 @@ pub fn difference(history: &[Line], level: u32) -> Option<Difference> {
         let answer = cluster.perform(step);
         let answers = reads.iter().map(|read| cluster.read(read)).chain([answer]);
         let answers = answers.chain(under_replaced_terms(&history[..=line], level));
-        for quota in answers.flat_map(|answer| answer.limits).filter(|quota| quota.is_in_use() || quota.state.exceeded)
-        {
-            last_reset = cluster.now().saturating_add(quota.state.reset_ns).max(last_reset);
+        let is_unchecked = matches!(step, Step::Settle { .. }) || matches!(step, Step::Check(it) if it.spends());
+        for quota in answers.flat_map(|answer| answer.limits) {
+            if quota.is_in_use() || quota.state.exceeded {
+                last_reset = cluster.now().saturating_add(quota.state.reset_ns).max(last_reset);
+            }
+            // A limit of 0 announces no reset, but it counts reports and settlements.
+            if is_unchecked && quota.capacity == 0 {
+                last_reset = (cluster.now() + LONGEST_WINDOW).max(last_reset);
+            }
         }
         // A bucket with a limit of 0 never refills, so its use counts for ever.
         if last_reset == u64::MAX {
@@ -35,7 +41,8 @@ pub fn difference(history: &[Line], level: u32) -> Option<Difference> {
             continue;
         }
         let (mut idle, left_ns) = (cluster.copy(), last_reset.saturating_sub(cluster.now()));
-        idle.perform(&Step::Wait(left_ns.saturating_add(other_zones_ns(&history[..=line]))));
+        let later_ns = other_zones_ns(&history[..=line]) + accounts_ns(&history[..=line])?;
+        idle.perform(&Step::Wait(left_ns.saturating_add(later_ns)));
         for _ in 0..TICKS {
             if idle.machine.counters() > 0 {
                 idle.perform(&Step::Wait(GRACE_NS / TICKS));
@@ -50,10 +57,26 @@ pub fn difference(history: &[Line], level: u32) -> Option<Difference> {
     None
 }
 
+/// How long accounts and the ids of adjustments outlast their use. `None` if there is a `Balance`, which never goes.
+fn accounts_ns(history: &[Line]) -> Option<u64> {
+    let kept = history.iter().map(|line| match &line.step {
+        Step::Apply(policy) if policy.limits.iter().any(|limit| limit.algorithm == Algorithm::Balance) => None,
+        Step::Apply(policy) if let Some(accounts) = &policy.options.accounts => {
+            let calendars = policy.limits.iter().filter_map(|limit| limit.calendar.as_ref());
+            // A period may be longer than usual, and an empty one has announced no reset. Reservations take 3 minutes to end.
+            let longest = calendars.map(|it| it.period.nominal_ns() * 11 / 10).max().unwrap_or(0);
+            Some(longest * (u64::from(accounts.keep_periods) + 2) + 180 * SECOND)
+        }
+        Step::Adjust(_) => Some(AccountOptions::KEEP_USE_NS),
+        _ => Some(0),
+    });
+    kept.into_iter().try_fold(0, |longest, kept| Some(kept?.max(longest)))
+}
+
 /// A settlement is charged under the terms of its reservation, which no answer shows once an override has replaced them. So
 /// this is what a check of the reserving client would answer if no override had been written in between.
 fn under_replaced_terms(history: &[Line], level: u32) -> Option<Answer> {
-    let Step::Settle { name: settled, hits: 1.. } = history.last()?.step else { return None };
+    let Step::Settle { name: settled, .. } = history.last()?.step else { return None };
     let (reserved_at, request) = history.iter().enumerate().find_map(|(at, line)| match &line.step {
         Step::Reserve { name, request, .. } if *name == settled => Some((at, request)),
         _ => None,
@@ -79,7 +102,7 @@ fn other_zones_ns(history: &[Line]) -> u64 {
         let mut inline = policy.overrides.iter().flat_map(|inline| &inline.limits);
         let may_move = |step: &Step| match step {
             Step::Write(object) => object.limits.iter().any(|it| it.time_zone.is_some() || it.starts_on.is_some()),
-            Step::Settle { hits, .. } => *hits > 0 && &*calendar.time_zone != "UTC",
+            Step::Settle { .. } => &*calendar.time_zone != "UTC",
             _ => false,
         };
         let varies = inline.any(|it| it.name == limit.name && it.calendar != limit.calendar) || steps().any(may_move);

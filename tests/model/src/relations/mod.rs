@@ -3,6 +3,7 @@
 //! A history is a list of things that users do. Its extra lines happen only in the second run, and must change no answer.
 //! A history that shows a difference is shrunk, and printed as a story.
 
+mod accounts;
 mod addresses;
 mod answer;
 mod author;
@@ -37,6 +38,8 @@ enum Relation {
     Date,
     /// Deleting policies and applying them again within their `keepUseFor` changes no answer.
     KeptUse,
+    /// Accounts change no decision, as long as nothing is refunded or adjusted.
+    Accounts,
     /// A counter goes soon after it has stopped counting.
     Memory,
 }
@@ -54,8 +57,14 @@ impl Relation {
             Self::Isolation | Self::HarmlessEdits | Self::Restart | Self::Date | Self::KeptUse => {
                 comparison::difference(history, level, cluster::Cluster::perform)
             }
+            Self::Accounts => comparison::difference(history, level, accounts::perform),
             Self::Form => comparison::difference(history, level, form::perform),
-            Self::Addresses => comparison::difference(history, level, addresses::perform),
+            Self::Addresses => {
+                // Here and not in the history, so that shrinking cannot undo it.
+                let mut history = history.to_vec();
+                history.iter_mut().for_each(|line| addresses::restrict(&mut line.step));
+                comparison::difference(&history, level, addresses::perform)
+            }
             Self::Recovery => recovery::difference(history, level),
             Self::Memory => memory::difference(history, level),
         }

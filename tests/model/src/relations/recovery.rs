@@ -7,6 +7,7 @@ use quorate_limits::{Algorithm, DATE_ERROR_NS, Request};
 
 use super::Difference;
 use super::cluster::{Cluster, request_of};
+use super::comparison::other_statement;
 use super::step::{Line, Name, Step};
 use super::story::{Asking, Span};
 use crate::SECOND;
@@ -109,6 +110,9 @@ impl Clients {
         // A restore raises the feature level, as an upgrade does.
         if resumed.machine.feature_level() != self.cluster.machine.feature_level() {
             return None;
+        }
+        if let Some(text) = other_statement(&resumed, &self.cluster) {
+            return Some(text);
         }
         CLIENTS.iter().flat_map(|client| PLANS.map(|plan| request_of(client, plan, 0))).find_map(|read| {
             let [expected, answer] = [&resumed, &self.cluster].map(|cluster| {

@@ -1,6 +1,6 @@
 //! Makes a history short and plain, as long as it shows a difference.
 
-use quorate_limits::{Consistency, OnExpiry, OnUnavailable, Overdraft, Policy, QuotaOverride, Request};
+use quorate_limits::{Consistency, Costs, OnExpiry, OnUnavailable, Overdraft, Policy, QuotaOverride, Request};
 
 use super::Difference;
 use super::step::{Line, Step};
@@ -79,7 +79,7 @@ fn plainer_policies(policy: &Policy) -> Vec<Policy> {
             policy.overrides.iter_mut().for_each(|inline| inline.limits.retain(|limit| limit.name == name));
         }
     }
-    let edits: [fn(&mut Policy); 10] = [
+    let edits: [fn(&mut Policy); 11] = [
         |it| drop(it.overrides.pop()),
         |it| drop(it.overrides.drain(..it.overrides.len().min(1))),
         |it| keep_limit(it, "one"),
@@ -90,16 +90,18 @@ fn plainer_policies(policy: &Policy) -> Vec<Policy> {
         |it| it.options.on_expiry = OnExpiry::Keep,
         |it| it.options.consistency = Consistency::Exact,
         |it| it.options.addresses.clear(),
+        |it| it.options.accounts.iter_mut().for_each(|accounts| accounts.thresholds.clear()),
     ];
     edited(policy, &edits)
 }
 
 fn plainer_requests(request: &Request) -> Vec<Request> {
-    let edits: [fn(&mut Request); 5] = [
+    let edits: [fn(&mut Request); 6] = [
         |it| it.descriptors.truncate(1),
         |it| drop(it.descriptors.drain(..usize::from(it.descriptors.len() > 1))),
         |it| it.descriptors.iter_mut().for_each(|descriptor| descriptor.limit = None),
         |it| it.descriptors.iter_mut().for_each(|descriptor| descriptor.hits = None),
+        |it| it.descriptors.iter_mut().for_each(|descriptor| descriptor.costs = Costs::default()),
         |it| it.hits = it.hits.signum(),
     ];
     edited(request, &edits)

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use quorate_limits::{Override, Policy, PolicyName, QuotaOverride, Request};
+use quorate_limits::{Costs, Override, Policy, PolicyName, QuotaOverride, Request};
+
+use crate::adjusting::Adjusting;
 
 /// The name of a reservation, a lease or an acquisition of a lock.
 pub type Name = u64;
@@ -34,8 +36,13 @@ pub enum Step {
     },
     Settle {
         name: Name,
-        hits: u64,
+        hits: Option<u64>,
+        costs: Costs,
     },
+    /// A second step with the same id is a repetition.
+    Adjust(Adjusting),
+    /// Deletes the accounts of the client with these keys.
+    Forget(PolicyName, Vec<(String, String)>),
     Lease {
         name: Name,
         request: Request,

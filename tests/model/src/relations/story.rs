@@ -3,12 +3,13 @@
 use std::fmt::{self, Display, Formatter};
 
 use quorate_limits::{
-    Algorithm, Consistency, Enforcement, KeyMatch, Limit, OnExpiry, OnUnavailable, Overdraft, Override, Policy,
+    Algorithm, Consistency, Costs, Enforcement, KeyMatch, Limit, OnExpiry, OnUnavailable, Overdraft, Override, Policy,
     QuotaOverride, Request, ValueMatch,
 };
 
 use super::step::{Line, Step};
 use crate::SECOND;
+use crate::adjusting::Adjusting;
 
 /// Nanoseconds.
 pub struct Span(pub u64);
@@ -28,10 +29,12 @@ pub struct Asking<'a>(pub &'a Request);
 impl Display for Asking<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let descriptors = self.0.descriptors.iter().map(|descriptor| {
-            let values = joined(descriptor.entries.iter().map(|(_, value)| value.clone()), "/");
+            let values = client(&descriptor.entries);
             let given =
                 descriptor.limit.map(|it| format!(" with its own limit of {} in {}", it.hits, Span(it.window_ns)));
-            format!("{} hits for {values}{}", descriptor.hits.unwrap_or(self.0.hits), given.unwrap_or_default())
+            let (hits, costs) = (descriptor.hits.unwrap_or(self.0.hits), costs(&descriptor.costs));
+            let report = if descriptor.is_report { " as a report" } else { "" };
+            format!("{hits} hits{costs} for {values}{}{report}", given.unwrap_or_default())
         });
         f.write_str(&joined(descriptors, " and "))
     }
@@ -47,6 +50,14 @@ pub fn story(history: &[Line]) -> String {
 
 fn joined(parts: impl IntoIterator<Item = String>, separator: &str) -> String {
     parts.into_iter().collect::<Vec<_>>().join(separator)
+}
+
+fn costs(costs: &Costs) -> String {
+    joined(costs.iter().map(|(unit, cost)| format!(", {cost} {unit}")), "")
+}
+
+fn client(keys: &[(String, String)]) -> String {
+    joined(keys.iter().map(|(_, value)| value.clone()), "/")
 }
 
 fn sentence(step: &Step) -> String {
@@ -66,7 +77,13 @@ fn sentence(step: &Step) -> String {
             let (id, partial) = (if *has_id { ", with id" } else { "" }, if *partial { ", partial" } else { "" });
             format!("reserve #{name}: {}, ttl {}{owner}{id}{partial}", Asking(request), Span(*ttl_ns))
         }
-        Step::Settle { name, hits } => format!("settle #{name} with {hits} hits"),
+        Step::Settle { name, hits, costs: named } => {
+            format!("settle #{name} with {} hits{}", hits.map_or("its".to_owned(), |it| it.to_string()), costs(named))
+        }
+        Step::Adjust(Adjusting { policy, client: keys, limit, change, id }) => {
+            format!("adjust {}/{limit} of {} with id {id}: {change:?}", policy.name, client(keys))
+        }
+        Step::Forget(policy, keys) => format!("delete the accounts of {} in {}", client(keys), policy.name),
         Step::Lease { name, request } => format!("lease #{name}: up to {}", Asking(request)),
         Step::Return { name, used_percent } => format!("return #{name}, {used_percent} % used"),
         Step::Lock { name, lock, permits, owner, ttl_ns } => {
@@ -106,6 +123,7 @@ fn policy(policy: &Policy) -> String {
         (options.overdraft == Overdraft::Allow, "overdraft".to_owned()),
         (options.on_expiry == OnExpiry::Refund, "refunds on expiry".to_owned()),
         (options.consistency == Consistency::Leased, "Leased".to_owned()),
+        (options.accounts.is_some(), joined(options.accounts.iter().map(|it| format!("{it:?}")), "")),
         (options.keep_use_ns.is_some(), format!("keeps use for {}", Span(options.keep_use_ns.unwrap_or(0)))),
     ];
     let unusual = unusual.into_iter().filter_map(|(is_set, text)| is_set.then_some(text));
@@ -115,7 +133,11 @@ fn policy(policy: &Policy) -> String {
 
 fn inline(inline: &Override) -> String {
     let values = if inline.is_exempt() { "exempt".to_owned() } else { limits(&inline.limits) };
-    format!("inline for {}: {values}", conditions(&inline.matches))
+    format!("inline for {}{}: {values}", conditions(&inline.matches), priority(inline.priority))
+}
+
+fn priority(priority: i32) -> String {
+    if priority == 0 { String::new() } else { format!(" with priority {priority}") }
 }
 
 fn limits(limits: &[Limit]) -> String {
@@ -126,7 +148,8 @@ fn limits(limits: &[Limit]) -> String {
         }
         None => format!("{name} = {algorithm:?} {limit} in {}", Span(*window_ns)),
     };
-    joined(limits.iter().map(limit), ", ")
+    let unit = |it: &Limit| it.unit.as_ref().map(|unit| format!(" of {unit}")).unwrap_or_default();
+    joined(limits.iter().map(|it| format!("{}{}{}", limit(it), unit(it), if it.soft { " soft" } else { "" })), ", ")
 }
 
 fn object(object: &QuotaOverride) -> String {
@@ -136,12 +159,14 @@ fn object(object: &QuotaOverride) -> String {
             it.burst.map(|burst| format!("burst {burst}")),
             it.time_zone.as_ref().map(|zone| format!("in {zone}")),
             it.starts_on.map(|day| format!("from day {day}")),
+            it.soft.map(|soft| format!("soft {soft}")),
         ];
         format!("{} = {}", it.name, joined(fields.into_iter().flatten(), " "))
     });
     let parts = values.chain(object.is_exempt().then(|| "exempt".to_owned()));
     let values = joined(parts.chain(object.expires_at.map(|date| format!("until {date}"))), ", ");
-    format!("override {} of {} for {}: {values}", object.name.name, object.policy, conditions(&object.matches))
+    let whom = conditions(&object.matches) + &priority(object.priority);
+    format!("override {} of {} for {whom}: {values}", object.name.name, object.policy)
 }
 
 fn conditions(all: &[KeyMatch]) -> String {

@@ -13,7 +13,7 @@ use super::step::{Line, Step};
 use super::story::story;
 use crate::tests::setting;
 
-const RELATIONS: u64 = 9;
+const RELATIONS: u64 = 10;
 
 struct Finding {
     relation: Relation,
@@ -50,7 +50,7 @@ impl fmt::Display for Finding {
 }
 
 fn assert_holds(relation: Relation) {
-    let (first, steps) = (setting("FIRST", 0), setting("STEPS", 450_000).div_ceil(RELATIONS));
+    let (first, steps) = (setting("FIRST", 0), setting("STEPS", 500_000).div_ceil(RELATIONS));
     let level = setting("LEVEL", LATEST.into()).try_into().unwrap();
     let findings = (first..first + steps.div_ceil(LINES as u64)).filter_map(|seed| Finding::of(relation, seed, level));
     let mut findings: Vec<_> = findings.take(setting("STORIES", 1).try_into().unwrap()).collect();
@@ -100,6 +100,11 @@ fn a_date_that_goes_back_and_returns_changes_no_answer() {
 #[test]
 fn policies_that_are_deleted_and_come_back_in_time_change_no_answer() {
     assert_holds(Relation::KeptUse);
+}
+
+#[test]
+fn accounts_change_no_decision_without_refunds_and_adjustments() {
+    assert_holds(Relation::Accounts);
 }
 
 #[test]

@@ -1,17 +1,21 @@
 //! Sends random commands to a state machine, as the only node of a cluster would, and shows all outcomes to the model.
 
+mod accounts;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quorate_limits::feature_level::{CLIENT_QUOTAS, ELASTIC_SHARES, ISOLATION, KEYSPACES, RESTORES};
+use quorate_limits::feature_level::{ACCOUNTS, CLIENT_QUOTAS, ELASTIC_SHARES, ISOLATION, KEYSPACES, RESTORES};
 use quorate_limits::{
     Attempt, Batch, ClusterTime, Command, Date, Descriptor, Enforcement, Lease, LockCommand, LockName, LockOutcome,
-    Matched, Outcome, OverrideChange, Owner, Part, PartOutcome, PolicyChange, Request, RequestKey, ReservationCommand,
-    ReservationId, ReservationOutcome, Reserve, Restore, Rules, Run, SessionId, Settings, StateMachine,
+    Matched, Outcome, OverrideChange, Owner, Part, PartOutcome, Policy, PolicyChange, Request, RequestKey,
+    ReservationCommand, ReservationId, ReservationOutcome, Reserve, Restore, Rules, Run, SessionId, Settings,
+    StateMachine,
 };
 
+use crate::adjusting::Adjusting;
 use crate::generator::{CLIENTS, Generator, PLANS};
-use crate::model::{Checked, Model, Violation, ensure};
+use crate::model::{Accounts, Checked, Model, Violation, ensure};
 
 const DOMAIN: &str = "default";
 const RUN: Run = Run { boot: 1, name: 1 };
@@ -29,6 +33,11 @@ struct Memory {
     locks: Vec<(LockName, Arc<str>, u64)>,
     /// The requests for locks, by their number.
     asks: BTreeMap<u64, (LockName, Arc<str>)>,
+    adjustments: Vec<Adjusting>,
+    /// The last one with costs.
+    settlement: Option<ReservationCommand>,
+    /// Those that were changed or deleted.
+    policies: Vec<Policy>,
 }
 
 pub struct History {
@@ -38,6 +47,11 @@ pub struct History {
     /// Whether the model follows. It cannot continue after a violation.
     pub is_checked: bool,
     model: Model,
+    accounts: Accounts,
+    /// The percentage of commands that have to do with accounts.
+    account_commands: u64,
+    /// The last request that was matched against the present rules, for the model to check.
+    last_match: Option<(Request, Matched)>,
     generator: Generator,
     memory: Memory,
     now: u64,
@@ -67,6 +81,9 @@ impl History {
             log: vec![first],
             is_checked: true,
             model,
+            accounts: Accounts::default(),
+            account_commands: 5,
+            last_match: None,
             generator,
             memory,
             now: 0,
@@ -74,6 +91,12 @@ impl History {
             sequence: 0,
             reads: Vec::new(),
         }
+    }
+
+    /// From now on most policies have accounts, and more commands concern them.
+    pub fn favour_accounts(&mut self) {
+        self.generator.favour_accounts();
+        self.account_commands = 18;
     }
 
     /// Applies one random log entry. The class of a violation ends with the kind of this step.
@@ -86,9 +109,12 @@ impl History {
             ("a date", self.change_date())
         } else if self.machine.feature_level() >= KEYSPACES && !self.is_memory_short() && self.generator.happens(4) {
             ("operations on keys", self.use_keys())
+        } else if self.generator.happens_with_accounts(self.account_commands) {
+            let (name, command) = self.account_command().unzip();
+            (name.unwrap_or("a tick"), self.apply(command))
         } else {
             let (name, command) = self.command();
-            (name, self.apply(command))
+            (name, self.check_match().and_then(|()| self.apply(command)))
         };
         let checked = checked.and_then(|()| self.read());
         checked.map_err(|Violation { class, detail }| Violation { class: format!("{class}, at {name}"), detail })
@@ -149,7 +175,12 @@ impl History {
         let rules = if is_behind { before } else { present };
         let mut matched = rules.match_request(request);
         rules.date(ClusterTime(self.now)).into_iter().for_each(|date| rules.resolve_periods(&mut matched, date));
+        self.last_match = (self.is_checked && !is_behind).then(|| (request.clone(), matched.clone()));
         matched
+    }
+
+    fn check_match(&mut self) -> Checked {
+        self.last_match.take().map_or(Ok(()), |(request, matched)| self.model.check_match(&request, &matched.charges))
     }
 
     fn override_change(&mut self) -> OverrideChange {
@@ -167,13 +198,15 @@ impl History {
     fn restore(&mut self) -> Checked {
         let safe_pause = self.machine.safe_pause_ns();
         let pause_ns = self.generator.happens(80).then(|| self.generator.span());
-        let restore = Restore { backup: 1, age_ns: 0, wall_clock_us: self.now / 1000, pause_ns, voters: 1 };
+        let restore =
+            Restore { backup: self.log.len() as u128, age_ns: 0, wall_clock_us: self.now / 1000, pause_ns, voters: 1 };
         self.machine = self.machine.freeze().thaw().restore(&restore).unwrap();
         let parts = vec![Part::OpenNumberedSession { node: 1, run: RUN, number: 1 }];
         self.machine.apply(&Batch { stamp: ClusterTime(self.now), parts });
         (self.session, self.sequence) = (SessionId::of(1, RUN, 1), 0);
         let offset = self.machine.rules().cluster_date().offset_ns;
         self.model.restore(pause_ns.unwrap_or(safe_pause), safe_pause)?;
+        self.accounts.restore(&self.model, &self.machine)?;
         self.read()?;
         // The backup turns out to have no age, or an unknown one.
         let offset = offset.filter(|_| self.generator.happens(90));
@@ -208,7 +241,10 @@ impl History {
             23..44 => ("an attempt", ReservationCommand::Attempt(Box::new(self.attempt(id))).into()),
             44..49 => ("a settlement with 0 hits", ReservationCommand::Settle { reservation, hits: 0 }.into()),
             49..56 => ("a settlement", ReservationCommand::Settle { reservation, hits }.into()),
-            56..59 => ("a renewal", ReservationCommand::Renew { reservation, ttl_ns: self.generator.ttl() }.into()),
+            56..59 => (
+                "a renewal",
+                ReservationCommand::Renew { reservation, ttl_ns: self.generator.reservation_ttl() }.into(),
+            ),
             59 => ("a release", ReservationCommand::Release(reservation).into()),
             60 => ("a query", ReservationCommand::Find(reservation).into()),
             61..63 => match self.give_up() {
@@ -252,7 +288,10 @@ impl History {
     fn policy_change(&mut self) -> PolicyChange {
         let (name, rules) = (self.generator.policy_name(), self.machine.rules());
         let policy = match rules.find(&name) {
-            Some((.., policy)) => self.generator.changed(policy),
+            Some((.., policy)) => {
+                self.memory.policies.push(policy.clone());
+                self.generator.changed(policy)
+            }
             None => self.generator.policy(name.clone()),
         };
         let changes = [
@@ -275,7 +314,7 @@ impl History {
         let (request, mut attempt) = earlier.unwrap_or_else(|| {
             let reserve = generator.happens(80).then(|| Reserve {
                 reservation: id,
-                ttl_ns: generator.ttl(),
+                ttl_ns: generator.reservation_ttl(),
                 slots: generator.one_of(&[1, 1, 1, 2]),
                 wait_ns: generator.wait(),
             });
@@ -288,7 +327,11 @@ impl History {
                 reserve,
                 owner: (reserve.is_some() && generator.happens(40)).then(|| generator.owner()),
             };
-            (generator.request(hits), attempt)
+            let mut request = generator.request(hits);
+            if !attempt.partial {
+                generator.spend(&mut request, reserve.is_none());
+            }
+            (request, attempt)
         });
         if let Some(reserve) = &mut attempt.reserve
             && (self.memory.reservations.contains(&reserve.reservation) || generator.happens(20))
@@ -355,6 +398,10 @@ impl History {
     }
 
     fn apply_parts(&mut self, parts: Vec<Part>, command: Option<Command>) -> Checked {
+        let has_time_passed = self.log.last().is_some_and(|last| last.stamp.0 < self.now);
+        if has_time_passed && !parts.is_empty() && self.is_checked && !self.accounts.is_empty() {
+            self.apply_parts(Vec::new(), None)?;
+        }
         let batch = Batch { stamp: ClusterTime(self.now), parts };
         let outcomes = self.machine.apply(&batch);
         self.log.push(batch);
@@ -375,7 +422,10 @@ impl History {
         if let [Part::SetDate(offset)] = self.log.last().unwrap().parts[..] {
             self.model.set_date(offset);
         }
-        let Some((command, outcome)) = applied else { return self.model.end_entry(&events, &called) };
+        let Some((command, outcome)) = applied else {
+            self.model.end_entry(&events, &called)?;
+            return self.follow_accounts(None);
+        };
         if let Command::ChangePolicies(_) = command {
             let rules = self.machine.rules();
             self.model.set_policies(rules.policies().map(|(id, .., policy)| (id, policy.clone())).collect())?;
@@ -386,7 +436,15 @@ impl History {
             self.model.granted(&std::mem::take(&mut events))?;
         }
         self.model.apply(&command, outcome)?;
-        self.model.end_entry(&events, &called)
+        self.model.end_entry(&events, &called)?;
+        self.follow_accounts(Some((&command, outcome)))
+    }
+
+    fn follow_accounts(&mut self, applied: Option<(&Command, &Outcome)>) -> Checked {
+        if self.machine.feature_level() < ACCOUNTS {
+            return Ok(());
+        }
+        self.accounts.follow(&self.model, &self.machine, applied)
     }
 
     fn remember(&mut self, command: &Command, outcome: &Outcome) {
@@ -438,6 +496,7 @@ impl History {
             let is_refused = matches!(outcome, Outcome::OverridesChanged { .. });
             ensure(!is_refused, "a current match is refused", || format!("{read:?}"))?;
             self.model.apply(&read, &outcome)?;
+            self.accounts.apply(&self.model, &read, &outcome)?;
         }
         Ok(())
     }

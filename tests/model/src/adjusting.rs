@@ -1,0 +1,22 @@
+//! An adjustment as an administrator sends it, before a node has matched it.
+
+use quorate_limits::{AccountChange, Adjust, ClusterTime, PolicyName, Rules};
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Adjusting {
+    pub policy: PolicyName,
+    pub client: Vec<(String, String)>,
+    pub limit: String,
+    pub change: AccountChange,
+    pub id: String,
+}
+
+impl Adjusting {
+    /// `None` if there is no such policy.
+    pub fn command(&self, rules: &Rules, now: ClusterTime) -> Option<Adjust> {
+        let Self { policy, client, limit, change, id } = self.clone();
+        let (revision, charge) = rules.match_account(&policy, &client, rules.date(now))?;
+        let fingerprint = Adjust::fingerprint(&client, &limit, change);
+        Some(Adjust { revision, charge, limit, change, id, fingerprint, by: "billing".to_owned() })
+    }
+}

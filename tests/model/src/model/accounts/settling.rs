@@ -1,0 +1,176 @@
+//! What becomes of reservations: they are settled, released, or expire.
+
+use quorate_limits::{
+    Costs, CounterId, Enforcement, LimitState, OnExpiry, PolicyId, ReservationCommand, ReservationId,
+    ReservationOutcome, Settled,
+};
+
+use super::Accounts;
+use super::period::Period;
+use crate::model::decisions::Line;
+use crate::model::{Checked, Model, Violation, ensure};
+
+/// What a reservation has in one counter.
+#[derive(Clone, Debug)]
+pub struct Part {
+    policy: PolicyId,
+    counter: CounterId,
+    /// The serial of its period; `None` if the counter was no account yet.
+    serial: Option<u64>,
+    unit: Option<String>,
+    /// What the request has reserved, and how often that was charged to the counter.
+    amount: u64,
+    times: u64,
+    refunds_on_expiry: bool,
+    is_refunded: bool,
+    /// For a plain counter the end of its window, as long as the reservation is certain to count in it.
+    window_end: Option<u64>,
+}
+
+impl Part {
+    pub fn of(model: &Model, line: &Line, times: usize, serial: Option<u64>, state: &LimitState) -> Self {
+        Self {
+            policy: line.key.0,
+            counter: line.key.1,
+            serial,
+            unit: line.limit.unit.as_deref().map(ToOwned::to_owned),
+            amount: line.amount.unsigned_abs(),
+            times: times as u64,
+            refunds_on_expiry: model.policies[&line.key.0].options.on_expiry == OnExpiry::Refund,
+            is_refunded: false,
+            window_end: state.reset_at().map(quorate_limits::Date::seconds),
+        }
+    }
+
+    /// It is no longer certain that a plain counter has it.
+    pub fn doubt(&mut self) {
+        self.window_end = None;
+    }
+
+    /// What its counter has of it.
+    fn charged(&self) -> u64 {
+        if self.is_refunded { 0 } else { self.amount * self.times }
+    }
+}
+
+impl Accounts {
+    pub(super) fn settle(
+        &mut self,
+        model: &Model,
+        command: &ReservationCommand,
+        outcome: &ReservationOutcome,
+    ) -> Checked {
+        let none = Costs::default();
+        let (id, hits, costs) = match (command, outcome) {
+            (ReservationCommand::GiveUp { reservation, .. }, ReservationOutcome::Released(true)) => {
+                let parts = self.reservations.remove(reservation).unwrap_or_default();
+                return parts.iter().try_for_each(|part| self.settle_part(model, *reservation, part, 0).map(drop));
+            }
+            (ReservationCommand::Settle { reservation, hits }, _) => (*reservation, Some(*hits), &none),
+            (ReservationCommand::SettleCosts { reservation, hits, costs }, _) => (*reservation, *hits, costs),
+            _ => return Ok(()),
+        };
+        for part in self.reservations.remove(&id).unwrap_or_default() {
+            let used = part.unit.as_ref().map_or(hits, |unit| costs.get(unit)).unwrap_or(part.amount);
+            let Some(least) = self.settle_part(model, id, &part, used)? else { continue };
+            let said = match (outcome, &part.unit) {
+                (ReservationOutcome::Settled(settled), None) => Some(*settled),
+                (ReservationOutcome::SettledCosts(all), None) => Some(all.hits),
+                (ReservationOutcome::SettledCosts(all), Some(unit)) => {
+                    all.costs.iter().find(|(name, _)| **name == **unit).map(|(_, settled)| *settled)
+                }
+                _ => None,
+            };
+            // The answer has the largest values of all enforced limits.
+            let is_shown = model.policies[&part.policy].enforcement == Enforcement::Enforce;
+            let covers = |said: Settled| said.refunded >= least.refunded && said.overdrawn >= least.overdrawn;
+            let is_right = said.is_some_and(|said| said.charged == used && (covers(said) || !is_shown));
+            ensure(is_right, "the settlement of an account reports too little", || format!("{outcome:?}: {least:?}"))?;
+        }
+        Ok(())
+    }
+
+    /// Returns what the answer would be with this limit alone; `None` if the part has no period.
+    fn settle_part(
+        &mut self,
+        model: &Model,
+        id: ReservationId,
+        part: &Part,
+        used: u64,
+    ) -> Result<Option<Settled>, Violation> {
+        let (before, after) = (part.charged(), used * part.times);
+        let Some(serial) = part.serial else { return self.settle_earlier(model, part, after).map(|()| None) };
+        Ok(self.change_period(model, (part.counter, serial), |period| {
+            period.reserved.remove(&id);
+            period.used += after;
+            let beyond = (period.total().cast_signed() - period.allowance()).max(0).unsigned_abs();
+            let overdrawn = beyond.min(after.saturating_sub(before)).div_ceil(part.times);
+            Settled { charged: used, refunded: before.saturating_sub(after) / part.times, overdrawn }
+        }))
+    }
+
+    /// A reservation from before its counter became an account counts as used. Its excess goes to the open period, and it is
+    /// refunded only while its own period is open.
+    fn settle_earlier(&mut self, model: &Model, part: &Part, used: u64) -> Checked {
+        let id = part.counter;
+        let Some(account) = self.account(id).filter(|account| account.book.policy == part.policy) else {
+            self.plain.extend((used > part.charged()).then_some(id));
+            return Ok(());
+        };
+        if used > part.charged() {
+            let serial = self.enter(model, id, None, None)?;
+            self.change_period(model, (id, serial), |period| period.used += used - part.charged());
+        } else if let Some(open) = account.open().filter(|open| open.is_inherited) {
+            let refund = (part.charged() - used).min(open.used);
+            let is_certain = part.window_end == Some(open.end);
+            let is_refunded = is_certain || self.listing.open(id).is_some_and(|listed| listed.used < open.used);
+            if is_refunded && refund > 0 {
+                self.change_period(model, (id, open.serial), |period| {
+                    period.used -= refund;
+                    period.thresholds.are_unsure = true;
+                });
+            }
+        }
+        Ok(())
+    }
+
+    /// After a refund or a reset it is open what a plain counter still has of its reservations.
+    pub(super) fn doubt_refunds(&mut self, counter: CounterId) {
+        let parts = self.reservations.values_mut().flatten();
+        parts.filter(|part| part.counter == counter).for_each(Part::doubt);
+    }
+
+    /// Clients of a restored cluster may have settled after the backup, so no reservation is refunded at its expiry.
+    pub(super) fn restore_reservations(&mut self) {
+        for part in self.reservations.values_mut().flatten() {
+            (part.refunds_on_expiry, part.window_end) = (false, None);
+        }
+    }
+
+    /// Frees what has expired with `Refund`. What can no longer be settled is used.
+    pub(super) fn follow_reservations(&mut self, model: &Model) -> Checked {
+        for (id, mut parts) in std::mem::take(&mut self.reservations) {
+            for part in parts.iter_mut().filter(|part| part.refunds_on_expiry && model.expired.contains(&id)) {
+                match part.serial {
+                    Some(serial) => self.free(part.counter, serial, id),
+                    None => self.settle_earlier(model, part, 0)?,
+                }
+                part.is_refunded = true;
+            }
+            if model.can_be_settled(id) {
+                self.reservations.insert(id, parts);
+                continue;
+            }
+            for (part, serial) in parts.iter().filter_map(|part| Some((part, part.serial?))) {
+                let end = |period: &mut Period| period.used += period.reserved.remove(&id).unwrap();
+                self.change_period(model, (part.counter, serial), end);
+            }
+        }
+        Ok(())
+    }
+
+    fn free(&mut self, counter: CounterId, serial: u64, id: ReservationId) {
+        let periods = self.accounts.get_mut(&counter).into_iter().flat_map(|account| &mut account.periods);
+        periods.filter(|period| period.serial == serial).for_each(|period| _ = period.reserved.insert(id, 0));
+    }
+}
