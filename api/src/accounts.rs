@@ -147,7 +147,7 @@ pub struct MissedEvents {
     pub next: String,
 }
 
-/// A CloudEvent 1.0 in JSON.
+/// An event in the JSON format of `CloudEvents` 1.0.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EventAnswer {
     pub specversion: String,

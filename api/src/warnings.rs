@@ -66,6 +66,10 @@ pub fn long_limit(spec: &QuotaPolicySpec) -> Option<(&str, u64)> {
 }
 
 fn unprotected_use(spec: &QuotaPolicySpec) -> Option<String> {
+    if spec.accounts.is_some() && spec.keep_use_for.is_some_and(|time| time.as_nanos() < Period::Day.nominal_ns()) {
+        let loss = "is less than a day, so deleting the policy or renaming a limit by mistake deletes its accounts and balances";
+        return Some(format!("{loss}; leave it out to keep them for 35 days"));
+    }
     let (name, days) = long_limit(spec).filter(|_| spec.kept_use().is_none())?;
     Some(format!(
         "is not set, so deleting the policy even for a moment resets the limit {name} for all clients; set it to \
@@ -258,6 +262,13 @@ mod tests {
             });
             assert_eq!(found, Vec::from_iter(expected), "{limit} {more}");
         }
+    }
+
+    #[test]
+    fn accounts_that_a_slip_would_delete_cause_a_warning() {
+        let spec = "{limits: [{name: a, limit: 1, algorithm: Balance}], accounts: {}, keepUseFor: 0s}";
+        let found = warnings(&serde_yaml::from_str(spec).unwrap());
+        assert!(found[0].to_string().starts_with("spec.keepUseFor: is less than a day"), "{found:?}");
     }
 
     #[test]

@@ -71,7 +71,9 @@ fn adjust_once(state: &mut ReplicatedState, adjust: &Adjust) -> Option<AccountOu
         state.fast_sweep_steps = state.counters.round_steps();
         return Some(AccountOutcome::Full);
     }
-    changed.into_iter().for_each(|account| account.write(state, policy));
+    for account in changed {
+        account.write(state, policy);
+    }
     state.counters.put(entry, policy, Algorithm::Balance, stored);
     state.register.opened += u64::from(has_new);
     announce(state, (policy, id, period));
@@ -85,14 +87,15 @@ fn change(account: &mut Account, change: AccountChange, clock: AccountClock<'_>)
         AccountChange::Grant(amount) => {
             let max = TOTAL_MAX.cast_signed();
             tally.granted = tally.granted.saturating_add(amount).clamp(-max, max);
-            if tally.end == 0 {
+            // Taking something away is no top-up, and may well reach a threshold.
+            if tally.end == 0 && amount > 0 {
                 (tally.used_at_grant, tally.announced) = (used, 0);
             }
         }
         AccountChange::Used(amount) => {
             tally.total = reserved;
             tally.charge(amount);
-            used = tally.total - reserved;
+            used = amount;
         }
     }
     tally.rearm(used);
@@ -109,8 +112,11 @@ fn open_period(state: &ReplicatedState, policy: PolicyId, id: CounterId) -> Opti
 /// `None` if the policy has no accounts. The client's adjustments stay, so that none counts again; they have no name in them.
 fn forget(state: &mut ReplicatedState, policy: &PolicyName, client: &[(String, String)]) -> Option<AccountOutcome> {
     let (policy, row) = state.table.find_accounts(policy, state.now)?;
-    let ids = ids_of(state, row, client);
-    let had_account = ids.iter().any(|id| load(state, policy, *id).is_some());
-    ids.into_iter().for_each(|id| state.counters.remove(id, policy));
-    Some(AccountOutcome::Forgotten(had_account))
+    // Only by the values as they are shown. An address must not delete the account of its whole network.
+    let ids: Vec<_> =
+        ids_of(state, row, client).map(|[own, _]| own).filter(|id| load(state, policy, *id).is_some()).collect();
+    for id in &ids {
+        state.counters.remove(*id, policy);
+    }
+    Some(AccountOutcome::Forgotten(!ids.is_empty()))
 }

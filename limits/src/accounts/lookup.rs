@@ -5,25 +5,26 @@ use std::borrow::Cow;
 use crate::log::command::CounterId;
 use crate::policy::conditions::value_of;
 use crate::state::ReplicatedState;
+use crate::tables::accounts::Book;
 use crate::tables::identity::CounterIdentity;
 use crate::tables::policy_table::PolicyRow;
 
-/// The ids that the accounts of a client may have in the books of a policy. A value is tried as it is, which is how accounts
-/// show it, and as the policy counts it: an address stands for its network. Other keys than a book's are ignored.
-pub(super) fn ids_of(state: &ReplicatedState, row: &PolicyRow, client: &[(String, String)]) -> Vec<CounterId> {
-    let mut ids = Vec::new();
-    for book in row.books.kept(state.now) {
-        let given = book.keys.iter().map(|key| value_of(client, key)).collect::<Option<Vec<_>>>();
-        let Some(given) = given else { continue };
+/// The ids that the accounts of a client may have, in those books of a policy that use the most of its keys. Each book has two:
+/// by the values as they are, which is how accounts show them, and as the policy counts them, where an address stands for its
+/// network.
+pub(super) fn ids_of<'a>(
+    state: &'a ReplicatedState,
+    row: &'a PolicyRow,
+    client: &'a [(String, String)],
+) -> impl Iterator<Item = [CounterId; 2]> {
+    let values =
+        |book: &Book| book.keys.iter().map(|key| value_of(client, key).map(Cow::Borrowed)).collect::<Option<Vec<_>>>();
+    let most = row.books.kept(state.now).filter_map(values).map(|values| values.len()).max();
+    row.books.kept(state.now).filter(move |book| Some(book.keys.len()) == most).filter_map(move |book| {
+        let given = values(book)?;
         let counted =
             book.keys.iter().zip(&given).map(|(key, value)| row.policy.counted_value(key, value, state.level));
         let identity = CounterIdentity::of_book(&state.settings.secret, &row.policy.name, book);
-        let (own, counted) = (
-            identity.with(&given.iter().copied().map(Cow::Borrowed).collect::<Vec<_>>()),
-            identity.with(&counted.collect::<Vec<_>>()),
-        );
-        ids.push(own);
-        ids.extend((counted != own).then_some(counted));
-    }
-    ids
+        Some([identity.with(&given), identity.with(&counted.collect::<Vec<_>>())])
+    })
 }

@@ -92,8 +92,9 @@ impl AccountPage {
     pub(crate) fn of_client(state: &ReplicatedState, name: &PolicyName, client: &[(String, String)]) -> Option<Self> {
         let found @ (policy, row) = state.table.find_accounts(name, state.now)?;
         let mut page = Self::empty(state, found);
-        for id in ids_of(state, row, client) {
-            let Some((account, _)) = load(state, policy, id) else { continue };
+        for ids in ids_of(state, row, client) {
+            let Some((account, _)) = ids.into_iter().find_map(|id| load(state, policy, id)) else { continue };
+            let id = account.id;
             page.accounts.extend(state.counters.get(id, policy).map(|value| (id, value)));
             page.adjustments.extend(adjustments_of(state, policy, &account).take(ADJUSTMENTS_MAX));
         }

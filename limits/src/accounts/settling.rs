@@ -22,8 +22,8 @@ impl Difference {
                 tally.left().min(0).unsigned_abs().min(amount)
             }
             Self::Less(amount) => {
-                let amount = amount.min(tally.total);
-                tally.total -= amount;
+                let amount = amount.min(tally.total.try_into().unwrap_or(u64::MAX));
+                tally.total -= u128::from(amount);
                 amount
             }
         }

@@ -93,16 +93,16 @@ impl World {
         }
     }
 
-    fn adjust(&mut self, id: &str, (client, limit): (&str, &str), change: AccountChange) -> AccountOutcome {
+    fn adjust(&mut self, id: &str, (client, limit): (&str, &str), how: AccountChange) -> AccountOutcome {
         let (rules, client) = (self.machine.rules(), named(client));
         let (revision, charge) =
             rules.match_account(&policy_name("p"), &client, rules.date(ClusterTime(self.now))).unwrap();
-        let (fingerprint, limit, id) = (Adjust::fingerprint(&client, limit, change), limit.to_owned(), id.to_owned());
+        let (fingerprint, limit, id) = (Adjust::fingerprint(&client, limit, how), limit.to_owned(), id.to_owned());
         self.account_command(AccountCommand::Adjust(Box::new(Adjust {
             revision,
             charge,
             limit,
-            change,
+            change: how,
             id,
             fingerprint,
             by: "shop".to_owned(),
@@ -242,7 +242,7 @@ fn full_share_refuses_new_clients_and_adjustments_but_no_client_with_an_account(
         world(billed(vec![Limit { soft: true, ..monthly() }, limit("second", Algorithm::FixedWindow, 9, SECOND)]));
     let is_decided =
         |world: &mut World, id: u32| matches!(world.decide(&tokens(&id.to_string(), 1)), Outcome::Decided(_));
-    let count = (0..).take_while(|id| is_decided(&mut world, *id)).last().unwrap() + 1;
+    let count = (0..1000).find(|id| !is_decided(&mut world, *id)).unwrap();
     assert_eq!(world.adjust("g", ("new", "month"), AccountChange::Grant(1)), AccountOutcome::Full);
     world.send(vec![Command::SetCountersMax(4)]);
     for _ in 0..4 {
@@ -313,4 +313,14 @@ fn adjustment_takes_the_limit_of_an_override_and_otherwise_keeps_that_of_the_las
         limit_after("2", |world| world.put_overrides(vec![crate::testing::quota_override("a", "p", 5000)])),
         5000
     );
+}
+
+#[test]
+fn refund_of_the_largest_reservations_leaves_what_was_used() {
+    let mut world = world(billed(vec![Limit { soft: true, ..monthly() }]));
+    assert!(world.admits(&tokens("a", 900)));
+    (0..10).for_each(|number| world.hold(number, &tokens("a", Limit::LIMIT_MAX)));
+    assert_eq!(world.open("a"), [(900, TOTAL_MAX)]);
+    (0..10).for_each(|number| _ = world.settle_tokens(number, 0));
+    assert_eq!(world.open("a"), [(900, 0)]);
 }

@@ -8,7 +8,7 @@ use crate::log::command::{Charge, CounterId};
 use crate::log::outcome::{LimitState, Total};
 use crate::log::spending::ClientValues;
 use crate::policy::{Enforcement, Limit, Overdraft};
-use crate::tables::accounts::{Account, AccountClock, Book, Tally};
+use crate::tables::accounts::{Account, AccountClock, Book, Tally, saturated};
 use crate::tables::algorithm::CounterValue;
 use crate::tables::algorithm::calendar_window::OpenWindow;
 use crate::tables::counters::Label;
@@ -122,7 +122,9 @@ impl<'a> DecisionContext<'a> {
             after.rearm(used);
             after.charge(amount.unsigned_abs());
             let thresholds = row.policy.options.accounts.as_ref().map_or(&[][..], |options| &options.thresholds);
-            if !thresholds.is_empty() && after.due(thresholds, used + (after.total - before.total)).next().is_some() {
+            if !thresholds.is_empty()
+                && after.due(thresholds, used.saturating_add(amount.unsigned_abs())).next().is_some()
+            {
                 writes.accounts.announced.push((charge.policy, id, account.id_of(&after)));
             }
             writes.accounts.has_new |= is_new;
@@ -136,7 +138,7 @@ impl<'a> DecisionContext<'a> {
         // The next period has no grants, and a `Balance` has no next period.
         let fits_later = before.end > 0 && needed.unsigned_abs() <= before.limit;
         let retry_ns = if fits_later { state.reset_ns } else { u64::MAX };
-        Some(if exceeded { LimitState { exceeded, retry_ns, ..state } } else { state })
+        Some(if exceeded { LimitState { retry_ns, exceeded, ..state } } else { state })
     }
 
     /// Like [`Self::hits_state`]. `None` if the limit counts without accounts.
@@ -157,7 +159,11 @@ impl<'a> DecisionContext<'a> {
 
 fn state_of(tally: &Tally, is_skipped: bool, clock: AccountClock<'_>) -> LimitState {
     let left_ns = Date::from_seconds(tally.end).0.saturating_sub(clock.today.0);
-    let total = Total::OfAccount { used: tally.total, allowance: tally.allowance().max(0).unsigned_abs(), is_skipped };
+    let total = Total::OfAccount {
+        used: saturated(tally.total),
+        allowance: tally.allowance().max(0).unsigned_abs(),
+        is_skipped,
+    };
     LimitState { remaining: tally.left().max(0).unsigned_abs(), reset_ns: left_ns, total, ..LimitState::default() }
         .ending_at(tally.end)
 }

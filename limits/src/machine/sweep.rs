@@ -66,7 +66,7 @@ impl StateMachine {
                 }
                 // Without its book an account is a calendar window again.
                 None if counter.kind() == CounterKind::Account => {
-                    (calendar_window::end_seconds(counter.words().0[2]) <= today.seconds() || peaks.has_leaps())
+                    !Account::surely_stays(counter.words(), &row.books, account_clock)
                         && Account::read(counter.id, &shard.value(counter), &row.books, account_clock).is_none()
                         && window_has_expired()
                 }

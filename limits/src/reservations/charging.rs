@@ -33,7 +33,9 @@ impl Ledger<'_> {
     #[inline]
     pub(super) fn announce_thresholds(&mut self) {
         if !self.writes.accounts.announced.is_empty() {
-            std::mem::take(&mut self.writes.accounts.announced).into_iter().for_each(|it| _ = announce(self.state, it));
+            for period in self.writes.accounts.announced.drain(..) {
+                announce(self.state, period);
+            }
         }
     }
 
@@ -137,7 +139,7 @@ impl Ledger<'_> {
                         continue;
                     }
                     let end = limit.calendar.as_ref().and_then(|_| match self.writes.charged(counter) {
-                        Some(charged) => Some(calendar_window::end_of(charged)),
+                        Some(value) => Some(calendar_window::end_of(value)),
                         None => context
                             .open_window(charge, limit, context.counters.get(counter, charge.policy).as_ref())
                             .map(|it| it.end_word()),

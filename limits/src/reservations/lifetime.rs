@@ -116,7 +116,9 @@ impl Ledger<'_> {
                 }
             }
         });
-        periods.into_iter().for_each(|period| _ = announce(state, period));
+        for period in periods {
+            announce(state, period);
+        }
         if !uses_quota && self.state.level.limits_records_without_quota() && self.full(id.0, false).is_some() {
             self.state.reservations.forget(id);
             request.and_then(|request| self.state.reservations.remove_record(request));
@@ -135,7 +137,9 @@ impl Ledger<'_> {
         while let Some(id) = self.state.reservations.next_expired(now, &mut budget, |it| periods.extend(it.periods())) {
             self.expire_one(id);
         }
-        periods.into_iter().for_each(|period| _ = announce(self.state, period));
+        for period in periods {
+            announce(self.state, period);
+        }
     }
 
     fn expire_one(&mut self, id: ReservationId) {

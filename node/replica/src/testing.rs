@@ -53,7 +53,7 @@ pub fn admits(remaining: u64, reset_millis: u64) -> LimitState {
         retry_ns: 0,
         exceeded: false,
         end_minute: 0,
-        total: Default::default(),
+        total: quorate_limits::Total::Unknown,
     }
 }
 
@@ -67,7 +67,7 @@ pub fn exceeded(remaining: u64, retry_millis: Option<u64>) -> LimitState {
         retry_ns,
         exceeded: true,
         end_minute: 0,
-        total: Default::default(),
+        total: quorate_limits::Total::Unknown,
     }
 }
 

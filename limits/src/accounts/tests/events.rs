@@ -79,3 +79,13 @@ fn events_are_bounded_and_the_largest_namespace_gives_way() {
     }
     assert_eq!(world.machine.events("one", Some(oldest)).unwrap().events().count(), 3, "a page is bounded too");
 }
+
+#[test]
+fn grant_that_adds_nothing_leaves_the_thresholds_of_a_balance() {
+    let mut world = world(billed(vec![Limit { limit: 100, ..credit() }]));
+    assert!(world.admits(&tokens("a", 79)));
+    world.grant("none", ("a", "credit"), 0);
+    assert!(world.admits(&tokens("a", 1)));
+    world.grant("back", ("a", "credit"), -20);
+    assert_eq!(written(&world), [(80, 80), (100, 80)]);
+}

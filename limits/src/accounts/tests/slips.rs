@@ -75,3 +75,38 @@ fn restore_keeps_accounts_and_events_and_makes_cursors_stale() {
     let oldest = events(&world.machine, Some(cursor)).unwrap_err();
     assert_eq!(events(&world.machine, Some(oldest)).unwrap()[0].0, event);
 }
+
+#[test]
+fn forgetting_a_client_touches_no_other_account_and_no_plain_counter() {
+    let forget =
+        |world: &mut World, client| world.account_command(AccountCommand::Forget { policy: policy_name("p"), client });
+    let mut world = world(plain(vec![monthly()]));
+    assert!(world.admits(&tokens("a", 50)));
+    world.put(billed(vec![monthly()]));
+    assert_eq!((forget(&mut world, named("a")), world.remaining("a")), (AccountOutcome::Forgotten(false), 950));
+
+    assert!(world.admits(&tokens("a", 1)));
+    world.put(Policy { count_by: vec!["client_id".to_owned(), "typo".to_owned()], ..billed(vec![monthly()]) });
+    forget(&mut world, [named("a"), vec![("typo".to_owned(), "x".to_owned())]].concat());
+    assert_eq!(world.open("a"), [(51, 0)]);
+
+    let mut by_network = billed(vec![monthly()]);
+    by_network.options.addresses = vec![AddressKey { key: "client_id".to_owned(), ipv4_prefix: 24, ipv6_prefix: 64 }];
+    world.put(by_network);
+    assert!(world.admits(&tokens("10.0.0.1", 7)));
+    assert_eq!(
+        (forget(&mut world, named("10.0.0.2")), world.open("10.0.0.2")),
+        (AccountOutcome::Forgotten(false), vec![(7, 0)])
+    );
+    assert_eq!(forget(&mut world, named("10.0.0.0/24")), AccountOutcome::Forgotten(true));
+}
+
+#[test]
+fn many_slips_do_not_push_out_the_limit_that_has_served() {
+    let mut world = world(billed(vec![credit()]));
+    world.grant("pay-1", ("a", "credit"), 500);
+    world.advance(DAY);
+    (0..100).for_each(|slip| world.pass(SECOND).put(billed(vec![Limit { name: format!("typo-{slip}"), ..credit() }])));
+    world.put(billed(vec![credit()]));
+    assert_eq!(world.remaining("a"), 500);
+}

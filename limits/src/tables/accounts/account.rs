@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::{AccountClock, Book, Books, PeriodId, Tally, placing};
+use super::{AccountClock, Book, Books, PeriodId, Tally, placing, saturated};
 use crate::base::codec;
 use crate::base::date::Date;
 use crate::base::time::ClusterTime;
@@ -51,7 +51,7 @@ struct History {
 pub(crate) struct Account {
     pub id: CounterId,
     head: Head,
-    /// The counter's first and third word.
+    /// The counter's first and third word. A `Balance` has the number of its book and 0.
     opened: u64,
     end_word: u64,
     /// The encoded [`History`] begins at this offset.
@@ -81,7 +81,7 @@ impl Account {
             adjustments: None,
         };
         let history = codec::encode(&History { client: client.clone(), older: Vec::new() });
-        Self { id, head, opened: clock.now.0, end_word: 0, history: (history.into(), 0), unmoved: None }
+        Self { id, head, opened: book.number, end_word: 0, history: (history.into(), 0), unmoved: None }
     }
 
     /// Gives a new account its first period, and the hits of the `counter` that it replaces.
@@ -92,6 +92,7 @@ impl Account {
         clock: AccountClock<'_>,
     ) {
         self.place((bounds, false), calendar, clock);
+        self.opened = clock.now.0;
         if let Some(&CounterValue { words: CounterWords([opened, used, _]), .. }) = counter {
             self.opened = opened;
             self.head.newest.charge(used);
@@ -157,6 +158,18 @@ impl Account {
         }
     }
 
+    /// Whether the sweep can tell from the words alone that it must keep an account. It visits hundreds with each log entry.
+    pub fn surely_stays(
+        CounterWords([first, _, end_word]): CounterWords,
+        books: &Books,
+        clock: AccountClock<'_>,
+    ) -> bool {
+        if end_word == 0 {
+            return books.get(first, clock.now).is_some();
+        }
+        clock.today.seconds() < calendar_window::next_end(end_word) && !clock.peaks.has_leaps()
+    }
+
     /// Whether bytes from a snapshot are an account.
     pub fn is_valid(extension: &[u8]) -> bool {
         codec::decode::<(Head, History)>(extension, "account").is_ok()
@@ -173,7 +186,7 @@ impl Account {
         self.head.weight = extension_weight(bytes) + book.other_counters;
         let mut bytes = codec::append(Vec::with_capacity(HEAD_BYTES + history.len()), &self.head);
         bytes.extend_from_slice(history);
-        let words = CounterWords([self.opened, self.head.newest.total, self.end_word]);
+        let words = CounterWords([self.opened, saturated(self.head.newest.total), self.end_word]);
         CounterValue { words, layout: CounterLayout::Account(bytes.into()) }
     }
 
@@ -219,12 +232,12 @@ impl Account {
         self.head.adjustments = Some((entry, self.head.adjustments.map_or(1, |(_, count)| count + 1)));
     }
 
-    pub fn reserved(&self, tally: &Tally, clock: AccountClock<'_>) -> u64 {
+    pub fn reserved(&self, tally: &Tally, clock: AccountClock<'_>) -> u128 {
         clock.open.of(self.id, self.id_of(tally)).unwrap_or(0).min(tally.total)
     }
 
     pub fn used(&self, tally: &Tally, clock: AccountClock<'_>) -> u64 {
-        tally.total - self.reserved(tally, clock)
+        saturated(tally.total - self.reserved(tally, clock))
     }
 
     fn can_be_settled(&self, tally: &Tally, clock: AccountClock<'_>) -> bool {
@@ -346,7 +359,7 @@ impl Account {
             limit: tally.limit,
             granted: tally.granted,
             used: self.used(tally, clock),
-            reserved: self.reserved(tally, clock),
+            reserved: saturated(self.reserved(tally, clock)),
             is_final: has_ended && !self.can_be_settled(tally, clock),
         }
     }

@@ -8,7 +8,8 @@ use crate::base::time::ClusterTime;
 use crate::policy::calendar::Calendar;
 use crate::policy::{Algorithm, Limit, Policy};
 
-/// How many books a policy keeps of limits that it no longer has. Those that would end first give way.
+/// How many books a policy keeps of limits that it no longer has. Those with the shortest life give way, because
+/// slips are short.
 const RETIRED_MAX: usize = 64;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -25,6 +26,7 @@ pub(crate) struct Book {
     pub other_counters: u64,
     /// Whether the policy still has its limit, with the same keys.
     pub is_current: bool,
+    pub since: ClusterTime,
     /// When its accounts go, because the policy no longer has the limit or the field `accounts`.
     pub until: Option<ClusterTime>,
 }
@@ -89,7 +91,8 @@ impl Books {
                 continue;
             };
             books.push(Book {
-                number: known.map_or(revision * 256 + at, |book| book.number),
+                number: known.as_ref().map_or(revision * 256 + at, |book| book.number),
+                since: known.map_or(now, |book| book.since),
                 name: limit.name.as_str().into(),
                 unit: limit.unit.clone(),
                 calendar: limit.calendar.clone(),
@@ -100,7 +103,7 @@ impl Books {
                 until: None,
             });
         }
-        retired.sort_by_key(|book| std::cmp::Reverse(book.until));
+        retired.sort_by_key(|book| std::cmp::Reverse(book.until.map(|until| until.0.saturating_sub(book.since.0))));
         books.extend(retired.into_iter().take(RETIRED_MAX));
         books.retain(|book| book.until.is_none_or(|until| now < until));
         Self(books)

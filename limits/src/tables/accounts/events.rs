@@ -45,8 +45,11 @@ struct Stream {
 pub(crate) struct StoredEvents {
     era: u64,
     floor: u64,
-    namespaces: Vec<(Arc<str>, u64, Vec<Arc<[u8]>>)>,
+    namespaces: Vec<StoredStream>,
 }
+
+/// A namespace, the number of its oldest event, and its events.
+type StoredStream = (Arc<str>, u64, Vec<Arc<[u8]>>);
 
 impl Events {
     /// The positions of a namespace's oldest event, and of the next one that will be written.
@@ -121,7 +124,7 @@ impl Events {
     }
 
     pub fn hash(&self, hasher: &mut impl Hasher) {
-        [self.era, self.floor, self.bytes, self.sum].into_iter().for_each(|word| hasher.write_u64(word));
+        hasher.write(&codec::encode(&(self.era, self.floor, self.bytes, self.sum)));
         for (namespace, stream) in &self.namespaces {
             hasher.write(&codec::encode(&(namespace, stream.first)));
         }
@@ -137,7 +140,9 @@ impl Events {
         let mut all = Self { era, floor, ..Self::default() };
         for (namespace, first, events) in namespaces {
             first.max(floor).checked_add(1 << 62).ok_or("events with numbers that are too large")?;
-            events.into_iter().for_each(|event| all.push(&namespace, first, event));
+            for event in events {
+                all.push(&namespace, first, event);
+            }
         }
         Ok(all)
     }

@@ -19,7 +19,7 @@ pub(crate) use self::closing::{AccountClock, DatePeaks};
 pub use self::events::{EVENTS_BYTES_MAX, NAMESPACE_EVENTS_BYTES_MAX};
 pub(crate) use self::events::{Events, StoredEvents};
 pub(crate) use self::open_charges::{OpenCharges, PeriodId};
-pub(crate) use self::tally::Tally;
+pub(crate) use self::tally::{Tally, saturated};
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct AccountRegister {

@@ -31,8 +31,8 @@ impl OpenCharges {
     }
 
     /// The reserved amount. `None` if nothing of the period can be settled.
-    pub fn of(&self, counter: CounterId, period: PeriodId) -> Option<u64> {
-        self.0.get(&(counter, period)).map(|(_, sum)| u64::try_from(*sum).unwrap_or(u64::MAX))
+    pub fn of(&self, counter: CounterId, period: PeriodId) -> Option<u128> {
+        self.0.get(&(counter, period)).map(|(_, sum)| *sum)
     }
 
     /// Whether any period of an account can be settled.

@@ -14,13 +14,19 @@ pub(crate) struct Tally {
     pub limit: u64,
     pub granted: i64,
     /// What is used or reserved. The reservations say which part is theirs, so nothing is written when one of them ends.
-    pub total: u64,
+    /// It never saturates, or a refund would take what others have used.
+    pub total: u128,
     /// For a `Balance`, what was used at its latest grant. Thresholds count from there.
     pub used_at_grant: u64,
     /// Events were written for the thresholds up to this percentage.
     pub announced: u16,
     /// Whether it became final when it was too old to be kept. It stays for one more period, so that it can be read.
     pub is_late: bool,
+}
+
+/// An amount as it is shown.
+pub(crate) fn saturated(amount: u128) -> u64 {
+    amount.try_into().map_or(TOTAL_MAX, |amount| TOTAL_MAX.min(amount))
 }
 
 impl Tally {
@@ -30,11 +36,11 @@ impl Tally {
 
     /// Negative if it is overdrawn.
     pub fn left(&self) -> i64 {
-        self.allowance().saturating_sub_unsigned(self.total)
+        self.allowance().saturating_sub_unsigned(self.total.try_into().unwrap_or(u64::MAX))
     }
 
     pub fn charge(&mut self, amount: u64) {
-        self.total = self.total.saturating_add(amount).min(TOTAL_MAX);
+        self.total = self.total.saturating_add(amount.into());
     }
 
     /// `None` while nothing is allowed.

@@ -29,7 +29,9 @@ impl Rules {
         };
         let counters = indexed.identities.iter().map(|identity| identity.with(&values)).collect();
         let mut charge = Charge { policy: id, resolved, hits: 0, counters, given: None };
-        date.into_iter().for_each(|date| self.resolve_period(&mut charge, date));
+        if let Some(date) = date {
+            self.resolve_period(&mut charge, date);
+        }
         Some((row.domain_revision, charge))
     }
 }

@@ -187,7 +187,7 @@ fn requests() -> impl Strategy<Value = Request> {
         entries,
         hits,
         limit: None,
-        costs: Default::default(),
+        costs: crate::Costs::default(),
         is_report: false,
     });
     let domain = prop_oneof![4 => Just("default"), 1 => Just("other"), 1 => Just("none")];

@@ -162,7 +162,7 @@ fn limit_with_several_counters_is_listed_once_by_the_tightest() {
         exceeded,
         shadow: false,
         soft: false,
-        total: Default::default(),
+        total: quorate_limits::Total::Unknown,
         unit: None,
     };
     for (met, found) in [

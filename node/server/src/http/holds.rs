@@ -14,7 +14,7 @@ use quorate_api::http::{
 };
 use quorate_api::locks::RenewedAnswer;
 use quorate_api::usage::{HeldCharge, HoldList, LiveHold};
-use quorate_limits::{Request, ReservationCommand, ReservationId, ReservationOutcome, Rules, SLOTS_MAX};
+use quorate_limits::{Override, Request, ReservationCommand, ReservationId, ReservationOutcome, Rules, SLOTS_MAX};
 use quorate_node_replica::admission::{AttemptOptions, AttemptVerdict, Reservation, Unavailable};
 use serde_json::json;
 
@@ -185,13 +185,23 @@ async fn send(
         Ok(ReservationOutcome::Ended) if is_settlement => {
             answer::error(StatusCode::CONFLICT, "this reservation has ended by its release, so it cannot be settled")
         }
-        Ok(outcome) => {
-            if let ReservationOutcome::SettledCosts(settled) = &outcome {
-                doors.callers.note_unused_costs(&settled.unused);
-            }
-            respond(&outcome)
+        Ok(ReservationOutcome::SettledCosts(settled)) => {
+            let mut shown = SettledAnswer::from(&*settled);
+            shown.unused_costs.retain(|unit| !may_be_exempt(&rules, hold, unit));
+            doors.callers.note_unused_costs(&shown.unused_costs);
+            answer::json(StatusCode::OK, &shown)
         }
+        Ok(outcome) => respond(&outcome),
         Err(Unavailable { reason, .. }) => answer::unavailable(reason),
+    })
+}
+
+/// Whether a policy with this unit may have exempted the client of a reservation, which then has no record of that policy.
+fn may_be_exempt(rules: &Rules, hold: u128, unit: &str) -> bool {
+    rules.policies().any(|(.., policy)| {
+        policy.limits.iter().any(|limit| limit.unit.as_deref() == Some(unit))
+            && (policy.overrides.iter().any(Override::is_exempt) || rules.overrides().count_of(&policy.name) > 0)
+            && rules.is_id_in(&policy.domain, hold)
     })
 }
 

@@ -104,6 +104,10 @@ async fn reader_of_another_domain_sees_no_accounts_and_no_events() {
             assert_hidden(&mut other, request).await;
         }
         assert_eq!(events(&mut other, "").await.events, []);
+        for path in ["/v1/policies", "/v1/usage", "/v1/overrides", "/v1/denied", "/v1/holds"] {
+            let answer = send(&mut other, &(Method::GET, path.to_owned(), Value::Null)).await;
+            assert_refused(&answer, 403, "only their accounts");
+        }
         assert_eq!((periods(&mut own, "").await.len(), events(&mut own, "").await.events.len()), (2, 1));
     }
 }

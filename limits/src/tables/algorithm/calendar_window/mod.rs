@@ -198,6 +198,11 @@ pub fn end_seconds(end_word: u64) -> u64 {
     StoredEnd(end_word).seconds()
 }
 
+/// When the period after that of a counter's third word ends at the latest, if the clocks do not change.
+pub fn next_end(end_word: u64) -> u64 {
+    StoredEnd(end_word).seconds() + StoredEnd(end_word).period().map_or(0, Period::longest_seconds)
+}
+
 /// A counter's third word with another end, by the same calendar.
 pub fn with_end(end_word: u64, end: u64) -> u64 {
     StoredEnd(end_word).with_seconds(end).0

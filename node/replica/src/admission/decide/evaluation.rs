@@ -7,7 +7,7 @@ use std::time::Duration;
 use openraft_rt::Instant as _;
 use quorate_limits::feature_level::ACCOUNTS;
 use quorate_limits::{
-    Attempt, Charge, Command, EncodedCommands, Enforcement, Matched, OnUnavailable, Outcome, Request,
+    Attempt, Charge, Command, EncodedCommands, Enforcement, Matched, OnUnavailable, Outcome, Policy, Request,
     ReservationCommand, Rules, TooLarge,
 };
 use quorate_node_platform::{Instant, Platform};
@@ -341,15 +341,18 @@ fn command(action: Action<'_>, matched: &Matched) -> Command {
     }
 }
 
-/// Allows the request only if at least one enforced policy matches, and all of them set `Allow`. A report must be sent again.
+/// Allows the request only if at least one enforced policy matches, and all of them set `Allow`. A report must be sent again, and
+/// a client for whose account there is no room would never be billed.
 fn unavailable(reason: UnavailableReason, rules: &Rules, charges: &[Charge]) -> Unavailable {
     let mut policies = charges
         .iter()
         .filter_map(|charge| rules.policy(charge.policy))
         .filter(|policy| policy.enforcement == Enforcement::Enforce)
         .peekable();
-    let allow = policies.peek().is_some()
-        && policies.all(|policy| policy.on_unavailable == OnUnavailable::Allow)
-        && !charges.iter().all(Charge::is_report);
+    let allows = |policy: &Policy| {
+        policy.on_unavailable == OnUnavailable::Allow
+            && (reason != UnavailableReason::CountersFull || policy.options.accounts.is_none())
+    };
+    let allow = policies.peek().is_some() && policies.all(allows) && !charges.iter().all(Charge::is_report);
     Unavailable { reason, on_unavailable: if allow { OnUnavailable::Allow } else { OnUnavailable::Deny } }
 }

@@ -108,7 +108,7 @@ fn respond(
         }
         Ok(AccountOutcome::Full) => {
             let text = format!(
-                "{policy} has used up its share of counters; nothing was changed. Raise countersMax, or delete accounts"
+                "{policy} has used up its share of counters; nothing was changed. Raise countersMax; an adjustment takes its room for 35 days"
             );
             answer::error(StatusCode::INSUFFICIENT_STORAGE, text)
         }

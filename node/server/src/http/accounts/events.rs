@@ -32,7 +32,7 @@ impl EventQuery {
                 // So that a script can begin with an empty variable.
                 "after" if value.is_empty() => {}
                 "after" => {
-                    parsed.after = Some(position(&value).ok_or("after: is no cursor; give `next` of the last answer")?)
+                    parsed.after = Some(position(&value).ok_or("after: is no cursor; give `next` of the last answer")?);
                 }
                 "limit" => parsed.limit = count(&key, &value)?,
                 "wait" if value == "0" || value == "0s" => {}

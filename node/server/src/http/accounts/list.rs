@@ -55,7 +55,9 @@ pub(super) async fn list(
     };
     if is_csv {
         let mut text = table.head();
-        periods.iter().for_each(|period| table.push(&mut text, period));
+        for period in &periods {
+            table.push(&mut text, period);
+        }
         return Ok(csv(text.into()));
     }
     if scan.of_client().is_some() && top.is_none() {
