@@ -20,7 +20,10 @@ impl History {
             }
             8..16 => ("an adjustment", Command::Account(AccountCommand::Adjust(Box::new(self.adjust()?)))),
             16 => {
-                let (policy, client) = (self.generator.policy_name(), self.generator.client());
+                let (policy, mut client) = (self.generator.policy_name(), self.generator.client());
+                if self.generator.happens(20) {
+                    "10.0.0.0/24".clone_into(&mut client[0].1);
+                }
                 ("a deletion of a client", Command::Account(AccountCommand::Forget { policy, client }))
             }
             17 => ("a list", Command::Account(AccountCommand::Advance)),

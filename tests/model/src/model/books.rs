@@ -85,30 +85,27 @@ impl Model {
         ensure(is_right, "a limit reports a wrong use", || format!("{state:?}, not {least} to {most}"))
     }
 
-    /// Follows an adjustment or a deletion. One of a policy that the model does not know is ignored.
+    /// Follows an adjustment. One of a policy that the model does not know is ignored.
     pub(super) fn apply_to_accounts(&mut self, command: &AccountCommand, outcome: &Outcome) -> Checked {
-        match (command, outcome) {
-            (
-                AccountCommand::Adjust(adjust),
-                Outcome::Account(AccountOutcome::Adjusted { period: Some(period), is_repeated: false }),
-            ) if self.policies.contains_key(&adjust.charge.policy) => {
-                let charges = std::slice::from_ref(&adjust.charge);
-                self.check_current(charges)?;
-                for line in self.lines(charges).into_iter().filter(|line| line.has_accounts) {
-                    let (least, most) = self.used(&line, 0);
-                    let is_known = self.accounts.insert(line.key)
-                        && line.limit.name == adjust.limit
-                        && matches!(adjust.change, AccountChange::Grant(_));
-                    let is_kept = !is_known || (least..=most).contains(&period.used);
-                    ensure(is_kept, "a new account loses the running count", || format!("{period:?}"))?;
-                }
-            }
-            // It also removes a plain counter of the client, whose id is not known here.
-            (AccountCommand::Forget { policy, .. }, Outcome::Account(AccountOutcome::Forgotten(_))) => {
-                let own = self.windows.iter_mut().filter(|((id, _), _)| self.policies[id].name == *policy);
-                own.for_each(|(_, window)| window.become_unsure(0));
-            }
-            _ => {}
+        let (
+            AccountCommand::Adjust(adjust),
+            Outcome::Account(AccountOutcome::Adjusted { period: Some(period), is_repeated: false }),
+        ) = (command, outcome)
+        else {
+            return Ok(());
+        };
+        if !self.policies.contains_key(&adjust.charge.policy) {
+            return Ok(());
+        }
+        let charges = std::slice::from_ref(&adjust.charge);
+        self.check_current(charges)?;
+        for line in self.lines(charges).into_iter().filter(|line| line.has_accounts) {
+            let (least, most) = self.used(&line, 0);
+            let is_known = self.accounts.insert(line.key)
+                && line.limit.name == adjust.limit
+                && matches!(adjust.change, AccountChange::Grant(_));
+            let is_kept = !is_known || (least..=most).contains(&period.used);
+            ensure(is_kept, "a new account loses the running count", || format!("{period:?}"))?;
         }
         Ok(())
     }

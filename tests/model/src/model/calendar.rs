@@ -65,7 +65,7 @@ impl Window {
     }
 
     /// It may be gone, or last until `latest`.
-    pub fn become_unsure(&mut self, latest: u64) {
+    fn become_unsure(&mut self, latest: u64) {
         (self.used.0, self.is_sure, self.end, self.corrected_at) = (0, false, self.end.max(latest), None);
     }
 

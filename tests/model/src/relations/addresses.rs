@@ -31,10 +31,6 @@ pub fn restrict(step: &mut Step) {
     }
 }
 
-fn add_port(client: &mut [(String, String)]) {
-    client.iter_mut().filter(|(key, _)| key == KEY).for_each(|(_, address)| address.push_str(":443"));
-}
-
 pub fn perform(cluster: &mut Cluster, step: &Step) -> Answer {
     let mut step = step.clone();
     // A repeated request must be the same.
@@ -45,14 +41,7 @@ pub fn perform(cluster: &mut Cluster, step: &Step) -> Answer {
             (request, choice)
         }
         Step::Adjust(Adjusting { client, .. }) => {
-            add_port(client);
-            return cluster.perform(&step);
-        }
-        // An account from when the policy had another prefix is found only by the name that it shows.
-        Step::Forget(policy, client) => {
-            if cluster.machine.rules().find(policy).is_some_and(|(.., it)| it.options.addresses[0].ipv4_prefix == 32) {
-                add_port(client);
-            }
+            client.iter_mut().filter(|(key, _)| key == KEY).for_each(|(_, address)| address.push_str(":443"));
             return cluster.perform(&step);
         }
         _ => return cluster.perform(&step),

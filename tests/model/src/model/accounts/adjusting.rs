@@ -71,24 +71,13 @@ impl Accounts {
         Ok(())
     }
 
+    /// Only the values that accounts show name a client, so an address does not name its network.
     fn forget(&mut self, model: &Model, policy: &PolicyName, client: &[(String, String)]) -> AccountOutcome {
         let Some(book) = model.books.keys().find(|book| model.policies[&book.policy].name == *policy) else {
             return AccountOutcome::NoAccounts;
         };
-        let is_own = |account: &Account| account.book.policy == book.policy && account.is_of(model, client);
+        let is_own = |it: &Account| it.book.policy == book.policy && it.keys().iter().all(|key| client.contains(key));
         let forgotten: Vec<_> = self.accounts.extract_if(.., |_, account| is_own(account)).collect();
-        self.reservations.values_mut().flatten().for_each(super::settling::Part::doubt);
         AccountOutcome::Forgotten(forgotten.iter().any(|(_, account)| !account.is_gone))
-    }
-}
-
-impl Account {
-    /// Whether these keys name its client: as it is shown, or by an address. All addresses are in one network.
-    pub(super) fn is_of(&self, model: &Model, client: &[(String, String)]) -> bool {
-        let addresses = &model.policies[&self.book.policy].options.addresses;
-        self.book.keys.iter().zip(&self.client).all(|(key, own)| {
-            let is_network = addresses.iter().any(|it| it.key == *key) && own.contains('/');
-            client.iter().any(|(other, value)| other == key && (value == own || is_network))
-        })
     }
 }

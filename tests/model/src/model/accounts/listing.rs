@@ -64,7 +64,7 @@ impl Listing {
 }
 
 impl Account {
-    fn keys(&self) -> Vec<(String, String)> {
+    pub(super) fn keys(&self) -> Vec<(String, String)> {
         self.book.keys.iter().cloned().zip(self.client.iter().cloned()).collect()
     }
 
@@ -131,8 +131,8 @@ impl Accounts {
                 continue;
             };
             let longest = longest_period(model, account.book.policy).map(|length| placing::seconds(length).1);
-            let is_overdue =
-                longest.is_some_and(|seconds| account.is_idle(model, seconds + 86_400 * u64::from(seconds > 86_400)));
+            let is_overdue = longest
+                .is_some_and(|seconds| account.is_idle(model, seconds + if seconds > 86_400 { 86_400 } else { 1 }));
             ensure(!is_overdue, "an idle account is kept", || format!("{account:?}"))?;
             account.check_history(listed)?;
             account.compare(model, listed)?;
@@ -149,8 +149,7 @@ impl Accounts {
         let (listed, found) = (&self.listing.0[&id], own.0.get(&id));
         let is_same = found.is_some_and(|found| (&found.ended, &found.open) == (&listed.ended, &listed.open));
         ensure(is_same, "the page of a client differs from the list", || format!("{found:?}, not {listed:?}"))?;
-        let same =
-            self.accounts.values().filter(|it| !it.is_gone && it.book.policy == policy && it.is_of(model, &keys));
+        let same = own.0.keys().filter_map(|id| self.account(*id));
         let adjustments = same.flat_map(|it| &it.adjustments).filter(|(at, _)| model.now < at + ID_KEPT);
         let adjustments: Vec<_> = adjustments.map(|(_, shown)| shown).collect();
         let is_same =

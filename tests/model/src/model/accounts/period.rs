@@ -38,7 +38,7 @@ pub struct Period {
 
 #[derive(Clone, Debug, Default)]
 pub struct Thresholds {
-    /// For a `Balance`, what was used at its latest grant.
+    /// For a `Balance`, what was used at its latest grant above 0.
     used_at_grant: u64,
     /// Those that have had their event, and are not armed again.
     announced: BTreeSet<u16>,
@@ -100,7 +100,7 @@ impl Period {
         match change {
             AccountChange::Grant(amount) => {
                 self.granted += amount;
-                if self.end == 0 {
+                if self.end == 0 && amount > 0 {
                     self.thresholds = Thresholds { used_at_grant: self.used, ..Thresholds::default() };
                 }
             }

@@ -42,11 +42,6 @@ impl Part {
         }
     }
 
-    /// It is no longer certain that a plain counter has it.
-    pub fn doubt(&mut self) {
-        self.window_end = None;
-    }
-
     /// What its counter has of it.
     fn charged(&self) -> u64 {
         if self.is_refunded { 0 } else { self.amount * self.times }
@@ -137,7 +132,7 @@ impl Accounts {
     /// After a refund or a reset it is open what a plain counter still has of its reservations.
     pub(super) fn doubt_refunds(&mut self, counter: CounterId) {
         let parts = self.reservations.values_mut().flatten();
-        parts.filter(|part| part.counter == counter).for_each(Part::doubt);
+        parts.filter(|part| part.counter == counter).for_each(|part| part.window_end = None);
     }
 
     /// Clients of a restored cluster may have settled after the backup, so no reservation is refunded at its expiry.
