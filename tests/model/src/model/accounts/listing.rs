@@ -131,8 +131,9 @@ impl Accounts {
                 continue;
             };
             let longest = longest_period(model, account.book.policy).map(|length| placing::seconds(length).1);
-            let is_overdue = longest
-                .is_some_and(|seconds| account.is_idle(model, seconds + if seconds > 86_400 { 86_400 } else { 1 }));
+            let is_overdue = longest.is_some_and(|seconds| {
+                account.is_idle(model, seconds + if seconds > 86_400 { 86_400 } else { 1 }, account.newest().ends_at.1)
+            });
             ensure(!is_overdue, "an idle account is kept", || format!("{account:?}"))?;
             account.check_history(listed)?;
             account.compare(model, listed)?;

@@ -90,11 +90,11 @@ impl Account {
     }
 
     /// Whether its newest period has been over for `keepPeriods` periods of this length, and nothing can be settled.
-    fn is_idle(&self, model: &Model, seconds: u64) -> bool {
+    fn is_idle(&self, model: &Model, seconds: u64, ends_at: u64) -> bool {
         let (newest, span) = (self.newest(), seconds * self.keep as u64);
         newest.has_ended
             && newest.latest_date >= newest.end + span
-            && model.now >= newest.ends_at + span * SECOND
+            && model.now >= ends_at + span * SECOND
             && self.periods.iter().all(Period::is_final)
     }
 }
@@ -165,7 +165,8 @@ impl Accounts {
                 period.may_be_gone |= period.is_final() && !period.is_late;
             }
             let shortest = longest_period(model, account.book.policy).map(|length| placing::seconds(length).0);
-            account.may_be_gone = account.is_gone || shortest.is_some_and(|seconds| account.is_idle(model, seconds));
+            account.may_be_gone = account.is_gone
+                || shortest.is_some_and(|seconds| account.is_idle(model, seconds, account.newest().ends_at.0));
         }
     }
 

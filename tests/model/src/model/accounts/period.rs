@@ -14,8 +14,8 @@ pub struct Period {
     pub end: u64,
     /// The calendar of which it is a whole period, if there is one.
     pub calendar: Option<Calendar>,
-    /// The cluster time that its end had when it began.
-    pub ends_at: u64,
+    /// The cluster time that its end had when it began, or when it was confirmed: the earliest, and the latest.
+    pub ends_at: (u64, u64),
     /// How it was before each time that it has moved back with the date.
     pub before_moves: Vec<Self>,
     /// The latest date since it began.

@@ -131,6 +131,10 @@ impl Accounts {
         let account = self.accounts.get_mut(&id).unwrap();
         let (difference, open) = (account.book.period.map_or(0, zone_difference), account.newest_mut());
         if (start, end) == (open.start, open.end) {
+            if open.calendar.is_none() {
+                let at = time_of(end, model);
+                open.ends_at = (open.ends_at.0.min(at), open.ends_at.1.max(at));
+            }
             return Ok(());
         }
         let is_refined = open.calendar.is_none() && start == open.start && end.abs_diff(open.end) <= difference;
@@ -181,7 +185,11 @@ impl Accounts {
     }
 }
 
+fn time_of(date: u64, model: &Model) -> u64 {
+    model.now + (date * SECOND).saturating_sub(model.today_ns())
+}
+
 fn note_end(period: &mut Period, model: &Model) {
-    period.ends_at = model.now + (period.end * SECOND).saturating_sub(model.today_ns());
+    period.ends_at = (time_of(period.end, model), time_of(period.end, model));
     period.latest_date = model.today();
 }
