@@ -3,6 +3,7 @@
 
 use super::StateMachine;
 use super::snapshot::SnapshotError;
+use crate::accounts::announce;
 use crate::base::date::Date;
 use crate::base::level::{LATEST, Level};
 use crate::locks::{LockCommand, LockOutcome};
@@ -77,8 +78,12 @@ impl StateMachine {
         // The first term is the higher one if an earlier restore had a clock that was ahead.
         let last_token = old.locks.last_token().saturating_add(elapsed_us).max(restore.wall_clock_us);
         old.locks.restore(ended, old.now.after(pause_ns), last_token).map_err(SnapshotError::Content)?;
-        old.reservations.restore(ended);
         old.events.restore(restore.backup, restore.wall_clock_us);
+        let mut periods = Vec::new();
+        old.reservations.restore(ended, |it| periods.extend(it.periods()));
+        for period in periods {
+            announce(&mut old, period);
+        }
         #[cfg(feature = "testing")]
         if crate::bugs::RESTORED_HOLDERS_TRUSTED.get() {
             old.locks.set_restored(Vec::new());

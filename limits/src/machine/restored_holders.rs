@@ -7,6 +7,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::StateMachine;
+use crate::accounts::announce;
 use crate::base::date::Date;
 use crate::locks::LockCommand;
 use crate::log::command::{Command, ReservationCommand, ReservationId};
@@ -61,8 +62,12 @@ impl StateMachine {
         let ReplicatedState { now, locks, reservations, slot_queues, .. } = &mut self.state;
         let ended = now.after(age_ns.unwrap_or(u64::MAX));
         locks.drop_restored(ended, *now, &mut self.lock_events);
-        for counter in reservations.drop_restored(ended) {
+        let mut periods = Vec::new();
+        for counter in reservations.drop_restored(ended, |it| periods.extend(it.periods())) {
             slot_queues.freed(counter, *now);
+        }
+        for period in periods {
+            announce(&mut self.state, period);
         }
     }
 

@@ -120,8 +120,12 @@ impl Ledger<'_> {
         for (charge, row) in charges.iter().filter_map(|charge| Some((charge, self.state.table.row(charge.policy)?))) {
             for (at, (limit, id)) in context.limits_of(row, charge).enumerate() {
                 let amount = charge.amount(&limit, at).unsigned_abs();
-                let account = self.writes.charged(id).and_then(|value| Account::decode(id, value));
-                let period = account.map(|account| account.id_of(account.newest()));
+                let account = self
+                    .writes
+                    .charged(id)
+                    .and_then(|value| Account::read(id, value, &row.books, context.account_clock()))
+                    .map(|(account, _)| account);
+                let period = account.as_ref().map(|account| account.id_of(account.newest()));
                 let is_open = amount == 0
                     && self.state.level.has_accounts()
                     && (period.is_some() || !self.writes.dropped.contains(&charge.policy));
@@ -139,6 +143,7 @@ impl Ledger<'_> {
                         continue;
                     }
                     let end = limit.calendar.as_ref().and_then(|_| match self.writes.charged(counter) {
+                        _ if let Some(account) = &account => Some(account.newest().end),
                         Some(value) => Some(calendar_window::end_of(value)),
                         None => context
                             .open_window(charge, limit, context.counters.get(counter, charge.policy).as_ref())

@@ -11,7 +11,7 @@ use super::Ledger;
 use crate::base::time::ClusterTime;
 use crate::decide::enforced;
 use crate::log::command::{Charge, Lease, ReservationId, Reserve};
-use crate::log::outcome::{Decision, Leased, Outcome, ReservationOutcome};
+use crate::log::outcome::{Decision, Leased, Outcome, ReservationOutcome, Total};
 use crate::policy::costs::Costs;
 use crate::policy::leases::{LEASE_NS_MAX, LEASE_NS_MIN, lease_ns};
 use crate::policy::{Algorithm, OnExpiry};
@@ -39,7 +39,9 @@ impl Ledger<'_> {
             i64::try_from(half / times as u64).unwrap_or(i64::MAX)
         });
         let share = shares.min().unwrap_or(0);
-        let hits = if self.full(reservation.0, false).is_some() { 0 } else { wanted.min(share) };
+        // Accounts outlive the field `accounts`, and nobody may be billed for a lost lease.
+        let has_account = unused.limits.iter().any(|state| matches!(state.total, Total::OfAccount { .. }));
+        let hits = if has_account || self.full(reservation.0, false).is_some() { 0 } else { wanted.min(share) };
         let charged = with(hits);
         let outcome = if hits > 0 { context.decide(*revision, &charged, self.writes) } else { Outcome::Rematch };
         let leased = match outcome {

@@ -68,6 +68,9 @@ impl Ledger<'_> {
         if let Some(overdrawn) = self.settle_account(reservation, charge, Difference::More(hits)) {
             return Some(overdrawn);
         }
+        if self.has_other_unit(charge) {
+            return None;
+        }
         if self.has_variants(charge) {
             return if charge.is_of_view() { None } else { self.overdraw_variants(reservation, charge, hits) };
         }
@@ -104,6 +107,12 @@ impl Ledger<'_> {
             self.put(charge, after);
         }
         Some(used.saturating_add(hits).saturating_sub(charge.capacity).min(hits))
+    }
+
+    /// Whether the limit with the name of a charge's limit is another one now.
+    fn has_other_unit(&self, charge: &ReservedCharge) -> bool {
+        let mut limits = self.state.table.row(charge.policy).into_iter().flat_map(|row| &row.policy.limits);
+        limits.any(|limit| *limit.name == *charge.limit && limit.unit.as_ref() != charge.cost().map(|(unit, _)| unit))
     }
 
     fn has_variants(&self, charge: &ReservedCharge) -> bool {
@@ -165,6 +174,9 @@ impl Ledger<'_> {
             self.settle_account(reservation, charge, Difference::Less(charge.total(charge.hits - used)))
         {
             return Some(refunded);
+        }
+        if self.has_other_unit(charge) {
+            return None;
         }
         if self.has_variants(charge) {
             // Before variants, a counter did not record which overrides had charged it.

@@ -110,3 +110,44 @@ fn many_slips_do_not_push_out_the_limit_that_has_served() {
     world.put(billed(vec![credit()]));
     assert_eq!(world.remaining("a"), 500);
 }
+
+#[test]
+fn reservation_that_a_restore_drops_is_used_and_reaches_its_threshold() {
+    for age_ns in [0, Restore::UNKNOWN_AGE] {
+        let mut world = world(billed(vec![monthly(), limit("slots", Algorithm::Concurrency, 1, DAY)]));
+        world.hold(1, &tokens("a", 900));
+        let restore = Restore { backup: 1, age_ns, wall_clock_us: 1, pause_ns: None, voters: 1 };
+        world.machine = world.machine.restore(&restore).unwrap();
+        world.set_date("2027-03-30T13:00:00Z");
+        let events = world.machine.events("test", None).unwrap().events().count();
+        assert_eq!((world.open("a"), events), (vec![(900, 0)], 1));
+    }
+}
+
+#[test]
+fn settlement_does_not_charge_a_limit_that_has_another_unit_now() {
+    let mut world = world(plain(vec![monthly()]));
+    world.hold(1, &tokens("a", 100));
+    world.put(plain(vec![Limit { unit: None, ..monthly() }]));
+    world.settle_tokens(1, 500);
+    world.put(plain(vec![monthly()]));
+    assert_eq!(world.remaining("a"), 900);
+}
+
+#[test]
+fn account_that_outlives_its_field_gives_no_lease() {
+    let limits = || vec![calendar("month", 1000, Period::Month)];
+    let mut world = world(billed(limits()));
+    assert!(world.admits(&client("a", 1)));
+    world.put(Policy {
+        options: PolicyOptions { consistency: Consistency::Leased, ..PolicyOptions::default() },
+        ..plain(limits())
+    });
+    let leased = ["a", "new"].map(|id| {
+        let Command::Decide { revision, charges } = world.command(&client(id, 10)) else { unreachable!() };
+        let lease = Box::new(Lease { reservation: ReservationId(1), revision, charges });
+        let ReservationOutcome::Leased(leased) = world.reservation(ReservationCommand::Lease(lease)) else { panic!() };
+        leased.hits
+    });
+    assert_eq!(leased, [0, 10]);
+}

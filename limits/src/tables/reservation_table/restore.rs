@@ -14,8 +14,8 @@ impl ReservationTable {
 
     /// Keeps all hits charged, because the old cluster may have used or refunded them. Forgets leases, whose nodes are gone, and
     /// reservations of slots whose time ends by `ended`: the old cluster may have passed these slots on. Marks the other
-    /// reservations of slots as restored.
-    pub fn restore(&mut self, ended: ClusterTime) {
+    /// reservations of slots as restored. Passes each reservation that it forgets to `forgotten`.
+    pub fn restore(&mut self, ended: ClusterTime, mut forgotten: impl FnMut(&Reservation)) {
         self.apply_renewals(usize::MAX);
         let holders = self.reservations.iter().filter(|(_, it)| it.ending.is_none() && holds_enforced_slots(it));
         self.restored = holders.map(|(id, _)| *id).collect();
@@ -23,7 +23,8 @@ impl ReservationTable {
         let open: Vec<(ReservationId, bool)> =
             open.map(|(id, it)| (*id, it.is_lease || (it.end <= ended && self.is_restored(*id)))).collect();
         for (id, is_over) in open {
-            if is_over {
+            if let Some(over) = self.get(id).filter(|_| is_over) {
+                forgotten(over);
                 self.forget(id);
                 continue;
             }
@@ -38,11 +39,12 @@ impl ReservationTable {
     }
 
     /// Forgets the restored reservations whose time ends by `ended`. Returns the counters of their slots.
-    pub fn drop_restored(&mut self, ended: ClusterTime) -> Vec<CounterId> {
+    pub fn drop_restored(&mut self, ended: ClusterTime, mut forgotten: impl FnMut(&Reservation)) -> Vec<CounterId> {
         let mut counters = Vec::new();
         for id in self.restored() {
             if let Some(over) = self.get(id).filter(|it| it.ending.is_none() && it.end <= ended) {
                 counters.extend(over.charges.iter().filter(|charge| charge.takes_slots()).map(|charge| charge.counter));
+                forgotten(over);
                 self.forget(id);
             }
         }

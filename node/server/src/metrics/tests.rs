@@ -198,7 +198,10 @@ fn every_metric_is_documented() {
     let mut slots = policy("slots", &[("running", 1, 1000)]);
     slots.limits[0].algorithm = Algorithm::Concurrency;
     let rules = Arc::clone(verdict(vec![slots], vec![admits(0, 0)]).rules());
-    let text = metrics.text(&Figures { rules, ..figures() }, true).unwrap();
+    let accounts = vec![quorate_limits::AccountMemory { policy: policy("billed", &[]).name, counters: 30, room: 10 }];
+    let text = metrics.text(&Figures { accounts, rules, ..figures() }, true).unwrap();
+    assert!(text.contains("quorate_accounts_bytes{policy=\"test/billed\"} 2400\n"), "{text}");
+    assert!(text.contains("quorate_accounts_share_used_ratio{policy=\"test/billed\"} 0.75\n"), "{text}");
     let names: BTreeSet<_> = text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next()).collect();
     let is_name = |word: &&str| word.starts_with("quorate_") || word.starts_with("requests_");
     let row = |line: &'static str| line.strip_prefix("| `")?.split(['`', '{']).next().filter(is_name);
