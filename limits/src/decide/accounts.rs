@@ -61,7 +61,9 @@ impl<'a> DecisionContext<'a> {
         let mut account = Account::new(id, (book, self.register.opened), client, limit.limit, clock);
         if let Some(calendar) = &limit.calendar {
             let mut bounds = present?;
-            let window = OpenWindow::by_estimate(stored.as_ref(), (limit, calendar), bounds, (self.now, self.date));
+            // An idle account that awaits the sweep has billed its hits. As a window they would count again once the date is set back.
+            let counter = stored.filter(|value| !Account::decode(id, value).is_some_and(|gone| gone.is_in(book)));
+            let window = OpenWindow::by_estimate(counter.as_ref(), (limit, calendar), bounds, (self.now, self.date));
             bounds.end = window.end().unwrap_or(bounds.end);
             account.begin_first((bounds, calendar), window.counter.as_ref(), clock);
         }

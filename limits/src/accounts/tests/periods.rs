@@ -126,3 +126,27 @@ fn date_that_goes_back_and_returns_changes_nothing() {
     let seen = ["idle", "busy"].map(|id| (describe(&world.periods(id, PeriodSpan::Open)[0]), world.ended(id).len()));
     assert_eq!(seen, [("03-01T00 04-01T00 10/0".to_owned(), 0), ("03-01T00 04-01T00 15/0".to_owned(), 0)]);
 }
+
+#[test]
+fn date_that_is_set_back_does_not_bill_the_last_period_of_a_gone_account_again() {
+    let mut world = world(billed(vec![daily()]));
+    assert!(world.admits(&tokens("a", 700)));
+    // No entry in between sweeps its counter away.
+    world.pass(3 * DAY).set_date("2027-01-10T12:00:00Z");
+    assert_eq!(world.open("a"), []);
+    assert!(world.admits(&tokens("a", 1)));
+    assert_eq!(world.open("a"), [(1, 0)]);
+}
+
+#[test]
+fn late_settlement_of_an_earlier_reservation_charges_only_what_was_given_back_and_its_excess() {
+    let mut policy = plain(vec![monthly()]);
+    policy.options.on_expiry = OnExpiry::Refund;
+    let mut world = world(policy);
+    world.hold(1, &tokens("a", 50));
+    world.put(billed(vec![monthly()]));
+    world.adjust("u", ("a", "month"), AccountChange::Used(30));
+    assert_eq!(world.advance(11 * SECOND).open("a"), [(0, 0)]);
+    world.settle_tokens(1, 90);
+    assert_eq!(world.open("a"), [(70, 0)], "as if it had been settled in time");
+}

@@ -198,6 +198,10 @@ impl Account {
         self.history = (codec::encode(history).into(), 0);
     }
 
+    pub fn is_in(&self, book: &Book) -> bool {
+        self.head.book == book.number
+    }
+
     pub fn has_name(&self) -> bool {
         self.head.client_bytes > 0
     }
