@@ -394,6 +394,9 @@ impl Model {
         if line.period.is_some() {
             return self.charge_beyond_to_window(line, id, (least * part.times, most * part.times));
         }
+        // A bucket that an override blocks has no capacity, so it need not owe anything.
+        let is_blocked = line.view.is_overridden && line.view.terms.is_bucket() && line.view.capacity == 0;
+        let least = if is_blocked { 0 } else { least };
         let plain = View { is_overridden: line.view.is_overridden, ..plain };
         let views = [line.view.is_overridden.then_some(line.view), part.was_plain.then_some(plain)];
         let views: Vec<View> = views.into_iter().flatten().collect();

@@ -50,6 +50,10 @@ impl Listing {
         self.0.get(&id)?.open.as_ref()
     }
 
+    pub fn lacks(&self, id: CounterId) -> bool {
+        !self.0.contains_key(&id)
+    }
+
     pub fn has(&self, id: CounterId, period: &Period) -> bool {
         let mut all = self.0.get(&id).into_iter().flat_map(|listed| listed.ended.iter().chain(&listed.open));
         all.any(|it| (it.start.seconds(), it.end.map_or(0, Date::seconds)) == (period.start, period.end))

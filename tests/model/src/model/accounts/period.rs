@@ -16,8 +16,8 @@ pub struct Period {
     pub calendar: Option<Calendar>,
     /// The cluster time that its end had when it began, or when it was confirmed: the earliest, and the latest.
     pub ends_at: (u64, u64),
-    /// How it was before each time that it has moved back with the date.
-    pub before_moves: Vec<Self>,
+    /// For each time that it has moved back with the date: the date before, and how it was.
+    pub before_moves: Vec<(u64, Self)>,
     /// The latest date since it began.
     pub latest_date: u64,
     pub has_ended: bool,

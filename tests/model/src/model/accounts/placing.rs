@@ -154,11 +154,14 @@ impl Accounts {
         let is_set_ahead = std::mem::replace(&mut self.offset, model.offset) < model.offset;
         for (id, account) in self.accounts.iter_mut().filter(|(_, account)| !account.is_gone) {
             let newest = account.newest_mut();
-            let is_back = |earlier: &Period| today + 120 > earlier.latest_date && self.listing.has(*id, earlier);
+            // By the date that has returned, the account may have been idle for long enough to go.
+            let is_back = |(date, earlier): &(u64, Period)| {
+                today + 120 > *date && (self.listing.has(*id, earlier) || self.listing.lacks(*id))
+            };
             if let Some(at) = newest.before_moves.iter().position(is_back).filter(|_| !newest.has_ended && is_set_ahead)
             {
                 let Period { start, end, calendar, ends_at, latest_date, .. } =
-                    newest.before_moves.split_off(at).remove(0);
+                    newest.before_moves.split_off(at).remove(0).1;
                 *newest = Period { start, end, calendar, ends_at, latest_date, ..newest.clone() };
             }
             newest.reach(today);
@@ -176,7 +179,7 @@ impl Accounts {
             };
             ensure(is_right, "a period does not follow the date", || format!("{start} to {end} at {today}: {open:?}"))?;
             if is_moved {
-                open.before_moves.push(Period { before_moves: Vec::new(), ..open.clone() });
+                open.before_moves.push((before, Period { before_moves: Vec::new(), ..open.clone() }));
                 (open.start, open.end, open.calendar) = (start, end, None);
                 note_end(open, model);
             }

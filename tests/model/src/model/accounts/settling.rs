@@ -5,8 +5,8 @@ use quorate_limits::{
     ReservationOutcome, Settled,
 };
 
-use super::Accounts;
 use super::period::Period;
+use super::{Account, Accounts};
 use crate::model::decisions::Line;
 use crate::model::{Checked, Model, Violation, ensure};
 
@@ -23,6 +23,8 @@ pub struct Part {
     times: u64,
     refunds_on_expiry: bool,
     is_refunded: bool,
+    /// What its expiry could not give back of the amount, at least and at most. A late settlement does not charge that again.
+    unrefunded: (u64, u64),
     /// For a plain counter the end of its window, as long as the reservation is certain to count in it.
     window_end: Option<u64>,
 }
@@ -38,6 +40,7 @@ impl Part {
             times: times as u64,
             refunds_on_expiry: model.policies[&line.key.0].options.on_expiry == OnExpiry::Refund,
             is_refunded: false,
+            unrefunded: (0, 0),
             window_end: state.reset_at().map(quorate_limits::Date::seconds),
         }
     }
@@ -94,7 +97,9 @@ impl Accounts {
         used: u64,
     ) -> Result<Option<Settled>, Violation> {
         let (before, after) = (part.charged(), used * part.times);
-        let Some(serial) = part.serial else { return self.settle_earlier(model, part, after).map(|()| None) };
+        let Some(serial) = part.serial else {
+            return self.settle_earlier(model, part, self.beyond_unrefunded(part, used)).map(|_| None);
+        };
         Ok(self.change_period(model, (part.counter, serial), |period| {
             period.reserved.remove(&id);
             period.used += after;
@@ -104,13 +109,31 @@ impl Accounts {
         }))
     }
 
+    /// What a settlement leaves in the counter, apart from what the expiry has left there.
+    fn beyond_unrefunded(&self, part: &Part, used: u64) -> u64 {
+        let beyond = |unrefunded: u64| used.saturating_sub(unrefunded) * part.times;
+        let before = self.account(part.counter).and_then(Account::open).map_or(0, |open| open.used);
+        let listed = self.listing.open(part.counter).map_or(u64::MAX, |open| open.used.saturating_sub(before));
+        listed.clamp(beyond(part.unrefunded.1), beyond(part.unrefunded.0))
+    }
+
+    /// Gives back a reservation from before its counter became an account. Returns its [`Part::unrefunded`].
+    fn expire_earlier(&mut self, model: &Model, part: &Part) -> Result<(u64, u64), Violation> {
+        let left = part.amount - self.settle_earlier(model, part, 0)?.div_ceil(part.times);
+        Ok(match self.account(part.counter) {
+            Some(_) => (left, left),
+            None if part.window_end > Some(model.today()) => (0, 0),
+            None => (0, part.amount),
+        })
+    }
+
     /// A reservation from before its counter became an account counts as used. Its excess goes to the open period, and it is
-    /// refunded only while its own period is open.
-    fn settle_earlier(&mut self, model: &Model, part: &Part, used: u64) -> Checked {
+    /// refunded only while its own period is open. Returns what an account gets back.
+    fn settle_earlier(&mut self, model: &Model, part: &Part, used: u64) -> Result<u64, Violation> {
         let id = part.counter;
         let Some(account) = self.account(id).filter(|account| account.book.policy == part.policy) else {
             self.plain.extend((used > part.charged()).then_some(id));
-            return Ok(());
+            return Ok(0);
         };
         if used > part.charged() {
             let serial = self.enter(model, id, None, None)?;
@@ -124,9 +147,10 @@ impl Accounts {
                     period.used -= refund;
                     period.thresholds.are_unsure = true;
                 });
+                return Ok(refund);
             }
         }
-        Ok(())
+        Ok(0)
     }
 
     /// After a refund or a reset it is open what a plain counter still has of its reservations.
@@ -148,7 +172,8 @@ impl Accounts {
             for part in parts.iter_mut().filter(|part| part.refunds_on_expiry && model.expired.contains(&id)) {
                 match part.serial {
                     Some(serial) => self.free(part.counter, serial, id),
-                    None => self.settle_earlier(model, part, 0)?,
+                    None if part.is_refunded => {}
+                    None => part.unrefunded = self.expire_earlier(model, part)?,
                 }
                 part.is_refunded = true;
             }
