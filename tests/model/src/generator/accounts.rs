@@ -62,8 +62,13 @@ impl Generator {
         if !self.happens_with_accounts(50) {
             return Costs::default();
         }
-        let units = [(UNITS[0], 80), (UNITS[1], 80), (OTHER_UNIT, 10)];
-        units.into_iter().filter_map(|(unit, percent)| self.happens(percent).then(|| (unit, self.cost()))).collect()
+        let mut costs = Vec::new();
+        for (unit, percent) in [(UNITS[0], 80), (UNITS[1], 80), (OTHER_UNIT, 10)] {
+            if self.happens(percent) {
+                costs.push((unit, self.cost()));
+            }
+        }
+        costs.into_iter().collect()
     }
 
     fn cost(&mut self) -> u64 {

@@ -122,7 +122,7 @@ impl Author {
     /// Ids are few, so that some are repeated, or come with another body.
     fn account_step(&mut self, who: Who) -> Step {
         let policy = self.policy();
-        let client = self.request(who, |generator| generator.request(0)).descriptors[0].entries.to_vec();
+        let client = self.request(who, |generator| generator.request(0)).descriptors[0].entries.clone();
         if self.generator.happens(10) {
             return Step::Forget(policy.name, client);
         }

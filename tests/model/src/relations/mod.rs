@@ -62,7 +62,9 @@ impl Relation {
             Self::Addresses => {
                 // Here and not in the history, so that shrinking cannot undo it.
                 let mut history = history.to_vec();
-                history.iter_mut().for_each(|line| addresses::restrict(&mut line.step));
+                for line in &mut history {
+                    addresses::restrict(&mut line.step);
+                }
                 comparison::difference(&history, level, addresses::perform)
             }
             Self::Recovery => recovery::difference(history, level),

@@ -66,7 +66,7 @@ impl Accounts {
         });
         let Adjust { limit, change, by, fingerprint, .. } = adjust.clone();
         let shown = Adjustment { id: adjust.id.clone(), name: limit.into(), change, at: Date(model.today_ns()), by };
-        self.accounts.get_mut(&id).unwrap().adjustments.push((model.now, shown));
+        self.all.get_mut(&id).unwrap().adjustments.push((model.now, shown));
         self.adjustments.insert(key, FirstAdjustment { at: model.now, fingerprint, counter: id });
         Ok(())
     }
@@ -77,7 +77,7 @@ impl Accounts {
             return AccountOutcome::NoAccounts;
         };
         let is_own = |it: &Account| it.book.policy == book.policy && it.keys().iter().all(|key| client.contains(key));
-        let forgotten: Vec<_> = self.accounts.extract_if(.., |_, account| is_own(account)).collect();
+        let forgotten: Vec<_> = self.all.extract_if(.., |_, account| is_own(account)).collect();
         AccountOutcome::Forgotten(forgotten.iter().any(|(_, account)| !account.is_gone))
     }
 }

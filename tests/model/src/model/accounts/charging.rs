@@ -65,17 +65,17 @@ impl Accounts {
             let part = |serial| Part::of(model, first, own.len(), serial, state);
             let has_account = self.is_account(model, first, state)?;
             let part = if has_account {
-                let charged = if is_charged { amount } else { 0 };
-                let inherited = self.inherited(id, state, charged);
+                let added = if is_charged { amount } else { 0 };
+                let inherited = self.inherited(id, state, added);
                 // No answer shows the states of a shadow policy. One that would deny the request has those before it.
                 let is_restated = !uncharged.contains(&first.key.0);
-                self.check_states(model, &own, (inherited, charged, is_restated), is_partial)?;
+                self.check_states(model, &own, (inherited, added, is_restated), is_partial)?;
                 if !is_charged {
                     continue;
                 }
                 self.create(model, &own.iter().map(|(line, _)| *line).collect::<Vec<_>>(), inherited)?;
                 let serial = self.charge(model, &own, amount, reservation)?;
-                let (said, end) = (own.last().unwrap().1.reset_at(), self.accounts[&id].newest().end);
+                let (said, end) = (own.last().unwrap().1.reset_at(), self.all[&id].newest().end);
                 let is_end = said.map_or(0, Date::seconds) == end;
                 ensure(is_end, "an answer names another period than it charges", || format!("{said:?}, not {end}"))?;
                 part(Some(serial))
@@ -188,7 +188,7 @@ impl Accounts {
         let id = last.key.1;
         let has_one_calendar = own.iter().all(|(line, _)| line.limit.calendar == last.limit.calendar);
         let serial = self.enter(model, id, last.limit.calendar.as_ref().filter(|_| has_one_calendar), None)?;
-        let period = self.accounts.get_mut(&id).unwrap().newest_mut();
+        let period = self.all.get_mut(&id).unwrap().newest_mut();
         if period.end > 0 {
             period.limit = last.limit.limit;
         }

@@ -125,9 +125,9 @@ impl Account {
 
 impl Accounts {
     pub(super) fn compare(&mut self, model: &Model, machine: &StateMachine) -> Checked {
-        let unknown = self.listing.0.iter().find(|(id, _)| !self.accounts.contains_key(id));
+        let unknown = self.listing.0.iter().find(|(id, _)| !self.all.contains_key(id));
         ensure(unknown.is_none(), "an account is listed that should not exist", || format!("{unknown:?}"))?;
-        for (id, account) in &mut self.accounts {
+        for (id, account) in &mut self.all {
             let listed = self.listing.0.get(id);
             account.is_gone = listed.is_none();
             let Some(listed) = listed else {
@@ -142,7 +142,7 @@ impl Accounts {
             account.check_history(listed)?;
             account.compare(model, listed)?;
         }
-        let listed = self.accounts.iter().filter(|(_, account)| !account.is_gone);
+        let listed = self.all.iter().filter(|(_, account)| !account.is_gone);
         listed.into_iter().try_for_each(|(id, account)| self.compare_client(model, machine, *id, account))
     }
 
@@ -169,7 +169,7 @@ impl Accounts {
         for event in self.read_events(machine)? {
             ensure(self.event_ids.insert(event.id), "two events have one id", || format!("{event:?}"))?;
             let found = due.iter().position(|due| {
-                let Some(account) = self.accounts.get(&due.counter) else { return false };
+                let Some(account) = self.all.get(&due.counter) else { return false };
                 let Some(period) = account.periods.iter().find(|it| it.serial == due.serial) else { return false };
                 let (policy, now) = (&model.policies[&account.book.policy], account.show(period));
                 let AccountPeriod { used, reserved, is_final, .. } = event.period;
@@ -181,12 +181,12 @@ impl Accounts {
             ensure(found.is_some(), "an event is written that is not due", || format!("{event:?}, not {due:?}"))?;
             let first = due.swap_remove(found.unwrap());
             due.retain(|it| (it.serial, it.threshold) != (first.serial, first.threshold));
-            let periods = &mut self.accounts.get_mut(&first.counter).unwrap().periods;
+            let periods = &mut self.all.get_mut(&first.counter).unwrap().periods;
             periods.iter_mut().filter(|it| it.serial == first.serial).for_each(|it| it.note_event(first.threshold));
         }
         // No event is due for an account that goes in the same entry.
         due.retain(|due| !due.is_optional && self.account(due.counter).is_some());
-        ensure(due.is_empty(), "an event is missing", || format!("{due:?}: {:?}", self.accounts.get(&due[0].counter)))
+        ensure(due.is_empty(), "an event is missing", || format!("{due:?}: {:?}", self.all.get(&due[0].counter)))
     }
 
     /// The events behind the cursors.

@@ -51,7 +51,7 @@ struct FirstAdjustment {
 
 #[derive(Default)]
 pub struct Accounts {
-    accounts: BTreeMap<CounterId, Account>,
+    all: BTreeMap<CounterId, Account>,
     /// The calendar counters that may have a count without being accounts.
     plain: BTreeSet<CounterId>,
     reservations: BTreeMap<ReservationId, Vec<Part>>,
@@ -102,7 +102,7 @@ impl Account {
 impl Accounts {
     /// Whether there is anything that time can change.
     pub fn is_empty(&self) -> bool {
-        self.accounts.is_empty() && self.reservations.is_empty()
+        self.all.is_empty() && self.reservations.is_empty()
     }
 
     /// Checks a log entry that the model has followed, with its command if it has one.
@@ -150,16 +150,16 @@ impl Accounts {
 
     fn follow_policies(&mut self, model: &Model) {
         // The counter of a calendar limit goes on counting without its name.
-        let ended = self.accounts.extract_if(.., |_, account| !model.books.contains_key(&account.book));
+        let ended = self.all.extract_if(.., |_, account| !model.books.contains_key(&account.book));
         self.plain.extend(ended.filter(|(_, account)| account.book.period.is_some()).map(|(id, _)| id));
         self.adjustments.retain(|(policy, _), _| model.policies.contains_key(policy));
-        for account in self.accounts.values_mut().filter(|account| model.books[&account.book].is_none()) {
+        for account in self.all.values_mut().filter(|account| model.books[&account.book].is_none()) {
             account.keep = options(model, account.book.policy).unwrap().keep_periods.into();
         }
     }
 
     fn follow_retention(&mut self, model: &Model) {
-        for account in self.accounts.values_mut() {
+        for account in self.all.values_mut() {
             let too_old = account.too_old();
             for period in &mut account.periods[..too_old] {
                 period.may_be_gone |= period.is_final() && !period.is_late;
@@ -172,7 +172,7 @@ impl Accounts {
 
     /// An account that is listed.
     fn account(&self, id: CounterId) -> Option<&Account> {
-        self.accounts.get(&id).filter(|account| !account.is_gone)
+        self.all.get(&id).filter(|account| !account.is_gone)
     }
 
     /// Changes a period, and notes the events that this causes. Nothing happens if the period has gone.
@@ -182,7 +182,7 @@ impl Accounts {
         (id, serial): (CounterId, u64),
         change: impl FnOnce(&mut Period) -> T,
     ) -> Option<T> {
-        let account = self.accounts.get_mut(&id).filter(|account| !account.is_gone)?;
+        let account = self.all.get_mut(&id).filter(|account| !account.is_gone)?;
         let (too_old, thresholds) = (account.too_old(), thresholds(model, account.book.policy));
         let (at, period) = account.periods.iter_mut().enumerate().find(|(_, period)| period.serial == serial)?;
         let result = change(period);

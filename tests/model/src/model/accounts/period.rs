@@ -6,6 +6,7 @@ use quorate_limits::{AccountChange, AccountPeriod, Calendar, CounterId, Reservat
 
 /// Dates are in seconds.
 #[derive(Clone, Debug, Default)]
+#[allow(clippy::struct_excessive_bools, reason = "they are independent facts")]
 pub struct Period {
     /// No other period of any account has the same.
     pub serial: u64,

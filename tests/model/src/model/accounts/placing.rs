@@ -54,7 +54,7 @@ impl Accounts {
             may_be_gone: false,
             is_gone: false,
         };
-        self.accounts.insert(id, account);
+        self.all.insert(id, account);
         let first = Period { used: inherited, is_inherited, ..Period::default() };
         self.begin(model, id, line.limit.calendar.as_ref(), Period { limit: line.limit.limit, ..first })
     }
@@ -68,7 +68,7 @@ impl Accounts {
         calendar: Option<&Calendar>,
         limit: Option<u64>,
     ) -> Result<u64, Violation> {
-        let account = self.accounts.get_mut(&id).unwrap();
+        let account = self.all.get_mut(&id).unwrap();
         if account.open().is_some() {
             self.refine(model, id)?;
         } else {
@@ -78,13 +78,13 @@ impl Accounts {
             let limit = limit.unwrap_or(account.newest().limit);
             self.begin(model, id, calendar, Period { limit, ..Period::default() })?;
         }
-        Ok(self.accounts[&id].newest().serial)
+        Ok(self.all[&id].newest().serial)
     }
 
     fn begin(&mut self, model: &Model, id: CounterId, calendar: Option<&Calendar>, mut new: Period) -> Checked {
         self.periods += 1;
         (new.serial, (new.start, new.end)) = (self.periods, self.listing.open_bounds(id)?);
-        let (account, today) = (self.accounts.get_mut(&id).unwrap(), model.today());
+        let (account, today) = (self.all.get_mut(&id).unwrap(), model.today());
         let previous = account.periods.last();
         let is_right = if let Some(length) = account.book.period {
             // Without a confirmed date, no request knows the bounds.
@@ -128,7 +128,7 @@ impl Accounts {
     /// An open period keeps its bounds, except that a request may correct an end that was estimated.
     fn refine(&mut self, model: &Model, id: CounterId) -> Checked {
         let (start, end) = self.listing.open_bounds(id)?;
-        let account = self.accounts.get_mut(&id).unwrap();
+        let account = self.all.get_mut(&id).unwrap();
         let (difference, open) = (account.book.period.map_or(0, zone_difference), account.newest_mut());
         if (start, end) == (open.start, open.end) {
             if open.calendar.is_none() {
@@ -152,7 +152,7 @@ impl Accounts {
         let before = std::mem::replace(&mut self.today, today);
         let is_set_back = before >= today + 120;
         let is_set_ahead = std::mem::replace(&mut self.offset, model.offset) < model.offset;
-        for (id, account) in self.accounts.iter_mut().filter(|(_, account)| !account.is_gone) {
+        for (id, account) in self.all.iter_mut().filter(|(_, account)| !account.is_gone) {
             let newest = account.newest_mut();
             // By the date that has returned, the account may have been idle for long enough to go.
             let is_back = |(date, earlier): &(u64, Period)| {

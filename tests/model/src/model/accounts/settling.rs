@@ -190,7 +190,7 @@ impl Accounts {
     }
 
     fn free(&mut self, counter: CounterId, serial: u64, id: ReservationId) {
-        let periods = self.accounts.get_mut(&counter).into_iter().flat_map(|account| &mut account.periods);
+        let periods = self.all.get_mut(&counter).into_iter().flat_map(|account| &mut account.periods);
         periods.filter(|period| period.serial == serial).for_each(|period| _ = period.reserved.insert(id, 0));
     }
 }
