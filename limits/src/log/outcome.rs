@@ -149,7 +149,8 @@ pub struct Repeated {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LimitLabel {
     pub policy: PolicyName,
-    pub name: String,
+    /// Smaller than a `String`, so that a label and its state stay within [`Self::bytes`], which released levels have fixed.
+    pub name: Box<str>,
     /// Hits per window, the burst of a bucket, or slots.
     pub capacity: u64,
     /// 0 for a limit on slots.

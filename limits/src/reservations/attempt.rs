@@ -128,7 +128,7 @@ impl Ledger<'_> {
         let labelled = shown.map(|((charge, policy, limit), state)| {
             let window_ns = if limit.algorithm == Algorithm::Concurrency { 0 } else { limit.window_ns };
             let capacity = charge.effective_limit(limit).capacity();
-            (LimitLabel { policy: policy.name.clone(), name: limit.name.clone(), capacity, window_ns }, *state)
+            (LimitLabel { policy: policy.name.clone(), name: limit.name.as_str().into(), capacity, window_ns }, *state)
         });
         let (labels, limits): (Vec<_>, _) = labelled
             .take_while(|(label, _)| {

@@ -138,8 +138,8 @@ impl Verdict {
             .flat_map(|(policy, limits)| limits.into_owned().into_iter().map(move |limit| (policy, limit)))
             .collect();
         let present = |label: &LimitLabel| {
-            let stored = (&label.policy, &label.name, label.capacity, label.window_ns);
-            let same = limits.iter().find(|(policy, it)| (*policy, &it.name, it.capacity(), it.window_ns) == stored);
+            let stored = (&label.policy, &*label.name, label.capacity, label.window_ns);
+            let same = limits.iter().find(|(policy, it)| (*policy, &*it.name, it.capacity(), it.window_ns) == stored);
             same.map(|(_, limit)| limit.clone())
         };
         let labels = labels.iter().map(|label| (label.clone(), present(label))).collect();
