@@ -20,6 +20,7 @@ ERRORS = [
     Denied(Decision(False, (Limit("shop/search", "hour", 9, 2, 70),), retry_after=7, denied_by="shop/search/hour")),
     NotAcquired("backup", "worker-3"),
     LockLost("backup"),
+    quorate.MissedEvents("0001-17"),
 ]
 
 
