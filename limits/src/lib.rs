@@ -28,6 +28,13 @@ mod tables;
 #[cfg(test)]
 mod testing;
 
+/// Which requests of a gateway go to a domain, and where their keys and costs come from.
+pub mod binding {
+    pub use crate::log::bindings::{BindingChange, BindingOutcome, BindingRefusal};
+    pub use crate::policy::binding::{Binding, BindingCost, BindingKey, BindingRef, CostSource, KeySource};
+    pub use crate::tables::binding_table::{BindingLookup, BindingTable, StoredBinding};
+}
+
 pub use accounts::{AccountPage, AccountPosition, EventPage, PeriodSpan};
 pub use base::codec::{CodecError, TooLarge};
 pub use base::date::{ClusterDate, Date};

@@ -21,6 +21,7 @@ use crate::members::Members;
 use crate::policy::Policy;
 use crate::policy::staging::Staging;
 use crate::tables::accounts::{AccountClock, AccountRegister, Events};
+use crate::tables::binding_table::BindingTable;
 use crate::tables::counters::Counters;
 use crate::tables::keyspaces::KeyspaceTable;
 use crate::tables::override_table::{Moment, OverrideTable};
@@ -40,6 +41,7 @@ pub(crate) struct ReplicatedState {
     pub date: ClusterDate,
     pub table: Arc<PolicyTable>,
     pub overrides: OverrideTable,
+    pub bindings: BindingTable,
     pub sessions: Sessions,
     pub members: Members,
     pub client_names: ClientNames,
@@ -174,6 +176,9 @@ impl ReplicatedState {
             hasher.write(&codec::encode(&(self.awaits_age, self.locks.restored(), self.reservations.restored())));
             hasher.write(&codec::encode(&(self.table.books(), &self.register, self.reservations.spendings())));
             self.events.hash(&mut hasher);
+        }
+        if !self.bindings.is_unused() {
+            hasher.write(&codec::encode(&self.bindings.to_stored()));
         }
         hasher.write_u64(self.counters.len());
         HashOfRest { hasher, cursor: self.counters.cursor }

@@ -47,6 +47,9 @@ pub const ISOLATION: u32 = 4;
 /// Costs in units, reports, soft limits, balances, priorities of overrides, accounts and their events.
 pub const ACCOUNTS: u32 = 4;
 
+/// Bindings ([`crate::Command::ChangeBindings`]).
+pub const BINDINGS: u32 = 4;
+
 /// The highest level that this release can apply.
 pub const LATEST: u32 = ISOLATION;
 
@@ -429,6 +432,15 @@ impl Level {
     #[inline]
     pub const fn has_snapshot_version_4(self) -> bool {
         self.0 >= ISOLATION
+    }
+}
+
+/// Level 4: bindings.
+impl Level {
+    /// The state has bindings, and a change of them raises the revision of the policies.
+    #[inline]
+    pub const fn has_bindings(self) -> bool {
+        self.0 >= BINDINGS
     }
 }
 

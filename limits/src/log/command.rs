@@ -13,6 +13,7 @@ use crate::base::time::ClusterTime;
 use crate::client_names::ClientNameCommand;
 use crate::locks::LockCommand;
 use crate::log::accounts::AccountCommand;
+use crate::log::bindings::BindingChange;
 pub use crate::log::charge::Charge;
 pub use crate::log::counter_id::CounterId;
 use crate::log::keys::KeyCommand;
@@ -138,6 +139,8 @@ pub enum Command {
     Key(KeyCommand),
     /// Needs [`ACCOUNTS`](crate::base::level::ACCOUNTS).
     Account(AccountCommand),
+    /// Needs [`BINDINGS`](crate::base::level::BINDINGS).
+    ChangeBindings(BindingChange),
 }
 
 /// The id of a reservation: random, made by the node that received the request.

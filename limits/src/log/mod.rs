@@ -1,6 +1,7 @@
 //! The content of the log and its results: commands, outcomes, their encoding, and the sessions that make a part count once.
 
 pub mod accounts;
+pub mod bindings;
 mod charge;
 pub mod command;
 mod counter_id;

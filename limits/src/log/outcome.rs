@@ -10,6 +10,7 @@ use crate::base::small_vec;
 use crate::client_names::ClientNameOutcome;
 use crate::locks::LockOutcome;
 use crate::log::accounts::AccountOutcome;
+use crate::log::bindings::BindingOutcome;
 use crate::log::command::{ReservationId, Run};
 use crate::log::keys::KeyReply;
 use crate::log::overrides::OverrideOutcome;
@@ -63,6 +64,7 @@ pub enum Outcome {
     OtherDate(Option<Date>),
     Key(KeyReply),
     Account(AccountOutcome),
+    Bindings(BindingOutcome),
 }
 
 /// The maximum number of counters after a command that sets it.
@@ -91,7 +93,8 @@ try_from_outcome!(
     CountersMax(CountersMax),
     Overrides(OverrideOutcome),
     Key(KeyReply),
-    Account(AccountOutcome)
+    Account(AccountOutcome),
+    Bindings(BindingOutcome)
 );
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -9,6 +9,7 @@ impl StateMachine {
         let tables = [
             ("policies", own.table == other.table || !own.level.traces_refunds()),
             ("overrides", own.overrides == other.overrides),
+            ("bindings", own.bindings == other.bindings),
             ("counters", own.counters.weighs_like(&other.counters)),
             ("reservations", own.reservations == other.reservations),
             ("queues for slots", own.slot_queues == other.slot_queues),

@@ -3,6 +3,7 @@
 pub mod accounts;
 #[cfg(any(test, feature = "testing"))]
 mod audit;
+mod bindings;
 mod date;
 pub mod restore;
 pub mod restored_holders;
@@ -29,7 +30,7 @@ use crate::log::outcome::{CountersMax, Outcome, PartOutcome, PolicyConflict, Pol
 use crate::log::overrides::{OverrideOutcome, OverrideRefusal};
 use crate::members::Members;
 use crate::policy::costs::Costs;
-use crate::policy::staging::{StagedOutcome, StagingCommand};
+use crate::policy::staging::{StagedChanges, StagedOutcome, StagingCommand};
 use crate::policy::{Owner, PolicyId};
 use crate::reservations::Ledger;
 use crate::state::ReplicatedState;
@@ -75,7 +76,7 @@ impl StateMachine {
         let rules = Arc::new(Rules::new(
             &state.settings,
             Arc::clone(&state.table),
-            &state.overrides,
+            (&state.overrides, &state.bindings),
             (state.date, state.level),
         ));
         let (lock_events, called_waiters, recalled_leases) = (Vec::new(), Vec::new(), Vec::new());
@@ -118,12 +119,12 @@ impl StateMachine {
         outcomes
     }
 
-    /// Replaces the rules if the policies of the `touched` domains, the overrides or the date have changed.
+    /// Replaces the rules if the policies of the `touched` domains, the overrides, the bindings or the date have changed.
     fn update_rules(&mut self, touched: &BTreeSet<String>) {
-        let (ReplicatedState { table, overrides, date, level, .. }, rules) = (&self.state, &self.rules);
-        let known = (rules.overrides().revision(), rules.cluster_date(), rules.level());
-        if !touched.is_empty() || known != (overrides.revision(), date, *level) {
-            self.rules = Arc::new(rules.updated(Arc::clone(table), touched, overrides, (*date, *level)));
+        let (ReplicatedState { table, overrides, bindings, date, level, .. }, rules) = (&self.state, &self.rules);
+        let known = (rules.revision(), rules.overrides().revision(), rules.cluster_date(), rules.level());
+        if !touched.is_empty() || known != (table.revision(), overrides.revision(), date, *level) {
+            self.rules = Arc::new(rules.updated(Arc::clone(table), touched, (overrides, bindings), (*date, *level)));
         }
     }
 
@@ -170,6 +171,7 @@ impl StateMachine {
             }
             // These cannot be evaluated by themselves.
             Command::ChangeOverrides(_)
+            | Command::ChangeBindings(_)
             | Command::Staging(_)
             | Command::Lock(_)
             | Command::Reservation(_)
@@ -387,8 +389,9 @@ impl StateMachine {
                 if !self.state.settings.is_bootstrapped() {
                     self.state.settings = settings.clone();
                     self.change_policies(&PolicyChange::Put(Owner::Builtin, policies.clone()), touched);
-                    let ReplicatedState { settings, table, overrides, date, level, .. } = &self.state;
-                    self.rules = Arc::new(Rules::new(settings, Arc::clone(table), overrides, (*date, *level)));
+                    let ReplicatedState { settings, table, overrides, bindings, date, level, .. } = &self.state;
+                    self.rules =
+                        Arc::new(Rules::new(settings, Arc::clone(table), (overrides, bindings), (*date, *level)));
                 }
                 PartOutcome::Done
             }
@@ -469,6 +472,7 @@ impl StateMachine {
                 let (overrides, moment) = self.state.overrides_now();
                 Outcome::Overrides(overrides.change(change, moment))
             }
+            Command::ChangeBindings(change) => Outcome::Bindings(self.change_bindings(change)),
             Command::Key(_) if !self.state.level.has_keyspaces() => Outcome::Key(KeyReply::NotYet),
             Command::Key(command) => Outcome::Key(keys::apply(&mut self.state, command)),
             Command::Account(command) => crate::accounts::apply(&mut self.state, command),
@@ -573,16 +577,23 @@ impl StateMachine {
         let (now, is_reached) = (self.state.now, self.state.level.stages_policies());
         let staging = Arc::make_mut(&mut self.state.staging);
         match command {
-            StagingCommand::StageOverrides { .. } | StagingCommand::Commit { .. }
+            StagingCommand::StageOverrides { .. }
+            | StagingCommand::StageBindings { .. }
+            | StagingCommand::Commit { .. }
                 if !self.state.level.commits_sets_whole() =>
             {
                 Outcome::Staged(StagedOutcome::NotYet)
             }
             StagingCommand::StageOverrides { set, piece, put, delete } => {
-                Outcome::Staged(staging.stage_overrides(*set, *piece, (put, delete), now))
+                let changes = StagedChanges::Overrides(put.into(), delete.into());
+                Outcome::Staged(staging.stage_changes(*set, *piece, &changes, now))
+            }
+            StagingCommand::StageBindings { set, piece, put, delete } => {
+                let changes = StagedChanges::Bindings(put.into(), delete.into());
+                Outcome::Staged(staging.stage_changes(*set, *piece, &changes, now))
             }
             StagingCommand::Commit { owner, set, pieces, prune } => {
-                let staged = staging.take_with_overrides(*set, *pieces, now);
+                let staged = staging.take_whole(*set, *pieces, now);
                 self.commit_set(*owner, staged, *prune, touched)
             }
             StagingCommand::Stage { .. } if !is_reached => Outcome::Staged(StagedOutcome::NotYet),
@@ -607,6 +618,7 @@ fn charges_of(command: &Command) -> &[Charge] {
         Command::Reset { .. }
         | Command::ChangePolicies(_)
         | Command::ChangeOverrides(_)
+        | Command::ChangeBindings(_)
         | Command::ClientName(_)
         | Command::Staging(_)
         | Command::Lock(_)

@@ -57,7 +57,8 @@ impl StateMachine {
         self.state.date.estimate(self.state.now)
     }
 
-    /// The state of a new cluster without members, at the latest feature level. Counters, policies, overrides and cluster time stay.
+    /// The state of a new cluster without members, at the latest feature level. Counters, policies, overrides, bindings
+    /// and cluster time stay.
     ///
     /// # Errors
     /// The state contradicts itself, or is that before a bootstrap.

@@ -1,8 +1,9 @@
-//! Applies the policies and overrides of a set together, so that no request is decided between them.
+//! Applies the policies, overrides and bindings of a set together, so that no request is decided between them.
 
 use std::collections::BTreeSet;
 
 use super::StateMachine;
+use crate::log::bindings::{BindingChange, BindingOutcome};
 use crate::log::command::{Command, PolicyChange};
 use crate::log::outcome::{Outcome, PolicyConflict, PolicyOutcome};
 use crate::log::overrides::{OverrideChange, OverrideOutcome};
@@ -11,7 +12,7 @@ use crate::policy::staging::WholeSet;
 use crate::tables::policy_table::PolicyTable;
 
 impl StateMachine {
-    /// Changes both or neither. The outcome is that of the policies, or the refusal of the overrides.
+    /// Changes all or none. The outcome is that of the policies, or the refusal of the overrides or the bindings.
     pub(super) fn commit_set(
         &mut self,
         owner: Owner,
@@ -19,7 +20,7 @@ impl StateMachine {
         prune: bool,
         touched: &mut BTreeSet<String>,
     ) -> Outcome {
-        let Some(WholeSet { policies, put, delete }) = staged else {
+        let Some(WholeSet { policies, overrides: (put, delete), bindings }) = staged else {
             return Outcome::Policies(PolicyOutcome::Conflict(PolicyConflict::Incomplete));
         };
         let wanted = if prune { PolicyChange::ReplaceAll } else { PolicyChange::Put };
@@ -28,10 +29,15 @@ impl StateMachine {
         if let PolicyOutcome::Conflict(_) = trial {
             return Outcome::Policies(trial);
         }
+        let bindings = match self.plan_bindings(&BindingChange { owner, put: bindings.0, delete: bindings.1 }) {
+            Ok(planned) => planned,
+            Err(refusal) => return Outcome::Bindings(BindingOutcome::Refused(refusal)),
+        };
         // Only locks and reservations depend on the node that has sent a command.
         match self.apply_command(0, &Command::ChangeOverrides(OverrideChange { owner, put, delete }), touched) {
             Outcome::Overrides(OverrideOutcome::Applied { .. }) => {
-                Outcome::Policies(self.change_policies(&policies, touched))
+                self.change_policies(&policies, touched);
+                Outcome::Policies(PolicyOutcome::Applied { revision: self.write_bindings(bindings) })
             }
             refused => refused,
         }
@@ -41,19 +47,23 @@ impl StateMachine {
 #[cfg(test)]
 mod tests {
     use crate::base::level::{CLIENT_QUOTAS, LATEST};
-    use crate::testing::{SECOND, World, client, limit, policy, quota_override};
+    use crate::binding::{BindingChange, BindingOutcome};
+    use crate::testing::{SECOND, World, binding, client, limit, policy, quota_override};
     use crate::{
         Algorithm, Command, Outcome, OverrideChange, OverrideOutcome, Owner, Policy, PolicyChange, PolicyConflict,
         PolicyOutcome, SetId, StagedOutcome, StagingCommand, StateMachine,
     };
 
-    /// Stages a policy whose limit has this name, and an override that blocks client `a`.
+    /// Stages a policy whose limit has this name, an override that blocks client `a`, and a binding for a route of this name.
     fn stage(world: &mut World, name: &str) -> Vec<Outcome> {
         let policies = vec![Policy { limits: vec![limit(name, Algorithm::FixedWindow, 10, SECOND)], ..policy("q") }];
         let (set, mut block) = (SetId(1), quota_override("a", "q", 0));
         name.clone_into(&mut block.limits[0].name);
         let overrides = StagingCommand::StageOverrides { set, piece: 1, put: vec![block], delete: Vec::new() };
-        world.send([StagingCommand::Stage { set, piece: 0, policies }, overrides].map(Command::Staging).into())
+        let bindings =
+            StagingCommand::StageBindings { set, piece: 2, put: vec![binding("b", &[name])], delete: Vec::new() };
+        world
+            .send([StagingCommand::Stage { set, piece: 0, policies }, overrides, bindings].map(Command::Staging).into())
     }
 
     fn commit(world: &mut World, pieces: u32) -> Outcome {
@@ -80,37 +90,45 @@ mod tests {
             let hash = world.machine.state_hash();
             world.machine = StateMachine::decode(&world.bytes()).unwrap();
             assert_eq!((revisions(&world), world.machine.state_hash()), (before, hash));
-            assert_eq!(commit(&mut world, 3), Outcome::Policies(PolicyOutcome::Conflict(PolicyConflict::Incomplete)));
-            assert!(matches!(commit(&mut world, 2), Outcome::Policies(PolicyOutcome::Applied { .. })));
+            assert_eq!(commit(&mut world, 4), Outcome::Policies(PolicyOutcome::Conflict(PolicyConflict::Incomplete)));
+            assert_eq!(commit(&mut world, 3), Outcome::Policies(PolicyOutcome::Applied { revision: before.0 + 1 }));
+            let rules = world.machine.rules();
+            let bindings: Vec<_> = rules.bindings().iter().map(|it| (it.revision, &*it.binding)).collect();
+            assert_eq!(bindings, [(before.0 + 1, &binding("b", &[name]))]);
             assert!(!world.admits(&client("a", 1)) && world.admits(&client("b", 1)));
         }
     }
 
     #[test]
-    fn refusal_of_either_half_changes_nothing() {
+    fn refusal_of_any_kind_changes_nothing() {
         let put = vec![quota_override("a", "q", 5)];
         for other_owner in [
             Command::ChangePolicies(PolicyChange::Put(Owner::Operator, vec![policy("q")])),
             Command::ChangeOverrides(OverrideChange { owner: Owner::Direct, put, delete: Vec::new() }),
+            Command::ChangeBindings(BindingChange {
+                put: vec![binding("c", &["l"])],
+                ..BindingChange::none(Owner::Api)
+            }),
         ] {
             let mut world = world(LATEST);
             world.send(vec![other_owner]);
             let before = revisions(&world);
             stage(&mut world, "l");
-            let outcome = commit(&mut world, 2);
+            let outcome = commit(&mut world, 3);
             assert!(matches!(
                 outcome,
                 Outcome::Policies(PolicyOutcome::Conflict(PolicyConflict::OwnedBy(..)))
                     | Outcome::Overrides(OverrideOutcome::Refused(_))
+                    | Outcome::Bindings(BindingOutcome::Refused(_))
             ));
             assert_eq!(revisions(&world), before);
         }
     }
 
     #[test]
-    fn older_cluster_stages_no_overrides() {
+    fn older_cluster_stages_no_overrides_or_bindings() {
         let mut world = world(CLIENT_QUOTAS);
-        assert_eq!(stage(&mut world, "l")[1], Outcome::Staged(StagedOutcome::NotYet));
+        assert_eq!(stage(&mut world, "l")[1..], vec![Outcome::Staged(StagedOutcome::NotYet); 2]);
         assert_eq!(commit(&mut world, 1), Outcome::Staged(StagedOutcome::NotYet));
     }
 }

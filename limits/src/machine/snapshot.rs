@@ -7,7 +7,8 @@
 //! Version 2 adds counters in bins, each followed by its older bins (length: u16 | bins). Its header ends with the
 //! `HeaderAdditions`, and that of version 3 then with `ExactAdditions`. Version 4 adds the edits of limits and the ends of kept use
 //! to the header, a label of 1 byte to each counter, and counters with variants, which follow their counter like older bins.
-//! So do the extensions of accounts and adjustments, but with a length of u32. The header ends with the `AccountAdditions`.
+//! So do the extensions of accounts and adjustments, but with a length of u32. The header ends with the `AccountAdditions` and
+//! the bindings.
 //!
 //! Integers are little-endian. The same state always gives the same bytes. The hash covers the whole state, so there is
 //! no other checksum.
@@ -35,6 +36,7 @@ use crate::policy::{Algorithm, PolicyId};
 use crate::state::{HashOfRest, Origin, ReplicatedState};
 use crate::tables::accounts::{Account, AccountRegister, Books, Events, StoredAdjustment, StoredEvents};
 use crate::tables::algorithm::{CounterLayout, CounterValue, CounterWords, sliding_bins};
+use crate::tables::binding_table::{BindingTable, StoredBindings};
 use crate::tables::counters::{self, Counter, CounterKind, CounterShard, Counters, Label};
 use crate::tables::edits::Edits;
 use crate::tables::keyspaces::KeyspaceTable;
@@ -95,6 +97,8 @@ struct HeaderAdditions {
     kept: KeptUntil,
     #[serde(skip)]
     accounts: AccountAdditions,
+    #[serde(skip)]
+    bindings: StoredBindings,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -146,6 +150,7 @@ impl Header {
             date: added.exact.date,
             table: Arc::new(table),
             overrides: OverrideTable::from_stored(added.exact.overrides, Level(self.feature_level))?,
+            bindings: BindingTable::from_stored(added.bindings)?,
             sessions: Sessions::from_stored(self.sessions, added.session_numbers)?,
             members: Members::from_stored(self.members)?,
             client_names: ClientNames::from_stored(self.client_names)?,
@@ -257,6 +262,7 @@ impl Frozen {
             let (books, register) = (state.table.books(), state.register.clone());
             let (spendings, events) = (state.reservations.spendings(), state.events.to_stored());
             header = codec::append(header, &AccountAdditions { books, register, spendings, events });
+            header = codec::append(header, &state.bindings.to_stored());
         }
         let mut piece = vec![version];
         piece.extend((header.len() as u64).to_le_bytes());
@@ -517,7 +523,7 @@ fn decode_header(bytes: &[u8], version: u8) -> Result<(Header, HeaderAdditions),
         (added.exact, rest) = postcard::take_from_bytes(rest).map_err(unreadable)?;
     }
     if version > VERSIONS[2] {
-        ((added.edits, added.restored, added.kept, added.accounts), rest) =
+        ((added.edits, added.restored, added.kept, added.accounts, added.bindings), rest) =
             postcard::take_from_bytes(rest).map_err(unreadable)?;
     }
     if rest.is_empty() { Ok((header, added)) } else { Err(SnapshotError::Content("extra bytes after the header")) }

@@ -2,6 +2,7 @@
 
 pub mod accounts;
 pub mod addresses;
+pub mod binding;
 pub mod calendar;
 pub mod condition_index;
 pub mod conditions;
@@ -26,7 +27,7 @@ use self::stored::{StoredLimit, StoredOverride};
 use crate::base::codec;
 use crate::base::level::{ACCOUNTS, CLIENT_QUOTAS, ISOLATION, Level, RESERVATIONS};
 
-/// The name of a policy or of an override: a namespace and a name, both DNS labels or subdomains of at most 253 bytes.
+/// The name of a policy, an override, a binding or a route: a namespace and a name, both DNS labels or subdomains of at most 253 bytes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct PolicyName {
     /// Defaults to `default`.
@@ -49,7 +50,7 @@ impl PolicyKey {
     }
 }
 
-/// The source that wrote a policy or an override. It changes only its own. Names are in lower case in the node's API.
+/// The source that wrote a policy, an override or a binding. It changes only its own. Names are in lower case in the node's API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Owner {

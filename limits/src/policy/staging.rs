@@ -1,9 +1,11 @@
 //! Policy sets that are too large for one command. They arrive in pieces, which are kept here until all have arrived.
-//! Then they take effect as one change, at one revision. A set that also changes overrides is staged whatever its size.
+//! Then they take effect as one change, at one revision. A set that also changes overrides or bindings is staged
+//! whatever its size.
 //!
 //! The sender identifies a set by a random number. Pieces may arrive more than once and in any order. A set that is not
 //! completed within [`STAGED_LIFE`] of its last piece is dropped, with the next piece or tick.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::hash::Hasher;
@@ -15,14 +17,15 @@ use siphasher::sip128::{Hasher128, SipHasher13};
 
 use crate::base::codec;
 use crate::base::time::ClusterTime;
+use crate::policy::binding::Binding;
 use crate::policy::quota_override::QuotaOverride;
 use crate::policy::{Owner, Policy, PolicyName};
 
 /// Maximum size of all staged pieces, encoded: that of one largest set. A piece beyond it is refused.
 pub const STAGED_BYTES_MAX: u64 = Policy::TABLE_BYTES_MAX;
-/// The same for a piece with overrides. They are sent after the policies of their set.
-const WITH_OVERRIDES_BYTES_MAX: u64 = STAGED_BYTES_MAX + QuotaOverride::TABLE_BYTES_MAX;
-/// Maximum number of pieces in a set. A piece has at least one policy, or changes overrides.
+/// The same for a piece with overrides or bindings. They are sent after the policies of their set.
+const WITH_CHANGES_BYTES_MAX: u64 = STAGED_BYTES_MAX + QuotaOverride::TABLE_BYTES_MAX + Binding::TABLE_BYTES_MAX;
+/// Maximum number of pieces in a set. A piece has at least one policy, or changes overrides or bindings.
 pub const PIECES_MAX: u32 = Policy::COUNT_MAX;
 pub const STAGED_LIFE: Duration = Duration::from_secs(10);
 
@@ -40,10 +43,13 @@ pub enum StagingCommand {
     },
     /// Replace all policies of the owner with those of the set, which is then dropped.
     ReplaceAll { owner: Owner, set: SetId, pieces: u32 },
-    /// Keep a piece that changes overrides. Needs [`ISOLATION`](crate::base::level::ISOLATION), like the next.
+    /// Keep a piece that changes overrides. Needs [`ISOLATION`](crate::base::level::ISOLATION), like the next two.
     StageOverrides { set: SetId, piece: u32, put: Vec<QuotaOverride>, delete: Vec<PolicyName> },
-    /// Write the policies and overrides of the set, both or neither, and drop it. With `prune`, delete the owner's other policies.
+    /// Write the policies, overrides and bindings of the set, all or none, and drop it. With `prune`, delete the owner's
+    /// other policies.
     Commit { owner: Owner, set: SetId, pieces: u32, prune: bool },
+    /// Keep a piece that changes bindings.
+    StageBindings { set: SetId, piece: u32, put: Vec<Binding>, delete: Vec<PolicyName> },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -76,20 +82,28 @@ struct StagedSet {
 #[derive(Default)]
 pub(crate) struct WholeSet {
     pub policies: Vec<Policy>,
-    pub put: Vec<QuotaOverride>,
-    pub delete: Vec<PolicyName>,
+    /// Those to write and those to delete, like `bindings`.
+    pub overrides: (Vec<QuotaOverride>, Vec<PolicyName>),
+    pub bindings: (Vec<Binding>, Vec<PolicyName>),
 }
 
-/// Has either policies or overrides.
+/// The content of a piece without policies: what to write and what to delete.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum StagedChanges<'a> {
+    Overrides(Cow<'a, [QuotaOverride]>, Cow<'a, [PolicyName]>),
+    Bindings(Cow<'a, [Binding]>, Cow<'a, [PolicyName]>),
+}
+
+/// Has either policies or changes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 struct Piece {
-    /// The encoded size of its overrides, or of its policies as [`Policy::encoded_bytes`] returns it.
+    /// The encoded size of its changes, or of its policies as [`Policy::encoded_bytes`] returns it.
     bytes: u64,
     digest: u128,
     policies: Vec<Policy>,
-    /// Those to write and those to delete, encoded. Stored only in a piece without policies, which older releases never keep.
+    /// [`StagedChanges`], encoded. Stored only in a piece without policies, which older releases never keep.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    overrides: Vec<u8>,
+    changes: Vec<u8>,
 }
 
 impl<'de> Deserialize<'de> for Piece {
@@ -112,21 +126,21 @@ impl<'de> Visitor<'de> for PieceVisitor {
         let bytes = fields.next_element()?.ok_or_else(missing)?;
         let digest = fields.next_element()?.ok_or_else(missing)?;
         let policies: Vec<Policy> = fields.next_element()?.ok_or_else(missing)?;
-        let overrides = if policies.is_empty() { fields.next_element()?.ok_or_else(missing)? } else { Vec::new() };
-        Ok(Piece { bytes, digest, policies, overrides })
+        let changes = if policies.is_empty() { fields.next_element()?.ok_or_else(missing)? } else { Vec::new() };
+        Ok(Piece { bytes, digest, policies, changes })
     }
 }
 
 impl Piece {
-    fn new(policies: Vec<Policy>, overrides: Vec<u8>) -> Self {
-        let (mut bytes, mut hasher) = (overrides.len() as u64, SipHasher13::new());
-        hasher.write(&overrides);
+    fn new(policies: Vec<Policy>, changes: Vec<u8>) -> Self {
+        let (mut bytes, mut hasher) = (changes.len() as u64, SipHasher13::new());
+        hasher.write(&changes);
         for policy in &policies {
             let encoded = codec::encode(policy);
             hasher.write(&encoded);
             bytes += encoded.len() as u64;
         }
-        Self { bytes, digest: hasher.finish128().as_u128(), policies, overrides }
+        Self { bytes, digest: hasher.finish128().as_u128(), policies, changes }
     }
 }
 
@@ -137,15 +151,15 @@ impl Staging {
         self.keep(set, piece, Piece::new(policies.to_vec(), Vec::new()), now)
     }
 
-    /// Like [`stage`](Self::stage), for overrides to write and to delete.
-    pub fn stage_overrides(
+    /// Like [`stage`](Self::stage), for overrides or bindings.
+    pub fn stage_changes(
         &mut self,
         set: SetId,
         piece: u32,
-        changes: (&[QuotaOverride], &[PolicyName]),
+        changes: &StagedChanges<'_>,
         now: ClusterTime,
     ) -> StagedOutcome {
-        self.keep(set, piece, Piece::new(Vec::new(), codec::encode(&changes)), now)
+        self.keep(set, piece, Piece::new(Vec::new(), codec::encode(changes)), now)
     }
 
     fn keep(&mut self, set: SetId, piece: u32, kept: Piece, now: ClusterTime) -> StagedOutcome {
@@ -156,7 +170,7 @@ impl Staging {
             staged.last = now;
             return StagedOutcome::Kept;
         }
-        let max = if kept.overrides.is_empty() { STAGED_BYTES_MAX } else { WITH_OVERRIDES_BYTES_MAX };
+        let max = if kept.changes.is_empty() { STAGED_BYTES_MAX } else { WITH_CHANGES_BYTES_MAX };
         if self.bytes + kept.bytes > max || piece >= PIECES_MAX || kept.bytes == 0 {
             let refused = StagedOutcome::NoRoom { waiting: self.bytes, max };
             self.remove(set);
@@ -171,11 +185,11 @@ impl Staging {
 
     /// Removes and returns a set; `None` unless all of its pieces have arrived.
     pub fn take(&mut self, set: SetId, pieces: u32, now: ClusterTime) -> Option<Vec<Policy>> {
-        Some(self.take_with_overrides(set, pieces, now)?.policies)
+        Some(self.take_whole(set, pieces, now)?.policies)
     }
 
     /// Like [`take`](Self::take).
-    pub fn take_with_overrides(&mut self, set: SetId, pieces: u32, now: ClusterTime) -> Option<WholeSet> {
+    pub fn take_whole(&mut self, set: SetId, pieces: u32, now: ClusterTime) -> Option<WholeSet> {
         self.expire(now);
         let is_whole = |staged: &StagedSet| {
             staged.pieces.len() == pieces as usize
@@ -185,11 +199,18 @@ impl Staging {
         let mut whole = WholeSet::default();
         for piece in self.remove(set)?.pieces.into_values() {
             whole.policies.extend(piece.policies);
-            if !piece.overrides.is_empty() {
-                let (put, delete): (Vec<QuotaOverride>, Vec<PolicyName>) =
-                    codec::decode(&piece.overrides, "staged overrides").ok()?;
-                whole.put.extend(put);
-                whole.delete.extend(delete);
+            if piece.changes.is_empty() {
+                continue;
+            }
+            match codec::decode(&piece.changes, "staged piece").ok()? {
+                StagedChanges::Overrides(put, delete) => {
+                    whole.overrides.0.extend(put.into_owned());
+                    whole.overrides.1.extend(delete.into_owned());
+                }
+                StagedChanges::Bindings(put, delete) => {
+                    whole.bindings.0.extend(put.into_owned());
+                    whole.bindings.1.extend(delete.into_owned());
+                }
             }
         }
         Some(whole)
@@ -229,7 +250,7 @@ impl Staging {
     pub fn from_stored(stored: Self) -> Result<Self, &'static str> {
         let mut bytes = 0;
         for piece in stored.sets.values().flat_map(|staged| staged.pieces.values()) {
-            if Piece::new(piece.policies.clone(), piece.overrides.clone()) != *piece {
+            if Piece::new(piece.policies.clone(), piece.changes.clone()) != *piece {
                 return Err("staged policies that do not match their hash");
             }
             bytes += piece.bytes;
@@ -238,8 +259,8 @@ impl Staging {
             return Err("staged policies that do not match their size");
         }
         let pieces = stored.sets.values().flat_map(|staged| staged.pieces.values());
-        let of_overrides: u64 = pieces.map(|piece| piece.overrides.len() as u64).sum();
-        if bytes - of_overrides <= STAGED_BYTES_MAX && bytes <= WITH_OVERRIDES_BYTES_MAX {
+        let of_changes: u64 = pieces.map(|piece| piece.changes.len() as u64).sum();
+        if bytes - of_changes <= STAGED_BYTES_MAX && bytes <= WITH_CHANGES_BYTES_MAX {
             Ok(stored)
         } else {
             Err("too many staged policies")

@@ -24,6 +24,7 @@ use crate::policy::conditions::{Specificity, all_hold, value_of};
 use crate::policy::quota_override::{Overridden, QuotaOverride};
 use crate::policy::request::{Descriptor, Request};
 use crate::policy::{Enforcement, KeyMatch, Limit, Override, Owner, Policy, PolicyId, PolicyName};
+use crate::tables::binding_table::BindingTable;
 use crate::tables::identity::CounterIdentity;
 use crate::tables::keyspaces::Keyspace;
 use crate::tables::override_table::{Moment, OverrideTable};
@@ -71,12 +72,13 @@ impl AppliedOverride<'_> {
     }
 }
 
-/// The policies and overrides at one point of the log, indexed for matching. Immutable; share it as `Arc<Rules>`.
+/// The policies, overrides and bindings at one point of the log, indexed for matching. Immutable; share it as `Arc<Rules>`.
 pub struct Rules {
     settings: Settings,
     table: Arc<PolicyTable>,
     domains: Arc<BTreeMap<String, Arc<DomainIndex>>>,
     overrides: OverrideTable,
+    bindings: BindingTable,
     date: ClusterDate,
     level: Level,
 }
@@ -85,7 +87,7 @@ impl Rules {
     pub(crate) fn new(
         settings: &Settings,
         table: Arc<PolicyTable>,
-        overrides: &OverrideTable,
+        (overrides, bindings): (&OverrideTable, &BindingTable),
         (date, level): (ClusterDate, Level),
     ) -> Self {
         let (settings, all) = (settings.clone(), table.domains().cloned().collect());
@@ -94,10 +96,11 @@ impl Rules {
             table: Arc::default(),
             domains: Arc::default(),
             overrides: OverrideTable::default(),
+            bindings: BindingTable::default(),
             date,
             level,
         };
-        empty.updated(table, &all, overrides, (date, level))
+        empty.updated(table, &all, (overrides, bindings), (date, level))
     }
 
     /// The rules for a table that differs only in the `touched` domains. The indexes of all others are shared.
@@ -105,7 +108,7 @@ impl Rules {
         &self,
         table: Arc<PolicyTable>,
         touched: &BTreeSet<String>,
-        overrides: &OverrideTable,
+        (overrides, bindings): (&OverrideTable, &BindingTable),
         (date, level): (ClusterDate, Level),
     ) -> Self {
         let mut domains = Arc::clone(&self.domains);
@@ -115,7 +118,8 @@ impl Rules {
                 None => Arc::make_mut(&mut domains).remove(name),
             };
         }
-        Self { settings: self.settings.clone(), table, domains, overrides: overrides.clone(), date, level }
+        let (overrides, bindings) = (overrides.clone(), bindings.clone());
+        Self { settings: self.settings.clone(), table, domains, overrides, bindings, date, level }
     }
 
     /// The policies that apply to a request, and the counters to charge.
@@ -166,6 +170,10 @@ impl Rules {
 
     pub fn overrides(&self) -> &OverrideTable {
         &self.overrides
+    }
+
+    pub fn bindings(&self) -> &BindingTable {
+        &self.bindings
     }
 
     /// The outcome that a change would have now. Changes nothing.

@@ -2,6 +2,7 @@
 
 pub mod accounts;
 pub mod algorithm;
+pub mod binding_table;
 pub mod counters;
 pub mod edits;
 pub mod identity;

@@ -238,6 +238,11 @@ impl PolicyTable {
         self.revision
     }
 
+    /// For a change of bindings, which share the revision. It changes that of no policy and no domain.
+    pub fn raise_revision(&mut self, revision: u64) {
+        self.revision = self.revision.max(revision);
+    }
+
     /// Also that of a deleted policy whose use is [`kept`].
     pub fn row(&self, id: PolicyId) -> Option<&PolicyRow> {
         self.rows.get(&id)

@@ -14,6 +14,7 @@ mod variants;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::base::date::Date;
 use crate::base::settings::Settings;
@@ -22,6 +23,7 @@ use crate::log::command::{Batch, Command, Part, PolicyChange, Run, Sequence, Ses
 use crate::log::outcome::{Decision, Outcome, PartOutcome, PolicyOutcome};
 use crate::log::overrides::{OverrideChange, OverrideOutcome};
 use crate::machine::StateMachine;
+use crate::policy::binding::{Binding, BindingKey, KeySource};
 use crate::policy::quota_override::{LimitValues, QuotaOverride};
 use crate::policy::request::{Descriptor, Request};
 use crate::policy::{
@@ -64,6 +66,18 @@ pub fn quota_override(name: &str, policy: &str, limit: u64) -> QuotaOverride {
         limits: vec![LimitValues { name: "minute".to_owned(), limit: Some(limit), ..LimitValues::default() }],
         matches: vec![KeyMatch { key: "client_id".to_owned(), value: ValueMatch::Exact(name.to_owned()) }],
         priority: 0,
+    }
+}
+
+/// Takes `client_id` from a header.
+pub fn binding(name: &str, routes: &[&str]) -> Binding {
+    Binding {
+        name: policy_name(name),
+        domain: "default".to_owned(),
+        routes: routes.iter().map(|route| (*route).to_owned()).collect(),
+        timeout: Duration::from_secs(3),
+        keys: vec![BindingKey { key: "client_id".to_owned(), source: KeySource::Header("x-client-id".to_owned()) }],
+        costs: Vec::new(),
     }
 }
 

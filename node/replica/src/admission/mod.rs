@@ -5,6 +5,7 @@
 //! same sequence number, so it counts once. This module does not know HTTP or gRPC.
 
 mod accounts;
+mod bindings;
 mod buckets;
 mod decide;
 mod keys;
@@ -26,6 +27,7 @@ use std::time::Duration;
 pub use decide::{AdjustRequest, AttemptOptions, AttemptVerdict, Reservation};
 pub use limiter::Limiter;
 pub use pipeline::Courier;
+pub use set_change::SetRefusal;
 pub use time_slice::TimeSlice;
 pub use verdict::{Consistency, LimitReport, Unavailable, UnavailableReason, Verdict};
 

@@ -11,7 +11,7 @@ use quorate_limits::{
     Command, EncodedCommands, OverrideChange, OverrideFilter, OverrideOutcome, OverrideRefusal, Owner, QuotaOverride,
     Rules,
 };
-use quorate_node_platform::{Platform, long_work};
+use quorate_node_platform::{Instant, Platform, long_work};
 
 use super::known_denials::FORGOTTEN;
 use super::{Limiter, REQUEST_BYTES_MAX, Unavailable, UnavailableReason};
@@ -85,7 +85,11 @@ impl<P: Platform> Limiter<P> {
         if !self.reaches(CLIENT_QUOTAS).await {
             return Err(UnavailableReason::OlderMembers);
         }
-        let until = P::now() + deadline;
+        self.confirmed_rules(P::now() + deadline).await
+    }
+
+    /// Rules that contain every change that was acknowledged before.
+    pub(super) async fn confirmed_rules(&self, until: Instant<P>) -> Result<Arc<Rules>, UnavailableReason> {
         let read = self.courier.read(&EncodedCommands::default(), until).await;
         let (_, index) = read.map_err(|_| UnavailableReason::Deadline)?;
         let applied = P::timeout(until.saturating_duration_since(P::now()), self.consensus.applied(index)).await;

@@ -1,14 +1,16 @@
-//! Changes the policies and overrides of a set together. Any order of the two can admit what both the old and the new set
-//! deny: an override has no effect while its policy lacks the limit that it names.
+//! Changes the policies, overrides and bindings of a set together. Any order of them can admit what both the old and the new
+//! set deny: an override has no effect while its policy lacks the limit that it names, and a policy has none while its binding
+//! lacks the key by which it counts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt, stream};
+use quorate_limits::binding::{Binding, BindingChange, BindingOutcome, BindingRefusal};
 use quorate_limits::feature_level::Level;
 use quorate_limits::{
     Command, EncodedCommands, Outcome, OverrideChange, OverrideOutcome, OverrideRefusal, Owner, Policy, PolicyConflict,
-    PolicyName, PolicyOutcome, QuotaOverride, Rules, SetId, StagingCommand, StateMachine, ValueMatch,
+    PolicyName, PolicyOutcome, QuotaOverride, Rules, SetId, StagingCommand, StateMachine, TooLarge, ValueMatch,
 };
 use quorate_node_platform::{Instant, Platform, long_work};
 
@@ -20,14 +22,23 @@ use crate::peers::travel_time;
 /// So many overrides change in one entry in any case. No decision is applied meanwhile, for about 16 ms.
 const AT_ONCE_MAX: usize = 1000;
 
+/// Why a set was refused although its policies were not. Nothing was changed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum SetRefusal {
+    #[error(transparent)]
+    Overrides(OverrideRefusal),
+    #[error(transparent)]
+    Bindings(BindingRefusal),
+}
+
 impl<P: Platform> Limiter<P> {
     /// Whether all members can apply a set as a whole.
     pub fn commits_sets_whole(&self) -> bool {
         Level(self.consensus.state().read(StateMachine::feature_level)).commits_sets_whole()
     }
 
-    /// Writes the policies and changes the overrides of one owner, and waits until no node decides by the earlier ones. Every
-    /// descriptor is decided by the old set or by the new one. With `prune`, deletes the owner's other policies.
+    /// Writes the policies and changes the overrides and bindings of one owner, and waits until no node decides by the earlier
+    /// ones. Every descriptor is decided by the old set or by the new one. With `prune`, deletes the owner's other policies.
     ///
     /// # Errors
     /// When it is unknown whether the set took effect, or unless the cluster [commits sets whole](Self::commits_sets_whole).
@@ -36,24 +47,27 @@ impl<P: Platform> Limiter<P> {
         policies: Vec<Policy>,
         prune: bool,
         overrides: OverrideChange,
+        bindings: BindingChange,
         deadline: Duration,
-    ) -> Result<Result<PolicyOutcome, OverrideRefusal>, Unavailable> {
+    ) -> Result<Result<PolicyOutcome, SetRefusal>, Unavailable> {
         let (rules, owner) = (self.current_rules(deadline).await?, overrides.owner);
         if !self.commits_sets_whole() {
             return Err(UnavailableReason::OlderMembers.into());
         }
         // A large import must not stop decisions if its order cannot matter.
         if overrides.put.len() + overrides.delete.len() > AT_ONCE_MAX
+            && bindings.is_empty()
             && long_work(|| are_in_force(&rules, owner, &policies, prune) && are_disjoint(&rules, &overrides))
         {
             return Ok(match self.write_overrides(&rules, overrides, deadline).await? {
                 OverrideOutcome::Applied { .. } => Ok(PolicyOutcome::Applied { revision: rules.revision() }),
-                OverrideOutcome::Refused(refusal) => Err(refusal),
+                OverrideOutcome::Refused(refusal) => Err(SetRefusal::Overrides(refusal)),
             });
         }
         let (is_leased, bytes) = long_work(|| (concerns_leases(&rules, &overrides), bytes_of(&policies, &overrides)));
+        let bytes = bytes + long_work(|| checked_bytes(&bindings))?;
         let (set, until) = (SetId(P::random()), P::now() + deadline + travel_time(bytes));
-        let pieces = self.stage_set(set, policies, overrides, until).await?;
+        let pieces = self.stage_set(set, policies, overrides, bindings, until).await?;
         let commit = Command::Staging(StagingCommand::Commit { owner, set, pieces, prune });
         let mut outcomes = self.commits.submit(EncodedCommands::from_iter([commit]), until).await?;
         self.freshness.forget();
@@ -72,7 +86,8 @@ impl<P: Platform> Limiter<P> {
                 Err(UnavailableReason::Deadline.into())
             }
             Some(Outcome::Policies(conflict)) => Ok(Ok(conflict)),
-            Some(Outcome::Overrides(OverrideOutcome::Refused(refusal))) => Ok(Err(refusal)),
+            Some(Outcome::Overrides(OverrideOutcome::Refused(refusal))) => Ok(Err(SetRefusal::Overrides(refusal))),
+            Some(Outcome::Bindings(BindingOutcome::Refused(refusal))) => Ok(Err(SetRefusal::Bindings(refusal))),
             other => Err(self.courier.unexpected.note("to commit a set", &other).into()),
         }
     }
@@ -82,7 +97,8 @@ impl<P: Platform> Limiter<P> {
         &self,
         set: SetId,
         policies: Vec<Policy>,
-        OverrideChange { put, delete, .. }: OverrideChange,
+        overrides: OverrideChange,
+        bindings: BindingChange,
         until: Instant<P>,
     ) -> Result<u32, UnavailableReason> {
         let (mut commands, mut count) = (Vec::new(), 0);
@@ -91,9 +107,12 @@ impl<P: Platform> Limiter<P> {
                 commands.push(StagingCommand::Stage { set, piece: count, policies });
                 count += 1;
             }
-            let puts = pieces(put, QuotaOverride::encoded_bytes).into_iter().map(|put| (put, Vec::new()));
-            for (put, delete) in puts.chain(pieces(delete, name_bytes).into_iter().map(|names| (Vec::new(), names))) {
+            for (put, delete) in change_pieces(overrides.put, overrides.delete, QuotaOverride::encoded_bytes) {
                 commands.push(StagingCommand::StageOverrides { set, piece: count, put, delete });
+                count += 1;
+            }
+            for (put, delete) in change_pieces(bindings.put, bindings.delete, Binding::encoded_bytes) {
+                commands.push(StagingCommand::StageBindings { set, piece: count, put, delete });
                 count += 1;
             }
         });
@@ -101,6 +120,26 @@ impl<P: Platform> Limiter<P> {
         staged.buffer_unordered(LARGE_PARTS_IN_FLIGHT_MAX).try_collect::<()>().await?;
         Ok(count)
     }
+}
+
+/// Objects to write and names to delete, in pieces that have one or the other.
+fn change_pieces<T>(
+    put: Vec<T>,
+    delete: Vec<PolicyName>,
+    encoded_bytes: fn(&T) -> usize,
+) -> impl Iterator<Item = (Vec<T>, Vec<PolicyName>)> {
+    let puts = pieces(put, encoded_bytes).into_iter().map(|put| (put, Vec::new()));
+    puts.chain(pieces(delete, name_bytes).into_iter().map(|names| (Vec::new(), names)))
+}
+
+/// The size of a change. The error says that no cluster can hold its bindings.
+fn checked_bytes(bindings: &BindingChange) -> Result<usize, UnavailableReason> {
+    let bytes = bindings.put.iter().map(Binding::encoded_bytes).sum();
+    let max = usize::try_from(Binding::TABLE_BYTES_MAX).unwrap_or(usize::MAX);
+    if bytes > max {
+        return Err(UnavailableReason::TooLarge(TooLarge { bytes, max }));
+    }
+    Ok(bytes + bindings.delete.iter().map(name_bytes).sum::<usize>())
 }
 
 fn name_bytes(name: &PolicyName) -> usize {

@@ -287,7 +287,7 @@ pub enum UnavailableReason {
     TooLarge(TooLarge),
     #[error(
         "a member of this cluster runs an older release, or has just joined, and cannot accept policies of this size \
-         or with these fields yet, nor overrides, costs, reports or accounts; upgrade all members first"
+         or with these fields yet, nor overrides, bindings, costs, reports or accounts; upgrade all members first"
     )]
     OlderMembers,
     #[error("the outcome is unknown: this node's session with its cluster ended in the meantime")]

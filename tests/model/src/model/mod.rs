@@ -177,8 +177,11 @@ impl Model {
                 self.is_memory_short = *max < SHORT_MEMORY;
                 Ok(())
             }
-            // The caller follows these with `set_policies`. Client names have no effect on quotas.
-            (Command::ChangePolicies(_) | Command::Staging(_) | Command::ClientName(_), _) => Ok(()),
+            // The caller follows these with `set_policies`. Client names and bindings have no effect on quotas.
+            (
+                Command::ChangePolicies(_) | Command::Staging(_) | Command::ClientName(_) | Command::ChangeBindings(_),
+                _,
+            ) => Ok(()),
             (Command::ChangeOverrides(change), Outcome::Overrides(outcome)) => self.change_objects(change, outcome),
             (Command::Decide { charges, .. } | Command::Reset { charges, .. }, _) => {
                 self.check_outdated(charges, outcome)

@@ -73,6 +73,7 @@ impl ModelCheck {
             Command::Lock(_)
             | Command::Account(_)
             | Command::ChangePolicies(_)
+            | Command::ChangeBindings(_)
             | Command::Staging(_)
             | Command::ClientName(_)
             | Command::SetCountersMax(_) => (false, None),

@@ -180,7 +180,7 @@ impl<P: Platform> Limiter<P> {
     }
 
     /// Waits until the policies that this node was started with are in force, and returns whether they are.
-    async fn policies_in_force(&self, until: Instant<P>) -> bool {
+    pub(in crate::admission) async fn policies_in_force(&self, until: Instant<P>) -> bool {
         while self.awaits_policies() && P::now() < until {
             P::sleep(POLICIES_PAUSE.min(until.saturating_duration_since(P::now()))).await;
         }

@@ -1,0 +1,97 @@
+//! Bindings in validated form: which requests of a gateway go to a domain, and where their keys and costs come from. No
+//! decision reads them; the APIs use them to make requests. Needs [`BINDINGS`](crate::base::level::BINDINGS).
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::codec;
+use crate::policy::PolicyName;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Binding {
+    pub name: PolicyName,
+    pub domain: String,
+    /// The names of `HTTPRoute`s in its namespace, at most [`Self::ROUTES_MAX`]. No other binding may have one of them.
+    pub routes: Vec<String>,
+    /// The deadline of a decision.
+    pub timeout: Duration,
+    /// The entries of the one descriptor that a request makes, in order.
+    pub keys: Vec<BindingKey>,
+    pub costs: Vec<BindingCost>,
+}
+
+impl Binding {
+    /// Maximum number of bindings in a cluster. A namespace may have half of what the others leave free.
+    pub const COUNT_MAX: u64 = 8192;
+    /// Maximum size of all bindings of a cluster together, encoded: 8 MiB. Namespaces share it in the same way.
+    pub const TABLE_BYTES_MAX: u64 = 8 << 20;
+    pub const ROUTES_MAX: usize = 16;
+
+    /// Its size in a command and in a snapshot, in bytes.
+    pub fn encoded_bytes(&self) -> usize {
+        codec::encode(self).len()
+    }
+
+    /// Its routes, each with its namespace.
+    pub fn route_names(&self) -> impl Iterator<Item = PolicyName> {
+        self.routes.iter().map(|route| PolicyName { namespace: self.name.namespace.clone(), name: route.clone() })
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BindingKey {
+    pub key: String,
+    pub source: KeySource,
+}
+
+/// Where the value of a key comes from. A missing header or claim is an empty value.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum KeySource {
+    /// A claim that the gateway has verified.
+    Claim(String),
+    /// A request header, by its name in lower case.
+    Header(String),
+    /// The client's address as the gateway sees it, without the port.
+    Address,
+    /// Without the query.
+    Path,
+    Method,
+    /// In lower case and without the port.
+    Host,
+    /// The `HTTPRoute`, as `namespace/name`.
+    Route,
+    Constant(String),
+}
+
+/// A cost that is reserved with the request, and settled with the response.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BindingCost {
+    pub unit: String,
+    /// At least 1. It stays charged if the cost cannot be read.
+    pub reserve: u64,
+    pub source: CostSource,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum CostSource {
+    /// A JSON pointer into the body, or into the last server-sent event that has it.
+    ResponseJson(String),
+    /// A response header, by its name in lower case.
+    ResponseHeader(String),
+}
+
+/// How a gateway identifies a binding. A binding and a route with the same name have nothing to do with each other.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub enum BindingRef {
+    Name(PolicyName),
+    /// One of its routes.
+    Route(PolicyName),
+}
+
+impl BindingRef {
+    pub(crate) fn namespace(&self) -> &str {
+        let (Self::Name(name) | Self::Route(name)) = self;
+        &name.namespace
+    }
+}
