@@ -21,7 +21,7 @@ TARGET = $(abspath $(or $(CARGO_TARGET_DIR),target))
 
 .PHONY: help build run dist images test test-faults test-doors test-python test-first-run test-dist fuzz simulate bench \
 	bench-durations generate kubernetes-up kubernetes-down test-alerts test-page test-upgrade test-kubernetes \
-	smoke-kubernetes chaos-operator test-periods test-redis docs check verify advisories instructions fix
+	smoke-kubernetes chaos-operator test-periods test-redis test-envoy-gateway docs check verify advisories instructions fix
 
 help: ## List all targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
@@ -89,7 +89,7 @@ simulate: ## Run only the simulation: make simulate SEEDS=1000 FIRST=5000; LARGE
 generate: ## Generate manifests and two pages of the documentation from the resources' types and the chart
 	$(CARGO) build --locked --workspace --bin crdgen
 	@mkdir -p manifests/crds
-	for what in ratelimitclusters quotapolicies quotaoverrides; do \
+	for what in ratelimitclusters quotapolicies quotaoverrides quotabindings; do \
 	$${CARGO_TARGET_DIR:-target}/debug/crdgen $$what >manifests/crds/$$what.yaml || exit 1; done
 	for what in resources conditions; do \
 	$${CARGO_TARGET_DIR:-target}/debug/crdgen $$what >docs/reference/$$what.md || exit 1; done
@@ -106,6 +106,9 @@ kubernetes-down: ## Stop and remove the test cluster
 test-kubernetes: ## Test the operator: start the test cluster, run every scenario, and stop it
 	CARGO="$(CARGO)" tests/kubernetes/test
 
+test-envoy-gateway: ## Test QuotaBindings behind the real Envoy Gateway on the test cluster; compiles it the first time
+	CARGO="$(CARGO)" tests/kubernetes/test envoy_gateway::
+
 smoke-kubernetes: build ## Test the test cluster itself: start it, cause every node failure, and stop it
 	tests/kubernetes/smoke-test
 
@@ -120,13 +123,14 @@ bench: ## Measure the performance in about half an hour; an estimate: RUNS=1 SEC
 	$$sudo apt-get update && $$sudo apt-get install --yes "$${program#*:}"; }; done
 	$(if $(filter peers times redis,$(or $(ONLY),peers)),@tests/bench/peers.sh)
 	$(if $(filter operator restart,$(or $(ONLY),operator)),@test -x $(TARGET)/tools/bin/kube-apiserver || tests/tools.sh kubernetes)
+	$(if $(filter bindings,$(or $(ONLY),bindings)),@tests/tools.sh doors)
 	@echo "== building the program and the benchmark, optimised"
 	$(CARGO) build --locked --release --package quorate-node
 	$(if $(filter operator restart,$(or $(ONLY),operator)),$(CARGO) build --locked --release --package quorate-operator)
 	$(CARGO) build --locked --release --package quorate-bench --bins
 	@mkdir -p $(TARGET)/bench
 	ulimit -n "$$(ulimit -Hn)"; RATELIMITER_BIN=$(TARGET)/release/ratelimiter TMPDIR=$(TARGET)/bench \
-	OPERATOR_BIN=$(TARGET)/release/quorate-operator \
+	OPERATOR_BIN=$(TARGET)/release/quorate-operator ENVOY_BIN=$(TARGET)/tools/bin/envoy \
 	$(TARGET)/release/bench --runs $(RUNS) --seconds $(SECONDS) $(ONLY:%=--only %) $(SIZES)
 
 bench-durations: ## Check the documented durations, such as that of a failover, on an idle machine; needs root

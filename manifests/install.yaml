@@ -25,6 +25,451 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
     quorate.dev/version: "0.4.0"
+  labels:
+    gateway.networking.k8s.io/policy: Direct
+  name: quotabindings.quorate.dev
+spec:
+  group: quorate.dev
+  names:
+    categories:
+    - quorate
+    kind: QuotaBinding
+    plural: quotabindings
+    shortNames:
+    - qb
+    singular: quotabinding
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .status.routes
+      name: Routes
+      type: string
+    - jsonPath: .spec.domain
+      name: Domain
+      type: string
+    - jsonPath: .spec.clusterRef.name
+      name: Cluster
+      type: string
+    - jsonPath: .status.conditions[?(@.type=='Enforced')].status
+      name: Enforced
+      type: string
+    - jsonPath: .status.conditions[?(@.type=='Enforced')].reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.conditions[?(@.type=='Enforced')].message
+      name: Message
+      priority: 1
+      type: string
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: Applies the QuotaPolicies of a domain to HTTPRoutes, and says where a request's keys and costs come from.
+        properties:
+          spec:
+            description: Which requests of a gateway are counted in a domain, and where their keys and costs come from.
+            properties:
+              clusterRef:
+                description: |-
+                  The cluster that decides the requests. A cluster in another namespace must admit the binding's namespace. Ignored
+                  in files.
+                nullable: true
+                properties:
+                  name:
+                    description: The cluster's name.
+                    maxLength: 40
+                    minLength: 1
+                    type: string
+                  namespace:
+                    description: |-
+                      The cluster's namespace, which must admit the policy's own (`allowedNamespaces`). Defaults to the policy's
+                      namespace.
+                    maxLength: 63
+                    minLength: 1
+                    nullable: true
+                    type: string
+                required:
+                - name
+                type: object
+              costs:
+                description: Costs that only the response tells. They are reserved when the request arrives, and settled when the response ends.
+                items:
+                  description: A cost that is read from the response.
+                  properties:
+                    from:
+                      description: |-
+                        The source of the real cost: `ResponseJson` reads a JSON body or the last server-sent event that has it, and
+                        `ResponseHeader` a header of the response.
+                      enum:
+                      - ResponseJson
+                      - ResponseHeader
+                      type: string
+                    name:
+                      description: A JSON pointer such as `/usage/total_tokens` for `ResponseJson`, or the name of the `ResponseHeader`.
+                      maxLength: 256
+                      minLength: 1
+                      type: string
+                    reserve:
+                      description: The amount that is reserved for each request, at least 1. It is charged if the real cost cannot be read.
+                      format: int64
+                      maximum: 1000000000000000.0
+                      minimum: 1.0
+                      type: integer
+                    unit:
+                      description: The `unit` of the limits that count this cost, such as `tokens`. Unique within the binding.
+                      maxLength: 63
+                      minLength: 1
+                      pattern: ^[-._A-Za-z0-9]+$
+                      type: string
+                  required:
+                  - from
+                  - name
+                  - reserve
+                  - unit
+                  type: object
+                  x-kubernetes-validations:
+                  - fieldPath: .name
+                    message: name has more than 256 bytes
+                    rule: bytes(self.name).size() <= 256
+                  - fieldPath: .name
+                    message: is not a JSON pointer; write it like /usage/total_tokens
+                    rule: self.from != 'ResponseJson' || self.name.matches('^/([^~]|~[01])*$')
+                  - fieldPath: .name
+                    message: is not a valid header name; write it like X-Tokens-Used
+                    rule: self.from != 'ResponseHeader' || self.name.matches("^[-!#$%&'*+.^_`|~0-9A-Za-z]+$")
+                maxItems: 8
+                type: array
+                x-kubernetes-list-map-keys:
+                - unit
+                x-kubernetes-list-type: map
+              domain:
+                default: default
+                description: The domain whose policies count the requests.
+                maxLength: 128
+                minLength: 1
+                type: string
+                x-kubernetes-validations:
+                - message: has more than 128 bytes; give at most 128
+                  rule: bytes(self).size() <= 128
+              failOpen:
+                description: |-
+                  `true` makes the gateway admit requests when it can reach no node. For requests that a node cannot decide in time,
+                  see the policies' `onUnavailable`. Ignored in files.
+                type: boolean
+              keys:
+                description: The entries of the descriptor that each request makes.
+                items:
+                  description: An entry of the descriptor, and where its value comes from.
+                  properties:
+                    from:
+                      description: |-
+                        The source of the value: a `Claim` of the JWT that the gateway has verified, a request `Header`, the client's
+                        `Address`, the `Path` without the query, the `Method`, the `Host` in lower case and without the port, the `Route` as
+                        `namespace/name`, or a `Constant`. A missing claim or header is an empty value.
+                      enum:
+                      - Claim
+                      - Header
+                      - Address
+                      - Path
+                      - Method
+                      - Host
+                      - Route
+                      - Constant
+                      type: string
+                    key:
+                      description: The key, as policies name it in `countBy` and `match`. Unique within the binding.
+                      maxLength: 256
+                      minLength: 1
+                      type: string
+                    name:
+                      description: The name of the `Claim` or `Header`.
+                      maxLength: 256
+                      minLength: 1
+                      nullable: true
+                      type: string
+                    value:
+                      description: The value of a `Constant`.
+                      maxLength: 256
+                      minLength: 1
+                      nullable: true
+                      type: string
+                  required:
+                  - from
+                  - key
+                  type: object
+                  x-kubernetes-validations:
+                  - fieldPath: .key
+                    message: key has more than 256 bytes
+                    rule: bytes(self.key).size() <= 256
+                  - fieldPath: .name
+                    message: is missing; name the claim or header
+                    rule: has(self.name) || (self.from != 'Claim' && self.from != 'Header')
+                  - fieldPath: .name
+                    message: is only valid for Claim and Header; leave it out
+                    rule: '!has(self.name) || self.from == ''Claim'' || self.from == ''Header'''
+                  - fieldPath: .name
+                    message: name has more than 256 bytes
+                    rule: '!has(self.name) || bytes(self.name).size() <= 256'
+                  - fieldPath: .name
+                    message: is not a valid header name; write it like X-Client-Id
+                    rule: '!has(self.name) || self.from != ''Header'' || self.name.matches("^[-!#$%&''*+.^_`|~0-9A-Za-z]+$")'
+                  - fieldPath: .value
+                    message: is missing; give the value of the Constant
+                    rule: has(self.value) || self.from != 'Constant'
+                  - fieldPath: .value
+                    message: is only valid for Constant; leave it out
+                    rule: '!has(self.value) || self.from == ''Constant'''
+                  - fieldPath: .value
+                    message: value has more than 256 bytes
+                    rule: '!has(self.value) || bytes(self.value).size() <= 256'
+                maxItems: 16
+                minItems: 1
+                type: array
+                x-kubernetes-list-map-keys:
+                - key
+                x-kubernetes-list-type: map
+              targetRefs:
+                description: |-
+                  The routes whose requests are counted: whole `HTTPRoute`s of this namespace. A route can have only one binding.
+                  Without routes, a gateway must name the binding itself.
+                items:
+                  description: A route in the binding's namespace.
+                  properties:
+                    group:
+                      default: gateway.networking.k8s.io
+                      description: The route's API group.
+                      enum:
+                      - gateway.networking.k8s.io
+                      maxLength: 253
+                      type: string
+                    kind:
+                      default: HTTPRoute
+                      description: The route's kind.
+                      enum:
+                      - HTTPRoute
+                      maxLength: 63
+                      type: string
+                    name:
+                      description: The route's name.
+                      maxLength: 253
+                      minLength: 1
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                      type: string
+                    namespace:
+                      description: 'Always refused: a binding targets routes of its own namespace.'
+                      maxLength: 63
+                      nullable: true
+                      type: string
+                    sectionName:
+                      description: 'Always refused: a binding targets whole routes.'
+                      maxLength: 253
+                      nullable: true
+                      type: string
+                  required:
+                  - name
+                  type: object
+                  x-kubernetes-validations:
+                  - fieldPath: .namespace
+                    message: 'is not supported: a binding targets routes of its own namespace; leave it out, and put the binding next to the route'
+                    rule: '!has(self.__namespace__)'
+                  - fieldPath: .sectionName
+                    message: 'is not supported: a binding targets whole routes; leave it out, and match on a key from Path or Method in the policy'
+                    rule: '!has(self.sectionName)'
+                maxItems: 16
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
+              timeout:
+                default: 3s
+                description: How long a node may take to decide a request, from 10ms to 10s. The default outlasts a leader election.
+                maxLength: 40
+                pattern: ^([0-9]+(w|d|h|m|s|ms))+$
+                type: string
+                x-kubernetes-validations:
+                - message: is out of bounds; give 10ms to 10s
+                  rule: 'self.matches(''^[0-9]+w$'') ? int(self.replace(''w'', '''')) >= 1 && int(self.replace(''w'', '''')) <= 0 : self.matches(''^[0-9]+d$'') ? int(self.replace(''d'', '''')) >= 1 && int(self.replace(''d'', '''')) <= 0 : self.matches(''[dw]'') ? false : duration(self) >= duration(''10ms'') && duration(self) <= duration(''10s'')'
+            required:
+            - keys
+            type: object
+            x-kubernetes-validations:
+            - fieldPath: .clusterRef
+              message: 'is missing; write clusterRef: {name: …}'
+              rule: has(self.clusterRef)
+          status:
+            default:
+              observedGeneration: -1
+            description: The state of a binding. Text fields are for `kubectl get`; programs should read `conditions` or `ancestors`.
+            nullable: true
+            properties:
+              ancestors:
+                default: []
+                description: The state of the binding for each ancestor of its routes, as Gateway API defines it for policies.
+                items:
+                  description: The state of a binding for one ancestor.
+                  properties:
+                    ancestorRef:
+                      description: The Gateway to which this entry applies, or the route if it has no Gateway.
+                      properties:
+                        group:
+                          description: 'The API group of the kind: `gateway.networking.k8s.io`.'
+                          maxLength: 253
+                          type: string
+                        kind:
+                          description: The ancestor's kind, such as `Gateway`.
+                          maxLength: 63
+                          minLength: 1
+                          type: string
+                        name:
+                          description: The ancestor's name.
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                        namespace:
+                          description: The ancestor's namespace. Defaults to the binding's namespace.
+                          maxLength: 63
+                          minLength: 1
+                          nullable: true
+                          type: string
+                        sectionName:
+                          description: The Gateway's listener, if the route names one.
+                          maxLength: 253
+                          minLength: 1
+                          nullable: true
+                          type: string
+                      required:
+                      - group
+                      - kind
+                      - name
+                      type: object
+                    conditions:
+                      description: '`Accepted` and `Enforced` for this ancestor.'
+                      items:
+                        properties:
+                          lastTransitionTime:
+                            description: When the status last changed.
+                            format: date-time
+                            type: string
+                          message:
+                            description: The affected object, and what to do.
+                            maxLength: 1024
+                            type: string
+                          observedGeneration:
+                            description: The generation of the spec that it describes.
+                            format: int64
+                            type: integer
+                          reason:
+                            description: Why it has this status, in one word.
+                            maxLength: 64
+                            type: string
+                          status:
+                            description: Its status.
+                            enum:
+                            - 'True'
+                            - 'False'
+                            - Unknown
+                            type: string
+                          type:
+                            description: The condition's type.
+                            maxLength: 64
+                            type: string
+                        required:
+                        - lastTransitionTime
+                        - message
+                        - reason
+                        - status
+                        - type
+                        type: object
+                      maxItems: 16
+                      type: array
+                      x-kubernetes-list-map-keys:
+                      - type
+                      x-kubernetes-list-type: map
+                    controllerName:
+                      description: 'The controller that wrote this entry: `quorate.dev/operator`.'
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                  required:
+                  - ancestorRef
+                  - controllerName
+                  type: object
+                maxItems: 16
+                type: array
+              conditions:
+                description: |-
+                  `Accepted` and `Enforced`, which are true only if they are true for all routes; `Reconciling` or `Stalled` while
+                  the binding is not enforced.
+                items:
+                  properties:
+                    lastTransitionTime:
+                      description: When the status last changed.
+                      format: date-time
+                      type: string
+                    message:
+                      description: The affected object, and what to do.
+                      maxLength: 1024
+                      type: string
+                    observedGeneration:
+                      description: The generation of the spec that it describes.
+                      format: int64
+                      type: integer
+                    reason:
+                      description: Why it has this status, in one word.
+                      maxLength: 64
+                      type: string
+                    status:
+                      description: Its status.
+                      enum:
+                      - 'True'
+                      - 'False'
+                      - Unknown
+                      type: string
+                    type:
+                      description: The condition's type.
+                      maxLength: 64
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                maxItems: 16
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              observedGeneration:
+                description: The generation of the spec that this status describes.
+                format: int64
+                nullable: true
+                type: integer
+              routes:
+                description: 'The names of the routes in `spec.targetRefs`: `api, web`.'
+                maxLength: 256
+                nullable: true
+                type: string
+            type: object
+        required:
+        - spec
+        title: QuotaBinding
+        type: object
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+# Source: quorate/templates/crds.yaml
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    helm.sh/resource-policy: keep
+    quorate.dev/version: "0.4.0"
   name: quotaoverrides.quorate.dev
 spec:
   group: quorate.dev
@@ -3474,6 +3919,28 @@ spec:
                 description: The policies of this cluster.
                 nullable: true
                 properties:
+                  bindings:
+                    description: The bindings that the cluster has from the operator. Absent if there are none.
+                    nullable: true
+                    properties:
+                      clusterId:
+                        default: ''
+                        description: The id of the cluster in which the operator manages them.
+                        maxLength: 32
+                        type: string
+                      count:
+                        default: 0
+                        description: The number of objects of this kind that the cluster has from the operator.
+                        format: int64
+                        type: integer
+                      retainedCount:
+                        default: 0
+                        description: |-
+                          The number of those from before an adoption or a restore. They stay in force although their resources have not
+                          been applied yet.
+                        format: int64
+                        type: integer
+                    type: object
                   clusterId:
                     description: The id of the cluster whose policies the operator manages. Another id means an adoption or a restore.
                     maxLength: 32
@@ -3490,12 +3957,12 @@ spec:
                     properties:
                       clusterId:
                         default: ''
-                        description: The id of the cluster whose overrides the operator manages.
+                        description: The id of the cluster in which the operator manages them.
                         maxLength: 32
                         type: string
                       count:
                         default: 0
-                        description: The number of overrides that the cluster has from the operator.
+                        description: The number of objects of this kind that the cluster has from the operator.
                         format: int64
                         type: integer
                       retainedCount:
@@ -3666,10 +4133,10 @@ rules:
   resources: [ratelimitclusters]
   verbs: [get, list, watch]
 - apiGroups: [quorate.dev]
-  resources: [quotapolicies, quotaoverrides]
+  resources: [quotapolicies, quotaoverrides, quotabindings]
   verbs: [list, watch]
 - apiGroups: [quorate.dev]
-  resources: [ratelimitclusters/status, quotapolicies/status, quotaoverrides/status]
+  resources: [ratelimitclusters/status, quotapolicies/status, quotaoverrides/status, quotabindings/status]
   verbs: [patch]
 # Objects that block their owner's deletion need it where owner references are checked.
 - apiGroups: [quorate.dev]
@@ -3728,6 +4195,16 @@ rules:
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create, patch]
+# The routes of QuotaBindings, and the objects that make Envoy Gateway send their requests to a cluster.
+- apiGroups: [gateway.networking.k8s.io]
+  resources: [httproutes, gateways, listenersets, backendtlspolicies]
+  verbs: [list, watch]
+- apiGroups: [gateway.networking.k8s.io]
+  resources: [referencegrants]
+  verbs: [list, watch, create, patch, delete]
+- apiGroups: [gateway.envoyproxy.io]
+  resources: [envoyextensionpolicies]
+  verbs: [list, watch, create, patch, delete]
 ---
 # Source: quorate/templates/userroles.yaml
 # Whoever has one of Kubernetes' roles view, edit or admin in a namespace gets the same for the objects of Quorate there.
@@ -3744,7 +4221,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
 - apiGroups: [quorate.dev]
-  resources: [ratelimitclusters, quotapolicies, quotaoverrides]
+  resources: [ratelimitclusters, quotapolicies, quotaoverrides, quotabindings]
   verbs: [get, list, watch]
 ---
 # Source: quorate/templates/userroles.yaml
@@ -3760,7 +4237,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
 - apiGroups: [quorate.dev]
-  resources: [quotapolicies, quotaoverrides]
+  resources: [quotapolicies, quotaoverrides, quotabindings]
   verbs: [create, update, patch, delete, deletecollection]
 ---
 # Source: quorate/templates/userroles.yaml
@@ -3879,6 +4356,8 @@ spec:
         image: "quorate/operator:0.4.0"
         imagePullPolicy: IfNotPresent
         env:
+        - {name: GATEWAY_API, value: "true"}
+        - {name: ENVOY_GATEWAY_NAMESPACE, value: "envoy-gateway-system"}
         - {name: LEASE_NAME, value: "quorate-operator"}
         - {name: LEASE_NAMESPACE, value: "quorate-system"}
         - {name: LOG, value: "info"}
@@ -4008,7 +4487,7 @@ spec:
       apiVersions: [v1]
       operations: [UPDATE]
       resources: [customresourcedefinitions]
-      resourceNames: [ratelimitclusters.quorate.dev, quotapolicies.quorate.dev, quotaoverrides.quorate.dev]
+      resourceNames: [ratelimitclusters.quorate.dev, quotapolicies.quorate.dev, quotaoverrides.quorate.dev, quotabindings.quorate.dev]
       scope: "*"
   variables:
   # Definitions before 0.3 have no version.

@@ -170,16 +170,19 @@ pub struct PoliciesStatus {
     /// The overrides of these policies. Absent for nodes before 0.3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overrides: Option<OverridesStatus>,
+    /// The bindings that the cluster has from the operator. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bindings: Option<OverridesStatus>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct OverridesStatus {
-    /// The id of the cluster whose overrides the operator manages.
+    /// The id of the cluster in which the operator manages them.
     #[serde(default)]
     #[schemars(length(max = 32))]
     pub cluster_id: String,
-    /// The number of overrides that the cluster has from the operator.
+    /// The number of objects of this kind that the cluster has from the operator.
     #[serde(default)]
     pub count: i64,
     /// The number of those from before an adoption or a restore. They stay in force although their resources have not

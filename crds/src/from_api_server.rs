@@ -13,7 +13,7 @@ use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer};
 use serde_json::{Value, json};
 
-use crate::{QuotaOverride, QuotaPolicy, RateLimitCluster};
+use crate::{QuotaBinding, QuotaOverride, QuotaPolicy, RateLimitCluster};
 use quorate_api::FieldError;
 
 /// Maximum number of unknown fields and of errors that are reported; an object may have any number.
@@ -45,6 +45,15 @@ impl KnownResource for QuotaOverride {
 
     fn spec_schema() -> &'static Value {
         static SCHEMA: LazyLock<Value> = LazyLock::new(spec_schema::<QuotaOverride>);
+        &SCHEMA
+    }
+}
+
+impl KnownResource for QuotaBinding {
+    const REQUIRED: &[RequiredField] = &[("keys", || json!([]))];
+
+    fn spec_schema() -> &'static Value {
+        static SCHEMA: LazyLock<Value> = LazyLock::new(spec_schema::<QuotaBinding>);
         &SCHEMA
     }
 }

@@ -1,9 +1,10 @@
-//! The Kubernetes resources [`QuotaPolicy`], [`QuotaOverride`] and [`RateLimitCluster`], their status, and the reasons of
-//! their conditions ([`Reason`]).
+//! The Kubernetes resources [`QuotaPolicy`], [`QuotaOverride`], [`QuotaBinding`] and [`RateLimitCluster`], their status,
+//! and the reasons of their conditions ([`Reason`]).
 //!
 //! What a node reads too, such as the spec of a policy, is in [`quorate_api`]. The crate does no I/O.
 #![allow(missing_docs, reason = "nobody outside this repository imports it; docs state what a name does not")]
 
+pub mod binding_status;
 pub mod capacity_status;
 pub mod cluster;
 pub mod cluster_backup;
@@ -17,15 +18,26 @@ pub mod from_api_server;
 mod pod_schemas;
 pub mod policy_status;
 pub mod quantity;
+pub mod quota_binding;
 pub mod quota_override;
 pub mod quota_policy;
 pub mod reason;
 
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
+use kube::CustomResourceExt as _;
+
+pub use binding_status::QuotaBindingStatus;
 pub use cluster::{RateLimitCluster, RateLimitClusterSpec};
 pub use cluster_status::RateLimitClusterStatus;
 pub use from_api_server::FromApiServer;
 pub use policy_status::QuotaPolicyStatus;
 pub use quorate_api::{Duration, FieldError, QuotaPolicySpec, SET_BYTES_MAX};
+pub use quota_binding::{BindingResourceSpec, QuotaBinding};
 pub use quota_override::{QuotaOverride, QuotaOverrideStatus};
 pub use quota_policy::{QuotaPolicy, ResourceSpec};
 pub use reason::{ConditionStatus, ConditionType, Reason};
+
+/// The definitions (CRDs) of all resources.
+pub fn definitions() -> [CustomResourceDefinition; 4] {
+    [RateLimitCluster::crd(), QuotaPolicy::crd(), QuotaOverride::crd(), QuotaBinding::crd()]
+}

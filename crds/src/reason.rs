@@ -27,7 +27,7 @@ macro_rules! named {
 }
 
 named! {
-    /// The types of the conditions: those of `RateLimitCluster`, then the two of `QuotaPolicy` and `QuotaOverride`.
+    /// The types of the conditions: those of `RateLimitCluster`, then the two of all other resources.
     ConditionType {
         Ready, Progressing, Degraded, QuorumHealthy, Upgradeable, Encrypted, ClocksSynchronized, BackedUp, Accepted,
         Enforced
@@ -50,8 +50,14 @@ impl ConditionType {
                 "The clocks of all reachable nodes show the cluster's date. It needs version 0.3."
             }
             Self::BackedUp => "The last scheduled backup has succeeded. It exists only with `spec.backup`.",
-            Self::Accepted => "The cluster exists, admits the namespace, and supports the policy or override.",
-            Self::Enforced => "Every live member enforces this generation of the policy or override.",
+            Self::Accepted => {
+                "The cluster exists, admits the namespace, and supports the object. The routes of a binding exist, and \
+                 nothing conflicts with it."
+            }
+            Self::Enforced => {
+                "Every live member enforces this generation of the object. For the routes of a binding, Envoy Gateway \
+                 has also accepted the operator's EnvoyExtensionPolicy."
+            }
         }
     }
 }
@@ -288,7 +294,7 @@ reasons! {
         "The CronJob of the backups cannot be applied, or starts no Job.",
         "Correct what the message names.";
 
-    // QuotaPolicy and QuotaOverride
+    // QuotaPolicy, QuotaOverride and QuotaBinding
     Valid [Accepted = True]:
         "The cluster accepts the policy or override.",
         "Nothing.";
@@ -307,18 +313,20 @@ reasons! {
         "Add the namespace to the cluster's `spec.allowedNamespaces` or the domain to its `spec.tenants`, or use a \
          cluster in the policy's own namespace.";
     Unsupported [Accepted = False, Enforced = False]:
-        "The version of the cluster or of the operator does not support the override, or a part of the policy.",
-        "Raise the cluster's `spec.version`, upgrade the operator, or remove that part. The message says which.";
+        "The version of the cluster or of the operator does not support the object, or a part of it. Or the route of a \
+         binding belongs to a gateway other than Envoy Gateway.",
+        "Raise the cluster's `spec.version`, upgrade the operator, remove that part, or follow the gateway's recipe. The \
+         message says which.";
     OwnedElsewhere [Accepted = False, Enforced = False]:
-        "The cluster already has a policy or override of this name from files or from the API, and each has only one \
-         owner.",
+        "The cluster already has a policy, override or binding of this name from files or from the API, and each has \
+         only one owner.",
         "Delete the other one there, or rename this one.";
     TooMany [Accepted = False, Enforced = False]:
-        "The policy or override does not fit into the cluster, or into its namespace's share of it. What is in force \
-         stays in force.",
+        "The policy, override or binding does not fit into the cluster, or into its namespace's share of it. What is in \
+         force stays in force.",
         "Delete those that are not needed, combine several into one policy with overrides, or use another cluster.";
     OnEveryMember [Enforced = True]:
-        "Every live member enforces this generation of the policy or override.",
+        "Every live member enforces this generation of the policy, override or binding.",
         "Nothing.";
     Spreading [Enforced = False]:
         "The policy is committed, but not every live member enforces it yet.",
@@ -343,6 +351,33 @@ reasons! {
     Expired [Enforced = False]:
         "The cluster's date has reached `spec.expiresAt`, so the override has no effect.",
         "Delete the override, or set a later `spec.expiresAt`.";
+
+    // QuotaBinding. The first three are Gateway API's reasons for policies.
+    Accepted [Accepted = True]:
+        "The cluster accepts the binding, and its routes exist.",
+        "Nothing.";
+    TargetNotFound [Accepted = False, Enforced = False]:
+        "An HTTPRoute that the binding names does not exist in its namespace, or no Gateway has accepted it.",
+        "Correct `spec.targetRefs`, or create the route. If it exists, `kubectl describe httproute` shows why no Gateway \
+         accepts it.";
+    Conflicted [Accepted = False, Enforced = False]:
+        "Another binding has the route, or an EnvoyExtensionPolicy of yours applies to the route, to one of its rules or \
+         to its Gateway. The operator never changes your objects.",
+        "Remove the route from one of the two bindings, or add the entry in the message to your EnvoyExtensionPolicy.";
+    GatewayApiDisabled [Accepted = False, Enforced = False]:
+        "The operator may not read routes or write EnvoyExtensionPolicies, so it does not configure the gateway.",
+        "Set `gatewayApi.enabled` to true in the chart. With `rbac.create: false`, also grant the permissions that this \
+         value adds.";
+    ClientCertificateNeeded [Accepted = False, Enforced = False]:
+        "The cluster requires TLS or tokens (`spec.clients`), and the gateway is not set up for that. Envoy Gateway can \
+         send a client certificate, but no token.",
+        "Add what the message names. docs/guides/routes.md has the steps for a secured cluster.";
+    GatewayRefused [Accepted = False, Enforced = False]:
+        "The API server or Envoy Gateway rejects the EnvoyExtensionPolicy or the ReferenceGrant for a route.",
+        "Correct what the message names. `kubectl describe envoyextensionpolicy` shows Envoy Gateway's reason.";
+    WaitingForGateway [Enforced = False]:
+        "The nodes have the binding, but Envoy Gateway has not accepted the operator's EnvoyExtensionPolicy yet.",
+        "Wait. If this takes long, check that Envoy Gateway is running, and read its log.";
 }
 
 #[cfg(test)]

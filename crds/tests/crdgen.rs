@@ -24,6 +24,7 @@ fn generated_files_in_the_repository_are_up_to_date() {
         ("ratelimitclusters", "manifests/crds/ratelimitclusters.yaml"),
         ("quotapolicies", "manifests/crds/quotapolicies.yaml"),
         ("quotaoverrides", "manifests/crds/quotaoverrides.yaml"),
+        ("quotabindings", "manifests/crds/quotabindings.yaml"),
         ("resources", "docs/reference/resources.md"),
         ("conditions", "docs/reference/conditions.md"),
     ] {
@@ -38,7 +39,7 @@ fn all_definitions_are_printed_without_an_argument() {
     let documents: Vec<Value> = serde_yaml::Deserializer::from_str(&printed(&[]))
         .map(|document| Value::deserialize(document).unwrap())
         .collect();
-    assert_eq!(documents, ["ratelimitclusters", "quotapolicies", "quotaoverrides"].map(definition));
+    assert_eq!(documents, ["ratelimitclusters", "quotapolicies", "quotaoverrides", "quotabindings"].map(definition));
 }
 
 #[test]
@@ -69,6 +70,12 @@ fn definitions_have_the_stable_names() {
             "qo",
             vec!["Policy", "Client", "Limits", "Expires", "Enforced", "Reason", "Age", "Message"],
         ),
+        (
+            "quotabindings",
+            "QuotaBinding",
+            "qb",
+            vec!["Routes", "Domain", "Cluster", "Enforced", "Reason", "Age", "Message"],
+        ),
     ] {
         let crd = definition(plural);
         assert_eq!(crd["metadata"]["name"], Value::from(format!("{plural}.quorate.dev")));
@@ -87,9 +94,37 @@ fn definitions_have_the_stable_names() {
     }
 }
 
+/// Tools for Gateway API find a policy by its label, and read these fields.
+#[test]
+fn binding_is_a_policy_of_gateway_api() {
+    let crd = definition("quotabindings");
+    assert_eq!(crd["metadata"]["labels"]["gateway.networking.k8s.io/policy"], "Direct");
+    let schema = &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"];
+    let has = |object: &Value, fields: [&str; 3]| fields.iter().all(|field| object["properties"][field].is_mapping());
+    assert!(has(&schema["spec"]["properties"]["targetRefs"]["items"], ["group", "kind", "name"]));
+    let ancestor = &schema["status"]["properties"]["ancestors"]["items"];
+    assert!(has(ancestor, ["ancestorRef", "controllerName", "conditions"]));
+    assert!(has(&ancestor["properties"]["ancestorRef"], ["kind", "namespace", "name"]));
+}
+
+#[test]
+fn kubectl_explain_has_a_description_for_every_field_of_a_binding() {
+    fn check(path: &str, node: &Value) {
+        let object = node.get("items").unwrap_or(node);
+        for (name, field) in object["properties"].as_mapping().into_iter().flatten() {
+            let path = format!("{path}.{}", name.as_str().unwrap());
+            assert!(field["description"].is_string(), "{path} has no description");
+            check(&path, field);
+        }
+    }
+    check("", &definition("quotabindings")["spec"]["versions"][0]["schema"]["openAPIV3Schema"]);
+}
+
 #[test]
 fn printed_schemas_are_structural() {
-    for (plural, nodes) in [("ratelimitclusters", 60), ("quotapolicies", 40), ("quotaoverrides", 25)] {
+    for (plural, nodes) in
+        [("ratelimitclusters", 60), ("quotapolicies", 40), ("quotaoverrides", 25), ("quotabindings", 40)]
+    {
         let schema = &definition(plural)["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
         assert!(check_structural("", schema) > nodes, "the schema is incomplete");
     }

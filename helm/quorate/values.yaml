@@ -25,7 +25,7 @@ watchNamespaces: []
 formerNamespaces: []
 
 crds:
-  # Whether the chart installs and upgrades the CRDs of its three resources. They stay when the chart is
+  # Whether the chart installs and upgrades the CRDs of its four resources. They stay when the chart is
   # uninstalled, and so do all objects of these kinds and an admission policy that refuses older CRDs. Set `false` if you
   # install them another way, from manifests/crds.
   install: true
@@ -41,8 +41,17 @@ rbac:
   # Whether to create the roles of the operator. Set `false` if an administrator creates them.
   create: true
   # Whether namespace users get rights for the objects of Quorate: whoever may view, edit or administrate a namespace may
-  # read its objects, write its policies and overrides, or write its RateLimitClusters too. Not with watchNamespaces.
+  # read its objects, write its policies, overrides and bindings, or write its RateLimitClusters too. Not with
+  # watchNamespaces.
   aggregate: true
+
+gatewayApi:
+  # Whether the operator configures Envoy Gateway for the routes of QuotaBindings. It may then read HTTPRoutes, Gateways,
+  # ListenerSets and BackendTLSPolicies, and write its own EnvoyExtensionPolicies and ReferenceGrants. Gateway API need not
+  # be installed.
+  enabled: true
+  # The namespace in which Envoy Gateway runs its proxies. A cluster with spec.network.clientsFrom lets them in.
+  envoyGatewayNamespace: envoy-gateway-system
 
 log:
   # A level (error, warn, info, debug), or target=level, comma separated.

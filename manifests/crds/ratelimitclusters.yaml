@@ -2348,6 +2348,28 @@ spec:
                 description: The policies of this cluster.
                 nullable: true
                 properties:
+                  bindings:
+                    description: The bindings that the cluster has from the operator. Absent if there are none.
+                    nullable: true
+                    properties:
+                      clusterId:
+                        default: ''
+                        description: The id of the cluster in which the operator manages them.
+                        maxLength: 32
+                        type: string
+                      count:
+                        default: 0
+                        description: The number of objects of this kind that the cluster has from the operator.
+                        format: int64
+                        type: integer
+                      retainedCount:
+                        default: 0
+                        description: |-
+                          The number of those from before an adoption or a restore. They stay in force although their resources have not
+                          been applied yet.
+                        format: int64
+                        type: integer
+                    type: object
                   clusterId:
                     description: The id of the cluster whose policies the operator manages. Another id means an adoption or a restore.
                     maxLength: 32
@@ -2364,12 +2386,12 @@ spec:
                     properties:
                       clusterId:
                         default: ''
-                        description: The id of the cluster whose overrides the operator manages.
+                        description: The id of the cluster in which the operator manages them.
                         maxLength: 32
                         type: string
                       count:
                         default: 0
-                        description: The number of overrides that the cluster has from the operator.
+                        description: The number of objects of this kind that the cluster has from the operator.
                         format: int64
                         type: integer
                       retainedCount:

@@ -57,6 +57,22 @@ fn unknown_value_of_a_required_field_causes_no_other_error() {
 }
 
 #[test]
+fn binding_with_an_unknown_source_keeps_its_cluster_and_routes() {
+    let read: FromApiServer<QuotaBinding> = serde_json::from_value(json!({
+        "apiVersion": "quorate.dev/v1alpha1", "kind": "QuotaBinding",
+        "metadata": { "name": "api", "namespace": "shop" }, "status": { "observedGeneration": -1 },
+        "spec": {
+            "clusterRef": { "name": "edge" }, "domain": "api", "keys": [{ "key": "session", "from": "Cookie" }],
+            "targetRefs": [{ "group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "name": "web" }],
+        },
+    }))
+    .unwrap();
+    assert_eq!(read.unknown(), ["spec.keys[0].from: \"Cookie\""]);
+    assert!(read.spec.keys.is_empty() && read.spec.cluster_ref.is_some());
+    assert_eq!(read.spec.target_refs[0].name, "web");
+}
+
+#[test]
 fn resources_of_any_name_and_spelling_are_parsed() {
     let limits = json!({ "cpu": 0.5, "memory": 1024, "hugepages-2Mi": "4Mi" });
     let read = cluster(json!({ "version": "0.3.0", "resources": { "limits": limits } }), Value::Null);

@@ -10,8 +10,9 @@ mod schema;
 mod settings;
 
 use kube::CustomResourceExt;
-use quorate_api::{parse_override, parse_policy};
-use quorate_crds::{QuotaOverride, QuotaPolicy, RateLimitCluster};
+use quorate_api::{parse_binding, parse_override, parse_policy};
+use quorate_crds::{QuotaBinding, QuotaOverride, QuotaPolicy, RateLimitCluster};
+use quorate_limits::binding::Binding;
 use serde_json::{Value, json};
 
 use case::Case;
@@ -26,6 +27,10 @@ fn overrides() -> Vec<Case> {
     Case::all(include_str!("quotaoverrides.yaml"))
 }
 
+fn bindings() -> Vec<Case> {
+    Case::all(include_str!("quotabindings.yaml"))
+}
+
 fn clusters() -> Vec<Case> {
     Case::all(include_str!("ratelimitclusters.yaml"))
 }
@@ -33,6 +38,15 @@ fn clusters() -> Vec<Case> {
 /// The schema of the first version, in the form that an API server receives.
 fn schema_of<K: CustomResourceExt>() -> Value {
     serde_json::to_value(K::crd()).unwrap()["spec"]["versions"][0]["schema"]["openAPIV3Schema"].take()
+}
+
+fn all_schemas() -> [Value; 4] {
+    [
+        schema_of::<QuotaPolicy>(),
+        schema_of::<QuotaOverride>(),
+        schema_of::<QuotaBinding>(),
+        schema_of::<RateLimitCluster>(),
+    ]
 }
 
 fn check(case: &Case, found: &[String], expected: Option<&String>, whose: &str) {
@@ -48,6 +62,7 @@ fn api_server_accepts_and_refuses_the_specs_of_the_tables() {
     for (kind, schema, cases) in [
         ("QuotaPolicy", schema_of::<QuotaPolicy>(), policies()),
         ("QuotaOverride", schema_of::<QuotaOverride>(), overrides()),
+        ("QuotaBinding", schema_of::<QuotaBinding>(), bindings()),
         ("RateLimitCluster", schema_of::<RateLimitCluster>(), clusters()),
     ] {
         assert!(cases.iter().any(|case| case.refused.is_none()) && cases.len() > 20, "the table is incomplete");
@@ -61,11 +76,12 @@ fn api_server_accepts_and_refuses_the_specs_of_the_tables() {
 
 #[test]
 fn limiter_accepts_and_refuses_the_specs_of_the_tables() {
-    let policies = policies().into_iter().map(|case| ("QuotaPolicy", case));
-    for (kind, case) in policies.chain(overrides().into_iter().map(|case| ("QuotaOverride", case))) {
+    let tables = [("QuotaPolicy", policies()), ("QuotaOverride", overrides()), ("QuotaBinding", bindings())];
+    for (kind, case) in tables.into_iter().flat_map(|(kind, cases)| cases.into_iter().map(move |case| (kind, case))) {
         let text = case.object(kind, NAMESPACE, &case.spec).to_string();
         let errors = match kind {
             "QuotaPolicy" => parse_policy(text.as_bytes(), false).err(),
+            "QuotaBinding" => parse_binding(text.as_bytes(), false).err(),
             _ => parse_override(text.as_bytes(), false).err(),
         };
         let found: Vec<String> = errors.iter().flatten().map(ToString::to_string).collect();
@@ -113,10 +129,21 @@ fn defaults_of_the_schema_are_those_of_the_types() {
     );
 }
 
+#[test]
+fn binding_means_the_same_with_the_defaults_of_the_schema_as_in_a_file() {
+    for case in bindings().iter().filter(|case| case.refused.is_none()) {
+        let object = case.object("QuotaBinding", NAMESPACE, &case.spec);
+        let filled = kube_cel::apply_defaults(&schema_of::<QuotaBinding>(), &object);
+        let resource: QuotaBinding = serde_json::from_value(filled).unwrap();
+        let from_file = parse_binding(object.to_string().as_bytes(), false).ok();
+        assert_eq!(Binding::try_from(&resource).ok(), from_file, "{}", case.name);
+    }
+}
+
 /// kstatus calls an object without `status.observedGeneration` ready.
 #[test]
 fn new_object_has_a_status_that_no_operator_has_observed() {
-    for schema in [schema_of::<QuotaPolicy>(), schema_of::<QuotaOverride>(), schema_of::<RateLimitCluster>()] {
+    for schema in all_schemas() {
         assert_eq!(kube_cel::apply_defaults(&schema, &json!({"spec": {}}))["status"]["observedGeneration"], -1);
     }
 }
@@ -156,7 +183,7 @@ fn class_of_existing_volumes_cannot_change() {
 
 #[test]
 fn every_list_map_and_text_is_bounded() {
-    for schema in [schema_of::<QuotaPolicy>(), schema_of::<QuotaOverride>(), schema_of::<RateLimitCluster>()] {
+    for schema in all_schemas() {
         let unbounded = schema::unbounded("", &schema);
         assert_eq!(unbounded, Vec::<String>::new(), "the API server cannot estimate the cost of the rules");
     }
@@ -172,6 +199,7 @@ fn sample_resources_are_accepted() {
         let schema = match object["kind"].as_str().unwrap() {
             "QuotaPolicy" => schema_of::<QuotaPolicy>(),
             "QuotaOverride" => schema_of::<QuotaOverride>(),
+            "QuotaBinding" => schema_of::<QuotaBinding>(),
             "RateLimitCluster" => schema_of::<RateLimitCluster>(),
             other => panic!("{}: this test knows no {other}", path.display()),
         };

@@ -16,3 +16,8 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{ include "quorate.selector" . }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 {{- end }}
+
+{{- /* "true" or "false". `helm upgrade --reuse-values` from 0.3 passes no such value, so the default is repeated here. */ -}}
+{{- define "quorate.gatewayApi" -}}
+{{ dig "enabled" true (.Values.gatewayApi | default dict) }}
+{{- end }}

@@ -25,7 +25,7 @@ spec:
       apiVersions: [v1]
       operations: [UPDATE]
       resources: [customresourcedefinitions]
-      resourceNames: [ratelimitclusters.quorate.dev, quotapolicies.quorate.dev, quotaoverrides.quorate.dev]
+      resourceNames: [ratelimitclusters.quorate.dev, quotapolicies.quorate.dev, quotaoverrides.quorate.dev, quotabindings.quorate.dev]
       scope: "*"
   variables:
   # Definitions before 0.3 have no version.

@@ -36,6 +36,10 @@ spec:
         {{- with .Values.formerNamespaces }}
         - {name: FORMER_NAMESPACES, value: {{ join "," . | quote }}}
         {{- end }}
+        - {name: GATEWAY_API, value: {{ include "quorate.gatewayApi" . | quote }}}
+        {{- with (.Values.gatewayApi).envoyGatewayNamespace }}
+        - {name: ENVOY_GATEWAY_NAMESPACE, value: {{ . | quote }}}
+        {{- end }}
         - {name: LEASE_NAME, value: {{ include "quorate.name" . | quote }}}
         - {name: LEASE_NAMESPACE, value: {{ .Release.Namespace | quote }}}
         - {name: LOG, value: {{ .Values.log.filter | quote }}}

@@ -4,10 +4,10 @@
   resources: [ratelimitclusters]
   verbs: [get, list, watch]
 - apiGroups: [quorate.dev]
-  resources: [quotapolicies, quotaoverrides]
+  resources: [quotapolicies, quotaoverrides, quotabindings]
   verbs: [list, watch]
 - apiGroups: [quorate.dev]
-  resources: [ratelimitclusters/status, quotapolicies/status, quotaoverrides/status]
+  resources: [ratelimitclusters/status, quotapolicies/status, quotaoverrides/status, quotabindings/status]
   verbs: [patch]
 # Objects that block their owner's deletion need it where owner references are checked.
 - apiGroups: [quorate.dev]
@@ -66,14 +66,26 @@
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create, patch]
+{{- if eq (include "quorate.gatewayApi" .) "true" }}
+# The routes of QuotaBindings, and the objects that make Envoy Gateway send their requests to a cluster.
+- apiGroups: [gateway.networking.k8s.io]
+  resources: [httproutes, gateways, listenersets, backendtlspolicies]
+  verbs: [list, watch]
+- apiGroups: [gateway.networking.k8s.io]
+  resources: [referencegrants]
+  verbs: [list, watch, create, patch, delete]
+- apiGroups: [gateway.envoyproxy.io]
+  resources: [envoyextensionpolicies]
+  verbs: [list, watch, create, patch, delete]
+{{- end }}
 {{- end }}
 {{- /* To report NotManaged for objects that the operator no longer manages. */ -}}
 {{- define "quorate.formerRules" -}}
 - apiGroups: [quorate.dev]
-  resources: [ratelimitclusters, quotapolicies, quotaoverrides]
+  resources: [ratelimitclusters, quotapolicies, quotaoverrides, quotabindings]
   verbs: [list]
 - apiGroups: [quorate.dev]
-  resources: [ratelimitclusters/status, quotapolicies/status, quotaoverrides/status]
+  resources: [ratelimitclusters/status, quotapolicies/status, quotaoverrides/status, quotabindings/status]
   verbs: [patch]
 {{- end }}
 {{- if .Values.rbac.create }}

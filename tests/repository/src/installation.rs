@@ -16,7 +16,7 @@ fn documents(path: &str) -> Vec<Value> {
 }
 
 fn crd_files() -> Vec<String> {
-    ["quotaoverrides", "quotapolicies", "ratelimitclusters"].map(|name| format!("{name}.yaml")).into()
+    ["quotabindings", "quotaoverrides", "quotapolicies", "ratelimitclusters"].map(|name| format!("{name}.yaml")).into()
 }
 
 #[test]

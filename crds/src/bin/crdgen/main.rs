@@ -8,8 +8,6 @@ use std::io::{self, Write};
 use std::process::ExitCode;
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
-use kube::CustomResourceExt;
-use quorate_crds::{QuotaOverride, QuotaPolicy, RateLimitCluster};
 
 const USAGE: &str = "usage: crdgen [WHAT]
 
@@ -17,21 +15,23 @@ WHAT is one of
   ratelimitclusters   the definition of RateLimitCluster, as YAML
   quotapolicies       the definition of QuotaPolicy, as YAML
   quotaoverrides      the definition of QuotaOverride, as YAML
+  quotabindings       the definition of QuotaBinding, as YAML
   resources           docs/reference/resources.md
   conditions          docs/reference/conditions.md
 Without WHAT it prints all definitions.";
 
 fn main() -> ExitCode {
     let words: Vec<String> = args().skip(1).collect();
-    let (clusters, policies, overrides) = (RateLimitCluster::crd(), QuotaPolicy::crd(), QuotaOverride::crd());
+    let definitions = quorate_crds::definitions();
     let printed = match words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-        [] => yaml(&[clusters, policies, overrides]),
-        ["ratelimitclusters"] => yaml(&[clusters]),
-        ["quotapolicies"] => yaml(&[policies]),
-        ["quotaoverrides"] => yaml(&[overrides]),
-        ["resources"] => pages::resources(&[clusters, policies, overrides]),
+        [] => yaml(&definitions),
+        ["resources"] => pages::resources(&definitions),
         ["conditions"] => pages::conditions(),
         ["--help" | "-h"] => Ok(format!("{USAGE}\n")),
+        [plural] => match definitions.into_iter().find(|definition| definition.spec.names.plural == plural) {
+            Some(definition) => yaml(&[definition]),
+            None => Err(USAGE.into()),
+        },
         _ => Err(USAGE.into()),
     };
     match printed.and_then(|text| Ok(io::stdout().write_all(text.as_bytes())?)) {

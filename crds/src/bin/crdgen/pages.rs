@@ -10,8 +10,8 @@ use serde_json::Value;
 /// docs/reference/resources.md: every field of all resources.
 pub fn resources(definitions: &[CustomResourceDefinition]) -> Result<String, Box<dyn Error>> {
     let mut page = "# Resources\n\n\
-        Every field of `RateLimitCluster`, `QuotaPolicy` and `QuotaOverride`. `make generate` prints this page from their \
-        definitions in `manifests/crds`.\n\n\
+        Every field of `RateLimitCluster`, `QuotaPolicy`, `QuotaOverride` and `QuotaBinding`. `make generate` prints this \
+        page from their definitions in `manifests/crds`.\n\n\
         The API server validates all of it when you apply an object: types, bounds, patterns and the rules below. \
         It rejects or drops unknown fields, depending on `kubectl --validate`. Durations are written like \
         `90s`, `1h30m`, `500ms`, `7d` or `2w`.\n"
@@ -107,7 +107,7 @@ pub fn conditions() -> Result<String, Box<dyn Error>> {
         .to_owned();
     for condition in ConditionType::ALL {
         let resource = match condition {
-            ConditionType::Accepted | ConditionType::Enforced => "QuotaPolicy, QuotaOverride",
+            ConditionType::Accepted | ConditionType::Enforced => "QuotaPolicy, QuotaOverride, QuotaBinding",
             _ => "RateLimitCluster",
         };
         writeln!(page, "| `{condition}` | {resource} | {} |", condition.meaning())?;
@@ -115,7 +115,9 @@ pub fn conditions() -> Result<String, Box<dyn Error>> {
     page.push_str(
         "\nWhile an object does not match its spec, it also has `Reconciling=True`, or `Stalled=True` if somebody must \
          act. Flux, Argo CD and `kubectl` plugins [wait by these](../guides/kubernetes.md#use-argo-cd-or-flux). Each repeats the reason of \
-         another condition.\n",
+         another condition.\n\n\
+         A QuotaBinding also has `Accepted` and `Enforced` for each entry of `status.ancestors`, like other policies of \
+         Gateway API. It shares most reasons with QuotaPolicy.\n",
     );
     page.push_str("\n## Reasons\n\n| reason | reported as | meaning | what to do |\n|---|---|---|---|\n");
     let mut reasons = Reason::ALL.to_vec();
