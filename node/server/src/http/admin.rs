@@ -10,14 +10,17 @@ use quorate_api::http::{
     Warning, Written, parse_body, policy_ref,
 };
 use quorate_api::{ParsedSet, SET_BYTES_MAX, SetError, parse_policy, parse_policy_set};
-use quorate_limits::{DecommissionOutcome, Owner, Policy, PolicyChange, PolicyConflict, PolicyName, PolicyOutcome};
-use quorate_node_replica::admission::UnavailableReason;
+use quorate_limits::binding::BindingChange;
+use quorate_limits::{
+    DecommissionOutcome, OverrideChange, Owner, Policy, PolicyChange, PolicyConflict, PolicyName, PolicyOutcome,
+};
+use quorate_node_replica::admission::{SetRefusal, UnavailableReason};
 use quorate_node_replica::membership::bootstrap::NODES_MAX;
 
 use super::admin_requests::{check_same_name, in_turn, is_yaml, other_cluster, unknown, warnings};
 use super::answer::{BoundedBody, HandlerResult, PathParts, bad_body, bad_request};
 use super::overrides::changes::{apply_set, plan_set, refuse_set};
-use super::{CHANGE_DEADLINE, Doors, SharedDoors, answer};
+use super::{CHANGE_DEADLINE, Doors, SharedDoors, answer, bindings};
 
 /// `PUT /v1/policies/{ns}/{name}`: creates or replaces one policy of owner `api`.
 pub(super) async fn put_policy(
@@ -45,7 +48,8 @@ pub(super) async fn delete_policy(
 }
 
 /// `POST /v1/policies:apply`: replaces all policies of an owner, or adds to them, in one revision. It does the same
-/// with the owner's overrides, if the set has any: together with the policies, or after them if a member is older.
+/// with the owner's overrides and bindings, if the set has any: together with the policies. If a member is older, overrides
+/// follow the policies, and bindings are refused.
 pub(super) async fn apply_policies(
     State(doors): SharedDoors,
     BoundedBody(body): BoundedBody<SET_BYTES_MAX>,
@@ -53,7 +57,7 @@ pub(super) async fn apply_policies(
     let Some(parsed) = in_turn(&doors, || parse_policy_set(&body)).await else {
         return Ok(unknown(UnavailableReason::Overloaded));
     };
-    let ParsedSet { owner, cluster_id, policies, overrides, prune, has_only_overrides } = match parsed {
+    let ParsedSet { owner, cluster_id, policies, overrides, bindings, prune, has_only_overrides } = match parsed {
         Ok(set) => set,
         Err(SetError::Invalid(errors)) => return Err(bad_body(errors)),
         Err(SetError::TooLarge(size)) => return Ok(unknown(UnavailableReason::TooLarge(size))),
@@ -67,22 +71,31 @@ pub(super) async fn apply_policies(
     if let Some(conflict) = other_cluster(&doors, "set", cluster_id.as_deref()) {
         return Ok(conflict);
     }
-    let warnings = warnings(&doors, owner, (&policies, overrides.as_deref().unwrap_or_default()), |_| prune);
+    let mut warnings = warnings(&doors, owner, (&policies, overrides.as_deref().unwrap_or_default()), |_| prune);
+    warnings.extend(bindings::warnings(&doors, owner, bindings.as_deref().unwrap_or_default(), &policies));
+    let limiter = doors.node.limiter();
+    let bindings = match bindings {
+        Some(wanted) => limiter.plan_bindings(owner, wanted, prune, CHANGE_DEADLINE).await,
+        None => Ok(BindingChange::none(owner)),
+    };
+    let bindings = match bindings {
+        Ok(change) => change,
+        Err(unavailable) => return Ok(unknown(unavailable.reason)),
+    };
     let overrides = match plan_set(&doors, owner, overrides, prune).await {
         Ok(change) => change,
         Err(refusal) => return Ok(*refusal),
     };
-    let (limiter, prune) = (doors.node.limiter(), prune && !has_only_overrides);
-    let overrides = match overrides {
-        Some(overrides) if limiter.commits_sets_whole() => {
-            return Ok(match limiter.change_set(policies, prune, overrides, CHANGE_DEADLINE).await {
-                Ok(Ok(outcome)) => to_response(&outcome, warnings),
-                Ok(Err(refusal)) => refuse_set(&refusal),
-                Err(unavailable) => unknown(unavailable.reason),
-            });
-        }
-        overrides => overrides,
-    };
+    let prune = prune && !has_only_overrides;
+    if !bindings.is_empty() || (overrides.is_some() && limiter.commits_sets_whole()) {
+        let overrides = overrides.unwrap_or(OverrideChange { owner, put: Vec::new(), delete: Vec::new() });
+        return Ok(match limiter.change_set(policies, prune, overrides, bindings, CHANGE_DEADLINE).await {
+            Ok(Ok(outcome)) => to_response(&outcome, warnings),
+            Ok(Err(SetRefusal::Overrides(refusal))) => refuse_set(&refusal),
+            Ok(Err(SetRefusal::Bindings(refusal))) => bindings::refuse(&refusal),
+            Err(unavailable) => unknown(unavailable.reason),
+        });
+    }
     let wanted = if prune { PolicyChange::ReplaceAll } else { PolicyChange::Put };
     Ok(match (limiter.change_policies(wanted(owner, policies), CHANGE_DEADLINE).await, overrides) {
         (Ok(PolicyOutcome::Applied { revision }), Some(overrides)) => {

@@ -1,4 +1,4 @@
-//! What requests that change policies, overrides or settings have in common: how their bodies are read, and how they fail.
+//! What requests that change policies, overrides, bindings or settings have in common: how their bodies are read, and how they fail.
 
 use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;

@@ -9,7 +9,7 @@ use axum::http::header::ORIGIN;
 use axum::http::{Response, StatusCode};
 use axum::middleware::Next;
 use quorate_api::PolicyDocument;
-use quorate_api::spec::OverrideDocument;
+use quorate_api::spec::{BindingDocument, OverrideDocument};
 use quorate_limits::PolicyName;
 
 use super::{Doors, SharedDoors, answer};
@@ -33,9 +33,8 @@ pub(super) async fn audit(State(doors): SharedDoors, sender: Sender, request: Re
         let (mut parts, body) = request.into_parts();
         let names = parts.extract::<Path<Vec<(String, String)>>>().await.map(|Path(names)| names).unwrap_or_default();
         let what = format!("{} {}", parts.method, parts.uri.path());
-        let of_override = parts.uri.path().starts_with("/v1/overrides/");
-        let of_account = parts.uri.path().starts_with("/v1/accounts/");
-        let state = || if of_account { String::new() } else { state(&doors, &names, of_override) };
+        let kind = parts.uri.path().split('/').nth(2).unwrap_or_default().to_owned();
+        let state = || if kind == "accounts" { String::new() } else { state(&doors, &names, &kind) };
         let before = state();
         let response = next.run(Request::from_parts(parts, body)).await;
         let after = response
@@ -60,14 +59,17 @@ pub(super) async fn audit(State(doors): SharedDoors, sender: Sender, request: Re
     })
 }
 
-/// What a change may change: the policy or override that the path names, or a summary of the cluster.
-fn state(doors: &Doors, names: &[(String, String)], of_override: bool) -> String {
+/// What a change may change: the object that the path names, or a summary of the cluster. `kind` is the segment after `/v1`.
+fn state(doors: &Doors, names: &[(String, String)], kind: &str) -> String {
     let rules = doors.node.rules();
     let text = if let [(_, namespace), (_, name)] = names {
         let name = PolicyName { namespace: namespace.clone(), name: name.clone() };
-        let spec = if of_override {
+        let spec = if kind == "overrides" {
             let stored = rules.overrides().find(&name);
             stored.map(|stored| serde_json::to_string(&OverrideDocument::from(&stored.definition).spec))
+        } else if kind == "bindings" {
+            let stored = rules.bindings().find(&name);
+            stored.map(|stored| serde_json::to_string(&BindingDocument::from(&*stored.binding).spec))
         } else {
             rules.find(&name).map(|(.., policy)| serde_json::to_string(&PolicyDocument::from(policy).spec))
         };
@@ -77,14 +79,15 @@ fn state(doors: &Doors, names: &[(String, String)], of_override: bool) -> String
         let members: Vec<_> = status.members.iter().map(|member| member.name.as_str()).collect();
         let leader = status.members.iter().find(|member| Some(member.id) == status.leader);
         format!(
-            "{} policies at revision {}; members {}; leader {}; countersMax {}; {} overrides at revision {}",
+            "{} policies at revision {}; members {}; leader {}; countersMax {}; {} overrides at revision {}; {} bindings",
             rules.policies().count(),
             rules.revision(),
             members.join(", "),
             leader.map_or("none", |leader| &leader.name),
             doors.node.counters_max(),
             rules.overrides().len(),
-            rules.overrides().revision()
+            rules.overrides().revision(),
+            rules.bindings().len()
         )
     };
     text.chars().take(STATE_CHARACTERS_MAX).collect()

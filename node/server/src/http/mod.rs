@@ -15,20 +15,22 @@ use quorate_node_replica::built_in_policies::BUCKET_DOMAIN;
 use quorate_node_replica::node::{ClusterUsage, Node};
 
 use self::guard::{Callers, guard};
-use self::policies::RenderedList;
+use self::rendered_list::RenderedList;
 use self::scrapes::Scrapes;
 use super::access::Access;
 use super::caller::Caller;
 use super::request_bounds::{DESCRIPTORS_MAX, DOMAIN_BYTES_MAX, ENTRIES_MAX, ENTRY_BYTES_MAX};
 use crate::metrics::Metrics;
+pub use crate::template::{DescriptorTemplate, TemplateError};
 
 mod accounts;
 mod admin;
 mod admin_requests;
 mod answer;
 mod audit;
-mod authorize;
+pub(crate) mod authorize;
 mod backup;
+mod bindings;
 mod bucket;
 mod check;
 mod check_json;
@@ -46,6 +48,7 @@ mod overrides;
 mod policies;
 mod query;
 mod rate;
+mod rendered_list;
 mod report;
 mod restore;
 mod scrapes;
@@ -63,7 +66,6 @@ pub use admin::conflict_text;
 pub(crate) use answer::{error, too_long, too_many_unread};
 #[cfg(feature = "testing")]
 pub use authorize::parse as parse_authorize;
-pub use authorize::{DescriptorTemplate, TemplateError};
 #[cfg(feature = "testing")]
 pub use bucket::parse_body as parse_bucket;
 pub use cluster::LoadedKeys;
@@ -109,7 +111,8 @@ pub struct Doors {
     gateways: Caller,
     bucket_callers: Caller,
     policy_list: RenderedList,
-    /// Locked while policies or overrides are parsed.
+    binding_list: RenderedList,
+    /// Locked while policies, overrides or bindings are parsed.
     parsing: tokio::sync::Mutex<()>,
     /// Locked while a backup is sent.
     backing_up: Arc<tokio::sync::Mutex<()>>,
@@ -149,6 +152,7 @@ impl Doors {
             node,
             metrics,
             policy_list: RenderedList::default(),
+            binding_list: RenderedList::default(),
             parsing: tokio::sync::Mutex::default(),
             backing_up: Arc::default(),
             scanning: tokio::sync::Mutex::default(),
@@ -224,6 +228,7 @@ impl Doors {
             .route("/v1/policies:apply", post(admin::apply_policies))
             .route("/v1/overrides/{namespace}/{name}", put(overrides::changes::put).delete(overrides::changes::delete))
             .route("/v1/overrides:batch", post(overrides::changes::batch))
+            .route("/v1/bindings/{namespace}/{name}", put(bindings::put).delete(bindings::delete))
             .route("/v1/buckets/{name}", delete(bucket::delete));
         let members = Router::new()
             .route("/v1/cluster/members/{id}/decommission", put(admin::decommission))
@@ -274,6 +279,8 @@ fn state_routes() -> Router<Arc<Doors>> {
         .route("/v1/policies/{namespace}/{name}", get(policies::get))
         .route("/v1/overrides", get(overrides::list))
         .route("/v1/overrides/{namespace}/{name}", get(overrides::get))
+        .route("/v1/bindings", get(bindings::list))
+        .route("/v1/bindings/{namespace}/{name}", get(bindings::get))
         .route("/v1/denied", get(scrapes::denied))
         .route("/v1/cluster", get(cluster::cluster))
         .route("/v1/explain", get(explain::explain_client).post(explain::explain))

@@ -26,6 +26,10 @@ pub(super) async fn not_found(method: Method, uri: Uri) -> Response<Body> {
             "Decisions and locks are on the data port"
         }
         path if path.starts_with("/v1/overrides") => "Overrides are changed and compared on the admin port",
+        path if path.starts_with("/v1/bindings") => {
+            "Bindings are changed at /v1/bindings/NAMESPACE/NAME on the admin port. Gateways call that path with /authorize on \
+             the data port"
+        }
         path if path.starts_with("/v1/accounts") || path.starts_with("/v1/events") => {
             "Accounts are at /v1/accounts/NAMESPACE/POLICY and events at /v1/events/NAMESPACE, on the admin port. The data port \
              has them if it requires tokens, and can read them if UI=true"
@@ -35,9 +39,11 @@ pub(super) async fn not_found(method: Method, uri: Uri) -> Response<Body> {
     let missing = missing(&method, &uri);
     let mut response =
         error(StatusCode::NOT_FOUND, format!("{missing}. {hint}; GET /openapi.json on the data port lists all paths"));
-    // The data port only reads policies and overrides, and without tokens accounts.
+    // The data port only reads policies, overrides and bindings, and without tokens accounts.
     if method.is_safe()
-        || !["/v1/policies", "/v1/overrides", "/v1/accounts"].iter().any(|it| uri.path().starts_with(it))
+        || !["/v1/policies", "/v1/overrides", "/v1/bindings", "/v1/accounts"]
+            .iter()
+            .any(|it| uri.path().starts_with(it))
     {
         response.extensions_mut().insert(Missing(missing));
     }

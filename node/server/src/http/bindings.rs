@@ -1,0 +1,95 @@
+//! `/v1/bindings`: reads and changes the `QuotaBinding`s. Their route for gateways is in `authorize`.
+
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{HeaderMap, Response, StatusCode};
+use quorate_api::bindings::{BindingList, BindingView};
+use quorate_api::files::binding_write_warnings;
+use quorate_api::http::{Warning, Written, policy_ref};
+use quorate_api::spec::BindingDocument;
+use quorate_api::{SET_BYTES_MAX, parse_binding};
+use quorate_limits::binding::{Binding, BindingChange, BindingOutcome, BindingRefusal, StoredBinding};
+use quorate_limits::{Owner, Policy, PolicyName, Rules};
+use quorate_node_platform::long_work;
+use quorate_node_replica::admission::UnavailableReason;
+
+use super::admin_requests::{check_same_name, in_turn, is_yaml, unknown};
+use super::answer::{BoundedBody, HandlerResult, PathParts, bad_body};
+use super::{CHANGE_DEADLINE, Doors, SharedDoors, answer};
+
+/// `GET /v1/bindings`, ordered by name.
+pub(super) async fn list(State(doors): SharedDoors) -> Response<Body> {
+    doors.binding_list.respond(&doors, "bindings", render).await
+}
+
+fn render(rules: &Rules) -> serde_json::Result<Vec<u8>> {
+    serde_json::to_vec(&BindingList {
+        revision: rules.revision(),
+        bindings: rules.bindings().iter().map(view).collect(),
+    })
+}
+
+/// `GET /v1/bindings/{ns}/{name}`
+pub(super) async fn get(
+    State(doors): SharedDoors,
+    PathParts((namespace, name)): PathParts<(String, String)>,
+) -> Response<Body> {
+    let name = PolicyName { namespace, name };
+    if let Some(stored) = doors.node.rules().bindings().find(&name) {
+        return answer::json(StatusCode::OK, &view(stored));
+    }
+    let text = format!("there is no binding {}; GET /v1/bindings lists all", policy_ref(&name));
+    answer::error(StatusCode::NOT_FOUND, text)
+}
+
+fn view(stored: &StoredBinding) -> BindingView {
+    BindingView { document: BindingDocument::from(&*stored.binding), revision: stored.revision, owner: stored.owner }
+}
+
+/// `PUT /v1/bindings/{ns}/{name}`: creates or replaces one binding of owner `api`.
+pub(super) async fn put(
+    State(doors): SharedDoors,
+    PathParts((namespace, name)): PathParts<(String, String)>,
+    headers: HeaderMap,
+    BoundedBody(body): BoundedBody<SET_BYTES_MAX>,
+) -> HandlerResult {
+    let Some(parsed) = in_turn(&doors, || parse_binding(&body, is_yaml(&headers))).await else {
+        return Ok(unknown(UnavailableReason::Overloaded));
+    };
+    let binding = parsed.map_err(bad_body)?;
+    check_same_name(&binding.name, &PolicyName { namespace, name })?;
+    let put = vec![binding];
+    let warnings = warnings(&doors, Owner::Api, &put, &[]);
+    Ok(change(&doors, BindingChange { owner: Owner::Api, put, delete: Vec::new() }, warnings).await)
+}
+
+/// `DELETE /v1/bindings/{ns}/{name}`: succeeds too if the binding does not exist.
+pub(super) async fn delete(
+    State(doors): SharedDoors,
+    PathParts((namespace, name)): PathParts<(String, String)>,
+) -> Response<Body> {
+    let delete = vec![PolicyName { namespace, name }];
+    change(&doors, BindingChange { owner: Owner::Api, put: Vec::new(), delete }, Vec::new()).await
+}
+
+async fn change(doors: &Doors, change: BindingChange, warnings: Vec<Warning>) -> Response<Body> {
+    match doors.node.limiter().change_bindings(change, CHANGE_DEADLINE).await {
+        Ok(BindingOutcome::Applied { revision }) => answer::json(StatusCode::OK, &Written { revision, warnings }),
+        Ok(BindingOutcome::Refused(refusal)) => refuse(&refusal),
+        Err(unavailable) => unknown(unavailable.reason),
+    }
+}
+
+/// The likely mistakes in bindings that are written together with `policies`. The operator reports its own in conditions.
+pub(super) fn warnings(doors: &Doors, owner: Owner, bindings: &[Binding], policies: &[Policy]) -> Vec<Warning> {
+    if owner == Owner::Operator || bindings.is_empty() {
+        return Vec::new();
+    }
+    long_work(|| binding_write_warnings(bindings, policies, &doors.node.rules()))
+}
+
+pub(super) fn refuse(refusal: &BindingRefusal) -> Response<Body> {
+    let status =
+        if *refusal == BindingRefusal::NotYet { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::CONFLICT };
+    answer::error(status, format!("{refusal}; nothing was changed"))
+}
