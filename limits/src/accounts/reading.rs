@@ -76,16 +76,18 @@ impl AccountPage {
 
     pub(crate) fn starting_at(state: &ReplicatedState, name: &PolicyName, from: AccountPosition) -> Option<Self> {
         let found @ (policy, _) = state.table.find_accounts(name, state.now)?;
-        let mut page = Self::empty(state, found);
+        let (mut page, mut listed) = (Self::empty(state, found), Vec::new());
         for (visited, (shard, counter)) in state.counters.from(CounterId(from.account)).enumerate() {
-            if visited == VISITED_MAX || page.accounts.len() == ACCOUNTS_MAX {
+            if visited == VISITED_MAX || listed.len() == ACCOUNTS_MAX {
                 page.next = Some(AccountPosition { account: counter.id.0, period: 0 });
                 break;
             }
             if counter.policy() == policy && counter.kind() == CounterKind::Account {
-                page.accounts.push((counter.id, shard.value(counter)));
+                listed.push((shard, counter));
             }
         }
+        state.counters.warm_extensions(listed.iter().map(|(_, counter)| counter.id));
+        page.accounts = listed.into_iter().map(|(shard, counter)| (counter.id, shard.value(counter))).collect();
         Some(page)
     }
 

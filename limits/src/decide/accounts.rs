@@ -33,6 +33,7 @@ impl<'a> DecisionContext<'a> {
     }
 
     /// The account that a charge has for a limit, or would get. `None` if the limit counts without accounts.
+    #[inline]
     pub fn open_account<'r>(
         &self,
         row: &'r PolicyRow,
@@ -72,6 +73,7 @@ impl<'a> DecisionContext<'a> {
 
     /// The same with the limit that applies to the charge, whatever limit the request itself sets. Also returns whether it has
     /// set one.
+    #[inline]
     fn charged_account<'r>(
         &self,
         row: &'r PolicyRow,
@@ -86,7 +88,8 @@ impl<'a> DecisionContext<'a> {
             limits.iter().find(|it| it.name == limit.name).map(|it| it.limit)
         };
         if limit.calendar.is_some() {
-            open.account.newest_mut().limit = if is_given { stated()? } else { limit.limit };
+            let limit = if is_given { stated()? } else { limit.limit };
+            open.account.set_newest(Tally { limit, ..*open.account.newest() });
         }
         Some((open, is_given))
     }
@@ -130,7 +133,7 @@ impl<'a> DecisionContext<'a> {
                 writes.accounts.announced.push((charge.policy, id, account.id_of(&after)));
             }
             writes.accounts.has_new |= is_new;
-            *account.newest_mut() = after;
+            account.set_newest(after);
             charged = Some(account.store(book));
         }
         let (policy, algorithm, label) = (charge.policy, limit.algorithm, Label::of(&limit.name, limit.algorithm));

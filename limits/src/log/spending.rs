@@ -1,5 +1,6 @@
 //! What a charge has besides its hits. Needs [`ACCOUNTS`](crate::base::level::ACCOUNTS).
 
+use compact_str::CompactString;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
@@ -17,13 +18,14 @@ pub struct Spending {
     pub client: ClientValues,
 }
 
-/// The values of a client's `countBy` keys, each behind its length and a colon. One text takes one allocation.
+/// The values of a client's `countBy` keys, each behind its length and a colon. Every node decodes them for each
+/// charge, so the usual ones take no allocation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ClientValues(String);
+pub struct ClientValues(CompactString);
 
 impl ClientValues {
     pub fn of(values: &[impl AsRef<str>]) -> Self {
-        let mut text = String::with_capacity(values.iter().map(|value| value.as_ref().len() + 4).sum());
+        let mut text = CompactString::default();
         for value in values.iter().map(AsRef::as_ref) {
             let digits = [100, 10, 1].into_iter().skip_while(|power| *power > value.len().max(1));
             text.extend(digits.map(|power| char::from(b"0123456789"[value.len() / power % 10])));

@@ -428,6 +428,10 @@ impl StateMachine {
         for stretch in commands.chunks(WARMED) {
             let charges = || stretch.iter().flat_map(charges_of);
             self.state.counters.warm(charges().flat_map(|charge| charge.counters.iter().copied()));
+            if self.state.register.opened > 0 {
+                let of_accounts = charges().filter(|charge| charge.resolved.spending.is_some());
+                self.state.counters.warm_extensions(of_accounts.flat_map(|charge| charge.counters.iter().copied()));
+            }
             if let Some(Command::Key(_)) = stretch.first() {
                 let key = |command: &Command| if let Command::Key(it) = command { it.operation.key() } else { None };
                 self.state.counters.warm(stretch.iter().filter_map(key));

@@ -2,6 +2,7 @@
 //!
 //! The counter's words are those of a [calendar window](calendar_window) for the newest period. So an account takes the place of
 //! such a counter, and is one again when its book has ended. The extension has the [`Head`], and then the [`History`].
+//! Most charges change only the second word, which has the newest period's total, and so encode and allocate nothing.
 
 use std::sync::Arc;
 
@@ -28,6 +29,7 @@ struct Head {
     weight: u64,
     book: u64,
     serial: u64,
+    /// It is stored with only that part of its total that the counter's second word cannot hold.
     newest: Tally,
     /// [`DatePeaks::count`](super::DatePeaks::count) when the newest period got its end.
     set_backs: u32,
@@ -56,8 +58,15 @@ pub(crate) struct Account {
     end_word: u64,
     /// The encoded [`History`] begins at this offset.
     history: (Arc<[u8]>, usize),
+    /// Whether the bytes of `history` are still the whole extension.
+    is_encoded: bool,
     /// The stored head and third word, if [a step back of the date](Self::follow_leaps) has moved the newest period.
     unmoved: Option<Box<(Head, u64)>>,
+}
+
+/// A period with only that part of its total that a counter's word cannot hold.
+fn beyond_word(tally: Tally) -> Tally {
+    Tally { total: tally.total - u128::from(saturated(tally.total)), ..tally }
 }
 
 impl Account {
@@ -81,7 +90,8 @@ impl Account {
             adjustments: None,
         };
         let history = codec::encode(&History { client: client.clone(), older: Vec::new() });
-        Self { id, head, opened: book.number, end_word: 0, history: (history.into(), 0), unmoved: None }
+        let history = (history.into(), 0);
+        Self { id, head, opened: book.number, end_word: 0, history, is_encoded: false, unmoved: None }
     }
 
     /// Gives a new account its first period, and the hits of the `counter` that it replaces.
@@ -95,25 +105,30 @@ impl Account {
         self.opened = clock.now.0;
         if let Some(&CounterValue { words: CounterWords([opened, used, _]), .. }) = counter {
             self.opened = opened;
-            self.head.newest.charge(used);
+            self.newest_mut().charge(used);
         }
     }
 
     /// The account in a counter, whatever has become of its book. `None` for any other counter.
+    #[inline]
     pub fn decode(id: CounterId, value: &CounterValue) -> Option<Self> {
         let CounterLayout::Account(bytes) = &value.layout else { return None };
-        let ((head, history), [opened, _, end_word]) = (postcard::take_from_bytes(bytes).ok()?, value.words.0);
+        let ((mut head, history), [opened, total, end_word]) =
+            (postcard::take_from_bytes::<Head>(bytes).ok()?, value.words.0);
+        head.newest.charge(total);
         Some(Self {
             id,
             head,
             opened,
             end_word,
             history: (Arc::clone(bytes), bytes.len() - history.len()),
+            is_encoded: true,
             unmoved: None,
         })
     }
 
     /// The account in a counter, with its book. `None` also if the book has ended, or the account has been idle for too long.
+    #[inline]
     pub fn read<'a>(
         id: CounterId,
         value: &CounterValue,
@@ -150,7 +165,7 @@ impl Account {
                 continue;
             }
             self.unmoved.get_or_insert_with(|| Box::new((self.head.clone(), self.end_word)));
-            let head = &mut self.head;
+            let head = self.head_mut();
             (head.newest, head.is_end_estimated) = (Tally { start, end, ..newest }, false);
             (head.set_backs, head.ends_at) =
                 (leap.count + 1, leap.at.after(Date::from_seconds(end.saturating_sub(leap.to)).0));
@@ -175,27 +190,48 @@ impl Account {
         codec::decode::<(Head, History)>(extension, "account").is_ok()
     }
 
+    #[inline]
     pub fn store(mut self, book: &Book) -> CounterValue {
         if let Some((stored, end_word)) = self.unmoved.take().map(|it| *it) {
             let newest = Tally { start: stored.newest.start, end: stored.newest.end, ..self.head.newest };
             (self.head, self.end_word) = (Head { newest, adjustments: self.head.adjustments, ..stored }, end_word);
         }
-        let history = &self.history.0[self.history.1..];
         let periods = if book.calendar.is_some() { usize::from(book.keep_periods) } else { 0 };
-        let bytes = HEAD_BYTES + history.len().max(self.head.client_bytes + periods * PERIOD_BYTES);
-        self.head.weight = extension_weight(bytes) + book.other_counters;
-        let mut bytes = codec::append(Vec::with_capacity(HEAD_BYTES + history.len()), &self.head);
-        bytes.extend_from_slice(history);
+        let bytes = HEAD_BYTES + self.history_bytes().len().max(self.head.client_bytes + periods * PERIOD_BYTES);
+        let weight = extension_weight(bytes) + book.other_counters;
         let words = CounterWords([self.opened, saturated(self.head.newest.total), self.end_word]);
-        CounterValue { words, layout: CounterLayout::Account(bytes.into()) }
+        let extension = if self.is_encoded && weight == self.head.weight {
+            debug_assert_eq!(self.history.0, self.encode(weight), "a change of an account would be lost");
+            self.history.0
+        } else {
+            self.encode(weight)
+        };
+        CounterValue { words, layout: CounterLayout::Account(extension) }
+    }
+
+    fn encode(&self, weight: u64) -> Arc<[u8]> {
+        let (head, history) =
+            (Head { weight, newest: beyond_word(self.head.newest), ..self.head }, self.history_bytes());
+        let mut bytes = codec::append(Vec::with_capacity(HEAD_BYTES + history.len()), &head);
+        bytes.extend_from_slice(history);
+        bytes.into()
+    }
+
+    fn head_mut(&mut self) -> &mut Head {
+        self.is_encoded = false;
+        &mut self.head
+    }
+
+    fn history_bytes(&self) -> &[u8] {
+        &self.history.0[self.history.1..]
     }
 
     fn history(&self) -> History {
-        postcard::from_bytes(&self.history.0[self.history.1..]).unwrap_or_default()
+        postcard::from_bytes(self.history_bytes()).unwrap_or_default()
     }
 
     fn set_history(&mut self, history: &History) {
-        self.history = (codec::encode(history).into(), 0);
+        (self.history, self.is_encoded) = ((codec::encode(history).into(), 0), false);
     }
 
     pub fn is_in(&self, book: &Book) -> bool {
@@ -208,7 +244,8 @@ impl Account {
 
     /// Gives a new account the name of another new one.
     pub fn name_like(&mut self, other: &Self) {
-        (self.history, self.head.client_bytes) = (other.history.clone(), other.head.client_bytes);
+        self.head_mut().client_bytes = other.head.client_bytes;
+        self.history = other.history.clone();
     }
 
     pub fn newest(&self) -> &Tally {
@@ -216,7 +253,14 @@ impl Account {
     }
 
     pub fn newest_mut(&mut self) -> &mut Tally {
-        &mut self.head.newest
+        &mut self.head_mut().newest
+    }
+
+    /// Unlike [`Self::newest_mut`], it keeps the extension if only the total changes.
+    #[inline]
+    pub fn set_newest(&mut self, tally: Tally) {
+        self.is_encoded &= beyond_word(tally) == beyond_word(self.head.newest);
+        self.head.newest = tally;
     }
 
     /// When the newest period got its first charge.
@@ -233,7 +277,7 @@ impl Account {
     }
 
     pub fn add_adjustment(&mut self, entry: CounterId) {
-        self.head.adjustments = Some((entry, self.head.adjustments.map_or(1, |(_, count)| count + 1)));
+        self.head_mut().adjustments = Some((entry, self.head.adjustments.map_or(1, |(_, count)| count + 1)));
     }
 
     pub fn reserved(&self, tally: &Tally, clock: AccountClock<'_>) -> u128 {
@@ -300,7 +344,7 @@ impl Account {
     }
 
     fn place(&mut self, (bounds, is_estimated): (Bounds, bool), calendar: &Calendar, clock: AccountClock<'_>) {
-        let head = &mut self.head;
+        let head = self.head_mut();
         (head.newest.start, head.newest.end, head.is_end_estimated) = (bounds.start, bounds.end, is_estimated);
         (head.set_backs, head.ends_at) = (clock.peaks.count, clock.time_of(bounds.end));
         self.end_word = calendar_window::end_word(bounds.end, calendar);
@@ -329,7 +373,7 @@ impl Account {
             tally
         };
         if period == self.id_of(&self.head.newest) {
-            self.head.newest = changed(self.head.newest);
+            self.set_newest(changed(self.head.newest));
             return Some(self.head.newest);
         }
         let mut history = self.history();

@@ -187,6 +187,19 @@ impl CounterShard {
         counter.with_older(older.map(|older| Arc::clone(&older.bins)))
     }
 
+    /// [Touches](SortedTable::touch) the record that points to a counter's extension.
+    pub fn touch_address(&self, id: CounterId) -> usize {
+        self.older.touch(id)
+    }
+
+    /// Reads the count of references of a counter's extension, and the next line of the cache.
+    pub fn touch_extension(&self, id: CounterId) -> usize {
+        let touch = |OlderBins { bins, .. }: &OlderBins| {
+            Arc::strong_count(bins) + usize::from(bins.get(48).or(bins.last()).copied().unwrap_or_default())
+        };
+        self.older.get(id).map_or(0, touch)
+    }
+
     /// Inserts a counter, or replaces and returns the one with its id.
     pub fn put(&mut self, counter: Counter, layout: CounterLayout) -> Option<(Counter, CounterValue)> {
         let (id, before) = (counter.id, self.counters.put(counter));

@@ -83,6 +83,13 @@ impl Counters {
         std::hint::black_box(ids.map(|id| self.shards[shard_of(id)].counters.touch(id)).sum::<usize>());
     }
 
+    /// The same for their extensions. That takes two rounds, because the first finds their addresses.
+    pub fn warm_extensions(&self, ids: impl Iterator<Item = CounterId> + Clone) {
+        let shards = ids.map(|id| (&self.shards[shard_of(id)], id));
+        std::hint::black_box(shards.clone().map(|(shard, id)| shard.touch_address(id)).sum::<usize>());
+        std::hint::black_box(shards.map(|(shard, id)| shard.touch_extension(id)).sum::<usize>());
+    }
+
     pub fn put(&mut self, id: CounterId, policy: PolicyId, algorithm: Algorithm, value: CounterValue) {
         self.put_labelled(id, policy, (algorithm, Label::default()), value);
     }
