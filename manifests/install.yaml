@@ -4464,6 +4464,44 @@ spec:
       has(container.securityContext.allowPrivilegeEscalation) && !container.securityContext.allowPrivilegeEscalation)
     message: pods of the operator must have no privileges on their machine
 ---
+# Source: quorate/templates/admissionpolicies.yaml
+# An EnvoyExtensionPolicy can run code in a gateway, and a ReferenceGrant can expose Secrets. The operator needs neither.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: quorate-operator-gateways
+  labels:
+    app.kubernetes.io/name: quorate-operator
+    app.kubernetes.io/instance: quorate
+    app.kubernetes.io/version: "0.4.0"
+spec:
+  matchConstraints:
+    resourceRules:
+    - {apiGroups: [gateway.envoyproxy.io], apiVersions: ["*"], operations: [CREATE, UPDATE, DELETE], resources: [envoyextensionpolicies]}
+    - {apiGroups: [gateway.networking.k8s.io], apiVersions: ["*"], operations: [CREATE, UPDATE, DELETE], resources: [referencegrants]}
+  matchConditions:
+  - {name: operator, expression: "request.userInfo.username == 'system:serviceaccount:quorate-system:quorate-operator'"}
+  variables:
+  - {name: spec, expression: dyn(object).spec}
+  - {name: written, expression: "request.operation == 'DELETE' ? '' : request.kind.kind"}
+  validations:
+  - expression: >-
+      [object, oldObject].all(version, version == null ||
+      version.metadata.?labels[?'app.kubernetes.io/managed-by'].orValue('') == 'quorate-operator')
+    message: the operator may change only the EnvoyExtensionPolicies and ReferenceGrants that it has created
+  # An update keeps the fields that somebody else has added.
+  - expression: >-
+      variables.written != 'EnvoyExtensionPolicy' ||
+      (variables.spec.all(field, field in ['targetRefs', 'mergeType', 'extProc'] ||
+      (oldObject != null && field in dyn(oldObject).spec && dyn(oldObject).spec[field] == variables.spec[field])) &&
+      variables.spec.targetRefs.all(target, target.kind == 'HTTPRoute'))
+    message: the operator may add only external processors, and only to HTTPRoutes
+  - expression: >-
+      variables.written != 'ReferenceGrant' ||
+      (variables.spec.from.all(source, source.kind == 'EnvoyExtensionPolicy') &&
+      variables.spec.to.all(target, target.kind == 'Service' && has(target.name)))
+    message: the operator may grant only references from EnvoyExtensionPolicies to a named Service
+---
 # Source: quorate/templates/crds.yaml
 # An older definition removes newer fields, such as spec.tls, from every resource at its next write. `helm rollback` applies
 # what an older revision has stored, so only the API server can refuse it. This stays as long as the definitions do.
@@ -4539,6 +4577,19 @@ metadata:
     app.kubernetes.io/version: "0.4.0"
 spec:
   policyName: quorate-operator-pods
+  validationActions: [Deny]
+---
+# Source: quorate/templates/admissionpolicies.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: quorate-operator-gateways
+  labels:
+    app.kubernetes.io/name: quorate-operator
+    app.kubernetes.io/instance: quorate
+    app.kubernetes.io/version: "0.4.0"
+spec:
+  policyName: quorate-operator-gateways
   validationActions: [Deny]
 ---
 # Source: quorate/templates/crds.yaml

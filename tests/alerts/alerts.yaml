@@ -239,6 +239,48 @@ tests:
         summary: requests to the API rls have costs in a unit that no matching limit has, so those are not counted
         runbook_url: docs/guides/runbook.md#costs-are-not-counted
   - {eval_time: 42m, alertname: QuorateCostsUnused, exp_alerts: []}
+- name: gateways use an unknown and a deleted binding for 20 minutes, and others do so in one minute
+  interval: 1m
+  input_series:
+  - {series: 'quorate_uncounted_requests_total{namespace="shop", app_kubernetes_io_instance="edge", pod="edge-0", door="ext_proc", reason="unknown_binding"}', values: '0+50x20 1000x20'}
+  - {series: 'quorate_uncounted_requests_total{namespace="shop", app_kubernetes_io_instance="edge", pod="edge-0", door="authorize", reason="deleted_binding"}', values: '0+50x20 1000x20'}
+  - {series: 'quorate_uncounted_requests_total{namespace="shop", app_kubernetes_io_instance="brief", pod="brief-0", door="authorize", reason="unknown_binding"}', values: '0x2 5x40'}
+  - {series: 'quorate_uncounted_requests_total{namespace="shop", app_kubernetes_io_instance="brief", pod="brief-0", door="ext_proc", reason="deleted_binding"}', values: '0x2 500x40'}
+  - {series: 'quorate_uncounted_requests_total{namespace="shop", app_kubernetes_io_instance="brief", pod="brief-0", door="ext_proc", reason="invalid"}', values: '0+50x40'}
+  alert_rule_test:
+  - {eval_time: 5m, alertname: QuorateBindingUnknown, exp_alerts: []}
+  - eval_time: 8m
+    alertname: QuorateBindingUnknown
+    exp_alerts:
+    - exp_labels: {namespace: shop, app_kubernetes_io_instance: edge, door: ext_proc, severity: critical}
+      exp_annotations:
+        summary: a gateway sends requests to the API ext_proc for which the cluster has no binding, so they are refused
+        runbook_url: docs/guides/runbook.md#a-gateway-uses-a-missing-binding
+  - {eval_time: 24m, alertname: QuorateBindingUnknown, exp_alerts: []}
+  - {eval_time: 14m, alertname: QuorateBindingDeleted, exp_alerts: []}
+  - eval_time: 19m
+    alertname: QuorateBindingDeleted
+    exp_alerts:
+    - exp_labels: {namespace: shop, app_kubernetes_io_instance: edge, door: authorize, severity: warning}
+      exp_annotations:
+        summary: a gateway sends requests to the API authorize for a deleted binding. They pass uncounted, but only for a day
+        runbook_url: docs/guides/runbook.md#a-gateway-uses-a-missing-binding
+  - {eval_time: 32m, alertname: QuorateBindingDeleted, exp_alerts: []}
+- name: two of seven bindings are not enforced for 20 minutes
+  interval: 1m
+  input_series:
+  - {series: 'quorate_operator_objects{kind="QuotaBinding", condition="Enforced", status="False"}', values: '2x20 0x10'}
+  - {series: 'quorate_operator_objects{kind="QuotaBinding", condition="Enforced", status="True"}', values: '5x20 7x10'}
+  alert_rule_test:
+  - {eval_time: 14m, alertname: QuorateBindingsNotEnforced, exp_alerts: []}
+  - eval_time: 16m
+    alertname: QuorateBindingsNotEnforced
+    exp_alerts:
+    - exp_labels: {severity: warning}
+      exp_annotations:
+        summary: 'bindings that are not enforced: 2'
+        runbook_url: docs/guides/runbook.md#bindings-are-not-enforced
+  - {eval_time: 22m, alertname: QuorateBindingsNotEnforced, exp_alerts: []}
 - name: a node on an old disk, and an unexpected answer
   interval: 1m
   input_series:

@@ -5,7 +5,7 @@ live.py nodes RATELIMITER: three nodes get requests. No panel, variable or selec
 Then two of them are killed: the alerts for that must fire, and no others.
 
 live.py operator ADDRESS COMMAND: the same for a running operator, one of whose clusters is not ready, and one of whose
-policies is not enforced. The command must change another policy each time.
+policies, overrides and bindings each is not enforced. The command must change another policy each time.
 """
 
 import contextlib
@@ -211,7 +211,7 @@ def test_nodes(cleanup, folder, program):
 def test_operator(cleanup, folder, address, command):
     start_prometheus(cleanup, folder, [address])
     expect_panels(lambda: subprocess.run(["bash", "-c", command], check=True, stdout=subprocess.DEVNULL), of_operator=True)
-    expected = {"QuorateClusterNotReady", "QuoratePoliciesNotEnforced", "QuorateOverridesNotEnforced"}
+    expected = {"QuorateClusterNotReady", "QuoratePoliciesNotEnforced", "QuorateOverridesNotEnforced", "QuorateBindingsNotEnforced"}
     until("the operator's alerts fire", lambda: firing() ^ expected)
 
 

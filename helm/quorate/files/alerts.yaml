@@ -132,6 +132,22 @@ groups:
     annotations:
       summary: 'requests to the API {{ $labels.door }} have costs in a unit that no matching limit has, so those are not counted'
       runbook_url: docs/guides/runbook.md#costs-are-not-counted
+  # A person who tries a few requests fires neither of these two.
+  - alert: QuorateBindingUnknown
+    expr: sum by (namespace, app_kubernetes_io_instance, door) (rate(quorate_uncounted_requests_total{reason="unknown_binding"}[3m])) > 0
+    for: 5m
+    labels: {severity: critical}
+    annotations:
+      summary: 'a gateway sends requests to the API {{ $labels.door }} for which the cluster has no binding, so they are refused'
+      runbook_url: docs/guides/runbook.md#a-gateway-uses-a-missing-binding
+  # A day after the deletion, the alert above follows.
+  - alert: QuorateBindingDeleted
+    expr: sum by (namespace, app_kubernetes_io_instance, door) (rate(quorate_uncounted_requests_total{reason="deleted_binding"}[10m])) > 0
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: 'a gateway sends requests to the API {{ $labels.door }} for a deleted binding. They pass uncounted, but only for a day'
+      runbook_url: docs/guides/runbook.md#a-gateway-uses-a-missing-binding
   # A cluster takes 200,000 overrides or 96 MiB, and one namespace half of what the others leave free.
   - alert: QuorateManyOverrides
     expr: >-
@@ -219,6 +235,13 @@ groups:
     annotations:
       summary: 'overrides that are not enforced: {{ $value }}'
       runbook_url: docs/guides/runbook.md#overrides-are-not-enforced
+  - alert: QuorateBindingsNotEnforced
+    expr: sum(quorate_operator_objects{kind="QuotaBinding", condition="Enforced", status="False"}) > 0
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: 'bindings that are not enforced: {{ $value }}'
+      runbook_url: docs/guides/runbook.md#bindings-are-not-enforced
   - alert: QuorateBackupFails
     expr: max by (cluster) (quorate_operator_backup_failing) == 1
     for: 15m

@@ -97,4 +97,49 @@ metadata:
 spec:
   policyName: {{ $name }}-pods
   validationActions: [Deny]
+{{- if eq (include "quorate.gatewayApi" .) "true" }}
+---
+# An EnvoyExtensionPolicy can run code in a gateway, and a ReferenceGrant can expose Secrets. The operator needs neither.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ $name }}-gateways
+  labels: {{- include "quorate.labels" . | nindent 4 }}
+spec:
+  matchConstraints:
+    resourceRules:
+    - {apiGroups: [gateway.envoyproxy.io], apiVersions: ["*"], operations: [CREATE, UPDATE, DELETE], resources: [envoyextensionpolicies]}
+    - {apiGroups: [gateway.networking.k8s.io], apiVersions: ["*"], operations: [CREATE, UPDATE, DELETE], resources: [referencegrants]}
+  matchConditions:
+  - {name: operator, expression: "{{ $operator }}"}
+  variables:
+  - {name: spec, expression: dyn(object).spec}
+  - {name: written, expression: "request.operation == 'DELETE' ? '' : request.kind.kind"}
+  validations:
+  - expression: >-
+      [object, oldObject].all(version, version == null ||
+      version.metadata.?labels[?'app.kubernetes.io/managed-by'].orValue('') == 'quorate-operator')
+    message: the operator may change only the EnvoyExtensionPolicies and ReferenceGrants that it has created
+  # An update keeps the fields that somebody else has added.
+  - expression: >-
+      variables.written != 'EnvoyExtensionPolicy' ||
+      (variables.spec.all(field, field in ['targetRefs', 'mergeType', 'extProc'] ||
+      (oldObject != null && field in dyn(oldObject).spec && dyn(oldObject).spec[field] == variables.spec[field])) &&
+      variables.spec.targetRefs.all(target, target.kind == 'HTTPRoute'))
+    message: the operator may add only external processors, and only to HTTPRoutes
+  - expression: >-
+      variables.written != 'ReferenceGrant' ||
+      (variables.spec.from.all(source, source.kind == 'EnvoyExtensionPolicy') &&
+      variables.spec.to.all(target, target.kind == 'Service' && has(target.name)))
+    message: the operator may grant only references from EnvoyExtensionPolicies to a named Service
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ $name }}-gateways
+  labels: {{- include "quorate.labels" . | nindent 4 }}
+spec:
+  policyName: {{ $name }}-gateways
+  validationActions: [Deny]
+{{- end }}
 {{- end }}
