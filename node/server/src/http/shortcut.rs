@@ -44,7 +44,7 @@ impl Shortcut {
                 let (doors, sender) = self.admit(Callers::Clients, request, origin)?;
                 Some(Box::pin(rate::decide(doors, sender, uri)))
             }
-            "/v1/authorize" if request.body().is_end_stream() => {
+            path if authorize::has_shortcut(path) && request.body().is_end_stream() => {
                 let (doors, sender) = self.admit(Callers::Gateways, request, origin)?;
                 Some(Box::pin(async move { authorize::decide(doors, &sender, uri, headers).await }))
             }

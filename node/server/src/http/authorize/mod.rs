@@ -1,6 +1,6 @@
 //! `/v1/authorize`: the external authorization API for gateways. A gateway sends the head of each request and admits or
 //! denies it by the status of the response. The API accepts any method and any path suffix, because gateways forward
-//! those of the original request.
+//! those of the original request. `binding` is the same API with the domain, keys and timeout of a binding.
 //!
 //! Whatever a client of the gateway sends, the status is 200 or that of a denial. Gateways treat any other status as a
 //! failure of the limiter, and may let the request through.
@@ -20,16 +20,18 @@ use quorate_limits::{Level, OnUnavailable, Request};
 use quorate_node_replica::admission::{Unavailable, UnavailableReason, Verdict};
 use serde_json::json;
 
+use self::binding::BindingPath;
+use self::head::ForwardedHead;
 use super::guard::{Callers, refuse};
 use super::query::{BadEncoding, parameter};
 use super::{DECISION_DEADLINE, Doors, SharedDoors, answer};
 use crate::access::Sender;
 use crate::headers;
 use crate::request_bounds::check_domain;
+use crate::template::DescriptorTemplate;
 
-mod template;
-
-pub use template::{DescriptorTemplate, TemplateError};
+mod binding;
+mod head;
 
 /// The deadline of a decision, unless `timeout` sets another.
 const DEADLINE_DEFAULT: Duration = Duration::from_millis(15);
@@ -51,7 +53,12 @@ struct GatewayParameters<'a> {
 /// The routes, for any method and path suffix.
 pub(super) fn routes() -> Router<Arc<Doors>> {
     let paths = [PATH, "/v1/authorize/", "/v1/authorize/{*original}"];
-    paths.into_iter().fold(Router::new(), |routes, path| routes.route(path, any(authorize)))
+    paths.into_iter().chain(binding::PATHS).fold(Router::new(), |routes, path| routes.route(path, any(authorize)))
+}
+
+/// Whether the shortcut may pass a request for this path to [`decide`].
+pub(super) fn has_shortcut(path: &str) -> bool {
+    path == PATH || BindingPath::parse(path).is_some()
 }
 
 async fn authorize(State(doors): SharedDoors, sender: Sender, uri: Uri, headers: HeaderMap) -> Response<Body> {
@@ -59,6 +66,9 @@ async fn authorize(State(doors): SharedDoors, sender: Sender, uri: Uri, headers:
 }
 
 pub(super) async fn decide(doors: &Doors, sender: &Sender, uri: &Uri, headers: &HeaderMap) -> Response<Body> {
+    if let Some(path) = BindingPath::parse(uri.path()) {
+        return binding::decide(doors, sender, path, uri, headers).await;
+    }
     let parameters = match GatewayParameters::read(uri) {
         Ok(parameters) => parameters,
         Err(error) => return answer::error(StatusCode::BAD_REQUEST, error),
@@ -66,15 +76,18 @@ pub(super) async fn decide(doors: &Doors, sender: &Sender, uri: &Uri, headers: &
     if let Err(denied) = sender.check_domain(&parameters.domain) {
         return refuse(&denied, Callers::Gateways);
     }
-    if let Some(key) = doors.settings.authorize.key_with_list(headers) {
+    let head = ForwardedHead { headers, original: parameters.original };
+    if let Some(key) = doors.settings.authorize.key_with_list(&head) {
         doors.gateways.list_warning.log(&parameters.domain, key);
     }
-    let deny_status = parameters.deny_status;
-    let request = match parameters.request(&doors.settings.authorize, headers, doors.gateways.feature_level()) {
-        Ok(request) => request,
-        Err(error) => return refused(deny_status, error),
-    };
-    match doors.gateways.decide(&request, parameters.deadline).await {
+    match parameters.request(&doors.settings.authorize, &head, doors.gateways.feature_level()) {
+        Ok(request) => charge(doors, &request, parameters.deadline, parameters.deny_status).await,
+        Err(error) => refused(parameters.deny_status, error),
+    }
+}
+
+async fn charge(doors: &Doors, request: &Request, deadline: Duration, deny_status: StatusCode) -> Response<Body> {
+    match doors.gateways.decide(request, deadline).await {
         Ok(verdict) => decided(&verdict, deny_status),
         Err(Unavailable { reason: reason @ UnavailableReason::TooLarge(_), .. }) => {
             refused(deny_status, reason.to_string())
@@ -93,20 +106,16 @@ pub fn parse(setting: &str, path: &str, header: &[u8]) {
     let Ok(template) = setting.parse::<DescriptorTemplate>() else { return };
     assert!(template.to_string().parse() == Ok(template.clone()), "it changed in a round trip");
     let (Ok(uri), Ok(value)) = (Uri::try_from(path), HeaderValue::from_bytes(header)) else { return };
+    drop(BindingPath::parse(uri.path()).map(|path| path.parameters(uri.query())));
     let Ok(parameters) = GatewayParameters::read(&uri) else { return };
-    let headers: HeaderMap = template.headers().map(|name| (name.clone(), value.clone())).collect();
-    let _ = parameters.request(&template, &headers, Level(quorate_limits::feature_level::LATEST));
+    let headers: HeaderMap = template.headers().map(|name| (name, value.clone())).collect();
+    let head = ForwardedHead { headers: &headers, original: parameters.original };
+    let _ = parameters.request(&template, &head, Level(quorate_limits::feature_level::LATEST));
 }
 
 impl<'a> GatewayParameters<'a> {
-    /// With a suffix, the query is that of the original request, so its sender must not control the parameters. Neither
-    /// may it through `uri=`, so everything after that belongs to the original URI.
     fn read(uri: &'a Uri) -> Result<Self, String> {
-        let suffix = uri.path().strip_prefix(PATH).filter(|suffix| !suffix.is_empty());
-        let (own, original) = match (suffix, uri.query()) {
-            (Some(suffix), _) => ("", Some(suffix)),
-            (None, query) => split(query.unwrap_or_default()),
-        };
+        let (own, original) = split(uri.path().strip_prefix(PATH).unwrap_or_default(), uri.query());
         let domain = parameter(Some(own), "domain").map_err(|BadEncoding| "domain is not percent-encoded UTF-8")?;
         Ok(Self {
             domain: domain.as_deref().unwrap_or("default").to_owned(),
@@ -117,17 +126,29 @@ impl<'a> GatewayParameters<'a> {
     }
 
     /// The request to count, unless the domain or a header is invalid. The template bounds the rest.
-    fn request(&self, template: &DescriptorTemplate, headers: &HeaderMap, level: Level) -> Result<Request, String> {
+    fn request(
+        &self,
+        template: &DescriptorTemplate,
+        head: &ForwardedHead<'_>,
+        level: Level,
+    ) -> Result<Request, String> {
         check_domain(&self.domain)?;
-        let descriptor = template.fill(headers, self.original, level)?;
+        let descriptor = template.fill(head, level)?;
         Ok(Request { domain: self.domain.clone(), descriptors: vec![descriptor], hits: 1 })
     }
 }
 
 const PATH: &str = "/v1/authorize";
 
-/// The parameters before `uri=`, and the original URI after it.
-fn split(query: &str) -> (&str, Option<&str>) {
+/// The gateway's own parameters, and the original URI if the URL has it.
+///
+/// With a suffix, the query is that of the original request, so its sender must not control the parameters. Neither may it
+/// through `uri=`, so everything after that belongs to the original URI.
+fn split<'a>(suffix: &'a str, query: Option<&'a str>) -> (&'a str, Option<&'a str>) {
+    if !suffix.is_empty() {
+        return ("", Some(suffix));
+    }
+    let query = query.unwrap_or_default();
     if let Some(original) = query.strip_prefix("uri=") {
         return ("", Some(original));
     }
@@ -152,7 +173,7 @@ fn deadline(query: &str) -> Result<Duration, String> {
     if span > DECISION_DEADLINE { Err(wrong()) } else { Ok(span) }
 }
 
-fn decided(verdict: &Verdict, deny_status: StatusCode) -> Response<Body> {
+pub(crate) fn decided(verdict: &Verdict, deny_status: StatusCode) -> Response<Body> {
     let mut response = if verdict.admitted {
         Response::new(Body::empty())
     } else {
@@ -167,7 +188,7 @@ fn decided(verdict: &Verdict, deny_status: StatusCode) -> Response<Body> {
     response
 }
 
-fn undecided(unavailable: &Unavailable, deny_status: StatusCode) -> Response<Body> {
+pub(crate) fn undecided(unavailable: &Unavailable, deny_status: StatusCode) -> Response<Body> {
     let reason = unavailable.reason.to_string();
     let mut response = match unavailable.on_unavailable {
         OnUnavailable::Allow => Response::new(Body::empty()),
@@ -185,7 +206,7 @@ fn undecided(unavailable: &Unavailable, deny_status: StatusCode) -> Response<Bod
 }
 
 /// Denies a request that cannot be counted.
-fn refused(deny_status: StatusCode, error: String) -> Response<Body> {
+pub(crate) fn refused(deny_status: StatusCode, error: String) -> Response<Body> {
     let mut response = answer::error(deny_status, error);
     headers::mark(response.headers_mut(), headers::REFUSED);
     response

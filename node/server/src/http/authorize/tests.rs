@@ -21,8 +21,8 @@ fn headers(pairs: &[(&'static str, &'static [u8])]) -> HeaderMap {
 }
 
 fn filled(template: &str, head: &[(&'static str, &'static [u8])], original: Option<&str>) -> Result<String, String> {
-    let descriptor =
-        template.parse::<DescriptorTemplate>().unwrap().fill(&headers(head), original, Level(ISOLATION))?;
+    let head = ForwardedHead { headers: &headers(head), original };
+    let descriptor = template.parse::<DescriptorTemplate>().unwrap().fill(&head, Level(ISOLATION))?;
     Ok(descriptor.entries.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(" "))
 }
 
@@ -80,7 +80,8 @@ fn descriptor_is_filled_from_headers_and_path() {
 fn long_path_is_truncated_only_while_older_members_do_so() {
     let long = format!("/{}é", "x".repeat(254));
     let template: DescriptorTemplate = "path=uri".parse().unwrap();
-    let path = |level| template.fill(&HeaderMap::new(), Some(&long), Level(level)).unwrap().entries.remove(0).1;
+    let head = ForwardedHead { headers: &HeaderMap::new(), original: Some(&long) };
+    let path = |level| template.fill(&head, Level(level)).unwrap().entries.remove(0).1;
     assert_eq!(path(ISOLATION - 1), long[..255], "cut at a character");
     assert!(path(ISOLATION).starts_with(&long[..255]) && path(ISOLATION).ends_with(&long[1..]));
 }

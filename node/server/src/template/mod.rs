@@ -1,0 +1,98 @@
+//! Maps the head of a request to the descriptor by which it is counted: by a binding's keys, or by `AUTHORIZE_DESCRIPTORS`.
+//!
+//! Each API provides raw values through [`RequestHead`]. The rules for them are here, so that a request gets the same
+//! counter whichever gateway it passes. A missing value counts as empty, so that clients cannot evade a limit by leaving it
+//! out: all requests without it share one counter.
+
+use std::borrow::Cow;
+
+use quorate_limits::binding::{BindingKey, KeySource};
+use quorate_limits::{Descriptor, Level};
+
+use crate::gateway_value::gateway_value;
+
+mod setting;
+#[cfg(test)]
+mod tests;
+mod values;
+
+pub use setting::{DescriptorTemplate, TemplateError};
+pub use values::only_line;
+
+/// What a gateway reports about a request, as it sent it. What it does not report is empty.
+pub trait RequestHead {
+    /// All lines of a header. `name` is in lower case.
+    fn header(&self, name: &str) -> impl DoubleEndedIterator<Item = &[u8]>;
+
+    /// The path, perhaps with a query.
+    ///
+    /// # Errors
+    /// It is ambiguous or invalid.
+    fn uri(&self) -> Result<&[u8], String>;
+
+    fn method(&self) -> &[u8] {
+        b""
+    }
+
+    /// The host, perhaps with a port.
+    fn host(&self) -> &[u8] {
+        b""
+    }
+
+    /// The client's address, perhaps with a port.
+    fn address(&self) -> &[u8] {
+        b""
+    }
+
+    /// `NS/NAME`.
+    fn route(&self) -> &str {
+        ""
+    }
+
+    /// The claim in each verified token that has it, unless it is `null`.
+    fn claim(&self, _name: &str) -> impl Iterator<Item = Claim<'_>> {
+        std::iter::empty()
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Claim<'a> {
+    Text(&'a [u8]),
+    Number(f64),
+    Bool(bool),
+    /// A list or an object.
+    Structured,
+}
+
+/// The descriptor of a request by the keys of a binding.
+///
+/// # Errors
+/// Why the request cannot be counted: a header is repeated, too long or not UTF-8, or a claim has no single value.
+pub fn descriptor(keys: &[BindingKey], head: &impl RequestHead, level: Level) -> Result<Descriptor, String> {
+    collect(keys.iter().map(|key| (key.key.as_str(), value(&key.source, head, level))))
+}
+
+/// The first key that takes a whole header, although that is a list of addresses.
+pub fn key_with_list<'a>(keys: impl IntoIterator<Item = &'a BindingKey>, head: &impl RequestHead) -> Option<&'a str> {
+    let is_list = |key: &&BindingKey| matches!(&key.source, KeySource::Header(name) if values::has_list(head, name));
+    keys.into_iter().find(is_list).map(|key| key.key.as_str())
+}
+
+fn collect<'a>(entries: impl Iterator<Item = (&'a str, Result<String, String>)>) -> Result<Descriptor, String> {
+    let entries = entries.map(|(key, value)| Ok((key.to_owned(), value?)));
+    Ok(Descriptor { entries: entries.collect::<Result<_, String>>()?, ..Descriptor::of([]) })
+}
+
+fn value(source: &KeySource, head: &impl RequestHead, level: Level) -> Result<String, String> {
+    let bytes: Cow<'_, [u8]> = match source {
+        KeySource::Header(name) => return values::header(head, name),
+        KeySource::Path => return Ok(values::path(head.uri()?, level)),
+        KeySource::Claim(name) => values::claim(name, head.claim(name))?,
+        KeySource::Address => values::address(head.address()),
+        KeySource::Host => values::host(head.host()).into(),
+        KeySource::Method => head.method().into(),
+        KeySource::Route => head.route().as_bytes().into(),
+        KeySource::Constant(text) => text.as_bytes().into(),
+    };
+    Ok(gateway_value(bytes.into_owned(), level))
+}
