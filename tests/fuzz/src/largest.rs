@@ -19,6 +19,7 @@ pub fn inputs(parser: &str) -> Vec<Vec<u8>> {
     match parser {
         "check" => vec![checks()],
         "rls" => vec![envoy()],
+        "costs" => vec![deep_response()],
         "resp" => vec![redis_transaction()],
         "policy" => vec![policy_text(0).into()],
         "policies" => {
@@ -49,6 +50,12 @@ fn envoy() -> Vec<u8> {
     let text = "x".repeat(256);
     let entry = field(0x0a, &[field(0x0a, text.as_bytes()), field(0x12, text.as_bytes())].concat());
     [field(0x0a, b"default"), field(0x12, &entry.repeat(16)).repeat(16)].concat()
+}
+
+/// A response with a long key, and with more levels than a recursive parser has stack for.
+fn deep_response() -> Vec<u8> {
+    let [key, open, close] = ["k", "[", "]"].map(|text| text.repeat(1 << 17));
+    format!("/n /deep/0/0\n{{\"{key}\":1,\"deep\":{open}{close},\"n\":130}}").into()
 }
 
 /// A transaction of the Redis protocol with 4096 commands, and nearly 1 MiB.

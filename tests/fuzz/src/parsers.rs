@@ -22,19 +22,20 @@ use quorate_node_replica::peers::stale_disk::StaleDisk;
 use quorate_node_replica::peers::status::StatusAnswer;
 use quorate_node_replica::peers::usage::UsageAnswer;
 use quorate_node_replica::peers::{Envelope, Kind, decode, decode_answer, encode, encode_answer};
-use quorate_node_server::{check_bounds, http, resp, rls};
+use quorate_node_server::{check_bounds, ext_proc, http, resp, rls};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 /// Parses bytes, and panics if the result violates an invariant.
 pub type Parser = fn(&[u8]);
 
-pub const ALL: [(&str, Parser); 18] = [
+pub const ALL: [(&str, Parser); 19] = [
     ("check", check),
     ("bucket", bucket),
     ("query", query),
     ("authorize", authorize),
     ("rls", rls::parse_message),
+    ("costs", ext_proc::read_costs),
     ("resp", resp::fuzz::parse_connection),
     ("headers", headers),
     ("policy", policy),
