@@ -1,15 +1,18 @@
-//! Parses one `QuotaPolicy` or `QuotaOverride` from text. JSON and YAML go through the same steps: text, tree, resource,
-//! validated form.
+//! Parses one `QuotaPolicy`, `QuotaOverride` or `QuotaBinding` from text. JSON and YAML go through the same steps: text, tree,
+//! resource, validated form.
 
 use std::collections::BTreeMap;
 
+use quorate_limits::binding::Binding;
 use quorate_limits::{Policy, QuotaOverride};
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_yaml::Value;
 
 use crate::error::{FieldError, InvalidPolicy, quoted};
-use crate::spec::{API_VERSION, KIND, OVERRIDE_KIND, OverrideDocument, PolicyDocument, PolicyMetadata};
+use crate::spec::{
+    API_VERSION, BINDING_KIND, BindingDocument, KIND, OVERRIDE_KIND, OverrideDocument, PolicyDocument, PolicyMetadata,
+};
 use crate::tree::{TEXT_BYTES_MAX, json_value, yaml_value};
 
 /// Parsing ends after this many errors: more than one for each policy of the largest set.
@@ -33,6 +36,14 @@ pub fn parse_override(body: &[u8], is_yaml: bool) -> Result<QuotaOverride, Vec<F
     override_from_value(tree(body, is_yaml)?)
 }
 
+/// Reads the body of `PUT /v1/bindings/{ns}/{name}`: one `QuotaBinding`, as YAML or as JSON.
+///
+/// # Errors
+/// Every error, with its field.
+pub fn parse_binding(body: &[u8], is_yaml: bool) -> Result<Binding, Vec<FieldError>> {
+    binding_from_value(tree(body, is_yaml)?)
+}
+
 fn tree(body: &[u8], is_yaml: bool) -> Result<Value, Vec<FieldError>> {
     if is_yaml { yaml_value(body) } else { json_value(body, TEXT_BYTES_MAX) }.map_err(|error| vec![error])
 }
@@ -43,6 +54,8 @@ pub(crate) enum Object {
     Policy(Value),
     /// It is a `QuotaOverride`, or is meant as one.
     Override(Value),
+    /// It is a `QuotaBinding`, or is meant as one.
+    Binding(Value),
     /// Another kind of Kubernetes object, with that kind in quotes.
     Other(String),
 }
@@ -60,9 +73,15 @@ pub(crate) fn page(document: &Value) -> Option<Page> {
     is_page.then(|| if has("next") { Page::WithNext } else { Page::Last })
 }
 
+/// Whether it is a response of `GET /v1/bindings`.
+pub(crate) fn is_binding_list(document: &Value) -> bool {
+    let has = |field: &str| !document[field].is_null();
+    has("revision") && has("bindings") && !has("kind") && !has("policies") && !has("overrides")
+}
+
 /// The objects of a document, each with its path: itself, the items of an array, or those of a list as `kubectl get`,
-/// `GET /v1/policies` and `GET /v1/overrides` return it. An empty array is an invalid object: a query that has found nothing
-/// must not delete all policies.
+/// `GET /v1/policies`, `GET /v1/overrides` and `GET /v1/bindings` return it. An empty array is an invalid object: a query that
+/// has found nothing must not delete all policies.
 pub(crate) fn objects(mut document: Value) -> Vec<(String, Object)> {
     if let Some(items) = document.as_sequence_mut().filter(|items| !items.is_empty()) {
         return listed("", std::mem::take(items));
@@ -70,6 +89,7 @@ pub(crate) fn objects(mut document: Value) -> Vec<(String, Object)> {
     let field = match document["kind"].as_str() {
         Some(kind) if kind.ends_with("List") => "items",
         None if page(&document).is_some() => "overrides",
+        None if is_binding_list(&document) => "bindings",
         None if document.get("revision").is_some() => "policies",
         _ => return vec![(String::new(), object(document))],
     };
@@ -89,10 +109,11 @@ fn object(value: Value) -> Object {
         (Some(_), Some(kind @ "RateLimitCluster")) => Object::Other(quoted(kind)),
         (Some(version), Some(kind))
             if !version.to_ascii_lowercase().starts_with("quorate")
-                && ![KIND, OVERRIDE_KIND].iter().any(|ours| kind.eq_ignore_ascii_case(ours)) =>
+                && ![KIND, OVERRIDE_KIND, BINDING_KIND].iter().any(|ours| kind.eq_ignore_ascii_case(ours)) =>
         {
             Object::Other(quoted(kind))
         }
+        _ if is_binding(&value) => Object::Binding(value),
         _ if is_override(&value) => Object::Override(value),
         _ => Object::Policy(value),
     }
@@ -104,6 +125,13 @@ pub(crate) fn is_override(value: &Value) -> bool {
     kind.eq_ignore_ascii_case(OVERRIDE_KIND) || (kind != KIND && value["spec"].get("policyRef").is_some())
 }
 
+/// With a wrong kind, `keys` shows what was meant.
+pub(crate) fn is_binding(value: &Value) -> bool {
+    let kind = value["kind"].as_str().unwrap_or_default();
+    kind.eq_ignore_ascii_case(BINDING_KIND)
+        || (![KIND, OVERRIDE_KIND].contains(&kind) && value["spec"].get("keys").is_some())
+}
+
 pub(crate) fn policy_from_value(value: Value) -> Result<Policy, Vec<FieldError>> {
     let (metadata, spec) = resource(value, KIND)?;
     Policy::try_from(&PolicyDocument::new(metadata, spec)).map_err(first_errors)
@@ -112,6 +140,15 @@ pub(crate) fn policy_from_value(value: Value) -> Result<Policy, Vec<FieldError>>
 pub(crate) fn override_from_value(value: Value) -> Result<QuotaOverride, Vec<FieldError>> {
     let (metadata, spec) = resource(value, OVERRIDE_KIND)?;
     QuotaOverride::try_from(&OverrideDocument::new(metadata, spec)).map_err(first_errors)
+}
+
+pub(crate) fn binding_from_value(mut value: Value) -> Result<Binding, Vec<FieldError>> {
+    if let Some(spec) = value.get_mut("spec").and_then(Value::as_mapping_mut) {
+        let has_default = |key: &Value| matches!(key.as_str(), Some("targetRefs" | "failOpen" | "timeout" | "costs"));
+        spec.retain(|key, value| !(value.is_null() && has_default(key)));
+    }
+    let (metadata, spec) = resource(value, BINDING_KIND)?;
+    Binding::try_from(&BindingDocument::new(metadata, spec)).map_err(first_errors)
 }
 
 fn resource<S: DeserializeOwned>(mut value: Value, kind: &str) -> Result<(PolicyMetadata, S), Vec<FieldError>> {
@@ -164,16 +201,19 @@ fn as_yaml_1_1(value: &mut Value) {
             for (key, value) in fields {
                 match (key.as_str(), value.as_str()) {
                     (
-                        Some("any" | "not" | "exempt" | "soft"),
+                        Some("any" | "not" | "exempt" | "soft" | "failOpen"),
                         Some("y" | "Y" | "yes" | "Yes" | "YES" | "on" | "On" | "ON"),
                     ) => {
                         *value = true.into();
                     }
-                    (Some("not" | "exempt" | "soft"), Some("n" | "N" | "no" | "No" | "NO" | "off" | "Off" | "OFF")) => {
+                    (
+                        Some("not" | "exempt" | "soft" | "failOpen"),
+                        Some("n" | "N" | "no" | "No" | "NO" | "off" | "Off" | "OFF"),
+                    ) => {
                         *value = false.into();
                     }
                     (Some("not" | "exempt"), None) if value.is_null() => *value = false.into(),
-                    (Some("limit" | "burst" | "priority"), Some(text))
+                    (Some("limit" | "burst" | "priority" | "reserve"), Some(text))
                         if text.contains('_') && !text.starts_with(['0', '_']) =>
                     {
                         if let Ok(number) = text.replace('_', "").parse::<i64>() {
@@ -249,7 +289,7 @@ struct Document<S> {
     metadata: Metadata,
     spec: S,
     _status: Option<IgnoredAny>,
-    /// This and `owner` are in the responses of `GET /v1/policies` and `GET /v1/overrides`.
+    /// This and `owner` are in the responses of the HTTP API.
     _revision: Option<IgnoredAny>,
     _owner: Option<IgnoredAny>,
 }

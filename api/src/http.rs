@@ -641,7 +641,7 @@ pub struct Written {
 /// What is valid, but probably not meant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Warning {
-    /// `namespace/name` of the policy or override.
+    /// `namespace/name` of the policy, override or binding.
     pub name: String,
     /// The field within that object.
     pub path: String,

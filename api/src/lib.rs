@@ -1,5 +1,6 @@
-//! The formats in which users and programs talk to a node: the [`spec`] of policies and overrides, these in [`files`]
-//! and request bodies, durations, and the types of the HTTP API ([`http`], [`accounts`], [`locks`], [`overrides`] and [`usage`]).
+//! The formats in which users and programs talk to a node: the [`spec`] of policies, overrides and bindings, these in
+//! [`files`] and request bodies, durations, and the types of the HTTP API ([`http`], [`accounts`], [`bindings`], [`locks`],
+//! [`overrides`] and [`usage`]).
 //!
 //! Parsing a policy returns a valid [`quorate_limits::Policy`], so later code need not validate it again. Errors name
 //! the field and say what to do. The crate does no network I/O; only [`files`] and [`text`] read a disk. It does not
@@ -7,6 +8,8 @@
 #![allow(missing_docs, reason = "nobody outside this repository imports it; docs state what a name does not")]
 
 pub mod accounts;
+mod binding_warnings;
+pub mod bindings;
 mod body;
 mod conditions;
 mod convert;
@@ -28,14 +31,18 @@ mod unreachable;
 pub mod usage;
 mod warnings;
 
+pub use binding_warnings::binding_warnings;
 pub use conditions::may_overlap;
-pub use document::{parse_override, parse_policy};
+pub use document::{parse_binding, parse_override, parse_policy};
 pub use duration::Duration;
 pub use error::{FieldError, InvalidPolicy};
 pub use files::{FileError, PolicyFiles, ReadError, read_policies};
 pub use hidden::{Hidden, TWINS_MAX};
 pub use sets::{ParsedBatch, ParsedSet, SetError, parse_override_batch, parse_policy_set};
-pub use spec::{OverrideDocument, PolicyDocument, PolicyMetadata, QuotaOverrideSpec, QuotaPolicySpec};
+pub use spec::{
+    BindingDocument, OverrideDocument, PolicyDocument, PolicyMetadata, QuotaBindingSpec, QuotaOverrideSpec,
+    QuotaPolicySpec,
+};
 pub use tree::{DOCUMENTS_MAX, SET_BYTES_MAX, TEXT_BYTES_MAX};
 pub use unreachable::{PolicyIndex, unreachable_limits};
 pub use warnings::{long_limit, override_warnings, warnings};

@@ -6,6 +6,8 @@ use std::collections::BTreeMap;
 use quorate_limits::{Algorithm, Enforcement};
 use serde::{Deserialize, Serialize};
 
+use crate::bindings::ExplainedBinding;
+
 /// The answer of `GET /v1/denied`: what one node has counted since it started.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -41,6 +43,9 @@ pub struct ExplainAnswer {
     /// Other domains in which a policy would apply to the same descriptors, at most [`OTHER_DOMAINS_MAX`].
     #[serde(default)]
     pub other_domains: Vec<String>,
+    /// Only if the caller has named a binding or a route.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub binding: Option<ExplainedBinding>,
 }
 
 /// Maximum number of policies that `/v1/explain` lists although they do not apply.

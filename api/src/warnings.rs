@@ -154,7 +154,7 @@ fn describe(condition: &Match) -> String {
     if condition.not { format!("not {named}") } else { named }
 }
 
-fn odd_key(key: &str) -> Option<String> {
+pub(crate) fn odd_key(key: &str) -> Option<String> {
     let is_list = key.trim().contains([',', ' ']);
     odd_value(key).or_else(|| {
         is_list.then(|| {
@@ -163,7 +163,7 @@ fn odd_key(key: &str) -> Option<String> {
     })
 }
 
-fn odd_value(text: &str) -> Option<String> {
+pub(crate) fn odd_value(text: &str) -> Option<String> {
     let is_in = |quote: char| text.len() > 1 && text.starts_with(quote) && text.ends_with(quote);
     let why = if text.starts_with(TYPOGRAPHIC_QUOTES) {
         "has typographic quotes, which are part of the text; use straight quotes"

@@ -1,6 +1,6 @@
 //! Collects the errors of a conversion, and checks names, texts and counts.
 
-use quorate_limits::PolicyName;
+use quorate_limits::{Costs, PolicyName};
 
 use crate::error::{FieldError, InvalidPolicy, quoted};
 use crate::spec::{DEFAULT_NAMESPACE, PolicyMetadata};
@@ -70,6 +70,20 @@ pub(super) fn check_dns_subdomain(path: &str, text: &str, errors: &mut Errors) {
 
 pub(super) fn metadata(name: &PolicyName) -> PolicyMetadata {
     PolicyMetadata { name: Some(name.name.clone()), namespace: Some(name.namespace.clone()) }
+}
+
+/// Returns whether it is valid.
+pub(super) fn check_unit(path: &str, unit: &str, errors: &mut Errors) -> bool {
+    let max = Costs::UNIT_BYTES_MAX;
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+    let is_valid = (1..=max).contains(&unit.len()) && unit.bytes().all(is_allowed);
+    if !is_valid {
+        errors.add(
+            path,
+            format!("{} is not a valid unit; use 1 to {max} letters, digits, '.', '_' and '-'", quoted(unit)),
+        );
+    }
+    is_valid
 }
 
 pub(super) fn check_limit_name(path: &str, name: &str, errors: &mut Errors) {

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use quorate_limits::calendar::time_zone_name;
-use quorate_limits::{Algorithm, Calendar, Costs, Limit, Period};
+use quorate_limits::{Algorithm, Calendar, Limit, Period};
 
-use super::checks::{Errors, check_limit_name};
+use super::checks::{Errors, check_limit_name, check_unit};
 use crate::duration::Duration;
 use crate::error::quoted;
 use crate::spec::LimitSpec;
@@ -54,17 +54,12 @@ fn limit(path: &str, spec: &LimitSpec, errors: &mut Errors) -> Option<Limit> {
 }
 
 fn unit(path: &str, algorithm: Algorithm, given: &str, errors: &mut Errors) -> Option<Arc<str>> {
-    let max = Costs::UNIT_BYTES_MAX;
-    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
-    let message = if algorithm == Algorithm::Concurrency {
-        "is not valid for Concurrency, which counts slots; leave it out".to_owned()
-    } else if (1..=max).contains(&given.len()) && given.bytes().all(is_allowed) {
-        return Some(given.into());
-    } else {
-        format!("{} is not a valid unit; use 1 to {max} letters, digits, '.', '_' and '-'", quoted(given))
-    };
-    errors.add(&format!("{path}.unit"), message);
-    None
+    let path = format!("{path}.unit");
+    if algorithm == Algorithm::Concurrency {
+        errors.add(&path, "is not valid for Concurrency, which counts slots; leave it out");
+        return None;
+    }
+    check_unit(&path, given, errors).then(|| given.into())
 }
 
 pub(super) fn soft(path: &str, algorithm: Algorithm, given: bool, errors: &mut Errors) -> bool {

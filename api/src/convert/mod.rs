@@ -1,5 +1,5 @@
-//! Converts resources to the policies and overrides by which the limiter decides, and back. All their validation rules
-//! are here. A conversion reports every violation, not only the first.
+//! Converts resources to the policies, overrides and bindings by which the limiter decides, and back. All their validation
+//! rules are here. A conversion reports every violation, not only the first.
 
 use std::collections::BTreeSet;
 
@@ -20,6 +20,7 @@ mod checks;
 mod inline_overrides;
 mod limits;
 mod matches;
+mod quota_binding;
 mod quota_override;
 
 /// Fallback policies, which the bootstrap creates. They apply only to requests that no other policy of their domain

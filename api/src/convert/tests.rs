@@ -6,6 +6,7 @@ use super::*;
 use crate::parse_policy;
 
 mod accounts;
+mod bindings;
 mod client_quotas;
 
 /// Parses a policy with this spec, or returns every error.

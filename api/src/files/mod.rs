@@ -1,4 +1,4 @@
-//! Reads policies and overrides from files. Returns either the whole set or every error, and names all that it skips.
+//! Reads policies, overrides and bindings from files. Returns either the whole set or every error, and names all that it skips.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -7,26 +7,31 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
+use quorate_limits::binding::Binding;
 use quorate_limits::{Policy, PolicyName, QuotaOverride};
 use serde_yaml::Value;
 
 use self::listing::{Listing, NESTED_MAX, has_extension};
 use self::places::{ObjectPlace, ObjectPlaces};
-use crate::document::{ERRORS_MAX, Object, Page, objects, override_from_value, page, policy_from_value};
+use crate::document::{
+    ERRORS_MAX, Object, Page, is_binding_list, objects, override_from_value, page, policy_from_value,
+};
 use crate::error::FieldError;
 use crate::http::policy_ref;
-use crate::spec::{DEFAULT_NAMESPACE, KIND, OVERRIDE_KIND, OverrideDocument, PolicyDocument};
+use crate::spec::{BINDING_KIND, DEFAULT_NAMESPACE, KIND, OVERRIDE_KIND, OverrideDocument, PolicyDocument};
 use crate::text::{FILE_BYTES_MAX, decode_lossy, read_bounded};
 use crate::tree::{TEXT_BYTES_MAX, documents};
 use crate::warnings::{override_warnings, warnings};
 
+mod binding_files;
 mod cross_checks;
 mod listing;
 mod places;
 mod writes;
 
+pub use binding_files::misfits;
 pub use listing::IN_SUBFOLDER;
-pub use writes::write_warnings;
+pub use writes::{binding_write_warnings, write_warnings};
 
 /// The path that stands for the standard input.
 const STDIN: &str = "-";
@@ -69,6 +74,9 @@ impl ReadError {
 pub struct PolicyFiles {
     pub policies: Vec<Policy>,
     pub overrides: Vec<QuotaOverride>,
+    pub bindings: Vec<Binding>,
+    /// Whether the files contain an export of bindings. An empty one means "no bindings", not "no policies".
+    pub has_binding_export: bool,
     /// How far the files contain an export of overrides. One without its last page is incomplete, and an empty one means
     /// "no overrides", not "no policies".
     pub export: Option<Page>,
@@ -76,8 +84,16 @@ pub struct PolicyFiles {
     pub warnings: Vec<FileError>,
     /// A warning for each policy that overrides name and no file contains. The cluster may have it.
     pub missing_policies: BTreeMap<PolicyName, FileError>,
+    /// The warnings for bindings that do not fit the policies of the files. The cluster may have others.
+    pub binding_misfits: Vec<FileError>,
     /// Files that were not read, although they contain objects that no other file has.
     pub skipped: Vec<SkippedFile>,
+}
+
+impl PolicyFiles {
+    fn object_count(&self) -> usize {
+        self.policies.len() + self.overrides.len() + self.bindings.len()
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -86,7 +102,8 @@ pub struct SkippedFile {
     pub reason: &'static str,
     pub policies: BTreeSet<PolicyName>,
     pub overrides: BTreeSet<PolicyName>,
-    /// If the file cannot be parsed: every word that follows `name:`. Each may be the name of a policy or override.
+    pub bindings: BTreeSet<PolicyName>,
+    /// If the file cannot be parsed: every word that follows `name:`. Each may be the name of an object.
     pub names: BTreeSet<String>,
 }
 
@@ -101,6 +118,11 @@ impl SkippedFile {
         self.may_be_among(&self.overrides, name)
     }
 
+    /// Whether the file may contain this binding, given as `namespace/name`.
+    pub fn may_contain_binding(&self, name: &str) -> bool {
+        self.may_be_among(&self.bindings, name)
+    }
+
     fn may_be_among(&self, known: &BTreeSet<PolicyName>, name: &str) -> bool {
         let (namespace, name) = name.split_once('/').unwrap_or_default();
         self.names.contains(name)
@@ -110,9 +132,10 @@ impl SkippedFile {
 
 impl fmt::Display for SkippedFile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { file, reason, policies, overrides, .. } = self;
-        let first = policies.first().or(overrides.first()).map_or_else(|| format!("a {KIND}"), policy_ref);
-        let count = policies.len() + overrides.len();
+        let Self { file, reason, policies, overrides, bindings, .. } = self;
+        let first =
+            policies.first().or(overrides.first()).or(bindings.first()).map_or_else(|| format!("a {KIND}"), policy_ref);
+        let count = policies.len() + overrides.len() + bindings.len();
         let more = if count > 1 { format!(" and {} more", count - 1) } else { String::new() };
         write!(f, "{file}: contains {}{more}, but is not read because {reason}", first.escape_debug())
     }
@@ -158,6 +181,9 @@ struct FileSet {
     read: PolicyFiles,
     policies: ObjectPlaces,
     overrides: ObjectPlaces,
+    bindings: ObjectPlaces,
+    /// The binding of each route.
+    routes: BTreeMap<PolicyName, PolicyName>,
     /// The first object of another kind.
     foreign: Option<FileError>,
     errors: Vec<FileError>,
@@ -167,7 +193,7 @@ struct FileSet {
 
 impl FileSet {
     fn add_piped(&mut self, name: &str, read: Result<Vec<u8>, String>) {
-        let found = |set: &Self| (set.read.policies.len(), set.read.overrides.len(), set.errors.len());
+        let found = |set: &Self| (set.read.object_count(), set.errors.len());
         let before = found(self);
         self.add_read(name, read);
         // The program in front of the pipe has probably failed.
@@ -223,6 +249,7 @@ impl FileSet {
         let name = Rc::<str>::from(file);
         let read = documents(bytes, has_extension(Path::new(file), "json"), |document, value| {
             self.read.export = self.read.export.max(page(&value));
+            self.read.has_binding_export |= is_binding_list(&value);
             for (path, object) in objects(value) {
                 let place = ObjectPlace { file: Rc::clone(&name), document, path };
                 match object {
@@ -231,6 +258,7 @@ impl FileSet {
                         self.add_policy(place, value);
                     }
                     Object::Override(value) => self.add_override(place, value),
+                    Object::Binding(value) => self.add_binding(place, value),
                     Object::Other(kind) if !is_kustomization => {
                         self.add_foreign(place.of(FieldError::new("", format!("is skipped: its kind is {kind}"))));
                     }
@@ -323,7 +351,7 @@ impl FileSet {
         self.read.overrides.push(object);
     }
 
-    /// Notes the skipped files that contain policies or overrides, valid or not, that the set lacks.
+    /// Notes the skipped files that contain objects, valid or not, that the set lacks.
     fn search(&mut self, skipped: Vec<(PathBuf, &'static str)>) {
         let mut searched = 0;
         // Opening a pipe would wait.
@@ -338,24 +366,27 @@ impl FileSet {
             if !mentions_a_kind(&text) {
                 continue;
             }
-            let (file, mut policies, mut overrides) = (path.display().to_string(), BTreeSet::new(), BTreeSet::new());
+            let file = path.display().to_string();
+            let (mut policies, mut overrides, mut bindings) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
             let parsed = documents(text.as_bytes(), false, |_, document| {
                 for (_, object) in objects(document) {
                     match object {
                         Object::Policy(value) => policies.extend(name_of(&value, KIND)),
                         Object::Override(value) => overrides.extend(name_of(&value, OVERRIDE_KIND)),
+                        Object::Binding(value) => bindings.extend(name_of(&value, BINDING_KIND)),
                         Object::Other(_) => {}
                     }
                 }
             });
             policies.retain(|name| !self.policies.by_name.contains_key(name));
             overrides.retain(|name| !self.overrides.by_name.contains_key(name));
+            bindings.retain(|name| !self.bindings.by_name.contains_key(name));
             let file_name = path.file_name().unwrap_or_default().to_string_lossy().to_ascii_lowercase();
             // A README may mention policies too.
             let is_broken = parsed.is_err() && [".yaml", ".yml", ".json"].iter().any(|it| file_name.contains(it));
             let names = if is_broken { names_in(&text) } else { BTreeSet::new() };
-            if !policies.is_empty() || !overrides.is_empty() || !names.is_empty() {
-                self.read.skipped.push(SkippedFile { file, reason, policies, overrides, names });
+            if !policies.is_empty() || !overrides.is_empty() || !bindings.is_empty() || !names.is_empty() {
+                self.read.skipped.push(SkippedFile { file, reason, policies, overrides, bindings, names });
             }
         }
     }
@@ -386,7 +417,7 @@ impl FileSet {
 
     fn finish(mut self) -> Result<PolicyFiles, Vec<FileError>> {
         // The wrong file must not mean "no policies".
-        let is_empty = self.read.policies.is_empty() && self.read.overrides.is_empty();
+        let is_empty = self.read.object_count() == 0;
         if let Some(mut only) = self.foreign.take().filter(|_| is_empty && self.errors.is_empty()) {
             only.error.message += "; and there is no QuotaPolicy next to it. An empty file means no policies";
             self.errors.push(only);
@@ -395,6 +426,7 @@ impl FileSet {
             return Err(self.errors);
         }
         self.cross_check();
+        self.read.binding_misfits = self.binding_misfits();
         Ok(self.read)
     }
 }
@@ -402,7 +434,7 @@ impl FileSet {
 const KUSTOMIZATION: &str = "is skipped, so it changes no policy; for its effect, pass the output of `kubectl kustomize` to `ratelimiter apply -f -`";
 
 fn mentions_a_kind(text: &str) -> bool {
-    text.contains(KIND) || text.contains(OVERRIDE_KIND)
+    [KIND, OVERRIDE_KIND, BINDING_KIND].iter().any(|kind| text.contains(kind))
 }
 
 fn name_of(value: &Value, kind: &str) -> Option<PolicyName> {

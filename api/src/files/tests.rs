@@ -3,6 +3,8 @@ use std::fs;
 use super::*;
 use crate::text::saved_forms;
 
+mod bindings;
+
 const POLICY: &str = "apiVersion: quorate.dev/v1alpha1
 kind: QuotaPolicy
 metadata: {name: search, namespace: shop}

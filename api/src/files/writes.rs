@@ -2,9 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_limits::binding::Binding;
 use quorate_limits::{Policy, PolicyName, QuotaOverride, Rules, StoredOverride};
 
+use super::binding_files::misfits;
 use super::cross_checks;
+use crate::binding_warnings::own_warnings;
 use crate::error::FieldError;
 use crate::http::{Warning, policy_ref};
 use crate::spec::{OverrideDocument, PolicyDocument};
@@ -59,4 +62,16 @@ pub fn write_warnings(
     }
     cross_checks::unreachable(policies, &by_policy, |policy, warning| add(&policy.name, warning));
     found
+}
+
+/// The first 100 likely mistakes in the bindings of one request. They are compared with its `policies`, and with the other
+/// policies in `rules`.
+pub fn binding_write_warnings(bindings: &[Binding], policies: &[Policy], rules: &Rules) -> Vec<Warning> {
+    let written: BTreeSet<_> = policies.iter().map(|policy| &policy.name).collect();
+    let stored = rules.policies().map(|(.., policy)| policy).filter(|policy| !written.contains(&policy.name));
+    let own = bindings.iter().flat_map(|binding| own_warnings(binding).into_iter().map(move |it| (binding, it)));
+    let found = own.chain(misfits(bindings, policies.iter().chain(stored))).take(WARNINGS_MAX);
+    found
+        .map(|(binding, FieldError { path, message })| Warning { name: policy_ref(&binding.name), path, message })
+        .collect()
 }

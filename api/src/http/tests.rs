@@ -207,6 +207,7 @@ fn policy_set_of_a_client_is_parsed_by_the_node() {
         cluster_id: Some("c1".to_owned()),
         policies: vec![policy],
         overrides: None,
+        bindings: None,
         prune: true,
         has_only_overrides: false,
     };

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::marker::PhantomData;
 
+use quorate_limits::binding::Binding;
 use quorate_limits::{OverrideChange, Owner, Policy, PolicyName, QuotaOverride, TooLarge};
 use serde::Deserialize;
 use serde::de::{Deserializer, IgnoredAny};
@@ -12,7 +13,9 @@ use serde_yaml::Value;
 
 use crate::body::BoundedList;
 use crate::convert::override_name;
-use crate::document::{ERRORS_MAX, is_override, override_from_value, policy_from_value};
+use crate::document::{
+    ERRORS_MAX, binding_from_value, is_binding, is_override, override_from_value, policy_from_value,
+};
 use crate::error::FieldError;
 use crate::http::policy_ref;
 use crate::spec::PolicyMetadata;
@@ -29,9 +32,11 @@ pub struct ParsedSet {
     pub policies: Vec<Policy>,
     /// Those of the field `overrides` and those among `policies`. `None` leaves the owner's overrides unchanged.
     pub overrides: Option<Vec<QuotaOverride>>,
+    /// The same for bindings.
+    pub bindings: Option<Vec<Binding>>,
     /// Whether the owner's other objects are deleted. Defaults to true.
     pub prune: bool,
-    /// Whether the set has overrides, and neither a policy nor an empty list of them. The owner's policies stay then.
+    /// Whether the set has overrides or bindings, and neither a policy nor an empty list of them. The owner's policies stay then.
     pub has_only_overrides: bool,
 }
 
@@ -63,6 +68,8 @@ pub fn parse_policy_set(body: &[u8]) -> Result<ParsedSet, SetError> {
         policies: Option<Vec<&'a RawValue>>,
         #[serde(borrow, default, deserialize_with = "override_list")]
         overrides: Option<Vec<&'a RawValue>>,
+        #[serde(borrow, default, deserialize_with = "binding_list")]
+        bindings: Option<Vec<&'a RawValue>>,
         prune: Option<bool>,
         /// Of `GET /v1/policies`.
         _revision: Option<IgnoredAny>,
@@ -77,7 +84,7 @@ pub fn parse_policy_set(body: &[u8]) -> Result<ParsedSet, SetError> {
     let set: Set<'_> = envelope(&text).map_err(|error| {
         if error.message.starts_with(TOO_MANY_POLICIES) { SetError::TooMany } else { SetError::Invalid(vec![error]) }
     })?;
-    if set.policies.is_none() && set.overrides.is_none() {
+    if set.policies.is_none() && set.overrides.is_none() && set.bindings.is_none() {
         return Err(SetError::Invalid(vec![FieldError::new("", "missing field `policies`")]));
     }
     let mut read = ParsedObjects::default();
@@ -91,6 +98,7 @@ pub fn parse_policy_set(body: &[u8]) -> Result<ParsedSet, SetError> {
     for (path, value) in entries("policies", set.policies.as_deref().unwrap_or_default()) {
         match value {
             _ if read.is_full() => break,
+            Ok(value) if is_binding(&value) => read.add_binding(&path, Ok(value)),
             Ok(value) if is_override(&value) => read.add_override(&path, Ok(value)),
             value => bytes += read.add_policy(&path, value),
         }
@@ -100,6 +108,12 @@ pub fn parse_policy_set(body: &[u8]) -> Result<ParsedSet, SetError> {
         }
     }
     read.add_overrides("overrides", set.overrides.as_deref().unwrap_or_default());
+    for (path, entry) in entries("bindings", set.bindings.as_deref().unwrap_or_default()) {
+        if read.is_full() {
+            break;
+        }
+        read.add_binding(&path, entry);
+    }
     if !read.errors.is_empty() {
         return Err(SetError::Invalid(read.errors));
     }
@@ -109,6 +123,7 @@ pub fn parse_policy_set(body: &[u8]) -> Result<ParsedSet, SetError> {
         has_only_overrides: read.policies.is_empty() && set.policies.is_none_or(|list| !list.is_empty()),
         policies: read.policies,
         overrides: Some(read.overrides).filter(|found| set.overrides.is_some() || !found.is_empty()),
+        bindings: Some(read.bindings).filter(|found| set.bindings.is_some() || !found.is_empty()),
         prune: set.prune.unwrap_or(true),
     })
 }
@@ -203,6 +218,11 @@ fn override_list<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Ve
     list(deserializer, usize::try_from(QuotaOverride::COUNT_MAX).unwrap_or(usize::MAX), too_long)
 }
 
+fn binding_list<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<&'de RawValue>>, D::Error> {
+    let too_long = |count| format!("has {count} entries; a cluster takes at most {} bindings", Binding::COUNT_MAX);
+    list(deserializer, usize::try_from(Binding::COUNT_MAX).unwrap_or(usize::MAX), too_long)
+}
+
 fn list<'de, D: Deserializer<'de>>(
     deserializer: D,
     max: usize,
@@ -240,6 +260,8 @@ struct ParsedObjects {
     policy_names: BTreeSet<PolicyName>,
     overrides: Vec<QuotaOverride>,
     override_names: BTreeSet<PolicyName>,
+    bindings: Vec<Binding>,
+    binding_names: BTreeSet<PolicyName>,
     errors: Vec<FieldError>,
 }
 
@@ -274,6 +296,14 @@ impl ParsedObjects {
             self.errors.push(FieldError::new("metadata.name", duplicate(&object.name)).within(path));
         }
         self.overrides.push(object);
+    }
+
+    fn add_binding(&mut self, path: &str, entry: ParsedEntry) {
+        let Some(binding) = self.parse(path, entry, binding_from_value) else { return };
+        if !self.binding_names.insert(binding.name.clone()) {
+            self.errors.push(FieldError::new("metadata.name", duplicate(&binding.name)).within(path));
+        }
+        self.bindings.push(binding);
     }
 
     fn parse<T>(

@@ -1,4 +1,4 @@
-//! The specs of `QuotaPolicy` and `QuotaOverride`, and their schemas. The rules for their values exist twice: in these
+//! The specs of `QuotaPolicy`, `QuotaOverride` and `QuotaBinding`, and their schemas. Their rules exist twice: in these
 //! schemas, as bounds, patterns and CEL for the API server, and in the conversion to the types of [`quorate_limits`].
 //! `crds/tests/admission` checks both against one table, which lists each rule that only one of them has.
 //!
@@ -16,6 +16,11 @@ use self::inline_overrides::{for_each_override, no_override_with};
 pub use self::limits::LimitSpec;
 pub use self::matches::{AddressSpec, Match};
 use self::matches::{distinct_matches, valid_networks};
+pub use self::quota_binding::{
+    BINDING_KIND, BindingDocument, CostFrom, CostSpec, KeyFrom, KeySpec, QuotaBindingSpec, ROUTE_GROUP, ROUTE_KIND,
+    TargetRef,
+};
+pub(crate) use self::quota_binding::{NO_NAMESPACE, NO_SECTION, TIMEOUT_BOUNDS};
 pub(crate) use self::quota_override::{NO_WINDOW, ONLY_NEGATED};
 pub use self::quota_override::{OVERRIDE_KIND, ObjectLimit, OverrideDocument, PolicyRef, QuotaOverrideSpec};
 use crate::duration::Duration;
@@ -24,6 +29,7 @@ mod accounts;
 mod inline_overrides;
 mod limits;
 mod matches;
+mod quota_binding;
 mod quota_override;
 
 /// The group and version of the resource.

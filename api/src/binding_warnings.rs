@@ -1,0 +1,157 @@
+//! Finds what is valid in a binding, but most likely counts nothing or denies everything.
+
+use quorate_limits::binding::{Binding, BindingKey, KeySource};
+use quorate_limits::{Algorithm, Enforcement, KeyMatch, Limit, Overdraft, Policy, ValueMatch};
+
+use crate::error::{FieldError, quoted};
+use crate::http::policy_ref;
+use crate::warnings::{odd_key, odd_value};
+
+/// The likely mistakes of a binding, alone and together with the `policies` of its cluster. Those of other domains are
+/// ignored. It returns at most one warning for each field, and its time is linear in the policies.
+pub fn binding_warnings<'a>(binding: &Binding, policies: impl IntoIterator<Item = &'a Policy>) -> Vec<FieldError> {
+    let mut found = own_warnings(binding);
+    found.extend(policy_warnings(binding, policies));
+    found
+}
+
+/// The warnings that depend on no policy.
+pub(crate) fn own_warnings(binding: &Binding) -> Vec<FieldError> {
+    let mut found = vec![("spec.domain".to_owned(), odd_value(&binding.domain))];
+    for (i, BindingKey { key, source }) in binding.keys.iter().enumerate() {
+        found.push((format!("spec.keys[{i}].key"), odd_key(key)));
+        found.push(match source {
+            KeySource::Constant(value) => (format!("spec.keys[{i}].value"), odd_value(value)),
+            KeySource::Claim(name) => (format!("spec.keys[{i}].name"), odd_value(name)),
+            KeySource::Header(name) if name == "x-forwarded-for" => {
+                let text = "X-Forwarded-For is a list whose start the client chooses, so it can get a new counter for \
+                            each request; use from: Address, or a header that the gateway sets to one address";
+                (format!("spec.keys[{i}].name"), Some(text.to_owned()))
+            }
+            _ => continue,
+        });
+    }
+    found.into_iter().filter_map(|(path, message)| Some(FieldError::new(path, message?))).collect()
+}
+
+/// The warnings that depend on the policies.
+pub(crate) fn policy_warnings<'a>(
+    binding: &Binding,
+    policies: impl IntoIterator<Item = &'a Policy>,
+) -> Vec<FieldError> {
+    let mut in_domain: Vec<_> = policies.into_iter().filter(|policy| policy.domain == binding.domain).collect();
+    // The same policies give the same text, in whichever order they come.
+    in_domain.sort_by_key(|policy| &policy.name);
+    let domain = quoted(&binding.domain);
+    let Some(first) = in_domain.first() else {
+        let message = format!("no policy has the domain {domain}, so nothing is counted; correct it, or add a policy");
+        return vec![FieldError::new("spec.domain", message)];
+    };
+    let matching: Vec<_> = in_domain.iter().copied().filter(|policy| obstacle(binding, policy).is_none()).collect();
+    if let Some(obstacle) = obstacle(binding, first).filter(|_| matching.is_empty()) {
+        let (name, why) = (policy_ref(&first.name), obstacle.text());
+        let message = format!("no policy of the domain {domain} can match, so nothing is counted: {name} {why}");
+        return vec![FieldError::new("spec.keys", message)];
+    }
+    cost_warnings(binding, &matching)
+}
+
+fn cost_warnings(binding: &Binding, matching: &[&Policy]) -> Vec<FieldError> {
+    let limits = || matching.iter().flat_map(|policy| policy.limits.iter().map(move |limit| (*policy, limit)));
+    let name = |policy: &Policy, limit: &Limit| format!("the limit {} of {}", limit.name, policy_ref(&policy.name));
+    let mut found = Vec::new();
+    for (i, cost) in binding.costs.iter().enumerate() {
+        let mut own = limits().filter(|(_, limit)| limit.unit.as_deref() == Some(&cost.unit)).peekable();
+        if own.peek().is_none() {
+            let unit = quoted(&cost.unit);
+            let message = format!(
+                "no matching limit has the unit {unit}, so the cost is not counted; correct it, or add a limit"
+            );
+            found.push(FieldError::new(format!("spec.costs[{i}].unit"), message));
+        } else if let Some((policy, limit)) = own.find(|(policy, limit)| never_admits(policy, limit, cost.reserve)) {
+            let message = format!(
+                "{} is more than {} ever admits ({}), so it denies every request without an override; reserve less",
+                cost.reserve,
+                name(policy, limit),
+                limit.capacity()
+            );
+            found.push(FieldError::new(format!("spec.costs[{i}].reserve"), message));
+        }
+    }
+    let uncharged = limits().find_map(|(policy, limit)| {
+        let unit = limit.unit.as_deref().filter(|unit| binding.costs.iter().all(|cost| cost.unit != *unit))?;
+        Some(format!(
+            "has no cost in {}, so requests take nothing from {}; add one, unless your service reports it",
+            quoted(unit),
+            name(policy, limit)
+        ))
+    });
+    found.extend(uncharged.map(|message| FieldError::new("spec.costs", message)));
+    found
+}
+
+/// Grants raise a `Balance`, and a limit of 0 is meant to deny.
+fn never_admits(policy: &Policy, limit: &Limit, amount: u64) -> bool {
+    let denies = policy.enforcement == Enforcement::Enforce && policy.options.overdraft == Overdraft::Deny;
+    denies && !limit.soft && limit.algorithm != Algorithm::Balance && (1..amount).contains(&limit.capacity())
+}
+
+/// Why a policy matches no request of a binding.
+enum Obstacle<'a> {
+    Disabled,
+    /// It needs a key that the binding lacks.
+    NoKey(&'a str),
+    /// Its condition on this key holds for no value that the source gives.
+    NoValue(&'a BindingKey),
+}
+
+impl Obstacle<'_> {
+    fn text(&self) -> String {
+        match self {
+            Self::Disabled => "is disabled; change its enforcement".to_owned(),
+            Self::NoKey(key) => format!("needs the key {}; add it to keys", quoted(key)),
+            Self::NoValue(BindingKey { key, source }) => {
+                let values = match source {
+                    KeySource::Constant(value) => format!("is always {}", quoted(value)),
+                    KeySource::Path => "is a path such as /search, without the query".to_owned(),
+                    KeySource::Method => "is a method such as GET".to_owned(),
+                    KeySource::Host => "is a host in lower case, without the port".to_owned(),
+                    _ => "is a route as namespace/name".to_owned(),
+                };
+                format!("has a condition on {} that never holds, because that key {values}; change one", quoted(key))
+            }
+        }
+    }
+}
+
+fn obstacle<'a>(binding: &'a Binding, policy: &'a Policy) -> Option<Obstacle<'a>> {
+    if policy.enforcement == Enforcement::Disabled {
+        return Some(Obstacle::Disabled);
+    }
+    let find = |key: &str| binding.keys.iter().find(|own| own.key == key);
+    if let Some(key) = policy.count_by.iter().find(|key| find(key).is_none()) {
+        return Some(Obstacle::NoKey(key));
+    }
+    policy.matches.iter().find_map(|condition| match find(&condition.key) {
+        None => (!condition.holds(None)).then_some(Obstacle::NoKey(&condition.key)),
+        Some(key) => (!may_hold(condition, &key.source)).then_some(Obstacle::NoValue(key)),
+    })
+}
+
+/// `false` only if no usual request fulfils the condition.
+fn may_hold(condition: &KeyMatch, source: &KeySource) -> bool {
+    let can_be = |value: &String| match source {
+        _ if value.is_empty() => true,
+        KeySource::Path => value.starts_with('/') && !value.contains('?'),
+        KeySource::Method => !value.contains(char::is_lowercase),
+        KeySource::Host => !value.contains(char::is_uppercase) && value.matches(':').count() != 1,
+        KeySource::Route => value.contains('/'),
+        _ => true,
+    };
+    match (source, &condition.value) {
+        (KeySource::Constant(value), _) => condition.holds(Some(value)),
+        (_, ValueMatch::Exact(value)) | (KeySource::Path, ValueMatch::Prefix(value)) => can_be(value),
+        (_, ValueMatch::In(values)) => values.iter().any(can_be),
+        _ => true,
+    }
+}

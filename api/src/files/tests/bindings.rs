@@ -1,0 +1,139 @@
+//! Bindings in files and sets, and their warnings.
+
+use super::*;
+use crate::{binding_warnings, parse_binding, parse_policy, parse_policy_set};
+
+const CLIENT: &str = "{key: client_id, from: Header, name: X-Client-Id}";
+const DAILY: &str = "name: daily, algorithm: FixedWindow, limit: 10, window: 24h";
+
+fn document(kind: &str, name: &str, spec: &str) -> String {
+    format!(
+        "apiVersion: quorate.dev/v1alpha1\nkind: {kind}\nmetadata: {{name: {name}, namespace: shop}}\nspec: {{{spec}}}\n"
+    )
+}
+
+fn binding(name: &str, more: &str) -> String {
+    document("QuotaBinding", name, &format!("keys: [{CLIENT}], {more}"))
+}
+
+fn files(documents: &[&str]) -> Result<PolicyFiles, Vec<String>> {
+    parse_files([("a.yaml", documents.join("---\n").as_bytes())]).map_err(|errors| words(&errors))
+}
+
+/// The warnings of a binding with this spec, next to a policy with that one.
+fn warned(binding: &str, policy: &str) -> Vec<String> {
+    let binding = parse_binding(document("QuotaBinding", "api", binding).as_bytes(), true).unwrap();
+    let policy = parse_policy(document("QuotaPolicy", "p", policy).as_bytes(), true).unwrap();
+    binding_warnings(&binding, [&policy]).iter().map(ToString::to_string).collect()
+}
+
+fn assert_one(found: &[String], expected: &str) {
+    assert!(found.len() == 1 && found[0].contains(expected), "{expected}: {found:?}");
+}
+
+#[test]
+fn binding_may_have_the_name_of_a_policy_but_not_of_another_binding() {
+    let read = files(&[POLICY, &binding("search", "")]).unwrap();
+    assert_eq!((read.policies.len(), read.bindings.len()), (1, 1));
+    assert!(read.warnings.is_empty() && read.binding_misfits.is_empty(), "{read:?}");
+    let errors = files(&[&binding("a", ""), &binding("a", "")]).unwrap_err();
+    assert_one(&errors, "document 2: metadata.name: shop/a is already in a.yaml, document 1");
+}
+
+#[test]
+fn second_binding_for_a_route_is_an_error_that_names_both_places() {
+    let (first, second) = (binding("a", "targetRefs: [{name: r}]"), binding("b", "targetRefs: [{name: q}, {name: r}]"));
+    assert_one(
+        &files(&[&first, &second]).unwrap_err(),
+        "document 2: spec.targetRefs[1].name: the route shop/r already has the binding shop/a in a.yaml, document 1",
+    );
+    assert_eq!(files(&[&first, &second.replace("shop", "blog")]).unwrap().bindings.len(), 2);
+}
+
+#[test]
+fn typo_in_the_kind_or_group_of_a_binding_is_an_error() {
+    let valid = binding("a", "");
+    assert_one(&files(&[POLICY, &valid.replace("Binding", "Bindng")]).unwrap_err(), "write QuotaBinding");
+    assert_one(&files(&[POLICY, &valid.replace("quorate.dev", "qorate.dev")]).unwrap_err(), "apiVersion: ");
+}
+
+#[test]
+fn empty_export_means_no_bindings() {
+    let read = files(&[r#"{"revision": 3, "bindings": []}"#]).unwrap();
+    assert_eq!(read, PolicyFiles { has_binding_export: true, ..PolicyFiles::default() });
+}
+
+#[test]
+fn skipped_file_names_its_bindings() {
+    let folder = folder_with(&[("a.yaml", POLICY), ("b.yaml.off", &binding("api", ""))]);
+    let skipped = read_policies(&[folder.path()], false).unwrap().skipped;
+    assert!(skipped[0].may_contain_binding("shop/api") && !skipped[0].may_contain("shop/api"), "{skipped:?}");
+}
+
+#[test]
+fn fail_open_without_a_cluster_is_reported_as_idle() {
+    assert_one(&words(&files(&[&binding("a", "failOpen: true")]).unwrap().warnings), "spec.failOpen: has no effect");
+    assert_eq!(files(&[&binding("a", "failOpen: true, clusterRef: {name: edge}")]).unwrap().warnings, []);
+}
+
+#[test]
+fn set_changes_bindings_only_if_it_names_them() {
+    let object = r#"{"apiVersion": "quorate.dev/v1alpha1", "kind": "QuotaBinding", "metadata": {"name": "a"},
+        "spec": {"keys": [{"key": "p", "from": "Path"}]}}"#;
+    let read = |body: &str| {
+        let set = parse_policy_set(body.replace('@', object).as_bytes())?;
+        Ok::<_, crate::SetError>((set.bindings.map(|all| all.len()), set.has_only_overrides))
+    };
+    assert_eq!(read(r#"{"policies": []}"#), Ok((None, false)));
+    assert_eq!(read(r#"{"bindings": []}"#), Ok((Some(0), true)));
+    assert_eq!(read(r#"{"policies": [@]}"#), Ok((Some(1), true)));
+    assert_eq!(read(r#"{"policies": [], "bindings": [@]}"#), Ok((Some(1), false)));
+    let twice = FieldError::new("bindings[0].metadata.name", "default/a is a duplicate; keep one of them");
+    assert_eq!(read(r#"{"policies": [@], "bindings": [@]}"#), Err(crate::SetError::Invalid(vec![twice])));
+}
+
+#[test]
+fn binding_that_no_policy_can_match_is_reported_with_the_cause() {
+    let keys = format!(
+        "keys: [{CLIENT}, {{key: tier, from: Constant, value: web}}, {{key: path, from: Path}}, {{key: host, from: Host}},
+         {{key: route, from: Route}}, {{key: method, from: Method}}]"
+    );
+    let with = |more: &str| warned(&keys, &format!("limits: [{{{DAILY}}}], {more}"));
+    for (policy, expected) in [
+        ("domain: other", r#"spec.domain: no policy has the domain "default""#),
+        (
+            "countBy: [org]",
+            r#"spec.keys: no policy of the domain "default" can match, so nothing is counted: shop/p needs"#,
+        ),
+        ("match: [{key: plan, any: true}]", r#"needs the key "plan"; add it to keys"#),
+        ("enforcement: Disabled", "shop/p is disabled"),
+        ("match: [{key: tier, exact: app}]", r#"is always "web""#),
+        ("match: [{key: path, prefix: v1/}]", "is a path such as /search"),
+        ("match: [{key: host, in: [Shop.example, 'shop.example:80']}]", "in lower case, without the port"),
+        ("match: [{key: route, exact: api}]", "is a route as namespace/name"),
+        ("match: [{key: method, exact: get}]", "is a method such as GET"),
+    ] {
+        assert_one(&with(policy), expected);
+    }
+    let fitting = "match: [{key: plan, exact: free, not: true}, {key: tier, prefix: w}, {key: path, prefix: /v1},
+        {key: host, in: [A, a]}, {key: route, exact: shop/api}, {key: method, exact: GET}]";
+    assert_eq!(with(fitting), [""; 0]);
+}
+
+#[test]
+fn costs_are_compared_with_the_limits_that_can_match() {
+    let costs =
+        |reserve| format!("keys: [{CLIENT}], costs: [{{unit: t, reserve: {reserve}, from: ResponseJson, name: /n}}]");
+    let (hits, tokens) = (format!("limits: [{{{DAILY}}}]"), format!("limits: [{{{DAILY}, unit: t}}]"));
+    assert_one(&warned(&costs(1), &hits), r#"spec.costs[0].unit: no matching limit has the unit "t""#);
+    assert_one(&warned(&costs(11), &tokens), "spec.costs[0].reserve: 11 is more than the limit daily of shop/p");
+    assert_one(&warned(&format!("keys: [{CLIENT}]"), &tokens), r#"spec.costs: has no cost in "t""#);
+    assert_eq!(warned(&costs(10), &tokens), [""; 0]);
+    assert_eq!(warned(&costs(11), &format!("{tokens}, overdraft: Allow")), [""; 0]);
+}
+
+#[test]
+fn key_from_a_header_that_clients_extend_is_reported() {
+    let keys = "keys: [{key: client_id, from: Header, name: X-Forwarded-For}]";
+    assert_one(&warned(keys, &format!("limits: [{{{DAILY}}}]")), "spec.keys[0].name: X-Forwarded-For is a list");
+}

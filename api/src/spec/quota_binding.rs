@@ -1,0 +1,254 @@
+//! The spec of a `QuotaBinding`: which requests of a gateway go to a domain, and where their keys and costs come from.
+
+use quorate_limits::binding::Binding;
+use quorate_limits::{Costs, Limit};
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use serde::{Deserialize, Serialize};
+
+use super::{API_VERSION, ClusterRef, PolicyMetadata, default_domain};
+use crate::duration::Duration;
+use crate::http::ENTRIES_MAX;
+
+pub const BINDING_KIND: &str = "QuotaBinding";
+/// The API group of the routes that a binding can target.
+pub const ROUTE_GROUP: &str = "gateway.networking.k8s.io";
+/// Their kind.
+pub const ROUTE_KIND: &str = "HTTPRoute";
+
+pub(crate) const TIMEOUT_BOUNDS: &str = "give 10ms to 10s";
+pub(crate) const NO_NAMESPACE: &str = "is not supported: a binding targets routes of its own namespace; leave it out, and put the binding next to the route";
+pub(crate) const NO_SECTION: &str = "is not supported: a binding targets whole routes; leave it out, and match on a key from Path or Method in the policy";
+/// The characters of a token in RFC 9110.
+const HEADER_NAME: &str = "^[-!#$%&'*+.^_`|~0-9A-Za-z]+$";
+
+/// A `QuotaBinding` as the HTTP API shows it: the resource without what only Kubernetes knows.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct BindingDocument {
+    api_version: String,
+    kind: String,
+    pub metadata: PolicyMetadata,
+    pub spec: QuotaBindingSpec,
+}
+
+impl BindingDocument {
+    pub fn new(metadata: PolicyMetadata, spec: QuotaBindingSpec) -> Self {
+        Self { api_version: API_VERSION.to_owned(), kind: BINDING_KIND.to_owned(), metadata, spec }
+    }
+}
+
+/// Which requests of a gateway are counted in a domain, and where their keys and costs come from.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object with `keys`")]
+#[schemars(extend("x-kubernetes-validations" = [
+    {"rule": "has(self.clusterRef)", "message": "is missing; write clusterRef: {name: …}", "fieldPath": ".clusterRef"},
+]))]
+pub struct QuotaBindingSpec {
+    /// The cluster that decides the requests. A cluster in another namespace must admit the binding's namespace. Ignored
+    /// in files.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster_ref: Option<ClusterRef>,
+    /// The routes whose requests are counted: whole `HTTPRoute`s of this namespace. A route can have only one binding.
+    /// Without routes, a gateway must name the binding itself.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = Binding::ROUTES_MAX))]
+    #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
+    pub target_refs: Vec<TargetRef>,
+    /// The domain whose policies count the requests.
+    #[serde(default = "default_domain")]
+    #[schemars(length(min = 1, max = 128))]
+    #[schemars(extend("x-kubernetes-validations" = [
+        {"rule": "bytes(self).size() <= 128", "message": "has more than 128 bytes; give at most 128"},
+    ]))]
+    pub domain: String,
+    /// `true` makes the gateway admit requests when it can reach no node. For requests that a node cannot decide in time,
+    /// see the policies' `onUnavailable`. Ignored in files.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub fail_open: bool,
+    /// How long a node may take to decide a request, from 10ms to 10s. The default outlasts a leader election.
+    #[serde(default = "default_timeout")]
+    #[schemars(extend("x-kubernetes-validations" = [
+        {"rule": Duration::rule("self", "10ms", "10s"), "message": format!("is out of bounds; {TIMEOUT_BOUNDS}")},
+    ]))]
+    pub timeout: Duration,
+    /// The entries of the descriptor that each request makes.
+    #[schemars(length(min = 1, max = ENTRIES_MAX))]
+    #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["key"]))]
+    pub keys: Vec<KeySpec>,
+    /// Costs that only the response tells. They are reserved when the request arrives, and settled when the response ends.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = Costs::UNITS_MAX))]
+    #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["unit"]))]
+    pub costs: Vec<CostSpec>,
+}
+
+/// A route in the binding's namespace.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object with `group`, `kind` and `name`")]
+#[schemars(extend("x-kubernetes-validations" = [
+    {"rule": "!has(self.__namespace__)", "message": NO_NAMESPACE, "fieldPath": ".namespace"},
+    {"rule": "!has(self.sectionName)", "message": NO_SECTION, "fieldPath": ".sectionName"},
+]))]
+pub struct TargetRef {
+    /// The route's API group.
+    #[serde(default = "route_group")]
+    #[schemars(length(max = 253), extend("enum" = [ROUTE_GROUP]))]
+    pub group: String,
+    /// The route's kind.
+    #[serde(default = "route_kind")]
+    #[schemars(length(max = 63), extend("enum" = [ROUTE_KIND]))]
+    pub kind: String,
+    /// The route's name.
+    #[schemars(length(min = 1, max = 253))]
+    #[schemars(regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$"))]
+    pub name: String,
+    /// Always refused: a binding targets routes of its own namespace.
+    // This and `sectionName` are in the schema, so that the API server gives the reason instead of dropping them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 63))]
+    pub namespace: Option<String>,
+    /// Always refused: a binding targets whole routes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 253))]
+    pub section_name: Option<String>,
+}
+
+impl TargetRef {
+    pub fn route(name: impl Into<String>) -> Self {
+        Self { group: route_group(), kind: route_kind(), name: name.into(), namespace: None, section_name: None }
+    }
+}
+
+/// An entry of the descriptor, and where its value comes from.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object like {key: path, from: Path}")]
+#[schemars(extend("x-kubernetes-validations" = [
+    {"rule": "bytes(self.key).size() <= 256", "message": "key has more than 256 bytes", "fieldPath": ".key"},
+    {
+        "rule": "has(self.name) || (self.from != 'Claim' && self.from != 'Header')",
+        "message": "is missing; name the claim or header",
+        "fieldPath": ".name",
+    },
+    {
+        "rule": "!has(self.name) || self.from == 'Claim' || self.from == 'Header'",
+        "message": "is only valid for Claim and Header; leave it out",
+        "fieldPath": ".name",
+    },
+    {
+        "rule": "!has(self.name) || bytes(self.name).size() <= 256",
+        "message": "name has more than 256 bytes",
+        "fieldPath": ".name",
+    },
+    {
+        "rule": format!("!has(self.name) || self.from != 'Header' || self.name.matches(\"{HEADER_NAME}\")"),
+        "message": "is not a valid header name; write it like X-Client-Id",
+        "fieldPath": ".name",
+    },
+    {
+        "rule": "has(self.value) || self.from != 'Constant'",
+        "message": "is missing; give the value of the Constant",
+        "fieldPath": ".value",
+    },
+    {
+        "rule": "!has(self.value) || self.from == 'Constant'",
+        "message": "is only valid for Constant; leave it out",
+        "fieldPath": ".value",
+    },
+    {
+        "rule": "!has(self.value) || bytes(self.value).size() <= 256",
+        "message": "value has more than 256 bytes",
+        "fieldPath": ".value",
+    },
+]))]
+pub struct KeySpec {
+    /// The key, as policies name it in `countBy` and `match`. Unique within the binding.
+    #[schemars(length(min = 1, max = 256))]
+    pub key: String,
+    /// The source of the value: a `Claim` of the JWT that the gateway has verified, a request `Header`, the client's
+    /// `Address`, the `Path` without the query, the `Method`, the `Host` in lower case and without the port, the `Route` as
+    /// `namespace/name`, or a `Constant`. A missing claim or header is an empty value.
+    #[schemars(schema_with = "key_from")]
+    pub from: KeyFrom,
+    /// The name of the `Claim` or `Header`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 256))]
+    pub name: Option<String>,
+    /// The value of a `Constant`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 256))]
+    pub value: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum KeyFrom {
+    Claim,
+    Header,
+    Address,
+    Path,
+    Method,
+    Host,
+    Route,
+    Constant,
+}
+
+/// A cost that is read from the response.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[serde(expecting = "an object with `unit`, `reserve`, `from` and `name`")]
+#[schemars(extend("x-kubernetes-validations" = [
+    {"rule": "bytes(self.name).size() <= 256", "message": "name has more than 256 bytes", "fieldPath": ".name"},
+    {
+        "rule": "self.from != 'ResponseJson' || self.name.matches('^/([^~]|~[01])*$')",
+        "message": "is not a JSON pointer; write it like /usage/total_tokens",
+        "fieldPath": ".name",
+    },
+    {
+        "rule": format!("self.from != 'ResponseHeader' || self.name.matches(\"{HEADER_NAME}\")"),
+        "message": "is not a valid header name; write it like X-Tokens-Used",
+        "fieldPath": ".name",
+    },
+]))]
+pub struct CostSpec {
+    /// The `unit` of the limits that count this cost, such as `tokens`. Unique within the binding.
+    #[schemars(length(min = 1, max = Costs::UNIT_BYTES_MAX), regex(pattern = r"^[-._A-Za-z0-9]+$"))]
+    pub unit: String,
+    /// The amount that is reserved for each request, at least 1. It is charged if the real cost cannot be read.
+    #[schemars(range(min = 1, max = Limit::LIMIT_MAX))]
+    pub reserve: i64,
+    /// The source of the real cost: `ResponseJson` reads a JSON body or the last server-sent event that has it, and
+    /// `ResponseHeader` a header of the response.
+    #[schemars(schema_with = "cost_from")]
+    pub from: CostFrom,
+    /// A JSON pointer such as `/usage/total_tokens` for `ResponseJson`, or the name of the `ResponseHeader`.
+    #[schemars(length(min = 1, max = 256))]
+    pub name: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum CostFrom {
+    ResponseJson,
+    ResponseHeader,
+}
+
+fn default_timeout() -> Duration {
+    Duration::from_seconds(3)
+}
+
+fn route_group() -> String {
+    ROUTE_GROUP.to_owned()
+}
+
+fn route_kind() -> String {
+    ROUTE_KIND.to_owned()
+}
+
+fn key_from(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({
+        "type": "string",
+        "enum": ["Claim", "Header", "Address", "Path", "Method", "Host", "Route", "Constant"],
+    })
+}
+
+fn cost_from(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({ "type": "string", "enum": ["ResponseJson", "ResponseHeader"] })
+}
