@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kube::{Api, Client};
-use quorate_crds::{FromApiServer, QuotaOverride, QuotaPolicy, RateLimitCluster};
+use quorate_crds::{FromApiServer, QuotaBinding, QuotaOverride, QuotaPolicy, RateLimitCluster};
 
 use crate::events::Events;
 use crate::heartbeat::Heartbeats;
@@ -15,6 +15,7 @@ use crate::write_status::Namespaced;
 pub type ClusterObject = FromApiServer<RateLimitCluster>;
 pub type PolicyObject = FromApiServer<QuotaPolicy>;
 pub type OverrideObject = FromApiServer<QuotaOverride>;
+pub type BindingObject = FromApiServer<QuotaBinding>;
 
 #[derive(Clone)]
 pub struct Context {
@@ -27,6 +28,8 @@ pub struct Context {
     pub own_namespace: String,
     /// Whether the operator runs in the cluster that it manages, so that a `NetworkPolicy` can admit it.
     pub is_in_pod: bool,
+    /// The namespace of Envoy Gateway and its proxies; `None` if the operator leaves gateways alone.
+    pub proxy_namespace: Option<String>,
     pub limiters: Limiters,
     pub events: Events,
     pub metrics: Arc<Metrics>,

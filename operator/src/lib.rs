@@ -1,5 +1,5 @@
 //! The operator: it changes the objects of each `RateLimitCluster` one step at a time until they match the spec, and
-//! sends `QuotaPolicies` and `QuotaOverrides` to the clusters' nodes.
+//! sends `QuotaPolicies`, `QuotaOverrides` and `QuotaBindings` to the clusters' nodes, and configures Envoy Gateway for the bindings.
 //!
 //! The modules are layers; ARCHITECTURE.md lists them. [`cluster`] and `policy` are the controllers of these resources.
 #![allow(

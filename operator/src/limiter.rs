@@ -2,6 +2,7 @@
 //! retries. The caller observes the cluster again and decides. Whether a call is encrypted depends only on the pod's
 //! template: a client that tried without encryption could be misled.
 
+pub mod bindings;
 pub mod overrides;
 mod secure;
 mod settings;

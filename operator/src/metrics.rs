@@ -36,6 +36,9 @@ pub struct Metrics {
     pub policy_status_writes: IntCounter,
     override_batches: IntCounterVec,
     pub override_status_writes: IntCounter,
+    binding_pushes: IntCounterVec,
+    pub binding_status_writes: IntCounter,
+    gateway_writes: IntCounterVec,
     /// The conditions of all objects, by type and status.
     conditions: Mutex<HashMap<Group, ConditionCounts>>,
 }
@@ -109,6 +112,20 @@ impl Metrics {
                 &registry,
                 IntCounter::new("quorate_operator_override_status_writes_total", "Status updates of QuotaOverrides.")?,
             )?,
+            binding_pushes: counter(
+                "quorate_operator_binding_pushes_total",
+                "Sets of bindings sent to clusters, by result.",
+                &["result"],
+            )?,
+            binding_status_writes: register(
+                &registry,
+                IntCounter::new("quorate_operator_binding_status_writes_total", "Status updates of QuotaBindings.")?,
+            )?,
+            gateway_writes: counter(
+                "quorate_operator_gateway_writes_total",
+                "Objects for gateways that were created, updated or deleted.",
+                &["kind", "verb"],
+            )?,
             conditions: Mutex::default(),
             registry,
         })
@@ -122,6 +139,15 @@ impl Metrics {
     /// Records that a batch of overrides was sent; `result` is `taken`, `refused` or `failed`.
     pub fn overrides_pushed(&self, result: &str) {
         self.override_batches.with_label_values(&[result]).inc();
+    }
+
+    /// Records that a set of bindings was sent; `result` is `taken`, `refused` or `failed`.
+    pub fn bindings_pushed(&self, result: &str) {
+        self.binding_pushes.with_label_values(&[result]).inc();
+    }
+
+    pub fn gateway_object_written(&self, kind: &str, verb: &str) {
+        self.gateway_writes.with_label_values(&[kind, verb]).inc();
     }
 
     pub fn reconciled(&self, controller: &str, took: Duration) {
@@ -247,6 +273,8 @@ mod tests {
         metrics.failed("cluster", "Conflict");
         metrics.policies_pushed("taken");
         metrics.overrides_pushed("taken");
+        metrics.bindings_pushed("taken");
+        metrics.gateway_object_written("ReferenceGrant", "create");
         metrics.set_backups("a/b", Some(&BackupStatus::default()), false);
         metrics.set_conditions("RateLimitCluster", "a/b".to_owned(), &ready(ConditionStatus::True, Reason::Serving));
         let text = text(&metrics);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use kube::{Resource, ResourceExt as _};
-use quorate_api::spec::DEFAULT_NAMESPACE;
+use quorate_api::spec::{ClusterRef, DEFAULT_NAMESPACE};
 use quorate_certificates::{Identity, Part};
 use quorate_crds::QuotaPolicy;
 use quorate_crds::cluster::PEERS_SUFFIX;
@@ -24,7 +24,8 @@ pub const ARGO_CD_ANNOTATIONS: [(&str, &str); 2] = [
 ];
 /// The field manager of the clusters' objects and of the status of `RateLimitClusters`, except that of their policies.
 pub const CLUSTER_FIELD_MANAGER: &str = "quorate-operator";
-/// The field manager of the status of policies and overrides, and of that of the policies in `RateLimitClusters`.
+/// The field manager of the status of policies, overrides and bindings, of that of the policies in `RateLimitClusters`,
+/// and of the objects for gateways.
 pub const POLICY_FIELD_MANAGER: &str = "quorate-operator-policies";
 /// The label of the Secrets in which the operator keeps keys, with the name of the cluster.
 pub const OPERATOR_KEYS_LABEL: &str = "quorate.dev/keys-of";
@@ -61,8 +62,14 @@ impl ClusterKey {
     }
 
     pub fn named_by(policy: &QuotaPolicy) -> Self {
-        let own = || policy.namespace().unwrap_or_else(|| DEFAULT_NAMESPACE.to_owned());
-        match &policy.spec.cluster_ref {
+        let namespace = policy.metadata.namespace.as_deref().unwrap_or(DEFAULT_NAMESPACE);
+        Self::referenced(policy.spec.cluster_ref.as_ref(), namespace)
+    }
+
+    /// The cluster that a resource of this namespace names.
+    pub fn referenced(reference: Option<&ClusterRef>, namespace: &str) -> Self {
+        let own = || namespace.to_owned();
+        match reference {
             Some(named) => Self { namespace: named.namespace.clone().unwrap_or_else(own), name: named.name.clone() },
             None => Self { namespace: own(), name: String::new() },
         }

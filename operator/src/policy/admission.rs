@@ -46,6 +46,14 @@ impl Admission {
         }
     }
 
+    /// Whether the namespace may be admitted for any domain. Unknown `labels` may match.
+    pub fn may_admit(&self, namespace: &str, labels: Option<&Labels>) -> bool {
+        let selects = |selector: &Selector| labels.is_none_or(|labels| selector.matches(labels));
+        namespace == self.key.namespace
+            || self.allowed.iter().any(|allowed| allowed == namespace || allowed == ALL_NAMESPACES)
+            || self.tenants.iter().any(|(selector, _)| selector.as_ref().is_some_and(selects))
+    }
+
     /// Checks the namespace, and the domain if it is known. `labels` are those of the namespace, if they are known.
     ///
     /// # Errors

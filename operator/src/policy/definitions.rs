@@ -11,6 +11,7 @@ use crate::error::Error;
 /// The definitions whose removal deletes policies, or leaves nobody to manage them.
 pub const OF_POLICIES: &[&str] = &["ratelimitclusters", "quotapolicies"];
 pub const OF_OVERRIDES: &[&str] = &["ratelimitclusters", "quotapolicies", "quotaoverrides"];
+pub const OF_BINDINGS: &[&str] = &["ratelimitclusters", "quotabindings"];
 
 /// Whether any of these definitions is being deleted, or is gone. The error says why that is not known.
 pub async fn are_being_removed(client: &Client, plurals: &[&str]) -> Result<bool, String> {

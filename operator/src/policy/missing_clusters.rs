@@ -19,6 +19,7 @@ use super::overrides::status::{OverrideState, changed_override_status};
 use super::policies::status::{DeniedRequests, PolicyState, PreviousVersion, changed_status, policy_status};
 use super::status_writer::{StatusWrite, StatusWriter};
 use crate::context::Context;
+use crate::names::ClusterKey;
 
 /// Runs until the notifier of `inbox` is dropped.
 pub async fn run(context: Context, cache: Arc<ObjectCache>, mut inbox: Inbox) {
@@ -86,13 +87,19 @@ fn prepare_override(cache: &ObjectCache, name: &PolicyName) -> Option<StatusWrit
 /// `None` if the cluster exists, or if its namespace could not be listed.
 fn rejection(cache: &ObjectCache, policy: &PolicySummary) -> Option<Rejection> {
     let Some(key) = &policy.cluster else { return policy.content.clone().err() };
+    let was_accepted = policy.accepted().is_some_and(|(status, reason)| status == "True" || reason == "ClusterDeleted");
+    missing_cluster(cache, "policy", key, was_accepted)
+}
+
+/// Why a policy or a binding has no cluster; `None` if it has one, or if the cluster's namespace could not be listed.
+pub fn missing_cluster(cache: &ObjectCache, noun: &str, key: &ClusterKey, was_accepted: bool) -> Option<Rejection> {
     if key.name.is_empty() {
         return Some(Rejection::new(Reason::Invalid, "spec.clusterRef: names no cluster; write clusterRef: {name: …}"));
     }
     let Some(is_listed) = cache.has_listed_clusters(&key.namespace) else {
         let message = format!(
             "this operator does not watch namespace {}, so it does not know RateLimitCluster {key}; the cluster keeps \
-             its current version of this policy. Add the namespace to WATCH_NAMESPACES, or use another cluster",
+             its current version of this {noun}. Add the namespace to WATCH_NAMESPACES, or use another cluster",
             key.namespace
         );
         return Some(Rejection::new(Reason::NotManaged, message));
@@ -100,10 +107,9 @@ fn rejection(cache: &ObjectCache, policy: &PolicySummary) -> Option<Rejection> {
     if !is_listed || cache.active_cluster(key).is_some() {
         return None;
     }
-    let was_accepted = policy.accepted().is_some_and(|(status, reason)| status == "True" || reason == "ClusterDeleted");
     Some(if was_accepted || cache.cluster(key).is_some() {
         let message = format!(
-            "RateLimitCluster {key} was deleted, so this policy is not enforced; use another cluster, or create it again"
+            "RateLimitCluster {key} was deleted, so this {noun} is not enforced; use another cluster, or create it again"
         );
         Rejection::new(Reason::ClusterDeleted, message)
     } else {

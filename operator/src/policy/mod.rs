@@ -1,20 +1,23 @@
-//! The controller of `QuotaPolicies` and `QuotaOverrides`: sends them to the nodes of each cluster, and updates
-//! their status.
+//! The controller of `QuotaPolicies`, `QuotaOverrides` and `QuotaBindings`: sends them to the nodes of each cluster, and
+//! updates their status.
 //!
 //! The [`cache`] has a summary of each resource. Each cluster has a task, a [`PolicyReconciler`], and gets the names of its
 //! changed resources through an [`inbox`](mod@inbox). It reconciles the [`policies`] within what [`admission`] and
-//! [`shares`] allow, and then their [`overrides`]. [`status_writer`] writes the status of both.
-//! Neither is deleted because its [`definitions`] are.
+//! [`shares`] allow, and then their [`overrides`] and the [`bindings`]. One more task configures the [`gateways`].
+//! [`status_writer`] writes the status of all. None is deleted because its [`definitions`] are.
 
 pub mod admission;
+pub mod bindings;
 pub mod cache;
 pub mod definitions;
 pub mod fair_queue;
+pub mod gateways;
 pub mod inbox;
 pub mod missing_clusters;
 pub mod overrides;
 pub mod policies;
 pub mod reconcile;
+pub mod retained_objects;
 pub mod shares;
 pub mod status_writer;
 #[cfg(test)]
@@ -28,8 +31,8 @@ use futures::StreamExt as _;
 use k8s_openapi::api::core::v1::{Namespace, Pod};
 use kube::Resource as _;
 use kube::runtime::watcher::Event;
-use quorate_api::spec::{KIND, OVERRIDE_KIND};
-use tokio::sync::watch;
+use quorate_api::spec::{BINDING_KIND, KIND, OVERRIDE_KIND};
+use tokio::sync::{oneshot, watch};
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, interval_at};
 
@@ -38,6 +41,7 @@ use crate::limiter::Target;
 use crate::names::ClusterKey;
 use cache::ObjectCache;
 use cache::affected::AffectedClusters;
+use cache::binding_summary::BindingSummary;
 use cache::index::{Index, TouchedResource};
 use cache::override_summary::OverrideSummary;
 use cache::policy_summary::PolicySummary;
@@ -60,8 +64,8 @@ pub async fn run(context: Context, mut stop: watch::Receiver<bool>) -> Result<()
         _ = stop.wait_for(|stop| *stop) => {}
         ended = heartbeat.while_waiting(controller.follow(changes)) => ended?,
     }
-    let PolicyController { mut tasks, reconcilers, missing, .. } = controller;
-    drop((reconcilers, missing));
+    let PolicyController { mut tasks, reconcilers, missing, gateways, .. } = controller;
+    drop((reconcilers, missing, gateways));
     while let Some(ended) = tasks.join_next().await {
         check(ended)?;
     }
@@ -80,11 +84,15 @@ struct PolicyController {
     reconcilers: HashMap<ClusterKey, Notifier>,
     /// Notifies [`missing_clusters`]. No task starts before everything was listed once, so until then it is `None`.
     missing: Option<Notifier>,
+    /// The task of the [`gateways`] starts together with `missing`, and ends when this is dropped.
+    gateways: Option<oneshot::Sender<()>>,
     tasks: JoinSet<()>,
     /// Namespaces that the operator lacked permissions to watch.
     forbidden: HashSet<String>,
     /// The scopes whose watch of overrides has failed. Policies do not wait for these.
     without_overrides: HashSet<Option<String>>,
+    /// The same for bindings, for which nothing waits.
+    without_bindings: HashSet<Option<String>>,
 }
 
 impl PolicyController {
@@ -96,9 +104,11 @@ impl PolicyController {
             affected: AffectedClusters::default(),
             reconcilers: HashMap::new(),
             missing: None,
+            gateways: None,
             tasks: JoinSet::new(),
             forbidden: HashSet::new(),
             without_overrides: HashSet::new(),
+            without_bindings: HashSet::new(),
         };
         (controller, changes)
     }
@@ -106,6 +116,7 @@ impl PolicyController {
     async fn follow(&mut self, mut objects: WatchEvents) -> Result<(), String> {
         let mut policies = watch_summaries(&self.context, WatchEvent::Policy);
         let mut overrides = watch_summaries(&self.context, WatchEvent::Override);
+        let mut bindings = watch_summaries(&self.context, WatchEvent::Binding);
         let mut relist = interval_at(Instant::now() + RELIST_INTERVAL, RELIST_INTERVAL);
         loop {
             let change = tokio::select! {
@@ -118,7 +129,17 @@ impl PolicyController {
                     }
                     change => change,
                 },
+                change = bindings.next() => match change {
+                    Some(Err(failed)) => {
+                        self.binding_watch_failed(&failed);
+                        continue;
+                    }
+                    change => change,
+                },
                 _ = relist.tick() => {
+                    if self.report_incomplete_namespaces(&self.cache.bindings()) {
+                        bindings = watch_summaries(&self.context, WatchEvent::Binding);
+                    }
                     if self.report_incomplete_namespaces(&self.cache.policies()) {
                         policies = watch_summaries(&self.context, WatchEvent::Policy);
                     }
@@ -135,6 +156,7 @@ impl PolicyController {
             match change {
                 Some(Ok(WatchEvent::Policy(scope, event))) => self.policy_changed(scope.as_deref(), event),
                 Some(Ok(WatchEvent::Override(scope, event))) => self.override_changed(scope.as_deref(), event),
+                Some(Ok(WatchEvent::Binding(scope, event))) => self.binding_changed(scope.as_deref(), event),
                 Some(Ok(WatchEvent::Cluster(event))) => self.cluster_changed(&event),
                 Some(Ok(WatchEvent::Pod(event))) => self.pod_changed(&event),
                 Some(Ok(WatchEvent::Namespace(event))) => self.namespace_changed(event),
@@ -194,6 +216,36 @@ impl PolicyController {
         }
     }
 
+    /// Wakes every cluster with bindings in the namespace, because they compete for its routes.
+    fn binding_changed(&mut self, scope: Option<&str>, event: Event<SummarizedResource<BindingSummary>>) {
+        let is_listed = matches!(event, Event::InitDone);
+        let touched = self.cache.bindings().apply(scope, event);
+        let mut counts = self.cache.bindings().conditions();
+        for status in ["True", "False"] {
+            counts.entry(("Enforced".to_owned(), status.to_owned())).or_default();
+        }
+        self.context.metrics.set_condition_counts(BINDING_KIND, counts);
+        for TouchedResource { name, group, .. } in touched.into_iter().filter(|touched| !touched.is_echo) {
+            group.and_then(|key| self.reconcilers.get(&key)).into_iter().for_each(Notifier::wake);
+            self.wake_for_bindings(&name.namespace);
+        }
+        if is_listed {
+            self.without_bindings.remove(&scope.map(ToOwned::to_owned));
+            self.report_incomplete_namespaces(&self.cache.bindings());
+            self.reconcilers.values().for_each(Notifier::wake);
+            self.cache.gateway_work.notify_one();
+        }
+    }
+
+    fn wake_for_bindings(&self, namespace: &str) {
+        for (key, reconciler) in &self.reconcilers {
+            if !self.cache.bindings().names_in(key, namespace).is_empty() {
+                reconciler.wake();
+            }
+        }
+        self.cache.gateway_work.notify_one();
+    }
+
     fn cluster_changed(&mut self, event: &Event<ClusterObject>) {
         match event {
             Event::Apply(cluster) if self.affected.cluster(cluster) => self.wake(&ClusterKey::of(cluster)),
@@ -227,6 +279,7 @@ impl PolicyController {
 
     fn namespace_changed(&mut self, event: Event<Namespace>) {
         let Some(namespace) = self.cache.labels.apply(event) else { return };
+        self.wake_for_bindings(&namespace);
         for (key, reconciler) in &self.reconcilers {
             let names = self.cache.policies().names_in(key, &namespace);
             if !names.is_empty() {
@@ -287,6 +340,20 @@ impl PolicyController {
         }
     }
 
+    /// Like [`override_watch_failed`](Self::override_watch_failed).
+    fn binding_watch_failed(&mut self, failed: &FailedWatch) {
+        if !failed.is_not_installed() {
+            self.watch_failed(failed);
+        } else if self.without_bindings.insert(failed.namespace.clone()) {
+            tracing::warn!(
+                "cannot watch QuotaBindings in {}, so those in the clusters are not changed: {}; to use them, install \
+                 the CRDs and the permissions of this operator's version",
+                failed.namespace.as_deref().unwrap_or("all namespaces"),
+                failed.error
+            );
+        }
+    }
+
     fn wake_all(&mut self) {
         match &self.missing {
             Some(missing) => missing.wake_for_all(),
@@ -296,6 +363,9 @@ impl PolicyController {
                 let (notifier, inbox) = inbox();
                 self.tasks.spawn(missing_clusters::run(self.context.clone(), Arc::clone(&self.cache), inbox));
                 self.missing = Some(notifier);
+                let (running, stop) = oneshot::channel();
+                self.tasks.spawn(gateways::run(self.context.clone(), Arc::clone(&self.cache), stop));
+                self.gateways = Some(running);
             }
             None => return,
         }
@@ -309,7 +379,9 @@ impl PolicyController {
     /// Has all policies of this cluster reconciled. Starts its reconciler if it exists, and stops it if not.
     fn wake(&mut self, key: &ClusterKey) {
         let Some(missing) = &self.missing else { return };
+        self.cache.gateway_work.notify_one();
         if self.cache.active_cluster(key).is_none() {
+            self.cache.deliveries().forget(key);
             self.reconcilers.remove(key);
             missing.add(self.cache.policies().names(key).cloned());
             missing.wake();

@@ -1,5 +1,5 @@
-//! Reconciles the policies and overrides of one cluster after every change, and every few seconds to detect changes
-//! by others.
+//! Reconciles the policies, overrides and bindings of one cluster after every change, and every few seconds to detect
+//! changes by others.
 //!
 //! A reconciliation handles only the policies that have changed or are pending. It passes over all of them only after
 //! the cluster's spec, its size or its stored policies were changed by somebody else.
@@ -20,6 +20,7 @@ use tokio::time::Instant;
 
 use super::CONTROLLER;
 use super::admission::Admission;
+use super::bindings::reconcile::{BindingReconciler, Contact};
 use super::cache::index::PolicyLookup;
 use super::cache::policy_summary::PolicySummary;
 use super::cache::{ObjectCache, cluster_id};
@@ -70,6 +71,7 @@ pub struct PolicyReconciler {
     /// The stored policies whose resources name another cluster. This task is not notified of their changes.
     elsewhere: BTreeSet<PolicyName>,
     overrides: OverrideReconciler,
+    bindings: BindingReconciler,
     unreachable: UnreachableLimits,
     tally: Tally,
     denials: DenialCounts,
@@ -99,6 +101,7 @@ impl PolicyReconciler {
             disabled: HashMap::new(),
             elsewhere: BTreeSet::new(),
             overrides: OverrideReconciler::default(),
+            bindings: BindingReconciler::default(),
             unreachable: UnreachableLimits::default(),
             tally: Tally::default(),
             denials: DenialCounts::default(),
@@ -149,12 +152,13 @@ impl PolicyReconciler {
         }
         // It borrows the state of the policies.
         let mut overrides = std::mem::take(&mut self.overrides);
-        let view = view.filter(|_| self.pusher.stored.is_some());
-        overrides.push(&self.cluster_inputs(&cluster, &admission), &self.pending, view.as_ref()).await;
+        let current = view.as_ref().filter(|_| self.pusher.stored.is_some());
+        overrides.push(&self.cluster_inputs(&cluster, &admission), &self.pending, current).await;
         if let Some(stored) = &self.pusher.stored {
             self.pending.append(&mut self.unreachable.update(stored, &self.cache).await);
         }
         self.record_members(&result);
+        let has_bindings = self.push_bindings(&cluster, &admission, view.as_ref(), &result).await;
         if result.members.is_some() {
             self.count_denials(&pods).await;
         }
@@ -165,7 +169,23 @@ impl PolicyReconciler {
         if let Some(status) = self.summary(&cluster, &result) {
             self.cluster_status.write(&self.context, &cluster, status, is_done).await;
         }
-        is_done && (result.problem.is_none() || self.tally.names().next().is_none())
+        is_done && has_bindings && (result.problem.is_none() || self.tally.names().next().is_none())
+    }
+
+    /// Returns whether every live member has the bindings that it should have.
+    async fn push_bindings(
+        &mut self,
+        cluster: &RateLimitCluster,
+        admission: &Admission,
+        view: Option<&ClusterView>,
+        result: &PushResult,
+    ) -> bool {
+        let why = result.problem.as_deref().unwrap_or_default();
+        let contact = view.map_or(Contact::None { why, is_lasting: self.is_settled }, Contact::View);
+        let mut bindings = std::mem::take(&mut self.bindings);
+        let is_done = bindings.reconcile(&self.cluster_inputs(cluster, admission), contact).await;
+        self.bindings = bindings;
+        is_done
     }
 
     fn add_pending(&mut self, changed: ChangedNames) {
@@ -424,6 +444,7 @@ impl PolicyReconciler {
             enforced: Some(self.tally.text(result.members.as_ref().or(nobody.as_ref())?)),
             revision: i64::try_from(stored.revision).unwrap_or(i64::MAX),
             overrides: self.overrides.status(cluster),
+            bindings: self.bindings.status(cluster),
             ..self.retained.status()
         })
     }

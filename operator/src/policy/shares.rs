@@ -1,12 +1,13 @@
-//! Divides a cluster's capacity for policies among namespaces. Pure.
+//! Divides a cluster's capacity for policies, or for bindings, among namespaces. Pure.
 //!
 //! A namespace may use half of what the others leave free, so some capacity always remains for the next one. The
-//! cluster's own namespace may use all of it. Only growth is refused: what is in force stays.
+//! cluster's own namespace may use all of that for policies. Only growth is refused: what is in force stays.
 
 use std::collections::HashMap;
 
 use quorate_crds::{Reason, SET_BYTES_MAX};
 use quorate_limits::Policy;
+use quorate_limits::binding::Binding;
 
 use super::admission::Rejection;
 
@@ -14,7 +15,10 @@ use super::admission::Rejection;
 const ENVELOPE_BYTES: usize = 1024;
 const CAPACITY: PolicySize =
     PolicySize([Policy::COUNT_MAX as u64, (SET_BYTES_MAX - ENVELOPE_BYTES) as u64, Policy::TABLE_BYTES_MAX]);
+const BINDING_CAPACITY: PolicySize =
+    PolicySize([Binding::COUNT_MAX, (SET_BYTES_MAX - ENVELOPE_BYTES) as u64, Binding::TABLE_BYTES_MAX]);
 const UNITS: [&str; 3] = ["policies", "bytes of policies as JSON", "bytes of stored policies"];
+const BINDING_UNITS: [&str; 3] = ["bindings", "bytes of bindings as JSON", "bytes of stored bindings"];
 
 /// An amount of everything that nodes limit, in [`UNITS`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -67,13 +71,21 @@ pub struct Shares<'a> {
     before: &'a Usage,
     /// The cluster's namespace.
     home: &'a str,
+    capacity: PolicySize,
+    units: [&'static str; 3],
     /// Has only the namespaces that change.
     planned: Usage,
 }
 
 impl<'a> Shares<'a> {
     pub fn new(before: &'a Usage, home: &'a str) -> Self {
-        Self { before, home, planned: Usage { total: before.total, namespaces: HashMap::new() } }
+        let planned = Usage { total: before.total, namespaces: HashMap::new() };
+        Self { before, home, capacity: CAPACITY, units: UNITS, planned }
+    }
+
+    /// Nodes enforce these shares themselves, and do not know their own namespace.
+    pub fn of_bindings(before: &'a Usage) -> Self {
+        Self { capacity: BINDING_CAPACITY, units: BINDING_UNITS, ..Self::new(before, "") }
     }
 
     /// Plans that a policy changes its size, unless it grows beyond its namespace's share.
@@ -82,27 +94,29 @@ impl<'a> Shares<'a> {
         let used = used.copied().unwrap_or_default().replaced(old, new);
         let total = self.planned.total.replaced(old, new);
         for unit in (0..UNITS.len()).filter(|unit| new.0[*unit] > old.0[*unit]) {
-            let left_by_others = CAPACITY.0[unit].saturating_sub(total.0[unit].saturating_sub(used.0[unit]));
+            let left_by_others = self.capacity.0[unit].saturating_sub(total.0[unit].saturating_sub(used.0[unit]));
             let is_home = namespace == self.home;
             if used.0[unit] > if is_home { left_by_others } else { left_by_others / 2 } {
-                return Err(too_many(namespace, is_home, unit));
+                return Err(self.too_many(namespace, is_home, unit));
             }
         }
         self.planned.total = total;
         self.planned.namespaces.insert(namespace.to_owned(), used);
         Ok(())
     }
-}
 
-/// The message has no current figures, or every change of another policy would change it.
-fn too_many(namespace: &str, is_home: bool, unit: usize) -> Rejection {
-    let capacity = format!("{} {}", CAPACITY.0[unit], UNITS[unit]);
-    let what = if is_home {
-        format!("the cluster has reached its maximum of {capacity}")
-    } else {
-        format!("namespace {namespace} has used its share of the cluster's {capacity}: half of what others leave free")
-    };
-    Rejection::new(Reason::TooMany, format!("{what}; delete or shorten policies, or use another cluster"))
+    /// The message has no current figures, or every change of another policy would change it.
+    fn too_many(&self, namespace: &str, is_home: bool, unit: usize) -> Rejection {
+        let capacity = format!("{} {}", self.capacity.0[unit], self.units[unit]);
+        let what = if is_home {
+            format!("the cluster has reached its maximum of {capacity}")
+        } else {
+            format!(
+                "namespace {namespace} has used its share of the cluster's {capacity}: half of what others leave free"
+            )
+        };
+        Rejection::new(Reason::TooMany, format!("{what}; delete or shorten {}, or use another cluster", self.units[0]))
+    }
 }
 
 #[cfg(test)]

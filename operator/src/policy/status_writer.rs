@@ -1,11 +1,12 @@
-//! Writes the status of policies and overrides, a limited number at a time, and their summary in the cluster's status.
+//! Writes the status of policies, overrides and bindings, a limited number at a time, and their summary in the cluster's status.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::stream::{self, StreamExt as _};
 use quorate_crds::cluster_status::PoliciesStatus;
-use quorate_crds::{QuotaOverrideStatus, RateLimitCluster};
+use quorate_crds::conditions::Finding;
+use quorate_crds::{QuotaBindingStatus, QuotaOverrideStatus, RateLimitCluster};
 use quorate_limits::PolicyName;
 use serde::Serialize;
 use serde_json::json;
@@ -13,8 +14,9 @@ use tokio::time::Instant;
 
 use super::CONTROLLER;
 use super::cache::ObjectCache;
+use super::cache::binding_summary::BindingSummary;
 use super::cache::override_summary::OverrideSummary;
-use super::cache::policy_summary::{PolicySummary, reference};
+use super::cache::policy_summary::PolicySummary;
 use super::cache::watched::{SummarizedResource, Summary, version_of};
 use super::fair_queue::FairQueue;
 use super::inbox::Inbox;
@@ -24,7 +26,8 @@ use crate::heartbeat::Heartbeat;
 use crate::names::POLICY_FIELD_MANAGER;
 use crate::write_status::write_status;
 
-const WRITES_MAX: usize = 8;
+/// Maximum number of concurrent writes.
+pub const WRITES_MAX: usize = 8;
 /// Number of status updates after which the writer checks for more urgent work.
 pub const WRITES_IN_A_ROW: usize = 128;
 /// The minimum interval of updates to the cluster's status while policies change.
@@ -34,6 +37,8 @@ const CLUSTER_STATUS_INTERVAL: Duration = Duration::from_secs(2);
 pub enum StatusWrite {
     Policy(Arc<PolicySummary>, PolicyStatusUpdate),
     Override(Arc<OverrideSummary>, QuotaOverrideStatus),
+    /// With the findings of its top-level conditions.
+    Binding(Arc<BindingSummary>, QuotaBindingStatus, [Finding; 2]),
 }
 
 pub struct StatusWriter<'a> {
@@ -75,13 +80,20 @@ impl StatusWriter<'_> {
                 context.metrics.policy_status_writes.inc();
                 self.cache.policies().record_write(written);
                 let before = policy.status.as_ref().map_or(&[][..], |status| &status.conditions);
-                context.events.publish_changes(&reference(&policy), before, &update.findings).await;
+                context.events.publish_changes(&policy.reference(), before, &update.findings).await;
             }
             // It gets no Events: one missing policy would cause thousands.
             StatusWrite::Override(summary, status) => {
                 let Some(written) = self.patch_status(&*summary, &status).await? else { return Ok(()) };
                 context.metrics.override_status_writes.inc();
                 self.cache.overrides().record_write(written);
+            }
+            StatusWrite::Binding(binding, status, findings) => {
+                let Some(written) = self.patch_status(&*binding, &status).await? else { return Ok(()) };
+                context.metrics.binding_status_writes.inc();
+                self.cache.bindings().record_write(written);
+                let before = binding.status.as_ref().map_or(&[][..], |status| &status.conditions);
+                context.events.publish_changes(&binding.reference(), before, &findings).await;
             }
         }
         Ok(())

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 
 use tracing_subscriber::EnvFilter;
 
-/// Manages the RateLimitClusters, QuotaPolicies and QuotaOverrides of a Kubernetes cluster.
+/// Manages the RateLimitClusters, QuotaPolicies, QuotaOverrides and QuotaBindings of a Kubernetes cluster.
 ///
 /// It connects to the API server in KUBECONFIG, or, in a pod, to that of its own cluster.
 #[derive(clap::Parser, Clone, Debug)]
@@ -22,6 +22,13 @@ pub struct Cli {
     /// conditions of the objects there
     #[arg(long, env = "FORMER_NAMESPACES", value_name = "NAMESPACE,...", value_delimiter = ',', value_parser = former)]
     pub former_namespaces: Vec<String>,
+    /// Whether to configure Envoy Gateway for the routes of QuotaBindings
+    #[arg(long, env = "GATEWAY_API", value_name = "BOOL", default_value_t = true, action = clap::ArgAction::Set)]
+    pub gateway_api: bool,
+    /// The namespace in which Envoy Gateway runs its proxies; a cluster with spec.network.clientsFrom lets them in
+    #[arg(long, env = "ENVOY_GATEWAY_NAMESPACE", value_name = "NAMESPACE", value_parser = namespace)]
+    #[arg(default_value = "envoy-gateway-system")]
+    pub envoy_gateway_namespace: String,
     /// The log filter: a level, or target=level, separated by commas
     #[arg(long, env = "LOG", value_name = "FILTER", default_value = "info", value_parser = filter)]
     pub log: String,

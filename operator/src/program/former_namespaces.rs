@@ -15,8 +15,8 @@ use kube::api::ListParams;
 use quorate_crds::cluster_status::RateLimitClusterStatus;
 use quorate_crds::conditions::{Finding, set_condition, set_kstatus};
 use quorate_crds::{
-    ConditionStatus, ConditionType, FromApiServer, QuotaOverride, QuotaOverrideStatus, QuotaPolicy, QuotaPolicyStatus,
-    RateLimitCluster, Reason,
+    ConditionStatus, ConditionType, FromApiServer, QuotaBinding, QuotaOverride, QuotaOverrideStatus, QuotaPolicy,
+    QuotaPolicyStatus, RateLimitCluster, Reason,
 };
 use serde_json::{Value, json};
 
@@ -47,19 +47,15 @@ pub async fn report(context: &Context, before: &str, former: &[String]) -> Strin
         let what = if namespace == ALL { "other namespaces" } else { namespace };
         let clusters = set_unmanaged(context, namespace, CLUSTER_FIELD_MANAGER, unmanaged_cluster);
         let policies = set_unmanaged(context, namespace, POLICY_FIELD_MANAGER, unmanaged_policy);
-        let overrides = async {
-            match set_unmanaged(context, namespace, POLICY_FIELD_MANAGER, unmanaged_override).await {
-                // Their definition and the permissions for them are optional.
-                Err(error) if error.is_not_found() || error.is_forbidden() => Ok(0),
-                result => result,
-            }
-        };
-        match tokio::try_join!(clusters, policies, overrides) {
-            Ok((clusters, policies, overrides)) => {
+        let overrides = optional(set_unmanaged(context, namespace, POLICY_FIELD_MANAGER, unmanaged_override));
+        let bindings = optional(set_unmanaged(context, namespace, POLICY_FIELD_MANAGER, unmanaged_binding));
+        match tokio::try_join!(clusters, policies, overrides, bindings) {
+            Ok((clusters, policies, overrides, bindings)) => {
                 tracing::info!(
                     clusters,
                     policies,
                     overrides,
+                    bindings,
                     "{what}: no longer managed; the conditions there now report NotManaged"
                 );
             }
@@ -77,6 +73,14 @@ pub async fn report(context: &Context, before: &str, former: &[String]) -> Strin
         }
     }
     remembered
+}
+
+/// For a kind whose definition and permissions may be missing.
+async fn optional(updated: impl Future<Output = Result<usize, Error>>) -> Result<usize, Error> {
+    match updated.await {
+        Err(error) if error.is_not_found() || error.is_forbidden() => Ok(0),
+        result => result,
+    }
 }
 
 /// Updates all objects of a kind in the namespace and returns their number. `status_of` returns the new status, or
@@ -143,6 +147,18 @@ fn unmanaged_override(resource: &QuotaOverride) -> Option<Value> {
     let conditions = unmanaged_conditions(before.conditions.clone(), resource.metadata.generation);
     let next = QuotaOverrideStatus { conditions, ..before.clone() };
     (next != before).then(|| json!(next))
+}
+
+fn unmanaged_binding(binding: &QuotaBinding) -> Option<Value> {
+    let (before, generation) = (binding.status.as_ref()?, binding.metadata.generation);
+    let mut next = before.clone();
+    next.conditions = unmanaged_conditions(next.conditions, generation);
+    for ancestor in &mut next.ancestors {
+        ancestor.conditions = unmanaged_conditions(std::mem::take(&mut ancestor.conditions), generation);
+        // Only the whole object has the conditions of kstatus.
+        ancestor.conditions.retain(|condition| condition.status != "True");
+    }
+    (next != *before).then(|| json!(next))
 }
 
 /// The same conditions with the status `Unknown`.

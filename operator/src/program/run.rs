@@ -95,6 +95,7 @@ pub async fn context(cli: &Cli, connect: Connect, identity: &str) -> Result<Cont
         own_namespace: cli.lease_namespace.clone().unwrap_or(own_namespace),
         // Kubernetes sets it in every container.
         is_in_pod: std::env::var_os("KUBERNETES_SERVICE_HOST").is_some(),
+        proxy_namespace: cli.gateway_api.then(|| cli.envoy_gateway_namespace.clone()),
         metrics: Arc::new(Metrics::new().map_err(|error| error.to_string())?),
         heartbeats: Heartbeats::default(),
     })

@@ -127,6 +127,7 @@ impl FakeKubernetes {
             namespaces: Vec::new(),
             own_namespace: "quorate-system".to_owned(),
             is_in_pod: true,
+            proxy_namespace: None,
             metrics: Arc::new(Metrics::new().unwrap()),
             heartbeats: Heartbeats::default(),
         }

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use quorate_api::spec::{Algorithm, Enforcement, LimitSpec};
-use quorate_crds::QuotaPolicySpec;
+use quorate_crds::{FieldError, QuotaPolicySpec};
 
 /// Maximum length of the column LIMITS in characters, without the notes at its end.
 const LIMITS_CHARS_MAX: usize = 200;
@@ -15,12 +15,18 @@ const SLOTS_WARNING: &str = ". Only reservations take slots of its Concurrency l
 
 /// Sentences about likely mistakes, to follow another sentence; empty if there are none.
 pub fn warnings_text(spec: &QuotaPolicySpec) -> String {
-    let mut text = String::new();
-    for mistake in quorate_api::warnings(spec).iter().take(WARNINGS_MAX) {
-        let _ = write!(text, ". Warning: {mistake}");
-    }
+    let mut text = mistakes_text(&quorate_api::warnings(spec));
     if spec.limits.iter().any(|limit| limit.algorithm == Algorithm::Concurrency) {
         text += SLOTS_WARNING;
+    }
+    text
+}
+
+/// The first of these warnings, to follow another sentence.
+pub fn mistakes_text(mistakes: &[FieldError]) -> String {
+    let mut text = String::new();
+    for mistake in mistakes.iter().take(WARNINGS_MAX) {
+        let _ = write!(text, ". Warning: {mistake}");
     }
     text
 }

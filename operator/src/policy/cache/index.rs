@@ -243,6 +243,17 @@ impl<S: Summary> Index<S> {
         self.namespaces.contains_key(namespace)
     }
 
+    /// The resources of all namespaces whose first list is complete, in no order.
+    pub fn listed(&self) -> impl Iterator<Item = &Arc<S>> {
+        let listed = self.namespaces.iter().filter(|(name, _)| self.is_listed(None) || self.is_listed(Some(name)));
+        listed.flat_map(|(_, namespace)| namespace.entries.values()).map(|entry| &entry.summary)
+    }
+
+    /// In no order.
+    pub fn in_namespace(&self, namespace: &str) -> impl Iterator<Item = &Arc<S>> + use<'_, S> {
+        self.namespaces.get(namespace).into_iter().flat_map(|it| it.entries.values()).map(|entry| &entry.summary)
+    }
+
     /// The resources that refer to this.
     pub fn names(&self, group: &S::Group) -> impl Iterator<Item = &PolicyName> + use<'_, S> {
         self.groups.get(&Some(group.clone())).into_iter().flatten().map(|it| it.0.name())
@@ -294,7 +305,7 @@ impl<S: Summary> Index<S> {
         all
     }
 
-    fn delete(&mut self, name: &PolicyName) -> Vec<TouchedResource<S::Group>> {
+    pub fn delete(&mut self, name: &PolicyName) -> Vec<TouchedResource<S::Group>> {
         let removed = self.remove(name);
         if self.namespaces.get(&name.namespace).is_some_and(|it| it.entries.is_empty() && !it.is_incomplete) {
             self.namespaces.remove(&name.namespace);

@@ -1,9 +1,10 @@
-//! A cache of the policies, overrides, clusters, pods and namespaces in the API server.
+//! A cache of the policies, overrides, bindings, clusters, pods, namespaces and gateways in the API server.
 //!
 //! The [`watches`] fill it. An [`index`] holds a [`policy_summary`] or an [`override_summary`] of each resource, and
 //! [`affected`] determines what the change of a cluster or a pod affects. Nothing here calls a node or writes a status.
 
 pub mod affected;
+pub mod binding_summary;
 pub mod describe;
 pub mod index;
 pub mod namespace_labels;
@@ -22,10 +23,14 @@ use kube::runtime::reflector::{Lookup, ObjectRef, Store};
 use parking_lot::{Mutex, MutexGuard};
 use quorate_crds::RateLimitCluster;
 use quorate_limits::PolicyName;
+use tokio::sync::Notify;
 
+use self::binding_summary::BindingSummary;
 use self::index::{Index, PolicyIndex};
 use self::namespace_labels::NamespaceLabels;
 use self::override_summary::OverrideSummary;
+use super::bindings::delivery::{ClusterDeliveries, Deliveries};
+use super::gateways::watches::GatewayObjects;
 use crate::context::ClusterObject;
 use crate::limiter::Target;
 use crate::names::{ClusterKey, Names};
@@ -34,6 +39,11 @@ use crate::names::{ClusterKey, Names};
 pub struct ObjectCache {
     policies: Mutex<PolicyIndex>,
     overrides: Mutex<Index<OverrideSummary>>,
+    bindings: Mutex<Index<BindingSummary>>,
+    deliveries: Mutex<Deliveries>,
+    gateways: Mutex<GatewayObjects>,
+    /// Wakes the task of the gateways.
+    pub gateway_work: Notify,
     pub labels: NamespaceLabels,
     clusters: Vec<Scope<ClusterObject>>,
     pods: Vec<Scope<Pod>>,
@@ -60,6 +70,10 @@ impl ObjectCache {
         Self {
             policies: Mutex::default(),
             overrides: Mutex::default(),
+            bindings: Mutex::default(),
+            deliveries: Mutex::default(),
+            gateways: Mutex::default(),
+            gateway_work: Notify::new(),
             labels: NamespaceLabels::default(),
             clusters,
             pods,
@@ -95,6 +109,25 @@ impl ObjectCache {
     /// Locks the overrides, for all tasks. Whoever needs both locks takes this one first.
     pub fn overrides(&self) -> MutexGuard<'_, Index<OverrideSummary>> {
         self.overrides.lock()
+    }
+
+    /// Locks the bindings, for all tasks. Whoever also needs the deliveries or the gateways takes this lock first.
+    pub fn bindings(&self) -> MutexGuard<'_, Index<BindingSummary>> {
+        self.bindings.lock()
+    }
+
+    pub fn deliveries(&self) -> MutexGuard<'_, Deliveries> {
+        self.deliveries.lock()
+    }
+
+    pub fn publish_deliveries(&self, cluster: &RateLimitCluster, all: ClusterDeliveries) {
+        if self.deliveries().publish(cluster, all) {
+            self.gateway_work.notify_one();
+        }
+    }
+
+    pub fn gateways(&self) -> MutexGuard<'_, GatewayObjects> {
+        self.gateways.lock()
     }
 
     /// The cluster that this policy names.

@@ -1,11 +1,10 @@
 //! What the operator keeps of a `QuotaPolicy`. It is computed once for each version, and its size does not depend on
 //! the resource's, which anybody who may edit a namespace can choose.
 
-use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
-use quorate_api::spec::{API_VERSION, Enforcement, KIND, PolicyDocument};
-use quorate_crds::{QuotaPolicy, QuotaPolicyStatus, Reason};
+use quorate_api::spec::{Enforcement, PolicyDocument};
+use quorate_crds::{QuotaPolicyStatus, Reason};
 use quorate_limits::{Policy, PolicyName};
 use siphasher::sip128::SipHasher13;
 
@@ -120,20 +119,8 @@ pub fn convert(resource: &PolicyObject) -> Result<(Fingerprint, String), Rejecti
     Ok(Fingerprint::of(&policy))
 }
 
-/// The policy as an Event names it.
-pub fn reference(policy: &PolicySummary) -> ObjectReference {
-    ObjectReference {
-        api_version: Some(API_VERSION.to_owned()),
-        kind: Some(KIND.to_owned()),
-        namespace: Some(policy.name.namespace.clone()),
-        name: Some(policy.name.name.clone()),
-        uid: policy.uid.clone(),
-        ..ObjectReference::default()
-    }
-}
-
 impl Summary for PolicySummary {
-    type Resource = QuotaPolicy;
+    type Resource = PolicyObject;
     type Group = ClusterKey;
 
     /// More usual policies fit than a cluster can have.

@@ -1,31 +1,32 @@
-//! What the cache needs to know about a policy or an override, and how a watch returns them: as summaries.
+//! What the cache needs to know about a resource, and how a watch returns them: as summaries.
 
 use std::borrow::Cow;
 use std::fmt::Debug;
 use std::hash::Hash;
 
 use k8s_openapi::NamespaceResourceScope;
+use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::Resource;
 use quorate_api::spec::DEFAULT_NAMESPACE;
 use quorate_crds::conditions::MESSAGE_CHARS_MAX;
-use quorate_crds::from_api_server::KnownResource;
 use quorate_crds::{FromApiServer, Reason};
 use quorate_limits::PolicyName;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer};
 
 use crate::policy::admission::Rejection;
 
 /// What the operator keeps of a resource. Its size does not depend on the resource's.
 pub trait Summary: Clone + Debug + PartialEq + Send + Sync + 'static {
-    type Resource: KnownResource;
+    type Resource: Resource<DynamicType = ()> + DeserializeOwned;
     /// What the resource refers to: the cluster of a policy, the policy of an override.
     type Group: Clone + Debug + Eq + Hash;
 
     /// The memory for the summaries of one namespace.
     const NAMESPACE_BYTES_MAX: usize;
 
-    fn new(resource: &FromApiServer<Self::Resource>) -> Self;
+    fn new(resource: &Self::Resource) -> Self;
 
     fn name(&self) -> &PolicyName;
 
@@ -48,6 +49,21 @@ pub trait Summary: Clone + Debug + PartialEq + Send + Sync + 'static {
     fn metadata(&self) -> ObjectMeta {
         let (PolicyName { namespace, name }, uid) = (self.name().clone(), self.version().uid.map(ToOwned::to_owned));
         ObjectMeta { namespace: Some(namespace), name: Some(name), uid, ..ObjectMeta::default() }
+    }
+
+    /// The resource as an Event names it.
+    fn reference(&self) -> ObjectReference {
+        let ObjectMeta { namespace, name, uid, .. } = self.metadata();
+        let (api_version, kind) =
+            (Self::Resource::api_version(&()).into_owned(), Self::Resource::kind(&()).into_owned());
+        ObjectReference {
+            api_version: Some(api_version),
+            kind: Some(kind),
+            namespace,
+            name,
+            uid,
+            ..ObjectReference::default()
+        }
     }
 }
 
@@ -107,7 +123,7 @@ pub struct SummarizedResource<S> {
 
 impl<'de, S: Summary> Deserialize<'de> for SummarizedResource<S> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let resource = FromApiServer::<S::Resource>::deserialize(deserializer)?;
+        let resource = S::Resource::deserialize(deserializer)?;
         let metadata = ObjectMeta {
             resource_version: resource.meta().resource_version.clone(),
             deletion_timestamp: resource.meta().deletion_timestamp.clone(),

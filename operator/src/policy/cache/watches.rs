@@ -14,6 +14,7 @@ use kube::{Api, Client};
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep};
 
+use super::binding_summary::BindingSummary;
 use super::override_summary::OverrideSummary;
 use super::pages::{PAGE_SIZE_MIN, with_growing_pages};
 use super::policy_summary::PolicySummary;
@@ -33,13 +34,14 @@ pub enum WatchEvent {
     /// With the namespace that is watched; `None` for all.
     Policy(Option<String>, Event<SummarizedResource<PolicySummary>>),
     Override(Option<String>, Event<SummarizedResource<OverrideSummary>>),
+    Binding(Option<String>, Event<SummarizedResource<BindingSummary>>),
     Cluster(Event<ClusterObject>),
     Pod(Event<Pod>),
     Namespace(Event<Namespace>),
 }
 
-type Watch = BoxStream<'static, Result<WatchEvent, FailedWatch>>;
-pub type WatchEvents = SelectAll<Watch>;
+type Watch<T = WatchEvent> = BoxStream<'static, Result<T, FailedWatch>>;
+pub type WatchEvents<T = WatchEvent> = SelectAll<Watch<T>>;
 
 /// A failed watch, which restarts by itself.
 #[derive(Debug)]
@@ -60,14 +62,18 @@ impl FailedWatch {
         matches!(self.status_code(), Some(403 | 404))
     }
 
-    fn status_code(&self) -> Option<u16> {
-        use watcher::Error::{InitialListFailed, WatchFailed, WatchStartFailed};
-        match &self.error {
-            InitialListFailed(kube::Error::Api(status))
-            | WatchStartFailed(kube::Error::Api(status))
-            | WatchFailed(kube::Error::Api(status)) => Some(status.code),
-            _ => None,
-        }
+    pub fn status_code(&self) -> Option<u16> {
+        status_code(&self.error)
+    }
+}
+
+fn status_code(error: &watcher::Error) -> Option<u16> {
+    use watcher::Error::{InitialListFailed, WatchFailed, WatchStartFailed};
+    match error {
+        InitialListFailed(kube::Error::Api(status))
+        | WatchStartFailed(kube::Error::Api(status))
+        | WatchFailed(kube::Error::Api(status)) => Some(status.code),
+        _ => None,
     }
 }
 
@@ -87,28 +93,39 @@ pub fn watch_objects(context: &Context) -> (Arc<ObjectCache>, WatchEvents) {
     (cache, select_all(cluster_changes.into_iter().chain(pod_changes).chain([namespaces])))
 }
 
-/// Lists the policies or the overrides, and then watches them.
-pub fn watch_summaries<S: Summary>(
+/// Lists the resources of a kind, and then watches them. After their definition or the permissions were missing, it lists
+/// them again, so the end of a list always shows that they are back.
+pub fn watch_summaries<S: Summary, T: 'static>(
     context: &Context,
-    change: fn(Option<String>, Event<SummarizedResource<S>>) -> WatchEvent,
-) -> WatchEvents {
+    change: fn(Option<String>, Event<SummarizedResource<S>>) -> T,
+) -> WatchEvents<T> {
     select_all(context.apis::<SummarizedResource<S>>().into_iter().map(|api| {
         let namespace = api.namespace().map(ToOwned::to_owned);
         let client = with_growing_pages(api.into_client());
         let api =
             namespace.as_deref().map_or_else(|| Api::all(client.clone()), |it| Api::namespaced(client.clone(), it));
-        let events = watcher(api, Config::default().page_size(PAGE_SIZE_MIN.into())).backoff(WatchBackoff::default());
+        let start = move || watcher(api.clone(), Config::default().page_size(PAGE_SIZE_MIN.into())).boxed();
+        let events = stream::unfold((start(), start), |(mut events, start)| async move {
+            let event = events.next().await?;
+            if event.as_ref().is_err_and(|error| matches!(status_code(error), Some(403 | 404))) {
+                events = start();
+            }
+            Some((event, (events, start)))
+        });
+        let events = events.backoff(WatchBackoff::default());
         changes(namespace.clone(), events, move |event| change(namespace.clone(), event))
     }))
 }
 
-/// Permissions in single namespaces allow reading these namespaces, but not watching them. So those with policies are
-/// polled, while any cluster has tenants.
+/// Permissions in single namespaces allow reading these namespaces, but not watching them. So those with policies or
+/// bindings are polled, while any cluster has tenants.
 fn poll_namespaces(client: Client, names: Vec<String>, cache: Arc<ObjectCache>) -> Watch {
     let mut read: HashMap<String, Instant> = HashMap::new();
     let due = move |()| {
         let is_due = |name: &&String| {
-            read.get(*name).is_none_or(|at| at.elapsed() >= LABELS_FRESH) && cache.policies().has_any_in(name)
+            let has_policies = cache.policies().has_any_in(name);
+            read.get(*name).is_none_or(|at| at.elapsed() >= LABELS_FRESH)
+                && (has_policies || cache.bindings().has_any_in(name))
         };
         let has_tenants = cache.clusters().any(|cluster| !cluster.spec.tenants.is_empty());
         let due: Vec<String> = names.iter().filter(|_| has_tenants).filter(is_due).cloned().collect();
@@ -150,11 +167,11 @@ where
     apis.into_iter().map(one).unzip()
 }
 
-fn changes<K>(
+fn changes<K, T>(
     namespace: Option<String>,
     events: impl stream::Stream<Item = watcher::Result<Event<K>>> + Send + 'static,
-    change: impl Fn(Event<K>) -> WatchEvent + Send + 'static,
-) -> Watch {
+    change: impl Fn(Event<K>) -> T + Send + 'static,
+) -> Watch<T> {
     events
         .map(move |event| event.map(&change).map_err(|error| FailedWatch { namespace: namespace.clone(), error }))
         .boxed()

@@ -16,7 +16,6 @@ use super::drift::{NodeCalls, refresh};
 use super::parent::Parent;
 use super::plan::{OverrideDecision, OverrideWrite, decide};
 use super::push::{OverridePusher, OverrideRefusals};
-use super::retained::{RetainedOverrides, recorded};
 use super::status::{OverrideState, changed_override_status};
 use super::stored::{StoredOverride, StoredOverrides};
 use crate::context::Context;
@@ -32,6 +31,7 @@ use crate::policy::fair_queue::FairQueue;
 use crate::policy::inbox::Inbox;
 use crate::policy::policies::cluster_view::ClusterView;
 use crate::policy::policies::plan::PolicyPlanner;
+use crate::policy::retained_objects::RetainedObjects;
 use crate::policy::status_writer::{StatusWrite, StatusWriter};
 
 /// The interval at which stray and refused overrides are checked. It is shorter than that of idle reconciliations.
@@ -48,6 +48,11 @@ pub struct ClusterInputs<'a> {
     pub policies: PolicyPlanner<'a>,
 }
 
+/// What the cluster's status records.
+fn recorded(cluster: &RateLimitCluster) -> Option<&OverridesStatus> {
+    cluster.status.as_ref()?.policies.as_ref()?.overrides.as_ref()
+}
+
 impl ClusterInputs<'_> {
     fn parent(&self, policy: &PolicyName) -> Parent {
         let resource = self.cache.policies().find(policy);
@@ -60,7 +65,7 @@ impl ClusterInputs<'_> {
 pub struct OverrideReconciler {
     /// `None` until they were read completely.
     stored: Option<StoredOverrides>,
-    retained: RetainedOverrides,
+    retained: RetainedObjects,
     refusals: OverrideRefusals,
     /// The revision of the cluster's overrides at which refused ones were last sent again.
     retried_at: u64,
@@ -140,12 +145,11 @@ impl OverrideReconciler {
 
     /// For `status.policies.overrides`. While they are unknown, it keeps its value.
     pub fn status(&self, cluster: &RateLimitCluster) -> Option<OverridesStatus> {
-        let Some(stored) = self.stored.as_ref().filter(|stored| self.retained.is_about(cluster, stored)) else {
+        let Some(stored) = self.stored.as_ref().filter(|stored| self.retained.is_about(cluster, &stored.cluster_id))
+        else {
             return recorded(cluster).cloned();
         };
-        let [count, retained_count] =
-            [stored.count(), self.retained.count()].map(|it| i64::try_from(it).unwrap_or(i64::MAX));
-        Some(OverridesStatus { cluster_id: stored.cluster_id.clone(), count, retained_count })
+        Some(self.retained.status(&stored.cluster_id, stored.count()))
     }
 
     fn policies_changed(&mut self, inputs: &ClusterInputs<'_>, policies: &BTreeSet<PolicyName>) {
@@ -261,7 +265,8 @@ impl OverrideReconciler {
             self.add_all(inputs);
         }
         if let Some(stored) = &self.stored {
-            self.pending.append(&mut self.retained.update(inputs.cluster, stored));
+            let cluster = inputs.cluster;
+            self.pending.append(&mut self.retained.update(cluster, cluster_id, recorded(cluster), stored.names()));
         }
         Ok(())
     }

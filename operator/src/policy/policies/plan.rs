@@ -98,7 +98,7 @@ impl PolicyPlanner<'_> {
         if self.stored.own(name).is_some_and(|stored| stored.digest == Some(fingerprint.digest)) {
             return Ok(None);
         }
-        check_owner(name, self.stored.other_owner(name))?;
+        check_owner(["policy", "policies"], name, self.stored.other_owner(name))?;
         if let Some((_, rejection)) = self.refusals.get(name).filter(|(digest, _)| *digest == fingerprint.digest) {
             return Err(rejection.clone());
         }
@@ -148,13 +148,16 @@ pub fn has_expired(disabled_since: Timestamp, now: Timestamp) -> bool {
     now.duration_since(disabled_since) >= DISABLED_FOR
 }
 
-fn check_owner(name: &PolicyName, other: Option<Owner>) -> Result<(), Rejection> {
+/// Fails if `other` has an object of this name, and may keep it. The first argument names its kind.
+pub fn check_owner([noun, plural]: [&str; 2], name: &PolicyName, other: Option<Owner>) -> Result<(), Rejection> {
     let owner = match other {
-        Some(Owner::Files) => "the nodes' policy files; delete it there",
-        Some(Owner::Api) => "the admin API; delete it there (DELETE /v1/policies/NAMESPACE/NAME on the admin port)",
+        Some(Owner::Files) => "the nodes' policy files; delete it there".to_owned(),
+        Some(Owner::Api) => {
+            format!("the admin API; delete it there (DELETE /v1/{plural}/NAMESPACE/NAME on the admin port)")
+        }
         Some(Owner::Operator | Owner::Builtin | Owner::Direct) | None => return Ok(()),
     };
-    let message = format!("the cluster already has policy {} from {owner}, or rename this one", policy_ref(name));
+    let message = format!("the cluster already has {noun} {} from {owner}, or rename this one", policy_ref(name));
     Err(Rejection::new(Reason::OwnedElsewhere, message))
 }
 

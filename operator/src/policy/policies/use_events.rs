@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 use super::denials::UseLevel;
 use crate::events::Events;
 use crate::policy::cache::ObjectCache;
-use crate::policy::cache::policy_summary::reference;
+use crate::policy::cache::watched::Summary as _;
 use crate::policy::fair_queue::FairQueue;
 
 /// Maximum number of Events that one reconciliation starts to publish.
@@ -40,7 +40,7 @@ impl UseEvents {
         let batch: Vec<_> = std::iter::from_fn(|| self.queue.pop())
             .filter_map(|name| {
                 let news = self.waiting.remove(&name)?;
-                Some((reference(cache.policies().get(&name)?), news))
+                Some((cache.policies().get(&name)?.reference(), news))
             })
             .take(BATCH_MAX)
             .collect();

@@ -166,7 +166,7 @@ impl OverrideSummary {
 }
 
 impl Summary for OverrideSummary {
-    type Resource = quorate_crds::QuotaOverride;
+    type Resource = OverrideObject;
     type Group = PolicyName;
 
     /// About 70,000 usual overrides fit.
