@@ -4,13 +4,13 @@
 use quorate_crds::cluster::{CLUSTER_KIND, CLUSTER_LABEL};
 use serde_json::{Value, json};
 
-use crate::kubectl::{Kubectl, name};
+use crate::kubectl::{Kubectl, MANAGED, name};
 
 const KINDS: &str = "statefulsets,services,configmaps,secrets,networkpolicies,poddisruptionbudgets,cronjobs,jobs";
 
 pub fn run(kubectl: &Kubectl, cluster: &str) -> Result<(), String> {
     let owner = kubectl.json(&["get", "ratelimitcluster", cluster])?;
-    let selector = format!("app.kubernetes.io/managed-by=quorate-operator,{CLUSTER_LABEL}={cluster}");
+    let selector = format!("{MANAGED},{CLUSTER_LABEL}={cluster}");
     let mut adopted = 0;
     for object in kubectl.select(KINDS, &selector)? {
         let Some(owners) = new_owners(&object, &owner) else { continue };

@@ -45,11 +45,14 @@ pub fn verify(kubectl: &Kubectl, pod: &str, path: &Path) -> Result<Verified, Str
     let facts: Value = serde_json::from_str(&text).map_err(|error| format!("{pod} did not print JSON: {error}"))?;
     let [cluster, time] = ["cluster", "createdAt"].map(|field| facts[field].as_str().unwrap_or_default());
     let [policies, counters, locks] = ["policies", "counters", "locks"].map(|field| &facts[field]);
-    // Nodes before 0.3 have none.
-    let overrides = facts["overrides"].as_u64().filter(|count| *count > 0);
-    let overrides = overrides.map(|count| format!(", overrides: {count}")).unwrap_or_default();
-    let summary =
-        format!("cluster {cluster} at {time}; policies: {policies}{overrides}, counters: {counters}, locks: {locks}");
+    // Older nodes have none.
+    let [overrides, bindings] = ["overrides", "bindings"].map(|kind| {
+        let count = facts[kind].as_u64().filter(|count| *count > 0);
+        count.map(|count| format!(", {kind}: {count}")).unwrap_or_default()
+    });
+    let summary = format!(
+        "cluster {cluster} at {time}; policies: {policies}{overrides}{bindings}, counters: {counters}, locks: {locks}"
+    );
     Ok(Verified { fingerprint, summary: printable(&summary) })
 }
 

@@ -1,5 +1,5 @@
-//! Completes the plugin's commands and flags, and the names of clusters, pods, namespaces and contexts, as `kubectl` asks
-//! for it.
+//! Completes the plugin's commands and flags, and the names of clusters, pods, routes, bindings, namespaces and contexts,
+//! as `kubectl` asks for it.
 
 use clap::{Arg, Args as _, Command, CommandFactory as _, FromArgMatches as _};
 
@@ -83,6 +83,8 @@ fn source(before: &[&str], last: &str) -> (Source, KubectlArgs) {
         }
         Some("cluster") => Source::Kubectl("get ratelimitclusters".to_owned()),
         Some("pod") => Source::Kubectl(format!("get pods --selector={}", pods_of(positionals[0]))),
+        Some("route") => Source::Kubectl("get httproutes".to_owned()),
+        Some("binding") => Source::Kubectl("get quotabindings".to_owned()),
         Some("namespace" | "policy_namespace") => Source::Kubectl("get namespaces".to_owned()),
         Some("context") => Source::Kubectl("config get-contexts".to_owned()),
         Some("file" | "output" | "kubeconfig" | "cursor_file") => Source::Files,
@@ -138,6 +140,8 @@ mod tests {
             ("status -n shop", "get ratelimitclusters", "-n shop"),
             ("--context=prod logs -f --tail 5 -nshop", "get ratelimitclusters", "-n shop --context prod"),
             ("transfer --namespace shop edge", &pods, "-n shop"),
+            ("explain edge -n shop --route", "get httproutes", "-n shop"),
+            ("explain edge --binding", "get quotabindings", ""),
             ("status --context prod -n", "get namespaces", "--context prod"),
             ("check --context", "config get-contexts", ""),
         ] {

@@ -13,6 +13,8 @@ use crate::progress::{self, Progress};
 
 /// The pods of all operators.
 pub const OPERATORS: &str = "app.kubernetes.io/name=quorate-operator";
+/// The objects that an operator has created.
+pub const MANAGED: &str = "app.kubernetes.io/managed-by=quorate-operator";
 
 /// How often a command that waits reads the objects again.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -123,6 +125,14 @@ impl Kubectl {
         })
     }
 
+    /// Like [`list`](Self::list), but a kind whose definition is not installed has no objects.
+    ///
+    /// # Errors
+    /// As [`text`](Self::text).
+    pub fn list_if_defined(&self, kind: &str, selector: &str) -> Result<Vec<Value>, String> {
+        self.list(kind, selector).or_else(|error| if is_undefined_kind(&error) { Ok(Vec::new()) } else { Err(error) })
+    }
+
     /// Runs a command whose output goes to the user.
     ///
     /// # Errors
@@ -149,6 +159,16 @@ impl Kubectl {
         let mut pods = self.select("pods", &pods_of(cluster))?;
         pods.sort_by_key(|pod| !is_ready(pod));
         Ok(pods.iter().map(|pod| name(pod).to_owned()).collect())
+    }
+
+    /// The namespace of a cluster: the one that the user has named, or that of the context.
+    ///
+    /// # Errors
+    /// As [`text`](Self::text), or that the cluster has no pods there.
+    pub fn namespace_of(&self, cluster: &str) -> Result<String, String> {
+        let pods = self.select("pods", &pods_of(cluster))?;
+        let namespace = pods.first().and_then(|pod| pod["metadata"]["namespace"].as_str());
+        namespace.map(str::to_owned).ok_or_else(|| no_pods(cluster))
     }
 
     /// Runs the limiter's program in this pod.
@@ -202,7 +222,7 @@ impl Kubectl {
     /// # Errors
     /// Why none of them answered.
     pub fn in_node(&self, cluster: &str, arguments: &[&str]) -> Result<String, String> {
-        let mut error = format!("RateLimitCluster {cluster} has no pods in this namespace; name another one with -n");
+        let mut error = no_pods(cluster);
         for name in self.pods(cluster)? {
             match self.in_pod(&name, arguments) {
                 Ok(text) => return Ok(text),
@@ -253,6 +273,15 @@ impl Kubectl {
 #[allow(clippy::needless_pass_by_value, reason = "for map_err")]
 pub fn cannot_run(error: std::io::Error) -> String {
     format!("cannot run kubectl: {error}")
+}
+
+pub fn no_pods(cluster: &str) -> String {
+    format!("RateLimitCluster {cluster} has no pods in this namespace; name another one with -n")
+}
+
+/// Whether `kubectl` has failed because the definition of a kind is not installed.
+pub fn is_undefined_kind(error: &str) -> bool {
+    error.contains("doesn't have a resource type")
 }
 
 pub fn name(object: &Value) -> &str {

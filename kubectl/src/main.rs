@@ -10,6 +10,7 @@ mod adopt;
 mod backup_file;
 mod check;
 mod complete;
+mod explain;
 mod kubectl;
 mod progress;
 mod report;
@@ -39,7 +40,7 @@ struct Cli {
 
 #[derive(clap::Subcommand, Clone, Debug)]
 enum Command {
-    /// Find what is wrong with the installation, its clusters, policies and overrides, and how to fix it
+    /// Find what is wrong with the installation, its clusters, policies, overrides and bindings, and how to fix it
     Check {
         /// Before the installation: only check whether this Kubernetes cluster is suitable
         #[arg(long)]
@@ -49,22 +50,8 @@ enum Command {
     Status { cluster: String },
     /// Show which policies are used, and by which clients
     Policies { cluster: String },
-    /// Show what would be decided about a request of a client, and why
-    Explain {
-        cluster: String,
-        /// The client's client_id, or the entries of its descriptor, as in client_id=alice path=/search
-        #[arg(required = true, value_name = "CLIENT|KEY=VALUE")]
-        client: Vec<String>,
-        /// The domain of the request
-        #[arg(long, value_name = "DOMAIN", default_value = "default")]
-        domain: String,
-        /// The hits of the request
-        #[arg(long, value_name = "NUMBER", default_value_t = 1)]
-        hits: u64,
-        /// What the request takes from limits with this unit, as in tokens=4000. Repeat it for further units
-        #[arg(long, value_name = "UNIT=AMOUNT")]
-        cost: Vec<String>,
-    },
+    /// Show what would be decided about a request of a client or to a route, and why
+    Explain(explain::ExplainArgs),
     /// Show what the clients of a policy have used, or export that as CSV or JSON
     Accounts(accounts::AccountsArgs),
     /// Grant an amount to a client, set what it has used, or delete its account
@@ -161,12 +148,7 @@ fn run(command: &Command, kubectl: &Kubectl) -> Result<ExitCode, String> {
             print!("\n{}", kubectl.in_node(cluster, &["status"])?);
         }
         Command::Policies { cluster } => print!("{}", kubectl.in_node(cluster, &["top", "--once"])?),
-        Command::Explain { cluster, client, domain, hits, cost } => {
-            let flags = [format!("--domain={domain}"), format!("--hits={hits}")].into_iter();
-            let flags: Vec<_> = flags.chain(cost.iter().map(|cost| format!("--cost={cost}"))).collect();
-            let arguments = ["explain"].into_iter().chain(flags.iter().chain(client).map(String::as_str));
-            print!("{}", kubectl.in_node(cluster, &arguments.collect::<Vec<_>>())?);
-        }
+        Command::Explain(args) => explain::run(kubectl, args)?,
         Command::Accounts(args) => return accounts::accounts(kubectl, args),
         Command::Adjust(args) => return accounts::adjust(kubectl, args),
         Command::Events(args) => return accounts::events(kubectl, args),
@@ -230,10 +212,10 @@ fn status(cluster: &Value) -> String {
     lines.extend(
         retained::policies(cluster).map(|names| format!("  retained policies, in force without a resource: {names}")),
     );
-    if let Some(count) = status["policies"]["overrides"]["count"].as_u64().filter(|count| *count > 0) {
-        let retained = status["policies"]["overrides"]["retainedCount"].as_u64().filter(|count| *count > 0);
-        let retained = retained.map(|count| format!(", of which {count} have no resource yet"));
-        lines.push(format!("  overrides: {count}{}", retained.unwrap_or_default()));
+    for kind in ["overrides", "bindings"] {
+        let count = |field: &str| status["policies"][kind][field].as_u64().filter(|count| *count > 0);
+        let retained = count("retainedCount").map(|count| format!(", of which {count} have no resource yet"));
+        lines.extend(count("count").map(|count| format!("  {kind}: {count}{}", retained.unwrap_or_default())));
     }
     let restore = &status["restore"];
     match (restore["from"].as_str(), restore["completed"] == true, restore["noBackup"] == true) {
@@ -292,14 +274,17 @@ mod tests {
                 "conditions": [condition("Progressing"), condition("Reconciling")],
                 "operation": {"kind": "ScaleUp", "waitsFor": "pod edge-3"},
                 "nextSteps": ["replace pod edge-0"],
-                "policies": {"retained": ["old/a"], "retainedCount": 1, "overrides": {"count": 7, "retainedCount": 2}},
+                "policies": {
+                    "retained": ["old/a"], "retainedCount": 1, "overrides": {"count": 7, "retainedCount": 2},
+                    "bindings": {"count": 3, "retainedCount": 0},
+                },
                 "backup": {"lastFailureTime": "then", "lastFailure": "S3\u{1b}"},
             },
         });
         let expected = "RateLimitCluster edge\n  Progressing        True    ScalingUp: m\n  operation: ScaleUp, waits \
                         for pod edge-3\n  next: replace pod edge-0\n  retained policies, in force without a \
                         resource: old/a\n  overrides: 7, of which 2 have no resource \
-                        yet\n  last backup: none\n  last failed backup: then: S3\u{fffd}\n";
+                        yet\n  bindings: 3\n  last backup: none\n  last failed backup: then: S3\u{fffd}\n";
         assert_eq!(status(&cluster), expected);
     }
 }

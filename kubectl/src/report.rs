@@ -10,7 +10,7 @@ use quorate_crds::cluster::ANY_CLUSTER;
 use serde_json::Value;
 
 use crate::check;
-use crate::kubectl::{Kubectl, OPERATORS, has_condition};
+use crate::kubectl::{Kubectl, MANAGED, OPERATORS, has_condition};
 
 /// Lines of each pod's log.
 const LOG_TAIL: &str = "--tail=2000";
@@ -18,10 +18,14 @@ const LOG_TAIL: &str = "--tail=2000";
 const OVERRIDES_MAX: usize = 100;
 
 /// The objects in the report, by kind and labels.
-const OBJECTS: [(&str, &str); 10] = [
+const OBJECTS: [(&str, &str); 14] = [
     ("ratelimitclusters", ""),
     ("quotapolicies", ""),
     ("quotaoverrides", ""),
+    ("quotabindings", ""),
+    ("envoyextensionpolicies", MANAGED),
+    ("referencegrants", MANAGED),
+    ("networkpolicies", MANAGED),
     ("deployments", OPERATORS),
     ("pods", OPERATORS),
     ("pods", ANY_CLUSTER),
@@ -52,7 +56,7 @@ pub fn write(kubectl: &Kubectl, output: &Path) -> Result<(), String> {
     let scope = |selector| if selector == OPERATORS { &anywhere } else { kubectl };
     let mut namespaces = BTreeSet::new();
     for (kind, selector) in OBJECTS {
-        let objects = scope(selector).list(kind, selector).map(|mut objects| {
+        let objects = scope(selector).list_if_defined(kind, selector).map(|mut objects| {
             let left_out = (kind == "quotaoverrides").then(|| shorten(&mut objects)).flatten();
             let objects = objects.into_iter().map(|mut object| {
                 namespaces.extend(object["metadata"]["namespace"].as_str().map(str::to_owned));

@@ -6,7 +6,7 @@
 use std::io::{self, BufRead as _, BufReader, Read, Write};
 use std::process::{ExitCode, Stdio};
 
-use crate::kubectl::{Kubectl, cannot_run, is_ready, name, pods_of, printable};
+use crate::kubectl::{Kubectl, cannot_run, is_ready, name, no_pods, pods_of, printable};
 
 /// The exit code of the program for an invalid command.
 const INVALID: u8 = 2;
@@ -37,9 +37,7 @@ impl Pod {
         let pods = kubectl.select("pods", &pods_of(cluster))?;
         // Those after the failed one come first, so that all get their turn.
         let pod = pods.iter().min_by_key(|pod| (!is_ready(pod), Some(name(pod)) <= failed, name(pod)));
-        let pod = pod.ok_or_else(|| {
-            format!("RateLimitCluster {cluster} has no pods in this namespace; name another one with -n")
-        })?;
+        let pod = pod.ok_or_else(|| no_pods(cluster))?;
         let namespace = pod["metadata"]["namespace"].as_str().unwrap_or_default();
         Ok(Self { name: name(pod).to_owned(), namespace: namespace.to_owned() })
     }

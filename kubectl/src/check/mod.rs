@@ -9,7 +9,8 @@ use std::process::ExitCode;
 use quorate_crds::cluster::ANY_CLUSTER;
 
 use crate::kubectl::{Kubectl, OPERATORS};
-use rules::{Finding, InstallationSnapshot};
+use rules::InstallationSnapshot;
+pub use rules::{Finding, binding_problems};
 
 /// Prints all findings. It succeeds only if everything was checked and there is no problem.
 pub fn run(kubectl: &Kubectl, is_before_installation: bool) -> ExitCode {
@@ -52,5 +53,7 @@ pub fn findings(kubectl: &Kubectl, is_before_installation: bool) -> Vec<Finding>
     if snapshot.claims.iter().flatten().any(rules::is_pending) {
         snapshot.storage_classes = list(kubectl, "storageclasses", "");
     }
+    snapshot.bindings =
+        kubectl.list_if_defined("quotabindings", "").map_err(|error| unreadable.push(("quotabindings", error))).ok();
     rules::installation(&InstallationSnapshot { unreadable, ..snapshot })
 }

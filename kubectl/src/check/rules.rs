@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use kube::CustomResourceExt as _;
-use quorate_crds::{QuotaOverride, QuotaPolicy, RateLimitCluster, Reason};
+use quorate_crds::{QuotaBinding, Reason};
 use serde_json::Value;
 
-use crate::kubectl::{condition, has_condition, printable};
+use crate::kubectl::{condition, has_condition, is_undefined_kind, printable};
 
 /// The first minor version whose API server evaluates all rules of the resource definitions.
 const MINOR_MIN: u32 = 31;
 /// The kinds that are read only in the user's namespace, if the user names one.
-const NAMESPACED: [&str; 5] =
-    ["ratelimitclusters", "quotapolicies", "quotaoverrides", "pods", "persistentvolumeclaims"];
+const NAMESPACED: [&str; 6] =
+    ["ratelimitclusters", "quotapolicies", "quotaoverrides", "quotabindings", "pods", "persistentvolumeclaims"];
 /// How many overrides are named for each reason: one missing policy may affect thousands.
 const OVERRIDES_NAMED_MAX: usize = 5;
 
@@ -30,6 +30,7 @@ pub struct InstallationSnapshot {
     pub clusters: Option<Vec<Value>>,
     pub policies: Option<Vec<Value>>,
     pub overrides: Option<Vec<Value>>,
+    pub bindings: Option<Vec<Value>>,
     pub pods: Option<Vec<Value>>,
     pub claims: Option<Vec<Value>>,
     /// The kinds that could not be read, each with the error of `kubectl`.
@@ -109,7 +110,7 @@ pub fn before_installation(snapshot: &InstallationSnapshot) -> Vec<Finding> {
 pub fn installation(snapshot: &InstallationSnapshot) -> Vec<Finding> {
     let mut findings = vec![version(&snapshot.version)];
     if let Some(installed) = &snapshot.definitions {
-        for definition in [RateLimitCluster::crd(), QuotaPolicy::crd(), QuotaOverride::crd()] {
+        for definition in quorate_crds::definitions() {
             let definition = serde_json::to_value(definition).unwrap_or_default();
             findings.push(resource_definition(&definition, installed));
         }
@@ -130,8 +131,9 @@ pub fn installation(snapshot: &InstallationSnapshot) -> Vec<Finding> {
         findings.push(Finding::fine(format!("QuotaPolicies in force: {}", policies.len())));
     }
     findings.extend(problems);
-    findings.extend(policies.iter().filter_map(policy_warning));
+    findings.extend(policies.iter().filter_map(|policy| warning("QuotaPolicy", policy)));
     findings.extend(overrides(snapshot.overrides.as_deref().unwrap_or_default()));
+    findings.extend(bindings(snapshot.bindings.as_deref().unwrap_or_default()));
     findings.extend(unreadable(snapshot));
     findings
 }
@@ -140,7 +142,7 @@ fn unreadable(snapshot: &InstallationSnapshot) -> impl Iterator<Item = Finding> 
     snapshot.unreadable.iter().map(|(kind, error)| {
         // Earlier lines are warnings and the log of retries.
         let error = error.lines().last().unwrap_or_default();
-        let remedy = if error.contains("doesn't have a resource type") {
+        let remedy = if is_undefined_kind(error) {
             "install the chart".to_owned()
         } else if !error.contains("(Forbidden)") {
             "check the connection to Kubernetes, and try again".to_owned()
@@ -204,7 +206,13 @@ fn storage_classes(classes: &[Value]) -> Finding {
 /// Compares a resource definition with that of this program's version.
 fn resource_definition(expected: &Value, installed: &[Value]) -> Finding {
     let name = expected["metadata"]["name"].as_str().unwrap_or_default();
+    let update = "upgrade the chart with crds.install=true, or apply manifests/crds";
     let Some(found) = installed.iter().find(|definition| definition["metadata"]["name"] == name) else {
+        // Everything else works without it.
+        if name == QuotaBinding::crd_name() {
+            let what = format!("the resource definition {name} is not installed, so you cannot limit routes");
+            return Finding::advice(what, update);
+        }
         let remedy = "install the chart, or run: kubectl apply --server-side -f manifests/install.yaml";
         return Finding::problem(format!("the resource definition {name} is not installed"), remedy);
     };
@@ -222,7 +230,7 @@ fn resource_definition(expected: &Value, installed: &[Value]) -> Finding {
         Finding::fine(format!("the resource definition {name} is installed"))
     } else {
         let what = format!("the resource definition {name} is of an older version; it lacks {}", missing.join(", "));
-        Finding::problem(what, "upgrade the chart with crds.install=true, or apply manifests/crds")
+        Finding::problem(what, update)
     }
 }
 
@@ -316,6 +324,13 @@ fn cluster(cluster: &Value) -> Vec<Finding> {
              docs/guides/policies.md#policies-after-a-restore",
         )
     }));
+    let retained = cluster["status"]["policies"]["bindings"]["retainedCount"].as_u64().filter(|count| *count > 0);
+    findings.extend(retained.map(|count| {
+        Finding::advice(
+            format!("{kind} {} has retained bindings that have no resource: {count}", name(cluster)),
+            "apply their QuotaBindings, or prune them: docs/guides/policies.md#policies-after-a-restore",
+        )
+    }));
     findings
 }
 
@@ -336,24 +351,54 @@ fn open_redis_port(cluster: &Value) -> Option<Finding> {
     })
 }
 
-/// Why a policy or an override is not in force although it should be: the reason of its condition, and the finding.
+/// Why a policy, an override or a binding is not in force although it should be: the reason of its condition, and the finding.
 fn not_in_force<'a>(kind: &str, object: &'a Value) -> Option<(&'a str, Finding)> {
     if !is_current(object) {
         return Some(("", unmanaged(kind, object)));
     }
-    let is_intended = |condition: &&Value| Reason::INTENDED.iter().any(|reason| condition["reason"] == reason.as_str());
-    let accepted = condition(object, "Accepted").filter(|condition| condition["status"] != "True");
-    let enforced = condition(object, "Enforced").filter(|condition| condition["status"] != "True");
-    let cause = accepted.or(enforced.filter(|condition| !is_intended(condition)))?;
+    let cause = cause(&object["status"])?;
     Some((cause["reason"].as_str().unwrap_or_default(), message(kind, object, cause)))
 }
 
-/// The first likely mistake that the operator has found in an accepted policy, such as a limit that cannot be reached.
-fn policy_warning(policy: &Value) -> Option<Finding> {
-    let accepted = condition(policy, "Accepted").filter(|_| is_current(policy))?;
+/// The condition that says why something is not in force, in the status of an object or of one of its ancestors.
+fn cause(status: &Value) -> Option<&Value> {
+    let conditions = status["conditions"].as_array()?;
+    let not_true = |type_: &str| conditions.iter().find(|it| it["type"] == type_ && it["status"] != "True");
+    let is_intended = |condition: &&Value| Reason::INTENDED.iter().any(|reason| condition["reason"] == reason.as_str());
+    not_true("Accepted").or(not_true("Enforced").filter(|condition| !is_intended(condition)))
+}
+
+/// The first likely mistake that the operator has found in an accepted policy or binding, such as a limit that cannot be
+/// reached.
+fn warning(kind: &str, object: &Value) -> Option<Finding> {
+    let accepted = condition(object, "Accepted").filter(|_| is_current(object))?;
     let warning = accepted["message"].as_str()?.split(". Warning: ").nth(1)?;
-    let (what, remedy) = warning.rsplit_once("; ").unwrap_or((warning, "correct the policy"));
-    Some(Finding::advice(printable(&format!("QuotaPolicy {}: {what}", name(policy))), printable(remedy)))
+    let (what, remedy) = warning.rsplit_once("; ").unwrap_or((warning, "correct its spec"));
+    Some(Finding::advice(printable(&format!("{kind} {}: {what}", name(object))), printable(remedy)))
+}
+
+fn bindings(bindings: &[Value]) -> Vec<Finding> {
+    let is_in_force =
+        |binding: &&Value| has_condition(binding, "Enforced", "True") && binding_problems(binding).is_empty();
+    let in_force = bindings.iter().filter(is_in_force).count();
+    let mut findings = Vec::new();
+    findings.extend((in_force > 0).then(|| Finding::fine(format!("QuotaBindings in force: {in_force}"))));
+    findings.extend(bindings.iter().flat_map(binding_problems));
+    findings.extend(bindings.iter().filter_map(|binding| warning("QuotaBinding", binding)));
+    findings
+}
+
+/// Why a binding is not in force. Its own conditions name only the worst problem, and its ancestors may have others.
+pub fn binding_problems(binding: &Value) -> Vec<Finding> {
+    let kind = "QuotaBinding";
+    let mut problems = Vec::from_iter(not_in_force(kind, binding).map(|(_, problem)| problem));
+    let ancestors = binding["status"]["ancestors"].as_array().filter(|_| is_current(binding));
+    for problem in ancestors.into_iter().flatten().filter_map(cause).map(|cause| message(kind, binding, cause)) {
+        if !problems.contains(&problem) {
+            problems.push(problem);
+        }
+    }
+    problems
 }
 
 fn overrides(overrides: &[Value]) -> Vec<Finding> {

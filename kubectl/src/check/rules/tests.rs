@@ -17,14 +17,31 @@ fn quota_override(status: &str, reason: &str) -> Value {
     json!({"metadata": metadata("acme"), "status": {"observedGeneration": 1, "conditions": conditions}})
 }
 
+fn ancestor(accepted: (&str, &str), enforced: (&str, &str)) -> Value {
+    json!({"conditions": [condition_of("Accepted", accepted.0, accepted.1), condition_of("Enforced", enforced.0, enforced.1)]})
+}
+
+fn enforced_ancestor() -> Value {
+    ancestor(("True", "Accepted"), ("True", "OnEveryMember"))
+}
+
+fn refused_ancestor(reason: &str) -> Value {
+    ancestor(("False", reason), ("False", reason))
+}
+
+/// It has the conditions of its first ancestor.
+fn binding(name: &str, ancestors: &[Value]) -> Value {
+    let status = json!({"observedGeneration": 1, "conditions": ancestors[0]["conditions"], "ancestors": ancestors});
+    json!({"metadata": metadata(name), "status": status})
+}
+
 fn healthy() -> InstallationSnapshot {
     let definition = |definition: Value| {
         let mut definition = definition;
         definition["status"] = json!({"conditions": [condition_of("Established", "True", "")]});
         definition
     };
-    let definitions = [RateLimitCluster::crd(), QuotaPolicy::crd(), QuotaOverride::crd()]
-        .map(|crd| definition(serde_json::to_value(crd).unwrap()));
+    let definitions = quorate_crds::definitions().map(|crd| definition(serde_json::to_value(crd).unwrap()));
     let pod = |number: u8| {
         json!({
             "metadata": metadata(&format!("edge-{number}")),
@@ -57,6 +74,7 @@ fn healthy() -> InstallationSnapshot {
             },
         })]),
         overrides: Some(vec![quota_override("True", "OnEveryMember")]),
+        bindings: Some(vec![binding("api", &[enforced_ancestor()])]),
         pods: Some((0..3).map(pod).collect()),
         claims: Some(vec![json!({"metadata": metadata("data-edge-0"), "status": {"phase": "Bound"}})]),
         unreadable: Vec::new(),
@@ -140,7 +158,7 @@ fn name_and_remedy_in_the_message_of_a_condition_are_printed_once() {
 type Change = fn(&mut InstallationSnapshot);
 
 /// A change, and what is found: how bad it is, a part of the text, and a part of the remedy.
-const MISTAKES: [(Change, Level, &str, &str); 27] = [
+const MISTAKES: [(Change, Level, &str, &str); 33] = [
     (|s| s.version["serverVersion"]["minor"] = "27+".into(), Level::Problem, "is too old", "upgrade it"),
     (|s| s.can_install = false, Level::Problem, "may not create", "administrator"),
     (|s| s.nodes.as_mut().unwrap().truncate(2), Level::Advice, "only 2 of the nodes", "3 nodes"),
@@ -282,6 +300,45 @@ const MISTAKES: [(Change, Level, &str, &str); 27] = [
         "QuotaOverride shop/acme",
         "spec.limits",
     ),
+    (
+        |s| drop(s.definitions.as_mut().unwrap().remove(3)),
+        Level::Advice,
+        "quotabindings.quorate.dev is not installed",
+        "apply manifests/crds",
+    ),
+    (
+        |s| *first(&mut s.bindings) = binding("api", &[refused_ancestor("TargetNotFound")]),
+        Level::Problem,
+        "QuotaBinding shop/api: because of TargetNotFound",
+        "spec.targetRefs",
+    ),
+    (
+        |s| *first(&mut s.bindings) = binding("api", &[ancestor(("True", "Accepted"), ("False", "WaitingForGateway"))]),
+        Level::Problem,
+        "because of WaitingForGateway",
+        "Envoy Gateway is running",
+    ),
+    (
+        |s| {
+            *first(&mut s.bindings) = binding("api", &[refused_ancestor("Conflicted")]);
+            first(&mut s.bindings)["metadata"]["generation"] = 2.into();
+        },
+        Level::Problem,
+        "QuotaBinding shop/api: no operator has processed it",
+        "watchNamespaces",
+    ),
+    (
+        |s| first(&mut s.bindings)["status"]["conditions"][0]["message"] = "ok. Warning: no policy; add one".into(),
+        Level::Advice,
+        "QuotaBinding shop/api: no policy",
+        "add one",
+    ),
+    (
+        |s| first(&mut s.clusters)["status"]["policies"] = json!({"bindings": {"count": 3, "retainedCount": 2}}),
+        Level::Advice,
+        "retained bindings that have no resource: 2",
+        "apply their QuotaBindings",
+    ),
 ];
 
 #[test]
@@ -292,6 +349,27 @@ fn every_mistake_is_found_and_its_remedy_named() {
         let (text_what, text_remedy) = text.split_once(" -> ").unwrap();
         assert!(*found_level == level && text_what.contains(what) && text_remedy.contains(remedy), "{found:?}");
     }
+}
+
+#[test]
+fn every_problem_of_every_binding_is_named_once_and_fails_the_check() {
+    let ancestors = ["Conflicted", "Unsupported", "Conflicted"].map(refused_ancestor);
+    let bindings = vec![
+        binding("fine", &[enforced_ancestor()]),
+        binding("web", &ancestors),
+        binding("off", &[refused_ancestor("GatewayApiDisabled"), enforced_ancestor()]),
+    ];
+    let findings = installation(&InstallationSnapshot { bindings: Some(bindings), ..healthy() });
+    let found: Vec<_> =
+        findings.iter().map(|it| it.what.as_str()).filter(|it| it.starts_with("QuotaBinding")).collect();
+    let expected = [
+        "QuotaBindings in force: 1",
+        "QuotaBinding shop/web: because of Conflicted",
+        "QuotaBinding shop/web: because of Unsupported",
+        "QuotaBinding shop/off: because of GatewayApiDisabled",
+    ];
+    assert_eq!(found, expected);
+    assert_eq!(failures(&findings).unwrap(), "problems: 3");
 }
 
 #[test]
