@@ -36,14 +36,19 @@ pub struct Backend {
 impl Backend {
     /// Starts the service on a spare address of the cluster.
     pub async fn start(cluster: &Cluster) -> Self {
-        let address = (cluster.spare_address(100), 8000).into();
-        let listener = TcpListener::bind(address).await.expect("the spare address is free");
         let hello = async |mut received: HeaderMap, uri: axum::http::Uri| {
             let returned = RETURNED.into_iter().filter_map(|name| Some((name, received.remove(name)?)));
             (AppendHeaders(returned.collect::<Vec<_>>()), format!("hello {}", uri.path()))
         };
+        Self::serving(cluster, Router::new().fallback(hello)).await
+    }
+
+    /// Starts a service with a test's own routes instead.
+    pub async fn serving(cluster: &Cluster, routes: Router) -> Self {
+        let address = (cluster.spare_address(100), 8000).into();
+        let listener = TcpListener::bind(address).await.expect("the spare address is free");
         let task = tokio::spawn(async move {
-            axum::serve(listener, Router::new().fallback(hello)).await.expect("the backend serves");
+            axum::serve(listener, routes).await.expect("the backend serves");
         });
         Self { address, task }
     }
@@ -183,13 +188,25 @@ impl Gateway {
         nodes: &[SocketAddr],
         changes: &[(&str, &str)],
     ) -> Self {
+        Self::traefik_from(cluster, number, "traefik.yaml", backend, nodes, changes).await
+    }
+
+    /// The same with another recipe.
+    pub async fn traefik_from(
+        cluster: &Cluster,
+        number: u8,
+        name: &str,
+        backend: &Backend,
+        nodes: &[SocketAddr],
+        changes: &[(&str, &str)],
+    ) -> Self {
         let address = SocketAddr::from((cluster.spare_address(130 + number), 8080));
         let inner = SocketAddr::from((address.ip(), 8081)).to_string();
         // The recipe's comment has the command line.
-        let text = recipe("traefik.yaml");
+        let text = recipe(name);
         let entry_points = (text.split_whitespace().filter(|word| word.starts_with("--entryPoints.")))
             .map(|flag| flag.replace("=:8080", &format!("={address}")).replace("127.0.0.1:8081", &inner));
-        let recipe = Recipe::of("traefik.yaml")
+        let recipe = Recipe::of(name)
             .change("127.0.0.1:8000", &backend.address.to_string())
             .change("http://127.0.0.1:8081", &format!("http://{inner}"))
             .nodes(nodes, |at| format!("url: http://{at}\n"), [20001, 20002, 20003]);

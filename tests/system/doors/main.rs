@@ -4,7 +4,9 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 
 mod apis;
+mod binding_authorize;
 mod envoy;
+mod ext_proc;
 mod failover;
 mod k6;
 mod nginx;
@@ -39,17 +41,21 @@ async fn cluster_without_quorum() -> Cluster {
 
 async fn without_quorum(three_nodes: ClusterBuilder) -> Cluster {
     let cluster = three_nodes.start().await;
+    lose_quorum(&cluster).await;
+    cluster
+}
+
+async fn lose_quorum(cluster: &Cluster) {
     for (name, on_unavailable) in [("open", "Allow"), ("shut", "Deny")] {
         let mut policy = policy(name, &format!("{name}-"), &json!([limit("FixedWindow", 1000, "1h")]));
         policy["spec"]["domain"] = json!("edge");
         policy["spec"]["onUnavailable"] = json!(on_unavailable);
         cluster.node(0).admin_client().put_policy(&policy).await.unwrap();
         // This response shows that the first node has applied the policy.
-        assert_eq!(remaining(&cluster, 0, &format!("{name}-a")).await, 1000);
+        assert_eq!(remaining(cluster, 0, &format!("{name}-a")).await, 1000);
     }
     cluster.node(1).kill();
     cluster.node(2).kill();
-    cluster
 }
 
 /// The remaining quota of a client in the domain of the recipes.

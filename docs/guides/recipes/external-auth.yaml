@@ -1,0 +1,19 @@
+# An HTTPRoute that calls the binding of binding.yaml through Gateway API's experimental filter ExternalAuth.
+# Not run: it follows the types of Gateway API 1.6. Change the Gateway, the backend, and the cluster's Service.
+apiVersion: gateway.networking.k8s.io/v1
+kind: HTTPRoute
+metadata: {name: web}
+spec:
+  parentRefs: [{name: public}]
+  rules:
+  - backendRefs: [{name: web, port: 8000}]
+    filters:
+    - type: ExternalAuth
+      externalAuth:
+        protocol: HTTP
+        backendRef: {name: edge, port: 8080}
+        http:
+          path: /v1/bindings/default/web/authorize
+          allowedHeaders: [X-Client-Id]
+          # Without a list, all headers of Quorate's response are copied to the request.
+          allowedResponseHeaders: [RateLimit]
