@@ -29,6 +29,9 @@ local make = {
     local body = check(next_key(), ',"costs":{"input":4000,"output":500,"usd":63600}')
     return wrk.format("POST", "/v1/check", { ["Content-Type"] = "application/json" }, body)
   end,
+  proxied = function(next_key)
+    return wrk.format("GET", "/", { ["X-Client-Id"] = next_key() })
+  end,
   throttle = function(next_key)
     local body = '{"key":"' .. next_key() .. '","max_burst":1000000000,"count_per_period":1000000000,"period":86400}'
     return wrk.format("POST", "/throttle", { ["Content-Type"] = "application/json" }, body)

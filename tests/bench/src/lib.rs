@@ -34,6 +34,7 @@ mod accounts;
 mod apply;
 mod background_load;
 mod backup;
+mod bindings;
 mod capacity;
 mod cc;
 mod decisions;
@@ -130,6 +131,8 @@ pub enum Part {
     Overrides,
     /// Decisions with accounts and with units, the memory of an account, and exports under load.
     Accounts,
+    /// Decisions through Envoy, which must be installed: with a binding, next to the rate limit service.
+    Bindings,
     /// The operator with many clusters and many policies; etcd and kube-apiserver must be installed.
     Operator,
     /// A restart of the operator with many `QuotaOverrides`; it needs the same.
@@ -161,6 +164,7 @@ impl Part {
             Self::Locks => locks::measure(options).await,
             Self::Overrides => overrides::measure(options, sizes.overrides).await,
             Self::Accounts => accounts::measure(options, sizes.accounts).await,
+            Self::Bindings => bindings::measure(options).await,
             Self::Operator => {
                 let mut figures = operator::many_clusters(sizes.operator).await?;
                 figures.extend(operator::many_policies(sizes.operator).await?);

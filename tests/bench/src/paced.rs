@@ -123,7 +123,9 @@ fn request(kind: RequestKind, keys: u32, key: &mut u32) -> Vec<u8> {
             format!("POST /v1/check HTTP/1.1\r\nHost: bench\r\nContent-Length: {length}\r\n\r\n{body}").into()
         }
         RequestKind::Hits | RequestKind::Costs => unreachable!("only wrk sends these"),
-        RequestKind::Throttle | RequestKind::Envoy => unreachable!("this load is for the HTTP API of nodes"),
+        RequestKind::Throttle | RequestKind::Envoy | RequestKind::Proxied => {
+            unreachable!("this load is for the HTTP API of nodes")
+        }
     }
 }
 
@@ -193,7 +195,11 @@ fn is_expected(response: &str, kind: RequestKind) -> bool {
             RequestKind::Denied => body.starts_with(r#"{"result":false}"#),
             RequestKind::Check => body.contains(r#""result":true"#),
             RequestKind::Batch => body.matches(r#""admitted":true"#).count() as u64 == PER_BATCH,
-            RequestKind::Hits | RequestKind::Costs | RequestKind::Throttle | RequestKind::Envoy => false,
+            RequestKind::Hits
+            | RequestKind::Costs
+            | RequestKind::Throttle
+            | RequestKind::Envoy
+            | RequestKind::Proxied => false,
         }
 }
 

@@ -21,6 +21,8 @@ pub enum RequestKind {
     Throttle,
     /// Envoy's rate limit service over gRPC, admitted. All requests are of one client.
     Envoy,
+    /// `GET /` with `X-Client-Id` to a gateway, admitted.
+    Proxied,
 }
 
 /// The number of checks in a batch; `tests/bench/load.lua` uses the same.
@@ -45,6 +47,7 @@ impl RequestKind {
             Self::Hits => "hits",
             Self::Costs => "costs",
             Self::Throttle => "throttle",
+            Self::Proxied => "proxied",
             Self::Envoy => unreachable!("wrk does not speak gRPC"),
         }
     }
@@ -54,9 +57,14 @@ impl RequestKind {
         match self {
             Self::Denied => DENIED_PREFIX,
             Self::Leased => LEASED_PREFIX,
-            Self::Increment | Self::Check | Self::Batch | Self::Hits | Self::Costs | Self::Throttle | Self::Envoy => {
-                PREFIX
-            }
+            Self::Increment
+            | Self::Check
+            | Self::Batch
+            | Self::Hits
+            | Self::Costs
+            | Self::Throttle
+            | Self::Envoy
+            | Self::Proxied => PREFIX,
         }
     }
 

@@ -29,6 +29,8 @@ pub enum Target<'a> {
     Nodes(&'a Cluster, Access),
     /// The leader, with a single load generator.
     Leader(&'a Cluster),
+    /// All three nodes behind the gateway at this address, with a single load generator.
+    Via(&'a Cluster, SocketAddr),
     /// Another server, with one load generator for each address.
     Other(Vec<SocketAddr>, Vec<Process>),
 }
@@ -80,7 +82,7 @@ impl Sample {
 
 /// Measures a row once. Nodes must have made the decisions that the row is meant to measure, under one leader.
 pub async fn checked_sample(row: Row, target: &Target<'_>, span: Duration) -> Result<Sample, String> {
-    let (Target::Nodes(cluster, _) | Target::Leader(cluster)) = target else {
+    let (Target::Nodes(cluster, _) | Target::Leader(cluster) | Target::Via(cluster, _)) = target else {
         return Ok(sample(row, target, span).await?.0);
     };
     for _ in 0..ELECTIONS_MAX {
@@ -106,6 +108,7 @@ async fn sample(row: Row, target: &Target<'_>, span: Duration) -> Result<(Sample
         Target::Leader(cluster) => {
             (vec![address(cluster.node(cluster.leader().await))], processes(cluster), Access::default())
         }
+        Target::Via(cluster, gateway) => (vec![*gateway], processes(cluster), Access::default()),
         Target::Other(addresses, servers) => (addresses.clone(), servers.clone(), Access::default()),
     };
     if let Target::Nodes(cluster, _) = target
