@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use quorate_api::http::policy_ref;
+use quorate_limits::binding::{BindingLookup, BindingRef};
 use quorate_limits::{Level, Request};
 use quorate_node_platform::{Platform as _, Tokio};
 use quorate_node_replica::admission::{Unavailable, Verdict};
@@ -11,7 +13,7 @@ use quorate_node_replica::node::Node;
 use quorate_node_replica::span::{Span, in_span};
 
 use crate::address_list::{LOG_INTERVAL, ListWarning, is_list};
-use crate::metrics::{DoorMetrics, Metrics};
+use crate::metrics::{DoorMetrics, Metrics, Uncounted};
 
 pub(super) struct Caller {
     node: Arc<Node<Tokio>>,
@@ -33,6 +35,24 @@ impl Caller {
 
     pub fn feature_level(&self) -> Level {
         self.node.feature_level()
+    }
+
+    /// Finds a binding. If there is none, the request gets no decision, and is counted and logged here.
+    pub async fn binding(&self, wanted: &BindingRef, deadline: Duration) -> Result<BindingLookup, Unavailable> {
+        let since = Instant::now();
+        let lookup = self.node.limiter().binding(wanted, deadline).await;
+        match &lookup {
+            Ok(BindingLookup::Found(_)) => {}
+            Ok(BindingLookup::Unknown) => self.note_uncounted(Uncounted::UnknownBinding, &unknown_binding(wanted)),
+            Ok(BindingLookup::Deleted) => self.note_uncounted(Uncounted::DeletedBinding, &deleted_binding(wanted)),
+            Err(unavailable) => self.metrics.count_unavailable(unavailable, since.elapsed()),
+        }
+        lookup
+    }
+
+    /// Counts a request for a binding that reaches no policy, and now and then logs why.
+    pub fn note_uncounted(&self, reason: Uncounted, why: &str) {
+        self.metrics.uncounted.note(reason, why);
     }
 
     pub async fn decide(&self, request: &Request, deadline: Duration) -> Result<Verdict, Unavailable> {
@@ -107,4 +127,23 @@ impl Caller {
             Err(unavailable) => self.metrics.count_unavailable(unavailable, elapsed),
         }
     }
+}
+
+pub(super) fn unknown_binding(wanted: &BindingRef) -> String {
+    match wanted {
+        BindingRef::Name(name) => {
+            format!("there is no binding {:?}; create it, or correct its name in the gateway", policy_ref(name))
+        }
+        BindingRef::Route(route) => {
+            format!("the route {:?} has no binding; add it to the targetRefs of a QuotaBinding", policy_ref(route))
+        }
+    }
+}
+
+fn deleted_binding(wanted: &BindingRef) -> String {
+    let what = match wanted {
+        BindingRef::Name(name) => format!("the binding {:?} was deleted", policy_ref(name)),
+        BindingRef::Route(route) => format!("the route {:?} no longer has a binding", policy_ref(route)),
+    };
+    format!("{what}; remove it from the gateway, because such requests are refused after a day")
 }

@@ -27,6 +27,7 @@ use tokio::time::{Instant, Sleep};
 
 use super::accept::{DrainPhase, Server};
 use super::access::Origin;
+use super::ext_proc::ExternalProcessor;
 use super::half_close::SharedStream;
 use super::http::{self, BODY_BYTES_MAX, Shortcut, answer_check, too_long, too_many_unread, with_methods};
 use super::listener::{Accepted, Listener};
@@ -58,6 +59,10 @@ pub struct Bounds {
     pub responses_bytes_max: usize,
     /// A connection whose client reads nothing of its responses for this long is closed.
     pub unread: Duration,
+    /// The maximum number of concurrent requests on an HTTP/2 connection.
+    pub streams_max: u32,
+    /// So many requests on an HTTP/2 connection can be reset before they are read. One more closes the connection.
+    pub early_resets_max: usize,
 }
 
 impl Bounds {
@@ -75,8 +80,11 @@ impl Bounds {
     }
 
     /// The bounds of the gRPC port, which checks the length of messages itself and reports it as a gRPC status.
+    ///
+    /// Envoy opens up to 1024 streams before it has learned the maximum, and resets one whenever a client leaves. Its clients
+    /// must not be able to cause an error with either.
     pub fn grpc() -> Self {
-        Self::shared(Self::GRPC_CONNECTIONS_MAX, usize::MAX)
+        Self { streams_max: 1024, early_resets_max: 1024, ..Self::shared(Self::GRPC_CONNECTIONS_MAX, usize::MAX) }
     }
 
     /// One address cannot use up all connections.
@@ -107,6 +115,9 @@ impl Default for Bounds {
             bodies_bytes_max: 64 << 20,
             responses_bytes_max: 256 << 20,
             unread: Duration::from_secs(30),
+            streams_max: 200,
+            // The default of h2.
+            early_resets_max: 20,
         }
     }
 }
@@ -114,7 +125,6 @@ impl Default for Bounds {
 const HEADERS_MAX: usize = 64;
 /// Gateways forward an id and a path, for each of which nginx accepts 8 KiB. The headers that they add are small.
 const HEAD_BYTES_MAX: u32 = 24 * 1024;
-const STREAMS_MAX: u32 = 200;
 const PING_INTERVAL: Duration = Duration::from_secs(30);
 const PING_TIMEOUT: Duration = Duration::from_secs(20);
 const REFUSAL: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\ncontent-type: application/json\r\ncontent-length: 54\r\n\
@@ -128,13 +138,14 @@ pub struct Routes {
     pub router: Router,
     pub shortcut: Shortcut,
     pub rate_limits: Option<RateLimits>,
+    pub processor: Option<Arc<ExternalProcessor>>,
     /// Counts connections whose TLS handshake failed.
     pub failed_handshakes: Option<IntCounter>,
 }
 
 impl From<Router> for Routes {
     fn from(router: Router) -> Self {
-        Self { router, shortcut: Shortcut::default(), rate_limits: None, failed_handshakes: None }
+        Self { router, shortcut: Shortcut::default(), rate_limits: None, processor: None, failed_handshakes: None }
     }
 }
 
@@ -146,16 +157,17 @@ impl Routes {
 
     /// The same for a port that shares its connection limit with another one.
     pub fn start_with_limiter(self, listener: Listener, bounds: Bounds, places: Arc<ConnectionLimiter>) -> Server {
-        let builder = Arc::new(builder());
+        let builder = Arc::new(builder(&bounds));
         let bodies = Arc::new(BodyBudget::of(bounds.bodies_bytes_max));
         let responses = Arc::new(ResponseBudget::new(bounds.responses_bytes_max));
         Server::start(listener, places, bounds.unread, REFUSAL, move |accepted, phases| {
-            let Self { router, shortcut, rate_limits, failed_handshakes } = self.clone();
+            let Self { router, shortcut, rate_limits, processor, failed_handshakes } = self.clone();
             let (builder, bodies, responses) = (Arc::clone(&builder), Arc::clone(&bodies), Arc::clone(&responses));
             let observed = move |origin, stream| ObservedService {
                 router: TowerToHyperService::new(router),
                 shortcut,
                 rate_limits,
+                processor,
                 origin,
                 stream,
                 activity: Arc::default(),
@@ -175,7 +187,7 @@ impl Routes {
     }
 }
 
-fn builder() -> Builder<TokioExecutor> {
+fn builder(bounds: &Bounds) -> Builder<TokioExecutor> {
     let mut builder = Builder::new(TokioExecutor::new());
     builder
         .http1()
@@ -187,7 +199,8 @@ fn builder() -> Builder<TokioExecutor> {
     builder
         .http2()
         .timer(TokioTimer::new())
-        .max_concurrent_streams(STREAMS_MAX)
+        .max_concurrent_streams(bounds.streams_max)
+        .max_pending_accept_reset_streams(bounds.early_resets_max)
         .max_header_list_size(HEAD_BYTES_MAX)
         .keep_alive_interval(PING_INTERVAL)
         .keep_alive_timeout(PING_TIMEOUT);
@@ -344,6 +357,7 @@ struct ObservedService {
     router: TowerToHyperService<Router>,
     shortcut: Shortcut,
     rate_limits: Option<RateLimits>,
+    processor: Option<Arc<ExternalProcessor>>,
     origin: Arc<Origin>,
     stream: SharedStream,
     activity: Arc<ConnectionActivity>,
@@ -367,6 +381,8 @@ impl ObservedService {
             http::error(StatusCode::UNAUTHORIZED, "the certificate is no longer valid; open another connection")
         } else if let Some(answer) = self.shortcut.answer(&request, &self.origin) {
             answer.await
+        } else if let Some(processor) = self.processor.as_ref().filter(|_| ExternalProcessor::is_for(&request)) {
+            Box::pin(self.process(processor, request)).await
         } else {
             self.route(request).await?
         };
@@ -374,7 +390,8 @@ impl ObservedService {
             request_span::set_status(&span, response.status());
         }
         // Strangers must not keep places that others need.
-        let is_stranger = response.status() == StatusCode::UNAUTHORIZED || (is_http2 && is_unauthenticated(&response));
+        let is_stranger = response.status() == StatusCode::UNAUTHORIZED
+            || (is_http2 && (is_unauthenticated(&response) || ExternalProcessor::is_unauthenticated(&response)));
         if !is_stranger && *self.phases.borrow() < DrainPhase::Leaving && !self.activity.expired.load(Ordering::Relaxed)
         {
             return Ok(response);
@@ -384,6 +401,12 @@ impl ObservedService {
             return Ok(response);
         }
         Ok(closing(response))
+    }
+
+    /// Such a stream lasts as long as a response, so the bounds for bodies do not apply. The service has its own.
+    async fn process(&self, processor: &Arc<ExternalProcessor>, request: hyper::Request<Incoming>) -> Response<Body> {
+        let Some(memory) = self.responses.reserve_head() else { return processor.refuse_overloaded(request).await };
+        ResponseBody::wrap(processor.answer(request, &self.origin).await, &self.activity.unread, memory)
     }
 
     async fn route(&self, request: hyper::Request<Incoming>) -> Result<Response<Body>, Infallible> {

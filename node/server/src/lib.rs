@@ -1,9 +1,10 @@
 //! The APIs for clients and gateways. Each parses the requests of one wire format, gets a decision from the replica, and
 //! renders the response.
 //!
-//! [`http`] contains the HTTP routes, [`rls`] Envoy's rate limit service, and [`resp`] the Redis protocol. [`access`] knows
-//! who may use them, and [`metrics`] counts what they do. Below them, a [`Server`] accepts and drains the connections of a
-//! port, [`connections`] serves those that speak HTTP, and [`open_files`] determines how many there can be.
+//! [`http`] contains the HTTP routes, [`rls`] Envoy's rate limit service, [`ext_proc`] its external processing, and [`resp`]
+//! the Redis protocol. [`access`] knows who may use them, and [`metrics`] counts what they do. Below them, a [`Server`]
+//! accepts and drains the connections of a port, [`connections`] serves those that speak HTTP, and [`open_files`] determines how
+//! many there can be.
 //!
 //! This crate must not know openraft, flags or environment variables.
 #![allow(missing_docs, reason = "nobody outside this repository imports it; docs state what a name does not")]
@@ -13,6 +14,7 @@ pub mod access;
 mod address_list;
 mod caller;
 pub mod connections;
+pub mod ext_proc;
 mod gateway_value;
 mod half_close;
 mod headers;
@@ -26,6 +28,7 @@ mod request_span;
 pub mod resp;
 mod response_body;
 pub mod rls;
+mod template;
 mod write_together;
 
 pub use accept::Server;

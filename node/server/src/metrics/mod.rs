@@ -18,14 +18,19 @@ use quorate_node_replica::admission::{Unavailable, Verdict};
 use quorate_node_replica::node::Figures;
 
 use self::by_policy::{LABELLED_LIMITS_MAX, OTHER, PolicyCounters};
+use self::uncounted::UncountedRequests;
 
 mod accounts;
 mod by_client;
 mod by_policy;
+mod ext_proc;
 mod resp;
+mod uncounted;
 
 pub use by_client::{LABELLED_CLIENTS_MAX, RequestsByClient};
+pub use ext_proc::{CostOutcome, ExtProcMetrics};
 pub use resp::{CommandResult, OpenConnection, RespMetrics};
+pub use uncounted::Uncounted;
 
 /// The label of a decision in which no policy or no limit took part. It cannot be a policy's name, because those contain a slash.
 pub const NONE: &str = "none";
@@ -44,6 +49,7 @@ pub struct Metrics {
     unavailable: IntCounterVec,
     invalid_addresses: IntCounterVec,
     unused_costs: IntCounterVec,
+    uncounted: IntCounterVec,
     pub by_client: RequestsByClient,
     /// Clients of this node that were refused, by reason.
     pub refused_clients: IntCounterVec,
@@ -76,6 +82,10 @@ impl Metrics {
         );
         let unused_costs =
             Opts::new("quorate_unused_costs_total", "Requests with a cost in a unit that no matching limit has.");
+        let uncounted = Opts::new(
+            "quorate_uncounted_requests_total",
+            "Requests for a binding that reached no policy. Those of a deleted binding passed; all others were refused.",
+        );
         let seconds = HistogramOpts::new("quorate_decision_seconds", "Time from a request to its decision.")
             .buckets(SECONDS_BUCKETS.to_vec());
         let wait_seconds = HistogramOpts::new(
@@ -115,6 +125,7 @@ impl Metrics {
             unavailable: add(&registry, IntCounterVec::new(unavailable, &["answer", "door"])?)?,
             invalid_addresses: add(&registry, IntCounterVec::new(invalid_addresses, &["door"])?)?,
             unused_costs: add(&registry, IntCounterVec::new(unused_costs, &["door"])?)?,
+            uncounted: add(&registry, IntCounterVec::new(uncounted, &["reason", "door"])?)?,
             by_client: RequestsByClient::new(&registry)?,
             refused_clients: add(&registry, IntCounterVec::new(refused_clients, &["reason"])?)?,
             refused_peers: add(&registry, IntCounterVec::new(refused_peers, &["reason"])?)?,
@@ -141,6 +152,7 @@ impl Metrics {
             unavailable_denied: unavailable("denied"),
             invalid_addresses: self.invalid_addresses.with_label_values(&[door]),
             unused_costs: self.unused_costs.with_label_values(&[door]),
+            uncounted: UncountedRequests::new(&self.uncounted, door),
             by_policy: Arc::clone(&self.by_policy),
             door,
         }
@@ -208,6 +220,7 @@ pub struct DoorMetrics {
     unavailable_denied: IntCounter,
     pub invalid_addresses: IntCounter,
     pub unused_costs: IntCounter,
+    pub uncounted: UncountedRequests,
     by_policy: Arc<PolicyCounters>,
     door: &'static str,
 }

@@ -187,6 +187,7 @@ fn every_metric_is_documented() {
     let metrics = Metrics::new().unwrap();
     // Metrics with labels appear once their labels are used.
     let _door = metrics.door("http");
+    ExtProcMetrics::new(&metrics).unwrap();
     metrics.by_client.count("a");
     metrics.waited("lock", Duration::ZERO);
     metrics.refused_peers.with_label_values(&["plain"]);

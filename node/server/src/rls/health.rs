@@ -26,7 +26,7 @@ fn status(node: &Node<Tokio>) -> ServingStatus {
 
 /// The empty name stands for the whole node.
 fn is_known(service: &str) -> bool {
-    service.is_empty() || service == RateLimitServiceServer::<RateLimiter>::NAME
+    ["", RateLimitServiceServer::<RateLimiter>::NAME, "envoy.service.ext_proc.v3.ExternalProcessor"].contains(&service)
 }
 
 fn answer(status: ServingStatus) -> HealthCheckResponse {

@@ -29,7 +29,7 @@ use crate::metrics::Metrics;
 
 mod codec;
 mod health;
-mod messages;
+pub(crate) mod messages;
 mod request;
 mod response;
 mod standard_services;

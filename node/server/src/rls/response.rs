@@ -103,7 +103,8 @@ fn limit_status(limit: &LimitReport<'_>) -> DescriptorStatus {
 }
 
 fn header(name: &HeaderName, value: &[u8]) -> HeaderValue {
-    HeaderValue { key: name.as_str().to_owned(), value: str::from_utf8(value).unwrap_or_default().to_owned() }
+    let value = str::from_utf8(value).unwrap_or_default().to_owned();
+    HeaderValue { key: name.as_str().to_owned(), value, ..HeaderValue::default() }
 }
 
 #[cfg(test)]

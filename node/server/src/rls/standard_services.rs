@@ -28,7 +28,7 @@ const REFLECTION_BYTES_MAX: usize = 16 << 10;
 const CALLS_MAX: usize = 1024;
 const ADDRESS_CALLS_MAX: usize = 64;
 
-/// The routes of the gRPC port, except for the rate limit service.
+/// The routes of the gRPC port, except for Envoy's two services.
 ///
 /// # Errors
 /// The descriptors of the services cannot be parsed.

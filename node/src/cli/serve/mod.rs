@@ -9,16 +9,16 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join_all;
 use quorate_api::SET_BYTES_MAX;
 use quorate_node_platform::Tokio;
 use quorate_node_replica::node::{End, Node, on_tokio};
 use quorate_node_replica::peers::travel_time;
 use quorate_node_server::connections::{Bounds, Routes};
+use quorate_node_server::ext_proc::ExternalProcessor;
 use quorate_node_server::http::{CHECK_BODY_BYTES_MAX, Doors, Shortcut};
 use quorate_node_server::metrics::Metrics;
 use quorate_node_server::open_files::reserve_connections;
-use quorate_node_server::{Listener, Server, resp, rls};
+use quorate_node_server::{Listener, resp, rls};
 use rustix::process::{Resource, Rlimit, setrlimit};
 use tokio::net::TcpListener;
 
@@ -34,18 +34,16 @@ mod cluster_log;
 mod panics;
 mod policy_files;
 mod security;
+mod servers;
 mod signals;
 mod start;
 
 use client_threads::ClientThreads;
 use panics::Panics;
 use security::Security;
+use servers::{STREAMS_GRACE, Servers};
 use signals::{SignalAction, Signals};
 use start::RunningNode;
-
-/// How long running requests may take to finish once no more are accepted: the deadline of a request, and one second
-/// more.
-const REQUESTS_GRACE: Duration = Duration::from_secs(4);
 
 pub(super) async fn run(args: &ServeArgs) -> Result<(), Failure> {
     // Private keys are in memory. If the limit cannot be set, there is no better answer than to continue.
@@ -111,7 +109,7 @@ fn start_servers(
     metrics: Arc<Metrics>,
     security: Security,
     ports: ClientPorts,
-) -> Result<Vec<Server>, Failure> {
+) -> Result<Servers, Failure> {
     let loaded_keys = security.loaded_keys();
     let Security { server: server_tls, admin: admin_tls, clients, administrators, .. } = security;
     let data_bounds = Bounds::of(reserve_connections(settings.connections_max), CHECK_BODY_BYTES_MAX);
@@ -122,7 +120,9 @@ fn start_servers(
         servers.push(service.start(Listener::Tcp(port, server_tls.clone()), Arc::clone(&data_connections)));
     }
     let rate_limits = Some(rls::RateLimits::new(node, &metrics, &clients));
-    let rls = Routes { rate_limits, ..rls::routes(node, &clients).map_err(Failure::of)?.into() };
+    let processor = ExternalProcessor::new(node, &metrics, &clients).map_err(Failure::of)?;
+    let standard = rls::routes(node, &clients).map_err(Failure::of)?;
+    let grpc = Routes { rate_limits, processor: Some(Arc::clone(&processor)), ..standard.into() };
     let failed_handshakes = Some(metrics.refused_clients.with_label_values(&["handshake"]));
     let counted = |routes| Routes { failed_handshakes: failed_handshakes.clone(), ..routes };
     let doors = Doors::new(Arc::clone(node), metrics, settings.doors.clone(), loaded_keys);
@@ -131,9 +131,9 @@ fn start_servers(
         data.start_with_limiter(Listener::Tcp(ports.server, server_tls.clone()), data_bounds, data_connections),
         counted(doors.admin_routes(&administrators).into())
             .start(Listener::Tcp(ports.admin, admin_tls), admin_bounds()),
-        counted(rls).start(Listener::Tcp(ports.grpc, server_tls), Bounds::grpc()),
         Routes::from(doors.health_routes()).start(Listener::Tcp(ports.health, None), Bounds::internal(0)),
     ]);
+    let grpc = counted(grpc).start(Listener::Tcp(ports.grpc, server_tls), Bounds::grpc());
     match admin_socket::bind(&settings.data_dir) {
         Ok(socket) => {
             servers
@@ -142,7 +142,7 @@ fn start_servers(
         // It is only a second way to the admin API.
         Err(error) => tracing::warn!("the admin API is not available through a Unix socket: {error}"),
     }
-    Ok(servers)
+    Ok(Servers { grpc, processor, others: servers })
 }
 
 /// The largest policy set may arrive over a slow link.
@@ -157,7 +157,7 @@ fn admin_bounds() -> Bounds {
 /// Why the node cannot continue.
 async fn serve_until_ended(
     node: &Arc<Node<Tokio>>,
-    servers: &[Server],
+    servers: &Servers,
     policies: Option<&Path>,
     signals: &mut Signals,
     panics: &Panics,
@@ -174,7 +174,7 @@ async fn serve_until_ended(
             never = &mut cluster_log => match never {},
             () = node.leaving(), if stays => {
                 tracing::info!("this node is leaving its cluster; asking its clients to connect to other nodes");
-                leave(servers);
+                servers.leave();
                 stays = false;
                 continue;
             }
@@ -194,7 +194,7 @@ async fn serve_until_ended(
 async fn end(
     settings: &Settings,
     running: RunningNode,
-    servers: Vec<Server>,
+    servers: Servers,
     mut signals: Signals,
     ended: Result<SignalAction, End>,
 ) -> Result<(), Failure> {
@@ -209,7 +209,7 @@ async fn end(
                     );
                 }
             }
-            close(servers, Duration::ZERO).await;
+            servers.cut().await;
             running.stop().await;
             return Err(match end {
                 End::Failed(reason) => Failure::Failed(reason),
@@ -219,15 +219,28 @@ async fn end(
     };
     let delay = if action == SignalAction::Drain { settings.drain_delay } else { Duration::ZERO };
     tracing::info!(?delay, "draining");
-    leave(&servers);
+    servers.leave();
     let endpoints_catch_up = async {
         tokio::select! {
-            () = tokio::time::sleep(delay) => {}
-            () = signals.next_stop() => tracing::info!("received another signal; skipping the drain delay"),
+            () = tokio::time::sleep(delay) => action == SignalAction::Drain,
+            () = signals.next_stop() => {
+                tracing::info!("received another signal; skipping the drain delay");
+                false
+            }
         }
     };
-    tokio::join!(on_tokio::drain(&running.node), endpoints_catch_up);
-    close(servers, REQUESTS_GRACE).await;
+    // From the signal, because a slow transfer of the leadership does not postpone the kill.
+    let streams_end = tokio::time::sleep(delay + STREAMS_GRACE);
+    let ((), waits_for_streams) = tokio::join!(on_tokio::drain(&running.node), endpoints_catch_up);
+    let let_streams_go = async {
+        if waits_for_streams {
+            tokio::select! {
+                () = streams_end => {}
+                () = signals.next_stop() => {}
+            }
+        }
+    };
+    servers.close(let_streams_go).await;
     running.stop().await;
     tracing::info!("stopped");
     Ok(())
@@ -241,12 +254,4 @@ fn restart() -> Failure {
     // Not by its path, where an upgrade may have put another version.
     let error = Command::new("/proc/self/exe").arg0(name).args(arguments).exec();
     Failure::Failed(format!("the node could not restart itself: {error}; start it again"))
-}
-
-fn leave(servers: &[Server]) {
-    servers.iter().for_each(Server::leave);
-}
-
-async fn close(servers: Vec<Server>, grace: Duration) {
-    join_all(servers.into_iter().map(|server| server.close(grace))).await;
 }

@@ -1,0 +1,186 @@
+//! Decides a request from its head: finds its binding, and checks its limits or reserves.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use axum::body::Body;
+use axum::http::header::RETRY_AFTER;
+use axum::http::{HeaderMap, HeaderValue, Response, StatusCode};
+use quorate_limits::binding::{Binding, BindingLookup, BindingRef};
+use quorate_limits::{Algorithm, Descriptor, Request, Rules};
+use quorate_node_network::security::Role;
+use quorate_node_replica::admission::{
+    AttemptOptions, AttemptVerdict, Reservation, Unavailable, UnavailableReason, Verdict,
+};
+use quorate_node_replica::span::{Span, in_span};
+use tokio::sync::OwnedSemaphorePermit;
+
+use super::head::{self, RawHead};
+use super::hold::{Reserved, TTL_MAX};
+use super::streams::StreamPlace;
+use super::{Call, ExternalProcessor};
+use crate::access::Denied;
+use crate::caller::unknown_binding;
+use crate::http::DECISION_DEADLINE;
+use crate::http::authorize::{decided, refused, undecided};
+use crate::metrics::Uncounted;
+use crate::template;
+
+const DENY_STATUS: StatusCode = StatusCode::TOO_MANY_REQUESTS;
+
+/// A request that passes.
+#[derive(Default)]
+pub(super) struct Admitted {
+    /// For its response.
+    pub headers: HeaderMap,
+    pub reserved: Option<Reserved>,
+}
+
+pub(super) enum NotAdmitted {
+    /// Envoy sends this response.
+    Denied(Response<Body>),
+    /// This node has no state. Nothing was charged, so Envoy can ask another one.
+    NoState,
+}
+
+impl From<Response<Body>> for NotAdmitted {
+    fn from(response: Response<Body>) -> Self {
+        Self::Denied(response)
+    }
+}
+
+impl ExternalProcessor {
+    /// `memory` is what `head` takes. It is returned before the decision, which can take as long as an election.
+    pub(super) async fn admit(
+        &self,
+        call: &Call,
+        (head, memory): (RawHead, Option<OwnedSemaphorePermit>),
+        place: &mut StreamPlace,
+    ) -> Result<Admitted, NotAdmitted> {
+        let since = Instant::now();
+        let wanted = binding_ref(call, &head).map_err(|why| self.refusal(Uncounted::UnknownBinding, why))?;
+        let binding = match self.callers.binding(&wanted, DECISION_DEADLINE).await {
+            Ok(BindingLookup::Found(binding)) => binding,
+            Ok(BindingLookup::Deleted) => return Ok(Admitted::default()),
+            Ok(BindingLookup::Unknown) => {
+                return Err(refused(StatusCode::SERVICE_UNAVAILABLE, unknown_binding(&wanted)).into());
+            }
+            Err(unavailable) => return self.conclude(&Err(unavailable), None),
+        };
+        call.sender.check_domain(&binding.domain).map_err(|denied| {
+            self.access.count_refusal(&denied);
+            self.refusal(Uncounted::Forbidden, forbidden(&denied))
+        })?;
+        if !place.assign(&binding.name.namespace) {
+            let namespace = &binding.name.namespace;
+            let why = format!("namespace {namespace} has too many open streams on this node; send the request again");
+            return Err(self.refusal(Uncounted::Overloaded, why).into());
+        }
+        let request = self.request(&binding, head).map_err(|why| self.refusal(Uncounted::Invalid, why))?;
+        drop(memory);
+        match slot_timeout(&self.node.rules(), &request) {
+            None if binding.costs.is_empty() => {
+                self.conclude(&self.callers.decide_since(since, &request, binding.timeout).await, None)
+            }
+            slot_timeout => Box::pin(self.reserve(call, binding, &request, slot_timeout, since)).await,
+        }
+    }
+
+    fn request(&self, binding: &Binding, head: RawHead) -> Result<Request, String> {
+        let descriptor = template::descriptor(&binding.keys, &head.decode(binding)?, self.callers.feature_level())?;
+        let costs = binding.costs.iter().map(|cost| (cost.unit.as_str(), cost.reserve)).collect();
+        Ok(Request { domain: binding.domain.clone(), descriptors: vec![Descriptor { costs, ..descriptor }], hits: 1 })
+    }
+
+    async fn reserve(
+        &self,
+        call: &Call,
+        binding: Arc<Binding>,
+        request: &Request,
+        slot_timeout: Option<Duration>,
+        since: Instant,
+    ) -> Result<Admitted, NotAdmitted> {
+        let may_hold = self.access.check(call.token.as_ref(), Some(&call.origin), Role::Hold);
+        may_hold.map_err(|denied| self.refusal(Uncounted::Forbidden, forbidden(&denied)))?;
+        let ttl = slot_timeout.map_or(TTL_MAX, |timeout| timeout.min(TTL_MAX));
+        let reservation = Reservation { ttl, slots: 1, wait: Duration::ZERO, owner: None };
+        let options = AttemptOptions { reservation: Some(reservation), ..AttemptOptions::default() };
+        let attempt = self.node.limiter().attempt(request, options, binding.timeout.saturating_sub(since.elapsed()));
+        let (decision, reserved) = match in_span(Span::step("admission"), attempt).await {
+            Ok(Ok(AttemptVerdict { verdict, reservation, .. })) => {
+                self.callers.check_request(request, &verdict);
+                let has_slots = slot_timeout.is_some();
+                (Ok(verdict), reservation.map(|(id, ttl)| Reserved { id, ttl, has_slots, binding }))
+            }
+            // A reservation without an id and an owner can only be refused for lack of memory.
+            Ok(Err(_)) => {
+                let why = "reservations have used up their memory in this cluster; send the request again later";
+                return Err(self.refusal(Uncounted::Overloaded, why.to_owned()).into());
+            }
+            Err(unavailable) => (Err(unavailable), None),
+        };
+        self.callers.count(since, &decision);
+        self.conclude(&decision, reserved)
+    }
+
+    fn conclude(
+        &self,
+        decision: &Result<Verdict, Unavailable>,
+        reserved: Option<Reserved>,
+    ) -> Result<Admitted, NotAdmitted> {
+        let response = match decision {
+            Ok(verdict) => decided(verdict, DENY_STATUS),
+            Err(unavailable) => match unavailable.reason {
+                UnavailableReason::NotJoined | UnavailableReason::Removed => return Err(NotAdmitted::NoState),
+                reason @ UnavailableReason::TooLarge(_) => self.refusal(Uncounted::Invalid, reason.to_string()),
+                _ => undecided(unavailable, DENY_STATUS),
+            },
+        };
+        if response.status() != StatusCode::OK {
+            return Err(response.into());
+        }
+        Ok(Admitted { headers: response.into_parts().0.headers, reserved })
+    }
+
+    /// Counts and logs a request that cannot be decided, and returns its response. Only an invalid one is the client's fault.
+    pub(super) fn refusal(&self, reason: Uncounted, why: String) -> Response<Body> {
+        self.callers.note_uncounted(reason, &why);
+        let status = if reason == Uncounted::Invalid { DENY_STATUS } else { StatusCode::SERVICE_UNAVAILABLE };
+        let mut response = refused(status, why);
+        if reason == Uncounted::Overloaded {
+            response.headers_mut().insert(RETRY_AFTER, HeaderValue::from_static("1"));
+        }
+        response
+    }
+}
+
+/// The gateway's client reads it, and must not think that its own token is meant.
+pub(super) fn forbidden(denied: &Denied) -> String {
+    format!("the rate limiter does not accept the gateway's credentials: {denied}")
+}
+
+/// The binding that the gateway names, or else that of the route.
+fn binding_ref(call: &Call, head: &RawHead) -> Result<BindingRef, String> {
+    let Some(named) = &call.binding else {
+        return head.route().map(BindingRef::Route).ok_or_else(|| {
+            let route = &head.route_name[..head.route_name.floor_char_boundary(256)];
+            format!(
+                "the gateway names no binding, and the route {route:?} is not an HTTPRoute of Envoy Gateway; send the \
+                 gRPC metadata x-quorate-binding, or the attribute xds.route_name"
+            )
+        });
+    };
+    let name = named.to_str().ok().and_then(|text| text.split_once('/')).and_then(|(ns, name)| head::name(ns, name));
+    name.map(BindingRef::Name)
+        .ok_or_else(|| "the gRPC metadata x-quorate-binding is not a valid name; use NAMESPACE/NAME".to_owned())
+}
+
+/// The shortest `holdTimeout` of the concurrency limits that apply to a request; `None` if none does.
+fn slot_timeout(rules: &Rules, request: &Request) -> Option<Duration> {
+    let charges = rules.match_request(request).charges;
+    let timeouts = charges.iter().filter(|charge| !charge.counters.is_empty()).filter_map(|charge| {
+        let limits = rules.limits(charge);
+        limits.iter().filter(|limit| limit.algorithm == Algorithm::Concurrency).map(|limit| limit.window_ns).min()
+    });
+    timeouts.min().map(Duration::from_nanos)
+}

@@ -1,0 +1,163 @@
+//! What Envoy says about a request: its headers, its verified claims, its route and its client's address.
+
+use std::collections::HashMap;
+
+use bytes::Bytes;
+use prost::Message as _;
+use prost_types::value::Kind;
+use prost_types::{Struct, Value};
+use quorate_api::http::policy_ref;
+use quorate_limits::PolicyName;
+use quorate_limits::binding::{Binding, KeySource};
+
+use crate::rls::messages::envoy::config::core::v3::{HeaderMap, HeaderValue, Metadata};
+use crate::template::{Claim, RequestHead};
+
+/// Where Envoy's JWT filter puts the payloads that it has verified, each under a name of its provider.
+const JWT_NAMESPACE: &str = "envoy.filters.http.jwt_authn";
+/// The maximum size of a namespace, and of a name.
+const NAME_BYTES_MAX: usize = 253;
+
+/// The head of a request while its binding is looked up. Decoded it can take 40 times as much memory.
+pub(super) struct RawHead {
+    headers: Bytes,
+    metadata: Bytes,
+    pub route_name: String,
+    address: String,
+}
+
+pub(super) struct DecodedHead {
+    headers: Headers,
+    payloads: Struct,
+    route: String,
+    address: String,
+}
+
+/// The headers of a request or a response. Their names are in lower case.
+#[derive(Default)]
+pub(super) struct Headers(Vec<HeaderValue>);
+
+impl RawHead {
+    pub fn new(headers: Bytes, metadata: Bytes, attributes: &HashMap<String, Struct>) -> Self {
+        let attribute = |name| match attributes.values().find_map(|it| it.fields.get(name)?.kind.as_ref()) {
+            Some(Kind::StringValue(text)) => text.clone(),
+            _ => String::new(),
+        };
+        Self { headers, metadata, route_name: attribute("xds.route_name"), address: attribute("source.address") }
+    }
+
+    /// The `HTTPRoute`, if the route has a name of Envoy Gateway: `httproute/NS/NAME/rule/…`.
+    pub fn route(&self) -> Option<PolicyName> {
+        let (namespace, rest) = self.route_name.strip_prefix("httproute/")?.split_once('/')?;
+        name(namespace, rest.split_once("/rule/")?.0)
+    }
+
+    /// Decodes what the keys of a binding need.
+    pub fn decode(self, binding: &Binding) -> Result<DecodedHead, String> {
+        let headers = Headers::decode(self.headers.clone()).ok_or("the request's headers cannot be read")?;
+        let mut payloads = Struct::default();
+        if binding.keys.iter().any(|key| matches!(key.source, KeySource::Claim(_))) {
+            let mut metadata = Metadata::decode(self.metadata.clone())
+                .map_err(|_| "the claims cannot be read; they are nested too deeply, or are not UTF-8")?;
+            payloads = metadata.filter_metadata.remove(JWT_NAMESPACE).unwrap_or_default();
+        }
+        let route = self.route().map_or(self.route_name, |route| policy_ref(&route));
+        Ok(DecodedHead { headers, payloads, route, address: self.address })
+    }
+}
+
+/// `None` if no object can have this name.
+pub(super) fn name(namespace: &str, name: &str) -> Option<PolicyName> {
+    let is_valid = |part: &str| (1..=NAME_BYTES_MAX).contains(&part.len()) && !part.contains('/');
+    (is_valid(namespace) && is_valid(name))
+        .then(|| PolicyName { namespace: namespace.to_owned(), name: name.to_owned() })
+}
+
+impl Headers {
+    pub fn decode(encoded: Bytes) -> Option<Self> {
+        HeaderMap::decode(encoded).ok().map(|map| Self(map.headers))
+    }
+
+    pub fn all(&self, name: &str) -> impl DoubleEndedIterator<Item = &[u8]> {
+        let lines = self.0.iter().filter(move |header| header.key == name);
+        lines.map(|header| if header.raw_value.is_empty() { header.value.as_bytes() } else { &header.raw_value[..] })
+    }
+
+    /// The value of a header that occurs exactly once.
+    pub fn single(&self, name: &str) -> Option<&[u8]> {
+        let mut values = self.all(name);
+        values.next().filter(|_| values.next().is_none())
+    }
+
+    pub fn number(&self, name: &str) -> Option<u64> {
+        str::from_utf8(self.single(name)?).ok()?.parse().ok()
+    }
+}
+
+impl RequestHead for DecodedHead {
+    fn header(&self, name: &str) -> impl DoubleEndedIterator<Item = &[u8]> {
+        // Envoy renames it.
+        self.headers.all(if name == "host" { ":authority" } else { name })
+    }
+
+    fn uri(&self) -> Result<&[u8], String> {
+        Ok(self.headers.single(":path").unwrap_or_default())
+    }
+
+    fn method(&self) -> &[u8] {
+        self.headers.single(":method").unwrap_or_default()
+    }
+
+    fn host(&self) -> &[u8] {
+        self.headers.single(":authority").unwrap_or_default()
+    }
+
+    fn address(&self) -> &[u8] {
+        self.address.as_bytes()
+    }
+
+    fn route(&self) -> &str {
+        &self.route
+    }
+
+    fn claim(&self, name: &str) -> impl Iterator<Item = Claim<'_>> {
+        self.payloads.fields.values().filter_map(move |payload| match claim(payload, name)?.kind.as_ref()? {
+            Kind::NullValue(_) => None,
+            Kind::StringValue(text) => Some(Claim::Text(text.as_bytes())),
+            Kind::NumberValue(number) => Some(Claim::Number(*number)),
+            Kind::BoolValue(value) => Some(Claim::Bool(*value)),
+            Kind::StructValue(_) | Kind::ListValue(_) => Some(Claim::Structured),
+        })
+    }
+}
+
+/// The claim with exactly this name, which can be a URL. Otherwise dots lead into objects, as in Envoy's `claim_to_headers`.
+fn claim<'a>(payload: &'a Value, name: &str) -> Option<&'a Value> {
+    let field = |value: &'a Value, name: &str| match &value.kind {
+        Some(Kind::StructValue(object)) => object.fields.get(name),
+        _ => None,
+    };
+    field(payload, name).or_else(|| name.split('.').try_fold(payload, field))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_names_of_envoy_gateway_are_routes() {
+        for (route_name, route) in [
+            ("httproute/shop/api/rule/0/match/0/*", Some("shop/api")),
+            ("httproute/rule/rule/rule/12/match/-1/www_example_com", Some("rule/rule")),
+            ("grpcroute/shop/api/rule/0/match/0/*", None),
+            ("httproute/shop/api", None),
+            ("httproute//api/rule/0", None),
+            ("httproute/shop/api/more/rule/0", None),
+            ("", None),
+        ] {
+            let head =
+                RawHead { route_name: route_name.to_owned(), ..RawHead::new(Bytes::new(), Bytes::new(), &[].into()) };
+            assert_eq!(head.route().as_ref().map(policy_ref).as_deref(), route, "{route_name}");
+        }
+    }
+}

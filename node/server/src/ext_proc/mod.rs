@@ -1,0 +1,159 @@
+//! Envoy's external processing service, `envoy.service.ext_proc.v3`. Envoy opens one stream for each HTTP request.
+//!
+//! `received` reads Envoy's messages, and `replies` renders ours. `conversation` follows one stream: `admission` decides
+//! the request from its `head`, `hold` keeps its reservation in force, and `meter` finds its costs in the response, with
+//! `cost_reader` for bodies. `streams` bounds how many are open.
+//!
+//! Envoy lets a request pass if its stream ends without a reply, and with `failure_mode_allow` after any error. So every
+//! refusal is an immediate response. Only a node without state returns an error, on which Envoy tries another node.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::http::header::AUTHORIZATION;
+use axum::http::{HeaderName, HeaderValue, Request, Response};
+use hyper::body::Incoming;
+use quorate_node_network::security::Role;
+use quorate_node_platform::Tokio;
+use quorate_node_replica::admission::UnavailableReason;
+use quorate_node_replica::node::Node;
+use quorate_node_replica::span::Span;
+use tokio::sync::{Semaphore, mpsc};
+use tonic::Status;
+
+use self::conversation::Conversation;
+use self::received::{BUFFERED_BYTES_MAX, Messages};
+use self::streams::{STREAMS_MAX, Streams};
+use crate::access::{Access, Denied, Origin, Sender};
+use crate::caller::Caller;
+use crate::metrics::{ExtProcMetrics, Metrics, Uncounted};
+
+mod admission;
+mod conversation;
+mod cost_reader;
+mod head;
+mod hold;
+mod meter;
+mod received;
+mod replies;
+mod streams;
+
+#[cfg(feature = "testing")]
+pub use cost_reader::fuzz::read_costs;
+
+const PROCESS: &str = "/envoy.service.ext_proc.v3.ExternalProcessor/Process";
+/// The gRPC metadata that names a binding. It comes from Envoy's configuration; a client's headers are in the messages.
+const BINDING: HeaderName = HeaderName::from_static("x-quorate-binding");
+/// So many replies of a stream can wait for Envoy. Then the stream's next message is not read.
+const REPLIES_WAITING_MAX: usize = 8;
+/// How often a stopping node checks whether streams are open.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// The external processing service, and what its streams share.
+pub struct ExternalProcessor {
+    node: Arc<Node<Tokio>>,
+    access: Access,
+    callers: Caller,
+    metrics: ExtProcMetrics,
+    streams: Arc<Streams>,
+    /// A permit for each byte of the messages that are kept in memory.
+    buffered: Arc<Semaphore>,
+}
+
+/// What the gateway has sent when it opened a stream.
+struct Call {
+    sender: Sender,
+    token: Option<HeaderValue>,
+    origin: Arc<Origin>,
+    binding: Option<HeaderValue>,
+}
+
+/// Marks the response to a caller that did not show who it is.
+#[derive(Clone, Copy)]
+struct Unauthenticated;
+
+impl ExternalProcessor {
+    /// # Errors
+    /// Its metrics exist already.
+    pub fn new(node: &Arc<Node<Tokio>>, metrics: &Metrics, access: &Access) -> prometheus::Result<Arc<Self>> {
+        let own = ExtProcMetrics::new(metrics)?;
+        Ok(Arc::new(Self {
+            node: Arc::clone(node),
+            access: access.clone(),
+            callers: Caller::of("ext_proc", node, metrics),
+            streams: Streams::new(STREAMS_MAX, own.streams.clone()),
+            metrics: own,
+            buffered: Arc::new(Semaphore::new(BUFFERED_BYTES_MAX)),
+        }))
+    }
+
+    /// Settles all reservations, and closes the streams of admitted requests, now and from now on. Their responses continue
+    /// without this node.
+    pub fn let_streams_go(&self) {
+        let streams = self.streams.let_go();
+        if streams > 0 {
+            tracing::warn!(
+                streams,
+                "responses are still running; charging what they have reserved, and letting them go on"
+            );
+        }
+    }
+
+    /// Waits until no stream is open, and all reservations are settled.
+    pub async fn idle(&self) {
+        while !self.is_idle() {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    pub fn is_idle(&self) -> bool {
+        self.streams.open() == 0
+    }
+
+    pub(super) fn is_for<B>(request: &Request<B>) -> bool {
+        request.uri().path() == PROCESS
+    }
+
+    pub(super) fn is_unauthenticated<B>(response: &Response<B>) -> bool {
+        response.extensions().get::<Unauthenticated>().is_some()
+    }
+
+    /// Returns with the first reply, because Envoy can repeat a call at another node until it has got response headers.
+    pub(super) async fn answer(self: &Arc<Self>, request: Request<Incoming>, origin: &Arc<Origin>) -> Response<Body> {
+        let token = request.headers().get(AUTHORIZATION).cloned();
+        let sender = match self.access.check(token.as_ref(), Some(origin), Role::Decide) {
+            Ok(sender) => sender,
+            Err(denied) => return self.refuse_caller(&denied, request).await,
+        };
+        let Some(place) = self.streams.enter() else { return self.refuse_overloaded(request).await };
+        let call = Call { sender, token, origin: Arc::clone(origin), binding: request.headers().get(BINDING).cloned() };
+        let (replies, mut waiting) = mpsc::channel(REPLIES_WAITING_MAX);
+        let messages = Messages::new(request.into_body(), Arc::clone(&self.buffered));
+        // In its own task, so that a reservation is settled even if Envoy resets the stream while it is being made.
+        tokio::spawn(Conversation { processor: Arc::clone(self), messages, replies }.run(call, place, Span::current()));
+        match waiting.recv().await {
+            Some(first) => replies::response(first, Some(waiting)),
+            None => Status::unavailable(UnavailableReason::NotJoined.to_string()).into_http(),
+        }
+    }
+
+    /// Refuses a stream for which there is no room, without reading it.
+    pub(super) async fn refuse_overloaded(&self, request: Request<Incoming>) -> Response<Body> {
+        let why = "this node has too many open streams; send the request again, or add nodes";
+        self.refuse_unread(Uncounted::Overloaded, why.to_owned(), request).await
+    }
+
+    async fn refuse_caller(&self, denied: &Denied, request: Request<Incoming>) -> Response<Body> {
+        let mut response = self.refuse_unread(Uncounted::Forbidden, admission::forbidden(denied), request).await;
+        if matches!(denied, Denied::Unknown(_)) {
+            response.extensions_mut().insert(Unauthenticated);
+        }
+        response
+    }
+
+    async fn refuse_unread(&self, reason: Uncounted, why: String, request: Request<Incoming>) -> Response<Body> {
+        tokio::spawn(Messages::new(request.into_body(), Arc::clone(&self.buffered)).discard());
+        replies::response(replies::immediate(self.refusal(reason, why)).await, None)
+    }
+}
