@@ -152,7 +152,7 @@ pub struct Repeated {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LimitLabel {
     pub policy: PolicyName,
-    /// Smaller than a `String`, so that a label and its state stay within [`Self::bytes`], which released levels have fixed.
+    /// Smaller than a `String`, so that a label and its state stay within `Self::bytes`, which released levels have fixed.
     pub name: Box<str>,
     /// Hits per window, the burst of a bucket, or slots.
     pub capacity: u64,
