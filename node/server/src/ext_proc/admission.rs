@@ -31,8 +31,8 @@ const DENY_STATUS: StatusCode = StatusCode::TOO_MANY_REQUESTS;
 /// A request that passes.
 #[derive(Default)]
 pub(super) struct Admitted {
-    /// For its response.
-    pub headers: HeaderMap,
+    /// For its response. `None` if its binding was deleted, so that the response is not followed.
+    pub headers: Option<HeaderMap>,
     pub reserved: Option<Reserved>,
 }
 
@@ -139,7 +139,7 @@ impl ExternalProcessor {
         if response.status() != StatusCode::OK {
             return Err(response.into());
         }
-        Ok(Admitted { headers: response.into_parts().0.headers, reserved })
+        Ok(Admitted { headers: Some(response.into_parts().0.headers), reserved })
     }
 
     /// Counts and logs a request that cannot be decided, and returns its response. Only an invalid one is the client's fault.

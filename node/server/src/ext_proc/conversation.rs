@@ -76,10 +76,9 @@ impl Conversation {
         let processor = Arc::clone(&self.processor);
         let reads_body = reserved.as_ref().is_some_and(|reserved| meter::reads_body(&reserved.binding));
         let hold = reserved.map(|reserved| Hold::start(Arc::clone(&processor), reserved, Arc::clone(&place)));
-        // Without headers to add, its binding was deleted.
-        if self.reply(replies::request_headers(reads_body)).await.is_none() || headers.is_empty() {
+        let (Some(()), Some(headers)) = (self.reply(replies::request_headers(reads_body)).await, headers) else {
             return;
-        }
+        };
         tokio::select! {
             biased;
             () = processor.streams.until_let_go() => {}
@@ -115,7 +114,7 @@ impl Conversation {
             match self.messages.next(|data| hold.meter().into_iter().for_each(|meter| meter.feed(data))).await? {
                 Received::ResponseChunk { bytes, is_last } => {
                     left = left.map(|left| left.saturating_sub(bytes as u64));
-                    if is_last || left == Some(0) {
+                    if is_last || left == Some(0) || hold.meter().is_some_and(|meter| meter.is_done()) {
                         // No data waits for a cost.
                         hold.finish(if bytes == 0 || hold.has_slots { SETTLEMENT_WAIT } else { Duration::ZERO }).await;
                     }

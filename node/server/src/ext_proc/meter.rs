@@ -42,6 +42,11 @@ impl Meter {
         self.reader.is_some()
     }
 
+    /// Whether the body has said that it is complete.
+    pub fn is_done(&self) -> bool {
+        self.reader.as_ref().is_some_and(CostReader::is_done)
+    }
+
     pub fn feed(&mut self, data: &[u8]) {
         if let Some(reader) = &mut self.reader {
             reader.feed(data);

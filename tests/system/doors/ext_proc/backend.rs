@@ -20,16 +20,9 @@ pub const USED: u64 = 130;
 const USAGE: &str = r#"{"usage":{"total_tokens":130}}"#;
 pub const FIRST_EVENT: &str = "data: {\"text\":\"hel\",\"usage\":null}\n\n";
 /// The event with the cost is split inside its number.
-pub const LAST_EVENTS: [&str; 3] = [
-    "data: {\"usage\":{\"total_tokens\":1",
-    "30}}\n",
-    "\ndata: [DONE]\n\n",
-];
+pub const LAST_EVENTS: [&str; 3] = ["data: {\"usage\":{\"total_tokens\":1", "30}}\n", "\ndata: [DONE]\n\n"];
 /// `USAGE` would be readable in these bytes, if they were not declared as compressed.
-const GZIP: [(&str, &str); 2] = [
-    ("content-type", "application/json"),
-    ("content-encoding", "gzip"),
-];
+const GZIP: [(&str, &str); 2] = [("content-type", "application/json"), ("content-encoding", "gzip")];
 
 pub struct Model {
     requests: AtomicU64,
@@ -39,10 +32,7 @@ pub struct Model {
 
 impl Model {
     pub fn new() -> Arc<Self> {
-        Arc::new(Self {
-            requests: AtomicU64::new(0),
-            finished: watch::Sender::new(Vec::new()),
-        })
+        Arc::new(Self { requests: AtomicU64::new(0), finished: watch::Sender::new(Vec::new()) })
     }
 
     pub fn routes(self: &Arc<Self>) -> Router {
@@ -56,19 +46,12 @@ impl Model {
 
     /// Ends the responses to `/events/NAME`, now and from now on.
     pub fn finish(&self, name: &str) {
-        self.finished
-            .send_modify(|names| names.push(name.to_owned()));
+        self.finished.send_modify(|names| names.push(name.to_owned()));
     }
 
     fn until_finished(&self, name: &str) -> impl Future<Output = ()> + use<> {
         let (mut finished, name) = (self.finished.subscribe(), name.to_owned());
-        async move {
-            drop(
-                finished
-                    .wait_for(|names| names.iter().any(|it| *it == name || it == "all"))
-                    .await,
-            )
-        }
+        async move { drop(finished.wait_for(|names| names.iter().any(|it| *it == name || it == "all")).await) }
     }
 }
 
@@ -78,43 +61,32 @@ async fn respond(State(model): State<Arc<Model>>, mut request: Request) -> Respo
     let status = |text: &str| text.parse::<StatusCode>().unwrap();
     match path.split('/').skip(1).collect::<Vec<_>>()[..] {
         ["events", name] => {
-            let last =
-                stream::once(model.until_finished(name)).flat_map(|()| stream::iter(LAST_EVENTS));
+            let last = stream::once(model.until_finished(name)).flat_map(|()| stream::iter(LAST_EVENTS));
             events(stream::iter([FIRST_EVENT]).chain(last).map(Bytes::from))
         }
         ["endless", tokens] => {
             let event = format!("data: {{\"usage\":{{\"total_tokens\":{tokens}}}}}\n\n");
             events(stream::iter([event.into()]).chain(stream::pending()))
         }
+        ["lingering"] => events(stream::iter(LAST_EVENTS).map(Bytes::from).chain(stream::pending())),
         ["silent"] => std::future::pending().await,
         ["without-cost", code] => (status(code), r#"{"error":"none"}"#).into_response(),
         ["with-cost", code] => (status(code), USAGE).into_response(),
         ["empty", code] => status(code).into_response(),
         ["header", tokens] => ([("x-tokens", tokens)], "hello").into_response(),
         ["gzip"] => (GZIP, USAGE).into_response(),
-        ["negotiated"] if request.headers().contains_key("accept-encoding") => {
-            (GZIP, USAGE).into_response()
-        }
+        ["negotiated"] if request.headers().contains_key("accept-encoding") => (GZIP, USAGE).into_response(),
         ["trailers"] => {
-            let trailers = HeaderMap::from_iter([(
-                HeaderName::from_static("x-end"),
-                HeaderValue::from_static("yes"),
-            )]);
-            let body =
-                Full::new(Bytes::from(USAGE)).with_trailers(std::future::ready(Some(Ok(trailers))));
+            let trailers = HeaderMap::from_iter([(HeaderName::from_static("x-end"), HeaderValue::from_static("yes"))]);
+            let body = Full::new(Bytes::from(USAGE)).with_trailers(std::future::ready(Some(Ok(trailers))));
             // Without a length, so that only the trailers end it.
-            Response::new(Body::new(http_body_util::StreamBody::new(
-                http_body_util::BodyStream::new(body),
-            )))
+            Response::new(Body::new(http_body_util::StreamBody::new(http_body_util::BodyStream::new(body))))
         }
         ["large", mebibytes] => {
-            let text = stream::repeat(Bytes::from(vec![b'x'; 64 << 10]))
-                .take(mebibytes.parse::<usize>().unwrap() * 16);
-            let [start, end] = [r#"{"text":""#, r#"","usage":{"total_tokens":130}}"#]
-                .map(|it| stream::iter([it.into()]));
-            Response::new(Body::from_stream(
-                start.chain(text).chain(end).map(Ok::<Bytes, Infallible>),
-            ))
+            let text = stream::repeat(Bytes::from(vec![b'x'; 64 << 10])).take(mebibytes.parse::<usize>().unwrap() * 16);
+            let [start, end] =
+                [r#"{"text":""#, r#"","usage":{"total_tokens":130}}"#].map(|it| stream::iter([it.into()]));
+            Response::new(Body::from_stream(start.chain(text).chain(end).map(Ok::<Bytes, Infallible>)))
         }
         ["upgrade"] => {
             let upgrade = hyper::upgrade::on(&mut request);
@@ -122,20 +94,12 @@ async fn respond(State(model): State<Arc<Model>>, mut request: Request) -> Respo
                 let (mut from, mut to) = tokio::io::split(TokioIo::new(upgrade.await.unwrap()));
                 tokio::io::copy(&mut from, &mut to).await
             });
-            (
-                StatusCode::SWITCHING_PROTOCOLS,
-                [("connection", "upgrade"), ("upgrade", "websocket")],
-            )
-                .into_response()
+            (StatusCode::SWITCHING_PROTOCOLS, [("connection", "upgrade"), ("upgrade", "websocket")]).into_response()
         }
         _ => ([("content-type", "application/json")], USAGE).into_response(),
     }
 }
 
 fn events(chunks: impl Stream<Item = Bytes> + Send + 'static) -> Response {
-    (
-        [("content-type", "text/event-stream")],
-        Body::from_stream(chunks.map(Ok::<_, Infallible>)),
-    )
-        .into_response()
+    ([("content-type", "text/event-stream")], Body::from_stream(chunks.map(Ok::<_, Infallible>))).into_response()
 }

@@ -4,21 +4,20 @@ use std::time::Instant;
 
 use futures::future::join_all;
 use http_body_util::BodyExt as _;
+use hyper::Method;
 use quorate_harness::accounts::account_policy;
 use quorate_harness::cluster::{ClusterBuilder, figure};
+use serde_json::json;
 
 use super::backend::USED;
-use super::scene::{Events, FAIL_OPEN, HTTP2_BACKEND, Scene, json_costs, monthly, request};
+use super::scene::{
+    Events, FAIL_OPEN, HTTP2_BACKEND, NAMED_BINDING, Scene, binding, client, envoy, json_costs, monthly, request,
+};
+use crate::decision;
 
 async fn scene(changes: &[(&str, &str)]) -> Scene {
     let policy = account_policy(&monthly(100_000, 100_000_000).into(), &[]);
-    let scene = Scene::of(
-        ClusterBuilder::new(1).under_load(),
-        &policy,
-        &json_costs(),
-        changes,
-    )
-    .await;
+    let scene = Scene::of(ClusterBuilder::new(1).under_load(), &policy, &json_costs(), changes).await;
     // The code that a request needs counts as memory once it has run.
     scene.get("first", "/").await.expect_status(200);
     scene
@@ -26,18 +25,11 @@ async fn scene(changes: &[(&str, &str)]) -> Scene {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cost_at_the_end_of_a_large_response_is_read_in_bounded_memory() {
-    let mebibytes = if std::env::var_os("NIGHTLY").is_some_and(|value| value == "1") {
-        1024
-    } else {
-        64
-    };
+    let mebibytes = if std::env::var_os("NIGHTLY").is_some_and(|value| value == "1") { 1024 } else { 64 };
     let scene = scene(&[]).await;
     let (started, mut bytes) = (Instant::now(), 0);
     let download = async {
-        let mut body = scene
-            .open(request("acme", &format!("/large/{mebibytes}")))
-            .await
-            .into_body();
+        let mut body = scene.open(request("acme", &format!("/large/{mebibytes}"))).await.into_body();
         while let Some(frame) = body.frame().await {
             bytes += frame.unwrap().into_data().unwrap().len();
         }
@@ -48,10 +40,7 @@ async fn cost_at_the_end_of_a_large_response_is_read_in_bounded_memory() {
         started.elapsed(),
         grown >> 10
     ));
-    assert_eq!(
-        (bytes, scene.used("acme").await),
-        ((mebibytes << 20) + 40, (1, USED))
-    );
+    assert_eq!((bytes, scene.used("acme").await), ((mebibytes << 20) + 40, (1, USED)));
     assert!(grown < 16 << 20, "{} MiB", grown >> 20);
 }
 
@@ -61,36 +50,48 @@ async fn two_thousand_open_streams_are_all_counted_in_bounded_memory() {
     let scene = scene(&[FAIL_OPEN, HTTP2_BACKEND]).await;
     let connections = join_all((0..4).map(|_| scene.connect_http2())).await;
     let all = async {
-        let opened = join_all((0..STREAMS).zip(connections.iter().cycle()).map(
-            async |(_, connection)| {
-                let response = connection
-                    .clone()
-                    .send_request(request("acme", "http://envoy/events/a"))
-                    .await
-                    .unwrap();
-                Events::begin(response).await.unwrap()
-            },
-        ))
+        let opened = join_all((0..STREAMS).zip(connections.iter().cycle()).map(async |(_, connection)| {
+            let response = connection.clone().send_request(request("acme", "http://envoy/events/a")).await.unwrap();
+            Events::begin(response).await.unwrap()
+        }))
         .await;
-        scene
-            .expect_metric("quorate_ext_proc_streams", STREAMS)
-            .await;
+        scene.expect_metric("quorate_ext_proc_streams", STREAMS).await;
         scene.model.finish("a");
-        assert!(
-            join_all(opened.into_iter().map(Events::is_completed))
-                .await
-                .into_iter()
-                .all(|is_whole| is_whole)
-        );
+        assert!(join_all(opened.into_iter().map(Events::is_completed)).await.into_iter().all(|is_whole| is_whole));
         assert_eq!(scene.used("acme").await, (STREAMS, STREAMS * USED));
     };
     let grown = scene.node().peak_growth_bytes(all).await;
-    figure(&format!(
-        "with {STREAMS} open streams the node grew by {} MiB",
-        grown >> 20
-    ));
+    figure(&format!("with {STREAMS} open streams the node grew by {} MiB", grown >> 20));
     assert!(grown < 96 << 20, "{} MiB", grown >> 20);
     scene.expect_metric("quorate_ext_proc_streams", 0).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn namespace_with_all_its_streams_is_refused_and_another_is_not() {
+    const SHARE: usize = 8192;
+    let scene = scene(&[FAIL_OPEN, HTTP2_BACKEND]).await;
+    scene.expect_metric("quorate_ext_proc_streams", 0).await;
+    let mut open = Vec::new();
+    let fill = async {
+        while open.len() < SHARE {
+            let connection = scene.connect_http2().await;
+            let send = |_| connection.clone().send_request(request("acme", "http://envoy/events/a"));
+            open.extend(join_all((0..512).map(send)).await.into_iter().map(Result::unwrap));
+        }
+    };
+    let grown = scene.node().peak_growth_bytes(fill).await;
+    figure(&format!("with {SHARE} open streams the node grew by {} MiB", grown >> 20));
+    assert!(open.iter().all(|response| response.status() == 200));
+    let refused = scene.get("globex", "/").await;
+    assert_eq!((decision(&refused), refused.header("retry-after")), ((503, "refused"), "1"));
+
+    let mut other = binding(&json!({}));
+    (other["metadata"]["namespace"], other["spec"]["domain"]) = ("other".into(), "other".into());
+    let put = scene.node().admin_client().send(Method::PUT, "/v1/bindings/other/api", other.to_string().into()).await;
+    put.unwrap().expect_status(200);
+    let named = NAMED_BINDING.replace("default", "other");
+    let envoy = envoy(&scene.cluster, 1, &scene.backend, &[(NAMED_BINDING, &named)]).await;
+    assert_eq!(decision(&client(&envoy, json!({})).get("/").await.unwrap()), (200, "admit"));
 }
 
 /// Each reset reaches the node, on the connections that the other streams use.

@@ -14,19 +14,13 @@ async fn of_20_streams_that_reserve_400_of_2000_five_pass_and_use_650() {
     let policy = account_policy(&monthly(100, 2000).into(), &[]);
     let scene = Scene::of(ClusterBuilder::new(3), &policy, &json_costs(), &[]).await;
     let opened = join_all((0..20).map(|_| scene.events("acme", "a"))).await;
-    assert_eq!(
-        opened.iter().filter(|it| matches!(it, Err(429))).count(),
-        15
-    );
+    assert_eq!(opened.iter().filter(|it| matches!(it, Err(429))).count(), 15);
     assert_eq!(scene.account("acme").await[1].1, 2000);
     scene.model.finish("a");
     for events in opened.into_iter().flatten() {
         assert!(events.is_completed().await);
     }
-    assert_eq!(
-        (scene.used("acme").await, scene.model.requests()),
-        ((5, 650), 5)
-    );
+    assert_eq!((scene.used("acme").await, scene.model.requests()), ((5, 650), 5));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -45,12 +39,7 @@ async fn error_without_a_cost_gives_the_tokens_back_and_never_the_hit() {
         assert_eq!(scene.get(path, path).await.status, status);
         assert_eq!(scene.used(path).await, (1, tokens), "{path}");
     }
-    for (cost, count) in [
-        ("read", 2),
-        ("unreadable", 3),
-        ("refunded", 3),
-        ("interrupted", 0),
-    ] {
+    for (cost, count) in [("read", 2), ("unreadable", 3), ("refunded", 3), ("interrupted", 0)] {
         scene.expect_metric(&settlements(cost), count).await;
     }
 }
@@ -59,16 +48,8 @@ async fn error_without_a_cost_gives_the_tokens_back_and_never_the_hit() {
 async fn client_cannot_ask_for_gzip_and_a_compressed_body_costs_the_reserve() {
     let scene = Scene::start(monthly(100, 2000), &json_costs(), &[]).await;
     for (path, encoding, tokens) in [("/negotiated", "", USED), ("/gzip", "gzip", RESERVE)] {
-        let response = scene
-            .client(path)
-            .header("accept-encoding", b"gzip")
-            .get(path)
-            .await
-            .unwrap();
-        assert_eq!(
-            (response.status, response.header("content-encoding")),
-            (200, encoding)
-        );
+        let response = scene.client(path).header("accept-encoding", b"gzip").get(path).await.unwrap();
+        assert_eq!((response.status, response.header("content-encoding")), (200, encoding));
         assert_eq!(scene.used(path).await, (1, tokens), "{path}");
     }
 }
@@ -78,21 +59,15 @@ async fn client_that_leaves_pays_at_least_the_reserve_whatever_on_expiry_says() 
     let mut policy = account_policy(&monthly(100, 2000).into(), &[]);
     policy["spec"]["onExpiry"] = "Refund".into();
     let scene = Scene::of(ClusterBuilder::new(1), &policy, &json_costs(), &[]).await;
-    for (path, tokens) in [
-        ("/events/a", RESERVE),
-        ("/endless/5", RESERVE),
-        ("/endless/900", 900),
-    ] {
+    for (path, tokens) in [("/events/a", RESERVE), ("/endless/5", RESERVE), ("/endless/900", 900)] {
         let mut body = scene.open(request(path, path)).await.into_body();
         body.frame().await.unwrap().unwrap();
         drop(body);
         assert_eq!(scene.used(path).await, (1, tokens), "{path}");
     }
-    let has_arrived = eventually(TIMEOUT, "the request arrives", async || {
-        match scene.model.requests() {
-            4 => Ok(()),
-            requests => Err(requests.to_string()),
-        }
+    let has_arrived = eventually(TIMEOUT, "the request arrives", async || match scene.model.requests() {
+        4 => Ok(()),
+        requests => Err(requests.to_string()),
     });
     tokio::select! {
         response = scene.open(request("early", "/silent")) => panic!("{response:?}"),
@@ -105,52 +80,50 @@ async fn client_that_leaves_pays_at_least_the_reserve_whatever_on_expiry_says() 
 #[tokio::test(flavor = "multi_thread")]
 async fn trailers_end_a_response_and_reach_the_client() {
     let scene = Scene::start(monthly(100, 2000), &json_costs(), &[HTTP2_BACKEND]).await;
-    let response = scene
-        .connect_http2()
-        .await
-        .send_request(request("acme", "http://envoy/trailers"))
-        .await
-        .unwrap();
-    assert_eq!(
-        response
-            .into_body()
-            .collect()
-            .await
-            .unwrap()
-            .trailers()
-            .unwrap()["x-end"],
-        "yes"
-    );
+    let response = scene.connect_http2().await.send_request(request("acme", "http://envoy/trailers")).await.unwrap();
+    assert_eq!(response.into_body().collect().await.unwrap().trailers().unwrap()["x-end"], "yes");
     assert_eq!(scene.used("acme").await, (1, USED));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cost_in_a_header_is_settled_without_the_body() {
-    let costs = json!({"costs": [{"unit": "tokens", "reserve": RESERVE, "from": "ResponseHeader", "name": "X-Tokens"}]});
+    let costs =
+        json!({"costs": [{"unit": "tokens", "reserve": RESERVE, "from": "ResponseHeader", "name": "X-Tokens"}]});
     let scene = Scene::start(monthly(100, 2000), &costs, &[]).await;
-    for (path, tokens) in [
-        ("/header/7", 7),
-        ("/header/0", 0),
-        ("/header/5000", 5000),
-        ("/header/-1", RESERVE),
-    ] {
+    for (path, tokens) in [("/header/7", 7), ("/header/0", 0), ("/header/5000", 5000), ("/header/-1", RESERVE)] {
         assert_eq!(scene.get(path, path).await.text(), "hello");
         assert_eq!(scene.used(path).await, (1, tokens), "{path}");
     }
-    let negotiated = scene
-        .client("acme")
-        .header("accept-encoding", b"gzip")
-        .get("/negotiated")
-        .await
-        .unwrap();
+    let negotiated = scene.client("acme").header("accept-encoding", b"gzip").get("/negotiated").await.unwrap();
     assert_eq!(negotiated.header("content-encoding"), "gzip");
 
     let events = scene.events("globex", "a").await.unwrap();
     assert_eq!(scene.used("globex").await, (1, RESERVE));
     scene.node().kill();
     scene.model.finish("a");
-    assert!(
-        events.is_completed().await,
-        "the body does not pass through the node"
-    );
+    assert!(events.is_completed().await, "the body does not pass through the node");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn client_that_leaves_at_the_event_done_pays_the_cost() {
+    let scene = Scene::start(monthly(100, 2000), &json_costs(), &[]).await;
+    let (mut body, mut text) = (scene.open(request("acme", "/lingering")).await.into_body(), Vec::new());
+    while !text.ends_with(b"[DONE]\n\n") {
+        text.extend(body.frame().await.unwrap().unwrap().into_data().unwrap());
+    }
+    drop(body);
+    assert_eq!(scene.used("acme").await, (1, USED));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn soft_limits_add_no_quota_header_and_are_settled_too() {
+    let mut limits = monthly(1, 1);
+    for limit in &mut limits {
+        limit["soft"] = true.into();
+    }
+    let scene = Scene::start(limits, &json_costs(), &[]).await;
+    for _ in 0..2 {
+        assert_eq!(scene.get("acme", "/").await.expect_status(200).header("ratelimit"), "");
+    }
+    assert_eq!(scene.used("acme").await, (2, 2 * USED));
 }

@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
+use http_body_util::BodyExt as _;
 use quorate_harness::accounts::account_policy;
 use quorate_harness::client::{Client, limit, policy};
 use quorate_harness::cluster::{ClusterBuilder, Signal, TIMEOUT, eventually, figure};
@@ -11,7 +12,7 @@ use serde_json::json;
 use tokio::net::TcpStream;
 
 use super::backend::USED;
-use super::scene::{Events, FAIL_OPEN, RESERVE, Scene, binding, json_costs, monthly, with_files};
+use super::scene::{Events, FAIL_OPEN, RESERVE, Scene, binding, json_costs, monthly, request, with_files};
 use crate::decision;
 
 /// A pod is killed this long after `DRAIN_DELAY`.
@@ -24,35 +25,22 @@ async fn rolling_restart_under_load_fails_no_request_and_loses_no_cost() {
     let scene = Scene::of(nodes, &policy, &json_costs(), &[]).await;
     scene.model.finish("a");
     let (is_done, answered) = (AtomicBool::new(false), AtomicU64::new(0));
-    let load = join_all(
-        ["/", "/events/a"]
-            .into_iter()
-            .cycle()
-            .take(8)
-            .map(async |path| {
-                let mut client = scene.client("acme");
-                while !is_done.load(Ordering::SeqCst) {
-                    let response = client.get(path).await.unwrap();
-                    assert_eq!(decision(&response), (200, "admit"), "{}", response.text());
-                    answered.fetch_add(1, Ordering::SeqCst);
-                }
-            }),
-    );
+    let load = join_all(["/", "/events/a"].into_iter().cycle().take(8).map(async |path| {
+        let mut client = scene.client("acme");
+        while !is_done.load(Ordering::SeqCst) {
+            let response = client.get(path).await.unwrap();
+            assert_eq!(decision(&response), (200, "admit"), "{}", response.text());
+            answered.fetch_add(1, Ordering::SeqCst);
+        }
+    }));
     let restarts = async {
         for node in scene.cluster.nodes() {
             node.stop().await;
             node.start();
             node.wait_until_ready().await;
             eventually(TIMEOUT, "Envoy uses the node again", async || {
-                let decisions = node
-                    .client()
-                    .metric(r#"quorate_decision_seconds_count{door="ext_proc"}"#)
-                    .await?;
-                if decisions >= 20 {
-                    Ok(())
-                } else {
-                    Err(decisions.to_string())
-                }
+                let decisions = node.client().metric(r#"quorate_decision_seconds_count{door="ext_proc"}"#).await?;
+                if decisions >= 20 { Ok(()) } else { Err(decisions.to_string()) }
             })
             .await;
         }
@@ -60,54 +48,49 @@ async fn rolling_restart_under_load_fails_no_request_and_loses_no_cost() {
     };
     tokio::join!(load, restarts);
     let answered = answered.into_inner();
-    figure(&format!(
-        "none of {answered} requests failed in a rolling restart"
-    ));
+    figure(&format!("none of {answered} requests failed in a rolling restart"));
     assert_eq!(scene.used("acme").await, (answered, answered * USED));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn stopping_node_settles_a_stream_that_ends_and_lets_a_longer_one_go_on() {
     // The slot would expire while the node stops, and refund everything.
-    let slots =
-        json!({"name": "running", "algorithm": "Concurrency", "limit": 1, "holdTimeout": "5s"});
+    let slots = json!({"name": "running", "algorithm": "Concurrency", "limit": 1, "holdTimeout": "5s"});
     let mut policy = account_policy(&[monthly(100, 2000), vec![slots]].concat().into(), &[]);
     policy["spec"]["onExpiry"] = "Refund".into();
     let scene = Scene::of(ClusterBuilder::new(1), &policy, &json_costs(), &[]).await;
-    let [short, long] = [
-        scene.events("acme", "short").await.unwrap(),
-        scene.events("globex", "long").await.unwrap(),
-    ];
+    let [short, long] = [scene.events("acme", "short").await.unwrap(), scene.events("globex", "long").await.unwrap()];
     let (node, signalled) = (scene.node(), Instant::now());
     node.signal(Signal::TERM);
     eventually(TIMEOUT, "the port is closed", async || {
-        TcpStream::connect(node.grpc())
-            .await
-            .err()
-            .map(drop)
-            .ok_or_else(|| "it is open".to_owned())
+        TcpStream::connect(node.grpc()).await.err().map(drop).ok_or_else(|| "it is open".to_owned())
     })
     .await;
     scene.model.finish("short");
     assert!(short.is_completed().await);
     assert!(node.wait_for_exit(KILLED_AFTER).await.success());
-    figure(&format!(
-        "a node with an endless stream stopped after {:?}",
-        signalled.elapsed()
-    ));
+    figure(&format!("a node with an endless stream stopped after {:?}", signalled.elapsed()));
     scene.model.finish("long");
     assert!(long.is_completed().await);
 
     scene.cluster.start_nodes(..).await;
-    assert_eq!(
-        [scene.used("acme").await, scene.used("globex").await],
-        [(1, USED), (1, RESERVE)]
-    );
-    assert!(
-        !node.log().contains("requests were still running"),
-        "{}",
-        node.log()
-    );
+    assert_eq!([scene.used("acme").await, scene.used("globex").await], [(1, USED), (1, RESERVE)]);
+    assert!(!node.log().contains("requests were still running"), "{}", node.log());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn response_loses_no_chunk_that_is_in_flight_when_its_node_lets_it_go() {
+    let scene = Scene::start(monthly(100, 2000), &json_costs(), &[]).await;
+    let mut body = scene.open(request("acme", "/large/128")).await.into_body();
+    let mut bytes = body.frame().await.unwrap().unwrap().into_data().unwrap().len();
+    scene.node().signal(Signal::INT);
+    while let Some(frame) = body.frame().await {
+        bytes += frame.unwrap().into_data().unwrap().len();
+    }
+    assert_eq!(bytes, (128 << 20) + 40);
+    assert!(scene.cluster.node(0).wait_for_exit(TIMEOUT).await.success());
+    scene.cluster.start_nodes(..).await;
+    assert_eq!(scene.used("acme").await, (1, RESERVE));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -115,76 +98,42 @@ async fn killed_leader_cuts_only_its_own_streams_and_none_passes_over_the_limit(
     const OPEN: u64 = 30;
     const LIMIT: u64 = 100;
     let policy = account_policy(&monthly(LIMIT, 1_000_000).into(), &[]);
-    let scene = Scene::of(
-        ClusterBuilder::new(3).under_load(),
-        &policy,
-        &json_costs(),
-        &[],
-    )
-    .await;
+    let scene = Scene::of(ClusterBuilder::new(3).under_load(), &policy, &json_costs(), &[]).await;
     let opened = join_all((0..OPEN).map(async |_| scene.events("acme", "a").await.unwrap())).await;
     let leader = scene.cluster.node(scene.cluster.leader().await);
-    let on_leader = leader
-        .client()
-        .metric("quorate_ext_proc_streams")
-        .await
-        .unwrap();
+    let on_leader = leader.client().metric("quorate_ext_proc_streams").await.unwrap();
     assert!((1..OPEN).contains(&on_leader), "{on_leader}");
     leader.kill();
 
     // These wait for the election, and so do the settlements of the streams.
     scene.model.finish("a");
     let responses = join_all((0..LIMIT).map(|_| scene.get("acme", "/"))).await;
-    let count = |expected| {
-        responses
-            .iter()
-            .filter(|response| decision(response) == expected)
-            .count() as u64
-    };
-    assert_eq!(
-        (count((200, "admit")), count((429, "deny"))),
-        (LIMIT - OPEN, OPEN)
-    );
+    let count = |expected| responses.iter().filter(|response| decision(response) == expected).count() as u64;
+    assert_eq!((count((200, "admit")), count((429, "deny"))), (LIMIT - OPEN, OPEN));
     assert_eq!(scene.model.requests(), LIMIT);
     let completed = join_all(opened.into_iter().map(Events::is_completed)).await;
-    assert_eq!(
-        completed.into_iter().filter(|is_whole| !is_whole).count() as u64,
-        on_leader
-    );
-    eventually(
-        TIMEOUT,
-        "the other streams are settled",
-        async || match scene.account("acme").await[1] {
-            tokens if tokens == ((LIMIT - on_leader) * USED, on_leader * RESERVE) => Ok(()),
-            tokens => Err(format!("{tokens:?}")),
-        },
-    )
+    assert_eq!(completed.into_iter().filter(|is_whole| !is_whole).count() as u64, on_leader);
+    eventually(TIMEOUT, "the other streams are settled", async || match scene.account("acme").await[1] {
+        tokens if tokens == ((LIMIT - on_leader) * USED, on_leader * RESERVE) => Ok(()),
+        tokens => Err(format!("{tokens:?}")),
+    })
     .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn without_a_quorum_the_policies_decide_and_not_the_gateway() {
-    let [mut open, shut] =
-        ["open", "shut"].map(|name| policy(name, name, &json!([limit("FixedWindow", 9, "1h")])));
+    let [mut open, shut] = ["open", "shut"].map(|name| policy(name, name, &json!([limit("FixedWindow", 9, "1h")])));
     open["spec"]["onUnavailable"] = "Allow".into();
-    let cluster = with_files(
-        ClusterBuilder::new(3),
-        &[open, shut, binding(&json!({"timeout": "300ms"}))],
-    )
-    .await;
-    cluster.start_nodes(..).await;
-    cluster.nodes()[1..]
-        .iter()
-        .for_each(quorate_harness::cluster::Node::kill);
-    let scene = Scene::before(cluster, &[FAIL_OPEN]).await;
-    assert_eq!(
-        decision(&scene.get("open", "/").await),
-        (200, "allow-unavailable")
-    );
-    assert_eq!(
-        decision(&scene.get("shut", "/").await),
-        (429, "unavailable")
-    );
+    // The second binding reserves.
+    for mut fields in [json!({}), json_costs()] {
+        fields["timeout"] = "300ms".into();
+        let cluster = with_files(ClusterBuilder::new(3), &[open.clone(), shut.clone(), binding(&fields)]).await;
+        cluster.start_nodes(..).await;
+        cluster.nodes()[1..].iter().for_each(quorate_harness::cluster::Node::kill);
+        let scene = Scene::before(cluster, &[FAIL_OPEN]).await;
+        assert_eq!(decision(&scene.get("open", "/").await), (200, "allow-unavailable"));
+        assert_eq!(decision(&scene.get("shut", "/").await), (429, "unavailable"));
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -192,11 +141,7 @@ async fn node_without_a_cluster_counts_as_unreachable() {
     let cluster = ClusterBuilder::new(3).build().await;
     cluster.node(0).start();
     eventually(TIMEOUT, "the node runs", async || {
-        Client::new(cluster.node(0).health())
-            .get("/health")
-            .await
-            .map(drop)
-            .map_err(|error| error.to_string())
+        Client::new(cluster.node(0).health()).get("/health").await.map(drop).map_err(|error| error.to_string())
     })
     .await;
     let scene = Scene::before(cluster, &[FAIL_OPEN]).await;

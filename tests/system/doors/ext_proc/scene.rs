@@ -40,10 +40,8 @@ pub const HTTP2_BACKEND: (&str, &str) = (
 
 /// Monthly limits named `requests` and `tokens`.
 pub fn monthly(requests: u64, tokens: u64) -> Vec<Value> {
-    let [mut requests, mut tokens] =
-        [requests, tokens].map(|limit| BillingDay::in_days(14).limit(limit));
-    (requests["name"], tokens["name"], tokens["unit"]) =
-        ("requests".into(), "tokens".into(), "tokens".into());
+    let [mut requests, mut tokens] = [requests, tokens].map(|limit| BillingDay::in_days(14).limit(limit));
+    (requests["name"], tokens["name"], tokens["unit"]) = ("requests".into(), "tokens".into(), "tokens".into());
     vec![requests, tokens]
 }
 
@@ -52,9 +50,7 @@ pub fn binding(fields: &Value) -> Value {
     let keys = json!([{"key": "client_id", "from": "Claim", "name": "org"}]);
     // The longest, because tests share their host with others.
     let mut spec = json!({"domain": "default", "timeout": "10s", "keys": keys});
-    spec.as_object_mut()
-        .unwrap()
-        .extend(fields.as_object().unwrap().clone());
+    spec.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
     json!({"apiVersion": "quorate.dev/v1alpha1", "kind": "QuotaBinding", "metadata": {"name": "api"}, "spec": spec})
 }
 
@@ -66,16 +62,9 @@ pub fn json_costs() -> Value {
 /// The value of `Authorization` with these claims.
 pub fn bearer(mut claims: Value) -> String {
     claims["iss"] = "https://login.example.com".into();
-    let [header, claims] =
-        [json!({"alg": "HS256"}), claims].map(|it| BASE64_URL_SAFE_NO_PAD.encode(it.to_string()));
-    let signature = hmac::sign(
-        &hmac::Key::new(hmac::HMAC_SHA256, SECRET),
-        format!("{header}.{claims}").as_bytes(),
-    );
-    format!(
-        "Bearer {header}.{claims}.{}",
-        BASE64_URL_SAFE_NO_PAD.encode(signature)
-    )
+    let [header, claims] = [json!({"alg": "HS256"}), claims].map(|it| BASE64_URL_SAFE_NO_PAD.encode(it.to_string()));
+    let signature = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, SECRET), format!("{header}.{claims}").as_bytes());
+    format!("Bearer {header}.{claims}.{}", BASE64_URL_SAFE_NO_PAD.encode(signature))
 }
 
 pub struct Scene {
@@ -88,21 +77,10 @@ pub struct Scene {
 impl Scene {
     /// With one node.
     pub async fn start(limits: Vec<Value>, fields: &Value, changes: &[(&str, &str)]) -> Self {
-        Self::of(
-            ClusterBuilder::new(1),
-            &account_policy(&limits.into(), &[]),
-            fields,
-            changes,
-        )
-        .await
+        Self::of(ClusterBuilder::new(1), &account_policy(&limits.into(), &[]), fields, changes).await
     }
 
-    pub async fn of(
-        nodes: ClusterBuilder,
-        policy: &Value,
-        fields: &Value,
-        changes: &[(&str, &str)],
-    ) -> Self {
+    pub async fn of(nodes: ClusterBuilder, policy: &Value, fields: &Value, changes: &[(&str, &str)]) -> Self {
         let cluster = with_files(nodes, &[policy.clone(), binding(fields)]).await;
         cluster.start_nodes(..).await;
         for node in cluster.nodes() {
@@ -115,20 +93,11 @@ impl Scene {
     pub async fn before(cluster: Cluster, changes: &[(&str, &str)]) -> Self {
         let model = Model::new();
         let backend = Backend::serving(&cluster, model.routes()).await;
-        Self {
-            envoy: envoy(&cluster, 0, &backend, changes).await,
-            model,
-            backend,
-            cluster,
-        }
+        Self { envoy: envoy(&cluster, 0, &backend, changes).await, model, backend, cluster }
     }
 
     pub fn node(&self) -> &Node {
-        self.cluster
-            .nodes()
-            .iter()
-            .find(|node| node.is_running())
-            .unwrap()
+        self.cluster.nodes().iter().find(|node| node.is_running()).unwrap()
     }
 
     pub fn client(&self, org: &str) -> Client {
@@ -144,17 +113,12 @@ impl Scene {
         let stream = TokioIo::new(TcpStream::connect(self.envoy.address).await.unwrap());
         let (mut sender, connection) = http1::handshake(stream).await.unwrap();
         tokio::spawn(connection.with_upgrades());
-        timeout(TIMEOUT, sender.send_request(request))
-            .await
-            .unwrap()
-            .unwrap()
+        timeout(TIMEOUT, sender.send_request(request)).await.unwrap().unwrap()
     }
 
     pub async fn connect_http2(&self) -> http2::SendRequest<Empty<Bytes>> {
         let stream = TokioIo::new(TcpStream::connect(self.envoy.address).await.unwrap());
-        let (sender, connection) = http2::handshake(TokioExecutor::new(), stream)
-            .await
-            .unwrap();
+        let (sender, connection) = http2::handshake(TokioExecutor::new(), stream).await.unwrap();
         tokio::spawn(connection);
         sender
     }
@@ -166,11 +130,9 @@ impl Scene {
 
     /// The requests and tokens in a client's account, once it has no reservation.
     pub async fn used(&self, org: &str) -> (u64, u64) {
-        eventually(TIMEOUT, "all is settled", async || {
-            match self.account(org).await {
-                [(requests, 0), (tokens, 0)] => Ok((requests, tokens)),
-                account => Err(format!("{account:?}")),
-            }
+        eventually(TIMEOUT, "all is settled", async || match self.account(org).await {
+            [(requests, 0), (tokens, 0)] => Ok((requests, tokens)),
+            account => Err(format!("{account:?}")),
         })
         .await
     }
@@ -179,20 +141,16 @@ impl Scene {
     pub async fn account(&self, org: &str) -> [(u64, u64); 2] {
         let periods = periods(&mut self.node().admin_client(), "").await;
         ["requests", "tokens"].map(|name| {
-            let period = periods
-                .iter()
-                .find(|period| period.client_id() == org && period.name == name);
+            let period = periods.iter().find(|period| period.client_id() == org && period.name == name);
             period.map_or((0, 0), |period| (period.used, period.reserved))
         })
     }
 
     /// Waits until the first running node has a metric with this value.
     pub async fn expect_metric(&self, name: &str, expected: u64) {
-        eventually(TIMEOUT, name, async || {
-            match Client::new(self.node().health()).metric(name).await? {
-                value if value == expected => Ok(()),
-                value => Err(format!("{value}, not {expected}")),
-            }
+        eventually(TIMEOUT, name, async || match Client::new(self.node().health()).metric(name).await? {
+            value if value == expected => Ok(()),
+            value => Err(format!("{value}, not {expected}")),
         })
         .await;
     }
@@ -206,41 +164,21 @@ pub async fn with_files(nodes: ClusterBuilder, documents: &[Value]) -> Cluster {
     cluster
 }
 
-pub async fn envoy(
-    cluster: &Cluster,
-    number: u8,
-    backend: &Backend,
-    changes: &[(&str, &str)],
-) -> Gateway {
+pub async fn envoy(cluster: &Cluster, number: u8, backend: &Backend, changes: &[(&str, &str)]) -> Gateway {
     let keys = cluster.dir().join("jwks.json");
     let key = json!({"kty": "oct", "alg": "HS256", "k": BASE64_URL_SAFE_NO_PAD.encode(SECRET)});
     std::fs::write(&keys, json!({"keys": [key]}).to_string()).unwrap();
-    let own = [
-        ("/etc/envoy/jwks.json", keys.to_str().unwrap()),
-        ("message_timeout: 4s", "message_timeout: 11s"),
-    ];
+    let own = [("/etc/envoy/jwks.json", keys.to_str().unwrap()), ("message_timeout: 4s", "message_timeout: 11s")];
     let nodes: Vec<_> = cluster.nodes().iter().map(Node::grpc).collect();
-    Gateway::envoy(
-        cluster,
-        number,
-        "envoy-ext-proc.yaml",
-        backend,
-        &nodes,
-        &[&own, changes].concat(),
-    )
-    .await
+    Gateway::envoy(cluster, number, "envoy-ext-proc.yaml", backend, &nodes, &[&own, changes].concat()).await
 }
 
 pub fn client(envoy: &Gateway, claims: Value) -> Client {
-    Client::new(envoy.address)
-        .with_timeout(TIMEOUT)
-        .header("authorization", bearer(claims).as_bytes())
+    Client::new(envoy.address).with_timeout(TIMEOUT).header("authorization", bearer(claims).as_bytes())
 }
 
 pub fn request(org: &str, uri: &str) -> Request<Empty<Bytes>> {
-    let request = Request::get(uri)
-        .header("host", "envoy")
-        .header("authorization", bearer(json!({"org": org})));
+    let request = Request::get(uri).header("host", "envoy").header("authorization", bearer(json!({"org": org})));
     request.body(Empty::new()).unwrap()
 }
 
@@ -264,15 +202,7 @@ impl Events {
         }
         let (mut body, mut first) = (response.into_body(), Vec::new());
         while first.len() < FIRST_EVENT.len() {
-            first.extend(
-                timeout(TIMEOUT, body.frame())
-                    .await
-                    .unwrap()
-                    .unwrap()
-                    .unwrap()
-                    .into_data()
-                    .unwrap(),
-            );
+            first.extend(timeout(TIMEOUT, body.frame()).await.unwrap().unwrap().unwrap().into_data().unwrap());
         }
         assert_eq!(first, FIRST_EVENT.as_bytes());
         Ok(Self(body))
@@ -280,9 +210,6 @@ impl Events {
 
     /// Whether the rest arrives whole.
     pub async fn is_completed(self) -> bool {
-        timeout(TIMEOUT, self.0.collect())
-            .await
-            .unwrap()
-            .is_ok_and(|rest| rest.to_bytes() == LAST_EVENTS.concat())
+        timeout(TIMEOUT, self.0.collect()).await.unwrap().is_ok_and(|rest| rest.to_bytes() == LAST_EVENTS.concat())
     }
 }

@@ -8,9 +8,7 @@ use quorate_harness::grpc::GrpcConnection;
 use serde_json::{Value, json};
 
 use super::backend::Model;
-use super::scene::{
-    FAIL_OPEN, NAMED_BINDING, Scene, binding, client, envoy, json_costs, with_files,
-};
+use super::scene::{FAIL_OPEN, NAMED_BINDING, Scene, binding, client, envoy, json_costs, with_files};
 use crate::{decision, from_guide};
 
 const SERVICE: &str = "envoy.service.ext_proc.v3.ExternalProcessor";
@@ -21,31 +19,16 @@ fn documents() -> [Value; 3] {
     tokens["unit"] = "tokens".into();
     let mut plain = binding(&json!({}));
     plain["metadata"]["name"] = "plain".into();
-    [
-        policy("p", "", &json!([tokens])),
-        binding(&json_costs()),
-        plain,
-    ]
+    [policy("p", "", &json!([tokens])), binding(&json_costs()), plain]
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn gateway_needs_decide_for_the_domain_and_hold_to_reserve() {
-    let cluster = with_files(
-        ClusterBuilder::new(1).set("TOKENS_FILE", "{dir}/tokens"),
-        &documents(),
-    )
-    .await;
-    let [(both, a), (decide, b), (elsewhere, c)] = [
-        ("both", "decide,hold"),
-        ("decide", "decide"),
-        ("elsewhere", "decide,hold"),
-    ]
-    .map(|(name, roles)| new_token(name, roles));
-    std::fs::write(
-        cluster.dir().join("tokens"),
-        format!("{a}{b}{} other\n", c.trim_end()),
-    )
-    .unwrap();
+    let cluster = with_files(ClusterBuilder::new(1).set("TOKENS_FILE", "{dir}/tokens"), &documents()).await;
+    let [(both, a), (decide, b), (elsewhere, c)] =
+        [("both", "decide,hold"), ("decide", "decide"), ("elsewhere", "decide,hold")]
+            .map(|(name, roles)| new_token(name, roles));
+    std::fs::write(cluster.dir().join("tokens"), format!("{a}{b}{} other\n", c.trim_end())).unwrap();
     cluster.start_nodes(..).await;
     let model = Model::new();
     let backend = Backend::serving(&cluster, model.routes()).await;
@@ -60,26 +43,12 @@ async fn gateway_needs_decide_for_the_domain_and_hold_to_reserve() {
         let metadata = format!(
             "initial_metadata: [{{key: x-quorate-binding, value: default/{name}}}, {{key: authorization, value: Bearer {token}}}]"
         );
-        let envoy = envoy(
-            &cluster,
-            number,
-            &backend,
-            &[FAIL_OPEN, (NAMED_BINDING, &metadata)],
-        )
-        .await;
+        let envoy = envoy(&cluster, number, &backend, &[FAIL_OPEN, (NAMED_BINDING, &metadata)]).await;
         let mut client = client(&envoy, json!({"org": "acme"}));
         for _ in 0..3 {
             let response = client.get("/").await.unwrap();
-            assert_eq!(
-                decision(&response),
-                refusal.map_or((200, "admit"), |_| (503, "refused")),
-                "case {number}"
-            );
-            assert!(
-                response.text().contains(refusal.unwrap_or_default()),
-                "{}",
-                response.text()
-            );
+            assert_eq!(decision(&response), refusal.map_or((200, "admit"), |_| (503, "refused")), "case {number}");
+            assert!(response.text().contains(refusal.unwrap_or_default()), "{}", response.text());
         }
     }
     assert_eq!(model.requests(), 6);
@@ -87,9 +56,7 @@ async fn gateway_needs_decide_for_the_domain_and_hold_to_reserve() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn gateway_can_show_a_client_certificate_instead_of_a_token() {
-    let nodes = ClusterBuilder::new(1)
-        .set("TOKENS_FILE", "{dir}/tokens")
-        .set("SERVER_TLS_DIR", "{dir}/certs/node");
+    let nodes = ClusterBuilder::new(1).set("TOKENS_FILE", "{dir}/tokens").set("SERVER_TLS_DIR", "{dir}/certs/node");
     let cluster = with_files(nodes, &documents()).await;
     let certs = cluster.dir().join("certs").display().to_string();
     ratelimiter(&["certs", "--dir", &certs, "--client", "gateway"]);
@@ -99,13 +66,8 @@ async fn gateway_can_show_a_client_certificate_instead_of_a_token() {
         "tls_certificates: [{{certificate_chain: {{filename: {certs}/client-gateway/tls.crt}}, \
          private_key: {{filename: {certs}/client-gateway/tls.key}}}}]\n      validation_context:"
     );
-    let socket = from_guide("UpstreamTlsContext")
-        .replace("/etc/quorate", &certs)
-        .replace("validation_context:", &own);
-    let with_tls = format!(
-        "connect_timeout: 5s\n    {}",
-        socket.trim_end().replace('\n', "\n    ")
-    );
+    let socket = from_guide("UpstreamTlsContext").replace("/etc/quorate", &certs).replace("validation_context:", &own);
+    let with_tls = format!("connect_timeout: 5s\n    {}", socket.trim_end().replace('\n', "\n    "));
     let scene = Scene::before(cluster, &[("connect_timeout: 0.5s", &with_tls)]).await;
     assert_eq!(decision(&scene.get("acme", "/").await), (200, "admit"));
 }
@@ -114,28 +76,12 @@ async fn gateway_can_show_a_client_certificate_instead_of_a_token() {
 async fn health_and_reflection_know_the_service() {
     let cluster = ClusterBuilder::new(1).start().await;
     let mut grpc = GrpcConnection::open(cluster.node(0).grpc()).await.unwrap();
-    let name_in_field = |field: u8| {
-        [
-            &[field << 3 | 2, u8::try_from(SERVICE.len()).unwrap()],
-            SERVICE.as_bytes(),
-        ]
-        .concat()
-    };
-    let health = grpc
-        .call("/grpc.health.v1.Health/Check", &[], &name_in_field(1))
-        .await
-        .unwrap();
-    assert_eq!(
-        (health.status, &health.body[..]),
-        (0, &[8, 1][..]),
-        "SERVING"
-    );
+    let name_in_field =
+        |field: u8| [&[field << 3 | 2, u8::try_from(SERVICE.len()).unwrap()], SERVICE.as_bytes()].concat();
+    let health = grpc.call("/grpc.health.v1.Health/Check", &[], &name_in_field(1)).await.unwrap();
+    assert_eq!((health.status, &health.body[..]), (0, &[8, 1][..]), "SERVING");
     // Field 4 asks for the file with a symbol.
     let path = "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo";
     let file = grpc.call(path, &[], &name_in_field(4)).await.unwrap();
-    assert!(
-        String::from_utf8_lossy(&file.body).contains("ImmediateResponse"),
-        "{}",
-        file.message
-    );
+    assert!(String::from_utf8_lossy(&file.body).contains("ImmediateResponse"), "{}", file.message);
 }

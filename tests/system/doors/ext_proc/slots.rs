@@ -8,12 +8,10 @@ use quorate_harness::cluster::{TIMEOUT, eventually, pause};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use super::scene::{RESERVE, Scene, json_costs, monthly, request};
+use super::scene::{NAMED_BINDING, RESERVE, Scene, json_costs, monthly, request};
 
-const UPGRADES: (&str, &str) = (
-    "stat_prefix: public",
-    "stat_prefix: public\n          upgrade_configs: [{upgrade_type: websocket}]",
-);
+const UPGRADES: (&str, &str) =
+    ("stat_prefix: public", "stat_prefix: public\n          upgrade_configs: [{upgrade_type: websocket}]");
 
 fn with_slot(hold_timeout: Duration) -> Vec<Value> {
     let hold_timeout = format!("{}s", hold_timeout.as_secs());
@@ -22,11 +20,9 @@ fn with_slot(hold_timeout: Duration) -> Vec<Value> {
 }
 
 async fn until_admitted(scene: &Scene, org: &str) {
-    eventually(TIMEOUT, "the slot is free", async || {
-        match scene.get(org, "/").await {
-            response if response.status == 200 => Ok(()),
-            response => Err(response.text()),
-        }
+    eventually(TIMEOUT, "the slot is free", async || match scene.get(org, "/").await {
+        response if response.status == 200 => Ok(()),
+        response => Err(response.text()),
     })
     .await;
 }
@@ -34,24 +30,15 @@ async fn until_admitted(scene: &Scene, org: &str) {
 #[tokio::test(flavor = "multi_thread")]
 async fn slot_is_renewed_beyond_its_timeout_and_freed_when_the_response_ends() {
     const HOLD_TIMEOUT: Duration = Duration::from_secs(3);
-    let scene = Scene::start(with_slot(HOLD_TIMEOUT), &json!({}), &[]).await;
+    // Envoy Gateway sets one, which must not end a longer stream.
+    let with_timeout = format!("{NAMED_BINDING}\n                timeout: 2s");
+    let scene = Scene::start(with_slot(HOLD_TIMEOUT), &json!({}), &[(NAMED_BINDING, &with_timeout)]).await;
     let events = scene.events("acme", "a").await.unwrap();
     pause(HOLD_TIMEOUT * 3 / 2).await;
-    assert_eq!(
-        (
-            scene.get("acme", "/").await.status,
-            scene.get("globex", "/").await.status
-        ),
-        (429, 200)
-    );
+    assert_eq!((scene.get("acme", "/").await.status, scene.get("globex", "/").await.status), (429, 200));
     scene.model.finish("a");
     assert!(events.is_completed().await);
-    scene
-        .expect_metric(
-            r#"quorate_slots_in_use{limit="running",policy="default/p"}"#,
-            0,
-        )
-        .await;
+    scene.expect_metric(r#"quorate_slots_in_use{limit="running",policy="default/p"}"#, 0).await;
     assert_eq!(scene.used("acme").await.0, 1);
 }
 
@@ -60,35 +47,21 @@ async fn client_that_sends_one_request_after_the_other_needs_one_slot() {
     let scene = Scene::start(with_slot(Duration::from_hours(1)), &json!({}), &[]).await;
     scene.model.finish("a");
     let mut client = scene.client("acme");
-    for path in ["/", "/events/a", "/empty/204", "/gzip"]
-        .into_iter()
-        .cycle()
-        .take(100)
-    {
+    for path in ["/", "/events/a", "/empty/204", "/gzip"].into_iter().cycle().take(100) {
         assert_ne!(client.get(path).await.unwrap().status, 429, "{path}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn upgraded_connection_costs_the_reserve_and_has_its_slot_until_it_closes() {
-    for (limits, meanwhile) in [
-        (with_slot(Duration::from_hours(1)), 429),
-        (monthly(1000, 100_000), 404),
-    ] {
+    for (limits, meanwhile) in [(with_slot(Duration::from_hours(1)), 429), (monthly(1000, 100_000), 404)] {
         let scene = Scene::start(limits, &json_costs(), &[UPGRADES]).await;
         let mut upgrade = request("acme", "/upgrade");
-        upgrade
-            .headers_mut()
-            .insert("connection", HeaderValue::from_static("upgrade"));
-        upgrade
-            .headers_mut()
-            .insert("upgrade", HeaderValue::from_static("websocket"));
+        upgrade.headers_mut().insert("connection", HeaderValue::from_static("upgrade"));
+        upgrade.headers_mut().insert("upgrade", HeaderValue::from_static("websocket"));
         let response = scene.open(upgrade).await;
         assert_eq!(
-            (
-                response.status().as_u16(),
-                &response.headers()["x-ratelimit-decision"]
-            ),
+            (response.status().as_u16(), &response.headers()["x-ratelimit-decision"]),
             (101, &"admit".parse().unwrap())
         );
         let mut socket = TokioIo::new(hyper::upgrade::on(response).await.unwrap());

@@ -6,6 +6,8 @@ use super::json_scanner::{Found, JsonScanner};
 
 /// The space that may follow it is whitespace in JSON too.
 const DATA: &[u8] = b"data:";
+/// The data of the last event in the streams of OpenAI's API.
+const DONE: &[u8] = b"[DONE]";
 
 pub(super) struct EventStream {
     scanner: JsonScanner,
@@ -16,6 +18,10 @@ pub(super) struct EventStream {
     follows_cr: bool,
     /// Whether a field has begun since the last blank line. Comments are not fields.
     is_in_event: bool,
+    /// What the data of this event still lacks of [`DONE`]; `None` if it is something else.
+    until_done: Option<&'static [u8]>,
+    /// Whether the last event was [`DONE`].
+    follows_done: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -30,7 +36,15 @@ enum Line {
 impl EventStream {
     pub fn new(scanner: JsonScanner) -> Self {
         let costs = scanner.values().map(Found::cost).collect();
-        Self { scanner, costs, line: Line::Start(0), follows_cr: false, is_in_event: false }
+        Self {
+            scanner,
+            costs,
+            line: Line::Start(0),
+            follows_cr: false,
+            is_in_event: false,
+            until_done: Some(DONE),
+            follows_done: false,
+        }
     }
 
     pub fn feed(&mut self, mut chunk: &[u8]) {
@@ -54,6 +68,10 @@ impl EventStream {
                     let end = memchr2(b'\n', b'\r', chunk).unwrap_or(chunk.len());
                     if self.line == Line::Data {
                         self.scanner.feed(&chunk[..end]);
+                        let mut data = chunk[..end].iter().filter(|byte| **byte != b' ');
+                        self.until_done = self
+                            .until_done
+                            .and_then(|rest| data.try_fold(rest, |rest, byte| rest.strip_prefix(&[*byte])));
                     }
                     end
                 }
@@ -61,6 +79,10 @@ impl EventStream {
             self.follows_cr = first == b'\r';
             chunk = &chunk[used..];
         }
+    }
+
+    pub fn is_done(&self) -> bool {
+        self.follows_done && !self.is_in_event && self.costs.iter().all(Option::is_some)
     }
 
     /// A last event without its blank line counts if its data is complete. Otherwise the stream is truncated, and the costs so
@@ -89,7 +111,10 @@ impl EventStream {
             }
         }
         self.scanner.reset();
-        self.is_in_event = false;
+        if self.is_in_event {
+            self.follows_done = self.until_done.is_some_and(<[u8]>::is_empty);
+        }
+        (self.is_in_event, self.until_done) = (false, Some(DONE));
         is_complete
     }
 }

@@ -56,6 +56,12 @@ impl CostReader {
         self.format.feed(chunk);
     }
 
+    /// Whether all costs were read, and the event `[DONE]` has followed. OpenAI's clients close the connection on it, without
+    /// waiting for the end of the body.
+    pub fn is_done(&self) -> bool {
+        matches!(&self.format, Format::Events(events) if events.is_done())
+    }
+
     /// The cost at each pointer, in their order. It is `None` if the body is truncated or lacks the pointer, or if
     /// [`parse_cost`] rejects the value.
     pub fn finish(self) -> Vec<Option<u64>> {

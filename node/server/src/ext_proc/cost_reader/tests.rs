@@ -181,3 +181,22 @@ proptest! {
         prop_assert_eq!(read_split(&pointers, EVENTS, body.as_bytes(), &splits), expected(&pointers, &documents));
     }
 }
+
+#[test]
+fn events_are_done_only_after_the_cost_and_the_whole_marker() {
+    for (body, is_done) in [
+        ("data: {\"n\":1}\n\ndata: [DONE]\n\n", true),
+        ("data: {\"n\":1}\r\n\r\ndata:[DONE]\r\n\r\n: ping\n\n", true),
+        ("data: {\"n\":1}\n\ndata: [DONE]\n", false),
+        ("data: {\"n\":1}\n\ndata: [DONE]!\n\n", false),
+        ("data: {\"n\":1}\n\nevent: [DONE]\n\n", false),
+        ("data: {\"n\":1,\"text\":\"[DONE]\"}\n\n", false),
+        ("data: {}\n\ndata: [DONE]\n\n", false),
+    ] {
+        for size in 1..=body.len() {
+            let mut reader = CostReader::new(["/n"], b"text/event-stream");
+            body.as_bytes().chunks(size).for_each(|chunk| reader.feed(chunk));
+            assert_eq!(reader.is_done(), is_done, "{body:?} in chunks of {size}");
+        }
+    }
+}
