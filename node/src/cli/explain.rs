@@ -1,4 +1,4 @@
-//! `ratelimiter explain CLIENT`: what would be decided about a request, and why.
+//! `ratelimiter explain CLIENT`, or `--route` or `--binding`: what would be decided about a request, and why.
 
 #![allow(clippy::doc_markdown, reason = "these docs are the texts of --help")]
 
@@ -8,20 +8,31 @@ use axum::http::Method;
 use quorate_api::http::{CheckBody, CostsBody, Entry};
 use quorate_api::spec::DEFAULT_DOMAIN;
 use quorate_api::usage::{AppliedPolicy, ExplainAnswer, ExplainedLimit};
-use quorate_limits::Algorithm;
+use quorate_limits::{Algorithm, PolicyName};
 
 use super::admin_client::{ServerArgs, read};
 use super::columns::columns;
 use super::output::escaped;
 use super::status::DATA_PORT;
-use super::{Failure, client_entries, client_name};
+use super::{Failure, client_entries, client_name, parse_name};
+
+mod binding;
 
 #[derive(clap::Args, Clone, Debug)]
 pub struct ExplainArgs {
     /// The client's client_id, or the entries of its descriptor, as in client_id=alice path=/search. An id that
-    /// contains = needs its key: client_id=YWJj==
-    #[arg(required = true, value_name = "CLIENT|KEY=VALUE")]
+    /// contains = needs its key: client_id=YWJj==. With --route or --binding: values for the binding's keys; the others
+    /// are empty
+    #[arg(required_unless_present_any = ["route", "binding"], value_name = "CLIENT|KEY=VALUE")]
     pub client: Vec<String>,
+    /// Explain a request to this HTTPRoute: its binding gives the domain, the keys and the reserved costs
+    #[arg(long, value_name = "NAMESPACE/NAME", value_parser = |text: &str| parse_name(text, "route"))]
+    #[arg(conflicts_with_all = ["binding", "domain"])]
+    pub route: Option<PolicyName>,
+    /// The same for a QuotaBinding by its own name
+    #[arg(long, value_name = "NAMESPACE/NAME", value_parser = |text: &str| parse_name(text, "binding"))]
+    #[arg(conflicts_with = "domain")]
+    pub binding: Option<PolicyName>,
     /// The domain of the request
     #[arg(long, value_name = "DOMAIN", default_value = DEFAULT_DOMAIN)]
     pub domain: String,
@@ -50,6 +61,11 @@ fn costs(given: &[(String, u64)]) -> Result<CostsBody, Failure> {
 pub(super) async fn run(args: &ExplainArgs) -> Result<(), Failure> {
     let server = args.server.server(DATA_PORT)?;
     let (entries, costs) = (client_entries(&args.client)?, costs(&args.cost)?);
+    let route = args.route.as_ref().map(|name| ("route", name));
+    if let Some(wanted) = route.or(args.binding.as_ref().map(|name| ("binding", name))) {
+        print!("{}", describe(&binding::ask(&server, wanted, &entries, args.hits, &costs).await?));
+        return Ok(());
+    }
     for Entry { key, .. } in entries.iter().filter(|entry| entry.key == "hits" || entry.key == "domain") {
         eprintln!("note: {key}=… is an entry of the descriptor here; --{key} sets the {key} of the request");
     }
@@ -67,6 +83,7 @@ pub(super) async fn run(args: &ExplainArgs) -> Result<(), Failure> {
 
 fn describe(answer: &ExplainAnswer) -> String {
     let mut text = escaped(&answer.summary) + "\n";
+    text.extend(answer.binding.iter().map(|it| binding::describe(it, &answer.domain)));
     if !answer.policies.is_empty() {
         let limits = || answer.policies.iter().flat_map(|policy| &policy.limits);
         let (has_used, has_unit) = (limits().any(|it| it.used.is_some()), limits().any(|it| it.unit.is_some()));
@@ -178,6 +195,7 @@ mod tests {
             revision: 1,
             domain: DEFAULT_DOMAIN.to_owned(),
             other_domains: Vec::new(),
+            binding: None,
         };
         let expected = "\
 Denied.

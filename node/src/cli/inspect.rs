@@ -118,7 +118,11 @@ async fn snapshot(dir: &Path) -> Result<(Option<LogId>, String), String> {
         position(last),
         image.length(),
         count(state.counters(), "counter", "counters"),
-        count_objects(state.rules().policies().count(), state.rules().overrides().len())
+        count_objects(
+            state.rules().policies().count(),
+            state.rules().overrides().len(),
+            state.rules().bindings().len()
+        )
     );
     Ok((last, text))
 }
@@ -197,7 +201,7 @@ fn parts(batch: &Batch) -> String {
     if kinds.is_empty() { "-".to_owned() } else { kinds.join(", ") }
 }
 
-/// What a part does to the date, to overrides and to accounts. It names no client.
+/// What a part does to the date, to overrides, to bindings and to accounts. It names no client.
 fn details(part: &Part, stamp: ClusterTime) -> Vec<String> {
     match part {
         Part::SetDate(Some(offset)) => vec![format!("date {}", Date(stamp.0.saturating_add_signed(*offset)))],
@@ -207,6 +211,10 @@ fn details(part: &Part, stamp: ClusterTime) -> Vec<String> {
                 Command::ChangeOverrides(change) => {
                     let (owner, put, deleted) = (change.owner.name(), change.put.len(), change.delete.len());
                     Some(format!("overrides of {owner} ({put} written, {deleted} deleted)"))
+                }
+                Command::ChangeBindings(change) => {
+                    let (owner, put, deleted) = (change.owner.name(), change.put.len(), change.delete.len());
+                    Some(format!("bindings of {owner} ({put} written, {deleted} deleted)"))
                 }
                 Command::Account(AccountCommand::Adjust(adjust)) => Some(format!("adjustment {}", escaped(&adjust.id))),
                 Command::Account(AccountCommand::Forget { policy, .. }) => {

@@ -11,6 +11,8 @@ use std::process::ExitCode;
 
 use quorate_api::PolicyMetadata;
 use quorate_api::http::Entry;
+use quorate_api::spec::DEFAULT_NAMESPACE;
+use quorate_limits::PolicyName;
 
 use crate::config::ServeArgs;
 
@@ -60,16 +62,16 @@ pub enum Command {
     /// Run a cluster of processes on this machine, on ports 20001…, with data under ./data; they ignore the settings of
     /// a single node
     Dev(dev::DevArgs),
-    /// Check files of policies and overrides, without a cluster
+    /// Check files of policies, overrides and bindings, without a cluster
     Validate(validate::ValidateArgs),
-    /// Replace the policies and overrides of the admin API with those of files; --prune=false only adds and changes. Needs
-    /// an admin port
+    /// Replace the policies, overrides and bindings of the admin API with those of files; --prune=false only adds and
+    /// changes. Needs an admin port
     Apply(apply::ApplyArgs),
     /// Show the members of the cluster
     Status(status::StatusArgs),
     /// Show the heaviest clients and the members, every two seconds
     Top(top::TopArgs),
-    /// Show what would be decided about a request of a client, and why
+    /// Show what would be decided about a request of a client or to a route, and why
     Explain(explain::ExplainArgs),
     /// Show what the clients of a policy have used, or export that as CSV or JSON
     #[command(after_help = accounts::HELP)]
@@ -207,18 +209,29 @@ fn client_entries(arguments: &[String]) -> Result<Vec<Entry>, Failure> {
     Ok(entries)
 }
 
+/// Parses the argument `NAMESPACE/NAME`. `noun` is what it names.
+fn parse_name(text: &str, noun: &str) -> Result<PolicyName, String> {
+    let (namespace, name) = text.split_once('/').unwrap_or((DEFAULT_NAMESPACE, text));
+    if namespace.is_empty() || name.is_empty() || name.contains('/') {
+        return Err(format!("give NAMESPACE/NAME, or the NAME of a {noun} in the namespace default"));
+    }
+    Ok(PolicyName { namespace: namespace.to_owned(), name: name.to_owned() })
+}
+
 /// A count with its noun: `1 policy`, `2 policies`.
 fn count(number: usize, one: &str, many: &str) -> String {
     format!("{number} {}", if number == 1 { one } else { many })
 }
 
-/// The number of policies, and that of overrides if there are any.
-fn count_objects(policies: usize, overrides: usize) -> String {
-    let policies = count(policies, "policy", "policies");
-    if overrides == 0 { policies } else { format!("{policies}, {}", count(overrides, "override", "overrides")) }
+/// The number of policies, and those of overrides and bindings if there are any.
+fn count_objects(policies: usize, overrides: usize, bindings: usize) -> String {
+    let mut counts = vec![count(policies, "policy", "policies")];
+    counts.extend((overrides > 0).then(|| count(overrides, "override", "overrides")));
+    counts.extend((bindings > 0).then(|| count(bindings, "binding", "bindings")));
+    counts.join(", ")
 }
 
-/// The name of a policy or override in the form of the API, `namespace/name`.
+/// The name of a policy, override or binding in the form of the API, `namespace/name`.
 fn object_name(metadata: &PolicyMetadata) -> String {
     let [namespace, name] = [&metadata.namespace, &metadata.name].map(Option::as_deref);
     format!("{}/{}", namespace.unwrap_or_default(), name.unwrap_or_default())

@@ -1,4 +1,4 @@
-//! `ratelimiter validate PATH…`: reports all errors and likely mistakes in files of policies and overrides.
+//! `ratelimiter validate PATH…`: reports all errors and likely mistakes in files of policies, overrides and bindings.
 
 #![allow(clippy::doc_markdown, reason = "these docs are the texts of --help")]
 
@@ -16,7 +16,7 @@ const ENVELOPE_BYTES: usize = 64;
 
 #[derive(clap::Args, Clone, Debug)]
 pub struct ValidateArgs {
-    /// Files or folders of QuotaPolicy and QuotaOverride YAML or JSON; - is the standard input
+    /// Files or folders of QuotaPolicy, QuotaOverride and QuotaBinding YAML or JSON; - is the standard input
     #[arg(required = true, value_name = "PATH")]
     pub paths: Vec<PathBuf>,
     /// Read subfolders too
@@ -36,6 +36,7 @@ pub(super) fn run(args: &ValidateArgs) -> Result<(), Failure> {
     })?;
     let mut warnings = warnings(&files);
     warnings.extend(texts(&files.missing_policies.values().collect::<Vec<_>>()));
+    warnings.extend(texts(&files.binding_misfits));
     let json_bytes = |policy| serde_json::to_vec(&PolicyDocument::from(policy)).map_or(0, |json| json.len() + 1);
     if files.policies.iter().map(json_bytes).sum::<usize>() + ENVELOPE_BYTES > SET_BYTES_MAX {
         let text =
@@ -45,7 +46,10 @@ pub(super) fn run(args: &ValidateArgs) -> Result<(), Failure> {
     warn(&warnings);
     let besides =
         if warnings.is_empty() { String::new() } else { format!(", {}", count(warnings.len(), "warning", "warnings")) };
-    println!("{paths}: {}, no errors{besides}", count_objects(files.policies.len(), files.overrides.len()));
+    println!(
+        "{paths}: {}, no errors{besides}",
+        count_objects(files.policies.len(), files.overrides.len(), files.bindings.len())
+    );
     Ok(())
 }
 

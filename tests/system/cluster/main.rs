@@ -14,6 +14,8 @@ mod backup_storage;
 mod backups;
 mod bad_input;
 mod bad_settings;
+mod binding_files;
+mod bindings;
 mod bootstrap;
 mod bucket_api;
 mod capacity;

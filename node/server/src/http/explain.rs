@@ -1,6 +1,7 @@
 //! `/v1/explain`: what would be decided about a request, by which policies, and why others do not apply. It changes
 //! nothing.
 
+mod binding;
 mod conditions;
 mod hints;
 
@@ -9,17 +10,17 @@ use std::time::Duration;
 
 use axum::extract::State;
 use axum::http::{StatusCode, Uri};
-use quorate_api::http::{CheckBody, Entry, parse_body, policy_ref};
+use quorate_api::http::{CheckBody, CostsBody, Entry, parse_body, policy_ref};
 use quorate_api::spec::DEFAULT_DOMAIN;
 use quorate_api::unreachable_limits;
 use quorate_api::usage::{AppliedPolicy, ExplainAnswer, ExplainedLimit, OTHER_POLICIES_MAX, OtherPolicy};
 use quorate_limits::Consistency::Leased;
 use quorate_limits::leases::{counted, lease_ns};
-use quorate_limits::{AppliedOverride, Descriptor, Level, Limit, Miss, Policy, Request};
+use quorate_limits::{AppliedOverride, Descriptor, Level, Limit, Miss, Policy, Request, Rules};
 use quorate_node_replica::admission::{Consistency, LimitReport, Verdict};
 use quorate_node_replica::built_in_policies::shown_value;
 
-use super::answer::{BoundedBody, HandlerResult, bad_request};
+use super::answer::{BadRequest, BoundedBody, HandlerResult, bad_request};
 use super::check_json::{bounded, denied_by};
 use super::guard::{Callers, refuse};
 use super::masked_ids::unmask;
@@ -33,29 +34,53 @@ const COMPARED_POLICIES_MAX: usize = 32;
 /// A descriptor has no more entries.
 const OVERRIDE_KEYS_MAX: usize = quorate_api::http::ENTRIES_MAX;
 
-/// `GET /v1/explain?client_id=a`. The parameters `domain` and `hits` are those of a check, and `cost.tokens` is a cost. All
-/// others are the entries of one descriptor.
-pub(super) async fn explain_client(State(doors): SharedDoors, sender: Sender, uri: Uri) -> HandlerResult {
-    let parameters =
-        parameters(uri.query()).map_err(|BadEncoding| bad_request("the query is not percent-encoded UTF-8"))?;
-    let (mut domain, mut hits, mut entries) = (DEFAULT_DOMAIN.to_owned(), 1, Vec::new());
-    let mut costs = serde_json::Map::new();
-    for (key, value) in parameters {
-        match key.as_str() {
-            // Below this level it is a key like any other.
-            _ if let Some(unit) = key.strip_prefix("cost.").filter(|_| doors.node.feature_level().has_accounts()) => {
-                let cost = value.parse().map_err(|_| bad_request(format!("{key:?}: {value:?} is not a number")))?;
-                costs.insert(unit.to_owned(), serde_json::Value::Number(cost));
+/// The query of `GET /v1/explain`. The parameters `domain` and `hits` are those of a check, and `cost.tokens` is a cost. All
+/// others are entries.
+struct Question {
+    domain: Option<String>,
+    hits: i64,
+    costs: CostsBody,
+    entries: Vec<Entry>,
+}
+
+impl Question {
+    fn parse(query: Option<&str>, level: Level) -> Result<Self, BadRequest> {
+        let parameters =
+            parameters(query).map_err(|BadEncoding| bad_request("the query is not percent-encoded UTF-8"))?;
+        let (mut domain, mut hits, mut entries) = (None, 1, Vec::new());
+        let mut costs = serde_json::Map::new();
+        for (key, value) in parameters {
+            match key.as_str() {
+                // Below this level it is a key like any other.
+                _ if let Some(unit) = key.strip_prefix("cost.").filter(|_| level.has_accounts()) => {
+                    let cost = value.parse().map_err(|_| bad_request(format!("{key:?}: {value:?} is not a number")))?;
+                    costs.insert(unit.to_owned(), serde_json::Value::Number(cost));
+                }
+                "domain" => domain = Some(value),
+                "hits" => hits = value.parse().map_err(|_| bad_request(format!("hits: {value:?} is not a number")))?,
+                _ => entries.push(Entry { key, value }),
             }
-            "domain" => domain = value,
-            "hits" => hits = value.parse().map_err(|_| bad_request(format!("hits: {value:?} is not a number")))?,
-            _ => entries.push(Entry { key, value }),
         }
+        if entries.is_empty() {
+            return Err(bad_request("name the client, as in /v1/explain?client_id=alice"));
+        }
+        let costs = serde_json::from_value(costs.into()).map_err(|error| bad_request(format!("cost: {error}")))?;
+        Ok(Self { domain, hits, costs, entries })
     }
-    if entries.is_empty() {
-        return Err(bad_request("name the client, as in /v1/explain?client_id=alice"));
+
+    fn domain(&self) -> &str {
+        self.domain.as_deref().unwrap_or(DEFAULT_DOMAIN)
     }
-    let costs = serde_json::from_value(costs.into()).map_err(|error| bad_request(format!("cost: {error}")))?;
+}
+
+/// `GET /v1/explain?client_id=a`: the entries are one descriptor, unless one of them names a [`binding`].
+pub(super) async fn explain_client(State(doors): SharedDoors, sender: Sender, uri: Uri) -> HandlerResult {
+    let question = Question::parse(uri.query(), doors.node.feature_level())?;
+    if let Some(answer) = binding::explain(&doors, &sender, &question).await {
+        return answer;
+    }
+    let domain = question.domain().to_owned();
+    let Question { hits, costs, entries, .. } = question;
     let check = CheckBody { domain, descriptors: vec![entries], hits, costs, limit: None, partial: false, id: None };
     answer(&doors, &sender, check).await
 }
@@ -73,11 +98,24 @@ async fn answer(doors: &Doors, sender: &Sender, check: CheckBody) -> HandlerResu
     if let Err(denied) = sender.check_domain(&check.domain) {
         return Ok(refuse(&denied, Callers::Clients));
     }
-    let mut request = bounded(check).map_err(bad_request)?;
+    explain_request(doors, sender, bounded(check).map_err(bad_request)?, |_, _| ()).await
+}
+
+/// `complete` adds to the answer. The sender's domain is checked already.
+async fn explain_request(
+    doors: &Doors,
+    sender: &Sender,
+    mut request: Request,
+    complete: impl FnOnce(&mut ExplainAnswer, &Rules),
+) -> HandlerResult {
     let entries = request.descriptors.iter_mut().flat_map(|descriptor| &mut descriptor.entries);
     unmask(doors, &request.domain, entries).map_err(bad_request)?;
     Ok(match doors.node.limiter().check(&request, Consistency::Linearizable, DECISION_DEADLINE).await {
-        Ok(verdict) => answer::json(StatusCode::OK, &to_answer(&request, &verdict, sender)),
+        Ok(verdict) => {
+            let mut explained = to_answer(&request, &verdict, sender);
+            complete(&mut explained, verdict.rules());
+            answer::json(StatusCode::OK, &explained)
+        }
         Err(unavailable) => answer::unavailable(unavailable.reason),
     })
 }
@@ -114,6 +152,7 @@ fn to_answer(request: &Request, verdict: &Verdict, sender: &Sender) -> ExplainAn
         revision: verdict.revision,
         domain: domain.clone(),
         other_domains,
+        binding: None,
     }
 }
 

@@ -8,13 +8,12 @@ use axum::http::{Method, StatusCode};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use quorate_api::accounts::PeriodList;
 use quorate_api::http::{Entry, ErrorBody};
-use quorate_api::spec::DEFAULT_NAMESPACE;
 use quorate_limits::PolicyName;
 use serde::de::DeserializeOwned;
 
-use crate::cli::Failure;
 use crate::cli::admin_client::{Server, error_text, parse};
 use crate::cli::output::escaped;
+use crate::cli::{Failure, parse_name};
 
 /// How long a node may search its accounts without sending anything.
 pub(super) const SCAN_TIMEOUT: Duration = Duration::from_mins(1);
@@ -25,11 +24,7 @@ const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'
 
 /// Parses the argument POLICY.
 pub(super) fn policy(text: &str) -> Result<PolicyName, String> {
-    let (namespace, name) = text.split_once('/').unwrap_or((DEFAULT_NAMESPACE, text));
-    if namespace.is_empty() || name.is_empty() || name.contains('/') {
-        return Err("give NAMESPACE/NAME, or the NAME of a policy in the namespace default".to_owned());
-    }
-    Ok(PolicyName { namespace: namespace.to_owned(), name: name.to_owned() })
+    parse_name(text, "policy")
 }
 
 /// A path with its query. All that it is given is percent-encoded.

@@ -1,9 +1,10 @@
-//! How a set of policies or overrides differs from those in force.
+//! How a set of policies, overrides or bindings differs from those in force.
 
 use std::collections::BTreeMap;
 
 use quorate_api::http::Owner;
-use quorate_api::{Duration, OverrideDocument, PolicyDocument, PolicyMetadata, long_limit};
+use quorate_api::{BindingDocument, Duration, OverrideDocument, PolicyDocument, PolicyMetadata, long_limit};
+use quorate_limits::binding::BindingRefusal;
 use quorate_limits::{AccountOptions, Algorithm, Limit, OverrideRefusal, Policy, PolicyConflict, PolicyName};
 use quorate_node_server::http::conflict_text;
 use serde_json::Value;
@@ -122,6 +123,31 @@ impl Document for OverrideDocument {
     /// Each namespace has a share, which also depends on memory.
     fn too_many(_: usize) -> Option<String> {
         None
+    }
+}
+
+impl Document for BindingDocument {
+    const LABEL: &str = "binding ";
+
+    fn metadata(&self) -> &PolicyMetadata {
+        &self.metadata
+    }
+
+    fn spec(&self) -> Value {
+        serde_json::to_value(&self.spec).unwrap_or_default()
+    }
+
+    fn owned_by(name: PolicyName, owner: Owner) -> String {
+        BindingRefusal::OwnedBy(name, owner).to_string()
+    }
+
+    /// Each namespace has a share.
+    fn too_many(_: usize) -> Option<String> {
+        None
+    }
+
+    fn deletion_note(&self) -> Option<String> {
+        Some(", whose requests pass uncounted for a day unless another binding takes them".to_owned())
     }
 }
 

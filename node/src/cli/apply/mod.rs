@@ -1,5 +1,5 @@
-//! `ratelimiter apply -f PATH`: replaces the policies and overrides of owner `api` with those of files, or adds these.
-//! Files that have only one of the two kinds leave the other unchanged.
+//! `ratelimiter apply -f PATH`: replaces the policies, overrides and bindings of owner `api` with those of files, or adds
+//! these. A kind that the files lack stays unchanged, unless they are empty: that means no policies.
 
 #![allow(clippy::doc_markdown, reason = "these docs are the texts of --help")]
 
@@ -7,30 +7,32 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use quorate_api::document::Page;
-use quorate_api::http::{Owner, PolicyChanged, PolicyList, PolicySet, PolicyView, policy_ref};
-use quorate_api::{FileError, OverrideDocument, PolicyDocument, PolicyFiles, SET_BYTES_MAX};
+use quorate_api::http::{Owner, PolicyChanged, PolicyList, PolicyView, policy_ref};
+use quorate_api::{BindingDocument, FileError, OverrideDocument, PolicyDocument, PolicyFiles, SET_BYTES_MAX};
 use quorate_limits::{Policy, PolicyName};
 use serde::Serialize;
 
-use self::diff::Changes;
+use self::diff::{Changes, Document};
 use self::overrides::BATCH_MAX;
 use super::admin_client::{ADMIN_PORT, Server, ServerArgs, read};
 use super::validate::{read_files, warn, warnings};
 use super::{Failure, count, first_lines, object_name, texts};
 
+mod bindings;
 mod diff;
 mod overrides;
 
 #[derive(clap::Args, Clone, Debug)]
 pub struct ApplyArgs {
-    /// Files or folders of QuotaPolicy and QuotaOverride YAML or JSON; - is the standard input. Can be repeated
+    /// Files or folders of QuotaPolicy, QuotaOverride and QuotaBinding YAML or JSON; - is the standard input. Can be
+    /// repeated
     #[arg(short = 'f', long = "file", alias = "folder", value_name = "PATH", required = true, num_args = 1..)]
     pub paths: Vec<PathBuf>,
     /// Read subfolders too
     #[arg(short = 'R', long)]
     pub recursive: bool,
-    /// Delete all other policies of the admin API, and its other overrides if the files have any. Files with only
-    /// overrides delete no policy. --prune=false keeps everything
+    /// Delete all other policies of the admin API, and its other overrides or bindings if the files have any of that
+    /// kind. Files with only overrides or bindings delete no policy. --prune=false keeps everything
     #[arg(long, value_name = "BOOL", default_value_t = true, action = clap::ArgAction::Set)]
     #[arg(num_args = 0..=1, default_missing_value = "true", value_parser = clap::builder::BoolishValueParser::new())]
     pub prune: bool,
@@ -53,7 +55,9 @@ pub(super) async fn run(args: &ApplyArgs) -> Result<(), Failure> {
     let mut policies: Vec<_> = files.policies.iter().map(PolicyDocument::from).collect();
     let overrides: Vec<_> = files.overrides.iter().map(OverrideDocument::from).collect();
     let has_overrides = !overrides.is_empty() || files.export.is_some();
-    let has_policies = !policies.is_empty() || !has_overrides;
+    let bindings: Vec<_> = files.bindings.iter().map(BindingDocument::from).collect();
+    let has_bindings = !bindings.is_empty() || files.has_binding_export;
+    let has_policies = !policies.is_empty() || !(has_overrides || has_bindings);
     let (skipped, server) = (&files.skipped, args.server.server(ADMIN_PORT)?);
 
     let need = if args.dry_run {
@@ -70,6 +74,8 @@ pub(super) async fn run(args: &ApplyArgs) -> Result<(), Failure> {
     } else {
         None
     };
+    let bindings_before =
+        if has_bindings { optional(bindings::in_force(&server).await, "bindings", need)? } else { None };
     // They are in an export of all policies. As policies of the API, the next `apply` would delete them.
     for built_in in policies_before.iter().flatten().filter(|view| view.owner == Owner::Builtin) {
         policies.retain(|policy| *policy != built_in.policy);
@@ -81,42 +87,84 @@ pub(super) async fn run(args: &ApplyArgs) -> Result<(), Failure> {
     let override_changes = Changes::new(before, &overrides, |name| {
         !args.prune || skipped.iter().any(|file| file.may_contain_override(name))
     });
+    let before = bindings_before.iter().flatten().map(|view| (&view.document, view.owner));
+    let binding_changes = Changes::new(before, &bindings, |name| {
+        !args.prune || skipped.iter().any(|file| file.may_contain_binding(name))
+    });
     warn(&missing_policies(&files, policies_before.as_deref().unwrap_or_default(), &policy_changes));
+    warn(&bindings::warnings(&files, policies_before.as_deref(), &policy_changes));
     if args.dry_run {
-        return dry_run(&server, args.prune, &policy_changes, &override_changes).await;
+        let diff =
+            [policy_changes.diff(args.prune), override_changes.diff(args.prune), binding_changes.diff(args.prune)];
+        let conflict = policy_changes.conflict().or(override_changes.conflict()).or(binding_changes.conflict());
+        let taken =
+            bindings::taken_route(&files.bindings, bindings_before.as_deref().unwrap_or_default(), &binding_changes);
+        return dry_run(&server, &diff.concat(), conflict.or(taken.as_deref())).await;
     }
 
-    let mut set = Set::new(policy_changes.with_kept(&policies, args.prune), args.prune);
-    let all_overrides = override_changes.with_kept(&overrides, args.prune);
-    let override_count = all_overrides.len();
     // Only what is in one request takes effect together.
-    set.overrides = Some(all_overrides).filter(|_| has_overrides);
-    if has_overrides && (overrides_before.is_some() || !fits_set) && set.json()?.len() > SET_BYTES_MAX {
+    let set = Set {
+        policies: has_policies.then(|| policy_changes.with_kept(&policies, args.prune)),
+        prune: (!args.prune).then_some(false),
+        overrides: has_overrides.then(|| override_changes.with_kept(&overrides, args.prune)),
+        bindings: has_bindings.then(|| binding_changes.with_kept(&bindings, args.prune)),
+    };
+    let lines = ChangedLines {
+        policies: changed_lines(policies_before.is_some(), &policy_changes, args.prune),
+        overrides: changed_lines(overrides_before.is_some(), &override_changes, args.prune),
+        bindings: changed_lines(bindings_before.is_some(), &binding_changes, args.prune),
+    };
+    let batches = Some(&override_changes).filter(|_| has_overrides && (overrides_before.is_some() || !fits_set));
+    write(&server, set, batches, &lines).await
+}
+
+/// What is printed about the objects of each kind once they are written.
+struct ChangedLines {
+    policies: String,
+    overrides: String,
+    bindings: String,
+}
+
+/// Empty unless the objects in force are known.
+fn changed_lines<D: Document>(are_known: bool, changes: &Changes<'_, D>, prune: bool) -> String {
+    if are_known { first_lines(&changes.lines(prune)) } else { String::new() }
+}
+
+/// Sends a set, and reports each kind. If it is too large, `batches` take the place of its overrides.
+async fn write(
+    server: &Server,
+    mut set: Set<'_>,
+    mut batches: Option<&Changes<'_, OverrideDocument>>,
+    lines: &ChangedLines,
+) -> Result<(), Failure> {
+    let (prune, override_count) = (set.prune.unwrap_or(true), set.overrides.as_ref().map(Vec::len));
+    if batches.is_some() && set.json()?.len() > SET_BYTES_MAX {
         set.overrides = None;
         warn(&[format!(
             "the files take more than {} MiB as JSON, so their changes take effect in several steps; to apply them \
              together, use a POLICIES directory",
             SET_BYTES_MAX >> 20
         )]);
+    } else {
+        batches = None;
     }
-    let state = if args.prune { "of owner api in force" } else { "applied" };
-    if has_policies {
-        let revision = set.send(&server).await?;
-        if policies_before.is_some() {
-            print!("{}", first_lines(&policy_changes.lines(args.prune)));
+    let state = if prune { "of owner api in force" } else { "applied" };
+    if set.policies.is_some() || set.bindings.is_some() {
+        let revision = set.send(server).await?;
+        if let Some(all) = &set.policies {
+            println!("{}{} {state}, revision {revision}", lines.policies, count(all.len(), "policy", "policies"));
         }
-        println!("{} {state}, revision {revision}", count(set.policies.policies.len(), "policy", "policies"));
+        if let Some(all) = &set.bindings {
+            println!("{}{} {state}, revision {revision}", lines.bindings, count(all.len(), "binding", "bindings"));
+        }
+    } else if let Some(all) = &set.overrides {
+        overrides::send_as_set(server, all, prune).await?;
     }
-    if has_overrides {
-        match &set.overrides {
-            None => overrides::send_in_batches(&server, &override_changes).await?,
-            Some(all) if !has_policies => overrides::send_as_set(&server, all, args.prune).await?,
-            Some(_) => {}
-        }
-        if overrides_before.is_some() {
-            print!("{}", first_lines(&override_changes.lines(args.prune)));
-        }
-        println!("{} {state}", count(override_count, "override", "overrides"));
+    if let Some(changes) = batches {
+        overrides::send_in_batches(server, changes).await?;
+    }
+    if let Some(number) = override_count {
+        println!("{}{} {state}", lines.overrides, count(number, "override", "overrides"));
     }
     Ok(())
 }
@@ -155,39 +203,33 @@ fn missing_policies(files: &PolicyFiles, before: &[PolicyView], changes: &Change
     files.missing_policies.iter().filter_map(warning).collect()
 }
 
-async fn dry_run(
-    server: &Server,
-    prune: bool,
-    policies: &Changes<'_, PolicyDocument>,
-    overrides: &Changes<'_, OverrideDocument>,
-) -> Result<(), Failure> {
+async fn dry_run(server: &Server, diff: &str, conflict: Option<&str>) -> Result<(), Failure> {
     // That port lists the policies too, so a dry run would succeed where the real one fails.
     if server.get("/openapi.json").await.is_ok_and(|(status, _)| status.is_success()) {
         return Err(Failure::Failed(format!("{server} is a data port; use the admin port, by default 100 higher")));
     }
-    print!("{}{}", policies.diff(prune), overrides.diff(prune));
-    if let Some(conflict) = policies.conflict().or(overrides.conflict()) {
+    print!("{diff}");
+    if let Some(conflict) = conflict {
         return Err(Failure::Failed(format!("the cluster would refuse this: {conflict}")));
     }
     println!("dry run: nothing was applied");
     Ok(())
 }
 
-/// The body of `POST /v1/policies:apply`. Older nodes know neither `prune` nor `overrides`, so defaults are left out.
+/// The body of `POST /v1/policies:apply`. Older nodes know only `policies`, so defaults are left out.
 #[derive(Serialize)]
 struct Set<'a> {
-    #[serde(flatten)]
-    policies: PolicySet<&'a PolicyDocument>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    policies: Option<Vec<&'a PolicyDocument>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    prune: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
     overrides: Option<Vec<&'a OverrideDocument>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    bindings: Option<Vec<&'a BindingDocument>>,
 }
 
-impl<'a> Set<'a> {
-    fn new(policies: Vec<&'a PolicyDocument>, prune: bool) -> Self {
-        let policies = PolicySet { owner: None, cluster_id: None, policies, prune: (!prune).then_some(false) };
-        Self { policies, overrides: None }
-    }
-
+impl Set<'_> {
     fn json(&self) -> Result<Vec<u8>, Failure> {
         serde_json::to_vec(self).map_err(Failure::of)
     }
@@ -198,9 +240,14 @@ impl<'a> Set<'a> {
         let changed = read::<PolicyChanged>(server, answer.map_err(Failure::Failed)?);
         changed.map(|changed| changed.revision).map_err(|failure| {
             let lacks = |field| matches!(&failure, Failure::Failed(why) if why.contains(&format!("{field}: is not a known field")));
-            match [("prune", "--prune=false"), ("overrides", "a QuotaOverride")].into_iter().find(|(field, _)| lacks(*field)) {
-                Some((_, what)) => Failure::Failed(format!(
-                    "nothing was applied: {what} needs a node of version 0.3, and {server} is older"
+            let newer = [
+                ("prune", "--prune=false", "0.3"),
+                ("overrides", "a QuotaOverride", "0.3"),
+                ("bindings", "a QuotaBinding", "0.4"),
+            ];
+            match newer.into_iter().find(|(field, ..)| lacks(*field)) {
+                Some((_, what, version)) => Failure::Failed(format!(
+                    "nothing was applied: {what} needs a node of version {version}, and {server} is older"
                 )),
                 None => failure,
             }

@@ -18,13 +18,17 @@ pub async fn inspect(path: &Path, is_json: bool) -> Result<(), Failure> {
     let file = series::resolve(Target::parse(path)?).await?;
     let (summary, state) = load(&file).await.map_err(Failure::Failed)?;
     let (policies, counters, locks) = (state.rules().policies().count(), state.counters(), state.locks());
-    let overrides = state.rules().overrides().len();
+    let (overrides, bindings) = (state.rules().overrides().len(), state.rules().bindings().len());
     let pause = state.safe_pause_ns().div_ceil(1_000_000_000);
     if is_json {
         let mut fields = json!(summary);
-        for (name, number) in
-            [("policies", policies), ("overrides", overrides), ("counters", counters), ("locks", locks)]
-        {
+        for (name, number) in [
+            ("policies", policies),
+            ("overrides", overrides),
+            ("bindings", bindings),
+            ("counters", counters),
+            ("locks", locks),
+        ] {
             fields[name] = json!(number);
         }
         fields["keys"] = json!(state.keys());
@@ -37,7 +41,7 @@ pub async fn inspect(path: &Path, is_json: bool) -> Result<(), Failure> {
     print!("{}", header_lines(&summary.header));
     println!(
         "holds      {}, {}, {}",
-        count_objects(policies, overrides),
+        count_objects(policies, overrides, bindings),
         count(counters, "counter", "counters"),
         count(locks, "lock", "locks")
     );

@@ -4,15 +4,23 @@ use std::fmt::Write as _;
 use std::path::Path;
 
 use quorate_api::PolicyDocument;
+use quorate_api::bindings::BindingView;
 use quorate_api::http::PolicyView;
 use quorate_limits::Algorithm;
 
 use super::CERTS;
 use super::plan::{LocalNode, SERVER_PORT};
+use crate::cli::output::escaped;
 use crate::cli::{first_lines, object_name};
 
-/// The nodes' addresses, the policies in force, and commands to paste.
-pub(super) fn banner(members: &[LocalNode], policies: &[PolicyView], data: &Path, is_secure: bool) -> String {
+/// The nodes' addresses, the policies and bindings in force, and commands to paste.
+pub(super) fn banner(
+    members: &[LocalNode],
+    policies: &[PolicyView],
+    bindings: &[BindingView],
+    data: &Path,
+    is_secure: bool,
+) -> String {
     let mut text = String::from("\nThe cluster is ready.\n\n");
     let scheme = if is_secure { "https" } else { "http" };
     for LocalNode { name, listen, .. } in members {
@@ -25,6 +33,11 @@ pub(super) fn banner(members: &[LocalNode], policies: &[PolicyView], data: &Path
         text.push_str("\nThere are no policies, so every request is admitted.\n");
     } else {
         let _ = write!(text, "\nThese policies are in force:\n\n{}", first_lines(&policies));
+    }
+    if let Some(member) = members.first().filter(|_| !bindings.is_empty()) {
+        let (grpc, lines) = (member.listen.grpc, bindings.iter().map(binding_line).collect::<Vec<_>>());
+        let _ =
+            write!(text, "\nThese bindings are in force; Envoy's ext_proc can call {grpc}:\n\n{}", first_lines(&lines));
     }
     text.push_str("\nOne quota holds across all nodes:\n\n");
     let ca = data.join(CERTS).join("ca.crt");
@@ -70,6 +83,13 @@ pub(super) fn banner(members: &[LocalNode], policies: &[PolicyView], data: &Path
     text
 }
 
+/// The name of a binding with its keys, as in `shop/api: org and path in the domain api`.
+fn binding_line(BindingView { document, .. }: &BindingView) -> String {
+    let keys: Vec<_> = document.spec.keys.iter().map(|it| it.key.as_str()).collect();
+    let name = object_name(&document.metadata);
+    escaped(&format!("  {name}: {} in the domain {}", keys.join(" and "), document.spec.domain))
+}
+
 /// The name of a policy with its limits, as in `shop/search: 10 in 1m for each client_id`.
 fn limits(policy: &PolicyDocument) -> String {
     let spec = &policy.spec;
@@ -103,12 +123,12 @@ mod tests {
         let view = PolicyView { policy: PolicyDocument::from(&bucket_policy()), revision: 1, owner: Owner::Builtin };
         for nodes in [1, 2, 3] {
             let members = members(&args(nodes), Host::default().loopback, |_| true);
-            let banner = banner(&members, std::slice::from_ref(&view), Path::new("/tmp/data"), false);
+            let banner = banner(&members, std::slice::from_ref(&view), &[], Path::new("/tmp/data"), false);
             assert!(banner.contains("curl -X POST '127.0.0.1:20001/rate/increment?client_id=alice'"), "{banner}");
             assert!(banner.contains("\n  quorate/bucket: 100 in 1m for each api_id\n"), "{banner}");
             assert!(banner.ends_with("Their data stays in /tmp/data.\n"), "{banner}");
             assert_eq!(banner.matches("\n  node-").count(), usize::from(nodes));
-            let secure = super::banner(&members, &[], Path::new("/tmp/data"), true);
+            let secure = super::banner(&members, &[], &[], Path::new("/tmp/data"), true);
             let command = "curl --cacert /tmp/data/certs/ca.crt -X POST 'https://127.0.0.1:20001/rate/increment";
             assert!(secure.contains(command) && secure.contains("unix:"), "{secure}");
         }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use axum::http::StatusCode;
 use futures::future::{join_all, select_all};
+use quorate_api::bindings::{BindingList, BindingView};
 use quorate_api::http::{Owner, PolicyList};
 use quorate_api::read_policies;
 use tokio::signal::unix::{SignalKind, signal};
@@ -47,7 +48,7 @@ pub struct DevArgs {
     /// The folder for the nodes' data, with a subfolder for each
     #[arg(long, value_name = "DIR", default_value = "./data")]
     pub data: PathBuf,
-    /// QuotaPolicy and QuotaOverride YAML for the cluster: a file, or a folder of them
+    /// QuotaPolicy, QuotaOverride and QuotaBinding YAML for the cluster: a file, or a folder of them
     #[arg(long, value_name = "PATH")]
     pub policies: Option<PathBuf>,
     /// Encrypt all connections, with certificates in a subfolder of the data
@@ -147,7 +148,8 @@ async fn check_ports(members: &[LocalNode]) -> Result<(), Failure> {
 async fn announce(members: &[LocalNode], policies: usize, data: &Path, is_secure: bool) {
     all_ready(members, policies).await;
     let list = policies_of(&members[0]).await.map_or_else(Vec::new, |list| list.policies);
-    println!("{}", banner(members, &list, data, is_secure));
+    let bindings = bindings_of(&members[0]).await.unwrap_or_default();
+    println!("{}", banner(members, &list, &bindings, data, is_secure));
 }
 
 /// Waits until all nodes are ready, and for a limited time until the policies of the files are in force. They never are
@@ -174,6 +176,11 @@ async fn policies_of(member: &LocalNode) -> Option<PolicyList> {
     // It needs no certificate.
     let server = Server::of_data_dir(&member.data_dir);
     read(&server, server.get("/v1/policies").await.ok()?).ok()
+}
+
+async fn bindings_of(member: &LocalNode) -> Option<Vec<BindingView>> {
+    let server = Server::of_data_dir(&member.data_dir);
+    read::<BindingList>(&server, server.get("/v1/bindings").await.ok()?).ok().map(|list| list.bindings)
 }
 
 #[cfg(test)]

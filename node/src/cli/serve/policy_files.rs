@@ -1,5 +1,5 @@
-//! Policies and overrides from files. They are validated at the start and on SIGHUP. They are read again when they are
-//! proposed, which happens if they differ from those in force. The files are the whole desired state of their owner.
+//! Policies, overrides and bindings from files. They are validated at the start and on SIGHUP. They are read again when they
+//! are proposed, which happens if they differ from those in force. The files are the whole desired state of their owner.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -7,11 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::{FileError, PolicyFiles, ReadError, read_policies};
+use quorate_limits::binding::{Binding, BindingChange};
 use quorate_limits::{
     OverrideOutcome, OverrideRefusal, Owner, Policy, PolicyChange, PolicyOutcome, QuotaOverride, Rules,
 };
 use quorate_node_platform::{Tokio, long_work};
-use quorate_node_replica::admission::{Unavailable, UnavailableReason};
+use quorate_node_replica::admission::{SetRefusal, Unavailable, UnavailableReason};
 use quorate_node_replica::node::Node;
 use quorate_node_server::http::{CHANGE_DEADLINE, conflict_text};
 use tokio::task::JoinHandle;
@@ -32,6 +33,7 @@ pub(super) fn check(path: &Path) -> Result<Option<PolicyFiles>, Vec<FileError>> 
             files.skipped.iter().for_each(|skipped| tracing::warn!("{skipped}"));
             files.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
             files.missing_policies.values().for_each(|warning| tracing::warn!("{warning}"));
+            files.binding_misfits.iter().for_each(|warning| tracing::warn!("{warning}"));
             Ok(Some(files))
         }
         Err(ReadError::NoFile(error)) => {
@@ -55,7 +57,11 @@ pub(super) fn await_in_force(node: &Arc<Node<Tokio>>, files: PolicyFiles) {
                 let revisions = (rules.revision(), rules.overrides().revision());
                 compared.replace(revisions) != Some(revisions)
             });
-            let is_in_force = |rules: &Rules| digest_in_force(rules) == digest && !differ(rules, &files.policies);
+            let is_in_force = |rules: &Rules| {
+                digest_in_force(rules) == digest
+                    && !differ(rules, &files.policies)
+                    && !bindings_differ(rules, &files.bindings)
+            };
             if unseen.is_some_and(|rules| long_work(|| is_in_force(&rules))) {
                 node.limiter().await_policies(false);
             }
@@ -107,12 +113,25 @@ pub(super) fn propose(node: &Arc<Node<Tokio>>, path: &Path) -> PolicyProposal {
 
 /// Returns whether no further attempt is needed.
 async fn try_propose(node: &Node<Tokio>, files: PolicyFiles) -> bool {
-    if node.limiter().commits_sets_whole() && long_work(|| digest(&files.overrides)) != digest_in_force(&node.rules()) {
-        return propose_set(node, files).await != Attempt::Unavailable;
-    }
-    let attempt = match propose_policies(node, &files.policies).await {
-        Attempt::InForce => propose_overrides(node, files.overrides).await,
-        other => other,
+    let limiter = node.limiter();
+    let bindings = if long_work(|| bindings_differ(&node.rules(), &files.bindings)) {
+        let planned = limiter.plan_bindings(Owner::Files, files.bindings.clone(), true, CHANGE_DEADLINE).await;
+        planned.map_err(|unavailable| unavailable.reason)
+    } else {
+        Ok(BindingChange::none(Owner::Files))
+    };
+    let overrides_differ = || long_work(|| digest(&files.overrides)) != digest_in_force(&node.rules());
+    let attempt = match bindings {
+        Ok(change) if !change.is_empty() || (limiter.commits_sets_whole() && overrides_differ()) => {
+            propose_set(node, files, change).await
+        }
+        Ok(_) => propose_in_steps(node, files).await,
+        // What older members know need not wait for their upgrade.
+        Err(reason @ UnavailableReason::OlderMembers) => match propose_in_steps(node, files).await {
+            Attempt::InForce => undecided(node, "bindings", reason),
+            other => other,
+        },
+        Err(reason) => undecided(node, "bindings", reason),
     };
     attempt != Attempt::Unavailable
 }
@@ -124,23 +143,38 @@ enum Attempt {
     Unavailable,
 }
 
-/// Proposes policies and overrides so that they take effect together.
-async fn propose_set(node: &Node<Tokio>, files: PolicyFiles) -> Attempt {
+/// Proposes the policies, and then the overrides.
+async fn propose_in_steps(node: &Node<Tokio>, files: PolicyFiles) -> Attempt {
+    match propose_policies(node, &files.policies).await {
+        Attempt::InForce => propose_overrides(node, files.overrides).await,
+        other => other,
+    }
+}
+
+/// Proposes policies, overrides and the change of the bindings so that they take effect together.
+async fn propose_set(node: &Node<Tokio>, files: PolicyFiles, binding_change: BindingChange) -> Attempt {
     let (limiter, policies, overrides) = (node.limiter(), files.policies.len(), files.overrides.len());
+    let bindings = Some(files.bindings.len()).filter(|_| !binding_change.is_empty());
     let outcome = match limiter.plan_overrides(Owner::Files, files.overrides, true, CHANGE_DEADLINE).await {
-        Ok(Ok(change)) => limiter.change_set(files.policies, true, change, CHANGE_DEADLINE).await,
-        Ok(Err(refusal)) => Ok(Err(refusal)),
+        Ok(Ok(change)) => limiter.change_set(files.policies, true, change, binding_change, CHANGE_DEADLINE).await,
+        Ok(Err(refusal)) => Ok(Err(SetRefusal::Overrides(refusal))),
         Err(unavailable) => Err(unavailable),
     };
     match outcome {
         Ok(Ok(PolicyOutcome::Applied { revision })) => {
             tracing::info!(policies, revision, "the policies of the files are in force");
+            if let Some(bindings) = bindings {
+                tracing::info!(bindings, revision, "the bindings of the files are in force");
+            }
             let revision = node.rules().overrides().revision();
             tracing::info!(overrides, revision, "the overrides of the files are in force");
             Attempt::InForce
         }
         Ok(Ok(PolicyOutcome::Conflict(conflict))) => refused("policies", &conflict_text(&conflict)),
-        Ok(Err(refusal)) => refused("overrides", &format!("{refusal}; their policies were not applied either")),
+        Ok(Err(refusal)) => {
+            let kind = if matches!(refusal, SetRefusal::Bindings(_)) { "bindings" } else { "overrides" };
+            refused(kind, &format!("{refusal}; their policies were not applied either"))
+        }
         Err(Unavailable { reason, .. }) => undecided(node, "policies", reason),
     }
 }
@@ -214,6 +248,11 @@ fn differ(rules: &Rules, policies: &[Policy]) -> bool {
     let in_force = rules.policies().filter(|(_, owner, ..)| *owner == Owner::Files);
     let in_force: BTreeMap<_, _> = in_force.map(|(_, _, _, policy)| (&policy.name, policy)).collect();
     wanted != in_force
+}
+
+/// The same for bindings.
+fn bindings_differ(rules: &Rules, bindings: &[Binding]) -> bool {
+    !rules.bindings().differences(Owner::Files, bindings.to_vec(), true).is_empty()
 }
 
 #[cfg(test)]
