@@ -196,7 +196,7 @@ async fn policies_of_any_number_of_missing_clusters_share_one_task() {
         ended = controller.follow(changes) => panic!("{ended:?}"),
         () = kubernetes.until("all to be reported", is_reported) => {}
     }
-    assert_eq!(controller.tasks.len(), 2, "one for the cluster that exists, and one for all others");
+    assert_eq!(controller.tasks.len(), 3, "one for the cluster that exists, one for all others, and one for gateways");
 }
 
 #[tokio::test]

@@ -17,6 +17,9 @@ impl FakeKubernetes {
         if let Some(answer) = inner.instead(&format!("{method} {path}?{query}")) {
             return (answer.0, Some(answer.1));
         }
+        if let Some(&(_, status)) = inner.missing.iter().find(|(plural, _)| path.contains(plural)) {
+            return (status, Some(failure(status, "Missing")));
+        }
         if query.contains("watch=true") {
             return (200, None);
         }
@@ -114,7 +117,7 @@ impl Inner {
                 let verbs = if self.terminating.contains(&name) { &["list"][..] } else { &["list", "create"] };
                 json!({"name": name, "singularName": "", "kind": "", "namespaced": true, "verbs": verbs})
             };
-            let resources = ["ratelimitclusters", "quotapolicies", "quotaoverrides"].map(resource);
+            let resources = ["ratelimitclusters", "quotapolicies", "quotaoverrides", "quotabindings"].map(resource);
             return (200, json!({"groupVersion": "quorate.dev/v1alpha1", "resources": resources}));
         }
         if split(path).is_none() {

@@ -4,6 +4,7 @@
 
 pub mod aging;
 mod api_server;
+pub mod bindings;
 mod nodes;
 pub mod overrides;
 pub mod policies;
@@ -60,6 +61,8 @@ struct Inner {
     undeclared: Vec<&'static str>,
     /// The plural names of the definitions that are being deleted.
     terminating: Vec<&'static str>,
+    /// The plural names of the kinds for which every request fails, each with its status.
+    missing: Vec<(&'static str, u16)>,
     /// Prepared responses: the start of method and path, and the response. Each is used once.
     instead: Vec<(String, u16, Value)>,
     /// The response of each pod's node, by the last number of its address.

@@ -16,6 +16,8 @@ use super::{FakeKubernetes, merge};
 pub(super) struct SharedPolicies {
     pub revision: u64,
     pub rows: BTreeMap<String, Value>,
+    /// The bindings in the same form. They share the revision.
+    pub bindings: BTreeMap<String, Value>,
     /// Fields that nodes add to each spec, as newer nodes would.
     pub added: Value,
     /// The number of policies in each set that was sent.
@@ -25,23 +27,29 @@ pub(super) struct SharedPolicies {
 impl SharedPolicies {
     /// Replaces all policies of the owner.
     pub fn apply(&mut self, owner: &str, policies: &[Value]) {
-        let mut rows = self.rows.clone();
-        rows.retain(|_, row| row["owner"] != owner);
-        for policy in policies {
-            let metadata = &policy["metadata"];
-            let name = [&metadata["namespace"], &metadata["name"]].map(|text| text.as_str().unwrap()).join("/");
-            let before = self.rows.get(&name).filter(|row| row["owner"] == owner && row["spec"] == policy["spec"]);
-            let revision = before.map_or(json!(self.revision + 1), |row| row["revision"].clone());
-            rows.insert(
-                name,
-                json!({"metadata": metadata, "spec": policy["spec"], "owner": owner, "revision": revision}),
-            );
-        }
-        if rows != self.rows {
-            self.revision += 1;
-            self.rows = rows;
-        }
+        self.revision += u64::from(replace(&mut self.rows, self.revision + 1, owner, policies, true));
     }
+
+    pub fn apply_bindings(&mut self, owner: &str, bindings: &[Value], prune: bool) {
+        self.revision += u64::from(replace(&mut self.bindings, self.revision + 1, owner, bindings, prune));
+    }
+}
+
+/// Returns whether any row has changed. Those get this revision.
+fn replace(rows: &mut BTreeMap<String, Value>, revision: u64, owner: &str, documents: &[Value], prune: bool) -> bool {
+    let old = rows.clone();
+    rows.retain(|_, row| !prune || row["owner"] != owner);
+    for document in documents {
+        let metadata = &document["metadata"];
+        let name = [&metadata["namespace"], &metadata["name"]].map(|text| text.as_str().unwrap()).join("/");
+        let before = old.get(&name).filter(|row| row["owner"] == owner && row["spec"] == document["spec"]);
+        let revision = before.map_or(json!(revision), |row| row["revision"].clone());
+        rows.insert(
+            name,
+            json!({"metadata": metadata, "spec": document["spec"], "owner": owner, "revision": revision}),
+        );
+    }
+    *rows != old
 }
 
 /// Responds for the node with the requested address.
@@ -75,6 +83,10 @@ pub(super) async fn node(
     match (method, uri.path()) {
         (Method::POST, "/v1/policies:apply") => {
             let set: Value = serde_json::from_slice(&body).unwrap();
+            if let Some(bindings) = set["bindings"].as_array().filter(|_| set["clusterId"] == answer["clusterId"]) {
+                policies.apply_bindings(set["owner"].as_str().unwrap(), bindings, set["prune"] != false);
+                return axum::Json(json!({"revision": policies.revision})).into_response();
+            }
             if set["clusterId"] == answer["clusterId"] {
                 let new = set["policies"].as_array().unwrap();
                 policies.sent.push(new.len());
@@ -90,6 +102,10 @@ pub(super) async fn node(
                 merge(&mut row["spec"], &policies.added);
             }
             return axum::Json(json!({"revision": policies.revision, "policies": rows})).into_response();
+        }
+        (Method::GET, "/v1/bindings") => {
+            let rows: Vec<_> = policies.bindings.values().collect();
+            return axum::Json(json!({"revision": policies.revision, "bindings": rows})).into_response();
         }
         (Method::GET, "/v1/denied") => {
             let counts = inner.denied.get(&number).cloned().unwrap_or_else(|| json!({}));

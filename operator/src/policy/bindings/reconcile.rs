@@ -13,13 +13,13 @@ use quorate_limits::binding::Binding;
 use quorate_limits::{Owner, Policy, PolicyName};
 use tokio::time::Instant;
 
-use super::delivery::{ClusterDeliveries, Delivery};
 use super::plan::{BindingPlan, BindingPlanner, BindingRefusals};
 use super::route_owners::RouteOwners;
 use super::stored::{BindingRow, StoredBindings, document};
 use crate::limiter::{CallError, Failure};
 use crate::policy::admission::Rejection;
 use crate::policy::cache::binding_summary::BindingSummary;
+use crate::policy::cache::delivery::{ClusterDeliveries, Delivery};
 use crate::policy::cache::describe::mistakes_text;
 use crate::policy::cache::index::Lookup;
 use crate::policy::definitions::{OF_BINDINGS, are_being_removed};

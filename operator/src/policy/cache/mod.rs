@@ -5,7 +5,9 @@
 
 pub mod affected;
 pub mod binding_summary;
+pub mod delivery;
 pub mod describe;
+pub mod foreign;
 pub mod index;
 pub mod namespace_labels;
 pub mod override_summary;
@@ -26,11 +28,11 @@ use quorate_limits::PolicyName;
 use tokio::sync::Notify;
 
 use self::binding_summary::BindingSummary;
+use self::delivery::{ClusterDeliveries, Deliveries};
+use self::foreign::GatewayObjects;
 use self::index::{Index, PolicyIndex};
 use self::namespace_labels::NamespaceLabels;
 use self::override_summary::OverrideSummary;
-use super::bindings::delivery::{ClusterDeliveries, Deliveries};
-use super::gateways::watches::GatewayObjects;
 use crate::context::ClusterObject;
 use crate::limiter::Target;
 use crate::names::{ClusterKey, Names};

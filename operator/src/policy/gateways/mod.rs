@@ -1,13 +1,10 @@
 //! Configures Envoy Gateway for the routes of all `QuotaBindings`, and writes their status. One task does that, because
 //! bindings of different clusters can compete for a route.
 //!
-//! The [`watches`] keep an [`object`] summary of each route, Gateway and [`extension_policy`]. From these and the deliveries of
-//! [`bindings`](super::bindings), [`plan`] chooses the objects to [`render`] and to [`write`](mod@write), and the [`status`].
+//! The [`watches`] put a summary of each route, Gateway and extension policy into the cache. From these and the bindings'
+//! deliveries, [`plan`] chooses the objects to [`render`] and to [`write`](mod@write), and the [`status`].
 //! Nothing here calls a node.
 
-pub mod extension_policy;
-pub mod kinds;
-pub mod object;
 pub mod plan;
 pub mod render;
 pub mod secured;
@@ -34,9 +31,9 @@ use self::plan::{ClusterFacts, DeliveredBinding, GatewayInputs, GatewayPlan, Obj
 use self::secured::CertificateClients;
 use self::status::binding_status;
 use super::admission::Admission;
-use super::bindings::delivery::Delivery;
 use super::cache::ObjectCache;
 use super::cache::binding_summary::BindingSummary;
+use super::cache::delivery::Delivery;
 use super::cache::index::Lookup;
 use super::fair_queue::FairQueue;
 use super::inbox::{Inbox, inbox};

@@ -15,20 +15,20 @@ use quorate_api::http::policy_ref;
 use quorate_crds::Reason;
 use quorate_limits::PolicyName;
 
-use super::extension_policy::ExtensionPolicy;
-use super::kinds::Reference;
-use super::object::{ForeignKind, KindName, ObjectSummary};
 use super::render::{self, DesiredObject};
 use super::secured::CertificateClients;
 use super::status::{BindingReport, Outcome};
 use super::user_policies::UserPolicies;
-use super::watches::{GatewayObjects, Unreadable, WatchedKind};
 use crate::context::ClusterObject;
 use crate::names::ClusterKey;
 use crate::policy::admission::Admission;
-use crate::policy::bindings::delivery::Delivery;
 use crate::policy::bindings::route_owners::RouteOwners;
 use crate::policy::cache::binding_summary::BindingSummary;
+use crate::policy::cache::delivery::Delivery;
+use crate::policy::cache::foreign::extension_policy::ExtensionPolicy;
+use crate::policy::cache::foreign::kinds::Reference;
+use crate::policy::cache::foreign::object::{ForeignKind, KindName, ObjectSummary};
+use crate::policy::cache::foreign::{GatewayObjects, Unreadable, WatchedKind};
 use crate::policy::cache::namespace_labels::NamespaceLabels;
 
 pub type ObjectKey = (KindName, PolicyName);
@@ -149,14 +149,27 @@ impl<'a> GatewayPlanner<'a> {
     /// A network policy is about all bindings of its cluster. Proxies run next to Envoy Gateway, or next to their Gateway.
     fn collect_proxies(&mut self) {
         let Some(proxy_namespace) = self.inputs.proxy_namespace else { return };
+        let objects = self.inputs.objects;
         for (binding, _) in self.inputs.bindings {
-            let Some(cluster) = self.admitting_cluster(binding) else { continue };
-            let routes =
-                binding.routes.iter().filter_map(|it| self.inputs.objects.routes.index.get(&binding.route(it)));
-            for parent in routes.flat_map(|route| &route.content.parents).filter(|it| it.is_envoy_gateway()) {
-                let gateway = self.gateway_of(&parent.reference).ok().map(|gateway| gateway.name.namespace.clone());
-                let namespaces = self.proxies.entry(ClusterKey::of(&*cluster.resource)).or_default();
-                namespaces.extend(gateway.into_iter().chain([proxy_namespace.to_owned()]));
+            let admitting = binding.cluster.as_ref().filter(|_| self.admitting_cluster(binding).is_some());
+            for route in binding.routes.iter().filter_map(|route| objects.routes.index.get(&binding.route(route))) {
+                let parents = route.content.parents.iter().filter(|parent| parent.is_envoy_gateway());
+                let gateways = parents.filter_map(|parent| self.gateway_of(&parent.reference).ok());
+                let namespaces: Vec<_> = gateways.map(|gateway| &gateway.name.namespace).collect();
+                if let Some(key) = admitting {
+                    let all = self.proxies.entry(key.clone()).or_default();
+                    all.extend(namespaces.iter().copied().cloned().chain([proxy_namespace.to_owned()]));
+                }
+                // A route that still uses another cluster keeps its access, and gains none.
+                let policy = objects.extension_policies.index.get(&render::extension_policy_name(&route.name));
+                for key in policy.iter().flat_map(|policy| &policy.content.clusters) {
+                    let existing = objects.network_policies.index.get(&render::network_policy_name(key));
+                    let allowed = existing.iter().flat_map(|it| &it.content.namespaces);
+                    self.proxies
+                        .entry(key.clone())
+                        .or_default()
+                        .extend(allowed.filter(|it| namespaces.contains(it)).cloned());
+                }
             }
         }
     }

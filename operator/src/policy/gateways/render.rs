@@ -9,11 +9,13 @@ use quorate_limits::PolicyName;
 use serde_json::{Value, json};
 use siphasher::sip::SipHasher13;
 
-use super::extension_policy::{ExtensionPolicy, ROUTE_ATTRIBUTE};
-use super::kinds::{ENVOY_GROUP, GATEWAY_GROUP, HttpRoute, NetworkRules, ReferenceGrant};
-use super::object::{ForeignKind as _, Generated, KindName, MANAGED_BY, NAME_ANNOTATION, OWNER_ANNOTATION};
 use crate::names::{ClusterKey, Names};
 use crate::policy::cache::binding_summary::BindingSummary;
+use crate::policy::cache::foreign::extension_policy::{ExtensionPolicy, ROUTE_ATTRIBUTE};
+use crate::policy::cache::foreign::kinds::{ENVOY_GROUP, GATEWAY_GROUP, HttpRoute, NetworkRules, ReferenceGrant};
+use crate::policy::cache::foreign::object::{
+    ForeignKind as _, Generated, KindName, MANAGED_BY, NAME_ANNOTATION, OWNER_ANNOTATION,
+};
 use crate::ports::GRPC_PORT;
 
 /// A node may use the binding's whole `timeout`. Envoy waits this much longer, so that the policies' `onUnavailable` decides
@@ -146,6 +148,10 @@ pub fn grant(cluster: &ClusterKey, uid: Option<String>, namespace: &str) -> Desi
     }
 }
 
+pub fn network_policy_name(cluster: &ClusterKey) -> PolicyName {
+    PolicyName { namespace: cluster.namespace.clone(), name: format!("quorate.{}.gateways", cluster.name) }
+}
+
 /// Lets Envoy Gateway's proxies in these namespaces use the gRPC port. It adds to the cluster's own network policy, which
 /// depends only on the cluster's spec.
 pub fn network_policy(cluster: &ClusterKey, uid: Option<String>, namespaces: &BTreeSet<String>) -> DesiredObject {
@@ -160,7 +166,7 @@ pub fn network_policy(cluster: &ClusterKey, uid: Option<String>, namespaces: &BT
     });
     DesiredObject {
         kind: NetworkRules::NAME,
-        name: PolicyName { namespace: cluster.namespace.clone(), name: format!("quorate.{}.gateways", cluster.name) },
+        name: network_policy_name(cluster),
         owner: (CLUSTER_KIND, cluster.name.clone(), uid),
         spec: json!({
             "podSelector": { "matchLabels": Names::new(cluster.name.as_str()).selector() },

@@ -5,12 +5,12 @@ use kube::Api;
 use quorate_crds::RateLimitCluster;
 use quorate_limits::binding::Binding;
 
-use super::kinds::{Gateway, Reference};
-use super::object::ObjectSummary;
-use super::watches::GatewayObjects;
 use crate::context::Context;
 use crate::error::Error;
 use crate::names::ClusterKey;
+use crate::policy::cache::foreign::GatewayObjects;
+use crate::policy::cache::foreign::kinds::{Gateway, Reference};
+use crate::policy::cache::foreign::object::ObjectSummary;
 
 /// What the Secrets of `spec.clients` allow clients with certificates.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

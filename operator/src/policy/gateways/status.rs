@@ -8,9 +8,9 @@ use quorate_crds::binding_status::{ANCESTORS_MAX, AncestorRef, AncestorStatus, C
 use quorate_crds::conditions::{Finding, MESSAGE_CHARS_MAX, set_condition, set_kstatus};
 use quorate_crds::{ConditionStatus, ConditionType, QuotaBindingStatus, Reason};
 
-use super::kinds::Reference;
-use crate::policy::bindings::delivery::Delivery;
 use crate::policy::cache::binding_summary::BindingSummary;
+use crate::policy::cache::delivery::Delivery;
+use crate::policy::cache::foreign::kinds::Reference;
 
 use ConditionStatus::{False, True, Unknown};
 

@@ -5,11 +5,11 @@ use std::collections::HashMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::core::{Selector, SelectorExt as _};
 
-use super::extension_policy::{ExtensionPolicy, TargetSelector};
-use super::kinds::Reference;
-use super::object::ObjectSummary;
-use super::watches::GatewayObjects;
 use crate::policy::admission::Labels;
+use crate::policy::cache::foreign::GatewayObjects;
+use crate::policy::cache::foreign::extension_policy::{ExtensionPolicy, TargetSelector};
+use crate::policy::cache::foreign::kinds::Reference;
+use crate::policy::cache::foreign::object::ObjectSummary;
 use crate::policy::cache::namespace_labels::NamespaceLabels;
 
 /// A policy, and the rule or listener to which it is limited.
@@ -45,7 +45,8 @@ impl<'a> UserPolicies<'a> {
         let by_target: &HashMap<[&str; 3], Vec<Attachment<'a>>> = &self.by_target;
         let named = by_target.get(&[target.kind.as_str(), &target.namespace, &target.name]);
         let mut found = named.cloned().unwrap_or_default();
-        for policy in self.namespaces_for(target).flat_map(|namespace| self.selecting.get(namespace)).flatten() {
+        let namespaces = (!self.selecting.is_empty()).then(|| self.namespaces_for(target));
+        for policy in namespaces.into_iter().flatten().filter_map(|namespace| self.selecting.get(namespace)).flatten() {
             let selects = |selector: &TargetSelector| {
                 let is_in_scope =
                     selector.namespaces.as_ref().map_or(policy.name.namespace == target.namespace, |it| {

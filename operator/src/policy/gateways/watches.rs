@@ -1,137 +1,18 @@
-//! The summaries of the objects of Gateway API and Envoy Gateway, and their watches. Any kind may be missing or forbidden.
-//! Its watch then keeps trying, and so notices when it is installed.
-
-use std::collections::HashMap;
-use std::sync::Arc;
+//! The watches of the kinds that gateways need. That of a missing or forbidden kind keeps trying, and so notices when it is
+//! installed.
 
 use futures::StreamExt as _;
 use kube::runtime::watcher::Event;
-use quorate_limits::PolicyName;
 use tokio::time::{Instant, interval_at};
 
 use super::CONTROLLER;
-use super::extension_policy::ExtensionPolicy;
-use super::kinds::{BackendTlsPolicy, Gateway, HttpRoute, ListenerSet, NetworkRules, ReferenceGrant};
-use super::object::{ForeignKind, ObjectSummary};
 use crate::context::Context;
-use crate::names::ClusterKey;
 use crate::policy::RELIST_INTERVAL;
 use crate::policy::cache::ObjectCache;
-use crate::policy::cache::index::{Index, Lookup};
-use crate::policy::cache::watched::{SummarizedResource, Summary};
+use crate::policy::cache::foreign::kinds::HttpRoute;
+use crate::policy::cache::foreign::object::{ForeignKind, ObjectSummary};
+use crate::policy::cache::foreign::{SelectKind, WatchedKind};
 use crate::policy::cache::watches::{FailedWatch, watch_summaries};
-
-#[derive(Debug, Default)]
-pub struct GatewayObjects {
-    pub routes: WatchedKind<HttpRoute>,
-    pub gateways: WatchedKind<Gateway>,
-    pub listener_sets: WatchedKind<ListenerSet>,
-    pub extension_policies: WatchedKind<ExtensionPolicy>,
-    pub grants: WatchedKind<ReferenceGrant>,
-    pub tls_policies: WatchedKind<BackendTlsPolicy>,
-    pub network_policies: WatchedKind<NetworkRules>,
-}
-
-/// Chooses one kind.
-pub type SelectKind<K> = fn(&mut GatewayObjects) -> &mut WatchedKind<K>;
-
-#[derive(Debug)]
-pub struct WatchedKind<K: ForeignKind> {
-    pub index: Index<ObjectSummary<K>>,
-    /// By the namespace that is watched, or `None` for all. An entry stays until a list succeeds.
-    failures: HashMap<Option<String>, Unreadable>,
-}
-
-/// Why the objects of a kind are not known.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Unreadable {
-    NotInstalled,
-    /// The text says why, and what to do.
-    Because(String),
-}
-
-impl GatewayObjects {
-    /// Whether the watch of each kind in this namespace, or in all, has listed or failed.
-    pub fn has_tried(&self, scope: Option<&str>) -> bool {
-        self.routes.has_tried(scope)
-            && self.gateways.has_tried(scope)
-            && self.listener_sets.has_tried(scope)
-            && self.extension_policies.has_tried(scope)
-            && self.grants.has_tried(scope)
-            && self.tls_policies.has_tried(scope)
-            && self.network_policies.has_tried(scope)
-    }
-
-    /// Whether an extension policy sends the requests of this route to the cluster.
-    pub fn sends(&self, route: &PolicyName, cluster: &ClusterKey) -> bool {
-        self.extension_policies.index.in_namespace(&route.namespace).any(|policy| {
-            let ExtensionPolicy { targets, selectors, clusters, .. } = &policy.content;
-            clusters.contains(cluster) && (!selectors.is_empty() || targets.iter().any(|it| it.name == route.name))
-        })
-    }
-}
-
-impl<K: ForeignKind> Default for WatchedKind<K> {
-    fn default() -> Self {
-        Self { index: Index::default(), failures: HashMap::new() }
-    }
-}
-
-impl<K: ForeignKind> WatchedKind<K> {
-    /// `None` if the object is known not to exist.
-    pub fn find(&self, name: &PolicyName) -> Result<Option<&Arc<ObjectSummary<K>>>, Unreadable> {
-        self.check(&name.namespace)?;
-        Ok(self.index.get(name))
-    }
-
-    /// Fails unless all objects of this namespace are known.
-    pub fn check(&self, namespace: &str) -> Result<(), Unreadable> {
-        if let Some(failure) = self.failures.get(&None).or_else(|| self.failures.get(&Some(namespace.to_owned()))) {
-            return Err(failure.clone());
-        }
-        let plural = K::NAME.plural;
-        match self.index.find(&PolicyName { namespace: namespace.to_owned(), name: String::new() }) {
-            Lookup::Present(_) | Lookup::Absent => Ok(()),
-            Lookup::Unknown if self.index.has_any_in(namespace) => Err(Unreadable::Because(format!(
-                "the {plural} of namespace {namespace} need more than {} MiB of the operator's memory; delete some",
-                ObjectSummary::<K>::NAMESPACE_BYTES_MAX >> 20
-            ))),
-            Lookup::Unknown => Err(Unreadable::Because(format!(
-                "the operator needs to read the {plural} of namespace {namespace}; add it to WATCH_NAMESPACES"
-            ))),
-        }
-    }
-
-    pub fn apply(&mut self, scope: Option<&str>, event: Event<SummarizedResource<ObjectSummary<K>>>) -> bool {
-        let is_listed = matches!(event, Event::InitDone);
-        if is_listed && self.failures.remove(&scope.map(ToOwned::to_owned)).is_some() {
-            tracing::info!("{} can be watched now", K::NAME.plural);
-        }
-        self.index.apply(scope, event).iter().any(|touched| !touched.is_echo) || is_listed
-    }
-
-    /// Returns whether that is new.
-    pub fn fail(&mut self, scope: Option<String>, why: Unreadable) -> bool {
-        self.failures.insert(scope, why.clone()) != Some(why)
-    }
-
-    fn has_tried(&self, scope: Option<&str>) -> bool {
-        self.index.is_listed(scope) || self.failures.contains_key(&scope.map(ToOwned::to_owned))
-    }
-
-    /// `None` if the summaries are still good: the watch continues where it has stopped.
-    fn unreadable(&self, failed: &FailedWatch) -> Option<Unreadable> {
-        let plural = K::NAME.plural;
-        match failed.status_code() {
-            Some(404) => Some(Unreadable::NotInstalled),
-            Some(403) => Some(Unreadable::Because(format!(
-                "the operator may not list and watch {plural}; grant it these permissions (gatewayApi.enabled in the chart)"
-            ))),
-            _ if self.index.is_listed(failed.namespace.as_deref()) => None,
-            _ => Some(Unreadable::Because(format!("the operator cannot list {plural}; its log says why"))),
-        }
-    }
-}
 
 /// Keeps the summaries up to date, and never returns.
 pub async fn follow_all(context: &Context, cache: &ObjectCache) {
@@ -160,11 +41,18 @@ async fn follow<K: ForeignKind>(context: &Context, cache: &ObjectCache, kind: Se
                 continue;
             }
         };
+        // Routes change often, and most namespaces have no bindings.
+        let is_relevant = match &event {
+            Ok((_, Event::Apply(route))) if K::NAME == HttpRoute::NAME => {
+                cache.bindings().has_any_in(&route.summary.name.namespace)
+            }
+            _ => true,
+        };
         let is_changed = match event {
             Ok((scope, event)) => kind(&mut cache.gateways()).apply(scope.as_deref(), event),
             Err(failed) => record_failure(context, kind(&mut cache.gateways()), &failed),
         };
-        if is_changed {
+        if is_changed && is_relevant {
             cache.gateway_work.notify_one();
         }
     }

@@ -8,16 +8,16 @@ use kube::{Resource as _, Result};
 use quorate_api::http::policy_ref;
 use quorate_limits::PolicyName;
 
-use super::extension_policy::ExtensionPolicy;
-use super::kinds::ReferenceGrant;
-use super::object::{ForeignKind, ObjectSummary};
 use super::plan::{ObjectKey, ObjectWrite};
 use super::render::DesiredObject;
-use super::watches::SelectKind;
 use crate::context::Context;
 use crate::error::Error;
 use crate::names::POLICY_FIELD_MANAGER;
 use crate::policy::cache::ObjectCache;
+use crate::policy::cache::foreign::SelectKind;
+use crate::policy::cache::foreign::extension_policy::ExtensionPolicy;
+use crate::policy::cache::foreign::kinds::ReferenceGrant;
+use crate::policy::cache::foreign::object::{ForeignKind, ObjectSummary};
 use crate::policy::cache::watched::SummarizedResource;
 
 type WrittenObject<K> = SummarizedResource<ObjectSummary<K>>;

@@ -9,16 +9,16 @@ use serde_json::Value;
 use super::{ClusterFacts, GatewayPlanner, is_excluded, unreadable};
 use crate::names::ClusterKey;
 use crate::policy::admission::Labels;
-use crate::policy::bindings::delivery::Delivery;
 use crate::policy::cache::binding_summary::BindingSummary;
-use crate::policy::gateways::extension_policy::{Acceptance, ExtensionPolicy};
-use crate::policy::gateways::kinds::{Gateway, HttpRoute, ListenerSet, Reference, RouteParent};
-use crate::policy::gateways::object::{ForeignKind, ObjectSummary};
+use crate::policy::cache::delivery::Delivery;
+use crate::policy::cache::foreign::WatchedKind;
+use crate::policy::cache::foreign::extension_policy::{Acceptance, ExtensionPolicy};
+use crate::policy::cache::foreign::kinds::{Gateway, HttpRoute, ListenerSet, Reference, RouteParent};
+use crate::policy::cache::foreign::object::{ForeignKind, ObjectSummary};
 use crate::policy::gateways::render;
 use crate::policy::gateways::secured::missing_step;
 use crate::policy::gateways::status::Outcome;
 use crate::policy::gateways::user_policies::Attachment;
-use crate::policy::gateways::watches::WatchedKind;
 
 const GUIDE: &str = "docs/guides/routes.md";
 
@@ -128,9 +128,13 @@ impl<'a> GatewayPlanner<'a> {
         }
         if let Some(name) = self.displaced_policy(route)? {
             self.needed.remove(&own);
-            let why =
-                format!("a policy on HTTPRoute {} displaces the processors of {}", route.name.name, policy_ref(name));
-            return Err(bound.paste(&format!("{why}; copy them into an EnvoyExtensionPolicy for the route"), "its"));
+            let why = format!(
+                "a policy on HTTPRoute {} would displace the processors of EnvoyExtensionPolicy {}; copy them into a \
+                 policy for the route",
+                route.name.name,
+                policy_ref(name)
+            );
+            return Err(bound.paste(&why, "that policy's"));
         }
         // The nodes of this cluster know the route already, so that `failOpen` can be changed while they are down.
         let existing = policies.index.get(&own.1).filter(|policy| policy.generated.is_some());
@@ -142,6 +146,11 @@ impl<'a> GatewayPlanner<'a> {
         self.check_secured(bound)?;
         if !is_in_use && !matches!(bound.delivery, Some(Delivery::Stored { is_on_every_member: true, .. })) {
             return Err(bound.delivered());
+        }
+        // Envoy Gateway fails all requests of a route whose processor has no ready endpoint.
+        if !is_in_use && bound.cluster.resource.status.as_ref().is_none_or(|status| status.ready_replicas == 0) {
+            let message = format!("RateLimitCluster {} has no ready pod yet; check its conditions", bound.key);
+            return Err(Outcome::new(Reason::WaitingForGateway, message));
         }
         access?;
         let desired = render::extension_policy(bound.summary, &route.name, bound.processor.clone());

@@ -184,19 +184,23 @@ impl ForeignKind for BackendTlsPolicy {
     }
 }
 
-/// A `NetworkPolicy`. Only the operator's own matter, and every summary has their spec.
+/// A `NetworkPolicy`, read as if it were the operator's.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NetworkRules;
+pub struct NetworkRules {
+    /// The namespaces whose proxies it lets in.
+    pub namespaces: Vec<String>,
+}
 
 impl ForeignKind for NetworkRules {
     const NAME: KindName =
         KindName { kind: "NetworkPolicy", plural: "networkpolicies", group: "networking.k8s.io", version: "v1" };
 
-    fn read(_: &DynamicObject) -> Self {
-        Self
+    fn read(object: &DynamicObject) -> Self {
+        let selector = &object.data["spec"]["ingress"][0]["from"][0]["namespaceSelector"];
+        Self { namespaces: field(&selector["matchExpressions"][0]["values"]) }
     }
 
     fn bytes(&self) -> usize {
-        0
+        self.namespaces.len() * ITEM_BYTES
     }
 }
