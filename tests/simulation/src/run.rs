@@ -29,7 +29,7 @@ use super::totals::Totals;
 use super::wall_clock::{MIDNIGHT, SECOND};
 use super::workload::{self, Key, Kind};
 use super::world::{World, WorldConfig};
-use super::{Sim, account_clients, account_readers, chance, clients, panics, without_traffic};
+use super::{Sim, account_clients, account_readers, binding_clients, chance, clients, panics, without_traffic};
 
 /// How long faults are injected.
 const FAULTS_DURATION: Duration = Duration::from_secs(8);
@@ -468,7 +468,9 @@ async fn with_random_faults(run: Arc<Run>) {
         }
     };
     let has_accounts = chance::happens(ACCOUNTS_PERMILLE);
+    let bindings = SimRuntime::spawn(binding_clients::client(Arc::clone(&run)));
     run.with_clients_of(has_accounts, events).await;
+    bindings.await.ok();
     without_traffic::check(&run).await;
     if has_accounts {
         account_readers::read_from_every_node(&run).await;

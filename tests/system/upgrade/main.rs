@@ -16,6 +16,7 @@ use quorate_harness::redis::{Connection, start_cluster};
 use serde_json::{Value, json};
 
 mod accounts;
+mod bindings;
 mod levels;
 mod under_load;
 

@@ -6,8 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use quorate_limits::binding::BindingOutcome;
 use quorate_limits::encoded::{BATCH_BYTES_MAX, BATCH_BYTES_TARGET};
-use quorate_limits::feature_level::{ACCOUNTS, SLIDING_BINS};
+use quorate_limits::feature_level::{ACCOUNTS, BINDINGS, SLIDING_BINS};
 use quorate_limits::{
     Algorithm, Batch, Charge, Command, CounterId, Decision, Limit, LockOutcome, Outcome, Overridden, Owner, Part,
     PartOutcome, Policy, PolicyChange, PolicyConflict, PolicyId, PolicyOutcome, ReservationCommand, ReservationId,
@@ -380,6 +381,12 @@ impl Ledger {
                 self.replace(*owner, &staged.into_values().flatten().collect::<Vec<_>>());
                 Ok(())
             }
+            // Clients commit only sets of bindings, and check the outcomes themselves.
+            (StagingCommand::StageBindings { .. }, Outcome::Staged(_)) => Ok(()),
+            (StagingCommand::Commit { prune: false, .. }, Outcome::Policies(outcome)) => {
+                self.counts.binding_changes += u64::from(matches!(outcome, PolicyOutcome::Applied { .. }));
+                Ok(())
+            }
             // The piece was too large, or other sets used the space.
             (StagingCommand::Stage { .. }, Outcome::Staged(StagedOutcome::NoRoom { .. })) => Ok(()),
             (
@@ -395,7 +402,7 @@ impl Ledger {
 
     fn command(&mut self, command: &Command, outcome: &Outcome) -> CheckResult {
         // A simulated old build has the current code, so it would not stop at such a command as a real one does.
-        ensure(self.level >= ACCOUNTS || !needs_accounts(command), || {
+        ensure(self.level >= level_of(command), || {
             format!("members at feature level {} cannot read {command:?}", self.level)
         })?;
         self.follow_dates_and_overrides(command, outcome);
@@ -448,6 +455,10 @@ impl Ledger {
                     PolicyChange::Delete(_, names) => self.delete(|_, policy| names.contains(&policy.name)),
                 }
                 self.model.set_policies(&self.policies)
+            }
+            (Command::ChangeBindings(_), Outcome::Bindings(outcome)) => {
+                self.counts.binding_changes += u64::from(matches!(outcome, BindingOutcome::Applied { .. }));
+                Ok(())
             }
             (Command::Staging(command), outcome) => self.staging(command, outcome),
             (Command::ClientName(command), Outcome::ClientName(outcome)) => {
@@ -553,6 +564,15 @@ impl Ledger {
             })?;
         }
         Ok(())
+    }
+}
+
+/// The feature level that a command needs, if that is 4 or more.
+fn level_of(command: &Command) -> u32 {
+    match command {
+        Command::ChangeBindings(_) | Command::Staging(StagingCommand::StageBindings { .. }) => BINDINGS,
+        _ if needs_accounts(command) => ACCOUNTS,
+        _ => 0,
     }
 }
 

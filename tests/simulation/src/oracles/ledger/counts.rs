@@ -52,6 +52,8 @@ pub struct LogCounts {
     pub override_leases: u64,
     /// Requests that had to be matched again because overrides had changed.
     pub override_rematches: u64,
+    /// Changes and sets of bindings that took effect.
+    pub binding_changes: u64,
     /// Staged pieces of policy sets that are too large for one command.
     pub staged_pieces: u64,
     /// Entries so large that only a single command can be the reason.
