@@ -46,6 +46,9 @@ await() {
 # since TIME: the seconds that have passed since a value of $EPOCHREALTIME.
 since() { awk -v from="$1" -v to="$EPOCHREALTIME" 'BEGIN { printf "%.1f", to - from }'; }
 
+# go_module PATH@VERSION: downloads a Go module, and prints its folder.
+go_module() { go mod download -json "$1" | sed -n 's/.*"Dir": "\(.*\)",/\1/p'; }
+
 need_root() { ((EUID == 0)) || fail "needs root, for namespaces, mounts and cgroups"; }
 
 # Succeeds if the cluster is one that `up` did not start.

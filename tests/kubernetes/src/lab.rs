@@ -255,8 +255,8 @@ impl Lab {
     /// Prints objects, events and logs, for a scenario that failed.
     pub fn print_state(&self) {
         for words in [
-            "get quotaoverrides,ratelimitclusters,quotapolicies,pods,persistentvolumeclaims --all-namespaces --output wide".to_owned(),
-            "get ratelimitclusters --all-namespaces --output yaml".to_owned(),
+            "get quotaoverrides,quotabindings,ratelimitclusters,quotapolicies,pods,persistentvolumeclaims --all-namespaces --output wide".to_owned(),
+            "get ratelimitclusters,quotabindings --all-namespaces --output yaml".to_owned(),
             "get events --all-namespaces --sort-by=.lastTimestamp".to_owned(),
             "logs --namespace quorate-system --selector app.kubernetes.io/name=quorate-operator --tail 60 --prefix"
                 .to_owned(),

@@ -33,15 +33,23 @@ impl Drop for Enforced {
 /// Applies to new connections between pods. The pods must keep their addresses, and the policy must select peers by
 /// labels only.
 pub async fn enforce(namespace: &TestNamespace<'_>, name: &str) -> Enforced {
-    let policy = namespace.api::<NetworkPolicy>().get(name).await.expect("the policy exists");
-    let spec = policy.spec.expect("a spec");
-    let pods = pods(namespace.client, namespace.name(), spec.pod_selector.as_ref()).await;
+    enforce_all(namespace, &[name]).await
+}
+
+/// Like [`enforce`], for several policies that select the same pods.
+pub async fn enforce_all(namespace: &TestNamespace<'_>, names: &[&str]) -> Enforced {
+    let mut specs = vec![];
+    for name in names {
+        specs.push(namespace.api::<NetworkPolicy>().get(name).await.expect("the policy exists").spec.expect("a spec"));
+    }
+    assert!(specs.iter().all(|spec| spec.pod_selector == specs[0].pod_selector), "{specs:#?}");
+    let pods = pods(namespace.client, namespace.name(), specs[0].pod_selector.as_ref()).await;
     assert!(!pods.is_empty(), "the policy selects no pods");
     let mut rules = format!(
         "*filter\n:{CHAIN} - [0:0]\n-I FORWARD -j {CHAIN}\n-A {CHAIN} -m conntrack --ctstate ESTABLISHED,RELATED -j \
          RETURN\n"
     );
-    for rule in spec.ingress.unwrap_or_default() {
+    for rule in specs.into_iter().flat_map(|spec| spec.ingress.unwrap_or_default()) {
         let mut sources = vec![];
         for peer in rule.from.iter().flatten() {
             sources.extend(addresses(namespace, peer).await);

@@ -72,6 +72,22 @@ pub fn quota_override(name: &str, policy: &str, limit: u64) -> Value {
     })
 }
 
+/// A `QuotaBinding` of these routes to a domain of the cluster `edge`. The header `X-Client-Id` is its `client_id`.
+pub fn binding(name: &str, domain: &str, routes: &[&str]) -> Value {
+    let target = |route| json!({"group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "name": route});
+    json!({
+        "apiVersion": API_VERSION,
+        "kind": "QuotaBinding",
+        "metadata": {"name": name},
+        "spec": {
+            "clusterRef": {"name": "edge"},
+            "targetRefs": routes.iter().map(target).collect::<Vec<_>>(),
+            "domain": domain,
+            "keys": [{"key": "client_id", "from": "Header", "name": "X-Client-Id"}],
+        },
+    })
+}
+
 /// `status.voters` of a cluster with this number of voters, all of them healthy.
 pub fn healthy_voters(count: usize) -> Value {
     json!({"desired": count, "current": count, "healthy": count})

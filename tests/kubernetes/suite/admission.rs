@@ -24,6 +24,7 @@ pub async fn specs_are_accepted_or_refused_as_the_tables_say(lab: &Lab) {
     for (kind, plural) in [
         ("QuotaPolicy", "quotapolicies"),
         ("QuotaOverride", "quotaoverrides"),
+        ("QuotaBinding", "quotabindings"),
         ("RateLimitCluster", "ratelimitclusters"),
     ] {
         let table = repository_text(&format!("crds/tests/admission/{plural}.yaml"));

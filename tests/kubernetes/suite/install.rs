@@ -10,9 +10,10 @@ use quorate_kubernetes_tests::commands::{apply, kubectl, run_shell, try_kubectl,
 use quorate_kubernetes_tests::eventually;
 use quorate_kubernetes_tests::lab::{HELM_UPGRADE, Lab, TIMEOUT};
 use quorate_kubernetes_tests::namespace::TestNamespace;
-use quorate_kubernetes_tests::objects::{cluster, has_condition};
+use quorate_kubernetes_tests::objects::{binding, cluster, has_condition};
 use serde_json::Value;
 
+use crate::bindings::wait_for_problem;
 use crate::plugin::quorate;
 
 /// The time from `kubectl apply` of a cluster to its first decision, with the images already on the nodes.
@@ -105,7 +106,8 @@ pub async fn namespace_editors_may_write_policies_but_no_clusters(lab: &Lab) {
     .await;
     assert!(may("view", "list", "quotapolicies") && !may("view", "create", "quotapolicies"));
     assert!(may("view", "list", "quotaoverrides") && !may("view", "create", "quotaoverrides"));
-    assert!(may("edit", "create", "quotaoverrides"));
+    assert!(may("view", "list", "quotabindings") && !may("view", "create", "quotabindings"));
+    assert!(may("edit", "create", "quotaoverrides") && may("edit", "create", "quotabindings"));
     assert!(may("edit", "create", "quotapolicies") && !may("edit", "create", "ratelimitclusters"));
     assert!(may("admin", "create", "quotapolicies") && may("admin", "list", "ratelimitclusters"));
 }
@@ -160,15 +162,18 @@ pub async fn operator_upgraded_and_reinstalled_restarts_no_limiter(lab: &Lab) {
     let before = containers(&namespace).await;
     assert_eq!(before.len(), 3);
 
-    run_shell(&format!("{HELM_UPGRADE} --set replicas=2,podAnnotations.changed=yes"));
+    namespace.apply(&binding("api", "api", &["api"])).await;
+    let values = "--set replicas=2,podAnnotations.changed=yes,gatewayApi.enabled=false";
+    lab.run_revoking_permissions(&format!("{HELM_UPGRADE} {values}")).await;
+    wait_for_problem(&namespace, "api", "GatewayApiDisabled", &["gatewayApi.enabled"]).await;
     let mut changes = ClusterChanges::new(&namespace);
     changes.assert_reconciled().await;
     assert_eq!(containers(&namespace).await, before, "after helm upgrade");
 
     lab.run_revoking_permissions("helm uninstall quorate --namespace quorate-system --wait").await;
     let kept = kubectl("get crds --output name");
-    for definition in ["ratelimitclusters.quorate.dev", "quotapolicies.quorate.dev", "quotaoverrides.quorate.dev"] {
-        assert!(kept.contains(definition), "helm uninstall deleted {definition}: {kept}");
+    for definition in ["ratelimitclusters", "quotapolicies", "quotaoverrides", "quotabindings"] {
+        assert!(kept.contains(&format!("{definition}.quorate.dev")), "helm uninstall deleted {definition}: {kept}");
     }
     assert!(namespace.get("RateLimitCluster", "edge").await.is_some(), "helm uninstall deleted the cluster");
 

@@ -1,9 +1,10 @@
 //! Tests the operator on a real Kubernetes cluster of three nodes, beginning with the README's first command.
 //!
 //! `tests/kubernetes/scenarios` runs these scenarios, or those whose names contain its argument, on the cluster that
-//! `tests/kubernetes/up` has started. `make test-kubernetes` does all of it. They run in three phases, in the order of
+//! `tests/kubernetes/up` has started. `make test-kubernetes` does all of it. They run in phases, in the order of
 //! their lists.
 //! Those whose names begin with `nightly_` run only with `NIGHTLY=1`, or if the argument contains `nightly_`.
+//! Those of `envoy_gateway` run only if the argument contains that word.
 //! On an existing cluster, scenarios are skipped that need features of our own test cluster; their names are printed.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 
@@ -20,6 +21,7 @@ use tokio::runtime::Runtime;
 mod admission;
 mod at_rest;
 mod backups;
+mod bindings;
 mod capacity;
 mod delete;
 mod envoy_gateway;
@@ -72,6 +74,7 @@ const SIDE_BY_SIDE: &[Scenario] = &scenarios![
     backups::nightly_recovery_killed_after_each_step_is_run_again,
     backups::nightly_three_of_five_claims_deleted_and_recovered,
     backups::file_is_restored_and_objects_without_owners_are_adopted,
+    bindings::gateway_api_is_noticed_when_it_is_installed_later needs "no Gateway API",
     security::certificate_of_cert_manager_replaces_the_operators,
     scale::pod_template_generation_can_be_pinned_and_moves_pod_by_pod,
     losses::deleted_claim_and_pod_are_replaced_by_a_new_member,
@@ -124,16 +127,33 @@ const ALONE: &[Scenario] = &scenarios![
     delete::namespace_is_deleted_within_a_minute_without_the_operator,
     policies::two_thousand_policies_on_one_cluster_are_enforced needs "the audit log of the API server",
     overrides::nightly_twenty_thousand_overrides_fit_the_default_memory_limit needs "the processes of its nodes",
-    envoy_gateway::nightly_global_limit_is_enforced_without_redis_across_a_crash needs "killed processes",
     backups::nightly_failing_backups_are_named_and_a_correction_takes_effect needs "an S3 server on one of its nodes",
     slips::nightly_deleted_installation_comes_back_with_the_use,
     // Must be last: it reports every permission that no other scenario has used.
     permissions::operator_has_no_unused_permissions needs "the audit log of the API server",
 ];
 
+/// These share one installation of Envoy Gateway, and its proxies.
+const WITH_ENVOY_GATEWAY: &[Scenario] = &scenarios![
+    envoy_gateway::guide_limits_each_claim_exactly_and_changes_no_object_of_the_user needs "images of Envoy Gateway",
+    envoy_gateway::cluster_of_another_namespace_gets_a_grant_and_admits_the_proxies needs "the firewall of its nodes",
+    envoy_gateway::conflicts_are_reported_and_the_pasted_entry_is_enforced needs "images of Envoy Gateway",
+    envoy_gateway::rolling_restart_under_load_fails_no_request needs "images of Envoy Gateway",
+    envoy_gateway::killed_leader_admits_none_over_the_limit_and_cuts_only_its_streams needs "killed processes",
+    envoy_gateway::without_a_node_only_a_binding_that_fails_open_admits needs "images of Envoy Gateway",
+    envoy_gateway::guide_secures_the_cluster needs "images of Envoy Gateway",
+    envoy_gateway::operator_uses_its_permissions_for_envoy_gateway needs "the audit log of the API server",
+    // Must be last: it removes Envoy Gateway.
+    envoy_gateway::global_limit_is_enforced_without_redis_across_a_crash needs "killed processes",
+];
+
 fn main() -> ExitCode {
     let mut arguments = Arguments::from_args();
-    let phases = [(FIRST, 1), (SIDE_BY_SIDE, if checks_durations() { 1 } else { 4 }), (ALONE, 1)];
+    let phases = if arguments.filter.as_ref().is_some_and(|word| word.contains("envoy_gateway")) {
+        vec![(WITH_ENVOY_GATEWAY, 1)]
+    } else {
+        vec![(FIRST, 1), (SIDE_BY_SIDE, if checks_durations() { 1 } else { 4 }), (ALONE, 1)]
+    };
     if arguments.list {
         let all = phases.iter().flat_map(|(scenarios, _)| *scenarios);
         return libtest_mimic::run(&arguments, all.map(|it| Trial::test(it.name, || Ok(()))).collect()).exit_code();

@@ -14,8 +14,10 @@ use quorate_harness::files::target_folder;
 use quorate_kubernetes_tests::commands::{run_shell, try_run_shell};
 use quorate_kubernetes_tests::lab::{Lab, TIMEOUT};
 use quorate_kubernetes_tests::namespace::TestNamespace;
-use quorate_kubernetes_tests::objects::{cluster, next_version, policy, quota_override};
+use quorate_kubernetes_tests::objects::{binding, cluster, next_version, policy, quota_override};
 use serde_json::{Value, json};
+
+use crate::bindings::wait_for_problem;
 
 /// Secrets shorter than this would occur by chance.
 const SECRET_BYTES_MIN: usize = 12;
@@ -84,7 +86,10 @@ pub async fn kubectl_plugin_finds_mistakes_explains_and_operates(lab: &Lab) {
 
     namespace.apply(&quota_override("orphan", "none", 1)).await;
     namespace.wait_for_condition(TIMEOUT, ("QuotaOverride", "orphan"), "Enforced", "False").await;
+    namespace.apply(&binding("lost", "default", &["none"])).await;
+    wait_for_problem(&namespace, "lost", "TargetNotFound", &[]).await;
     let found = quorate(&format!("--namespace {} check", namespace.name())).expect_err("there are problems");
+    assert!(found.contains("QuotaBinding plugin/lost:"));
     assert!(found.contains("QuotaOverride plugin/orphan: QuotaPolicy plugin/none does not exist"));
     assert_prometheus_sees_the_mistakes(&namespace, &lab.operator_pod().await);
 

@@ -35,9 +35,15 @@ impl Shell {
 
 /// The `sh` blocks in a section of a guide. `heading` begins with its `#`.
 pub fn commands_in<const BLOCKS: usize>(guide: &str, heading: &str) -> [String; BLOCKS] {
+    blocks_in(guide, heading, "sh")
+}
+
+/// The blocks of a language in a section of a guide.
+pub fn blocks_in<const BLOCKS: usize>(guide: &str, heading: &str, language: &str) -> [String; BLOCKS] {
+    let fence = format!("```{language}\n");
     let page = repository_text(guide);
     let (_, rest) = page.split_once(&format!("\n{heading}\n")).unwrap_or_else(|| panic!("{guide} lacks {heading}"));
-    let blocks = rest.split("\n##").next().unwrap().split("```sh\n").skip(1);
+    let blocks = rest.split("\n##").next().unwrap().split(&fence).skip(1);
     let blocks: Vec<_> = blocks.map(|rest| rest.split("```").next().unwrap().to_owned()).collect();
     blocks.try_into().unwrap_or_else(|blocks| panic!("{heading} should have {BLOCKS} blocks: {blocks:#?}"))
 }

@@ -1,32 +1,34 @@
 //! The real Envoy Gateway, with its own rate limit service and Envoy, counts in a cluster of Quorate instead of Redis.
-//! `tests/kubernetes/envoy-gateway` prepares its chart and its images.
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use quorate_harness::client::Client;
 use quorate_harness::cluster::figure;
-use quorate_kubernetes_tests::commands::{apply, run_shell, run_tool, try_run_shell};
+use quorate_kubernetes_tests::commands::{apply, run_shell, run_tool};
 use quorate_kubernetes_tests::eventually;
 use quorate_kubernetes_tests::lab::Lab;
 use quorate_kubernetes_tests::network_policy::enforce;
 use quorate_kubernetes_tests::redis;
 
-const TIMEOUT: Duration = Duration::from_mins(5);
-const NAMESPACE: &str = "envoy-gateway-system";
+use super::installation::{self, LogsOnFailure, NAMESPACE, TIMEOUT};
+
 const SAMPLES: &str = "manifests/samples/envoy-gateway";
-const GATEWAY: &str = include_str!("envoy_gateway.yaml");
+const GATEWAY: &str = include_str!("without_redis.yaml");
 /// The limit in [`GATEWAY`].
 const LIMIT: usize = 20;
 
-pub async fn nightly_global_limit_is_enforced_without_redis_across_a_crash(lab: &Lab) {
+pub async fn global_limit_is_enforced_without_redis_across_a_crash(lab: &Lab) {
     lab.install_operator().await;
+    // This scenario needs other values than the others.
+    installation::uninstall();
     let namespace = lab.create_namespace(NAMESPACE).await;
     run_shell(&format!("kubectl apply --filename {SAMPLES}/cluster.yaml"));
     namespace.wait_until_reconciled(TIMEOUT, "counters").await;
     let counters = namespace.service("counters").await.ip();
 
-    let _installed = EnvoyGateway::install();
+    let _logs = LogsOnFailure;
+    installation::install(&format!("--values {SAMPLES}/values.yaml"));
     apply(GATEWAY);
     namespace.kubectl("wait gateway/shop --for condition=Programmed --timeout 5m");
     let gateway = namespace.service("shop").await;
@@ -61,6 +63,7 @@ pub async fn nightly_global_limit_is_enforced_without_redis_across_a_crash(lab: 
          {failed} failed",
         LIMIT / 2
     ));
+    installation::uninstall();
 }
 
 /// The status of each of these requests of a user.
@@ -83,39 +86,4 @@ async fn wait_until_limited(gateway: SocketAddr, user: &str) {
         }
     })
     .await;
-}
-
-/// Envoy Gateway is installed until this is dropped.
-struct EnvoyGateway(());
-
-impl EnvoyGateway {
-    fn install() -> Self {
-        let chart = std::env::var("QUORATE_ENVOY_GATEWAY_CHART").expect("tests/kubernetes/scenarios sets it");
-        let installed = Self(());
-        // The API server of the test cluster cannot reach Services, so it could not call the topology injector.
-        run_shell(&format!(
-            "helm install eg {chart} --namespace {NAMESPACE} --values {SAMPLES}/values.yaml --wait --timeout 10m \
-             --set global.images.ratelimit.image=localhost/ratelimit:1 --set topologyInjector.enabled=false"
-        ));
-        installed
-    }
-}
-
-impl Drop for EnvoyGateway {
-    fn drop(&mut self) {
-        let logs = format!(
-            "for name in $(kubectl --namespace {NAMESPACE} get deployments --output name); do \
-             kubectl --namespace {NAMESPACE} logs $name --all-containers --prefix --tail 40 || true; done"
-        );
-        let uninstall = [
-            // Only the running controller removes the finalizer of its class.
-            format!("kubectl --namespace {NAMESPACE} delete gateway/shop gatewayclass/envoy --timeout 1m"),
-            format!("helm uninstall eg --namespace {NAMESPACE}"),
-            // Helm keeps them, and every later scenario would wait for their discovery.
-            "kubectl get crds --output name | grep -F .gateway. | xargs kubectl delete --timeout 2m".to_owned(),
-        ];
-        for command in std::thread::panicking().then_some(logs).into_iter().chain(uninstall) {
-            eprint!("{}", try_run_shell(&command).unwrap_or_else(|error| error));
-        }
-    }
 }

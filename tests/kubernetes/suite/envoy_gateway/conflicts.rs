@@ -1,0 +1,80 @@
+//! Bindings that cannot be enforced say why, and what to do.
+
+use std::collections::BTreeMap;
+
+use quorate_kubernetes_tests::commands::{apply, kubectl, try_kubectl};
+use quorate_kubernetes_tests::lab::Lab;
+use quorate_kubernetes_tests::objects::binding;
+use serde_json::{Value, json};
+
+use super::installation::{NAMESPACE, TIMEOUT};
+use super::shop::{Shop, by_claim, token, yearly_policy};
+use crate::bindings::wait_for_problem;
+
+const API: (&str, &str) = ("QuotaBinding", "api");
+const SCRIPT: &str = "function envoy_on_response(handle) handle:headers():add('x-lua', 'ran') end";
+
+pub async fn conflicts_are_reported_and_the_pasted_entry_is_enforced(lab: &Lab) {
+    let shop = Shop::open(lab, "conflicts", &["api"]).await;
+    let namespace = &shop.namespace;
+    namespace.create_cluster(TIMEOUT, 1).await;
+    namespace.apply(&yearly_policy("api", 10, 1)).await;
+    let assert_limited = async |org| {
+        namespace.wait_for_condition(TIMEOUT, API, "Enforced", "True").await;
+        shop.wait_until_limited("api").await;
+        assert_eq!(shop.statuses("api", &token(org, "free"), 20).await, BTreeMap::from([(200, 10), (429, 10)]));
+    };
+    shop.bind(&by_claim("api")).await;
+
+    let patch = format!(
+        "patch envoyextensionpolicy quorate-api --type merge --patch {}",
+        json!({"spec": {"lua": [{"type": "Inline", "inline": "x=1"}]}})
+    );
+    assert_operator_may_not(&patch, "only external processors");
+
+    namespace.apply(&binding("younger", "other", &["api"])).await;
+    wait_for_problem(namespace, "younger", "Conflicted", &["conflicts/api"]).await;
+    namespace.apply(&binding("misspelt", "api", &["apy"])).await;
+    wait_for_problem(namespace, "misspelt", "TargetNotFound", &["apy"]).await;
+    assert_limited("first").await;
+    namespace.kubectl("delete quotabindings younger misspelt");
+
+    // The operator's policy on the route would replace the processors of the Gateway.
+    let processor = json!({"backendRefs": [{"name": "envoy-gateway", "port": 19001}], "failOpen": true});
+    let mut on_gateway = extension_policy("Gateway", "public", &json!({"extProc": [processor]}));
+    on_gateway["metadata"]["namespace"] = NAMESPACE.into();
+    apply(&on_gateway.to_string());
+    wait_for_problem(namespace, "api", "Conflicted", &["envoy-gateway-system/users-own"]).await;
+    kubectl(&format!("--namespace {NAMESPACE} delete envoyextensionpolicy users-own"));
+    assert_limited("second").await;
+
+    let mut on_route = extension_policy("HTTPRoute", "api", &json!({"lua": [{"type": "Inline", "inline": SCRIPT}]}));
+    shop.apply(&on_route.to_string());
+    let message = wait_for_problem(namespace, "api", "Conflicted", &["conflicts/users-own"]).await;
+    shop.wait_until("api", "run the user's script on", |response| response.headers.contains_key("x-lua")).await;
+    assert_eq!(namespace.kubectl("get envoyextensionpolicy users-own --output jsonpath={.metadata.generation}"), "1");
+    assert_operator_may_not("delete envoyextensionpolicy users-own", "that it has created");
+
+    let entry = &message[message.find('{').expect("an entry to paste")..];
+    on_route["spec"]["extProc"] = json!([serde_json::from_str::<Value>(entry).expect("JSON")]);
+    shop.apply(&on_route.to_string());
+    assert_limited("third").await;
+    let policies = namespace.kubectl("get envoyextensionpolicies --output jsonpath={.items[*].metadata.name}");
+    assert_eq!(policies, "users-own");
+}
+
+/// The chart's admission policy confines the operator to its own objects.
+fn assert_operator_may_not(words: &str, expected: &str) {
+    let user = "system:serviceaccount:quorate-system:quorate-operator";
+    let refused = try_kubectl(&format!("--namespace conflicts {words} --dry-run=server --as {user}"), "").unwrap_err();
+    assert!(refused.contains(expected), "{refused}");
+}
+
+fn extension_policy(kind: &str, target: &str, spec: &Value) -> Value {
+    let mut spec = spec.clone();
+    spec["targetRefs"] = json!([{"group": "gateway.networking.k8s.io", "kind": kind, "name": target}]);
+    json!({
+        "apiVersion": "gateway.envoyproxy.io/v1alpha1", "kind": "EnvoyExtensionPolicy",
+        "metadata": {"name": "users-own"}, "spec": spec,
+    })
+}

@@ -1,0 +1,126 @@
+//! Runs the guide "Limit a route" with two proxies.
+
+use std::collections::BTreeMap;
+
+use quorate_harness::files::repository_path;
+use quorate_harness::readme::{self, ReadmeCommand};
+use quorate_kubernetes_tests::commands::kubectl;
+use quorate_kubernetes_tests::eventually;
+use quorate_kubernetes_tests::lab::Lab;
+use quorate_kubernetes_tests::objects::cluster;
+
+use super::installation::{NAMESPACE, TIMEOUT};
+use super::shop::{GUIDE, Shop, TOKENS, by_claim, token, with_costs, yearly_policy};
+use crate::shell::{Shell, blocks_in, commands_in};
+
+const API: (&str, &str) = ("QuotaBinding", "api");
+
+pub async fn guide_limits_each_claim_exactly_and_changes_no_object_of_the_user(lab: &Lab) {
+    let shop = Shop::open(lab, "shop", &["api"]).await;
+    let namespace = &shop.namespace;
+    namespace.create_cluster(TIMEOUT, 3).await;
+    let before = (objects_of_the_user(), namespace.pod_uids("edge").await);
+    let shell = Shell::new(namespace);
+
+    follow(&shop, &shell, "## Limit requests by plan", Some("plans.yaml")).await;
+    // The claims of an organisation with the signature of another.
+    let (valid, other) = (token("globex", "free"), token("initech", "pro"));
+    let forged = format!("{}.{}", valid.rsplit_once('.').unwrap().0, other.rsplit_once('.').unwrap().1);
+    assert_eq!(shop.statuses("api", &forged, 30).await, BTreeMap::from([(401, 30)]));
+    assert_eq!(shop.statuses("api", &valid, 50).await, BTreeMap::from([(200, 20), (429, 30)]));
+    assert_eq!(shop.statuses("api", &other, 250).await, BTreeMap::from([(200, 200), (429, 50)]));
+
+    follow(&shop, &shell, "## Add a monthly token budget", Some("tokens.yaml")).await;
+    // Each stream reserves 4,000 of 20,000 tokens.
+    let mut streams = shop.start_streams("api", &token("hooli", "free"), 20);
+    for _ in 0..15 {
+        assert_eq!(streams.join_next().await.unwrap().unwrap(), Some(429));
+    }
+    shop.wait_for_streams(5).await;
+    shop.finish_streams().await;
+    assert_eq!(streams.join_all().await, [Some(200); 5]);
+    assert_eq!(shop.used("tokens", "hooli", "monthly").await, 5 * TOKENS);
+
+    let checked = shell.run("kubectl quorate check --namespace shop");
+    assert!(checked.contains("QuotaBindings in force: 1") && checked.contains("no problems"));
+
+    follow(&shop, &shell, "## Remove the quota", None).await;
+    // No request fails while the proxies drop the binding.
+    shop.wait_until("api", "stop limiting", |response| {
+        let is_limited = response.headers.contains_key("x-ratelimit-decision");
+        assert!(response.status == 200 || response.header("x-ratelimit-decision") == "deny", "{}", response.text());
+        !is_limited
+    })
+    .await;
+    assert_eq!(shop.statuses("api", &valid, 30).await, BTreeMap::from([(200, 30)]));
+    eventually(TIMEOUT, "the extension policy is deleted", async || {
+        let left = namespace.kubectl("get envoyextensionpolicies --output name");
+        if left.is_empty() { Ok(()) } else { Err(left) }
+    })
+    .await;
+    assert_eq!((objects_of_the_user(), namespace.pod_uids("edge").await), before);
+}
+
+pub async fn guide_secures_the_cluster(lab: &Lab) {
+    let shop = Shop::open(lab, "shop", &["api"]).await;
+    let (namespace, shell) = (&shop.namespace, Shell::new(&shop.namespace));
+    kubectl(&format!("--namespace {NAMESPACE} delete secret quorate-client --ignore-not-found"));
+    namespace.apply(&cluster("edge", 1)).await;
+    namespace.apply(&yearly_policy("api", 10, 100_000)).await;
+    let [secure, trust, identify] = commands_in(GUIDE, "## A secured cluster");
+
+    shell.run(&secure);
+    namespace.wait_until_reconciled(TIMEOUT, "edge").await;
+    namespace.apply(&with_costs(by_claim("api"))).await;
+    for (missing, step) in [("BackendTLSPolicy", trust), ("clientCertificateRef", identify)] {
+        crate::bindings::wait_for_problem(namespace, "api", "ClientCertificateNeeded", &[missing]).await;
+        assert_eq!(namespace.kubectl("get envoyextensionpolicies --output name"), "", "it would fail every request");
+        shell.run(&step);
+    }
+    namespace.wait_for_condition(TIMEOUT, API, "Enforced", "True").await;
+    shop.wait_until_limited("api").await;
+    assert_eq!(shop.statuses("api", &token("acme", "free"), 30).await, BTreeMap::from([(200, 10), (429, 20)]));
+    assert_eq!(shop.used("api", "acme", "tokens").await, 10 * TOKENS);
+    kubectl(&format!(r#"--namespace {NAMESPACE} patch gateway public --type merge --patch {{"spec":{{"tls":null}}}}"#));
+}
+
+/// Saves the YAML of a section in `file`, runs the section's commands, and compares their output with the guide's.
+async fn follow(shop: &Shop<'_>, shell: &Shell, heading: &str, file: Option<&str>) {
+    if let Some(file) = file {
+        let [yaml] = blocks_in(GUIDE, heading, "yaml");
+        std::fs::write(shell.0.path().join(file), yaml).unwrap();
+    }
+    // In place of DNS and a load balancer.
+    std::fs::write(shell.0.path().join(".curlrc"), format!("connect-to = ::{}\nnoproxy = *\n", shop.proxies[0]))
+        .unwrap();
+    let variables = format!("export CURL_HOME=. ACME={} UMBRELLA={}", token("acme", "free"), token("umbrella", "pro"));
+    for ReadmeCommand { command, output } in readme::commands_with_output(&repository_path(GUIDE), heading) {
+        if command.starts_with("kubectl quorate accounts") {
+            shop.used("tokens", "umbrella", "monthly").await;
+        }
+        let printed = shell.run(&format!("{variables}\n{command}"));
+        assert_eq!(without_times(&printed), without_times(&output.join("\n")), "{command}");
+        if command.starts_with("kubectl wait") {
+            shop.wait_until_limited("api").await;
+        }
+    }
+}
+
+/// The words of a text, without ages, dates and the seconds until a reset.
+fn without_times(text: &str) -> Vec<&str> {
+    let is_time = |word: &str| {
+        word.starts_with("t=") || word.starts_with(|c: char| c.is_ascii_digit()) && word.ends_with(['s', 'm', 'Z'])
+    };
+    text.split(|c: char| c.is_whitespace() || c == ';').filter(|word| !word.is_empty() && !is_time(word)).collect()
+}
+
+/// Everything but the status, which Envoy Gateway writes.
+fn objects_of_the_user() -> String {
+    let fields = "jsonpath={range.items[*]}{.kind}{.metadata.uid}{.metadata.generation}{.metadata.labels}\
+                  {.metadata.annotations}{.metadata.finalizers}{.metadata.ownerReferences}{.spec}{end}";
+    let objects = [("shop", "httproutes,securitypolicies"), (NAMESPACE, "gateways,envoyproxies")]
+        .map(|(namespace, kinds)| kubectl(&format!("--namespace {namespace} get {kinds} --output {fields}")))
+        .concat();
+    assert!(["HTTPRoute", "SecurityPolicy", "EnvoyProxy"].iter().all(|kind| objects.contains(kind)), "{objects}");
+    objects
+}
