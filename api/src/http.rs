@@ -14,14 +14,13 @@ pub use crate::costs::CostsBody;
 use crate::duration::Duration;
 use crate::error::FieldError;
 pub use crate::hex_id::{HexId, InvalidHexId};
+pub use crate::spec::ENTRIES_MAX;
 use crate::spec::{PolicyDocument, default_domain};
 
 /// Maximum number of checks in one request.
 pub const CHECKS_MAX: usize = 1000;
 /// Maximum number of descriptors in a check.
 pub const DESCRIPTORS_MAX: usize = 16;
-/// Maximum number of entries in a descriptor.
-pub const ENTRIES_MAX: usize = 16;
 /// Maximum number of nodes that bootstrap a cluster.
 pub const INITIAL_MEMBERS_MAX: usize = 64;
 

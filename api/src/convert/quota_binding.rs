@@ -12,10 +12,9 @@ use super::checks::{Errors, TEXT_BYTES_MAX, check_dns_subdomain, check_unit, met
 use super::limits::hits_spec;
 use crate::duration::Duration;
 use crate::error::{InvalidPolicy, quoted};
-use crate::http::ENTRIES_MAX;
 use crate::spec::{
-    BindingDocument, CostFrom, CostSpec, KeyFrom, KeySpec, NO_NAMESPACE, NO_SECTION, QuotaBindingSpec, ROUTE_GROUP,
-    ROUTE_KIND, TIMEOUT_BOUNDS, TargetRef,
+    BindingDocument, CostFrom, CostSpec, ENTRIES_MAX, KeyFrom, KeySpec, NO_NAMESPACE, NO_SECTION, QuotaBindingSpec,
+    ROUTE_GROUP, ROUTE_KIND, TIMEOUT_BOUNDS, TargetRef,
 };
 
 const TIMEOUTS: RangeInclusive<StdDuration> = StdDuration::from_millis(10)..=StdDuration::from_secs(10);

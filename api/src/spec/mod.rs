@@ -37,6 +37,8 @@ pub const API_VERSION: &str = "quorate.dev/v1alpha1";
 pub const KIND: &str = "QuotaPolicy";
 /// The namespace of an object in a file that sets none.
 pub const DEFAULT_NAMESPACE: &str = "default";
+/// Maximum number of entries in a descriptor, and so of keys in a binding.
+pub const ENTRIES_MAX: usize = 16;
 
 /// A `QuotaPolicy` as the HTTP API shows it: the resource without what only Kubernetes knows.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,9 +5,8 @@ use quorate_limits::{Costs, Limit};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
-use super::{API_VERSION, ClusterRef, PolicyMetadata, default_domain};
+use super::{API_VERSION, ClusterRef, ENTRIES_MAX, PolicyMetadata, default_domain};
 use crate::duration::Duration;
-use crate::http::ENTRIES_MAX;
 
 pub const BINDING_KIND: &str = "QuotaBinding";
 /// The API group of the routes that a binding can target.
