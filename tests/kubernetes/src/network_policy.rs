@@ -100,9 +100,7 @@ async fn pods(client: &Client, namespace: &str, selector: Option<&LabelSelector>
 
 fn selected(selector: Option<&LabelSelector>) -> ListParams {
     let Some(selector) = selector else { return ListParams::default() };
-    assert!(selector.match_expressions.is_none(), "expressions are not supported");
-    let labels = selector.match_labels.iter().flatten().map(|(name, value)| format!("{name}={value}"));
-    ListParams::default().labels(&labels.collect::<Vec<_>>().join(","))
+    ListParams::default().labels_from(&selector.clone().try_into().expect("a valid selector"))
 }
 
 fn address(pod: &Pod) -> String {

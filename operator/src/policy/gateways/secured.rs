@@ -9,8 +9,8 @@ use crate::context::Context;
 use crate::error::Error;
 use crate::names::ClusterKey;
 use crate::policy::cache::foreign::GatewayObjects;
-use crate::policy::cache::foreign::kinds::{Gateway, Reference};
-use crate::policy::cache::foreign::object::ObjectSummary;
+use crate::policy::cache::foreign::kinds::{Gateway, HttpRoute, Reference};
+use crate::policy::cache::foreign::object::{ForeignKind as _, ObjectSummary};
 
 /// What the Secrets of `spec.clients` allow clients with certificates.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -82,11 +82,15 @@ pub fn missing_step(
         return Some(format!("create a BackendTLSPolicy in namespace {namespace} for the port grpc of Service {name}"));
     }
     let tokens = clients.tokens_secret_name.as_ref()?;
+    let (namespace, name) = (&gateway.name.namespace, &gateway.name.name);
     if known.is_some_and(|known| !known.has_ca) {
         Some(format!("add ca.crt, the CA of the gateway's client certificate, to Secret {tls}"))
     } else if !gateway.content.has_client_certificate {
-        let (namespace, name) = (&gateway.name.namespace, &gateway.name.name);
         Some(format!("give Gateway {namespace}/{name} a client certificate in spec.tls.backend.clientCertificateRef"))
+    } else if !has_route_to(&key, objects, gateway) {
+        Some(format!(
+            "create the HTTPRoute without which the proxies of Gateway {namespace}/{name} do not get their client certificate"
+        ))
     } else if known.is_some_and(|known| !known.allows(binding)) {
         let domain = &binding.domain;
         Some(format!(
@@ -95,4 +99,19 @@ pub fn missing_step(
     } else {
         None
     }
+}
+
+/// Envoy Gateway 1.9 sends a client certificate to its proxies only if a route's backend needs it, not for an external
+/// processor (<https://github.com/envoyproxy/gateway/issues/9726>). Without such a route every request would fail.
+fn has_route_to(cluster: &ClusterKey, objects: &GatewayObjects, gateway: &ObjectSummary<Gateway>) -> bool {
+    let parent = Reference::to(Gateway::NAME, &gateway.name);
+    let is_cluster =
+        |it: &Reference| it.kind == "Service" && it.namespace == cluster.namespace && it.name == cluster.name;
+    let connects = |route: &HttpRoute| {
+        route.grpc_backends.iter().any(is_cluster)
+            && route.parents.iter().any(|it| it.is_accepted && it.reference.is_same_object(&parent))
+    };
+    [&cluster.namespace, &gateway.name.namespace]
+        .into_iter()
+        .any(|namespace| objects.routes.index.in_namespace(namespace).any(|route| connects(&route.content)))
 }

@@ -26,11 +26,10 @@ pub async fn conflicts_are_reported_and_the_pasted_entry_is_enforced(lab: &Lab) 
     };
     shop.bind(&by_claim("api")).await;
 
-    let patch = format!(
-        "patch envoyextensionpolicy quorate-api --type merge --patch {}",
-        json!({"spec": {"lua": [{"type": "Inline", "inline": "x=1"}]}})
-    );
-    assert_operator_may_not(&patch, "only external processors");
+    let mut script = extension_policy("HTTPRoute", "api", &json!({"lua": [{"type": "Inline", "inline": SCRIPT}]}));
+    script["metadata"] =
+        json!({"name": "quorate-other", "labels": {"app.kubernetes.io/managed-by": "quorate-operator"}});
+    assert_operator_may_not("create --filename -", &script.to_string(), "only external processors");
 
     namespace.apply(&binding("younger", "other", &["api"])).await;
     wait_for_problem(namespace, "younger", "Conflicted", &["conflicts/api"]).await;
@@ -53,7 +52,7 @@ pub async fn conflicts_are_reported_and_the_pasted_entry_is_enforced(lab: &Lab) 
     let message = wait_for_problem(namespace, "api", "Conflicted", &["conflicts/users-own"]).await;
     shop.wait_until("api", "run the user's script on", |response| response.headers.contains_key("x-lua")).await;
     assert_eq!(namespace.kubectl("get envoyextensionpolicy users-own --output jsonpath={.metadata.generation}"), "1");
-    assert_operator_may_not("delete envoyextensionpolicy users-own", "that it has created");
+    assert_operator_may_not("delete envoyextensionpolicy users-own", "", "that it has created");
 
     let entry = &message[message.find('{').expect("an entry to paste")..];
     on_route["spec"]["extProc"] = json!([serde_json::from_str::<Value>(entry).expect("JSON")]);
@@ -64,9 +63,10 @@ pub async fn conflicts_are_reported_and_the_pasted_entry_is_enforced(lab: &Lab) 
 }
 
 /// The chart's admission policy confines the operator to its own objects.
-fn assert_operator_may_not(words: &str, expected: &str) {
+fn assert_operator_may_not(words: &str, input: &str, expected: &str) {
     let user = "system:serviceaccount:quorate-system:quorate-operator";
-    let refused = try_kubectl(&format!("--namespace conflicts {words} --dry-run=server --as {user}"), "").unwrap_err();
+    let refused =
+        try_kubectl(&format!("--namespace conflicts {words} --dry-run=server --as {user}"), input).unwrap_err();
     assert!(refused.contains(expected), "{refused}");
 }
 

@@ -67,12 +67,12 @@ pub async fn guide_secures_the_cluster(lab: &Lab) {
     kubectl(&format!("--namespace {NAMESPACE} delete secret quorate-client --ignore-not-found"));
     namespace.apply(&cluster("edge", 1)).await;
     namespace.apply(&yearly_policy("api", 10, 100_000)).await;
-    let [secure, trust, identify] = commands_in(GUIDE, "## A secured cluster");
+    let [secure, trust, identify, connect] = commands_in(GUIDE, "## A secured cluster");
 
     shell.run(&secure);
     namespace.wait_until_reconciled(TIMEOUT, "edge").await;
     namespace.apply(&with_costs(by_claim("api"))).await;
-    for (missing, step) in [("BackendTLSPolicy", trust), ("clientCertificateRef", identify)] {
+    for (missing, step) in [("BackendTLSPolicy", trust), ("clientCertificateRef", identify), ("HTTPRoute", connect)] {
         crate::bindings::wait_for_problem(namespace, "api", "ClientCertificateNeeded", &[missing]).await;
         assert_eq!(namespace.kubectl("get envoyextensionpolicies --output name"), "", "it would fail every request");
         shell.run(&step);
@@ -91,7 +91,7 @@ async fn follow(shop: &Shop<'_>, shell: &Shell, heading: &str, file: Option<&str
         std::fs::write(shell.0.path().join(file), yaml).unwrap();
     }
     // In place of DNS and a load balancer.
-    std::fs::write(shell.0.path().join(".curlrc"), format!("connect-to = ::{}\nnoproxy = *\n", shop.proxies[0]))
+    std::fs::write(shell.0.path().join(".curlrc"), format!("connect-to = \"::{}\"\nnoproxy = *\n", shop.proxies[0]))
         .unwrap();
     let variables = format!("export CURL_HOME=. ACME={} UMBRELLA={}", token("acme", "free"), token("umbrella", "pro"));
     for ReadmeCommand { command, output } in readme::commands_with_output(&repository_path(GUIDE), heading) {

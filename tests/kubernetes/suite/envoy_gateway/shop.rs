@@ -9,7 +9,7 @@ use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use futures::future::join_all;
 use quorate_harness::client::{Client, HttpResponse, Outcome};
 use quorate_harness::load::Workload;
-use quorate_kubernetes_tests::commands::{run_shell, try_kubectl};
+use quorate_kubernetes_tests::commands::{kubectl, run_shell, try_kubectl};
 use quorate_kubernetes_tests::eventually;
 use quorate_kubernetes_tests::lab::Lab;
 use quorate_kubernetes_tests::namespace::TestNamespace;
@@ -44,6 +44,8 @@ impl<'a> Shop<'a> {
         lab.install_operator().await;
         let logs = LogsOnFailure;
         let proxies = installation::proxies(lab).await;
+        // Each removal changes the listener, which closes its connections. Those of earlier scenarios must not come later.
+        kubectl("delete quotabindings,httproutes --all --all-namespaces");
         let shop = Self { namespace: lab.create_namespace(name).await, proxies, _logs: logs };
         let keys = json!({"keys": [{"kty": "oct", "alg": "HS256", "k": BASE64_URL_SAFE_NO_PAD.encode(KEY)}]});
         shop.namespace.kubectl(&format!("create configmap jwks --from-literal jwks={keys}"));

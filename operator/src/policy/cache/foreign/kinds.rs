@@ -6,6 +6,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::object::{ForeignKind, KindName, field};
+use crate::ports::GRPC_PORT;
 
 pub const GATEWAY_GROUP: &str = "gateway.networking.k8s.io";
 pub const ENVOY_GROUP: &str = "gateway.envoyproxy.io";
@@ -71,6 +72,8 @@ const fn of_gateway_api(kind: &'static str, plural: &'static str, version: &'sta
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HttpRoute {
     pub parents: Vec<RouteParent>,
+    /// The backends that it calls on the port that a cluster has for gRPC.
+    pub grpc_backends: Vec<Reference>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -102,11 +105,21 @@ impl ForeignKind for HttpRoute {
                 is_accepted: status.and_then(|it| condition(it, "Accepted")).is_some_and(|it| it["status"] == "True"),
             }
         };
-        Self { parents: items(&object.data["spec"]["parentRefs"]).map(parent).collect() }
+        let spec = &object.data["spec"];
+        let backends = items(&spec["rules"]).flat_map(|rule| items(&rule["backendRefs"]));
+        Self {
+            parents: items(&spec["parentRefs"]).map(parent).collect(),
+            grpc_backends: backends
+                .filter(|backend| backend["port"] == GRPC_PORT && backend["weight"] != 0)
+                .map(|backend| field::<Reference>(backend).resolved("Service", object))
+                .collect(),
+        }
     }
 
     fn bytes(&self) -> usize {
-        self.parents.iter().map(|it| it.reference.bytes() + it.controller.as_ref().map_or(0, String::len)).sum()
+        let parents =
+            self.parents.iter().map(|it| it.reference.bytes() + it.controller.as_ref().map_or(0, String::len));
+        parents.chain(self.grpc_backends.iter().map(Reference::bytes)).sum()
     }
 }
 

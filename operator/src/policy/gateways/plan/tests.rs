@@ -351,6 +351,13 @@ fn secured_cluster_names_each_missing_step_until_all_are_done() {
     next(&world, "clientCertificateRef");
     let certificate = json!({ "tls": { "backend": { "clientCertificateRef": { "name": "envoy" } } } });
     world = world.add(object("gateway.networking.k8s.io/v1", "Gateway", "infra/eg", &certificate));
+    for (service, port) in [("edge", 8080), ("other", 8081), ("edge", 8081)] {
+        next(&world, "create the HTTPRoute");
+        let parent = json!({ "name": "eg", "namespace": "infra" });
+        let mut route = route_under("shop/certificate", "gateway.envoyproxy.io/gatewayclass-controller", &parent);
+        route["spec"]["rules"] = json!([{ "backendRefs": [{ "name": service, "port": port }] }]);
+        world = world.add(route);
+    }
     next(&world, "decide,hold cert api");
     world.clients = Some(CertificateClients::new(true, "envoy decide,hold cert other,api"));
     assert_eq!(world.settled().text(), "OnEveryMember");
