@@ -55,7 +55,7 @@ pub(crate) fn settle_earlier(
 ) -> Option<u64> {
     let ((mut account, book), clock) = (load(state, charge.policy, charge.counter)?, state.account_clock());
     let calendar = book.calendar.as_ref()?;
-    let is_own = account.newest().number == 0 && account.opened_at() <= charged_at && !account.has_ended(clock);
+    let is_own = account.has_inherited(charged_at) && !account.has_ended(clock);
     let difference = match difference {
         // An adjustment may have left less, and other reservations keep theirs.
         Difference::Less(amount) if is_own => Difference::Less(amount.min(account.used(account.newest(), clock))),

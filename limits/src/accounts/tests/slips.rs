@@ -14,6 +14,17 @@ fn turning_accounts_on_keeps_the_count_and_settles_earlier_reservations() {
 }
 
 #[test]
+fn earlier_reservation_is_not_refunded_from_an_account_that_began_anew_at_the_same_time() {
+    let mut world = world(plain(vec![monthly()]));
+    world.hold(1, &tokens("a", 400));
+    world.put(billed(vec![monthly()]));
+    assert!(world.admits(&tokens("a", 1)));
+    world.account_command(AccountCommand::Forget { policy: policy_name("p"), client: named("a") });
+    assert!(world.admits(&tokens("a", 900)));
+    assert_eq!((world.settle_tokens(1, 0).refunded, world.open("a")), (0, vec![(900, 0)]));
+}
+
+#[test]
 fn what_comes_back_within_35_days_continues() {
     let whole = || billed(vec![monthly(), credit()]);
     let slips = [

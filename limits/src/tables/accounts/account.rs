@@ -36,6 +36,8 @@ struct Head {
     /// The cluster time that this end had then. A date that is wrong for a while cannot move it.
     ends_at: ClusterTime,
     is_end_estimated: bool,
+    /// Whether the newest period has taken over the hits of a plain counter.
+    is_inherited: bool,
     client_bytes: usize,
     /// The latest adjustment, and how many there have been.
     adjustments: Option<(CounterId, u64)>,
@@ -86,6 +88,7 @@ impl Account {
             set_backs: 0,
             ends_at: ClusterTime(0),
             is_end_estimated: false,
+            is_inherited: false,
             client_bytes: client.bytes(),
             adjustments: None,
         };
@@ -104,7 +107,7 @@ impl Account {
         self.place((bounds, false), calendar, clock);
         self.opened = clock.now.0;
         if let Some(&CounterValue { words: CounterWords([opened, used, _]), .. }) = counter {
-            self.opened = opened;
+            (self.opened, self.head.is_inherited) = (opened, true);
             self.newest_mut().charge(used);
         }
     }
@@ -263,9 +266,10 @@ impl Account {
         self.head.newest = tally;
     }
 
-    /// When the newest period got its first charge.
-    pub fn opened_at(&self) -> ClusterTime {
-        ClusterTime(self.opened)
+    /// Whether the newest period has taken over what a plain counter was charged at this time. The time alone cannot tell,
+    /// because all commands of a log entry have the same.
+    pub fn has_inherited(&self, charged_at: ClusterTime) -> bool {
+        self.head.is_inherited && self.opened <= charged_at.0
     }
 
     pub fn id_of(&self, tally: &Tally) -> PeriodId {
@@ -336,7 +340,7 @@ impl Account {
             let older = self.ended(book, clock).into_iter().map(|tally| Tally { is_late: false, ..tally }).collect();
             self.set_history(&History { older, ..self.history() });
             self.head.newest = Tally { number: newest.number.wrapping_add(1), limit: newest.limit, ..Tally::default() };
-            (self.opened, self.unmoved) = (clock.now.0, None);
+            (self.opened, self.head.is_inherited, self.unmoved) = (clock.now.0, false, None);
             self.place(following(Some(newest.end)), calendar, clock);
         } else if self.head.is_end_estimated && is_exact && period.ends_alike(newest.end, present.end) {
             self.place((Bounds { start: newest.start, end: present.end }, false), calendar, clock);
