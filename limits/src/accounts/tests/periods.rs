@@ -128,6 +128,25 @@ fn date_that_goes_back_and_returns_changes_nothing() {
 }
 
 #[test]
+fn date_that_goes_back_twice_and_returns_ends_only_a_period_whose_end_it_has_reached() {
+    for (steps, ended, used) in [
+        (["2026-06-10T00:00:00Z", "2026-06-09T23:57:00Z"], None, 10),
+        (["2026-06-01T00:01:00Z", "2026-05-31T23:58:00Z"], None, 10),
+        (["2026-06-10T00:00:00Z", "2025-09-10T00:00:00Z"], None, 10),
+        (["2026-06-10T00:00:00Z", "2025-09-30T12:00:00Z"], Some("09-01T00 10-01T00 10/0 final"), 0),
+    ] {
+        let mut world = world(billed(vec![monthly()]));
+        assert!(world.admits(&tokens("a", 10)));
+        for date in steps {
+            world.set_date(date);
+        }
+        world.pass(DAY).set_date("2027-03-31T12:00:00Z");
+        assert_eq!(world.ended("a"), ended.as_slice(), "{steps:?}");
+        assert_eq!(describe(&world.periods("a", PeriodSpan::Open)[0]), format!("03-01T00 04-01T00 {used}/0"));
+    }
+}
+
+#[test]
 fn date_that_is_set_back_does_not_bill_the_last_period_of_a_gone_account_again() {
     let mut world = world(billed(vec![daily()]));
     assert!(world.admits(&tokens("a", 700)));

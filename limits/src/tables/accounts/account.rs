@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::closing::Return;
 use super::{AccountClock, Book, Books, PeriodId, Tally, placing, saturated};
 use crate::base::codec;
 use crate::base::date::Date;
@@ -64,6 +65,13 @@ pub(crate) struct Account {
     is_encoded: bool,
     /// The stored head and third word, if [a step back of the date](Self::follow_leaps) has moved the newest period.
     unmoved: Option<Box<(Head, u64)>>,
+}
+
+/// A step back of the date that has moved the newest period.
+struct Move {
+    undone: Option<Return>,
+    /// The head and the third word.
+    before: (Head, u64),
 }
 
 /// A period with only that part of its total that a counter's word cannot hold.
@@ -150,11 +158,12 @@ impl Account {
     /// there again. This happens at each read, because a client that is denied writes nothing. It is stored only with
     /// the next period, because the date may return before.
     fn follow_leaps(&mut self, calendar: &Calendar, clock: AccountClock<'_>) {
-        let first = self.head.set_backs;
+        let (first, mut moves) = (self.head.set_backs, Vec::new());
         for leap in clock.peaks.leaps.iter().filter(|leap| leap.count >= first) {
+            self.undo_moves(&mut moves, leap.count);
             let newest = self.head.newest;
             if leap.latest_since(self.head.set_backs) >= newest.end {
-                return;
+                break;
             }
             let is_ahead = newest.start > leap.to + 2 * calendar.period.longest_seconds();
             let previous_end = || self.history().older.last().map(|tally| tally.end);
@@ -164,15 +173,24 @@ impl Account {
             let then = calendar_window::period_like(self.end_word, calendar, Date::from_seconds(leap.to));
             let starts_on = calendar_window::starts_on(self.end_word);
             let (Bounds { start, end }, _) = placing::following(previous_end(), then, (calendar.period, starts_on));
-            if leap.undone_at.is_some_and(|latest| latest < end) {
-                continue;
-            }
-            self.unmoved.get_or_insert_with(|| Box::new((self.head.clone(), self.end_word)));
+            moves.push(Move { undone: leap.undone, before: (self.head.clone(), self.end_word) });
             let head = self.head_mut();
             (head.newest, head.is_end_estimated) = (Tally { start, end, ..newest }, false);
             (head.set_backs, head.ends_at) =
                 (leap.count + 1, leap.at.after(Date::from_seconds(end.saturating_sub(leap.to)).0));
             self.end_word = calendar_window::with_end(self.end_word, end);
+        }
+        self.undo_moves(&mut moves, u32::MAX);
+        self.unmoved = moves.into_iter().next().map(|first| Box::new(first.before));
+    }
+
+    /// Undoes the moves from which the date had returned before the step back with this `count`, the latest first. A period
+    /// that had ended by then stays where it is.
+    fn undo_moves(&mut self, moves: &mut Vec<Move>, count: u32) {
+        while let Some(Move { before, .. }) =
+            moves.pop_if(|last| last.undone.is_some_and(|it| it.count <= count && it.latest < self.head.newest.end))
+        {
+            (self.head, self.end_word) = before;
         }
     }
 

@@ -33,8 +33,16 @@ pub(super) struct Leap {
     peaks: Peaks,
     from: u64,
     pub to: u64,
-    /// If the date has jumped forward again: the latest date in between.
-    pub undone_at: Option<u64>,
+    pub undone: Option<Return>,
+}
+
+/// The jump forward that has undone a [`Leap`].
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Return {
+    /// [`DatePeaks::count`] at that time.
+    pub count: u32,
+    /// The latest date between the two, in seconds.
+    pub latest: u64,
 }
 
 impl Leap {
@@ -61,24 +69,12 @@ impl DatePeaks {
     /// Notes a change of the date.
     pub fn note(&mut self, before: Date, after: Date, at: ClusterTime) {
         if after.seconds() >= before.seconds() {
-            let is_undone = |leap: &Leap| {
-                leap.undone_at.is_none()
-                    && (before.seconds() + LEAP_SECONDS / 2..after.seconds() + LEAP_SECONDS).contains(&leap.from)
-            };
-            if self.leaps.iter().any(is_undone) {
-                let undone_at =
-                    |leap: &Leap| is_undone(leap).then(|| latest_since(&self.peaks, leap.count + 1, before.seconds()));
-                self.leaps = self
-                    .leaps
-                    .iter()
-                    .map(|leap| Leap { undone_at: leap.undone_at.or(undone_at(leap)), ..leap.clone() })
-                    .collect();
-            }
+            self.note_return(before.seconds(), after.seconds());
             return;
         }
         if after.seconds() + LEAP_SECONDS <= before.seconds() {
             let (from, to, peaks) = (before.seconds(), after.seconds(), Arc::clone(&self.peaks));
-            let leap = Leap { count: self.count, at, peaks, from, to, undone_at: None };
+            let leap = Leap { count: self.count, at, peaks, from, to, undone: None };
             let kept = self.leaps.iter().skip((self.leaps.len() + 1).saturating_sub(LEAPS_MAX));
             self.leaps = kept.cloned().chain([leap]).collect();
         }
@@ -89,6 +85,17 @@ impl DatePeaks {
             peaks[0].0 = peaks.remove(1).0;
         }
         (self.count, self.peaks) = (self.count.saturating_add(1), peaks.into());
+    }
+
+    /// Marks the leaps that a jump forward undoes: one from whose date it was still away, and with it the later ones, even if
+    /// it has caught up with those.
+    fn note_return(&mut self, before: u64, after: u64) {
+        let is_reached = |leap: &Leap| leap.undone.is_none() && leap.from < after + LEAP_SECONDS;
+        let is_undone = |leap: &Leap| is_reached(leap) && leap.from >= before + LEAP_SECONDS / 2;
+        let Some(first) = self.leaps.iter().position(is_undone) else { return };
+        for leap in Arc::make_mut(&mut self.leaps)[first..].iter_mut().filter(|leap| is_reached(leap)) {
+            leap.undone = Some(Return { count: self.count, latest: latest_since(&self.peaks, leap.count + 1, before) });
+        }
     }
 }
 
