@@ -64,6 +64,8 @@ pub async fn guide_limits_each_claim_exactly_and_changes_no_object_of_the_user(l
 pub async fn guide_secures_the_cluster(lab: &Lab) {
     let shop = Shop::open(lab, "shop", &["api"]).await;
     let (namespace, shell) = (&shop.namespace, Shell::new(&shop.namespace));
+    // An earlier run may have left them.
+    kubectl(&format!(r#"--namespace {NAMESPACE} patch gateway public --type merge --patch {{"spec":{{"tls":null}}}}"#));
     kubectl(&format!("--namespace {NAMESPACE} delete secret quorate-client --ignore-not-found"));
     namespace.apply(&cluster("edge", 1)).await;
     namespace.apply(&yearly_policy("api", 10, 100_000)).await;
@@ -81,7 +83,6 @@ pub async fn guide_secures_the_cluster(lab: &Lab) {
     shop.wait_until_limited("api").await;
     assert_eq!(shop.statuses("api", &token("acme", "free"), 30).await, BTreeMap::from([(200, 10), (429, 20)]));
     assert_eq!(shop.used("api", "acme", "tokens").await, 10 * TOKENS);
-    kubectl(&format!(r#"--namespace {NAMESPACE} patch gateway public --type merge --patch {{"spec":{{"tls":null}}}}"#));
 }
 
 /// Saves the YAML of a section in `file`, runs the section's commands, and compares their output with the guide's.
@@ -106,12 +107,12 @@ async fn follow(shop: &Shop<'_>, shell: &Shell, heading: &str, file: Option<&str
     }
 }
 
-/// The words of a text, without ages, dates and the seconds until a reset.
+/// The words of a text, without ages, dates, and the durations that follow "in".
 fn without_times(text: &str) -> Vec<&str> {
-    let is_time = |word: &str| {
-        word.starts_with("t=") || word.starts_with(|c: char| c.is_ascii_digit()) && word.ends_with(['s', 'm', 'Z'])
-    };
-    text.split(|c: char| c.is_whitespace() || c == ';').filter(|word| !word.is_empty() && !is_time(word)).collect()
+    let is_number = |word: &str| word.starts_with(|c: char| c.is_ascii_digit());
+    let words: Vec<_> = std::iter::once("").chain(text.split_whitespace()).collect();
+    let is_time = |before: &str, word: &str| is_number(word) && (before == "in" || word.ends_with(['s', 'm', 'Z']));
+    words.windows(2).filter(|pair| !is_time(pair[0], pair[1])).map(|pair| pair[1]).collect()
 }
 
 /// Everything but the status, which Envoy Gateway writes.

@@ -44,6 +44,14 @@ pub async fn cluster_of_another_namespace_gets_a_grant_and_admits_the_proxies(la
     assert_eq!(shop.statuses("api", &token("acme", "free"), 30).await, BTreeMap::from([(200, 10), (429, 20)]));
     drop(enforced);
 
+    // The operator restores its objects, and follows the binding.
+    let narrowed = json!({"spec": {"to": [{"group": "", "kind": "Service", "name": "other"}]}});
+    home.kubectl(&format!("patch referencegrant quorate.edge.guest --type merge --patch {narrowed}"));
+    home.kubectl("wait referencegrant quorate.edge.guest --for jsonpath={.spec.to[0].name}=edge --timeout 2m");
+    shop.namespace.kubectl(r#"patch quotabinding api --type merge --patch {"spec":{"timeout":"5s"}}"#);
+    let timeout = "jsonpath={.spec.extProc[0].messageTimeout}=6000ms";
+    shop.namespace.kubectl(&format!("wait envoyextensionpolicy quorate-api --for {timeout} --timeout 2m"));
+
     shop.namespace.delete("QuotaBinding", "api").await;
     wait_for_objects("edge").await;
     shop.wait_until_unlimited("api").await;
