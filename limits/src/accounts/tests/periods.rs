@@ -147,6 +147,18 @@ fn date_that_goes_back_twice_and_returns_ends_only_a_period_whose_end_it_has_rea
 }
 
 #[test]
+fn date_that_is_confirmed_or_corrected_a_little_has_not_returned() {
+    let mut world = world(billed(vec![of_tokens(calendar("minute", 1000, Period::Minute))]));
+    assert!(world.admits(&tokens("a", 1)) && world.pass(140 * SECOND).admits(&tokens("a", 10)));
+    world.set_date("2027-03-30T11:59:00Z");
+    world.pass(90 * SECOND);
+    for date in ["2027-03-30T12:00:30Z", "2027-03-30T12:00:31Z"] {
+        world.set_date(date);
+        assert_eq!(world.periods("a", PeriodSpan::Open)[0].start.to_string(), "2027-03-30T12:01:00Z");
+    }
+}
+
+#[test]
 fn date_that_is_set_back_does_not_bill_the_last_period_of_a_gone_account_again() {
     let mut world = world(billed(vec![daily()]));
     assert!(world.admits(&tokens("a", 700)));

@@ -13,6 +13,8 @@ use crate::base::time::ClusterTime;
 const PEAKS_MAX: usize = 32;
 /// A shorter step back leaves no period more than two periods ahead.
 const LEAP_SECONDS: u64 = 120;
+/// A step forward up to this length only corrects the clocks, and undoes no leap.
+const RETURN_SECONDS: u64 = LEAP_SECONDS / 2;
 const LEAPS_MAX: usize = 32;
 
 /// For some steps back, [`DatePeaks::count`] and the date in seconds before them. The dates descend.
@@ -69,7 +71,9 @@ impl DatePeaks {
     /// Notes a change of the date.
     pub fn note(&mut self, before: Date, after: Date, at: ClusterTime) {
         if after.seconds() >= before.seconds() {
-            self.note_return(before.seconds(), after.seconds());
+            if after.0.saturating_sub(before.0) > Date::from_seconds(RETURN_SECONDS).0 {
+                self.note_return(before.seconds(), after.seconds());
+            }
             return;
         }
         if after.seconds() + LEAP_SECONDS <= before.seconds() {
@@ -91,7 +95,7 @@ impl DatePeaks {
     /// it has caught up with those.
     fn note_return(&mut self, before: u64, after: u64) {
         let is_reached = |leap: &Leap| leap.undone.is_none() && leap.from < after + LEAP_SECONDS;
-        let is_undone = |leap: &Leap| is_reached(leap) && leap.from >= before + LEAP_SECONDS / 2;
+        let is_undone = |leap: &Leap| is_reached(leap) && leap.from >= before + RETURN_SECONDS;
         let Some(first) = self.leaps.iter().position(is_undone) else { return };
         for leap in Arc::make_mut(&mut self.leaps)[first..].iter_mut().filter(|leap| is_reached(leap)) {
             leap.undone = Some(Return { count: self.count, latest: latest_since(&self.peaks, leap.count + 1, before) });

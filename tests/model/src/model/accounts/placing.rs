@@ -151,7 +151,9 @@ impl Accounts {
         let today = model.today();
         let before = std::mem::replace(&mut self.today, today);
         let is_set_back = before >= today + 120;
-        let is_set_ahead = std::mem::replace(&mut self.offset, model.offset) < model.offset;
+        // A correction by up to a minute is no return.
+        let offset = std::mem::replace(&mut self.offset, model.offset);
+        let is_set_ahead = offset.map(|offset| offset + (60 * SECOND).cast_signed()) < model.offset;
         for (id, account) in self.all.iter_mut().filter(|(_, account)| !account.is_gone) {
             let newest = account.newest_mut();
             // By the date that has returned, the account may have been idle for long enough to go.
