@@ -147,7 +147,9 @@ impl Model {
         for lines in by_counter.into_values() {
             counters.push(Charged { added: self.charge(&lines, request)?, lines });
         }
-        self.forget_leases(charges.iter().filter(|charge| charge.hits < 0 && !is_denied));
+        for counter in charges.iter().filter(|charge| charge.hits < 0 && !is_denied).flat_map(|it| &it.counters) {
+            self.forget_leases(*counter);
+        }
         // A shadow policy that would deny the request does not say what its accounts have got. And a new account has the period
         // of only one of its lines.
         let has_other_period = |line: &Line| lines.iter().any(|it| it.key == line.key && it.period != line.period);
@@ -223,13 +225,13 @@ impl Model {
     /// There is a `decision` if the reset has skipped accounts.
     pub(super) fn reset(&mut self, charges: &[Charge], decision: Option<&Decision>) -> Checked {
         self.check_current(charges)?;
-        self.forget_leases(charges);
         for (at, line) in self.lines(charges).iter().enumerate() {
             let total = decision.and_then(|decision| decision.limits.get(at)).map(|state| state.total);
             let is_skipped = matches!(total, Some(Total::OfAccount { .. }));
             let is_right = is_skipped == line.has_accounts || self.was_account(line) || self.awaits_date(&line.charge);
             ensure(is_right, "a reset skips a wrong limit", || format!("{decision:?}"))?;
             if !is_skipped {
+                self.forget_leases(line.key.1);
                 self.refund(line, &[line.view], u64::MAX)?;
             }
         }

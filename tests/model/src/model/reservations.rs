@@ -523,11 +523,9 @@ impl Model {
         ensure(is_leased, "a request waits for no lease", || format!("{charges:?}"))
     }
 
-    /// After a refund or a reset, the expired leases of its counters count as used.
-    pub(super) fn forget_leases<'a>(&mut self, charges: impl IntoIterator<Item = &'a Charge>) {
-        for counter in charges.into_iter().flat_map(|charge| &charge.counters) {
-            self.reservations.retain(|_, it| !(it.is_lease && it.state == State::Expired && it.has(*counter)));
-        }
+    /// After a refund or a reset, the expired leases of its counter count as used.
+    pub(super) fn forget_leases(&mut self, counter: CounterId) {
+        self.reservations.retain(|_, it| !(it.is_lease && it.state == State::Expired && it.has(counter)));
     }
 }
 

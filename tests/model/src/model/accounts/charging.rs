@@ -33,10 +33,18 @@ impl Accounts {
 
     /// No policy with accounts is leased, but one whose field `accounts` was removed may be.
     pub(super) fn leased(&mut self, model: &Model, lease: &Lease, leased: &Leased) -> Checked {
-        for line in model.lines(&lease.charges).iter().filter(|line| line.period.is_some() && leased.hits > 0) {
+        let hits = leased.hits.cast_signed();
+        let charges: Vec<_> = lease.charges.iter().map(|charge| Charge { hits, ..charge.clone() }).collect();
+        let (lines, mut seen) = (model.lines(&charges), BTreeSet::new());
+        let windows = lines.iter().zip(&leased.decision.limits).filter(|(line, _)| line.period.is_some() && hits > 0);
+        for (line, state) in windows.filter(|(line, _)| seen.insert(line.key)) {
             let is_billed = self.account(line.key.1).is_some();
             ensure(!is_billed, "an account is charged for a lease", || format!("{leased:?}"))?;
             self.plain.insert(line.key.1);
+            // The counter may be an account by the time that the rest is returned.
+            let times = lines.iter().filter(|other| other.key == line.key).count();
+            let part = Part::of(model, line, times, None, state).of_lease();
+            self.reservations.entry(lease.reservation).or_default().push(part);
         }
         Ok(())
     }
@@ -133,6 +141,9 @@ impl Accounts {
     ) -> Checked {
         let (id, mut sum) = (own[0].0.key.1, 0);
         for &(line, state) in own {
+            // Until a charge creates the account, each calendar finds its own window in the plain counter.
+            let alike = own.iter().find(|(other, _)| other.period == line.period).unwrap().1;
+            let inherited = if charged == 0 { self.inherited(id, alike, 0) } else { inherited };
             let Standing { allowance, total } = self.standing(line, inherited);
             sum += line.amount.max(0);
             let may_overdraw = model.policies[&line.key.0].options.overdraft == Overdraft::Allow && !is_partial;

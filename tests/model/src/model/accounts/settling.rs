@@ -45,6 +45,11 @@ impl Part {
         }
     }
 
+    /// A lease that is not returned counts as used.
+    pub fn of_lease(self) -> Self {
+        Self { refunds_on_expiry: false, ..self }
+    }
+
     /// What its counter has of it.
     fn charged(&self) -> u64 {
         if self.is_refunded { 0 } else { self.amount * self.times }
@@ -64,7 +69,11 @@ impl Accounts {
                 let parts = self.reservations.remove(reservation).unwrap_or_default();
                 return parts.iter().try_for_each(|part| self.settle_part(model, *reservation, part, 0).map(drop));
             }
-            (ReservationCommand::Settle { reservation, hits }, _) => (*reservation, Some(*hits), &none),
+            (
+                ReservationCommand::Settle { reservation, hits }
+                | ReservationCommand::ReturnLease { reservation, used: hits },
+                _,
+            ) => (*reservation, Some(*hits), &none),
             (ReservationCommand::SettleCosts { reservation, hits, costs }, _) => (*reservation, *hits, costs),
             _ => return Ok(()),
         };
