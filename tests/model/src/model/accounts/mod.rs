@@ -84,9 +84,10 @@ impl Account {
         self.periods.last().filter(|period| !period.has_ended)
     }
 
-    /// How many of its periods are older than the last `keepPeriods` ended ones.
+    /// How many of its periods are older than the last `keepPeriods` ended ones, of which a lower value may have dropped some.
     fn too_old(&self) -> usize {
-        self.periods.iter().filter(|period| period.has_ended).count().saturating_sub(self.keep)
+        let ended = self.newest().earlier + usize::from(self.newest().has_ended);
+        self.periods.iter().filter(|period| period.earlier + self.keep < ended).count()
     }
 
     /// Whether its newest period has been over for `keepPeriods` periods of this length, and nothing can be settled.

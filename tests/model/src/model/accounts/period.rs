@@ -10,6 +10,8 @@ use quorate_limits::{AccountChange, AccountPeriod, Calendar, CounterId, Reservat
 pub struct Period {
     /// No other period of any account has the same.
     pub serial: u64,
+    /// How many periods its account has had before it.
+    pub earlier: usize,
     pub start: u64,
     /// 0 for a `Balance`.
     pub end: u64,

@@ -86,6 +86,7 @@ impl Accounts {
         (new.serial, (new.start, new.end)) = (self.periods, self.listing.open_bounds(id)?);
         let (account, today) = (self.all.get_mut(&id).unwrap(), model.today());
         let previous = account.periods.last();
+        new.earlier = previous.map_or(0, |previous| previous.earlier + 1);
         let is_right = if let Some(length) = account.book.period {
             // Without a confirmed date, no request knows the bounds.
             let present = calendar.filter(|_| model.date().is_some()).map(|it| it.bounds(Date::from_seconds(today)));
