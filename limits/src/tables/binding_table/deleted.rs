@@ -48,7 +48,9 @@ impl DeletedBindings {
         for (deleted, until) in before.iter().filter(|(_, until)| **until > now) {
             namespaces.entry(deleted.namespace()).or_default().push((*until, deleted));
         }
-        namespaces.values_mut().for_each(|own| own.sort_unstable_by(|a, b| b.cmp(a)));
+        for own in namespaces.values_mut() {
+            own.sort_unstable_by(|a, b| b.cmp(a));
+        }
         let mut largest: BinaryHeap<_> = namespaces.iter().map(|(namespace, own)| (own.len(), *namespace)).collect();
         while self.0.len() > REMEMBERED_MAX
             && let Some((count, namespace)) = largest.pop()

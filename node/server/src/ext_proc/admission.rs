@@ -38,14 +38,14 @@ pub(super) struct Admitted {
 
 pub(super) enum NotAdmitted {
     /// Envoy sends this response.
-    Denied(Response<Body>),
+    Denied(Box<Response<Body>>),
     /// This node has no state. Nothing was charged, so Envoy can ask another one.
     NoState,
 }
 
 impl From<Response<Body>> for NotAdmitted {
     fn from(response: Response<Body>) -> Self {
-        Self::Denied(response)
+        Self::Denied(Box::new(response))
     }
 }
 

@@ -65,7 +65,7 @@ impl Conversation {
         };
         match admission {
             Ok(admitted) => return Some(admitted),
-            Err(NotAdmitted::Denied(response)) => _ = self.reply(replies::immediate(response).await).await,
+            Err(NotAdmitted::Denied(response)) => _ = self.reply(replies::immediate(*response).await).await,
             Err(NotAdmitted::NoState) => {}
         }
         None

@@ -45,6 +45,7 @@ pub trait RequestHead {
     }
 
     /// `NS/NAME`.
+    #[expect(clippy::unnecessary_literal_bound, reason = "an implementation returns a part of the request")]
     fn route(&self) -> &str {
         ""
     }

@@ -118,7 +118,9 @@ impl<'a> GatewayPlanner<'a> {
         let Some(delivery) = delivery else { return };
         let whole = Outcome::of_delivery(binding, delivery);
         if is_rejected {
-            routes.iter_mut().for_each(|(_, outcome)| outcome.clone_from(&whole));
+            for (_, outcome) in &mut routes {
+                outcome.clone_from(&whole);
+            }
         }
         let warnings = if let Delivery::Stored { warnings, .. } = delivery { warnings.clone() } else { String::new() };
         self.plan

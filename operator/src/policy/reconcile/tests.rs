@@ -67,7 +67,7 @@ impl PolicyScene {
 
     /// Reconciles once with the objects from before the last reconciliation.
     async fn reconcile_with_a_late_watch(&mut self) -> bool {
-        within("a reconciliation", self.reconciler.reconcile(&mut self.inbox)).await
+        within("a reconciliation", Box::pin(self.reconciler.reconcile(&mut self.inbox))).await
     }
 
     fn change_cluster(&self, change: &Value) {

@@ -382,13 +382,13 @@ impl Ledger {
                 Ok(())
             }
             // Clients commit only sets of bindings, and check the outcomes themselves.
-            (StagingCommand::StageBindings { .. }, Outcome::Staged(_)) => Ok(()),
             (StagingCommand::Commit { prune: false, .. }, Outcome::Policies(outcome)) => {
                 self.counts.binding_changes += u64::from(matches!(outcome, PolicyOutcome::Applied { .. }));
                 Ok(())
             }
-            // The piece was too large, or other sets used the space.
-            (StagingCommand::Stage { .. }, Outcome::Staged(StagedOutcome::NoRoom { .. })) => Ok(()),
+            // A piece of bindings; or one of policies that was too large, or whose space other sets used.
+            (StagingCommand::StageBindings { .. }, Outcome::Staged(_))
+            | (StagingCommand::Stage { .. }, Outcome::Staged(StagedOutcome::NoRoom { .. })) => Ok(()),
             (
                 StagingCommand::ReplaceAll { set, .. },
                 Outcome::Policies(PolicyOutcome::Conflict(PolicyConflict::Incomplete)),

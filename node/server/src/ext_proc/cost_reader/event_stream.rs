@@ -6,7 +6,7 @@ use super::json_scanner::{Found, JsonScanner};
 
 /// The space that may follow it is whitespace in JSON too.
 const DATA: &[u8] = b"data:";
-/// The data of the last event in the streams of OpenAI's API.
+/// The data of the last event in the streams of `OpenAI`'s API.
 const DONE: &[u8] = b"[DONE]";
 
 pub(super) struct EventStream {

@@ -56,7 +56,7 @@ impl CostReader {
         self.format.feed(chunk);
     }
 
-    /// Whether all costs were read, and the event `[DONE]` has followed. OpenAI's clients close the connection on it, without
+    /// Whether all costs were read, and the event `[DONE]` has followed. `OpenAI`'s clients close the connection on it, without
     /// waiting for the end of the body.
     pub fn is_done(&self) -> bool {
         matches!(&self.format, Format::Events(events) if events.is_done())

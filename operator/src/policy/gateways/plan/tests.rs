@@ -163,8 +163,8 @@ impl World {
 }
 
 fn check<const N: usize>(table: [(&str, World, &str); N]) {
-    let wrong = table.iter().map(|(what, world, expected)| (what, world.text(), expected));
-    let wrong: Vec<_> = wrong.filter(|(_, found, expected)| found != **expected).collect();
+    let wrong = table.into_iter().map(|(what, world, expected)| (what, world.text(), expected));
+    let wrong: Vec<_> = wrong.filter(|(_, found, expected)| found != expected).collect();
     assert!(wrong.is_empty(), "case, found, expected: {wrong:#?}");
 }
 
