@@ -161,8 +161,10 @@ impl GatewayReconciler<'_> {
             return self.cache.deliveries().of(&cluster, binding).cloned();
         }
         let accepted = binding.reported(ConditionType::Accepted);
-        let was_accepted =
-            accepted.is_some_and(|it| it.status == "True" || it.reason == Reason::ClusterDeleted.as_str());
+        // An edit outdates the status, but the routes still name the cluster.
+        let was_accepted = accepted
+            .is_some_and(|it| it.status == "True" || it.reason == Reason::ClusterDeleted.as_str())
+            || binding.routes.iter().any(|route| self.cache.gateways().sends(&binding.route(route), key));
         let mut rejection = missing_cluster(self.cache, "binding", key, was_accepted)?;
         if rejection.reason == Reason::ClusterDeleted && !binding.routes.is_empty() && !binding.fail_open {
             rejection.message.push_str(". Until then, or until you delete the binding, requests on its routes fail");

@@ -13,6 +13,7 @@ use quorate_kubernetes_tests::objects::{HTTP_PORT, cluster_for_clients};
 
 use super::installation::TIMEOUT;
 use super::shop::{Calls, RESERVE, Shop, TOKENS, by_claim, token, with_costs, yearly_policy};
+use crate::bindings::wait_for_problem;
 use crate::plugin::quorate;
 
 const PLENTY: u64 = 1_000_000_000;
@@ -133,4 +134,12 @@ pub async fn without_a_node_only_a_binding_that_fails_open_admits(lab: &Lab) {
     shop.wait_until_limited("closed").await;
     shop.wait_until_limited("open").await;
     assert_eq!(shop.statuses("open", &token, 10).await, BTreeMap::from([(429, 10)]));
+
+    shop.namespace.delete("RateLimitCluster", "edge").await;
+    shop.namespace.kubectl(r#"patch quotabinding closed --type merge --patch {"spec":{"timeout":"2s"}}"#);
+    shop.namespace.kubectl("wait quotabinding closed --for jsonpath={.status.observedGeneration}=2 --timeout 2m");
+    wait_for_problem(&shop.namespace, "closed", "ClusterDeleted", &["requests on its routes fail"]).await;
+    shop.wait_until("closed", "disable", |response| response.status == 500).await;
+    shop.namespace.kubectl(r#"patch quotabinding closed --type merge --patch {"spec":{"failOpen":true}}"#);
+    shop.wait_until_unlimited("closed").await;
 }

@@ -68,6 +68,7 @@ impl<'a> GatewayPlanner<'a> {
             return for_all(conflict);
         }
         let (Ok(binding), Some(cluster)) = (&summary.content, self.admitting_cluster(summary)) else {
+            self.follow_without_cluster(summary, name);
             return delivery.map(|delivery| for_all(Outcome::of_delivery(summary, delivery))).unwrap_or_default();
         };
         let key = ClusterKey::of(&*cluster.resource);
@@ -81,6 +82,18 @@ impl<'a> GatewayPlanner<'a> {
             (None, None) => bound.delivered(),
         };
         parents.iter().map(|parent| (parent.reference.clone(), outcome(parent))).collect()
+    }
+
+    /// After a cluster is deleted, `failOpen` is the way to let its routes' requests pass.
+    fn follow_without_cluster(&mut self, summary: &BindingSummary, route: &PolicyName) {
+        let policies = &self.inputs.objects.extension_policies;
+        let (Ok(binding), Some(key)) = (&summary.content, &summary.cluster) else { return };
+        let own = policies.index.get(&render::extension_policy_name(route));
+        if !self.inputs.clusters.contains_key(key) && own.is_some_and(|it| it.content.clusters.contains(key)) {
+            let processor = render::processor(key, binding.timeout, summary.fail_open);
+            // The binding reports the missing cluster, not this write.
+            let _ = self.ensure(policies, render::extension_policy(summary, route, processor));
+        }
     }
 
     fn attached_route(&self, name: &PolicyName) -> Result<&'a ObjectSummary<HttpRoute>, Outcome> {

@@ -229,6 +229,14 @@ fn own_objects_follow_the_binding_and_no_slip_lifts_the_quota() {
         ("never allowed", excluded.settled(), "NamespaceNotAllowed"),
         ("mistyped cluster", mistyped.delivery(rejected(Reason::ClusterNotFound)), "ClusterNotFound"),
         ("cluster deleted", enforced().without("/edge").delivery(rejected(Reason::ClusterDeleted)), "ClusterDeleted"),
+        (
+            "then failOpen",
+            enforced()
+                .without("/edge")
+                .binding(&json!({ "failOpen": true }))
+                .delivery(rejected(Reason::ClusterDeleted)),
+            "ClusterDeleted, update quorate-r",
+        ),
         ("invalid", invalid.delivery(rejected(Reason::Invalid)), "Invalid"),
         ("route deleted", enforced().without("httproutes/r"), "TargetNotFound"),
         ("routes forbidden", enforced().lacking("HTTPRoute", forbidden()), "GatewayApiDisabled"),
