@@ -1,6 +1,6 @@
 //! Finds what is valid in a binding, but most likely counts nothing or denies everything.
 
-use quorate_limits::binding::{Binding, BindingKey, KeySource};
+use quorate_limits::binding::{Binding, BindingKey, CostSource, KeySource};
 use quorate_limits::{Algorithm, Enforcement, KeyMatch, Limit, Overdraft, Policy, ValueMatch};
 
 use crate::error::{FieldError, quoted};
@@ -8,7 +8,7 @@ use crate::http::policy_ref;
 use crate::warnings::{odd_key, odd_value};
 
 /// The likely mistakes of a binding, alone and together with the `policies` of its cluster. Those of other domains are
-/// ignored. It returns at most one warning for each field, and its time is linear in the policies.
+/// ignored. It returns at most one warning for each field, and its time is linear in the policies and their inline overrides.
 pub fn binding_warnings<'a>(binding: &Binding, policies: impl IntoIterator<Item = &'a Policy>) -> Vec<FieldError> {
     let mut found = own_warnings(binding);
     found.extend(policy_warnings(binding, policies));
@@ -28,8 +28,20 @@ pub(crate) fn own_warnings(binding: &Binding) -> Vec<FieldError> {
                             each request; use from: Address, or a header that the gateway sets to one address";
                 (format!("spec.keys[{i}].name"), Some(text.to_owned()))
             }
+            KeySource::Header(name) if name == "host" => {
+                let text = "behind nginx and Traefik, Host names Quorate and not the site; use from: Host with Envoy, and otherwise \
+                            the header X-Forwarded-Host";
+                (format!("spec.keys[{i}].name"), Some(text.to_owned()))
+            }
             _ => continue,
         });
+    }
+    for (i, cost) in binding.costs.iter().enumerate() {
+        if matches!(&cost.source, CostSource::ResponseJson(pointer) if pointer.contains('.')) {
+            let text =
+                "a dot is part of a field's name in a JSON pointer; separate fields with /, as in /usage/total_tokens";
+            found.push((format!("spec.costs[{i}].name"), Some(text.to_owned())));
+        }
     }
     found.into_iter().filter_map(|(path, message)| Some(FieldError::new(path, message?))).collect()
 }
@@ -50,27 +62,71 @@ pub(crate) fn policy_warnings<'a>(
     let matching: Vec<_> = in_domain.iter().copied().filter(|policy| obstacle(binding, policy).is_none()).collect();
     if let Some(obstacle) = obstacle(binding, first).filter(|_| matching.is_empty()) {
         let (name, why) = (policy_ref(&first.name), obstacle.text());
-        let message = format!("no policy of the domain {domain} can match, so nothing is counted: {name} {why}");
+        let other = if first.name.namespace == binding.name.namespace { "" } else { ", or correct the domain" };
+        let message = format!("no policy of the domain {domain} can match, so nothing is counted: {name} {why}{other}");
         return vec![FieldError::new("spec.keys", message)];
     }
-    cost_warnings(binding, &matching)
+    let without_key = policy_without_key(binding, &in_domain).or_else(|| override_without_key(binding, &matching));
+    without_key.into_iter().chain(cost_warnings(binding, &matching)).collect()
+}
+
+/// Conditions, and the policies of other namespaces, may be meant for other callers.
+fn policy_without_key(binding: &Binding, in_domain: &[&Policy]) -> Option<FieldError> {
+    let is_meant = |policy: &&&Policy| {
+        policy.name.namespace == binding.name.namespace && policy.matches.is_empty() && !policy.options.fallback
+    };
+    in_domain.iter().filter(is_meant).find_map(|policy| {
+        let why = obstacle(binding, policy).filter(|it| matches!(it, Obstacle::NoKey(_)))?.text();
+        Some(FieldError::new(
+            "spec.keys",
+            format!("{} counts none of its requests: it {why}", policy_ref(&policy.name)),
+        ))
+    })
+}
+
+fn override_without_key(binding: &Binding, matching: &[&Policy]) -> Option<FieldError> {
+    let is_missing =
+        |condition: &&KeyMatch| !condition.holds(None) && binding.keys.iter().all(|it| it.key != condition.key);
+    matching.iter().find_map(|policy| {
+        let missing = policy.overrides.iter().flat_map(|it| &it.matches).find(is_missing)?;
+        let (name, key) = (policy_ref(&policy.name), quoted(&missing.key));
+        Some(FieldError::new(
+            "spec.keys",
+            format!("an override of {name} never applies: it needs the key {key}; add it to keys"),
+        ))
+    })
 }
 
 fn cost_warnings(binding: &Binding, matching: &[&Policy]) -> Vec<FieldError> {
     let limits = || matching.iter().flat_map(|policy| policy.limits.iter().map(move |limit| (*policy, limit)));
+    let overridden = || {
+        matching
+            .iter()
+            .flat_map(|policy| policy.overrides.iter().flat_map(|it| &it.limits).map(move |limit| (*policy, limit)))
+    };
     let name = |policy: &Policy, limit: &Limit| format!("the limit {} of {}", limit.name, policy_ref(&policy.name));
     let mut found = Vec::new();
     for (i, cost) in binding.costs.iter().enumerate() {
-        let mut own = limits().filter(|(_, limit)| limit.unit.as_deref() == Some(&cost.unit)).peekable();
-        if own.peek().is_none() {
+        let has_unit = |limit: &Limit| limit.unit.as_deref() == Some(&cost.unit);
+        let is_too_low =
+            |(policy, limit): &(&Policy, &Limit)| has_unit(limit) && never_admits(policy, limit, cost.reserve);
+        if !limits().any(|(_, limit)| has_unit(limit)) {
             let unit = quoted(&cost.unit);
             let message = format!(
                 "no matching limit has the unit {unit}, so the cost is not counted; correct it, or add a limit"
             );
             found.push(FieldError::new(format!("spec.costs[{i}].unit"), message));
-        } else if let Some((policy, limit)) = own.find(|(policy, limit)| never_admits(policy, limit, cost.reserve)) {
+        } else if let Some((policy, limit)) = limits().find(is_too_low) {
             let message = format!(
                 "{} is more than {} ever admits ({}), so it denies every request without an override; reserve less",
+                cost.reserve,
+                name(policy, limit),
+                limit.capacity()
+            );
+            found.push(FieldError::new(format!("spec.costs[{i}].reserve"), message));
+        } else if let Some((policy, limit)) = overridden().find(is_too_low) {
+            let message = format!(
+                "{} is more than an override of {} ever admits ({}), so it denies all its requests; reserve less",
                 cost.reserve,
                 name(policy, limit),
                 limit.capacity()

@@ -306,8 +306,8 @@ reasons! {
         "The `RateLimitCluster` that the policy names does not exist.",
         "Correct `spec.clusterRef`, or create the cluster.";
     ClusterDeleted [Accepted = False, Enforced = False]:
-        "The `RateLimitCluster` that enforced the policy was deleted.",
-        "Correct `spec.clusterRef`, create the cluster again, or delete the policy.";
+        "The `RateLimitCluster` that enforced the policy or binding was deleted.",
+        "Correct `spec.clusterRef`, create the cluster again, or delete the policy or binding.";
     NamespaceNotAllowed [Accepted = False, Enforced = False]:
         "The cluster does not admit policies from this namespace, or not for this domain.",
         "Add the namespace to the cluster's `spec.allowedNamespaces` or the domain to its `spec.tenants`, or use a \
@@ -363,7 +363,7 @@ reasons! {
     Conflicted [Accepted = False, Enforced = False]:
         "Another binding has the route, or an EnvoyExtensionPolicy of yours applies to the route, to one of its rules or \
          to its Gateway. The operator never changes your objects.",
-        "Remove the route from one of the two bindings, or add the entry in the message to your EnvoyExtensionPolicy.";
+        "Remove the route from one of the two bindings. If the message has an entry, add it to your EnvoyExtensionPolicy.";
     GatewayApiDisabled [Accepted = False, Enforced = False]:
         "The operator may not read routes or write EnvoyExtensionPolicies, so it does not configure the gateway.",
         "Set `gatewayApi.enabled` to true in the chart. With `rbac.create: false`, also grant the permissions that this \

@@ -276,7 +276,9 @@ pub fn cannot_run(error: std::io::Error) -> String {
 }
 
 pub fn no_pods(cluster: &str) -> String {
-    format!("RateLimitCluster {cluster} has no pods in this namespace; name another one with -n")
+    format!(
+        "RateLimitCluster {cluster} has no pods in this namespace; check its name, or name another namespace with -n"
+    )
 }
 
 /// Whether `kubectl` has failed because the definition of a kind is not installed.

@@ -1,6 +1,7 @@
 //! The bindings of a set of files.
 
-use std::collections::BTreeMap;
+use std::borrow::Borrow;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_limits::binding::Binding;
 use quorate_limits::{Policy, PolicyName};
@@ -77,18 +78,31 @@ impl FileSet {
 
 /// The likely mistakes of many bindings together with all `policies` of their cluster, in bounded time.
 pub fn misfits<'a>(
-    bindings: &'a [Binding],
+    bindings: &'a [impl Borrow<Binding>],
     policies: impl IntoIterator<Item = &'a Policy>,
 ) -> impl Iterator<Item = (&'a Binding, FieldError)> {
-    let mut by_domain: BTreeMap<_, Vec<_>> = bindings.iter().map(|binding| (&binding.domain, Vec::new())).collect();
+    let bindings = bindings.iter().map(Borrow::<Binding>::borrow);
+    let mut by_domain: BTreeMap<_, Vec<_>> = bindings.clone().map(|binding| (&binding.domain, Vec::new())).collect();
     for policy in policies {
         by_domain.entry(&policy.domain).and_modify(|own| own.push(policy));
     }
     let mut compared = 0;
-    let of_each = bindings.iter().map_while(move |binding| {
+    let of_each = bindings.map_while(move |binding| {
         let own = by_domain.get(&binding.domain)?;
-        compared += own.len();
+        compared += own.iter().map(|policy| 1 + policy.overrides.len()).sum::<usize>();
         (compared <= COMPARISONS_MAX).then(|| (binding, policy_warnings(binding, own.iter().copied())))
     });
     of_each.flat_map(|(binding, warnings)| warnings.into_iter().map(move |warning| (binding, warning)))
+}
+
+/// The [`misfits`] that a change of the policies causes in bindings that stay as they are.
+pub fn new_misfits<'a>(
+    bindings: &'a [impl Borrow<Binding>],
+    before: impl IntoIterator<Item = &'a Policy>,
+    after: impl IntoIterator<Item = &'a Policy>,
+) -> impl Iterator<Item = (&'a Binding, FieldError)> {
+    let known: BTreeSet<_> =
+        misfits(bindings, before).map(|(binding, warning)| (&binding.name, warning.message)).collect();
+    misfits(bindings, after)
+        .filter(move |(binding, warning)| !known.contains(&(&binding.name, warning.message.clone())))
 }

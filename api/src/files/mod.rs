@@ -29,7 +29,7 @@ mod listing;
 mod places;
 mod writes;
 
-pub use binding_files::misfits;
+pub use binding_files::{misfits, new_misfits};
 pub use listing::IN_SUBFOLDER;
 pub use writes::{binding_write_warnings, write_warnings};
 

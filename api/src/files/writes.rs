@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_limits::binding::Binding;
-use quorate_limits::{Policy, PolicyName, QuotaOverride, Rules, StoredOverride};
+use quorate_limits::{Owner, Policy, PolicyName, QuotaOverride, Rules, StoredOverride};
 
-use super::binding_files::misfits;
+use super::binding_files::{misfits, new_misfits};
 use super::cross_checks;
 use crate::binding_warnings::own_warnings;
 use crate::error::FieldError;
@@ -64,13 +64,28 @@ pub fn write_warnings(
     found
 }
 
-/// The first 100 likely mistakes in the bindings of one request. They are compared with its `policies`, and with the other
-/// policies in `rules`.
-pub fn binding_write_warnings(bindings: &[Binding], policies: &[Policy], rules: &Rules) -> Vec<Warning> {
+/// The first 100 likely mistakes in the bindings of one request, and those that it causes in stored bindings. The two functions
+/// tell which stored policies and bindings it deletes, unless it writes them.
+pub fn binding_write_warnings(
+    (policies, bindings): (&[Policy], &[Binding]),
+    deletes_policy: impl Fn(Owner, &PolicyName) -> bool,
+    deletes_binding: impl Fn(Owner) -> bool,
+    rules: &Rules,
+) -> Vec<Warning> {
     let written: BTreeSet<_> = policies.iter().map(|policy| &policy.name).collect();
-    let stored = rules.policies().map(|(.., policy)| policy).filter(|policy| !written.contains(&policy.name));
+    let after = || {
+        let stays = |owner, policy: &Policy| !written.contains(&policy.name) && !deletes_policy(owner, &policy.name);
+        policies
+            .iter()
+            .chain(rules.policies().filter_map(move |(_, owner, _, policy)| stays(owner, policy).then_some(policy)))
+    };
+    let replaced: BTreeSet<_> = bindings.iter().map(|binding| &binding.name).collect();
+    let staying =
+        rules.bindings().iter().filter(|it| !replaced.contains(&it.binding.name) && !deletes_binding(it.owner));
+    let staying: Vec<_> = staying.map(|it| &*it.binding).collect();
     let own = bindings.iter().flat_map(|binding| own_warnings(binding).into_iter().map(move |it| (binding, it)));
-    let found = own.chain(misfits(bindings, policies.iter().chain(stored))).take(WARNINGS_MAX);
+    let caused = new_misfits(&staying, rules.policies().map(|(.., policy)| policy), after());
+    let found = own.chain(misfits(bindings, after())).chain(caused).take(WARNINGS_MAX);
     found
         .map(|(binding, FieldError { path, message })| Warning { name: policy_ref(&binding.name), path, message })
         .collect()

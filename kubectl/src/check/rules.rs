@@ -384,7 +384,12 @@ fn bindings(bindings: &[Value]) -> Vec<Finding> {
     let mut findings = Vec::new();
     findings.extend((in_force > 0).then(|| Finding::fine(format!("QuotaBindings in force: {in_force}"))));
     findings.extend(bindings.iter().flat_map(binding_problems));
-    findings.extend(bindings.iter().filter_map(|binding| warning("QuotaBinding", binding)));
+    for mut finding in bindings.iter().filter_map(|binding| warning("QuotaBinding", binding)) {
+        if ["so nothing is counted", "so it denies every request"].iter().any(|effect| finding.what.contains(effect)) {
+            finding.level = Level::Problem;
+        }
+        findings.push(finding);
+    }
     findings
 }
 

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use hyper::Method;
 use quorate_harness::client::{limit, policy};
 use quorate_harness::cluster::{ClusterBuilder, Node, Signal, TIMEOUT, eventually, run_command};
 use serde_json::{Value, json};
@@ -104,6 +105,31 @@ async fn apply_replaces_bindings_only_if_its_files_have_some() {
     assert_prints(apply(node, &[&file(&[json!({"revision": 0, "bindings": []})])]), &["0 bindings of owner api"]);
     assert_eq!(in_force(node).await, [""; 0]);
     assert_eq!(node.client().get("/v1/policies/default/p").await.unwrap().status, 200);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn change_of_a_policy_warns_of_the_stored_binding_that_it_breaks() {
+    const BROKEN: &str = r#"no policy has the domain "shop""#;
+    let cluster = ClusterBuilder::new(1).start().await;
+    let node = cluster.node(0);
+    let file = |documents: &[Value]| write(&cluster.dir().join("a.yaml"), documents);
+    let (mut bound, mut fitting, moved) = (binding("a", "a", "X-A"), ten_a_day(), ten_a_day());
+    (bound["spec"]["domain"], fitting["spec"]["domain"]) = ("shop".into(), "shop".into());
+    assert_prints(apply(node, &[&file(&[bound, fitting.clone()])]), &["created binding shop/a"]);
+    assert_prints(
+        apply(node, &[&file(std::slice::from_ref(&moved)), "--dry-run"]),
+        &["warning: binding shop/a", BROKEN],
+    );
+
+    let warned = async |method, body: String| {
+        let response = node.admin_client().send(method, "/v1/policies/default/p", body.into()).await.unwrap();
+        let warnings = response.expect_status(200).json::<Value>()["warnings"].as_array().cloned().unwrap_or_default();
+        warnings.iter().any(|it| it["name"] == "shop/a" && it["message"].as_str().unwrap().contains(BROKEN))
+    };
+    assert!(warned(Method::PUT, moved.to_string()).await);
+    assert!(!warned(Method::PUT, moved.to_string()).await, "it was broken before");
+    assert!(!warned(Method::PUT, fitting.to_string()).await);
+    assert!(warned(Method::DELETE, String::new()).await);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -133,6 +133,33 @@ fn costs_are_compared_with_the_limits_that_can_match() {
 }
 
 #[test]
+fn policy_or_override_that_a_binding_cannot_serve_is_reported_next_to_one_that_it_can() {
+    let costs = format!("keys: [{CLIENT}], costs: [{{unit: t, reserve: 10, from: ResponseJson, name: /n}}]");
+    let with_override = |key: &str, limit: u64| {
+        let own = format!("{{match: [{{key: {key}, exact: a}}], limits: [{{name: daily, limit: {limit}}}]}}");
+        warned(&costs, &format!("limits: [{{{DAILY}, unit: t}}], overrides: [{own}]"))
+    };
+    assert_one(&with_override("plan", 20), r#"an override of shop/p never applies: it needs the key "plan""#);
+    assert_one(
+        &with_override("client_id", 9),
+        "10 is more than an override of the limit daily of shop/p ever admits (9)",
+    );
+    assert_eq!(with_override("client_id", 10), [""; 0]);
+
+    let by_org = document("QuotaPolicy", "orgs", &format!("countBy: [org], limits: [{{{DAILY}}}]"));
+    let read = files(&[POLICY, &by_org, &binding("a", "")]).unwrap();
+    assert_one(&words(&read.binding_misfits), r#"shop/orgs counts none of its requests: it needs the key "org""#);
+}
+
+#[test]
+fn host_header_and_dotted_pointer_are_reported() {
+    let hits = format!("limits: [{{{DAILY}}}]");
+    assert_one(&warned("keys: [{key: client_id, from: Header, name: Host}]", &hits), "X-Forwarded-Host");
+    let dotted = format!("keys: [{CLIENT}], costs: [{{unit: t, reserve: 1, from: ResponseJson, name: /usage.total}}]");
+    assert_one(&warned(&dotted, &format!("limits: [{{{DAILY}, unit: t}}]")), "spec.costs[0].name: a dot is part");
+}
+
+#[test]
 fn key_from_a_header_that_clients_extend_is_reported() {
     let keys = "keys: [{key: client_id, from: Header, name: X-Forwarded-For}]";
     assert_one(&warned(keys, &format!("limits: [{{{DAILY}}}]")), "spec.keys[0].name: X-Forwarded-For is a list");

@@ -158,7 +158,7 @@ fn name_and_remedy_in_the_message_of_a_condition_are_printed_once() {
 type Change = fn(&mut InstallationSnapshot);
 
 /// A change, and what is found: how bad it is, a part of the text, and a part of the remedy.
-const MISTAKES: [(Change, Level, &str, &str); 33] = [
+const MISTAKES: [(Change, Level, &str, &str); 34] = [
     (|s| s.version["serverVersion"]["minor"] = "27+".into(), Level::Problem, "is too old", "upgrade it"),
     (|s| s.can_install = false, Level::Problem, "may not create", "administrator"),
     (|s| s.nodes.as_mut().unwrap().truncate(2), Level::Advice, "only 2 of the nodes", "3 nodes"),
@@ -326,6 +326,15 @@ const MISTAKES: [(Change, Level, &str, &str); 33] = [
         Level::Problem,
         "QuotaBinding shop/api: no operator has processed it",
         "watchNamespaces",
+    ),
+    (
+        |s| {
+            first(&mut s.bindings)["status"]["conditions"][0]["message"] =
+                "ok. Warning: no policy, so nothing is counted; add one".into()
+        },
+        Level::Problem,
+        "QuotaBinding shop/api: no policy",
+        "add one",
     ),
     (
         |s| first(&mut s.bindings)["status"]["conditions"][0]["message"] = "ok. Warning: no policy; add one".into(),

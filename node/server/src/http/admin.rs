@@ -35,7 +35,8 @@ pub(super) async fn put_policy(
     let policy = parsed.map_err(bad_body)?;
     check_same_name(&policy.name, &PolicyName { namespace, name })?;
     let policies = vec![policy];
-    let warnings = warnings(&doors, Owner::Api, (&policies, &[]), |_| false);
+    let mut warnings = warnings(&doors, Owner::Api, (&policies, &[]), |_| false);
+    warnings.extend(bindings::warnings(&doors, Owner::Api, (&policies, &[]), |_| false, false));
     Ok(change(&doors, PolicyChange::Put(Owner::Api, policies), warnings).await)
 }
 
@@ -44,7 +45,9 @@ pub(super) async fn delete_policy(
     State(doors): SharedDoors,
     PathParts((namespace, name)): PathParts<(String, String)>,
 ) -> Response<Body> {
-    change(&doors, PolicyChange::Delete(Owner::Api, vec![PolicyName { namespace, name }]), Vec::new()).await
+    let name = PolicyName { namespace, name };
+    let warnings = bindings::warnings(&doors, Owner::Api, (&[], &[]), |other| *other == name, false);
+    change(&doors, PolicyChange::Delete(Owner::Api, vec![name]), warnings).await
 }
 
 /// `POST /v1/policies:apply`: replaces all policies of an owner, or adds to them, in one revision. It does the same
@@ -72,7 +75,14 @@ pub(super) async fn apply_policies(
         return Ok(conflict);
     }
     let mut warnings = warnings(&doors, owner, (&policies, overrides.as_deref().unwrap_or_default()), |_| prune);
-    warnings.extend(bindings::warnings(&doors, owner, bindings.as_deref().unwrap_or_default(), &policies));
+    let written = (&policies[..], bindings.as_deref().unwrap_or_default());
+    warnings.extend(bindings::warnings(
+        &doors,
+        owner,
+        written,
+        |_| prune && !has_only_overrides,
+        prune && bindings.is_some(),
+    ));
     let limiter = doors.node.limiter();
     let bindings = match bindings {
         Some(wanted) => limiter.plan_bindings(owner, wanted, prune, CHANGE_DEADLINE).await,

@@ -59,7 +59,7 @@ pub(super) async fn put(
     let binding = parsed.map_err(bad_body)?;
     check_same_name(&binding.name, &PolicyName { namespace, name })?;
     let put = vec![binding];
-    let warnings = warnings(&doors, Owner::Api, &put, &[]);
+    let warnings = warnings(&doors, Owner::Api, (&[], &put), |_| false, false);
     Ok(change(&doors, BindingChange { owner: Owner::Api, put, delete: Vec::new() }, warnings).await)
 }
 
@@ -80,12 +80,27 @@ async fn change(doors: &Doors, change: BindingChange, warnings: Vec<Warning>) ->
     }
 }
 
-/// The likely mistakes in bindings that are written together with `policies`. The operator reports its own in conditions.
-pub(super) fn warnings(doors: &Doors, owner: Owner, bindings: &[Binding], policies: &[Policy]) -> Vec<Warning> {
-    if owner == Owner::Operator || bindings.is_empty() {
+/// The likely mistakes in bindings after a write, which also deletes those policies of its owner for which `deletes` holds. The
+/// operator reports its own in conditions.
+pub(super) fn warnings(
+    doors: &Doors,
+    owner: Owner,
+    written: (&[Policy], &[Binding]),
+    deletes: impl Fn(&PolicyName) -> bool,
+    prunes_bindings: bool,
+) -> Vec<Warning> {
+    let rules = doors.node.rules();
+    if owner == Owner::Operator || (written.1.is_empty() && rules.bindings().is_empty()) {
         return Vec::new();
     }
-    long_work(|| binding_write_warnings(bindings, policies, &doors.node.rules()))
+    long_work(|| {
+        binding_write_warnings(
+            written,
+            |of, name| of == owner && deletes(name),
+            |of| of == owner && prunes_bindings,
+            &rules,
+        )
+    })
 }
 
 pub(super) fn refuse(refusal: &BindingRefusal) -> Response<Body> {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use axum::http::StatusCode;
 use quorate_api::bindings::{BindingList, BindingView};
-use quorate_api::files::misfits;
+use quorate_api::files::{misfits, new_misfits};
 use quorate_api::http::{PolicyView, policy_ref};
 use quorate_api::{BindingDocument, PolicyDocument, PolicyFiles};
 use quorate_limits::Policy;
@@ -25,19 +25,22 @@ pub(super) async fn in_force(server: &Server) -> Result<Vec<BindingView>, Failur
     }
 }
 
-/// Warnings for bindings that do not fit the policies which the cluster will have. `before` is `None` if its present ones
-/// could not be read.
+/// Warnings for bindings that do not fit the policies which the cluster will have: those of the files, and stored ones that
+/// stay. `before` is `None` if its present policies could not be read.
 pub(super) fn warnings(
     files: &PolicyFiles,
-    before: Option<&[PolicyView]>,
-    changes: &Changes<'_, PolicyDocument>,
+    (before, changes): (Option<&[PolicyView]>, &Changes<'_, PolicyDocument>),
+    (stored, binding_changes): (&[BindingView], &Changes<'_, BindingDocument>),
 ) -> Vec<String> {
-    let Some(before) = before.filter(|_| !files.bindings.is_empty()) else { return texts(&files.binding_misfits) };
+    let Some(before) = before.filter(|_| !files.bindings.is_empty() || !stored.is_empty()) else {
+        return texts(&files.binding_misfits);
+    };
+    let before: Vec<_> = before.iter().filter_map(|view| Policy::try_from(&view.policy).ok()).collect();
     let written = files.policies.iter().map(|policy| policy_ref(&policy.name));
     let replaced: BTreeSet<_> = written.chain(changes.deleted().map(str::to_owned)).collect();
-    let staying = before.iter().filter(|view| !replaced.contains(&object_name(&view.policy.metadata)));
-    let staying: Vec<_> = staying.filter_map(|view| Policy::try_from(&view.policy).ok()).collect();
-    let found = misfits(&files.bindings, files.policies.iter().chain(&staying));
+    let after = || files.policies.iter().chain(before.iter().filter(|it| !replaced.contains(&policy_ref(&it.name))));
+    let staying = staying(&files.bindings, stored, binding_changes);
+    let found = misfits(&files.bindings, after()).chain(new_misfits(&staying, &before, after()));
     found.map(|(binding, warning)| format!("binding {}: {warning}", policy_ref(&binding.name))).collect()
 }
 
@@ -47,10 +50,7 @@ pub(super) fn taken_route(
     before: &[BindingView],
     changes: &Changes<'_, BindingDocument>,
 ) -> Option<String> {
-    let written = wanted.iter().map(|binding| policy_ref(&binding.name));
-    let replaced: BTreeSet<_> = written.chain(changes.deleted().map(str::to_owned)).collect();
-    let staying = before.iter().filter(|view| !replaced.contains(&object_name(&view.document.metadata)));
-    let staying: Vec<_> = staying.filter_map(|view| Binding::try_from(&view.document).ok()).collect();
+    let staying = staying(wanted, before, changes);
     let holders: BTreeMap<_, _> =
         staying.iter().flat_map(|holder| holder.route_names().map(|route| (route, &holder.name.name))).collect();
     let mut routes = wanted.iter().flat_map(|binding| binding.route_names().map(|route| (&binding.name.name, route)));
@@ -58,4 +58,12 @@ pub(super) fn taken_route(
         let (binding, holder) = (binding.clone(), (*holders.get(&route)?).clone());
         Some(BindingRefusal::RouteTaken { namespace: route.namespace, binding, route: route.name, holder }.to_string())
     })
+}
+
+/// The stored bindings that are neither replaced nor deleted.
+fn staying(wanted: &[Binding], before: &[BindingView], changes: &Changes<'_, BindingDocument>) -> Vec<Binding> {
+    let written = wanted.iter().map(|binding| policy_ref(&binding.name));
+    let replaced: BTreeSet<_> = written.chain(changes.deleted().map(str::to_owned)).collect();
+    let staying = before.iter().filter(|view| !replaced.contains(&object_name(&view.document.metadata)));
+    staying.filter_map(|view| Binding::try_from(&view.document).ok()).collect()
 }

@@ -74,8 +74,12 @@ pub(super) async fn run(args: &ApplyArgs) -> Result<(), Failure> {
     } else {
         None
     };
-    let bindings_before =
-        if has_bindings { optional(bindings::in_force(&server).await, "bindings", need)? } else { None };
+    // Without bindings in the files, they serve only for warnings. A node that did not list its policies is not asked again.
+    let bindings_before = if has_bindings || policies_before.is_some() {
+        optional(bindings::in_force(&server).await, "bindings", need.filter(|_| has_bindings))?
+    } else {
+        None
+    };
     // They are in an export of all policies. As policies of the API, the next `apply` would delete them.
     for built_in in policies_before.iter().flatten().filter(|view| view.owner == Owner::Builtin) {
         policies.retain(|policy| *policy != built_in.policy);
@@ -87,18 +91,18 @@ pub(super) async fn run(args: &ApplyArgs) -> Result<(), Failure> {
     let override_changes = Changes::new(before, &overrides, |name| {
         !args.prune || skipped.iter().any(|file| file.may_contain_override(name))
     });
-    let before = bindings_before.iter().flatten().map(|view| (&view.document, view.owner));
+    let before = bindings_before.iter().flatten().filter(|_| has_bindings).map(|view| (&view.document, view.owner));
     let binding_changes = Changes::new(before, &bindings, |name| {
         !args.prune || skipped.iter().any(|file| file.may_contain_binding(name))
     });
     warn(&missing_policies(&files, policies_before.as_deref().unwrap_or_default(), &policy_changes));
-    warn(&bindings::warnings(&files, policies_before.as_deref(), &policy_changes));
+    let stored = bindings_before.as_deref().unwrap_or_default();
+    warn(&bindings::warnings(&files, (policies_before.as_deref(), &policy_changes), (stored, &binding_changes)));
     if args.dry_run {
         let diff =
             [policy_changes.diff(args.prune), override_changes.diff(args.prune), binding_changes.diff(args.prune)];
         let conflict = policy_changes.conflict().or(override_changes.conflict()).or(binding_changes.conflict());
-        let taken =
-            bindings::taken_route(&files.bindings, bindings_before.as_deref().unwrap_or_default(), &binding_changes);
+        let taken = bindings::taken_route(&files.bindings, stored, &binding_changes);
         return dry_run(&server, &diff.concat(), conflict.or(taken.as_deref())).await;
     }
 

@@ -46,11 +46,12 @@ pub(super) async fn explain(doors: &Doors, sender: &Sender, question: &Question)
         }
         Ok(_) if is_key => None,
         Ok(BindingLookup::Deleted) => not_found(format!(
-            "the {subject} was removed, so its requests pass uncounted for a day, and are refused afterwards; create \
-             it again, or remove Quorate from the gateway's route"
+            "the {subject} was removed, so its requests are not limited. If a gateway still sends them here, they are \
+             refused after a day; apply the binding again, or remove Quorate from the gateway's route"
         )),
         Ok(BindingLookup::Unknown) => not_found(format!(
-            "there is no {subject}, so nodes refuse the requests that a gateway sends for it; GET /v1/bindings lists all"
+            "there is no {subject}, so nodes refuse the requests that a gateway sends for it; `kubectl get \
+             quotabindings` or GET /v1/bindings lists all"
         )),
         Err(unavailable) => Some(Ok(answer::unavailable(unavailable.reason))),
     }
