@@ -239,6 +239,22 @@ tests:
         summary: requests to the API rls have costs in a unit that no matching limit has, so those are not counted
         runbook_url: docs/guides/runbook.md#costs-are-not-counted
   - {eval_time: 42m, alertname: QuorateCostsUnused, exp_alerts: []}
+- name: a quarter of the responses has no readable cost in one cluster, and a hundredth in another
+  interval: 1m
+  input_series:
+  - {series: 'quorate_ext_proc_settlements_total{namespace="shop", app_kubernetes_io_instance="edge", pod="edge-0", cost="unreadable"}', values: '0+25x30'}
+  - {series: 'quorate_ext_proc_settlements_total{namespace="shop", app_kubernetes_io_instance="edge", pod="edge-0", cost="read"}', values: '0+75x30'}
+  - {series: 'quorate_ext_proc_settlements_total{namespace="shop", app_kubernetes_io_instance="calm", pod="calm-0", cost="unreadable"}', values: '0+1x30'}
+  - {series: 'quorate_ext_proc_settlements_total{namespace="shop", app_kubernetes_io_instance="calm", pod="calm-0", cost="read"}', values: '0+99x30'}
+  alert_rule_test:
+  - {eval_time: 14m, alertname: QuorateCostsUnreadable, exp_alerts: []}
+  - eval_time: 18m
+    alertname: QuorateCostsUnreadable
+    exp_alerts:
+    - exp_labels: {namespace: shop, app_kubernetes_io_instance: edge, severity: warning}
+      exp_annotations:
+        summary: 25% of the responses have no readable cost, so clients are charged the whole reserve
+        runbook_url: docs/guides/runbook.md#costs-cannot-be-read
 - name: gateways use an unknown and a deleted binding for 20 minutes, and others do so in one minute
   interval: 1m
   input_series:

@@ -132,6 +132,16 @@ groups:
     annotations:
       summary: 'requests to the API {{ $labels.door }} have costs in a unit that no matching limit has, so those are not counted'
       runbook_url: docs/guides/runbook.md#costs-are-not-counted
+  # Some responses have no cost, such as those to HEAD. A wrong pointer affects all of its binding.
+  - alert: QuorateCostsUnreadable
+    expr: |
+      sum by (namespace, app_kubernetes_io_instance) (rate(quorate_ext_proc_settlements_total{cost="unreadable"}[10m]))
+        / sum by (namespace, app_kubernetes_io_instance) (rate(quorate_ext_proc_settlements_total[10m])) > 0.05
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: '{{ $value | humanizePercentage }} of the responses have no readable cost, so clients are charged the whole reserve'
+      runbook_url: docs/guides/runbook.md#costs-cannot-be-read
   # A person who tries a few requests fires neither of these two.
   - alert: QuorateBindingUnknown
     expr: sum by (namespace, app_kubernetes_io_instance, door) (rate(quorate_uncounted_requests_total{reason="unknown_binding"}[3m])) > 0
