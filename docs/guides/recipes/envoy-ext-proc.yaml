@@ -13,6 +13,9 @@ static_resources:
           stat_prefix: public
           # Without this, a client chooses its address with X-Forwarded-For.
           use_remote_address: true
+          # Without these, //login and /x/../login escape a limit on the path /login.
+          normalize_path: true
+          merge_slashes: true
           route_config:
             virtual_hosts:
             - name: all

@@ -63,6 +63,8 @@ pub struct Bounds {
     pub streams_max: u32,
     /// So many requests on an HTTP/2 connection can be reset before they are read. One more closes the connection.
     pub early_resets_max: usize,
+    /// Once a connection has read so many bytes, its requests get to process them.
+    pub turn_bytes: usize,
 }
 
 impl Bounds {
@@ -84,7 +86,12 @@ impl Bounds {
     /// Envoy opens up to 1024 streams before it has learned the maximum, and resets one whenever a client leaves. Its clients
     /// must not be able to cause an error with either.
     pub fn grpc() -> Self {
-        Self { streams_max: 1024, early_resets_max: 1024, ..Self::shared(Self::GRPC_CONNECTIONS_MAX, usize::MAX) }
+        Self {
+            streams_max: 1024,
+            early_resets_max: 1024,
+            turn_bytes: 16 << 10,
+            ..Self::shared(Self::GRPC_CONNECTIONS_MAX, usize::MAX)
+        }
     }
 
     /// One address cannot use up all connections.
@@ -118,6 +125,7 @@ impl Default for Bounds {
             streams_max: 200,
             // The default of h2.
             early_resets_max: 20,
+            turn_bytes: usize::MAX,
         }
     }
 }
@@ -260,7 +268,8 @@ async fn serve(
         let span = request_span::begin(&request);
         in_span(span, Arc::clone(&observed).answer(request))
     });
-    let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
+    let mut connection =
+        pin!(builder.serve_connection(TokioIo::new(ReadInTurns::new(stream, bounds.turn_bytes)), service));
     loop {
         tokio::select! {
             biased;

@@ -22,6 +22,7 @@ pub mod http;
 mod listener;
 pub mod metrics;
 pub mod open_files;
+mod read_in_turns;
 mod request_body;
 mod request_bounds;
 mod request_span;

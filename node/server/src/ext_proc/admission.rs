@@ -6,17 +6,15 @@ use std::time::{Duration, Instant};
 use axum::body::Body;
 use axum::http::header::RETRY_AFTER;
 use axum::http::{HeaderMap, HeaderValue, Response, StatusCode};
-use quorate_limits::binding::{Binding, BindingLookup, BindingRef};
-use quorate_limits::{Algorithm, Descriptor, Request, Rules};
+use quorate_limits::binding::{Binding, BindingLookup, BindingRef, KeySource};
+use quorate_limits::{Algorithm, Descriptor, Enforcement, Request, Rules};
 use quorate_node_network::security::Role;
-use quorate_node_replica::admission::{
-    AttemptOptions, AttemptVerdict, Reservation, Unavailable, UnavailableReason, Verdict,
-};
+use quorate_node_replica::admission::{AttemptVerdict, Unavailable, UnavailableReason, Verdict};
 use quorate_node_replica::span::{Span, in_span};
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::head::{self, RawHead};
-use super::hold::{Reserved, TTL_MAX};
+use super::reserved::{Reserved, TTL_MAX, reserving};
 use super::streams::StreamPlace;
 use super::{Call, ExternalProcessor};
 use crate::access::Denied;
@@ -78,49 +76,60 @@ impl ExternalProcessor {
         }
         let request = self.request(&binding, head).map_err(|why| self.refusal(Uncounted::Invalid, why))?;
         drop(memory);
-        match slot_timeout(&self.node.rules(), &request) {
-            None if binding.costs.is_empty() => {
-                self.conclude(&self.callers.decide_since(since, &request, binding.timeout).await, None)
+        let slots = Slots::of(&self.node.rules(), &request);
+        if slots.is_some() || !binding.costs.is_empty() {
+            // A dry run denies nothing, even if it cannot take its slots.
+            let is_needed = !binding.costs.is_empty() || slots.is_some_and(|slots| slots.are_enforced);
+            match Box::pin(self.reserve(call, &binding, &request, slots, since)).await {
+                Ok((decision, reserved)) => return self.conclude(&decision, reserved),
+                Err((reason, why)) if is_needed => return Err(self.refusal(reason, why).into()),
+                Err(_) => {}
             }
-            slot_timeout => Box::pin(self.reserve(call, binding, &request, slot_timeout, since)).await,
         }
+        self.conclude(&self.callers.decide_since(since, &request, binding.timeout).await, None)
     }
 
     fn request(&self, binding: &Binding, head: RawHead) -> Result<Request, String> {
         let descriptor = template::descriptor(&binding.keys, &head.decode(binding)?, self.callers.feature_level())?;
+        for (key, (_, value)) in binding.keys.iter().zip(&descriptor.entries) {
+            if let (KeySource::Claim(claim), "") = (&key.source, value.as_str()) {
+                self.metrics.log_missing_claim(&binding.name, claim);
+            }
+        }
         let costs = binding.costs.iter().map(|cost| (cost.unit.as_str(), cost.reserve)).collect();
         Ok(Request { domain: binding.domain.clone(), descriptors: vec![Descriptor { costs, ..descriptor }], hits: 1 })
     }
 
+    /// The error is why no reservation can be made at all.
     async fn reserve(
         &self,
         call: &Call,
-        binding: Arc<Binding>,
+        binding: &Arc<Binding>,
         request: &Request,
-        slot_timeout: Option<Duration>,
+        slots: Option<Slots>,
         since: Instant,
-    ) -> Result<Admitted, NotAdmitted> {
+    ) -> Result<(Result<Verdict, Unavailable>, Option<Reserved>), (Uncounted, String)> {
         let may_hold = self.access.check(call.token.as_ref(), Some(&call.origin), Role::Hold);
-        may_hold.map_err(|denied| self.refusal(Uncounted::Forbidden, forbidden(&denied)))?;
-        let ttl = slot_timeout.map_or(TTL_MAX, |timeout| timeout.min(TTL_MAX));
-        let reservation = Reservation { ttl, slots: 1, wait: Duration::ZERO, owner: None };
-        let options = AttemptOptions { reservation: Some(reservation), ..AttemptOptions::default() };
+        may_hold.map_err(|denied| (Uncounted::Forbidden, forbidden(&denied)))?;
+        let options = reserving(slots.map_or(TTL_MAX, |slots| slots.timeout.min(TTL_MAX)));
         let attempt = self.node.limiter().attempt(request, options, binding.timeout.saturating_sub(since.elapsed()));
         let (decision, reserved) = match in_span(Span::step("admission"), attempt).await {
             Ok(Ok(AttemptVerdict { verdict, reservation, .. })) => {
                 self.callers.check_request(request, &verdict);
-                let has_slots = slot_timeout.is_some();
-                (Ok(verdict), reservation.map(|(id, ttl)| Reserved { id, ttl, has_slots, binding }))
+                let has_slots = slots.is_some();
+                let reserved =
+                    |(id, ttl)| Reserved { id, ttl, has_slots, binding: Arc::clone(binding), request: request.clone() };
+                (Ok(verdict), reservation.map(reserved))
             }
             // A reservation without an id and an owner can only be refused for lack of memory.
             Ok(Err(_)) => {
                 let why = "reservations have used up their memory in this cluster; send the request again later";
-                return Err(self.refusal(Uncounted::Overloaded, why.to_owned()).into());
+                return Err((Uncounted::Overloaded, why.to_owned()));
             }
             Err(unavailable) => (Err(unavailable), None),
         };
         self.callers.count(since, &decision);
-        self.conclude(&decision, reserved)
+        Ok((decision, reserved))
     }
 
     fn conclude(
@@ -175,12 +184,27 @@ fn binding_ref(call: &Call, head: &RawHead) -> Result<BindingRef, String> {
         .ok_or_else(|| "the gRPC metadata x-quorate-binding is not a valid name; use NAMESPACE/NAME".to_owned())
 }
 
-/// The shortest `holdTimeout` of the concurrency limits that apply to a request; `None` if none does.
-fn slot_timeout(rules: &Rules, request: &Request) -> Option<Duration> {
-    let charges = rules.match_request(request).charges;
-    let timeouts = charges.iter().filter(|charge| !charge.counters.is_empty()).filter_map(|charge| {
-        let limits = rules.limits(charge);
-        limits.iter().filter(|limit| limit.algorithm == Algorithm::Concurrency).map(|limit| limit.window_ns).min()
-    });
-    timeouts.min().map(Duration::from_nanos)
+/// The concurrency limits that apply to a request.
+#[derive(Clone, Copy)]
+struct Slots {
+    /// The shortest `holdTimeout`.
+    timeout: Duration,
+    /// `false` if all belong to `Shadow` policies.
+    are_enforced: bool,
+}
+
+impl Slots {
+    /// `None` if no such limit applies.
+    fn of(rules: &Rules, request: &Request) -> Option<Self> {
+        let charges = rules.match_request(request).charges;
+        let of_each = charges.iter().filter(|charge| !charge.counters.is_empty()).filter_map(|charge| {
+            let limits = rules.limits(charge);
+            let timeouts =
+                limits.iter().filter(|limit| limit.algorithm == Algorithm::Concurrency).map(|it| it.window_ns);
+            let timeout = Duration::from_nanos(timeouts.min()?);
+            Some(Self { timeout, are_enforced: rules.policy(charge.policy)?.enforcement == Enforcement::Enforce })
+        });
+        of_each
+            .reduce(|a, b| Self { timeout: a.timeout.min(b.timeout), are_enforced: a.are_enforced || b.are_enforced })
+    }
 }

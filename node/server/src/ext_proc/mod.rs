@@ -1,7 +1,7 @@
 //! Envoy's external processing service, `envoy.service.ext_proc.v3`. Envoy opens one stream for each HTTP request.
 //!
 //! `received` reads Envoy's messages, and `replies` renders ours. `conversation` follows one stream: `admission` decides
-//! the request from its `head`, `hold` keeps its reservation in force, and `meter` finds its costs in the response, with
+//! the request from its `head`, `hold` and `reserved` keep its reservation in force, and `meter` finds its costs in the response, with
 //! `cost_reader` for bodies. `streams` bounds how many are open.
 //!
 //! Envoy lets a request pass if its stream ends without a reply, and with `failure_mode_allow` after any error. So every
@@ -37,6 +37,7 @@ mod hold;
 mod meter;
 mod received;
 mod replies;
+mod reserved;
 mod streams;
 
 #[cfg(feature = "testing")]

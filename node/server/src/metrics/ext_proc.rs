@@ -1,11 +1,18 @@
 //! The metrics of Envoy's external processing service.
 
+use std::collections::HashSet;
+
 use parking_lot::Mutex;
 use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts};
+use quorate_api::http::policy_ref;
+use quorate_limits::PolicyName;
 use quorate_node_platform::{Instant, Platform as _, Tokio};
 
 use super::uncounted::{LABELS, UNCOUNTED_LOG_INTERVAL};
 use super::{Metrics, add};
+
+/// So many missing claims are logged in the life of a node. Each is remembered with less than 1 KiB.
+const MISSING_CLAIMS_MAX: usize = 4096;
 
 /// What was charged for a response, from the best to the worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -25,6 +32,8 @@ pub struct ExtProcMetrics {
     pub streams: IntGauge,
     /// By [`CostOutcome`].
     settlements: [IntCounter; 5],
+    missing_claims: Mutex<HashSet<(PolicyName, String)>>,
+    unreadable_logged: Mutex<Option<Instant<Tokio>>>,
     lost_logged: Mutex<Option<Instant<Tokio>>>,
 }
 
@@ -44,19 +53,49 @@ impl ExtProcMetrics {
         for (reason, door) in LABELS.into_iter().flat_map(|reason| [(reason, "ext_proc"), (reason, "authorize")]) {
             metrics.uncounted.with_label_values(&[reason, door]);
         }
-        Ok(Self { streams, settlements, lost_logged: Mutex::default() })
+        Ok(Self {
+            streams,
+            settlements,
+            missing_claims: Mutex::default(),
+            unreadable_logged: Mutex::default(),
+            lost_logged: Mutex::default(),
+        })
     }
 
     /// `None` stands for a reservation without costs.
-    pub fn count(&self, outcome: Option<CostOutcome>) {
-        if let Some(outcome) = outcome {
-            self.settlements[outcome as usize].inc();
+    pub fn count(&self, binding: &PolicyName, outcome: Option<CostOutcome>) {
+        let Some(outcome) = outcome else { return };
+        self.settlements[outcome as usize].inc();
+        if outcome == CostOutcome::Unreadable
+            && Tokio::is_due(&mut self.unreadable_logged.lock(), UNCOUNTED_LOG_INTERVAL)
+        {
+            tracing::warn!(
+                binding = policy_ref(binding),
+                "a response has no readable cost, so its reserve was charged; compare the binding's costs with the response"
+            );
         }
     }
 
-    pub fn log_lost(&self, why: &str) {
+    /// Logs only the first request, because a claim may be optional.
+    pub fn log_missing_claim(&self, binding: &PolicyName, claim: &str) {
+        let mut known = self.missing_claims.lock();
+        if known.len() < MISSING_CLAIMS_MAX && known.insert((binding.clone(), claim.to_owned())) {
+            tracing::warn!(
+                binding = policy_ref(binding),
+                claim,
+                "a request has no verified claim of this name, so its key is empty; if all requests should have it, check \
+                 the name, and that the gateway verifies a token"
+            );
+        }
+    }
+
+    pub fn count_lost(&self, binding: &PolicyName, why: &str) {
+        self.settlements[CostOutcome::Lost as usize].inc();
         if Tokio::is_due(&mut self.lost_logged.lock(), UNCOUNTED_LOG_INTERVAL) {
-            tracing::warn!("a response was not settled, so its policies' onExpiry decides what is charged: {why}");
+            tracing::warn!(
+                binding = policy_ref(binding),
+                "a response was not settled, so its policies' onExpiry decides what is charged: {why}"
+            );
         }
     }
 }

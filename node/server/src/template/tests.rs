@@ -51,6 +51,7 @@ fn port_and_query_are_removed_and_the_host_is_in_lower_case() {
     for (source, sent, expected) in [
         (KeySource::Host, "API.Example.com:8443", "api.example.com"),
         (KeySource::Host, "example.com:", "example.com"),
+        (KeySource::Host, "example.com.:80", "example.com"),
         (KeySource::Host, "[2001:DB8::1]:80", "[2001:db8::1]"),
         (KeySource::Host, "[::1]", "[::1]"),
         (KeySource::Address, "192.0.2.1:51234", "192.0.2.1"),

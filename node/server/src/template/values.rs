@@ -63,11 +63,12 @@ pub(super) fn path(uri: &[u8], level: Level) -> String {
     path[..path.floor_char_boundary(ENTRY_BYTES_MAX)].to_owned()
 }
 
-/// In lower case and without the port. An IPv6 address keeps its brackets.
+/// In lower case, and without the port and a final dot. An IPv6 address keeps its brackets.
 pub(super) fn host(authority: &[u8]) -> Vec<u8> {
     let after_brackets = authority.iter().position(|byte| *byte == b']').filter(|_| authority.starts_with(b"["));
     let end = after_brackets.map(|at| at + 1).or_else(|| authority.iter().position(|byte| *byte == b':'));
-    authority[..end.unwrap_or(authority.len())].to_ascii_lowercase()
+    let host = &authority[..end.unwrap_or(authority.len())];
+    host.strip_suffix(b".").unwrap_or(host).to_ascii_lowercase()
 }
 
 /// Without port, brackets and zone. Anything else, such as the path of a Unix socket, is unchanged.

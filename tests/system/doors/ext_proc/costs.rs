@@ -42,6 +42,8 @@ async fn error_without_a_cost_gives_the_tokens_back_and_never_the_hit() {
     for (cost, count) in [("read", 2), ("unreadable", 3), ("refunded", 3), ("interrupted", 0)] {
         scene.expect_metric(&settlements(cost), count).await;
     }
+    let log = scene.node().log();
+    assert!(log.lines().any(|line| line.contains("no readable cost") && line.contains("default/api")), "{log}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -69,6 +69,7 @@ async fn forged_headers_and_missing_or_odd_claims_let_nobody_pass_uncounted() {
     }
     assert_eq!(statuses, [200, 200, 429, 429, 200, 200, 429]);
     assert_eq!((scene.used("acme").await.0, scene.used("").await.0), (2, 2));
+    assert_eq!(scene.node().log().matches("has no verified claim").count(), 1);
 
     let list = client(&scene.envoy, json!({"org": ["a", "b"]}));
     let huge = scene.client("initech").header("cookie", &vec![b'x'; 300 << 10]);

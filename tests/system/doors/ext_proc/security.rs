@@ -13,13 +13,15 @@ use crate::{decision, from_guide};
 
 const SERVICE: &str = "envoy.service.ext_proc.v3.ExternalProcessor";
 
-/// The binding `api` reserves, and `plain` does not.
-fn documents() -> [Value; 3] {
+/// The binding `api` reserves, and `plain` does not have to: its slots are only a dry run.
+fn documents() -> [Value; 4] {
     let mut tokens = limit("FixedWindow", 100_000, "1h");
     tokens["unit"] = "tokens".into();
     let mut plain = binding(&json!({}));
     plain["metadata"]["name"] = "plain".into();
-    [policy("p", "", &json!([tokens])), binding(&json_costs()), plain]
+    let mut dry_run = policy("dry-run", "", &json!([{"name": "running", "algorithm": "Concurrency", "limit": 1}]));
+    dry_run["spec"]["enforcement"] = "Shadow".into();
+    [policy("p", "", &json!([tokens])), dry_run, binding(&json_costs()), plain]
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -4,11 +4,13 @@ use std::time::Duration;
 
 use hyper::header::HeaderValue;
 use hyper_util::rt::TokioIo;
-use quorate_harness::cluster::{TIMEOUT, eventually, pause};
+use quorate_harness::accounts::{ADJUST, account_policy};
+use quorate_harness::cluster::{ClusterBuilder, Signal, TIMEOUT, eventually, pause};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use super::scene::{NAMED_BINDING, RESERVE, Scene, json_costs, monthly, request};
+use super::backend::USED;
+use super::scene::{NAMED_BINDING, RESERVE, Scene, json_costs, monthly, request, settlements};
 
 const UPGRADES: (&str, &str) =
     ("stat_prefix: public", "stat_prefix: public\n          upgrade_configs: [{upgrade_type: websocket}]");
@@ -40,6 +42,37 @@ async fn slot_is_renewed_beyond_its_timeout_and_freed_when_the_response_ends() {
     assert!(events.is_completed().await);
     scene.expect_metric(r#"quorate_slots_in_use{limit="running",policy="default/p"}"#, 0).await;
     assert_eq!(scene.used("acme").await.0, 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reservation_that_expires_in_an_outage_is_replaced_and_its_cost_is_charged_once() {
+    const HOLD_TIMEOUT: Duration = Duration::from_secs(3);
+    let mut policy = account_policy(&with_slot(HOLD_TIMEOUT).into(), &[]);
+    policy["spec"]["onExpiry"] = "Refund".into();
+    let scene = Scene::of(ClusterBuilder::new(1), &policy, &json_costs(), &[]).await;
+    let (kept, displaced) = (scene.events("acme", "a").await.unwrap(), scene.events("globex", "b").await.unwrap());
+    // No new reservation fits for globex.
+    let lowered = json!({"client": {"client_id": "globex"}, "name": "tokens", "id": "1", "grant": 100 - 100_000});
+    scene.node().admin_client().post(ADJUST, &lowered).await.unwrap().expect_status(200);
+
+    scene.node().signal(Signal::STOP);
+    pause(HOLD_TIMEOUT + Duration::from_secs(1)).await;
+    scene.node().signal(Signal::CONT);
+    eventually(TIMEOUT, "the hits are settled, and acme's tokens are reserved again", async || {
+        match (scene.account("acme").await, scene.account("globex").await) {
+            ([(1, 0), (0, RESERVE)], [(1, 0), (0, 0)]) => Ok(()),
+            accounts => Err(format!("{accounts:?}")),
+        }
+    })
+    .await;
+    assert_eq!(scene.get("acme", "/").await.status, 429, "the slot is taken again");
+
+    for (name, events) in [("a", kept), ("b", displaced)] {
+        scene.model.finish(name);
+        assert!(events.is_completed().await);
+    }
+    scene.expect_metric(&settlements("read"), 2).await;
+    assert_eq!([scene.used("acme").await, scene.used("globex").await], [(1, USED); 2]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,0 +1,140 @@
+//! Renews the reservation of a request while its response runs, replaces it if it expires, and charges the response's costs.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use quorate_limits::binding::Binding;
+use quorate_limits::{Costs, Request, ReservationCommand, ReservationId, ReservationOutcome};
+use quorate_node_platform::Tokio;
+use quorate_node_replica::admission::{AttemptOptions, Reservation, Unavailable};
+use quorate_node_replica::node::Node;
+use tokio::sync::oneshot;
+use tokio::time::sleep;
+
+use crate::http::DECISION_DEADLINE;
+use crate::metrics::CostOutcome;
+
+/// The longest time of a reservation. So long do the slots of a node that has died stay taken.
+pub(super) const TTL_MAX: Duration = Duration::from_secs(30);
+/// A reservation is renewed so often in its time, so that it outlasts an election.
+const RENEWALS: u32 = 3;
+/// How long a settlement is repeated. The cluster forgets a reservation a minute after its end.
+const SETTLING_TIME_MAX: Duration = TTL_MAX.saturating_add(Duration::from_mins(1));
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+pub(super) type Settlement = (Costs, Option<CostOutcome>);
+
+pub(super) struct Reserved {
+    pub id: ReservationId,
+    pub ttl: Duration,
+    pub has_slots: bool,
+    pub binding: Arc<Binding>,
+    /// It has one descriptor, whose costs are the reserves.
+    pub request: Request,
+}
+
+/// The options that reserve a request's costs, and one slot of each concurrency limit.
+pub(super) fn reserving(ttl: Duration) -> AttemptOptions {
+    let reservation = Reservation { ttl, slots: 1, wait: Duration::ZERO, owner: None };
+    AttemptOptions { reservation: Some(reservation), ..AttemptOptions::default() }
+}
+
+impl Reserved {
+    /// Returns once the settlement that `ended` gives is charged.
+    ///
+    /// # Errors
+    /// Why it was not charged.
+    pub async fn keep(
+        &self,
+        node: &Node<Tokio>,
+        mut ended: oneshot::Receiver<Settlement>,
+    ) -> Result<Option<CostOutcome>, String> {
+        let mut id = self.id;
+        loop {
+            tokio::select! {
+                biased;
+                settlement = &mut ended => {
+                    let (costs, outcome) = settlement.unwrap_or_default();
+                    return Box::pin(settle(node, id, costs)).await.map(|()| outcome);
+                }
+                () = self.renew_until_expired(node, id) => {}
+            }
+            // The response can outlast the minute in which an expired reservation can be settled.
+            let Some(next) = Box::pin(self.replace(node, id)).await? else { break };
+            id = next;
+        }
+        let (costs, outcome) = ended.await.unwrap_or_default();
+        Box::pin(self.report(node, id, costs)).await.map(|()| outcome)
+    }
+
+    /// A reservation expires if the cluster is unavailable for most of its time.
+    async fn renew_until_expired(&self, node: &Node<Tokio>, reservation: ReservationId) {
+        let ttl_ns = u64::try_from(self.ttl.as_nanos()).unwrap_or(u64::MAX);
+        let mut pause = self.ttl / RENEWALS;
+        loop {
+            sleep(pause).await;
+            let command = ReservationCommand::Renew { reservation, ttl_ns };
+            pause = match Box::pin(node.limiter().change_reservation(command, DECISION_DEADLINE)).await {
+                Ok(ReservationOutcome::Live { .. }) => self.ttl / RENEWALS,
+                Ok(_) => return,
+                Err(_) => RETRY_PAUSE,
+            };
+        }
+    }
+
+    /// Settles an expired reservation without costs, and reserves again. `None` if others have taken the quota meanwhile.
+    async fn replace(&self, node: &Node<Tokio>, expired: ReservationId) -> Result<Option<ReservationId>, String> {
+        settle(node, expired, self.binding.costs.iter().map(|cost| (cost.unit.as_str(), 0)).collect()).await?;
+        let request = Request { hits: 0, ..self.request.clone() };
+        let options = self.once(node, ("reserve", expired), reserving(self.ttl));
+        let attempted = until_answered(|| node.limiter().attempt(&request, options.clone(), DECISION_DEADLINE)).await?;
+        Ok(attempted.ok().and_then(|attempted| Some(attempted.reservation?.0)))
+    }
+
+    /// Charges the costs of a response that has no reservation any more.
+    async fn report(&self, node: &Node<Tokio>, expired: ReservationId, costs: Costs) -> Result<(), String> {
+        if costs.is_empty() {
+            return Ok(());
+        }
+        let mut request = Request { hits: 0, ..self.request.clone() };
+        for descriptor in &mut request.descriptors {
+            (descriptor.costs, descriptor.is_report) = (costs.clone(), true);
+        }
+        let options = self.once(node, ("report", expired), AttemptOptions::default());
+        let attempted = until_answered(|| node.limiter().attempt(&request, options.clone(), DECISION_DEADLINE)).await?;
+        attempted.map(drop).map_err(|_| "reservations have used up their memory in this cluster".to_owned())
+    }
+
+    /// Adds an idempotency key, so that a step after this reservation counts once however often it is sent.
+    fn once(
+        &self,
+        node: &Node<Tokio>,
+        (step, after): (&str, ReservationId),
+        options: AttemptOptions,
+    ) -> AttemptOptions {
+        // No token has this name.
+        let sender = format!("\0ext_proc {step}");
+        let key = node.rules().request_key(&sender, &self.request.domain, &after.0.to_string(), &[]);
+        AttemptOptions { key: Some(key), ..options }
+    }
+}
+
+/// The hit stays charged, even if the reservation's expiry has refunded it.
+async fn settle(node: &Node<Tokio>, reservation: ReservationId, costs: Costs) -> Result<(), String> {
+    let command = ReservationCommand::SettleCosts { reservation, hits: None, costs };
+    match until_answered(|| node.limiter().change_reservation(command.clone(), DECISION_DEADLINE)).await? {
+        ReservationOutcome::Settled(_) | ReservationOutcome::SettledCosts(_) => Ok(()),
+        _ => Err("the cluster was unavailable until it had forgotten the reservation".to_owned()),
+    }
+}
+
+async fn until_answered<T, F: Future<Output = Result<T, Unavailable>>>(send: impl Fn() -> F) -> Result<T, String> {
+    let began = Instant::now();
+    loop {
+        match send().await {
+            Ok(answer) => return Ok(answer),
+            Err(unavailable) if began.elapsed() >= SETTLING_TIME_MAX => return Err(unavailable.reason.to_string()),
+            Err(_) => sleep(RETRY_PAUSE).await,
+        }
+    }
+}
