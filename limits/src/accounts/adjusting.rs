@@ -113,10 +113,14 @@ fn open_period(state: &ReplicatedState, policy: PolicyId, id: CounterId) -> Opti
 fn forget(state: &mut ReplicatedState, policy: &PolicyName, client: &[(String, String)]) -> Option<AccountOutcome> {
     let (policy, row) = state.table.find_accounts(policy, state.now)?;
     // Only by the values as they are shown. An address must not delete the account of its whole network.
+    let ids = ids_of(state, row, client).map(|[own, _]| own);
+    // An idle account that awaits the sweep goes too, because a longer period or `keepPeriods` would bring it back.
+    let stored = ids.filter_map(|id| Account::decode(id, &state.counters.get(id, policy)?));
     let ids: Vec<_> =
-        ids_of(state, row, client).map(|[own, _]| own).filter(|id| load(state, policy, *id).is_some()).collect();
+        stored.filter(|it| row.books.kept(state.now).any(|book| it.is_in(book))).map(|it| it.id).collect();
+    let was_listed = ids.iter().any(|id| load(state, policy, *id).is_some());
     for id in &ids {
         state.counters.remove(*id, policy);
     }
-    Some(AccountOutcome::Forgotten(!ids.is_empty()))
+    Some(AccountOutcome::Forgotten(was_listed))
 }

@@ -113,6 +113,19 @@ fn forgetting_a_client_touches_no_other_account_and_no_plain_counter() {
 }
 
 #[test]
+fn forgotten_client_that_was_idle_does_not_come_back_with_a_longer_period() {
+    let daily = || of_tokens(calendar("day", 1000, Period::Day));
+    let mut world = world(billed(vec![daily()]));
+    assert!(world.admits(&tokens("a", 7)));
+    // In one entry, so that the sweep does not come between.
+    world.pass(3 * DAY).send(vec![
+        Command::Account(AccountCommand::Forget { policy: policy_name("p"), client: named("a") }),
+        Command::ChangePolicies(PolicyChange::Put(Owner::Api, vec![billed(vec![daily(), monthly()])])),
+    ]);
+    assert_eq!(world.ended("a"), [""; 0]);
+}
+
+#[test]
 fn many_slips_do_not_push_out_the_limit_that_has_served() {
     let mut world = world(billed(vec![credit()]));
     world.grant("pay-1", ("a", "credit"), 500);
