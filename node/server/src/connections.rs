@@ -31,6 +31,7 @@ use super::ext_proc::ExternalProcessor;
 use super::half_close::SharedStream;
 use super::http::{self, BODY_BYTES_MAX, Shortcut, answer_check, too_long, too_many_unread, with_methods};
 use super::listener::{Accepted, Listener};
+use super::read_in_turns::ReadInTurns;
 use super::request_body::{BodyBudget, HeldBytes, RequestBody, free_body_bytes};
 use super::request_span;
 use super::response_body::{ResponseBody, ResponseBudget, Unread};

@@ -10,8 +10,11 @@ use std::process::Command;
 use axum::Router;
 use axum::http::HeaderMap;
 use axum::response::AppendHeaders;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::server::conn::auto;
+use hyper_util::service::TowerToHyperService;
 use tokio::net::TcpListener;
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, JoinSet};
 
 use crate::client::Client;
 use crate::cluster::{Cluster, TIMEOUT, eventually};
@@ -48,7 +51,18 @@ impl Backend {
         let address = (cluster.spare_address(100), 8000).into();
         let listener = TcpListener::bind(address).await.expect("the spare address is free");
         let task = tokio::spawn(async move {
-            axum::serve(listener, routes).await.expect("the backend serves");
+            let mut connections = JoinSet::new();
+            loop {
+                let (stream, _) = listener.accept().await.expect("the backend accepts");
+                let service = TowerToHyperService::new(routes.clone());
+                connections.spawn(async move {
+                    let mut builder = auto::Builder::new(TokioExecutor::new());
+                    // By default it closes a connection on which 20 clients have left before it has read their requests.
+                    builder.http2().max_pending_accept_reset_streams(usize::MAX);
+                    drop(builder.serve_connection_with_upgrades(TokioIo::new(stream), service).await);
+                });
+                while connections.try_join_next().is_some() {}
+            }
         });
         Self { address, task }
     }

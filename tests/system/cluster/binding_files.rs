@@ -243,7 +243,7 @@ shop/budget  org=a&b  daily  1600  2000  tokens
     assert_prints(run_command(&["inspect", &backup]), &[" policies, 1 binding, "]);
     assert_prints(run_command(&["inspect", &backup, "--json"]), &[r#""bindings":1"#]);
     assert_prints(apply(node, &[&write(&path, &[json!({"revision": 0, "bindings": []})])]), &[]);
-    assert_fails(explain("--route shop/web"), "was removed, so its requests pass uncounted for a day");
+    assert_fails(explain("--route shop/web"), "was removed, so its requests are not limited");
 }
 
 /// Released versions read `route` as a key, whatever its value.

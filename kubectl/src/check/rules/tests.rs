@@ -330,7 +330,7 @@ const MISTAKES: [(Change, Level, &str, &str); 34] = [
     (
         |s| {
             first(&mut s.bindings)["status"]["conditions"][0]["message"] =
-                "ok. Warning: no policy, so nothing is counted; add one".into()
+                "ok. Warning: no policy, so nothing is counted; add one".into();
         },
         Level::Problem,
         "QuotaBinding shop/api: no policy",

@@ -46,8 +46,9 @@ pub use cost_reader::fuzz::read_costs;
 const PROCESS: &str = "/envoy.service.ext_proc.v3.ExternalProcessor/Process";
 /// The gRPC metadata that names a binding. It comes from Envoy's configuration; a client's headers are in the messages.
 const BINDING: HeaderName = HeaderName::from_static("x-quorate-binding");
-/// So many replies of a stream can wait for Envoy. Then the stream's next message is not read.
-const REPLIES_WAITING_MAX: usize = 8;
+/// So many replies of a stream can wait for Envoy. Then the stream's next message is not read. They cover the chunks
+/// that a connection reads in one turn.
+const REPLIES_WAITING_MAX: usize = 256;
 /// How often a stopping node checks whether streams are open.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 

@@ -3,6 +3,7 @@
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use axum::Router;
 use axum::body::Body;
@@ -19,6 +20,9 @@ use tokio::sync::watch;
 pub const USED: u64 = 130;
 const USAGE: &str = r#"{"usage":{"total_tokens":130}}"#;
 pub const FIRST_EVENT: &str = "data: {\"text\":\"hel\",\"usage\":null}\n\n";
+/// `/chatty/NAME` sends so many of these, each in a chunk of its own.
+const WORDS: usize = 300;
+const WORD: &str = "data: {}\n\n";
 /// The event with the cost is split inside its number.
 pub const LAST_EVENTS: [&str; 3] = ["data: {\"usage\":{\"total_tokens\":1", "30}}\n", "\ndata: [DONE]\n\n"];
 /// `USAGE` would be readable in these bytes, if they were not declared as compressed.
@@ -63,6 +67,14 @@ async fn respond(State(model): State<Arc<Model>>, mut request: Request) -> Respo
         ["events", name] => {
             let last = stream::once(model.until_finished(name)).flat_map(|()| stream::iter(LAST_EVENTS));
             events(stream::iter([FIRST_EVENT]).chain(last).map(Bytes::from))
+        }
+        ["chatty", name] => {
+            let word = async |_| {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+                WORD
+            };
+            let words = stream::once(model.until_finished(name)).flat_map(move |()| stream::iter(0..WORDS).then(word));
+            events(stream::iter([FIRST_EVENT]).chain(words).chain(stream::iter(LAST_EVENTS)).map(Bytes::from))
         }
         ["endless", tokens] => {
             let event = format!("data: {{\"usage\":{{\"total_tokens\":{tokens}}}}}\n\n");

@@ -1,12 +1,12 @@
 //! A node's memory stays bounded with large responses and many streams. With `NIGHTLY=1` the response has 1 GiB.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use http_body_util::BodyExt as _;
 use hyper::Method;
 use quorate_harness::accounts::account_policy;
-use quorate_harness::cluster::{ClusterBuilder, figure};
+use quorate_harness::cluster::{ClusterBuilder, Signal, figure, pause};
 use serde_json::json;
 
 use super::backend::USED;
@@ -113,4 +113,18 @@ async fn thousands_of_clients_that_leave_cut_no_other_stream() {
         assert!(events.unwrap().is_completed().await);
     }
     assert_eq!(scene.used("acme").await, (20, 20 * USED));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn thousands_of_small_chunks_that_wait_for_a_stalled_node_cut_no_stream() {
+    const STREAMS: u64 = 60;
+    let scene = scene(&[]).await;
+    let open = join_all((0..STREAMS).map(|_| scene.open(request("acme", "/chatty/a")))).await;
+    scene.node().signal(Signal::STOP);
+    scene.model.finish("a");
+    pause(Duration::from_millis(2500)).await;
+    scene.node().signal(Signal::CONT);
+    let bodies = join_all(open.into_iter().map(|response| response.into_body().collect())).await;
+    assert_eq!(bodies.iter().filter(|body| body.is_err()).count(), 0, "streams were cut");
+    assert_eq!(scene.used("acme").await, (STREAMS, STREAMS * USED));
 }
