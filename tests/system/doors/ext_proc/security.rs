@@ -19,7 +19,11 @@ fn documents() -> [Value; 4] {
     tokens["unit"] = "tokens".into();
     let mut plain = binding(&json!({}));
     plain["metadata"]["name"] = "plain".into();
-    let mut dry_run = policy("dry-run", "", &json!([{"name": "running", "algorithm": "Concurrency", "limit": 1}]));
+    let mut dry_run = policy(
+        "dry-run",
+        "",
+        &json!([{"name": "running", "algorithm": "Concurrency", "limit": 1, "holdTimeout": "10s"}]),
+    );
     dry_run["spec"]["enforcement"] = "Shadow".into();
     [policy("p", "", &json!([tokens])), dry_run, binding(&json_costs()), plain]
 }
