@@ -14,6 +14,7 @@ use bytes::Bytes;
 use futures::{Stream, StreamExt as _, stream};
 use http_body_util::{BodyExt as _, Full};
 use hyper_util::rt::TokioIo;
+use quorate_harness::cluster::pause;
 use tokio::sync::watch;
 
 /// The cost of a response, in tokens.
@@ -70,7 +71,7 @@ async fn respond(State(model): State<Arc<Model>>, mut request: Request) -> Respo
         }
         ["chatty", name] => {
             let word = async |_| {
-                tokio::time::sleep(Duration::from_millis(5)).await;
+                pause(Duration::from_millis(5)).await;
                 WORD
             };
             let words = stream::once(model.until_finished(name)).flat_map(move |()| stream::iter(0..WORDS).then(word));

@@ -57,7 +57,7 @@ async fn two_thousand_open_streams_are_all_counted_in_bounded_memory() {
         .await;
         scene.expect_metric("quorate_ext_proc_streams", STREAMS).await;
         scene.model.finish("a");
-        assert!(join_all(opened.into_iter().map(Events::is_completed)).await.into_iter().all(|is_whole| is_whole));
+        assert!(join_all(opened.into_iter().map(Events::completes)).await.into_iter().all(|is_whole| is_whole));
         assert_eq!(scene.used("acme").await, (STREAMS, STREAMS * USED));
     };
     let grown = scene.node().peak_growth_bytes(all).await;
@@ -110,7 +110,7 @@ async fn thousands_of_clients_that_leave_cut_no_other_stream() {
     scene.expect_metric("quorate_ext_proc_streams", 20).await;
     scene.model.finish("a");
     for events in staying {
-        assert!(events.unwrap().is_completed().await);
+        assert!(events.unwrap().completes().await);
     }
     assert_eq!(scene.used("acme").await, (20, 20 * USED));
 }

@@ -18,7 +18,7 @@ async fn of_20_streams_that_reserve_400_of_2000_five_pass_and_use_650() {
     assert_eq!(scene.account("acme").await[1].1, 2000);
     scene.model.finish("a");
     for events in opened.into_iter().flatten() {
-        assert!(events.is_completed().await);
+        assert!(events.completes().await);
     }
     assert_eq!((scene.used("acme").await, scene.model.requests()), ((5, 650), 5));
 }
@@ -103,7 +103,7 @@ async fn cost_in_a_header_is_settled_without_the_body() {
     assert_eq!(scene.used("globex").await, (1, RESERVE));
     scene.node().kill();
     scene.model.finish("a");
-    assert!(events.is_completed().await, "the body does not pass through the node");
+    assert!(events.completes().await, "the body does not pass through the node");
 }
 
 #[tokio::test(flavor = "multi_thread")]

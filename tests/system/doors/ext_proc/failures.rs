@@ -67,11 +67,11 @@ async fn stopping_node_settles_a_stream_that_ends_and_lets_a_longer_one_go_on() 
     })
     .await;
     scene.model.finish("short");
-    assert!(short.is_completed().await);
+    assert!(short.completes().await);
     assert!(node.wait_for_exit(KILLED_AFTER).await.success());
     figure(&format!("a node with an endless stream stopped after {:?}", signalled.elapsed()));
     scene.model.finish("long");
-    assert!(long.is_completed().await);
+    assert!(long.completes().await);
 
     scene.cluster.start_nodes(..).await;
     assert_eq!([scene.used("acme").await, scene.used("globex").await], [(1, USED), (1, RESERVE)]);
@@ -111,7 +111,7 @@ async fn killed_leader_cuts_only_its_own_streams_and_none_passes_over_the_limit(
     let count = |expected| responses.iter().filter(|response| decision(response) == expected).count() as u64;
     assert_eq!((count((200, "admit")), count((429, "deny"))), (LIMIT - OPEN, OPEN));
     assert_eq!(scene.model.requests(), LIMIT);
-    let completed = join_all(opened.into_iter().map(Events::is_completed)).await;
+    let completed = join_all(opened.into_iter().map(Events::completes)).await;
     assert_eq!(completed.into_iter().filter(|is_whole| !is_whole).count() as u64, on_leader);
     eventually(TIMEOUT, "the other streams are settled", async || match scene.account("acme").await[1] {
         tokens if tokens == ((LIMIT - on_leader) * USED, on_leader * RESERVE) => Ok(()),

@@ -209,7 +209,7 @@ impl Events {
     }
 
     /// Whether the rest arrives whole.
-    pub async fn is_completed(self) -> bool {
+    pub async fn completes(self) -> bool {
         timeout(TIMEOUT, self.0.collect()).await.unwrap().is_ok_and(|rest| rest.to_bytes() == LAST_EVENTS.concat())
     }
 }

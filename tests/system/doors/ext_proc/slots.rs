@@ -39,7 +39,7 @@ async fn slot_is_renewed_beyond_its_timeout_and_freed_when_the_response_ends() {
     pause(HOLD_TIMEOUT * 3 / 2).await;
     assert_eq!((scene.get("acme", "/").await.status, scene.get("globex", "/").await.status), (429, 200));
     scene.model.finish("a");
-    assert!(events.is_completed().await);
+    assert!(events.completes().await);
     scene.expect_metric(r#"quorate_slots_in_use{limit="running",policy="default/p"}"#, 0).await;
     assert_eq!(scene.used("acme").await.0, 1);
 }
@@ -69,7 +69,7 @@ async fn reservation_that_expires_in_an_outage_is_replaced_and_its_cost_is_charg
 
     for (name, events) in [("a", kept), ("b", displaced)] {
         scene.model.finish(name);
-        assert!(events.is_completed().await);
+        assert!(events.completes().await);
     }
     scene.expect_metric(&settlements("read"), 2).await;
     assert_eq!([scene.used("acme").await, scene.used("globex").await], [(1, USED); 2]);
