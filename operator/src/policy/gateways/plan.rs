@@ -26,7 +26,7 @@ use crate::policy::bindings::route_owners::RouteOwners;
 use crate::policy::cache::binding_summary::BindingSummary;
 use crate::policy::cache::delivery::Delivery;
 use crate::policy::cache::foreign::extension_policy::ExtensionPolicy;
-use crate::policy::cache::foreign::kinds::Reference;
+use crate::policy::cache::foreign::kinds::{ENVOY_GROUP, Reference};
 use crate::policy::cache::foreign::object::{ForeignKind, KindName, ObjectSummary};
 use crate::policy::cache::foreign::{GatewayObjects, Unreadable, WatchedKind};
 use crate::policy::cache::namespace_labels::NamespaceLabels;
@@ -297,7 +297,11 @@ fn unreadable<K: ForeignKind>(why: Unreadable) -> Outcome {
     let KindName { kind, group, version, .. } = K::NAME;
     match why {
         Unreadable::NotInstalled => {
-            Outcome::new(Reason::TargetNotFound, format!("the kind {kind} is not installed; install {group}/{version}"))
+            let product = if group == ENVOY_GROUP { "Envoy Gateway" } else { "Gateway API" };
+            Outcome::new(
+                Reason::TargetNotFound,
+                format!("the kind {kind} is not installed; install {group}/{version}, a part of {product}"),
+            )
         }
         Unreadable::Because(why) => Outcome::new(Reason::GatewayApiDisabled, why),
     }
