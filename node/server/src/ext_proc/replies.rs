@@ -65,8 +65,9 @@ pub(super) fn request_headers(reads_body: bool) -> Bytes {
     reply(Reply::RequestHeaders(changed(mutation)), Some(Wanted::Nothing))
 }
 
+/// Repeats no mode, because the reply to the request has already turned the rest off.
 pub(super) fn response_headers(added: &HeaderMap, wanted: Wanted) -> Bytes {
-    reply(Reply::ResponseHeaders(changed(set(added))), Some(wanted))
+    reply(Reply::ResponseHeaders(changed(set(added))), Some(wanted).filter(|wanted| *wanted != Wanted::Nothing))
 }
 
 pub(super) fn request_chunk() -> Bytes {
@@ -85,8 +86,10 @@ pub(super) fn response_trailers() -> Bytes {
     reply(Reply::ResponseTrailers(TrailersResponse {}), None)
 }
 
+/// Envoy would process an empty mutation too.
 fn changed(mutation: HeaderMutation) -> HeadersResponse {
-    HeadersResponse { response: Some(CommonResponse { header_mutation: Some(mutation) }) }
+    let is_empty = mutation.set_headers.is_empty() && mutation.remove_headers.is_empty();
+    HeadersResponse { response: (!is_empty).then_some(CommonResponse { header_mutation: Some(mutation) }) }
 }
 
 fn set(headers: &HeaderMap) -> HeaderMutation {
