@@ -1,0 +1,35 @@
+#!/usr/bin/env bash
+# Runs the cases in tests/clients through all client libraries. Arguments are passed to pytest: `-k 'rust and answers'`.
+# DRIVERS names the drivers to build, by default "go typescript rust". With RATELIMITER_BIN, the node is not built.
+# shellcheck source=common.sh
+source "$(dirname "$0")/common.sh"
+folder=$target/clients
+mkdir -p "$folder"
+
+if [ -z "${RATELIMITER_BIN:-}" ]; then
+  build --bin ratelimiter
+  export RATELIMITER_BIN=$target/debug/ratelimiter
+fi
+PREVIOUS_RATELIMITER_BIN=$(PREVIOUS=0.3.0 tests/previous-release.sh)/ratelimiter
+export PREVIOUS_RATELIMITER_BIN
+
+for driver in ${DRIVERS-go typescript rust}; do
+  case $driver in
+  go) go build -C client/go -o "$folder/go-driver" ./internal/driver ;;
+  typescript) tests/tools.sh typescript-client ;;
+  rust) build --example driver ;;
+  *) echo "DRIVERS: $driver is not a driver that needs a build; use go, typescript or rust" >&2 && exit 1 ;;
+  esac
+done
+
+if ! cmp -s tests/clients/requirements.txt "$folder/venv/requirements.txt"; then
+  echo "== installing the runner's packages"
+  tests/tools.sh python
+  python3 -m venv --clear "$folder/venv"
+  "$folder/venv/bin/pip" install --quiet --requirement tests/clients/requirements.txt
+  cp tests/clients/requirements.txt "$folder/venv"
+fi
+
+export CARGO_TARGET_DIR=$target PYTHONDONTWRITEBYTECODE=1
+cd tests/clients
+exec "$folder/venv/bin/pytest" --quiet -o "cache_dir=$folder/pytest" "$@"

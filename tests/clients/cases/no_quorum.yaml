@@ -1,0 +1,43 @@
+# The node that is left waits 3 s for a decision, and then answers 503 or as its policies say.
+cluster: three nodes
+fault: lose the quorum
+how: [singly, combined]
+cases:
+- name: by default a check is an error
+  client: {nodes: [follower-2]}
+  othersMayFail: true
+  steps:
+  - fault:
+  - {check: {}, expect: &unknown {error: {kind: unavailable, mayHaveHappened: true}}}
+  - sent: {calls: 1}
+
+- name: a client that fails closed denies
+  client: {nodes: [follower-2], onUnavailable: deny}
+  othersMayFail: true
+  steps:
+  - fault:
+  - {check: {}, expect: {admitted: false, unavailable: true, limits: []}}
+
+- name: a client that fails open admits
+  client: {nodes: [follower-2], onUnavailable: allow}
+  othersMayFail: true
+  steps:
+  - fault:
+  - {check: {}, expect: {admitted: true, unavailable: true, limits: []}}
+
+- name: a policy that fails open admits only its own checks
+  client: {nodes: [follower-2], onUnavailable: deny}
+  othersMayFail: true
+  steps:
+  - fault:
+  - together:
+    - {check: {domain: open}, expect: {admitted: true, unavailable: true, limits: []}}
+    - {check: {}, expect: {admitted: false, unavailable: true}}
+  - sent: {calls: 2}
+
+- name: a report fails even if client and policy fail open
+  client: {nodes: [follower-2], onUnavailable: allow, timeoutMs: 5000}
+  how: [plainly]
+  steps:
+  - fault:
+  - {report: {domain: open, hits: 1}, expect: *unknown}

@@ -1,0 +1,70 @@
+"""The clusters that topics ask for, and their faults."""
+
+import os
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from unittest.mock import patch
+
+import cluster
+import yaml
+from drivers import TARGET
+
+POLICIES = yaml.safe_load(Path(__file__).with_name("policies.yaml").read_text())
+PREVIOUS_PROGRAM = os.environ.get("PREVIOUS_RATELIMITER_BIN", str(TARGET / "releases/0.3.0/ratelimiter"))
+NAMES = ["leader", "follower-1", "follower-2"]
+"""What cases call the nodes, by their roles before any fault."""
+
+
+class Nodes:
+    """A running cluster."""
+
+    def __init__(self, running: cluster.Cluster, token: str) -> None:
+        self.token = token
+        self.killed: list[str] = []
+        self._cluster = running
+        count = len(running.urls)
+        leader = running.leader() if count > 1 else 0
+        self._indexes = {name: (leader + offset) % count for offset, name in enumerate(NAMES[:count])}
+        self.urls = {name: running.urls[index] for name, index in self._indexes.items()}
+        self.urls |= {"admin": running.admin_urls[leader], "closed": f"http://127.0.0.1:{cluster.free_port()}"}
+
+    def cause(self, fault: str) -> None:
+        match fault:
+            case "kill the leader":
+                leader = self._cluster.leader()
+                self._kill([name for name, index in self._indexes.items() if index == leader])
+            case "lose the quorum":
+                self._kill(["leader", "follower-1"])
+            case "transfer leadership":
+                url = f"{self._cluster.admin_urls[self._cluster.leader()]}/v1/cluster/transfer-leader"
+                cluster.HTTP.post(url, timeout=30).raise_for_status()
+                self._cluster.leader()
+            case _:
+                raise ValueError(f"fault: {fault} is not valid; README.md lists the faults")
+
+    def _kill(self, names: list[str]) -> None:
+        self._cluster.kill(*(self._indexes[name] for name in names))
+        self.killed = names
+
+
+@contextmanager
+def start_nodes(kind: str, directory: Path) -> Iterator[Nodes]:
+    """Runs a cluster of a kind that README.md lists."""
+    count = {"one node": 1, "three nodes": 3, "tokens": 1, "release 0.3.0": 1}[kind]
+    is_previous = kind == "release 0.3.0"
+    policies = POLICIES["every release"] + ([] if is_previous else POLICIES["since 0.4"])
+    documents = [{"apiVersion": "quorate.dev/v1alpha1", "kind": "QuotaPolicy", **policy} for policy in policies]
+    # Without the web UI, an open data port serves no accounts.
+    settings, token = {"UI": "false"}, ""
+    if kind == "tokens":
+        command = [cluster.PROGRAM, "token", "checkout", "decide,hold,read", "hourly,others,llm"]
+        created = subprocess.run(command, check=True, capture_output=True, text=True)
+        (directory / "tokens").write_text(created.stdout)
+        settings["TOKENS_FILE"], token = str(directory / "tokens"), max(created.stderr.split(), key=len)
+    with (
+        patch.object(cluster, "PROGRAM", PREVIOUS_PROGRAM if is_previous else cluster.PROGRAM),
+        cluster.Cluster(directory, yaml.safe_dump_all(documents), count, settings) as running,
+    ):
+        yield Nodes(running, token)

@@ -1,0 +1,240 @@
+"""Takes the steps of one case through one driver. README.md describes each step."""
+
+import asyncio
+import itertools
+import json
+import math
+import uuid
+from collections.abc import Awaitable, Callable
+from datetime import UTC, datetime
+
+from cluster import HTTP
+from drivers import Driver, Json
+from expectations import differences, fill
+from nodes import Nodes
+from relay import BLOCKER, OTHERS, Exchange, Relay
+
+CLIENT = {"nodes": ["leader"], "timeoutMs": 60_000, "combine": True, "preferLeader": True, "onUnavailable": "error"}
+CHARGE = {"domain": "hourly", "descriptors": [{"client_id": "$key"}], "hits": 1}
+DEFAULTS = {
+    "check": CHARGE,
+    "report": {**CHARGE, "hits": 0},
+    "reserve": {**CHARGE, "ttlMs": 60_000},
+    "settle": {},
+    "account": {},
+    "events": {"after": ""},
+    "cancel": {},
+}
+OTHERS_LIMIT = 1000
+OTHERS_ON_EACH_SIDE = 3
+
+
+class NotCombined(Exception):
+    """The checks of a step did not travel in one combined request, so the step did not test what it is for."""
+
+
+class Run:
+    """One run of a case, with its own key, clients and relay. `close` ends it."""
+
+    def __init__(
+        self, case: Json, how: str, driver: Driver, nodes: Nodes, fault: Callable[[], Awaitable[None]]
+    ) -> None:
+        self.results: list[Json] = []
+        self._case, self._how, self._driver, self._nodes, self._fault = case, how, driver, nodes, fault
+        self._relay = Relay()
+        self._client: Json = {}
+        self._counted = 0
+        """How many exchanges the `sent` steps have covered."""
+        self._started: dict[str, asyncio.Future[Json]] = {}
+        self._others: list[tuple[int, asyncio.Future[Json]]] = []
+        year = datetime.now(UTC).year
+        self._variables = {
+            "key": f"key-{uuid.uuid4().hex}",
+            "token": nodes.token,
+            "thisYear": int(datetime(year, 1, 1, tzinfo=UTC).timestamp()),
+            "nextYear": int(datetime(year + 1, 1, 1, tzinfo=UTC).timestamp()),
+            "long": "x" * 300,
+            "huge": "x" * (300 << 10),
+        }
+
+    async def take_steps(self) -> None:
+        await self._step_client({"client": self._case.get("client", {})})
+        for number, step in enumerate(self._case["steps"], 1):
+            try:
+                kind = next(iter(step))
+                await (self._step_call if kind in DEFAULTS else getattr(self, f"_step_{kind}"))(step)
+            except BaseException as error:
+                error.add_note(f"in step {number}, sent {step.get('how', self._how)}: {json.dumps(step)}")
+                raise
+        await self._verify_others()
+
+    async def close(self) -> None:
+        await self._relay.stop()
+
+    async def _step_client(self, step: Json) -> None:
+        options = fill({**CLIENT, "combine": self._how != "singly", **step["client"]}, self._variables)
+        urls = [await self._url(node) for node in options.pop("nodes")]
+        self._client = {"op": "client", "urls": urls, **options}
+        self._verify({}, await self._driver.start([self._client])[0])
+
+    async def _url(self, node: str) -> str:
+        url = self._nodes.urls[node]
+        return url if node == "closed" else await self._relay.listen(node, url)
+
+    async def _step_call(self, step: Json) -> None:
+        for _ in range(step.get("repeat", 1)):
+            await self._step_together({**step, "together": [step]})
+
+    async def _step_together(self, step: Json) -> None:
+        members = step["together"]
+        calls = [self._call(member) for member in members]
+        how = step.get("how", self._how if calls[0]["op"] == "check" else "singly")
+        results = await self._start(calls, how)
+        for member, call, result in zip(members, calls, results, strict=True):
+            if "as" in member:
+                self._started[member["as"]] = result
+                self._variables[member["as"]] = {"n": call["n"]}
+            if not step.get("background"):
+                self._conclude(member, member.get("as"), await result)
+        if not step.get("background"):
+            await self._verify_others()
+
+    async def _step_await(self, step: Json) -> None:
+        self._conclude(step, step["await"], await self._started[step["await"]])
+
+    async def _step_crowd(self, step: Json) -> None:
+        call = self._call(step["crowd"])
+        results = self._driver.start([dict(call) for _ in range(step["size"])])
+        self._started[step["as"]] = asyncio.ensure_future(tally(results))
+
+    async def _step_relay(self, step: Json) -> None:
+        match step["relay"]:
+            case {"lose": count}:
+                self._relay.losses = math.inf if count == "all" else count
+            case {"holdAfter": calls}:
+                self._relay.hold_after = calls
+            case {"stop": node}:
+                await self._relay.stop(node)
+            case "release":
+                self._relay.release()
+            case unknown:
+                raise ValueError(f"relay: {unknown} is not valid; use lose, holdAfter, stop or release")
+
+    async def _step_until(self, step: Json) -> None:
+        if step["until"] == "held":
+            await self._relay.until(lambda: self._relay.is_holding)
+        else:
+            await self._relay.until(lambda: len(self._uncounted()) >= step["until"]["requests"])
+
+    async def _step_sent(self, step: Json) -> None:
+        self._verify(step["sent"], {"ok": summarize(self._uncounted())})
+        self._counted = len(self._relay.exchanges)
+
+    async def _step_fault(self, _: Json) -> None:
+        await self._fault()
+        if self._nodes.killed:
+            await self._relay.stop(*self._nodes.killed)
+
+    async def _step_policy(self, step: Json) -> None:
+        key = self._variables["key"]
+        spec = fill(step["policy"], self._variables)
+        policy = {
+            "apiVersion": "quorate.dev/v1alpha1",
+            "kind": "QuotaPolicy",
+            "metadata": {"name": "own"},
+            "spec": spec,
+        }
+        url = f"{self._nodes.urls['admin']}/v1/policies/{key}/own"
+        response = await asyncio.to_thread(HTTP.put, url, json=policy, timeout=60)
+        assert response.is_success, response.text
+
+    def _call(self, step: Json) -> Json:
+        op = next(iter(step))
+        return {"op": op, "client": self._client["n"], **fill({**DEFAULTS[op], **step[op]}, self._variables)}
+
+    def _other(self, hits: int, **entries: str) -> Json:
+        descriptor = {"client_id": uuid.uuid4().hex, **entries}
+        return self._call({"check": {"domain": OTHERS, "descriptors": [descriptor], "hits": hits}})
+
+    async def _start(self, calls: list[Json], how: str) -> list[asyncio.Future[Json]]:
+        if how in ("singly", "plainly"):
+            return self._driver.start(calls)
+        relay, blockers = self._relay, self._relay.blockers
+        relay.blocks = True
+        (blocker,) = self._driver.start([self._other(1, role=BLOCKER["value"])])
+        await relay.until(lambda: relay.blockers > blockers)
+
+        # Each of the others has its own number of hits, so an answer that reaches the wrong caller shows.
+        side, first = OTHERS_ON_EACH_SIDE, len(relay.exchanges)
+        hits = range(2, 2 + 2 * side)
+        others = [self._other(each) for each in hits]
+        results = self._driver.start([*others[:side], *calls, *others[side:]])
+        own = results[side:-side]
+        self._others += [(1, blocker), *zip(hits, results[:side] + results[-side:], strict=True)]
+        for result in own:
+            result.add_done_callback(lambda _: relay.notify())
+
+        def arrived() -> list[Exchange]:
+            return [exchange for exchange in relay.exchanges[first:] if exchange.bodies]
+
+        def accounted_for() -> int:
+            return sum(len(exchange.bodies) for exchange in arrived()) + sum(map(was_rejected_locally, own))
+
+        await relay.until(lambda: accounted_for() >= len(own) or all(result.done() for result in own))
+        relay.blocks = False
+        relay.notify()
+        if how == "combined" and arrived():
+            request = arrived()[0]
+            if not request.is_combined or len(request.bodies) + sum(map(was_rejected_locally, own)) < len(own):
+                raise NotCombined
+        return own
+
+    async def _verify_others(self) -> None:
+        while self._others:
+            hits, pending = self._others.pop()
+            result = await pending
+            if not self._case.get("othersMayFail"):
+                self._verify({"admitted": True, "remaining": OTHERS_LIMIT - hits}, result, "another caller's result")
+
+    def _conclude(self, step: Json, name: str | None, result: Json) -> None:
+        self.results.append(result)
+        if name:
+            self._variables[name] = {**self._variables.get(name, {}), **result.get("ok", {}), **result.get("error", {})}
+        self._verify(step.get("expect", {}), result)
+
+    def _verify(self, expected: Json, result: Json, what: str = "result") -> None:
+        expected = fill(expected, self._variables)
+        actual = {**result.get("ok", {}), "error": result.get("error")}
+        found = list(differences({"error": None, **expected}, actual, what))
+        assert not found, "\n".join([*found, json.dumps(result)[:2000]])
+
+    def _uncounted(self) -> list[Exchange]:
+        return [exchange for exchange in self._relay.exchanges[self._counted :] if exchange.bodies]
+
+
+def was_rejected_locally(result: asyncio.Future[Json]) -> bool:
+    return result.done() and result.result().get("error", {}).get("kind") == "invalid"
+
+
+async def tally(pending: list[asyncio.Future[Json]]) -> Json:
+    """Returns how many checks were admitted and denied, and the first that was not decided."""
+    results = await asyncio.gather(*pending)
+    undecided = [result for result in results if "error" in result or result["ok"].get("unavailable")]
+    admitted = sum(bool(result.get("ok", {}).get("admitted")) for result in results)
+    denied = len(results) - admitted - len(undecided)
+    return {"ok": {"admitted": admitted, "denied": denied, "undecided": len(undecided), "example": undecided[:1]}}
+
+
+def summarize(exchanges: list[Exchange]) -> Json:
+    """Returns what a `sent` step can expect."""
+    bodies = [body for exchange in exchanges for body in exchange.bodies]
+    stays = ((one.role == "leader") == (one.node == next.node) for one, next in itertools.pairwise(exchanges))
+    return {
+        "requests": len(exchanges),
+        "combined": sum(exchange.is_combined for exchange in exchanges),
+        "resends": sum(exchange.resends for exchange in exchanges),
+        "calls": len(bodies),
+        "ids": len({body["id"] for body in bodies if body.get("id")}),
+        "followsLeader": all(stays) and any(exchange.role == "leader" for exchange in exchanges),
+        "route": [f"{exchange.node} said {exchange.role}" for exchange in exchanges[:20]],
+    }
