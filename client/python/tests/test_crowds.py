@@ -205,7 +205,7 @@ def test_connections_of_a_crowd_are_closed_when_it_has_gone(
     cluster: Cluster, name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def main() -> None:
-        async with AsyncClient(cluster.urls, timeout=10) as client:
+        async with AsyncClient(cluster.urls, timeout=10, combine=False) as client:
             await asyncio.gather(*(client.check(name, domain="test") for _ in range(20)))
             connections = (await client._loops.transport())._connections
             before = list(connections._all)

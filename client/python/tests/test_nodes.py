@@ -1,4 +1,4 @@
-"""Host names with many addresses."""
+"""Host names with many addresses, and the choice of a node."""
 
 from __future__ import annotations
 
@@ -63,6 +63,14 @@ def test_many_addresses_do_not_shorten_an_attempt(addresses: list[str]) -> None:
     send = next(call(nodes, Request("GET", "/"), timeout=300))
     assert isinstance(send, Send)
     assert send.timeout > 90
+
+
+def test_search_for_an_unlisted_leader_keeps_one_connection_to_each_node(cluster: Cluster, name: str) -> None:
+    leader = cluster.urls[cluster.leader()]
+    followers = [url for url in cluster.urls if url != leader]
+    with Client(followers, timeout=10, prefer_leader=True) as client:
+        assert [client.check(name, domain="test").remaining for _ in range(4)] == [999, 998, 997, 996]
+        assert sorted(node.url for node in client._transport.get()._connections._all.values()) == sorted(followers)
 
 
 def test_frozen_address_is_avoided_and_the_name_is_verified(tmp_path: Path, addresses: list[str], name: str) -> None:

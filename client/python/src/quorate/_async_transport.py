@@ -3,35 +3,57 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
 from contextlib import suppress
 from typing import TypeVar
 
 import anyio
 import httpx
 
+from ._combiner import Combiner
 from ._connections import Closed, Connections
 from ._holding import Holding
 from ._http import REQUEST_SENT, Body, Options, arguments, failure
+from ._io import Signal, Work
 from ._queues import Places, Queues
 from ._step_loop import take_steps
-from ._steps import NO_ANSWER, Event, Failure, Line, Reply, Send, Steps, Turn
+from ._steps import NO_ANSWER, Failure, Reply, Send, Steps
 
 T = TypeVar("T")
+
+
+class TaskSignal:
+    """A `Signal` that suspends the task. httpx also runs in Trio, and with anyio so does a check."""
+
+    def __init__(self) -> None:
+        self._event = anyio.Event()
+
+    def set(self) -> None:
+        """As `Signal.set`."""
+        self._event.set()
+
+    async def wait(self, seconds: float) -> None:
+        """As `Signal.wait`."""
+        with anyio.move_on_after(seconds):
+            await self._event.wait()
 
 
 class AsyncTransport:
     """What an `AsyncClient` has in one event loop: connections, queues, and what it holds."""
 
-    def __init__(self, options: Options) -> None:
+    def __init__(self, options: Options, combine: bool) -> None:
         self._connections = Connections(lambda: httpx.AsyncClient(**options.for_one_connection()))
         self._queues = Queues()
+        self._combiner = Combiner() if combine else None
+        self._started: dict[asyncio.Task[None], anyio.CancelScope] = {}
+        """The tasks of `start`, which `aclose` cancels."""
         self._unfinished: set[asyncio.Task[None]] = set()
         self.held: set[Holding] = set()
         """What `aclose` gives back."""
 
     async def run(self, steps: Steps[T]) -> T:
         """Takes all steps in the calling task."""
-        return await take_steps(steps, self._queues, self._send, asyncio.sleep, self._queue)
+        return await take_steps(steps, self._queues, self._combiner, self, asyncio.sleep)
 
     async def run_until_closed(self, steps: Steps[None]) -> None:
         """As `run`, for a task in the background, whose error nobody would receive."""
@@ -45,29 +67,42 @@ class AsyncTransport:
         task.add_done_callback(self._unfinished.discard)
         return task
 
-    async def _queue(self, step: Turn | Line, places: Places) -> Event:
-        # httpx also runs in Trio, and with anyio so does a check.
-        woken = anyio.Event()
-        ticket = places.join(step, woken.set)
-        while seconds := ticket.sleep():
-            with anyio.move_on_after(seconds):
-                await woken.wait()
-        return ticket.outcome()
+    def signal(self) -> Signal:
+        """As `Io.signal`."""
+        return TaskSignal()
 
-    async def _send(self, step: Send, places: Places) -> Reply | Failure:
+    def start(self, work: Work, on_end: Callable[[], None]) -> Callable[[], object]:
+        """As `Io.start`."""
+        # Unlike `Task.cancel`, a scope does not interrupt httpx while it closes a connection.
+        scope = anyio.CancelScope()
+
+        async def run() -> None:
+            with scope:
+                await work()
+
+        task = asyncio.create_task(run(), name="quorate-checks")
+        self._started[task] = scope
+        task.add_done_callback(self._started.pop)
+        # A task that is cancelled before its first step runs no `finally`.
+        task.add_done_callback(lambda _: on_end())
+        return scope.cancel
+
+    async def send(self, step: Send, places: Places | None) -> Reply | Failure:
+        """As `Io.send`."""
+
         async def end_turn_when_sent(event: str, _: object) -> None:
-            if event == REQUEST_SENT:
+            if places and event == REQUEST_SENT:
                 places.note_progress()
                 places.end_turn()
 
-        connection, reply = self._connections.take(), None
+        connection, reply = self._connections.take(step.node), None
         try:
             async with connection.stream(**arguments(step, end_turn_when_sent)) as response:
                 body = Body(step)
                 async for part in response.aiter_raw():
                     body.add(part)
             reply = body.reply(response)
-            if reply.status not in NO_ANSWER:
+            if places and reply.status not in NO_ANSWER:
                 places.note_progress()
             return reply
         except httpx.TransportError as error:
@@ -86,7 +121,12 @@ class AsyncTransport:
             self.finish(holding._end())
         if self._unfinished:
             await asyncio.gather(*self._unfinished, return_exceptions=True)
-        await _close(self._connections.close())
+        connections = self._connections.close()
+        for scope in self._started.values():
+            scope.cancel()
+        if self._started:
+            await asyncio.wait(list(self._started))
+        await _close(connections)
 
 
 async def _close(connections: list[httpx.AsyncClient]) -> None:

@@ -104,7 +104,7 @@ def check(
         check_choice(choice)
     hits = body["hits"]
     only_reads = hits == 0 and not any(body.get("costs", {}).values())
-    request = Request("POST", "/v1/check", body, is_repeatable="id" in body or only_reads)
+    request = Request("POST", "/v1/check", body, is_repeatable="id" in body or only_reads, is_check=True)
     try:
         left = yield from turn("ask", timeout)
         reply = yield from call(nodes, request, left)

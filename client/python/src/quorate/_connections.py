@@ -8,9 +8,10 @@ from __future__ import annotations
 
 import threading
 import time
-from collections import deque
 from collections.abc import Callable
 from typing import Generic, TypeVar
+
+from ._nodes import Node
 
 C = TypeVar("C")
 
@@ -31,21 +32,23 @@ class Connections(Generic[C]):
         self._create = create
         # The garbage collector or a signal may end a `with` block in a thread that is in here.
         self._mutex = threading.RLock()
-        self._all: set[C] = set()
-        self._idle: deque[tuple[C, float]] = deque()
+        self._all: dict[C, Node] = {}
+        """Each stays with one node, because httpx would connect again for every change of the node."""
+        self._idle: dict[C, float] = {}
         """With the time since which they are idle, the oldest first."""
         self._keeps_idle = True
         self._is_closed = False
 
-    def take(self) -> C:
-        """Returns the connection that was used last, so that those that a crowd has left behind grow old."""
+    def take(self, node: Node) -> C:
+        """Returns the node's connection that was used last, so that those that a crowd has left behind grow old."""
         with self._mutex:
             if self._is_closed:
                 raise Closed("the client was closed during this call; close it when its calls have ended")
-            if self._idle:
-                return self._idle.pop()[0]
+            for connection in reversed(list(self._idle)):
+                if self._all.get(connection) == node and self._idle.pop(connection, None) is not None:
+                    return connection
             connection = self._create()
-            self._all.add(connection)
+            self._all[connection] = node
             return connection
 
     def give_back(self, connection: C, is_intact: bool) -> list[C]:
@@ -53,26 +56,33 @@ class Connections(Generic[C]):
         now = time.monotonic()
         with self._mutex:
             surplus = []
-            while self._idle and (len(self._idle) >= IDLE_MAX or now - self._idle[0][1] > IDLE_SECONDS_MAX):
-                surplus.append(self._idle.popleft()[0])
+            while self._idle:
+                oldest, since = next(iter(self._idle.items()))
+                if len(self._idle) < IDLE_MAX and now - since <= IDLE_SECONDS_MAX:
+                    break
+                self._idle.pop(oldest, None)
+                surplus.append(oldest)
             if is_intact and self._keeps_idle:
-                self._idle.append((connection, now))
+                self._idle[connection] = now
             else:
                 surplus.append(connection)
-            self._all.difference_update(surplus)
-            return surplus
+            return self._forget(surplus)
 
     def drain(self) -> list[C]:
         """Keeps no connection after its request from now on. Returns those to close."""
         with self._mutex:
             self._keeps_idle = False
-            idle = [connection for connection, _ in self._idle]
+            idle = list(self._idle)
             self._idle.clear()
-            self._all.difference_update(idle)
-            return idle
+            return self._forget(idle)
 
     def close(self) -> list[C]:
         """Lends no connection from now on. Returns all of them, to close."""
         with self._mutex:
             self._is_closed = True
             return [*self.drain(), *self._all]
+
+    def _forget(self, connections: list[C]) -> list[C]:
+        for connection in connections:
+            self._all.pop(connection, None)
+        return connections

@@ -63,7 +63,7 @@ def arguments(step: Send, trace: Callable[[str, object], object]) -> dict[str, A
     timeout = httpx.Timeout(step.timeout, connect=step.connect_timeout, pool=step.connect_timeout)
     extensions = {"trace": trace} if step.is_waiting else {}
     request = {"method": step.method, "content": step.content, "timeout": timeout, "extensions": extensions}
-    if step.address is None:
+    if step.node.address is None:
         return {**request, "url": step.url}
     url = httpx.URL(step.url)
     # The node's certificate is for the name.
@@ -71,7 +71,7 @@ def arguments(step: Send, trace: Callable[[str, object], object]) -> dict[str, A
         "headers": {"host": url.netloc.decode()},
         "extensions": {**extensions, "sni_hostname": url.raw_host.decode()},
     }
-    return {**request, **named, "url": url.copy_with(host=step.address)}
+    return {**request, **named, "url": url.copy_with(host=step.node.address)}
 
 
 def failure(step: Send, error: httpx.TransportError) -> Failure:

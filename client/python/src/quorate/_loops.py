@@ -19,8 +19,9 @@ Loop = asyncio.AbstractEventLoop | None
 class Loops:
     """The transports of an `AsyncClient`. Threads may share it, since each uses only the entry of its own loop."""
 
-    def __init__(self, options: Options) -> None:
+    def __init__(self, options: Options, combine: bool) -> None:
         self._options = options
+        self._combine = combine
         self._transports: PerProcess[dict[Loop, AsyncTransport]] = PerProcess(dict)
 
     async def transport(self) -> AsyncTransport:
@@ -29,7 +30,8 @@ class Loops:
         transport = transports.get(loop)
         if transport is None:
             _forget_closed(transports)
-            transport = transports[loop] = AsyncTransport(self._options)
+            # Combining needs a task that outlives its caller, and Trio has no nursery for that.
+            transport = transports[loop] = AsyncTransport(self._options, self._combine and loop is not None)
             await Guard.watch(loop, transport)
         return transport
 

@@ -63,7 +63,7 @@ if hasattr(os, "register_at_fork"):
 class Nodes:
     """The nodes that the URLs lead to. Threads may share it."""
 
-    def __init__(self, urls: str | Iterable[str]) -> None:
+    def __init__(self, urls: str | Iterable[str], prefer_leader: bool = False) -> None:
         given = [urls] if isinstance(urls, str) else list(urls)
         if not given:
             raise ValueError("urls: is empty; give the URL of at least one node")
@@ -77,6 +77,7 @@ class Nodes:
         self._nodes = [Node(url) for url in self._urls]
         # Clients start at different nodes, and stay there to use their connections again.
         self._first = random.choice(self._nodes)
+        self._prefer_leader = prefer_leader
         self._process = os.getpid()
         self._resolve_in_background()
 
@@ -108,6 +109,13 @@ class Nodes:
         """Begins with the next node from now on, if this one was the first."""
         if self._first == node:
             self._first = next((other for other in self.in_order() if other != node), node)
+
+    def note_role(self, node: Node, role: str | None) -> None:
+        """With `prefer_leader`, stays with a node that says that it leads, and leaves one that says that it follows."""
+        if self._prefer_leader and role == "leader":
+            self._first = node
+        elif self._prefer_leader and role == "follower":
+            self.avoid(node)
 
     def _resolve_in_background(self) -> None:
         """A slow name server must delay neither a request nor an event loop."""

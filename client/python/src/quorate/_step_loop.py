@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
+from ._combiner import Combiner
+from ._io import Io
 from ._queues import Places, Queues
 from ._steps import Event, Line, Pause, Send, Steps, Turn
 
@@ -12,11 +14,7 @@ T = TypeVar("T")
 
 
 async def take_steps(
-    steps: Steps[T],
-    queues: Queues,
-    send: Callable[[Send, Places], Awaitable[Event]],
-    pause: Callable[[float], Awaitable[None]],
-    queue: Callable[[Turn | Line, Places], Awaitable[Event]],
+    steps: Steps[T], queues: Queues, combiner: Combiner | None, io: Io, pause: Callable[[float], Awaitable[None]]
 ) -> T:
     """Takes all steps, and leaves the queues however they end.
 
@@ -32,12 +30,23 @@ async def take_steps(
                 result: T = end.value
                 return result
             if isinstance(step, Send):
-                event = await send(step, places)
+                if step.is_check and combiner is not None:
+                    event = await combiner.send(step, places, io)
+                else:
+                    event = await io.send(step, places)
             elif isinstance(step, Pause):
                 event = None
                 places.end_turn()
                 await pause(step.seconds)
             else:
-                event = await queue(step, places)
+                event = await _queue(step, places, io)
     finally:
         places.leave()
+
+
+async def _queue(step: Turn | Line, places: Places, io: Io) -> Event:
+    woken = io.signal()
+    ticket = places.join(step, woken.set)
+    while seconds := ticket.sleep():
+        await woken.wait(seconds)
+    return ticket.outcome()

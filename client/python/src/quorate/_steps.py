@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from typing import Any, Literal, TypeVar
 
 from ._nodes import ATTEMPTS_MIN, Node, Nodes
-from .errors import Unavailable
+from .errors import Unavailable, Unencodable
 
 T = TypeVar("T")
 
@@ -22,6 +22,10 @@ RETRY_PAUSE = 0.2
 """Seconds between two rounds through all nodes."""
 NO_ANSWER = frozenset({408, 500, 502, 503, 504})
 """Statuses after which another node may still answer."""
+ROLE = "quorate-role"
+"""The header in which a node says whether it is the leader. Nodes before 0.4 do not send it."""
+# With ASCII escapes, two lone surrogates in a row would become one valid character, and so another client's key.
+ENCODER = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"))
 
 
 def now() -> float:
@@ -44,15 +48,16 @@ class Request:
     body: Mapping[str, Any] | None = None
     is_repeatable: bool = True
     """Whether it has the same effect when it arrives twice."""
+    is_check: bool = False
+    """Whether it may be combined with other checks."""
 
 
 @dataclass(frozen=True)
 class Send:
     """The step of sending a request to one node."""
 
+    node: Node
     url: str
-    address: str | None
-    """Where to connect, instead of the host in the URL."""
     method: str
     content: bytes
     connect_timeout: float
@@ -60,6 +65,7 @@ class Send:
     """Seconds for the answer."""
     is_waiting: bool = False
     """Whether the node may keep the answer back, so that the connection is not available to others for long."""
+    is_check: bool = False
     at: float = field(default_factory=now)
 
 
@@ -136,7 +142,7 @@ def turn(purpose: Purpose, timeout: float) -> Steps[float]:
     if isinstance(event, Served):
         return max(timeout - event.stalled, least)
     reason = f"no node has answered the calls before it for {timeout - least:.1f} s; check the URLs and the nodes"
-    raise Unavailable(f"the request was not sent: {event.reason if isinstance(event, Failure) else reason}")
+    raise _not_sent(event.reason if isinstance(event, Failure) else reason)
 
 
 def line_up(thing: str, wait: float) -> Steps[float]:
@@ -149,19 +155,35 @@ def line_up(thing: str, wait: float) -> Steps[float]:
     give_up = time.monotonic() + wait
     event = yield Line(thing, wait)
     if isinstance(event, Failure):
-        raise Unavailable(f"the request was not sent: {event.reason}")
+        raise _not_sent(event.reason)
     return max(give_up - time.monotonic(), 0.0)
+
+
+def _not_sent(reason: str) -> Unavailable:
+    return Unavailable(f"the request was not sent: {reason}", may_have_happened=False)
+
+
+def encode(body: Mapping[str, Any] | None) -> bytes:
+    """Returns a body as JSON. Raises `Unencodable`, because invalid JSON would fail a combined request as a whole."""
+    try:
+        return b"" if body is None else ENCODER.encode(body).encode()
+    except UnicodeEncodeError:
+        raise Unencodable("a text in it is not valid Unicode; for arbitrary bytes, use quorate.hashed_key") from None
+    except ValueError as error:
+        raise Unencodable(f"it cannot be written as JSON ({error}); use strings and whole numbers") from None
 
 
 def attempt(
     nodes: Nodes, node: Node, request: Request, connect_timeout: float, timeout: float, is_waiting: bool = False
 ) -> Steps[Reply | Failure]:
     """Sends a request to one node. An answer from which another node's may differ is a failure."""
-    content = b"" if request.body is None else json.dumps(request.body).encode()
-    url = node.url
-    event = yield Send(url + request.path, node.address, request.method, content, connect_timeout, timeout, is_waiting)
+    url, content = node.url, encode(request.body)
+    event = yield Send(
+        node, url + request.path, request.method, content, connect_timeout, timeout, is_waiting, request.is_check
+    )
     if isinstance(event, Reply):
         if event.status not in NO_ANSWER:
+            nodes.note_role(node, event.headers.get(ROLE))
             return event
         nodes.avoid(node)
         text = event.body[:300].decode(errors="replace")
@@ -178,6 +200,7 @@ def call(nodes: Nodes, request: Request, timeout: float, wait: float = 0.0) -> S
     deadline = time.monotonic() + timeout + wait
     order = nodes.in_order()
     reasons: dict[str, None] = {}
+    may_have_arrived = False
     for i, node in enumerate(order):
         left = deadline - time.monotonic()
         if left <= 0:
@@ -189,24 +212,33 @@ def call(nodes: Nodes, request: Request, timeout: float, wait: float = 0.0) -> S
         if isinstance(outcome, Reply):
             return outcome
         reasons[outcome.reason] = None
-        if outcome.may_have_arrived and not request.is_repeatable:
+        may_have_arrived |= outcome.may_have_arrived
+        if may_have_arrived and not request.is_repeatable:
             effect = "taken effect" if request.method == "DELETE" else "been charged"
             raise Unavailable(f"{outcome.reason}. The request may have {effect}, so it was not repeated")
-    raise Unavailable("no node answered: " + ("; ".join(reasons) or f"the timeout of {timeout} s is over"))
+    reason = "; ".join(reasons) or f"the timeout of {timeout} s is over"
+    raise Unavailable(f"no node answered: {reason}", may_have_happened=may_have_arrived)
 
 
 def insist(nodes: Nodes, request: Request, timeout: float, purpose: Purpose = "end") -> Steps[Reply]:
     """Sends a request that must not be lost in rounds until a node answers. Raises `Unavailable` after `timeout` s."""
     left = yield from turn(purpose, timeout)
     deadline = time.monotonic() + left
-    while True:
-        try:
-            return (yield from call(nodes, request, deadline - time.monotonic()))
-        except Unavailable:
-            if deadline - time.monotonic() <= RETRY_PAUSE:
-                raise
-        yield Pause(RETRY_PAUSE)
-        yield from turn(purpose, deadline - time.monotonic())
+    may_have_happened = False
+    try:
+        while True:
+            try:
+                return (yield from call(nodes, request, deadline - time.monotonic()))
+            except Unavailable as error:
+                may_have_happened |= error.may_have_happened
+                if deadline - time.monotonic() <= RETRY_PAUSE:
+                    raise
+            yield Pause(RETRY_PAUSE)
+            yield from turn(purpose, deadline - time.monotonic())
+    except Unavailable as error:
+        # The last round does not know of the earlier ones.
+        error.may_have_happened = may_have_happened
+        raise
 
 
 def duration(seconds: float) -> str:

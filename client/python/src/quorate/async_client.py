@@ -44,12 +44,14 @@ class AsyncClient:
         ca: str | os.PathLike[str] | None = None,
         timeout: float = 5.0,
         on_unavailable: OnUnavailable = "deny",
+        combine: bool = True,
+        prefer_leader: bool = False,
     ) -> None:
-        self._nodes = Nodes(urls)
+        self._nodes = Nodes(urls, prefer_leader)
         self._undecided = Undecided(on_unavailable)
         self._timeout = check_seconds("timeout", timeout)
         self._accounts = AccountCalls(self._nodes, self._timeout)
-        self._loops = Loops(Options.of(self._nodes, token, verify, ca))
+        self._loops = Loops(Options.of(self._nodes, token, verify, ca), combine)
 
     async def check(
         self,

@@ -60,6 +60,9 @@ class Client:
         timeout: seconds that a call may take, without the time that it waits for a lock, or behind other calls of
             this client that the nodes are answering.
         on_unavailable: what `check` and `reserve` do if no node decides: `deny`, `allow`, or `raise` `Unavailable`.
+        combine: send concurrent checks in one request. Each keeps its own answer, and a lone check waits for nothing.
+        prefer_leader: send to the leader, which saves the round trip from a follower to it. Otherwise the client stays
+            with a random node until that fails.
     """
 
     def __init__(
@@ -71,13 +74,15 @@ class Client:
         ca: str | os.PathLike[str] | None = None,
         timeout: float = 5.0,
         on_unavailable: OnUnavailable = "deny",
+        combine: bool = True,
+        prefer_leader: bool = False,
     ) -> None:
-        self._nodes = Nodes(urls)
+        self._nodes = Nodes(urls, prefer_leader)
         self._undecided = Undecided(on_unavailable)
         self._timeout = check_seconds("timeout", timeout)
         self._accounts = AccountCalls(self._nodes, self._timeout)
         options = Options.of(self._nodes, token, verify, ca)
-        self._transport = PerProcess(lambda: SyncTransport(options))
+        self._transport = PerProcess(lambda: SyncTransport(options, combine))
 
     def check(
         self,

@@ -24,6 +24,11 @@ def _restore(kind: type[QuorateError], args: tuple[object, ...]) -> QuorateError
 class Unavailable(QuorateError):
     """No node gave an answer in time. The request may have taken effect."""
 
+    def __init__(self, *args: object, may_have_happened: bool = True) -> None:
+        super().__init__(*args)
+        self.may_have_happened = may_have_happened
+        """False if no node has received the request, so that it is safe to send it again."""
+
 
 class RequestRejected(QuorateError):
     """A node rejected the request, and so would every other node."""
@@ -32,6 +37,14 @@ class RequestRejected(QuorateError):
         super().__init__(f"the node rejected the request with status {status}: {reason}")
         self.status = status
         """The HTTP status, such as 400 for an invalid field, or 401 and 403 for a token."""
+
+
+class Unencodable(RequestRejected):
+    """A request that JSON cannot carry. Callers catch it as `RequestRejected`, because a node would answer 400."""
+
+    def __init__(self, reason: str) -> None:
+        QuorateError.__init__(self, f"the request is invalid (status 400), and was not sent: {reason}")
+        self.status = 400
 
 
 class MissedEvents(RequestRejected):

@@ -1,0 +1,51 @@
+"""The request that carries several checks, and what its answer means for each of them. It does no I/O."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Any
+
+from ._steps import ROLE, Failure, Reply, Send
+
+Outcome = Reply | Failure | None
+"""What a check would have got in a request of its own. None if it was not charged, and still needs such a request."""
+
+
+def combine(checks: Sequence[Send], timeout: float) -> Send:
+    """Returns one request for checks to the same node. A single check keeps its form."""
+    content = checks[0].content
+    if len(checks) > 1:
+        content = b'{"requests":[%b]}' % b",".join(check.content for check in checks)
+    # If no connection is made, each check must learn that while it has time for another node.
+    connect_timeout = min(check.connect_timeout for check in checks)
+    return replace(checks[0], content=content, connect_timeout=connect_timeout, timeout=timeout)
+
+
+def split(checks: Sequence[Send], answer: Reply | Failure) -> Sequence[Outcome]:
+    """Returns the outcome of each check of a request that `combine` has made."""
+    if isinstance(answer, Failure) or len(checks) == 1 or answer.status >= 500:
+        return [answer] * len(checks)
+    if answer.status >= 300:
+        return [None] * len(checks)
+    try:
+        responses = json.loads(answer.body)["responses"]
+        return [_outcome(check, response, answer) for check, response in zip(checks, responses, strict=True)]
+    except (AttributeError, KeyError, OverflowError, RecursionError, TypeError, ValueError):
+        # Without its body, no check can mistake the answer for its own decision.
+        return [replace(answer, body=b"")] * len(checks)
+
+
+def is_from_older_node(checks: Sequence[Send], answer: Reply | Failure) -> bool:
+    """Whether the node does not know combined requests. One that does rejects each invalid check separately."""
+    return len(checks) > 1 and isinstance(answer, Reply) and answer.status == 400
+
+
+def _outcome(check: Send, response: Any, whole: Reply) -> Reply | None:
+    if response.get("resend") is True:
+        return None
+    headers = dict(response.get("headers", {}))
+    if ROLE in whole.headers:
+        headers[ROLE] = whole.headers[ROLE]
+    return Reply(check, int(response["status"]), headers, json.dumps(response["body"]).encode())

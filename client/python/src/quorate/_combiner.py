@@ -1,0 +1,183 @@
+"""Combines concurrent checks to one node into one request, for threads and for event loops.
+
+It replaces only the sending of one check to one node. Failover and repetition stay with each caller, in `_steps`.
+
+A lone check is sent by its caller. A batch is sent by a thread or task of its own, because the caller that sent it
+could be cancelled or interrupted, and the others would lose their answers.
+"""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Callable
+from dataclasses import replace
+
+from ._combined import Outcome, combine, is_from_older_node, split
+from ._io import Io
+from ._nodes import Node
+from ._queues import Places
+from ._steps import NO_ANSWER, Failure, Reply, Send
+
+COLLECT_SECONDS_MAX = 0.005
+"""How long a batch waits for a request in flight, so that a stalled one delays nobody."""
+BATCH_BYTES_MAX = 256 << 10
+"""The size of a batch's checks. Each check has a turn, so `TURNS_MAX` bounds their number."""
+IN_FLIGHT_MAX = 100
+"""With this many requests in flight, no batch is opened. A thread cannot be cancelled, so a batch whose callers were
+all interrupted outlives their turns."""
+OLDER_NODE_SECONDS = 30.0
+"""How long a node gets single checks after it has rejected a combined request."""
+
+
+class Check:
+    """One caller's attempt at one node."""
+
+    def __init__(self, step: Send) -> None:
+        self.step = step
+        self.deadline = time.monotonic() + step.timeout
+        self.batch: Batch | None = None
+        self.outcome: Outcome | Exception = None
+        """What the caller gets if it stops waiting now."""
+
+
+class Batch:
+    """Checks that share a request. It lives until its thread or task has ended."""
+
+    def __init__(self, node: Node, io: Io) -> None:
+        self.node = node
+        self.waiting: list[Check] = []
+        self.bytes = 0
+        self.collect_until = time.monotonic() + COLLECT_SECONDS_MAX
+        self.is_sent = False
+        self.due = io.signal()
+        self.ended = io.signal()
+        self.cancel: Callable[[], object] = lambda: None
+
+
+class Combiner:
+    """The checks of one transport. Threads may share it."""
+
+    def __init__(self) -> None:
+        # A signal handler may make a check in a thread that is in here.
+        self._mutex = threading.RLock()
+        self._in_flight: dict[Check | Batch, Node] = {}
+        self._collecting: dict[Node, Batch] = {}
+        self._older_until: dict[Node, float] = {}
+
+    async def send(self, step: Send, places: Places, io: Io) -> Reply | Failure:
+        """Returns what `io.send` would return for this check."""
+        check = Check(step)
+        try:
+            self._join(check, io)
+            if check.batch is None:
+                return await io.send(step, places)
+            await check.batch.ended.wait(check.deadline - time.monotonic())
+        finally:
+            self._leave(check)
+
+        outcome = check.outcome
+        if isinstance(outcome, Exception):
+            raise outcome
+        if isinstance(outcome, Reply) and outcome.status not in NO_ANSWER:
+            places.note_progress()
+        if outcome is not None:
+            return outcome
+        left = check.deadline - time.monotonic()
+        if left <= 0:
+            return Failure(f"{step.url}: timed out before the check was sent", may_have_arrived=False)
+        return await io.send(replace(step, connect_timeout=min(step.connect_timeout, left), timeout=left), places)
+
+    def _join(self, check: Check, io: Io) -> None:
+        """Puts a check into a batch, unless its caller is to send it."""
+        node, size = check.step.node, len(check.step.content)
+        with self._mutex:
+            if size > BATCH_BYTES_MAX or (self._older_until and time.monotonic() < self._older_until.get(node, 0.0)):
+                return
+            if node not in self._in_flight.values():
+                self._in_flight[check] = node
+                return
+            batch = self._collecting.get(node)
+            if batch is not None and batch.bytes + size > BATCH_BYTES_MAX:
+                self._close(batch)
+            batch = self._collecting.get(node) or self._open(node, io)
+            if batch is not None:
+                check.batch = batch
+                batch.bytes += size
+                batch.waiting.append(check)
+
+    def _leave(self, check: Check) -> None:
+        """Ends a caller's attempt. If its check is not sent yet, it never will be."""
+        batch = check.batch
+        with self._mutex:
+            if batch is None:
+                self._end_flight(check)
+            elif check in batch.waiting:
+                batch.waiting.remove(check)
+                if batch.is_sent and not batch.waiting:
+                    batch.cancel()
+
+    def _open(self, node: Node, io: Io) -> Batch | None:
+        if len(self._in_flight) >= IN_FLIGHT_MAX:
+            return None
+        batch = Batch(node, io)
+        # It starts before others can join, so that a `KeyboardInterrupt` here leaves no check without a sender.
+        try:
+            batch.cancel = io.start(lambda: self._send_batch(batch, io), lambda: self._end_batch(batch))
+        except RuntimeError:
+            # The interpreter is exiting, or the process may have no more threads.
+            return None
+        self._collecting[node] = batch
+        return batch
+
+    def _close(self, batch: Batch) -> None:
+        """Lets a batch be sent, with the checks that it has now."""
+        if self._collecting.get(batch.node) is batch:
+            self._in_flight[batch] = batch.node
+            del self._collecting[batch.node]
+            batch.due.set()
+
+    def _end_flight(self, request: Check | Batch) -> None:
+        node = self._in_flight.pop(request, None)
+        if node is not None and node in self._collecting:
+            self._close(self._collecting[node])
+
+    async def _send_batch(self, batch: Batch, io: Io) -> None:
+        await batch.due.wait(batch.collect_until - time.monotonic())
+        with self._mutex:
+            self._close(batch)
+            now = time.monotonic()
+            checks = [check for check in batch.waiting if check.deadline > now]
+            if not checks:
+                return
+            batch.is_sent = True
+            unanswered = Failure(f"{checks[0].step.url}: no answer arrived in time", may_have_arrived=True)
+            for check in checks:
+                check.outcome = unanswered
+
+        steps = [check.step for check in checks]
+        try:
+            answer = await io.send(combine(steps, max(check.deadline for check in checks) - now), None)
+        except Exception as error:
+            # A single request would have raised it in its caller, for example because the client was closed.
+            for check in checks:
+                check.outcome = error
+            return
+        if is_from_older_node(steps, answer):
+            self._note_older(batch.node)
+        for check, outcome in zip(checks, split(steps, answer), strict=True):
+            check.outcome = outcome
+
+    def _end_batch(self, batch: Batch) -> None:
+        with self._mutex:
+            # Its task may have been cancelled while it was collecting.
+            self._close(batch)
+            self._end_flight(batch)
+        batch.ended.set()
+
+    def _note_older(self, node: Node) -> None:
+        now = time.monotonic()
+        with self._mutex:
+            # The addresses of a name change, so entries must not stay forever.
+            self._older_until = {other: until for other, until in self._older_until.items() if until > now}
+            self._older_until[node] = now + OLDER_NODE_SECONDS

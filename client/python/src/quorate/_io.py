@@ -1,0 +1,37 @@
+"""What the shared code needs from threads or from an event loop. Each transport provides it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Coroutine
+from typing import Protocol
+
+from ._queues import Places
+from ._steps import Failure, Reply, Send
+
+Work = Callable[[], Coroutine[None, None, None]]
+
+
+class Signal(Protocol):
+    """An event that is set once, and wakes all who wait for it."""
+
+    def set(self) -> None:
+        """Ends all waits, and later ones too."""
+
+    async def wait(self, seconds: float) -> None:
+        """Returns when the signal is set, or after this time."""
+
+
+class Io(Protocol):
+    """In threads, these coroutines block and never suspend."""
+
+    def signal(self) -> Signal:
+        """Returns a signal that is not set."""
+
+    async def send(self, step: Send, places: Places | None) -> Reply | Failure:
+        """Sends one request. `places` is None if it belongs to no single call."""
+
+    def start(self, work: Work, on_end: Callable[[], None]) -> Callable[[], object]:
+        """Runs `work` where no caller's cancellation reaches it, and then `on_end`, however it has ended.
+
+        Returns a function that cancels it if that is possible. Raises `RuntimeError` if it cannot be started.
+        """

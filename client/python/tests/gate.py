@@ -1,0 +1,82 @@
+"""A proxy in front of a node, at which each request waits until the test decides what becomes of it."""
+
+from __future__ import annotations
+
+import json
+import queue
+import select
+import socket
+import threading
+from concurrent.futures import Future
+from contextlib import suppress
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from typing import Any
+
+from .cluster import HTTP, free_port
+from .waiting import PATIENCE
+
+
+class Arrival:
+    """A request that waits at the gate."""
+
+    def __init__(self, url: str, content: bytes, connection: socket.socket) -> None:
+        self._url, self._content, self._connection = url, content, connection
+        self.response: Future[tuple[int, bytes] | None] = Future()
+
+    @property
+    def clients(self) -> str | list[str]:
+        """The client of a single check, or the clients of a combined request."""
+        body = json.loads(self._content)
+        names = [str(check["descriptors"][0][0]["value"]) for check in body.get("requests", [body])]
+        return names if "requests" in body else names[0]
+
+    @property
+    def is_abandoned(self) -> bool:
+        """Whether the client has closed the connection."""
+        return bool(select.select([self._connection], [], [], 0)[0])
+
+    def forward(self) -> None:
+        answer = HTTP.post(self._url, content=self._content, timeout=PATIENCE)
+        self.response.set_result((answer.status_code, answer.content))
+
+    def answer(self, status: int, body: Any) -> None:
+        self.response.set_result((status, json.dumps(body).encode()))
+
+
+class Gate:
+    """Hangs up on the requests that still wait when its `with` block ends."""
+
+    def __init__(self, node: str) -> None:
+        self.arrivals: list[Arrival] = []
+        self._unseen: queue.Queue[Arrival] = queue.Queue()
+        gate = self
+
+        class Handler(BaseHTTPRequestHandler):
+            def do_POST(self) -> None:
+                content = self.rfile.read(int(self.headers["content-length"]))
+                arrival = Arrival(node + self.path, content, self.connection)
+                gate.arrivals.append(arrival)
+                gate._unseen.put(arrival)
+                if response := arrival.response.result(PATIENCE):
+                    with suppress(OSError):
+                        self.send_response_only(response[0])
+                        self.end_headers()
+                        self.wfile.write(response[1])
+
+        self._server = ThreadingHTTPServer(("127.0.0.1", free_port()), Handler)
+        self.url = f"http://127.0.0.1:{self._server.server_port}"
+
+    def next(self) -> Arrival:
+        """Waits for the next request."""
+        return self._unseen.get(timeout=PATIENCE)
+
+    def __enter__(self) -> Gate:
+        threading.Thread(target=self._server.serve_forever, args=[0.01]).start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._server.shutdown()
+        self._server.server_close()
+        for arrival in self.arrivals:
+            if not arrival.response.done():
+                arrival.response.set_result(None)
