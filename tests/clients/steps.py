@@ -96,7 +96,8 @@ class Run:
                 self._variables[member["as"]] = {"n": call["n"]}
             if not step.get("background"):
                 self._conclude(member, member.get("as"), await result)
-        if not step.get("background"):
+        # While the relay holds a request back, the others in it have no answers either.
+        if not step.get("background") and not self._relay.is_holding:
             await self._verify_others()
 
     async def _step_await(self, step: Json) -> None:
@@ -141,7 +142,7 @@ class Run:
         policy = {
             "apiVersion": "quorate.dev/v1alpha1",
             "kind": "QuotaPolicy",
-            "metadata": {"name": "own"},
+            "metadata": {"namespace": key, "name": "own"},
             "spec": spec,
         }
         url = f"{self._nodes.urls['admin']}/v1/policies/{key}/own"

@@ -7,6 +7,12 @@ cases:
   - {settle: {reservation: $budget.n, hits: 2}, expect: {charged: 2, refunded: 4, overdrawn: 0}}
   - {check: {hits: 0}, expect: {remaining: 8}}
 
+- name: more than was reserved is charged
+  steps:
+  - {reserve: {hits: 5}, as: budget}
+  - {settle: {reservation: $budget.n, hits: 7}, expect: {charged: 7, refunded: 0, overdrawn: 0}}
+  - {check: {hits: 0}, expect: {remaining: 3}}
+
 - name: more than was reserved is charged beyond the limit
   steps:
   - {reserve: {hits: 5}, as: budget}
@@ -72,6 +78,12 @@ cases:
   - {reserve: *estimate, as: budget}
   - settle: {reservation: $budget.n, hits: 3}
   - {check: *read, expect: {limits: [{remaining: 7}, {used: 400}, {used: 40}]}}
+
+- name: all costs stay charged if only a misspelled unit was counted
+  steps:
+  - {reserve: {domain: llm, costs: {tokens: 400, usd: 40}}, as: budget}
+  - settle: {reservation: $budget.n, costs: {token: 170}}
+  - {check: *read, expect: {limits: [{remaining: 9}, {used: 400}, {used: 40}]}}
 
 - name: all costs are refunded if nothing was counted
   steps:
