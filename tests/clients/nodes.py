@@ -1,6 +1,7 @@
 """The clusters that topics ask for, and their faults."""
 
 import os
+import socket
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -20,7 +21,7 @@ NAMES = ["leader", "follower-1", "follower-2"]
 class Nodes:
     """A running cluster."""
 
-    def __init__(self, running: cluster.Cluster, token: str) -> None:
+    def __init__(self, running: cluster.Cluster, token: str, closed_port: int) -> None:
         self.token = token
         self.killed: list[str] = []
         self._cluster = running
@@ -28,7 +29,7 @@ class Nodes:
         leader = running.leader() if count > 1 else 0
         self._indexes = {name: (leader + offset) % count for offset, name in enumerate(NAMES[:count])}
         self.urls = {name: running.urls[index] for name, index in self._indexes.items()}
-        self.urls |= {"admin": running.admin_urls[leader], "closed": f"http://127.0.0.1:{cluster.free_port()}"}
+        self.urls |= {"admin": running.admin_urls[leader], "closed": f"http://127.0.0.1:{closed_port}"}
 
     def cause(self, fault: str) -> None:
         match fault:
@@ -66,5 +67,8 @@ def start_nodes(kind: str, directory: Path) -> Iterator[Nodes]:
     with (
         patch.object(cluster, "PROGRAM", PREVIOUS_PROGRAM if is_previous else cluster.PROGRAM),
         cluster.Cluster(directory, yaml.safe_dump_all(documents), count, settings) as running,
+        socket.socket() as closed,
     ):
-        yield Nodes(running, token)
+        # It refuses connections because it does not listen, and no other program can take its port.
+        closed.bind(("127.0.0.1", cluster.free_port()))
+        yield Nodes(running, token, closed.getsockname()[1])
