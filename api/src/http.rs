@@ -1,6 +1,8 @@
 //! Request and response types of the node's HTTP API, shared by the server and its clients. The format is JSON with
 //! camelCase names. A request with an unknown field is rejected, and the error names the field.
 
+mod check_request;
+
 use std::collections::BTreeMap;
 use std::marker::PhantomData;
 
@@ -8,11 +10,11 @@ pub use quorate_limits::Owner;
 use quorate_limits::{Descriptor, GivenLimit, PolicyName, Request, Settled, SettledCosts};
 use serde::{Deserialize, Deserializer, Serialize};
 
+pub use self::check_request::CheckRequest;
 use crate::body::BoundedList;
 pub use crate::body::parse_body;
 pub use crate::costs::CostsBody;
 use crate::duration::Duration;
-use crate::error::FieldError;
 pub use crate::hex_id::{HexId, InvalidHexId};
 pub use crate::spec::ENTRIES_MAX;
 use crate::spec::{PolicyDocument, default_domain};
@@ -23,37 +25,6 @@ pub const CHECKS_MAX: usize = 1000;
 pub const DESCRIPTORS_MAX: usize = 16;
 /// Maximum number of nodes that bootstrap a cluster.
 pub const INITIAL_MEMBERS_MAX: usize = 64;
-
-/// The body of `POST /v1/check`: one check, or `{"checks":[…]}`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(untagged, try_from = "RawCheckRequest")]
-pub enum CheckRequest {
-    One(CheckBody),
-    /// At most [`CHECKS_MAX`] checks, each decided independently; the answer is a [`BatchAnswer`].
-    Batch {
-        /// The answers have the same order.
-        checks: Vec<CheckBody>,
-    },
-}
-
-impl CheckRequest {
-    /// The domain of each check.
-    pub fn domains(&self) -> impl Iterator<Item = &str> {
-        let checks = match self {
-            Self::One(check) => std::slice::from_ref(check),
-            Self::Batch { checks } => checks,
-        };
-        checks.iter().map(|check| check.domain.as_str())
-    }
-
-    /// Parses a request body. The error names the invalid field.
-    ///
-    /// # Errors
-    /// The body is not valid JSON, or a field is missing, unknown or invalid.
-    pub fn parse(body: &[u8]) -> Result<Self, FieldError> {
-        parse_body(body)
-    }
-}
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object with `descriptors`")]
@@ -73,10 +44,10 @@ pub struct CheckBody {
     /// Replaces the number of hits in the limits with the same window.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<GivenLimitBody>,
-    /// Whether to charge fewer hits if not all of them are left. Only for a single check.
+    /// Whether to charge fewer hits if not all of them are left. Not in a batch.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub partial: bool,
-    /// Identifies this request among its repetitions, of which one is charged. Only for a single check.
+    /// Identifies this request among its repetitions, of which one is charged. Not in a batch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
 }
@@ -130,13 +101,6 @@ pub struct Entry {
     pub value: String,
 }
 
-fn checks<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<CheckBody>>, D::Error> {
-    let too_long = |count| format!("{count} checks are too many; send at most {CHECKS_MAX} in one request");
-    deserializer
-        .deserialize_seq(BoundedList { max: CHECKS_MAX, expected: "a list", too_long, item: PhantomData })
-        .map(Some)
-}
-
 fn descriptors<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Vec<Entry>>, D::Error> {
     const EXPECTED: &str = r#"a list, because descriptors is a list of lists: [[{"key":"client_id","value":"alice"}]]"#;
 
@@ -153,60 +117,6 @@ fn descriptors<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Vec<Ent
     let too_long = |count| format!("has {count} entries; give 1 to {DESCRIPTORS_MAX}");
     let list = BoundedList::<Entries> { max: DESCRIPTORS_MAX, expected: EXPECTED, too_long, item: PhantomData };
     Ok(deserializer.deserialize_seq(list)?.into_iter().map(|entries| entries.0).collect())
-}
-
-fn some_descriptors<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<Vec<Entry>>>, D::Error> {
-    descriptors(deserializer).map(Some)
-}
-
-/// Both forms in one struct, because an untagged enum cannot report which field is wrong.
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object with `descriptors`, or with `checks`")]
-struct RawCheckRequest {
-    #[serde(default, deserialize_with = "checks")]
-    checks: Option<Vec<CheckBody>>,
-    domain: Option<String>,
-    #[serde(default, deserialize_with = "some_descriptors")]
-    descriptors: Option<Vec<Vec<Entry>>>,
-    hits: Option<i64>,
-    costs: Option<CostsBody>,
-    limit: Option<GivenLimitBody>,
-    #[serde(default)]
-    partial: bool,
-    id: Option<String>,
-}
-
-impl TryFrom<RawCheckRequest> for CheckRequest {
-    type Error = String;
-
-    fn try_from(raw: RawCheckRequest) -> Result<Self, String> {
-        match raw {
-            RawCheckRequest {
-                checks: Some(checks),
-                domain: None,
-                descriptors: None,
-                hits: None,
-                costs: None,
-                limit: None,
-                partial: false,
-                id: None,
-            } => Ok(Self::Batch { checks }),
-            RawCheckRequest { checks: Some(_), .. } => {
-                Err("`checks` must be the only field; put domain, descriptors and hits into each check".to_owned())
-            }
-            RawCheckRequest { checks: None, domain, descriptors, hits, costs, limit, partial, id } => {
-                Ok(Self::One(CheckBody {
-                    domain: domain.unwrap_or_else(default_domain),
-                    descriptors: descriptors.ok_or("missing field `descriptors`")?,
-                    hits: hits.unwrap_or_else(one_hit),
-                    costs: costs.unwrap_or_default(),
-                    limit,
-                    partial,
-                    id,
-                }))
-            }
-        }
-    }
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -27,6 +27,7 @@ fn input_beyond_a_bound_is_refused_within_five_times_its_size() {
         (check, list(r#"{"descriptors":["#, "[]", 300_000, "]}"), "descriptors: has 300000 entries; give 1 to 16"),
         (check, list(r#"{"id":null,"descriptors":[["#, entry, 50_000, "]]}"), "descriptors[0]: has 50000 entries"),
         (check, list(r#"{"checks":["#, r#"{"descriptors":[]}"#, 50_000, "]}"), "50000 checks are too many"),
+        (check, list(r#"{"requests":["#, "0", 500_000, "]}"), "500000 checks are too many"),
         (check, list(r#"{"descriptors":["#, "1e15", 200_000, "]}"), "descriptors[0]: must be a list"),
         (hold, list(r#"{"descriptors":["#, "[]", 80_000, "]}"), "descriptors: has 80000 entries"),
         (members, list(r#"{"members":["#, r#"{"id":"1","name":""}"#, 50_000, "]}"), "members: has 50000 entries"),

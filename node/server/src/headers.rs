@@ -13,6 +13,7 @@ use quorate_node_replica::admission::{LimitReport, Unavailable, Verdict};
 const POLICY: HeaderName = HeaderName::from_static("ratelimit-policy");
 const LIMIT: HeaderName = HeaderName::from_static("ratelimit");
 pub(super) const DECISION: HeaderName = HeaderName::from_static("x-ratelimit-decision");
+const ROLE: HeaderName = HeaderName::from_static("quorate-role");
 /// The maximum number of limits in the headers, because proxies refuse long headers. The body contains all limits.
 const ITEMS_MAX: usize = 16;
 /// The reset time of a limit that never recovers completely.
@@ -39,6 +40,11 @@ type Text = SmallVec<[u8; 128]>;
 /// Adds `X-RateLimit-Decision`.
 pub(super) fn mark(headers: &mut HeaderMap, decision: &'static str) {
     headers.insert(DECISION, HeaderValue::from_static(decision));
+}
+
+/// Adds `Quorate-Role`.
+pub(super) fn add_role(headers: &mut HeaderMap, leads: bool) {
+    headers.insert(ROLE, if leads { HeaderValue::from_static("leader") } else { HeaderValue::from_static("follower") });
 }
 
 /// Adds all headers of a verdict.

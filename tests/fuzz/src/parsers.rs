@@ -64,6 +64,13 @@ fn check(bytes: &[u8]) {
     let checks = match CheckRequest::parse(bytes) {
         Ok(CheckRequest::One(check)) => vec![check],
         Ok(CheckRequest::Batch { checks }) => checks,
+        Ok(CheckRequest::Combined(bodies)) => {
+            let single = |body: &str| match CheckRequest::parse(body.as_bytes()) {
+                Ok(CheckRequest::One(check)) => Some(check),
+                _ => None,
+            };
+            bodies.iter().filter_map(|body| single(body)).collect()
+        }
         Err(error) => return drop(error.to_string()),
     };
     let rules = StateMachine::default().rules();

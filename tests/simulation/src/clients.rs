@@ -11,6 +11,7 @@ use quorate_node_platform::Platform as _;
 use quorate_node_replica::admission::{AttemptOptions, AttemptVerdict, Consistency, Reservation, Unavailable, Verdict};
 
 use super::calendar_clients::use_calendar;
+use super::combining_clients::combine;
 use super::hold_clients::{use_lock, use_slots};
 use super::key_clients::use_keys;
 use super::option_clients::use_options;
@@ -41,7 +42,7 @@ type Response<T> = Option<Result<T, Unavailable>>;
 /// A request, and what the oracles need to check its response.
 pub(super) struct SentRequest {
     keys: Vec<Key>,
-    request: Request,
+    pub request: Request,
     counters: Vec<CounterId>,
     baseline: Baseline,
     deadline: Duration,
@@ -65,7 +66,8 @@ pub async fn client(run: Arc<Run>) {
             continue;
         }
         match chance::below(100) {
-            0..58 => decide(&run, running).await,
+            0..54 => decide(&run, running).await,
+            54..58 => combine(&run, running).await,
             58..64 => use_keys(&run).await,
             64..67 => use_options(&run).await,
             67..70 => use_leases(&run, running).await,
@@ -130,7 +132,7 @@ impl SentRequest {
     }
 
     /// Reports the response to a request that charged nothing.
-    fn report_check(&self, run: &Run, verdict: &Verdict) {
+    pub(super) fn report_check(&self, run: &Run, verdict: &Verdict) {
         let limit = verdict.limits().next().map_or(0, |limit| limit.limit);
         let statuses = self.statuses(verdict);
         run.verify(|witness, ledger| witness.checked(ledger, &self.baseline, &statuses, limit, verdict.revision));
@@ -162,7 +164,7 @@ pub(super) fn any_deadline() -> Duration {
     DEADLINES[chance::index(DEADLINES.len())]
 }
 
-fn any_keys() -> Vec<Key> {
+pub(super) fn any_keys() -> Vec<Key> {
     let one = Key::any(workload::KINDS[chance::index(workload::KINDS.len())]);
     if one.kind != Kind::Bucket && chance::happens(150) { vec![one, Key::any(Kind::Bucket)] } else { vec![one] }
 }
@@ -188,7 +190,7 @@ pub(super) async fn send<T: Send>(
     response
 }
 
-fn record<T>(
+pub(super) fn record<T>(
     run: &Run,
     running: &RunningNode,
     what: &str,

@@ -25,6 +25,7 @@ mod calendar_clients;
 pub mod campaign;
 pub mod chance;
 pub mod clients;
+mod combining_clients;
 pub mod disk;
 pub mod history;
 mod hold_clients;

@@ -20,6 +20,7 @@ mod bootstrap;
 mod bucket_api;
 mod capacity;
 mod client_threads;
+mod combined_checks;
 mod commands;
 mod concurrency;
 mod connection_limit;

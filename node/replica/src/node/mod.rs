@@ -203,6 +203,11 @@ impl<P: Platform> Node<P> {
         self.bootstrap.identity()
     }
 
+    /// Whether this node is the leader, as far as it knows.
+    pub fn leads(&self) -> bool {
+        self.consensus.leadership().is_some()
+    }
+
     pub fn is_draining(&self) -> bool {
         self.draining.load(Ordering::SeqCst)
     }

@@ -1,7 +1,8 @@
 //! `POST /v1/check`: accepts any domain, descriptors and hits, for one request or a batch of up to 1000.
 
+use axum::body::Body;
 use axum::extract::State;
-use axum::http::StatusCode;
+use axum::http::{Response, StatusCode};
 use quorate_api::http::{BatchAnswer, BatchResult, CheckBody, CheckRequest};
 use quorate_limits::OnUnavailable;
 use quorate_node_platform::Tokio;
@@ -11,7 +12,7 @@ use super::answer::{BoundedBody, HandlerResult, bad_request};
 use super::check_json::{allowed, bounded, to_answer};
 use super::guard::{Callers, refuse};
 use super::idempotency_key::IdempotencyKey;
-use super::{CHECK_BODY_BYTES_MAX, DECISION_DEADLINE, Doors, SharedDoors, answer, holds};
+use super::{CHECK_BODY_BYTES_MAX, DECISION_DEADLINE, Doors, SharedDoors, answer, combined, holds};
 use crate::access::Sender;
 use crate::half_close::Connection;
 use crate::headers;
@@ -21,18 +22,26 @@ pub(super) async fn check(
     sender: Sender,
     key: IdempotencyKey,
     BoundedBody(body): BoundedBody<CHECK_BODY_BYTES_MAX>,
-) -> HandlerResult {
-    let checks = CheckRequest::parse(&body).map_err(bad_request)?;
-    if let Err(denied) = checks.domains().try_for_each(|domain| sender.check_domain(domain)) {
-        return Ok(refuse(&denied, Callers::Clients));
-    }
-    match checks {
-        CheckRequest::One(check) => check_one(&doors, &sender, key.add_to(check)).await,
-        CheckRequest::Batch { checks } => check_batch(&doors, checks).await,
+) -> Response<Body> {
+    doors.with_role(check_any(&doors, &sender, key, &body).await)
+}
+
+async fn check_any(doors: &Doors, sender: &Sender, key: IdempotencyKey, body: &[u8]) -> HandlerResult {
+    match CheckRequest::parse(body).map_err(bad_request)? {
+        CheckRequest::One(check) => check_one(doors, sender, key.add_to(check)).await,
+        CheckRequest::Batch { checks } => check_batch(doors, sender, checks).await,
+        CheckRequest::Combined(_) if key.is_present() => {
+            Err(bad_request("Idempotency-Key cannot name several checks; give each of `requests` its own id"))
+        }
+        // Boxed, so that the future of a single check stays small.
+        CheckRequest::Combined(bodies) => Ok(Box::pin(combined::check(doors, sender, bodies)).await),
     }
 }
 
 async fn check_one(doors: &Doors, sender: &Sender, check: CheckBody) -> HandlerResult {
+    if let Err(denied) = sender.check_domain(&check.domain) {
+        return Ok(refuse(&denied, Callers::Clients));
+    }
     if check.partial || check.id.is_some() {
         return holds::attempt(doors, sender, &Connection::unwatched(), check, None).await;
     }
@@ -50,12 +59,17 @@ async fn check_one(doors: &Doors, sender: &Sender, check: CheckBody) -> HandlerR
     })
 }
 
-async fn check_batch(doors: &Doors, checks: Vec<CheckBody>) -> HandlerResult {
+async fn check_batch(doors: &Doors, sender: &Sender, checks: Vec<CheckBody>) -> HandlerResult {
+    if let Err(denied) = checks.iter().try_for_each(|check| sender.check_domain(&check.domain)) {
+        return Ok(refuse(&denied, Callers::Clients));
+    }
     // All are validated before any is charged, so a refused body has no effect.
     let mut requests = Vec::with_capacity(checks.len());
     for (i, check) in checks.into_iter().enumerate() {
         if check.partial || check.id.is_some() {
-            return Err(bad_request(format!("checks[{i}]: id and partial are only possible in a single check")));
+            return Err(bad_request(format!(
+                "checks[{i}]: id and partial are only possible in a single check, or in `requests` in place of `checks`"
+            )));
         }
         requests.push(bounded(check).map_err(|error| bad_request(format!("checks[{i}].{error}")))?);
     }

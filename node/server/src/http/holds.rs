@@ -14,8 +14,10 @@ use quorate_api::http::{
 };
 use quorate_api::locks::RenewedAnswer;
 use quorate_api::usage::{HeldCharge, HoldList, LiveHold};
-use quorate_limits::{Override, Request, ReservationCommand, ReservationId, ReservationOutcome, Rules, SLOTS_MAX};
-use quorate_node_replica::admission::{AttemptOptions, AttemptVerdict, Reservation, Unavailable};
+use quorate_limits::{
+    Override, Request, RequestKey, ReservationCommand, ReservationId, ReservationOutcome, Rules, SLOTS_MAX,
+};
+use quorate_node_replica::admission::{AttemptOptions, AttemptResult, AttemptVerdict, Reservation, Unavailable};
 use serde_json::json;
 
 use super::answer::{BoundedBody, HandlerResult, PathParts, bad_request};
@@ -73,7 +75,7 @@ async fn reserve(
     if check.hits < 0 || (check.hits == 0 && check.costs.is_empty()) {
         return Err(bad_request(format!("hits: {} cannot be reserved; give 1 or more", check.hits)));
     }
-    attempt(&doors, &sender, &connection, key.add_to(check), Some(options)).await
+    Ok(doors.with_role(attempt(&doors, &sender, &connection, key.add_to(check), Some(options)).await))
 }
 
 /// The reservation for a request, within its bounds.
@@ -95,6 +97,21 @@ fn reservation(options: HoldOptions, request: &Request, rules: &Rules) -> Result
     Ok(Reservation { ttl, slots, wait, owner })
 }
 
+/// What identifies the repetitions of a check or a reservation, if it has an id.
+pub(super) fn request_key(
+    rules: &Rules,
+    sender: &Sender,
+    check: &CheckBody,
+    hold: Option<&HoldOptions>,
+) -> Result<Option<RequestKey>, String> {
+    let Some(id) = &check.id else { return Ok(None) };
+    let id = text("id", id, ID_BYTES_MAX)?;
+    // How long it waits may differ between repetitions.
+    let lasting = hold.cloned().map(|hold| HoldOptions { wait: None, ..hold });
+    let content = serde_json::to_vec(&(check, lasting)).unwrap_or_default();
+    Ok(Some(rules.request_key(sender.name(), &check.domain, &id, &content)))
+}
+
 /// Decides a check that has an id, may be charged partly, or is a reservation.
 pub(super) async fn attempt(
     doors: &Doors,
@@ -105,16 +122,7 @@ pub(super) async fn attempt(
 ) -> HandlerResult {
     let since = Instant::now();
     let rules = doors.node.rules();
-    let key = match &check.id {
-        None => None,
-        Some(id) => {
-            let id = text("id", id, ID_BYTES_MAX).map_err(bad_request)?;
-            // How long it waits may differ between repetitions.
-            let lasting = hold.clone().map(|hold| HoldOptions { wait: None, ..hold });
-            let content = serde_json::to_vec(&(&check, lasting)).unwrap_or_default();
-            Some(rules.request_key(sender.name(), &check.domain, &id, &content))
-        }
-    };
+    let key = request_key(&rules, sender, &check, hold.as_ref()).map_err(bad_request)?;
     let is_partial = check.partial;
     let request = bounded(check).map_err(bad_request)?;
     let is_reservation = hold.is_some();
@@ -131,34 +139,51 @@ pub(super) async fn attempt(
     }
     // A client that has agreed to wait does not make the decision slow.
     let since = since + wait.min(since.elapsed());
+    Ok(respond_to_attempt(doors, &Asked { request: &request, is_partial, is_reservation, since }, outcome))
+}
+
+/// What the response to an attempt depends on, besides its outcome.
+#[derive(Clone, Copy)]
+pub(super) struct Asked<'a> {
+    pub request: &'a Request,
+    pub is_partial: bool,
+    pub is_reservation: bool,
+    pub since: Instant,
+}
+
+/// The response to an attempt. It also counts the decision.
+pub(super) fn respond_to_attempt(doors: &Doors, asked: &Asked<'_>, outcome: AttemptResult) -> Response<Body> {
+    let Asked { request, is_partial, is_reservation, since } = *asked;
     let (verdict, hits, hold) = match outcome {
         Ok(Ok(AttemptVerdict { verdict, hits, reservation, .. })) => (verdict, hits, reservation),
         Ok(Err(ReservationOutcome::Ended)) => {
             let text = "this reservation has ended, or was made before a restore; make a new one, with a new id";
-            return Ok(answer::error(StatusCode::CONFLICT, text));
+            return answer::error(StatusCode::CONFLICT, text);
         }
-        Ok(Err(outcome)) => return Ok(respond(&outcome)),
+        Ok(Err(outcome)) => return respond(&outcome),
         Err(unavailable) => {
             let answer = if is_reservation {
                 // There is no reservation, so nothing can be settled.
                 answer::unavailable(unavailable.reason)
             } else {
-                answer::undecided(&unavailable, || answer::json(StatusCode::OK, &allowed(rules.revision())))
+                answer::undecided(&unavailable, || {
+                    answer::json(StatusCode::OK, &allowed(doors.node.rules().revision()))
+                })
             };
             doors.callers.count(since, &Err(unavailable));
-            return Ok(answer);
+            return answer;
         }
     };
-    let mut shown = to_answer(&request, &verdict);
+    let mut shown = to_answer(request, &verdict);
     shown.granted = is_partial.then_some(hits);
     shown.hold = hold
         .map(|(id, left)| HoldAnswer { id: format!("{:032x}", id.0), expires_in_seconds: own_seconds(nanos(left)) });
     let status = if verdict.admitted { StatusCode::OK } else { StatusCode::TOO_MANY_REQUESTS };
     let mut response = answer::json(status, &shown);
     headers::add_verdict(response.headers_mut(), &verdict);
-    doors.callers.check_request(&request, &verdict);
+    doors.callers.check_request(request, &verdict);
     doors.callers.count(since, &Ok(verdict));
-    Ok(response)
+    response
 }
 
 /// Sends a command for the reservation with this id.

@@ -27,6 +27,10 @@ impl IdempotencyKey {
         Self(key.filter(|key| !key.is_empty()).map(as_id))
     }
 
+    pub(super) fn is_present(&self) -> bool {
+        self.0.is_some()
+    }
+
     /// The check with this key as its `id`, unless it has one.
     pub(super) fn add_to(self, check: CheckBody) -> CheckBody {
         CheckBody { id: check.id.or(self.0), ..check }

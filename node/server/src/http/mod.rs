@@ -7,6 +7,7 @@ use axum::Router;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::middleware::from_fn_with_state;
+use axum::response::{IntoResponse, Response};
 use axum::routing::{any, delete, get, post, put};
 use quorate_api::http::CHECKS_MAX;
 use quorate_node_network::security::Role;
@@ -20,6 +21,7 @@ use self::scrapes::Scrapes;
 use super::access::Access;
 use super::caller::Caller;
 use super::request_bounds::{DESCRIPTORS_MAX, DOMAIN_BYTES_MAX, ENTRIES_MAX, ENTRY_BYTES_MAX};
+use crate::headers;
 use crate::metrics::Metrics;
 pub use crate::template::{DescriptorTemplate, TemplateError};
 
@@ -35,6 +37,7 @@ mod bucket;
 mod check;
 mod check_json;
 mod cluster;
+mod combined;
 mod csv_cell;
 mod explain;
 mod guard;
@@ -167,6 +170,13 @@ impl Doors {
     /// Empty until the node has joined a cluster.
     fn cluster_id(&self) -> String {
         self.node.identity().cluster.map(|id| id.to_string()).unwrap_or_default()
+    }
+
+    /// Adds the header by which a client that knows several nodes finds the leader.
+    fn with_role(&self, response: impl IntoResponse) -> Response {
+        let mut response = response.into_response();
+        headers::add_role(response.headers_mut(), self.node.leads());
+        response
     }
 
     /// The routes of the data port.

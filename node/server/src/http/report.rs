@@ -2,8 +2,9 @@
 
 use std::time::Instant;
 
+use axum::body::Body;
 use axum::extract::State;
-use axum::http::StatusCode;
+use axum::http::{Response, StatusCode};
 use quorate_api::http::{CheckBody, ReportBody, parse_body};
 use quorate_node_replica::admission::AttemptOptions;
 
@@ -12,7 +13,7 @@ use super::check_json::{bounded, to_answer};
 use super::guard::{Callers, refuse};
 use super::idempotency_key::IdempotencyKey;
 use super::locks::{ID_BYTES_MAX, text};
-use super::{BODY_BYTES_MAX, DECISION_DEADLINE, SharedDoors, answer, holds};
+use super::{BODY_BYTES_MAX, DECISION_DEADLINE, Doors, SharedDoors, answer, holds};
 use crate::access::Sender;
 use crate::headers;
 
@@ -21,9 +22,13 @@ pub(super) async fn report(
     sender: Sender,
     key: IdempotencyKey,
     BoundedBody(body): BoundedBody<BODY_BYTES_MAX>,
-) -> HandlerResult {
+) -> Response<Body> {
+    doors.with_role(charge(&doors, &sender, key, &body).await)
+}
+
+async fn charge(doors: &Doors, sender: &Sender, key: IdempotencyKey, body: &[u8]) -> HandlerResult {
     let since = Instant::now();
-    let check = key.add_to(CheckBody::from(parse_body::<ReportBody>(&body).map_err(bad_request)?));
+    let check = key.add_to(CheckBody::from(parse_body::<ReportBody>(body).map_err(bad_request)?));
     if let Err(denied) = sender.check_domain(&check.domain) {
         return Ok(refuse(&denied, Callers::Clients));
     }

@@ -9,7 +9,6 @@ use axum::BoxError;
 use axum::body::{Body, Bytes, HttpBody};
 use axum::extract::State;
 use axum::http::{Method, Request, Response, Version};
-use axum::response::IntoResponse as _;
 use futures::future::BoxFuture;
 use quorate_node_network::security::Role;
 
@@ -74,7 +73,7 @@ where
 {
     let key = IdempotencyKey::of(request.headers());
     match read(request.into_body()).await {
-        Ok(body) => check::check(State(Arc::clone(doors)), sender, key, body).await.into_response(),
+        Ok(body) => check::check(State(Arc::clone(doors)), sender, key, body).await,
         Err(refusal) => refusal,
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use quorate_limits::{Descriptor, Request};
 use quorate_node_platform::Platform as _;
+use quorate_node_replica::admission::CombinedCheck;
 use quorate_node_replica::bugs::Bug;
 
 use super::cluster::{Cluster, DELAY_MIN, FOLLOWER, LEADER, TIMEOUT, config, script, sleep_ms, until, with_policy};
@@ -104,6 +105,20 @@ pub fn burst_at_the_end_of_a_lease(seed: u64, bug: Option<Bug>) -> Report {
         sleep_ms(55).await;
         assert!(decide(cluster, LEADER, &leased_request("bucket", 20), TIMEOUT).await);
         decide(cluster, LEADER, &leased_request("bucket", 188), TIMEOUT).await;
+    })
+}
+
+/// One of two combined checks needs the lease of a node that is cut off. It is handed back, so the other does not wait for it.
+pub fn combined_check_needs_a_lease(seed: u64, bug: Option<Bug>) -> Report {
+    script(seed, bug, plenty, async |cluster| {
+        take_lease(cluster, FOLLOWER, &leased_request("total", 100)).await;
+        cluster.world().cut_off(FOLLOWER);
+        let requests = [leased_request("total", 1_000_000 - 200), leased_request("sliding", 1)];
+        let checks = requests.map(|request| CombinedCheck { request, is_partial: false, key: None });
+        let (leader, began) = (cluster.node(LEADER), Sim::now());
+        let results = leader.node.limiter().decide_combined(&checks, TIMEOUT).await;
+        assert!(matches!(&results[..], [None, Some(Ok(Ok(other)))] if other.verdict.admitted), "{results:?}");
+        assert!(Sim::now() < began + Duration::from_millis(100), "the lease lasts a second");
     })
 }
 

@@ -313,3 +313,8 @@ fn repeated_report_that_is_billed_twice_is_caught() {
     let report = scenarios::accounts::reports_are_repeated(0, Some(Bug::ForgottenAnswer));
     assert!(report.violation.as_ref().is_some_and(|violation| violation.contains("but clients know of")), "{report}");
 }
+
+#[test]
+fn combined_check_that_needs_a_lease_delays_no_other() {
+    assert_passes(scenarios::leases::combined_check_needs_a_lease);
+}

@@ -50,11 +50,11 @@ pub struct AttemptVerdict {
     pub hits: i64,
     /// The reservation, and its time from the moment at which the client sent the request.
     pub reservation: Option<(ReservationId, Duration)>,
-    is_queued: bool,
+    pub(super) is_queued: bool,
 }
 
 /// The inner error is an outcome that is no verdict.
-type AttemptResult = Result<Result<AttemptVerdict, ReservationOutcome>, Unavailable>;
+pub type AttemptResult = Result<Result<AttemptVerdict, ReservationOutcome>, Unavailable>;
 
 impl<P: Platform> Limiter<P> {
     /// Up to `max` reservations that are in force as far as this node knows, from the next one that ends.
@@ -212,7 +212,11 @@ impl<P: Platform> Limiter<P> {
     ) -> AttemptResult {
         let requests = std::slice::from_ref(request);
         let evaluated = self.evaluate(requests, Action::Attempt(attempt), (P::now(), deadline), client).await.pop();
-        let Evaluated { rules, mut matched, outcome, .. } = evaluated.ok_or(UnavailableReason::Internal)??;
+        self.to_attempt_verdict(request, evaluated.ok_or(UnavailableReason::Internal)??)
+    }
+
+    pub(super) fn to_attempt_verdict(&self, request: &Request, evaluated: Evaluated) -> AttemptResult {
+        let Evaluated { rules, mut matched, outcome, .. } = evaluated;
         let (verdict, Attempted { hits, reservation, is_queued, .. }) = match outcome {
             Outcome::Reservation(ReservationOutcome::Repeated(first)) => {
                 let attempted = first.attempted.clone();

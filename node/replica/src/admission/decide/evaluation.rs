@@ -226,7 +226,13 @@ impl<P: Platform> Limiter<P> {
         Ok((all.into(), commands))
     }
 
-    fn outcome_here(&self, action: Action<'_>, rules: &Rules, request: &Request, matched: &Matched) -> Option<Outcome> {
+    pub(super) fn outcome_here(
+        &self,
+        action: Action<'_>,
+        rules: &Rules,
+        request: &Request,
+        matched: &Matched,
+    ) -> Option<Outcome> {
         matches!(action, Action::Decide).then(|| self.decide_here(rules, request, matched))?.map(Outcome::Decided)
     }
 
@@ -260,7 +266,7 @@ impl<P: Platform> Limiter<P> {
         Ok(())
     }
 
-    async fn send(
+    pub(super) async fn send(
         &self,
         action: Action<'_>,
         matched: &[Matched],
@@ -294,7 +300,7 @@ impl<P: Platform> Limiter<P> {
 
     /// `None` if the request must be sent again. Leases are returned within milliseconds, unless their node has failed, so
     /// after `recalled_until` a denial stands.
-    fn conclude(
+    pub(super) fn conclude(
         &self,
         action: Action<'_>,
         rules: &Arc<Rules>,
@@ -330,7 +336,7 @@ fn encode(commands: &mut EncodedCommands, action: Action<'_>, matched: &Matched)
     if bytes > REQUEST_BYTES_MAX { Err(TooLarge { bytes, max: REQUEST_BYTES_MAX }) } else { Ok(()) }
 }
 
-fn command(action: Action<'_>, matched: &Matched) -> Command {
+pub(super) fn command(action: Action<'_>, matched: &Matched) -> Command {
     let (revision, charges) = (matched.revision, matched.charges.clone());
     match action {
         Action::Reset => Command::Reset { revision, charges },

@@ -2,6 +2,7 @@
 
 mod adjustments;
 mod attempts;
+mod combined;
 mod evaluation;
 mod local;
 mod rematch;
@@ -12,7 +13,8 @@ use quorate_limits::{Decision, Outcome, Request, SmallVec};
 use quorate_node_platform::Platform;
 
 pub use self::adjustments::AdjustRequest;
-pub use self::attempts::{AttemptOptions, AttemptVerdict, Reservation};
+pub use self::attempts::{AttemptOptions, AttemptResult, AttemptVerdict, Reservation};
+pub use self::combined::CombinedCheck;
 use self::evaluation::{Action, Evaluated};
 use self::local::lease_id;
 use super::known_denials::FORGOTTEN;

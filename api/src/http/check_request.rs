@@ -1,0 +1,103 @@
+//! The three forms of the body of `POST /v1/check`.
+
+use std::marker::PhantomData;
+
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::value::RawValue;
+
+use super::{CHECKS_MAX, CheckBody, CostsBody, Entry, GivenLimitBody, descriptors, one_hit};
+use crate::body::{BoundedList, parse_body};
+use crate::error::FieldError;
+use crate::spec::default_domain;
+
+/// The body of `POST /v1/check`: one check, `{"checks":[…]}` or `{"requests":[…]}`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(untagged, try_from = "RawCheckRequest")]
+pub enum CheckRequest {
+    One(CheckBody),
+    /// At most [`CHECKS_MAX`] checks, each decided independently; the answer is a [`BatchAnswer`](super::BatchAnswer).
+    Batch {
+        /// The answers have the same order.
+        checks: Vec<CheckBody>,
+    },
+    /// The bodies of at most [`CHECKS_MAX`] single checks. They stay JSON, so that an invalid one fails no other.
+    #[serde(skip_serializing)]
+    Combined(Vec<Box<str>>),
+}
+
+impl CheckRequest {
+    /// Parses a request body. The error names the invalid field.
+    ///
+    /// # Errors
+    /// The body is not valid JSON, or a field is missing, unknown or invalid.
+    pub fn parse(body: &[u8]) -> Result<Self, FieldError> {
+        parse_body(body)
+    }
+}
+
+/// All forms in one struct, because an untagged enum cannot report which field is wrong.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object with `descriptors`, or with `checks`")]
+struct RawCheckRequest {
+    #[serde(default, deserialize_with = "checks")]
+    checks: Option<Vec<CheckBody>>,
+    domain: Option<String>,
+    #[serde(default, deserialize_with = "some_descriptors")]
+    descriptors: Option<Vec<Vec<Entry>>>,
+    hits: Option<i64>,
+    costs: Option<CostsBody>,
+    limit: Option<GivenLimitBody>,
+    #[serde(default)]
+    partial: bool,
+    id: Option<String>,
+    #[serde(default, deserialize_with = "checks")]
+    requests: Option<Vec<Box<RawValue>>>,
+}
+
+impl TryFrom<RawCheckRequest> for CheckRequest {
+    type Error = String;
+
+    fn try_from(raw: RawCheckRequest) -> Result<Self, String> {
+        let RawCheckRequest { checks, domain, descriptors, hits, costs, limit, partial, id, requests } = raw;
+        let has_fields_of_one = partial
+            || [
+                domain.is_some(),
+                descriptors.is_some(),
+                hits.is_some(),
+                costs.is_some(),
+                limit.is_some(),
+                id.is_some(),
+            ]
+            .contains(&true);
+        let not_alone =
+            |list| format!("`{list}` must be the only field; put domain, descriptors and hits into each check");
+        match (checks, requests) {
+            (None, None) => Ok(Self::One(CheckBody {
+                domain: domain.unwrap_or_else(default_domain),
+                descriptors: descriptors.ok_or("missing field `descriptors`")?,
+                hits: hits.unwrap_or_else(one_hit),
+                costs: costs.unwrap_or_default(),
+                limit,
+                partial,
+                id,
+            })),
+            (Some(checks), None) if !has_fields_of_one => Ok(Self::Batch { checks }),
+            (None, Some(bodies)) if !has_fields_of_one => {
+                Ok(Self::Combined(bodies.into_iter().map(Box::from).collect()))
+            }
+            (Some(_), _) => Err(not_alone("checks")),
+            (None, Some(_)) => Err(not_alone("requests")),
+        }
+    }
+}
+
+fn checks<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Result<Option<Vec<T>>, D::Error> {
+    let too_long = |count| format!("{count} checks are too many; send at most {CHECKS_MAX} in one request");
+    deserializer
+        .deserialize_seq(BoundedList { max: CHECKS_MAX, expected: "a list", too_long, item: PhantomData })
+        .map(Some)
+}
+
+fn some_descriptors<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<Vec<Entry>>>, D::Error> {
+    descriptors(deserializer).map(Some)
+}

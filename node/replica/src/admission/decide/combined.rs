@@ -1,0 +1,137 @@
+//! Decides the checks of unrelated callers, which a client has combined into one request.
+//!
+//! Their answers travel together, so one check that waits would delay all. They therefore get a single round trip to the leader,
+//! and a check that needs more is handed back without a charge.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_limits::feature_level::RESERVATIONS;
+use quorate_limits::{Attempt, EncodedCommands, Matched, Request, RequestKey, Rules, SmallVec};
+use quorate_node_platform::Platform;
+
+use super::evaluation::{Action, Evaluated, command};
+use super::rematch::{Corrections, match_yielding};
+use super::{AttemptResult, AttemptVerdict};
+use crate::admission::{Limiter, TimeSlice, UnavailableReason};
+
+/// A check with a larger command, about 400 counters, is handed back.
+const CHECK_BYTES_MAX: usize = 8 << 10;
+/// Checks are handed back once those before them have commands of this size. It bounds the work and the answer.
+const ALL_BYTES_MAX: usize = 256 << 10;
+
+/// A check with the [options](super::AttemptOptions) that need no reservation.
+#[derive(Clone, Debug)]
+pub struct CombinedCheck {
+    pub request: Request,
+    pub is_partial: bool,
+    pub key: Option<RequestKey>,
+}
+
+impl CombinedCheck {
+    fn attempt(&self) -> Option<Attempt> {
+        let Self { is_partial: partial, key, .. } = *self;
+        (partial || key.is_some()).then(|| Attempt {
+            revision: 0,
+            charges: SmallVec::new(),
+            partial,
+            key,
+            reserve: None,
+            owner: None,
+        })
+    }
+}
+
+/// The checks that need the leader.
+#[derive(Default)]
+struct Prepared {
+    /// Their positions among all checks.
+    positions: Vec<usize>,
+    matched: Vec<Matched>,
+    commands: EncodedCommands,
+}
+
+impl<P: Platform> Limiter<P> {
+    /// Decides each check as [`decide`](Self::decide) or [`attempt`](Self::attempt) would, in any order. `None` means that
+    /// nothing was charged, and that the check must be sent by itself.
+    pub async fn decide_combined(&self, checks: &[CombinedCheck], deadline: Duration) -> Vec<Option<AttemptResult>> {
+        let (until, rules) = (P::now() + deadline, self.consensus.state().rules());
+        let mut results: Vec<_> = checks.iter().map(|_| None).collect();
+        if self.awaits_policies() || self.check_joined(&rules).is_err() {
+            return results;
+        }
+        let Prepared { positions, matched, commands } = self.prepare_combined(&rules, checks, &mut results).await;
+        if positions.is_empty() {
+            return results;
+        }
+        // Only the log remembers ids, so a single attempt rules out the way that writes nothing.
+        let any_attempt = positions.iter().find_map(|at| checks[*at].attempt());
+        let mut outcomes = match self.send(action(any_attempt.as_ref()), &matched, commands, until).await {
+            // Reads and denials need no disk, so they have answers by themselves.
+            Err(UnavailableReason::DiskFull) => return results,
+            outcomes => outcomes.map(IntoIterator::into_iter),
+        };
+        let mut slice = TimeSlice::<P>::begin();
+        for (at, matched) in positions.into_iter().zip(matched) {
+            let outcomes = outcomes.as_mut().map_err(|reason| *reason);
+            let outcome = outcomes.and_then(|outcomes| outcomes.next().ok_or(UnavailableReason::Internal));
+            let evaluation = self.conclude(Action::Decide, &rules, matched, outcome, until);
+            results[at] = evaluation.map(|evaluation| self.to_combined_result(&checks[at], evaluation?));
+            slice.yield_if_over().await;
+        }
+        results
+    }
+
+    /// Matches the checks, and sets the results of those that this node can decide by itself.
+    async fn prepare_combined(
+        &self,
+        rules: &Arc<Rules>,
+        checks: &[CombinedCheck],
+        results: &mut [Option<AttemptResult>],
+    ) -> Prepared {
+        let (mut prepared, mut bytes, mut slice) = (Prepared::default(), 0, TimeSlice::<P>::begin());
+        for (at, check) in checks.iter().enumerate() {
+            if bytes > ALL_BYTES_MAX {
+                break;
+            }
+            let (request, attempt) = (&check.request, check.attempt());
+            let needs_newer_members = (attempt.is_some() && !self.consensus.state().has_reached(RESERVATIONS))
+                || (!rules.level().has_accounts() && request.spends());
+            if needs_newer_members {
+                continue;
+            }
+            let action = action(attempt.as_ref());
+            let matched =
+                self.resolved(rules, match_yielding(rules, request, &mut slice).await, &Corrections::default());
+            let encoded = EncodedCommands::from_iter([command(action, &matched)]);
+            bytes += encoded.bytes();
+            if encoded.bytes() > CHECK_BYTES_MAX {
+                continue;
+            }
+            if let Some(outcome) = self.outcome_here(action, rules, request, &matched) {
+                let evaluated = Evaluated { rules: Arc::clone(rules), matched, outcome, is_local: true };
+                results[at] = Some(self.to_combined_result(check, evaluated));
+            } else {
+                prepared.positions.push(at);
+                prepared.matched.push(matched);
+                prepared.commands.append(&encoded);
+            }
+        }
+        prepared
+    }
+
+    fn to_combined_result(&self, check: &CombinedCheck, evaluated: Evaluated) -> AttemptResult {
+        let request = &check.request;
+        if check.attempt().is_none() {
+            let verdict = self.to_verdict(Action::Decide, request, evaluated)?;
+            let hits = if verdict.admitted { request.hits } else { 0 };
+            return Ok(Ok(AttemptVerdict { verdict, hits, reservation: None, is_queued: false }));
+        }
+        let result = self.to_attempt_verdict(request, evaluated)?;
+        Ok(result.inspect(|attempted| attempted.verdict.note(&self.usage, request)))
+    }
+}
+
+fn action(attempt: Option<&Attempt>) -> Action<'_> {
+    attempt.map_or(Action::Decide, Action::Attempt)
+}

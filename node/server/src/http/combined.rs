@@ -1,0 +1,97 @@
+//! `POST /v1/check` with `requests`: the checks of unrelated callers, which a client has combined.
+//!
+//! Each response is made by the code for a single check and then embedded, so that the two cannot differ.
+
+use std::time::Instant;
+
+use axum::body::Body;
+use axum::http::header::CONTENT_TYPE;
+use axum::http::{Response, StatusCode};
+use axum::response::IntoResponse as _;
+use http_body_util::BodyExt as _;
+use quorate_api::http::CheckRequest;
+use quorate_limits::Rules;
+use quorate_node_platform::Tokio;
+use quorate_node_replica::admission::{CombinedCheck, TimeSlice};
+use quorate_node_replica::span::{Span, in_span};
+
+use super::answer::{self, bad_request};
+use super::check_json::bounded;
+use super::guard::{Callers, refuse};
+use super::holds::{Asked, request_key, respond_to_attempt};
+use super::{DECISION_DEADLINE, Doors};
+use crate::access::Sender;
+
+/// The response to a check with one limit.
+const RESPONSE_BYTES_USUAL: usize = 384;
+const RESEND: &[u8] = br#"{"resend":true}"#;
+
+pub(super) async fn check(doors: &Doors, sender: &Sender, bodies: Vec<Box<str>>) -> Response<Body> {
+    let (since, rules, mut slice) = (Instant::now(), doors.node.rules(), TimeSlice::<Tokio>::begin());
+    let (mut checks, mut refusals) = (Vec::with_capacity(bodies.len()), Vec::with_capacity(bodies.len()));
+    for body in bodies {
+        refusals.push(parse(&rules, sender, &body).map(|check| checks.push(check)).err());
+        slice.yield_if_over().await;
+    }
+    let results = doors.node.limiter().decide_combined(&checks, DECISION_DEADLINE);
+    let mut results = checks.iter().zip(in_span(Span::step("admission"), results).await);
+    let mut json = Vec::with_capacity(refusals.len() * RESPONSE_BYTES_USUAL);
+    json.extend_from_slice(br#"{"responses":["#);
+    for refusal in refusals {
+        let response = refusal.map(|refusal| *refusal).or_else(|| {
+            let (CombinedCheck { request, is_partial, .. }, result) = results.next()?;
+            let asked = Asked { request, is_partial: *is_partial, is_reservation: false, since };
+            Some(respond_to_attempt(doors, &asked, result?))
+        });
+        match response {
+            Some(response) => embed(&mut json, response).await,
+            None => json.extend_from_slice(RESEND),
+        }
+        json.push(b',');
+        slice.yield_if_over().await;
+    }
+    close(&mut json, b"]}");
+    answer::raw(StatusCode::OK, json)
+}
+
+/// Parses one of the bodies. The error is the response that refuses it.
+fn parse(rules: &Rules, sender: &Sender, body: &str) -> Result<CombinedCheck, Box<Response<Body>>> {
+    let invalid = |error: String| Box::new(bad_request(error).into_response());
+    let CheckRequest::One(check) = CheckRequest::parse(body.as_bytes()).map_err(|error| invalid(error.to_string()))?
+    else {
+        return Err(invalid("each of `requests` must be a single check, with `descriptors`".to_owned()));
+    };
+    sender.check_domain(&check.domain).map_err(|denied| refuse(&denied, Callers::Clients))?;
+    let (key, is_partial) = (request_key(rules, sender, &check, None).map_err(invalid)?, check.partial);
+    Ok(CombinedCheck { request: bounded(check).map_err(invalid)?, is_partial, key })
+}
+
+/// Appends `{"status":…,"headers":{…},"body":…}`.
+async fn embed(json: &mut Vec<u8>, response: Response<Body>) {
+    let (head, mut body) = response.into_parts();
+    for text in [r#"{"status":"#, head.status.as_str(), r#","headers":{"#] {
+        json.extend_from_slice(text.as_bytes());
+    }
+    for (name, value) in head.headers.iter().filter(|(name, _)| *name != CONTENT_TYPE) {
+        for text in ["\"", name.as_str(), "\":"] {
+            json.extend_from_slice(text.as_bytes());
+        }
+        // Writing text to memory cannot fail.
+        let _ = serde_json::to_writer(&mut *json, value.to_str().unwrap_or_default());
+        json.push(b',');
+    }
+    close(json, br#"},"body":"#);
+    while let Some(Ok(frame)) = body.frame().await {
+        json.extend_from_slice(frame.data_ref().map_or(&[], |data| data));
+    }
+    json.push(b'}');
+}
+
+/// Ends a list or an object whose items each end with a comma.
+fn close(json: &mut Vec<u8>, end: &[u8]) {
+    json.pop_if(|last| *last == b',');
+    json.extend_from_slice(end);
+}
+
+#[cfg(test)]
+mod tests;
