@@ -44,6 +44,7 @@ mod h2load;
 mod host;
 mod idle;
 mod latency;
+mod library;
 mod lists;
 mod locks;
 mod memory;
@@ -101,6 +102,8 @@ pub enum Part {
     Peers,
     /// Throughput of batches, leases, denials and reads.
     Decisions,
+    /// Checks through the Rust library, next to throttlecrab-server, which must be installed.
+    Library,
     /// What tokens, TLS and observers cost.
     Features,
     /// Latency at fixed rates, next to envoyproxy/ratelimit and with slow disks.
@@ -149,6 +152,7 @@ impl Part {
         match self {
             Self::Peers => peers::measure(options).await,
             Self::Decisions => decisions::measure(options).await,
+            Self::Library => library::measure(options).await,
             Self::Features => features::measure(options).await,
             Self::Times => latency::with_slow_disks(options).await,
             Self::Zones => latency::with_slow_links(options).await,

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use quorate_client::Client;
 use quorate_harness::cluster::{Cluster, Node, pause};
 
 use crate::process::{Process, total_cpu};
@@ -11,7 +12,7 @@ use crate::rows::{Access, RequestKind, Row};
 use crate::servers::processes;
 use crate::usage::Usage;
 use crate::wrk::Throughput;
-use crate::{Options, h2load, wrk};
+use crate::{Options, h2load, library, wrk};
 
 /// How long each row runs before the first round, to create counters and to fill caches.
 const WARM_UP: Duration = Duration::from_secs(2);
@@ -31,6 +32,8 @@ pub enum Target<'a> {
     Leader(&'a Cluster),
     /// All three nodes behind the gateway at this address, with a single load generator.
     Via(&'a Cluster, SocketAddr),
+    /// All three nodes through the Rust library, with a caller for each of the row's connections.
+    Library(&'a Cluster, Client),
     /// Another server, with one load generator for each address.
     Other(Vec<SocketAddr>, Vec<Process>),
 }
@@ -82,7 +85,9 @@ impl Sample {
 
 /// Measures a row once. Nodes must have made the decisions that the row is meant to measure, under one leader.
 pub async fn checked_sample(row: Row, target: &Target<'_>, span: Duration) -> Result<Sample, String> {
-    let (Target::Nodes(cluster, _) | Target::Leader(cluster) | Target::Via(cluster, _)) = target else {
+    let (Target::Nodes(cluster, _) | Target::Leader(cluster) | Target::Via(cluster, _) | Target::Library(cluster, _)) =
+        target
+    else {
         return Ok(sample(row, target, span).await?.0);
     };
     for _ in 0..ELECTIONS_MAX {
@@ -109,6 +114,7 @@ async fn sample(row: Row, target: &Target<'_>, span: Duration) -> Result<(Sample
             (vec![address(cluster.node(cluster.leader().await))], processes(cluster), Access::default())
         }
         Target::Via(cluster, gateway) => (vec![*gateway], processes(cluster), Access::default()),
+        Target::Library(cluster, _) => (vec![], processes(cluster), Access::default()),
         Target::Other(addresses, servers) => (addresses.clone(), servers.clone(), Access::default()),
     };
     if let Target::Nodes(cluster, _) = target
@@ -119,7 +125,10 @@ async fn sample(row: Row, target: &Target<'_>, span: Duration) -> Result<(Sample
         return Ok((sample?, throughput?.requests));
     }
     let before = total_cpu(&servers)?;
-    let Throughput { requests, rate } = load(row, addresses, access, span).await?;
+    let Throughput { requests, rate } = match target {
+        Target::Library(_, client) => library::load(client, row, span).await?,
+        _ => load(row, addresses, access, span).await?,
+    };
     let (cpu, each) = (total_cpu(&servers)?.saturating_sub(before), row.kind.decisions());
     Ok((Sample::new(rate * each as f64, requests * each, cpu), requests))
 }
