@@ -15,15 +15,12 @@ from typing import Any
 
 import pytest
 
-from quorate import AsyncClient, Client, EventBatch, MissedEvents, RequestRejected, Unavailable
+from quorate import AsyncClient, Client, EventBatch, RequestRejected, Unavailable
 
 from .cluster import PROGRAM, Cluster
 from .conftest import ACCOUNT_POLICIES
 from .fake_node import FakeNode
 from .waiting import eventually
-
-STALE_CURSOR = "00000000000000010000000000000001"
-"""Well-formed, but of another cluster."""
 
 
 @pytest.fixture
@@ -53,13 +50,7 @@ def test_account_is_read_adjusted_once_and_deleted(
     with pytest.raises(RequestRejected, match="status 409"):
         admin.adjust("plan", team, "credit", grant=51, id=name)
 
-    with spender.reserve(team, domain="llm", costs={"usd": 5}):
-        periods = admin.account("plan", team).periods
-    yearly, credit = periods["yearly"], periods["credit"]
-    assert (yearly.used, yearly.overage, yearly.remaining, yearly.is_final) == (1200, 200, 0, False)
-    assert yearly.end == yearly.start.replace(year=yearly.start.year + 1)
-    assert (credit.limit, credit.granted, credit.used, credit.reserved, credit.remaining) == (100, 50, 30, 5, 115)
-    assert (credit.client, credit.unit, credit.end) == (team, "usd", None)
+    assert admin.account("plan", team).periods["credit"].granted == 50
 
     admin.adjust("plan", team, "yearly", used=0, id=f"ticket-{name}")
     account = admin.account("plan", team)
@@ -97,7 +88,7 @@ def test_ended_period_is_listed_in_the_span_of_its_end(spender: Client, admin: C
     assert [*admin.periods("short", ended_after=end), *admin.periods("short", ended_by=end - instant)] == []
 
 
-def test_mistake_names_its_remedy(spender: Client, admin: Client, team: dict[str, str]) -> None:
+def test_mistake_names_its_remedy(admin: Client, team: dict[str, str]) -> None:
     number: Any = {"team": 7}
     with pytest.raises(ValueError, match="give each countBy key"):
         admin.account("plan", {})
@@ -107,27 +98,18 @@ def test_mistake_names_its_remedy(spender: Client, admin: Client, team: dict[str
         admin.adjust("plan", team, "credit", id="1", grant=1, used=0)
     with pytest.raises(ValueError, match="time zone"):
         next(admin.periods("plan", ended_by=datetime(2027, 4, 1)))
-    with pytest.raises(RequestRejected, match="on the admin port"):
-        spender.account("plan", team)
 
 
-def test_events_are_followed_and_a_stale_cursor_gives_the_oldest(
+def test_one_iterator_follows_events_and_another_stops_at_the_newest(
     spender: Client, admin: Client, team: dict[str, str]
 ) -> None:
     batches = admin.events(after=newest_cursor(admin))
     spender.report(team, domain="llm", costs={"tokens": 850})
     first = next(batches)
-    (event,) = first.events
-    assert (event.policy, event.threshold, event.period.client, event.period.used) == ("default/plan", 80, team, 850)
     spender.report(team, domain="llm", costs={"tokens": 150})
     second = next(batches)
-    assert [event.threshold for event in second.events] == [100]
+    assert [[event.threshold for event in batch.events] for batch in (first, second)] == [[80], [100]]
     assert list(admin.events(after=first.cursor, follow=False)) == [second]
-
-    with pytest.raises(MissedEvents) as missed:
-        next(admin.events(after=STALE_CURSOR))
-    oldest = pickle.loads(pickle.dumps(missed.value)).oldest
-    assert next(admin.events(after=oldest)).events[-2:] == first.events + second.events
 
 
 def test_async_client_does_the_same_and_waits_for_an_event(

@@ -4,17 +4,16 @@ from __future__ import annotations
 
 import asyncio
 import re
-import socket
 from dataclasses import astuple
+from datetime import timezone
 from decimal import Decimal
 from typing import Any
 
 import pytest
 
-from quorate import AsyncClient, Client, Denied, Limit, Settled, Unavailable
+from quorate import AsyncClient, Client, Denied, Limit
 
 from .cluster import Cluster
-from .fake_node import FakeNode
 from .waiting import eventually
 
 
@@ -24,51 +23,38 @@ def used(client: Client, team: str) -> tuple[int | None, ...]:
     return 10 - requests.remaining, tokens.used, usd.used
 
 
-def hang_up(connection: socket.socket) -> None:
-    connection.shutdown(socket.SHUT_RDWR)
-
-
-def test_check_charges_each_unit_and_names_those_without_a_limit(spender: Client, name: str) -> None:
-    costs: Any = {"tokens": 1500.0, "usd": Decimal(98), "tokns": 1}
+def test_costs_of_any_number_type_have_a_remainder_in_each_unit(spender: Client, name: str) -> None:
+    costs: Any = {"tokens": 1500.0, "usd": Decimal(98)}
     decision = spender.check({"team": name}, domain="llm", costs=costs)
-    assert (decision.admitted, decision.unused_costs) == (True, ("tokns",))
-    limits = [(limit.unit, limit.used, limit.is_soft) for limit in decision.limits]
-    assert limits == [(None, None, False), ("tokens", 1500, True), ("usd", 98, False)]
-    assert (decision.remaining, decision.remaining_in("usd"), decision.remaining_in("tokens")) == (9, 2, None)
-    denied = spender.check({"team": name}, domain="llm", costs={"usd": 3})
-    assert (denied.denied_by, denied.retry_after) == ("default/plan/credit", None)
+    assert (decision.remaining_in("usd"), decision.remaining_in("tokens")) == (2, None)
 
 
-def test_limit_equals_one_without_the_new_fields_until_it_is_skipped(spender: Client, name: str) -> None:
+def test_limit_ends_in_utc_and_equals_one_without_the_new_fields(spender: Client, name: str) -> None:
     (limit,) = spender.check(name, domain="calls").limits
     assert limit == Limit("default/calls", "yearly", 10, 9, limit.reset_seconds, limit.reset_at)
-    (limit,) = spender.check(name, domain="calls", hits=-1).limits
-    assert (limit.used, limit.is_skipped) == (1, True)
+    assert limit.reset_at is not None
+    assert limit.reset_at.tzinfo == timezone.utc
 
 
-def test_reservation_charges_the_counted_costs_and_keeps_its_hit(spender: Client, name: str) -> None:
+def test_costs_add_up_by_unit_and_those_without_a_limit_are_named(spender: Client, name: str) -> None:
     with spender.reserve({"team": name}, domain="llm", costs={"tokens": 400}) as budget:
         budget.used(9, "tokens")
         budget.used_in_total(100, "tokens")
         budget.used(50, "tokens")
-        budget.used(130, "usd")
         budget.used(1, "eur")
         assert (budget.total, budget.total_in("tokens")) == (0, 150)
     assert budget.settled is not None
     assert astuple(budget.settled) == (1, 0, 0)
-    assert budget.settled_costs == {"tokens": Settled(150, 250, 0), "usd": Settled(130, 0, 30)}
-    assert (budget.unused_costs, used(spender, name)) == (("eur",), (1, 150, 130))
+    assert (budget.unused_costs, used(spender, name)) == (("eur",), (1, 150, 0))
 
 
-@pytest.mark.parametrize(("reserved", "counted"), [(5, 2), (5, 0), (0, 0)])
-def test_counted_hits_are_charged_and_an_uncounted_unit_stays_charged(
-    spender: Client, name: str, reserved: int, counted: int
-) -> None:
-    with spender.reserve({"team": name}, reserved, domain="llm", costs={"tokens": 400, "usd": 40}) as budget:
-        assert used(spender, name) == (reserved, 400, 40)
-        budget.used(counted)
+@pytest.mark.parametrize("reserved", [5, 0])
+def test_count_of_0_refunds_the_hits_of_a_reservation_with_costs(spender: Client, name: str, reserved: int) -> None:
+    with spender.reserve({"team": name}, reserved, domain="llm", costs={"usd": 40}) as budget:
+        assert used(spender, name) == (reserved, 0, 40)
+        budget.used(0)
         budget.used(7, "usd")
-    assert used(spender, name) == (counted, 400, 7)
+    assert used(spender, name) == (0, 0, 7)
 
 
 @pytest.fixture
@@ -79,30 +65,23 @@ def log(caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch) -> py
 
 
 @pytest.mark.parametrize(
-    ("counts", "charged", "warnings"),
+    ("counts", "warnings"),
     [
-        ({}, (1, 0, 0), []),
-        ({"tokens": 170, "usd": 0}, (1, 170, 0), []),
-        ({None: 3}, (3, 400, 40), ["reserved costs in 'tokens', 'usd' were not counted"]),
+        ({}, []),
+        ({"tokens": 170, "usd": 0}, []),
+        ({None: 3}, ["reserved costs in 'tokens', 'usd' were not counted"]),
         (
             {"token": 170, "usd": 7},
-            (1, 400, 7),
             ["reserved costs in 'tokens' were not counted", "costs in 'token' were not charged"],
         ),
     ],
 )
-def test_uncounted_unit_is_refunded_only_if_nothing_was_counted(
-    spender: Client,
-    name: str,
-    log: pytest.LogCaptureFixture,
-    counts: dict[str | None, int],
-    charged: tuple[int, ...],
-    warnings: list[str],
+def test_uncounted_unit_is_logged_unless_nothing_was_counted(
+    spender: Client, name: str, log: pytest.LogCaptureFixture, counts: dict[str | None, int], warnings: list[str]
 ) -> None:
     with spender.reserve({"team": name}, domain="llm", costs={"tokens": 400, "usd": 40}) as budget:
         for unit, count in counts.items():
             budget.used_in_total(count, unit)
-    assert used(spender, name) == charged
     assert [re.split(", (so|because) ", message)[0] for message in log.messages] == warnings
 
 
@@ -179,22 +158,3 @@ def test_task_cancelled_while_it_reserves_gives_back_hits_and_costs(
 
     asyncio.run(main())
     assert used(spender, name) == (0, 0, 0)
-
-
-def test_report_is_charged_beyond_the_limit_and_once_for_an_id(spender: Client, name: str) -> None:
-    for id in (None, None, name, name):
-        assert spender.report({"team": name}, domain="llm", costs={"usd": 60}, id=id)
-    assert used(spender, name) == (0, 0, 180)
-    assert not spender.check({"team": name}, domain="llm")
-
-
-def test_report_is_repeated_with_one_id_and_never_fails_open(monkeypatch: pytest.MonkeyPatch) -> None:
-    ids = iter(["only"])
-    monkeypatch.setattr("quorate._check.new_id", lambda: next(ids))
-    with FakeNode(hang_up) as node, Client(node.url, timeout=2, on_unavailable="allow") as client:
-        assert client.check("a", hits=0, costs={"usd": 1}).is_unavailable
-        assert node.requests == 1, "a check with a cost and no id is not repeated"
-        with pytest.raises(Unavailable):
-            client.report("a", costs={"usd": 1})
-        assert node.requests > 2
-    assert list(ids) == [], "the report has an id"

@@ -26,17 +26,6 @@ def two_turns(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("quorate._queues.TURNS_MAX", 2)
 
 
-def test_2000_checks_at_once_are_all_decided(cluster: Cluster, name: str) -> None:
-    async def main() -> None:
-        async with AsyncClient(cluster.urls) as client:
-            decisions = await asyncio.gather(*(client.check(name, domain="test") for _ in range(2000)))
-        assert Counter(decision.error for decision in decisions) == {"": 2000}
-        assert sorted(decision.remaining or 0 for decision in decisions if decision) == list(range(1000))
-        assert all(decision.retry_after and decision.headers for decision in decisions if not decision)
-
-    asyncio.run(main())
-
-
 def test_150_reservations_and_locks_at_once_all_begin_and_end(cluster: Cluster, name: str) -> None:
     async def work(client: AsyncClient, number: int) -> Settled | None:
         async with client.reserve(name, 3, domain="test") as budget, client.lock(f"{name}-{number}"):

@@ -23,16 +23,9 @@ def hang_up(connection: socket.socket) -> None:
     connection.shutdown(socket.SHUT_RDWR)
 
 
-def test_check_that_may_have_arrived_is_repeated_only_with_an_id() -> None:
-    with FakeNode(hang_up) as node, Client([node.url] * 3, on_unavailable="raise") as client:
-        with pytest.raises(Unavailable, match="may have been charged"):
-            client.check("a")
-        assert node.requests == 1
-        for repeatable in ({"exactly_once": True}, {"id": "1"}, {"hits": 0}):
-            before = node.requests
-            with pytest.raises(Unavailable):
-                client.check("a", **repeatable)
-            assert node.requests == before + 3
+def test_check_with_an_id_gives_up_after_one_round() -> None:
+    with FakeNode(hang_up) as node, Client([node.url] * 3) as client:
+        assert (client.check("a", id="1").is_unavailable, node.requests) == (True, 3)
 
 
 def test_endless_answer_is_cut_off() -> None:

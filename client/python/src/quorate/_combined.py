@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
-from ._steps import ROLE, Failure, Reply, Send
+from ._steps import ENCODER, ROLE, Failure, Reply, Send
 
 Outcome = Reply | Failure | None
 """What a check would have got in a request of its own. None if it was not charged, and still needs such a request."""
@@ -48,4 +48,4 @@ def _outcome(check: Send, response: Any, whole: Reply) -> Reply | None:
     headers = dict(response.get("headers", {}))
     if ROLE in whole.headers:
         headers[ROLE] = whole.headers[ROLE]
-    return Reply(check, int(response["status"]), headers, json.dumps(response["body"]).encode())
+    return Reply(check, int(response["status"]), headers, ENCODER.encode(response["body"]).encode())
