@@ -1,0 +1,107 @@
+package quorate
+
+import (
+	"context"
+	"encoding/json"
+	"iter"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+)
+
+// A Period is what one customer has used of one calendar limit or balance.
+type Period struct {
+	Client         Descriptor // the policy's countBy keys with their values
+	Name, Unit     string     // of the limit; Unit is empty for hits
+	Start, End     time.Time  // End is zero for a balance
+	Limit, Granted int64
+	Used, Reserved int64
+	Overage        int64 // used beyond Limit + Granted
+	Final          bool  // it has ended, and will not change
+}
+
+// Remaining returns what is left, which is never negative.
+func (p Period) Remaining() int64 { return max(p.Limit+p.Granted-p.Used-p.Reserved, 0) }
+
+// An Event says that a customer has reached a threshold of its account.
+type Event struct {
+	ID        string // the same each time the event is read
+	Time      time.Time
+	Policy    string // as namespace/name
+	Threshold int    // a percentage
+	Period           // at that time
+}
+
+// An EventBatch has events, the oldest first, and the cursor to save once they are handled.
+type EventBatch struct {
+	Events []Event
+	Cursor string
+}
+
+// Account returns a customer's open periods under a policy, given as namespace/name, or none if it
+// was never charged. It needs the admin port, or a data port that requires tokens.
+func (c *Client) Account(ctx context.Context, policy string, customer Descriptor) ([]Period, error) {
+	namespace, name, _ := strings.Cut(policy, "/")
+	query := url.Values{}
+	for key, value := range customer {
+		query.Set("key."+key, value)
+	}
+	var page struct {
+		Periods     []Period
+		Adjustments []struct{} // nil unless the keys name one customer
+	}
+	path := "/v1/accounts/" + url.PathEscape(namespace) + "/" + url.PathEscape(name) + "?" + query.Encode()
+	err := c.fetch(ctx, call{path: path}, &page)
+	if err == nil && page.Adjustments == nil {
+		return nil, invalid("the keys do not name one customer of %s; give each countBy key", policy)
+	}
+	return page.Periods, err
+}
+
+// Events follows the events of a namespace after a cursor, or from the oldest for "". An empty batch
+// means that there are no more for now. The sequence ends with the first error, such as a
+// [*MissedEventsError] or the end of ctx. It needs the same port as [Client.Account].
+func (c *Client) Events(ctx context.Context, namespace, after string) iter.Seq2[EventBatch, error] {
+	return func(yield func(EventBatch, error) bool) {
+		for cursor, wait := after, time.Duration(0); ; {
+			batch, err := c.readEvents(ctx, namespace, cursor, wait)
+			if _, ok := err.(*UnavailableError); ok && wait > 0 {
+				wait = 0 // If a node fails during the wait, the time ends while the next one waits.
+				continue
+			}
+			if !yield(batch, err) || err != nil {
+				return
+			}
+			if cursor, wait = batch.Cursor, 0; len(batch.Events) == 0 {
+				wait = 30 * time.Second
+			}
+		}
+	}
+}
+
+func (c *Client) readEvents(ctx context.Context, namespace, cursor string, wait time.Duration) (EventBatch, error) {
+	var page struct {
+		Next   string
+		Events []struct {
+			Event
+			Type string
+			Data json.RawMessage
+		}
+	}
+	path := "/v1/events/" + url.PathEscape(namespace) + "?after=" + url.QueryEscape(cursor) + "&wait=" + duration(wait)
+	err := c.fetch(ctx, call{path: path, wait: wait}, &page)
+	if refused, ok := err.(*RefusedError); ok && refused.Status == http.StatusGone {
+		return EventBatch{}, &MissedEventsError{page.Next}
+	}
+	batch := EventBatch{Cursor: page.Next}
+	for _, e := range page.Events {
+		if e.Type != "dev.quorate.threshold.reached" {
+			continue // Types that newer nodes add must not stop the reader.
+		} else if json.Unmarshal(e.Data, &e.Event) != nil {
+			return EventBatch{}, &UnavailableError{Err: errUnreadable}
+		}
+		batch.Events = append(batch.Events, e.Event)
+	}
+	return batch, err
+}

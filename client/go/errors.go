@@ -1,0 +1,53 @@
+package quorate
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+)
+
+// ErrInvalid matches the errors about arguments that this package rejects. Nothing was charged.
+var ErrInvalid = errors.New("quorate: invalid argument")
+
+var errNotSent = errors.New("nothing was sent")
+var errUnreadable = errors.New("the response is not that of a Quorate node; check the URLs")
+
+func invalid(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", ErrInvalid, fmt.Sprintf(format, args...))
+}
+
+// An UnavailableError means that no node answered before the timeout or the end of the context.
+// If one of these ended the call, it matches context.DeadlineExceeded or context.Canceled.
+type UnavailableError struct {
+	MayHaveHappened bool // the request may have been charged nevertheless
+	Err             error
+}
+
+func (e *UnavailableError) Error() string { return "quorate: no node answered: " + e.Err.Error() }
+func (e *UnavailableError) Unwrap() error { return e.Err }
+
+// A RefusedError means that a node rejected the request, as all others would. Nothing was charged.
+type RefusedError struct {
+	Status int // such as 400 for an invalid field, or 401 and 403 for the token
+	Reason string
+}
+
+func (e *RefusedError) Error() string {
+	return fmt.Sprintf("quorate: the request was refused with status %d: %s", e.Status, e.Reason)
+}
+
+// A DeniedError means that a reservation was denied, so nothing is reserved.
+type DeniedError struct{ Decision Decision }
+
+func (e *DeniedError) Error() string {
+	return "quorate: the reservation was denied by " + cmp.Or(e.Decision.DeniedBy, "OnUnavailable")
+}
+
+// A MissedEventsError means that a cursor is too old, from before a restore, or of another namespace.
+type MissedEventsError struct {
+	Oldest string // the cursor before the oldest event that the nodes still have
+}
+
+func (e *MissedEventsError) Error() string {
+	return "quorate: events may be missing; read the accounts to catch up, and continue after " + e.Oldest
+}
