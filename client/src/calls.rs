@@ -1,5 +1,6 @@
 //! Sends requests until one node answers. It decides which requests may be repeated.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -7,12 +8,16 @@ use bytes::Bytes;
 use http::{Method, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
-use crate::Error;
+use crate::check::CHECK_PATH;
+use crate::combined::{Destination, Reply};
+use crate::combiner::{Entry, Expired};
 use crate::connection::{Answer, Connections, Failure};
 use crate::credentials::{Identity, Source};
 use crate::nodes::{Node, Nodes};
+use crate::pool::Queue;
+use crate::{Check, Error};
 
 /// The pause after a failure. It doubles with each further one.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
@@ -27,33 +32,45 @@ const DEADLINE_MAX: Duration = Duration::from_hours(24);
 #[allow(clippy::struct_excessive_bools, reason = "independent options")]
 pub struct Call {
     method: Method,
-    path: String,
+    path: Cow<'static, str>,
     body: Bytes,
     /// Whether the request has its effect once, however often it arrives.
     is_repeatable: bool,
     /// How long a node may wait before it answers.
     wait: Duration,
     deadline: Option<Duration>,
-    /// Whether it is sent even if the node has many requests of this client.
-    is_urgent: bool,
+    /// `None` if it is sent even if the node has many requests of this client.
+    queue: Option<Queue>,
     accepts_server_errors: bool,
     /// Whether the caller reads the body of a successful response itself.
     is_streamed: bool,
+    /// Whether it may be combined with other checks.
+    is_check: bool,
 }
 
 impl Call {
     /// A request that must not arrive twice. The path begins with `/`, and may have a query.
     pub fn new(method: Method, path: impl Into<String>) -> Self {
+        Self::with_path(method, Cow::Owned(path.into()))
+    }
+
+    pub(crate) fn check(check: &Check) -> Result<Self, Error> {
+        let call = Self { is_check: true, ..Self::with_path(Method::POST, Cow::Borrowed(CHECK_PATH)) };
+        call.repeatable(check.is_repeatable()).json(check)
+    }
+
+    fn with_path(method: Method, path: Cow<'static, str>) -> Self {
         Self {
             method,
-            path: path.into(),
+            path,
             body: Bytes::new(),
             is_repeatable: false,
             wait: Duration::ZERO,
             deadline: None,
-            is_urgent: false,
+            queue: Some(Queue::Common),
             accepts_server_errors: false,
             is_streamed: false,
+            is_check: false,
         }
     }
 
@@ -89,13 +106,17 @@ impl Call {
     pub(crate) fn waits(mut self, wait: Duration) -> Self {
         self.wait = wait;
         // It would keep its turn for all that time, perhaps while the release that it awaits has none.
-        self.is_urgent |= !wait.is_zero();
-        self
+        if wait.is_zero() { self } else { self.urgent() }
     }
 
     /// For a renewal, which must not wait behind thousands of checks.
     pub(crate) fn urgent(mut self) -> Self {
-        self.is_urgent = true;
+        self.queue = None;
+        self
+    }
+
+    pub(crate) fn settles(mut self) -> Self {
+        self.queue = Some(Queue::Settlements);
         self
     }
 
@@ -138,16 +159,27 @@ impl From<Unanswered> for Error {
     }
 }
 
+/// How a client chooses among the nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Order {
+    Turns,
+    /// See [`ClientBuilder::prefer_leader`](crate::ClientBuilder::prefer_leader).
+    LeaderFirst,
+    /// See [`ClientBuilder::in_order`](crate::ClientBuilder::in_order).
+    Endpoints,
+}
+
 /// Sends calls to the nodes.
 pub(crate) struct Caller {
     pub nodes: Arc<Nodes>,
     /// One for each endpoint.
-    pub connections: Vec<Connections>,
+    pub connections: Vec<Arc<Connections>>,
     pub identity: Identity,
     pub credentials: Option<Source>,
     pub deadline: Duration,
-    /// See [`ClientBuilder::in_order`](crate::ClientBuilder::in_order).
-    pub is_in_order: bool,
+    pub order: Order,
+    /// See [`ClientBuilder::combine`](crate::ClientBuilder::combine).
+    pub combines: bool,
 }
 
 impl Caller {
@@ -155,24 +187,28 @@ impl Caller {
     /// not arrive. All statuses but server errors, such as 409, are answers.
     pub async fn call(&self, call: &Call) -> Result<Answer, Unanswered> {
         let within = call.deadline.unwrap_or(self.deadline);
-        if self.is_in_order { self.each_once(call, within).await } else { self.in_turns(call, within).await }
+        match self.order {
+            Order::Turns | Order::LeaderFirst => self.in_turns(call, within).await,
+            Order::Endpoints => self.each_once(call, within).await,
+        }
     }
 
     /// Asks the nodes in turns, for at most `within` and the call's own wait.
     async fn in_turns(&self, call: &Call, within: Duration) -> Result<Answer, Unanswered> {
-        let end = Instant::now() + within + call.wait;
+        let mut now = Instant::now();
+        let end = now + within + call.wait;
         let left = || end.saturating_duration_since(Instant::now());
-        let (mut pause, mut unanswered) = (PAUSE_MIN, Unanswered::default());
-        while !left().is_zero() {
-            let result = match timeout_at(end, self.nodes.next()).await {
-                Ok(Ok(node)) => {
+        let (mut pause, mut failures, mut unanswered) = (PAUSE_MIN, 0, Unanswered::default());
+        while now < end {
+            let result = match self.next_node(now, end).await {
+                Ok(node) => {
+                    let left = left();
                     // The other half is for the next node.
-                    let half = (left().saturating_sub(call.wait) / 2).max(PATIENCE_MIN);
-                    let patience = if call.is_repeatable { left().min(call.wait + half) } else { left() };
+                    let half = (left.saturating_sub(call.wait) / 2).max(PATIENCE_MIN);
+                    let patience = if call.is_repeatable { left.min(call.wait + half) } else { left };
                     self.attempt(node, call, patience).await
                 }
-                Ok(Err(reason)) => Err(Failure::NotSent(reason)),
-                Err(_) => Err(Failure::NotSent("the names of the endpoints did not resolve in time".to_owned())),
+                Err(failure) => Err(failure),
             };
             match result {
                 Ok(answer) => return Ok(Answer { is_repeated: unanswered.may_have_happened, ..answer }),
@@ -185,8 +221,13 @@ impl Caller {
             if unanswered.may_have_happened && !call.is_repeatable {
                 break;
             }
-            tokio::time::sleep(pause.min(left())).await;
-            pause = (pause * 2).min(PAUSE_MAX);
+            failures += 1;
+            // A client that prefers the leader pauses only after it has had a try for each node.
+            if self.order != Order::LeaderFirst || failures >= self.nodes.count() {
+                tokio::time::sleep(pause.min(left())).await;
+                pause = (pause * 2).min(PAUSE_MAX);
+            }
+            now = Instant::now();
         }
         Err(unanswered)
     }
@@ -211,35 +252,86 @@ impl Caller {
         Err(unanswered)
     }
 
-    /// Sends a request to one node.
+    /// The node to ask next, as soon as the names of the endpoints are resolved.
+    async fn next_node(&self, now: Instant, end: Instant) -> Result<Node, Failure> {
+        if let Some(node) = self.nodes.next_if_resolved(now.into_std()) {
+            return Ok(node);
+        }
+        let node = timeout_at(end, self.nodes.next()).await;
+        let node = node.unwrap_or_else(|_| Err("the names of the endpoints did not resolve in time".to_owned()));
+        node.map_err(Failure::NotSent)
+    }
+
+    /// The credentials for a request that is sent now.
+    async fn identity(&self, end: Instant) -> Result<Cow<'_, Identity>, Failure> {
+        let Some(source) = &self.credentials else { return Ok(Cow::Borrowed(&self.identity)) };
+        let identity = timeout_at(end, self.identity.updated(source)).await;
+        let identity = identity.unwrap_or_else(|_| Err("the credentials were not read in time".to_owned()));
+        identity.map(Cow::Owned).map_err(Failure::NotSent)
+    }
+
+    /// Sends a request to one node. A check may share it with others.
     async fn attempt(&self, node: Node, call: &Call, patience: Duration) -> Result<Answer, Failure> {
         let end = Instant::now() + patience;
         let Some(connections) = self.connections.get(node.origin) else {
             return Err(Failure::NotSent("the endpoint is unknown".to_owned()));
         };
         let name = || connections.name(node);
-        let identity = timeout(patience, self.identity.updated(self.credentials.as_ref())).await;
-        let identity = identity.unwrap_or_else(|_| Err("the credentials were not read in time".to_owned()));
-        let identity = identity.map_err(Failure::NotSent)?;
+        let busy = || Failure::NotSent(format!("{} has not answered this client's earlier requests", name()));
+        let silent = || Err(Failure::Unknown(format!("{} did not respond within {patience:?}", name())));
+        let conclude = |result| self.conclude(connections, node, call, result);
+        let identity = self.identity(end).await?;
         let pool = connections.pool(&identity.tls);
-        let _turn = if call.is_urgent {
-            None
+        let entry = if self.combines && call.is_check {
+            pool.combiner(node.address).enter(&call.body, identity.authorization.as_ref())
         } else {
-            let is_busy = |_| Failure::NotSent(format!("{} has not answered this client's earlier requests", name()));
-            timeout_at(end, pool.turn(node.address)).await.map_err(is_busy)?
+            Entry::Single(None)
+        };
+        let _flight = match entry {
+            Entry::Single(flight) => flight,
+            Entry::Collected(ticket, collection) => {
+                if let Some(collection) = collection {
+                    let (connections, pool) = (Arc::clone(connections), Arc::clone(&pool));
+                    let destination = Destination { connections, pool, node, identity: Identity::clone(&identity) };
+                    // A task of its own, so that this caller can be cancelled without the others.
+                    tokio::spawn(destination.send(collection));
+                }
+                match ticket.reply(end).await {
+                    Ok(Reply::Part(part)) => return conclude(Ok(part.into())),
+                    Ok(Reply::Whole(result)) => return conclude(*result),
+                    Ok(Reply::Resend) => None,
+                    Err(Expired::Sent) => return conclude(silent()),
+                    Err(Expired::Unsent) => return Err(busy()),
+                }
+            }
+        };
+        let _turn = match call.queue {
+            Some(queue) => timeout_at(end, pool.turn(node.address, queue)).await.map_err(|_| busy())?,
+            None => None,
         };
         let request = connections.request(node, &identity, &call.method, &call.path, &call.body)?;
-        let result = match timeout_at(end, connections.exchange(&pool, node, request, call.is_streamed)).await {
-            Ok(Ok(answer)) if is_failure(answer.status) && !call.accepts_server_errors => {
-                Err(Failure::Undecided(format!("{}: {}", name(), error_text(&answer)), Box::new(answer)))
+        let result = timeout_at(end, connections.exchange(&pool, node, request, call.is_streamed)).await;
+        conclude(result.unwrap_or_else(|_| silent()))
+    }
+
+    /// Turns a server error into a failure, and notes what the outcome says about the node.
+    fn conclude(
+        &self,
+        connections: &Connections,
+        node: Node,
+        call: &Call,
+        result: Result<Answer, Failure>,
+    ) -> Result<Answer, Failure> {
+        let result = match result {
+            Ok(answer) if is_failure(answer.status) && !call.accepts_server_errors => {
+                let reason = format!("{}: {}", connections.name(node), error_text(&answer));
+                Err(Failure::Undecided(reason, Box::new(answer)))
             }
-            Ok(result) => result,
-            Err(_) => Err(Failure::Unknown(format!("{} did not respond within {patience:?}", name()))),
+            result => result,
         };
-        if result.is_ok() {
-            self.nodes.succeeded(node);
-        } else {
-            self.nodes.failed(node);
+        match &result {
+            Ok(answer) => self.nodes.succeeded(node, answer.role.filter(|_| self.order == Order::LeaderFirst)),
+            Err(_) => self.nodes.failed(node),
         }
         result
     }

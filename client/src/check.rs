@@ -11,6 +11,8 @@ use serde::{Deserialize, Serialize};
 use crate::Error;
 use crate::connection::Answer;
 
+pub(crate) const CHECK_PATH: &str = "/v1/check";
+
 /// The headers that report the state of a quota.
 pub(crate) const QUOTA_HEADERS: [HeaderName; 3] =
     [HeaderName::from_static("ratelimit-policy"), HeaderName::from_static("ratelimit"), RETRY_AFTER];
@@ -251,25 +253,29 @@ struct DeniedBy {
     name: String,
 }
 
+/// Those of `all` that are [`QUOTA_HEADERS`].
+fn quota_headers(mut all: HeaderMap) -> HeaderMap {
+    // The answer to a combined check has no others, and needs no second map.
+    if all.keys().all(|name| QUOTA_HEADERS.contains(name)) {
+        return all;
+    }
+    QUOTA_HEADERS.into_iter().filter_map(|name| all.remove(&name).map(|value| (name, value))).collect()
+}
+
 impl Decision {
     /// The decision of a client that got none.
     pub(crate) fn unavailable(admitted: bool) -> Self {
         Self { admitted, is_unavailable: true, ..Self::default() }
     }
 
-    /// Reads the answer to a check.
-    pub(crate) fn read(answer: &Answer, check: &Check) -> Result<Self, Error> {
+    /// Reads the answer to a check, and takes its headers.
+    pub(crate) fn read(answer: &mut Answer, check: &Check) -> Result<Self, Error> {
         if !matches!(answer.status, StatusCode::OK | StatusCode::TOO_MANY_REQUESTS) {
             return Err(answer.refused());
         }
         let body: DecisionBody = answer.parse()?;
         let requested = if body.admitted { check.hits.max(0).unsigned_abs() } else { 0 };
-        let mut headers = HeaderMap::new();
-        for name in QUOTA_HEADERS {
-            if let Some(value) = answer.headers.get(&name) {
-                headers.insert(name, value.clone());
-            }
-        }
+        let headers = quota_headers(std::mem::take(&mut answer.headers));
         let seconds = headers.get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
         let limits = body.limits.into_iter().map(|limit| LimitState {
             policy: limit.policy,

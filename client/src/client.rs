@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::{Method, Response, StatusCode};
 
-use crate::calls::{Call, Caller};
+use crate::calls::{Call, Caller, Order};
 use crate::connection::{Answer, Connections};
 use crate::credentials::{Identity, Source, authorization};
 use crate::nodes::Nodes;
@@ -73,14 +73,16 @@ impl Client {
     /// Counts hits, if all limits admit them. A client's id is enough for one hit: `client.check("alice")`.
     ///
     /// A check that may have arrived is repeated only if it has an [`id`](Check::id) or is to be counted
-    /// [exactly once](Check::exactly_once).
+    /// [exactly once](Check::exactly_once). Concurrent checks are [combined](ClientBuilder::combine).
+    ///
+    /// Dropping the future cancels only this check. If it was not sent yet, it never is.
     ///
     /// # Errors
     /// [`Error::Refused`], and [`Error::Unavailable`] unless [`OnUnavailable`] says otherwise.
     pub async fn check(&self, check: impl Into<Check>) -> Result<Decision, Error> {
         let check = check.into().with_id(false);
-        let call = Call::new(Method::POST, "/v1/check").json(&check)?.repeatable(check.is_repeatable());
-        let decision = self.call(&call).await.and_then(|answer| Decision::read(&answer, &check));
+        let call = Call::check(&check)?;
+        let decision = self.call(&call).await.and_then(|mut answer| Decision::read(&mut answer, &check));
         match (decision, self.0.on_unavailable) {
             (Err(Error::Unavailable { .. }), OnUnavailable::Deny) => Ok(Decision::unavailable(false)),
             (Err(Error::Unavailable { .. }), OnUnavailable::Allow) => Ok(Decision::unavailable(true)),
@@ -103,8 +105,8 @@ impl Client {
     pub async fn report(&self, report: Report) -> Result<Decision, Error> {
         let check = report.0.with_id(true);
         let call = Call::new(Method::POST, "/v1/report").json(&check)?.repeatable(true);
-        let answer = self.call(&call).await?;
-        if answer.status == StatusCode::OK { Decision::read(&answer, &check) } else { Err(answer.refused()) }
+        let mut answer = self.call(&call).await?;
+        if answer.status == StatusCode::OK { Decision::read(&mut answer, &check) } else { Err(answer.refused()) }
     }
 
     /// The accounts of a policy, which is `namespace/name`, or a name in the namespace `default`.
@@ -159,7 +161,7 @@ impl Client {
     }
 
     pub(crate) fn is_in_order(&self) -> bool {
-        self.0.caller.is_in_order
+        self.0.caller.order == Order::Endpoints
     }
 
     /// The deadline of a call that should have reached a second node after half of this time.
@@ -179,6 +181,8 @@ pub struct ClientBuilder {
     endpoints: Vec<Result<Origin, Error>>,
     credentials: Option<Source>,
     is_in_order: bool,
+    prefers_leader: bool,
+    combines: bool,
     token: Option<String>,
     authorities: Option<Vec<u8>>,
     server_name: Option<String>,
@@ -199,6 +203,8 @@ impl Default for ClientBuilder {
             endpoints: vec![],
             credentials: None,
             is_in_order: false,
+            prefers_leader: false,
+            combines: true,
             token: None,
             authorities: None,
             server_name: None,
@@ -236,8 +242,26 @@ impl ClientBuilder {
         self
     }
 
-    /// Calls this function before each request, for a token or certificates that are replaced while the client lives.
-    /// It may block, for example to read a file.
+    /// Sends requests to the leader instead of to all nodes in turns, which saves the round trip from a follower to the
+    /// leader. Nodes take turns until one says that it is the leader, and again as soon as it fails or says that it is
+    /// a follower. Nodes of release 0.3.0 say neither. It has no effect together with [`in_order`](Self::in_order).
+    pub fn prefer_leader(mut self) -> Self {
+        self.prefers_leader = true;
+        self
+    }
+
+    /// Whether concurrent [checks](Client::check) share requests, which saves CPU time here and on the nodes. The
+    /// default is `true`.
+    ///
+    /// A check is sent immediately if no other is in flight to its node. Otherwise it waits until a request ends, for
+    /// at most 5 ms. Each check keeps its own decision, error and deadline.
+    pub fn combine(mut self, combines: bool) -> Self {
+        self.combines = combines;
+        self
+    }
+
+    /// Calls this function before each request and each combined check, for a token or certificates that are replaced
+    /// while the client lives. It may block, for example to read a file.
     pub fn credentials(mut self, source: impl Fn() -> Credentials + Send + Sync + 'static) -> Self {
         self.credentials = Some(Arc::new(source));
         self
@@ -293,12 +317,18 @@ impl ClientBuilder {
             authorization: self.token.as_deref().map(authorization).transpose().map_err(Error::Invalid)?,
             tls: Arc::new(tls::config(self.authorities.as_deref().unwrap_or_default())?),
         };
-        let Self { credentials, is_in_order, server_name, deadline, on_unavailable, .. } = self;
+        let Self { credentials, is_in_order, prefers_leader, combines, server_name, deadline, on_unavailable, .. } =
+            self;
         let connect_timeout = if is_in_order { CONNECT_ONCE_TIMEOUT } else { CONNECT_TIMEOUT };
-        let connect = |origin| Connections::new(origin, server_name.as_deref(), connect_timeout);
+        let connect = |origin| Connections::new(origin, server_name.as_deref(), connect_timeout).map(Arc::new);
         let connections = origins.iter().map(connect).collect::<Result<_, _>>()?;
         let nodes = Arc::new(Nodes::new(origins));
-        let caller = Caller { nodes, connections, identity, credentials, deadline, is_in_order };
+        let order = match (is_in_order, prefers_leader) {
+            (true, _) => Order::Endpoints,
+            (false, true) => Order::LeaderFirst,
+            (false, false) => Order::Turns,
+        };
+        let caller = Caller { nodes, connections, identity, credentials, deadline, order, combines };
         Ok(Client(Arc::new(Inner { caller, on_unavailable })))
     }
 }

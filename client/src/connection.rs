@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
-use http::{HeaderMap, HeaderValue, Method, Request, StatusCode};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode};
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Incoming;
 use parking_lot::Mutex;
@@ -15,13 +15,14 @@ use tokio::runtime::Handle;
 
 use crate::clock::Deadline;
 use crate::credentials::Identity;
-use crate::nodes::Node;
+use crate::nodes::{Node, Role};
 use crate::origin::Origin;
 use crate::pool::{Pool, Route};
 use crate::{Error, tls};
 
 /// Longer than any response of a node. The longest is the list of its policies.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
+static ROLE_HEADER: HeaderName = HeaderName::from_static("quorate-role");
 
 /// A complete response.
 #[derive(Debug)]
@@ -31,6 +32,8 @@ pub(crate) struct Answer {
     pub body: Bytes,
     /// The body instead, if it is streamed.
     pub stream: Option<Incoming>,
+    /// What the node says that it is. Only responses with decisions say it, and none of release 0.3.0.
+    pub role: Option<Role>,
     /// When the request was sent.
     pub sent: Deadline,
     /// Whether an earlier request without an answer may have had the same effect.
@@ -45,6 +48,24 @@ pub(crate) enum Failure {
     Unknown(String),
     /// The node answered with an error of its own.
     Undecided(String, Box<Answer>),
+}
+
+impl Answer {
+    /// A copy without the stream.
+    pub fn copy(&self) -> Self {
+        Self { headers: self.headers.clone(), body: self.body.clone(), stream: None, ..*self }
+    }
+}
+
+impl Failure {
+    /// A copy without the stream of its answer.
+    pub fn copy(&self) -> Self {
+        match self {
+            Self::NotSent(reason) => Self::NotSent(reason.clone()),
+            Self::Unknown(reason) => Self::Unknown(reason.clone()),
+            Self::Undecided(reason, answer) => Self::Undecided(reason.clone(), Box::new(answer.copy())),
+        }
+    }
 }
 
 /// The connections to the nodes of one endpoint.
@@ -140,11 +161,17 @@ impl Connections {
             }
         })?;
         let (parts, body) = response.into_parts();
+        let role = match parts.headers.get(&ROLE_HEADER).map(HeaderValue::as_bytes) {
+            Some(b"leader") => Some(Role::Leader),
+            Some(b"follower") => Some(Role::Follower),
+            _ => None,
+        };
         let answer = Answer {
             status: parts.status,
             headers: parts.headers,
             body: Bytes::new(),
             stream: None,
+            role,
             sent,
             is_repeated: false,
         };

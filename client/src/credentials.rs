@@ -35,8 +35,8 @@ pub(crate) struct Identity {
 
 impl Identity {
     /// This identity, with what the source replaces now.
-    pub async fn updated(&self, source: Option<&Source>) -> Result<Self, String> {
-        let Some(source) = source.cloned() else { return Ok(self.clone()) };
+    pub async fn updated(&self, source: &Source) -> Result<Self, String> {
+        let source = Arc::clone(source);
         // It may read files, and a slow disk must not stop the timers of locks.
         let read = tokio::task::spawn_blocking(move || source()).await;
         let Credentials { token, tls } = read.map_err(|error| format!("the credentials were not read: {error}"))?;

@@ -2,7 +2,7 @@
 //!
 //! A [`Client`] sends requests to any node that answers. It offers
 //!
-//! * decisions: [`Client::check`];
+//! * decisions: [`Client::check`], which [combines](ClientBuilder::combine) concurrent checks into one request;
 //! * budgets for costs that are known later: [`Client::reserve`] and [`Client::report`];
 //! * what each customer has used, and alerts about it: [`Client::accounts`] and [`Client::events`];
 //! * locks and semaphores: [`Client::lock`];
@@ -32,6 +32,8 @@ mod calls;
 mod check;
 mod client;
 mod clock;
+mod combined;
+mod combiner;
 mod connection;
 mod credentials;
 mod download;

@@ -19,7 +19,7 @@ const RESOLVE_AFTER_FAILURE: Duration = Duration::from_secs(1);
 const AVOID_MIN: Duration = Duration::from_secs(1);
 const AVOID_MAX: Duration = Duration::from_secs(16);
 /// Addresses beyond these are ignored.
-const NODES_MAX: usize = 256;
+pub(crate) const NODES_MAX: usize = 256;
 const NO_ADDRESS: &str = "the endpoints have no address";
 
 type Resolved = Pin<Box<dyn Future<Output = io::Result<Vec<SocketAddr>>> + Send>>;
@@ -32,6 +32,13 @@ pub(crate) struct Node {
     pub origin: usize,
     /// `None` for a Unix socket.
     pub address: Option<SocketAddr>,
+}
+
+/// What a node is in its cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Role {
+    Leader,
+    Follower,
 }
 
 /// All nodes that the endpoints lead to.
@@ -50,6 +57,8 @@ struct Table {
     next: usize,
     /// Where a client that keeps the order begins; `None` is the first row.
     first: Option<Node>,
+    /// The node that last said it is the leader, until it fails or says otherwise. It gets all requests.
+    leader: Option<Node>,
     resolved: Option<Instant>,
     has_failure: bool,
 }
@@ -76,14 +85,24 @@ impl Nodes {
         Self { origins, resolver, table: Mutex::new(table), resolving: tokio::sync::Mutex::default() }
     }
 
-    /// The node to ask next: they take turns, except those that have failed a moment ago. If all have, it is the one
-    /// that was avoided for the longest time.
+    /// The node to ask next. Unless the leader is known, they take turns, except those that have failed a moment ago.
+    /// If all have, it is the one that was avoided for the longest time.
     ///
     /// # Errors
     /// No endpoint has an address.
     pub async fn next(self: &Arc<Self>) -> Result<Node, String> {
         let reason = self.refresh().await.err();
         self.table.lock().next(Instant::now()).ok_or_else(|| reason.unwrap_or_else(|| NO_ADDRESS.to_owned()))
+    }
+
+    /// Like [`next`](Self::next), if no name needs to be resolved.
+    pub fn next_if_resolved(&self, now: Instant) -> Option<Node> {
+        let mut table = self.table.lock();
+        if table.is_old(now) { None } else { table.next(now) }
+    }
+
+    pub fn count(&self) -> usize {
+        self.table.lock().rows.len()
     }
 
     /// All nodes in the order of their endpoints, beginning with the one that answered last, or after the one that
@@ -146,9 +165,14 @@ impl Nodes {
         result
     }
 
-    /// Notes that a node gave an answer.
-    pub fn succeeded(&self, node: Node) {
+    /// Notes that a node gave an answer. Only a client that prefers the leader passes the node's `role`.
+    pub fn succeeded(&self, node: Node, role: Option<Role>) {
         let mut table = self.table.lock();
+        match role {
+            Some(Role::Leader) => table.leader = Some(node),
+            Some(Role::Follower) => table.forget_leader(node),
+            None => {}
+        }
         table.first = Some(node);
         if let Some(row) = table.row(node) {
             (row.failures, row.avoided_until) = (0, None);
@@ -159,6 +183,7 @@ impl Nodes {
     pub fn failed(&self, node: Node) {
         let mut table = self.table.lock();
         table.has_failure = true;
+        table.forget_leader(node);
         table.first = table.rows.iter().map(|row| row.node).skip_while(|other| *other != node).nth(1);
         if let Some(row) = table.row(node) {
             let avoid = AVOID_MIN.saturating_mul(1 << row.failures.min(8)).min(AVOID_MAX);
@@ -172,6 +197,10 @@ impl Table {
     fn is_old(&self, now: Instant) -> bool {
         let age_max = if self.has_failure { RESOLVE_AFTER_FAILURE } else { RESOLVE_EVERY };
         self.resolved.is_none_or(|at| now.duration_since(at) >= age_max)
+    }
+
+    fn forget_leader(&mut self, node: Node) {
+        self.leader.take_if(|leader| *leader == node);
     }
 
     fn row(&mut self, node: Node) -> Option<&mut Row> {
@@ -194,7 +223,8 @@ impl Table {
         let (before, after) = self.rows.split_at(self.next.checked_rem(self.rows.len())?);
         let avoided = |row: &&Row| row.avoided_until.filter(|until| *until > now);
         // Of several equal rows, `min_by_key` returns the first.
-        let node = after.iter().chain(before).min_by_key(avoided)?.node;
+        let in_turn = || after.iter().chain(before).min_by_key(avoided);
+        let node = self.rows.iter().find(|row| Some(row.node) == self.leader).or_else(in_turn)?.node;
         self.next = self.rows.iter().position(|row| row.node == node)? + 1;
         Some(node)
     }
@@ -237,10 +267,30 @@ mod tests {
         nodes.failed(turn[0]);
         nodes.failed(turn[2]);
         assert_eq!(next(&nodes).await, turn[1], "the one that failed first");
-        nodes.succeeded(turn[0]);
+        nodes.succeeded(turn[0], None);
         assert_eq!([next(&nodes).await, next(&nodes).await], [turn[0]; 2]);
         turn.sort_by_key(|node| node.address);
         assert_eq!(turn.map(|node| node.address), [1, 2, 3].map(address).map(Some));
+    }
+
+    #[tokio::test]
+    async fn leader_gets_all_requests_until_it_follows_fails_or_is_gone() {
+        let (nodes, list) = nodes(&[1, 2, 3]);
+        let all = nodes.in_order(Duration::from_mins(1)).await.unwrap();
+        let next_two = async || [next(&nodes).await, next(&nodes).await];
+        nodes.succeeded(all[0], Some(Role::Leader));
+        nodes.succeeded(all[0], None);
+        nodes.succeeded(all[1], Some(Role::Follower));
+        assert_eq!(next_two().await, [all[0]; 2]);
+        nodes.succeeded(all[0], Some(Role::Follower));
+        assert_eq!(next_two().await, [all[1], all[2]]);
+        nodes.succeeded(all[2], Some(Role::Leader));
+        nodes.failed(all[2]);
+        assert_eq!(next_two().await, [all[0], all[1]]);
+        nodes.succeeded(all[0], Some(Role::Leader));
+        *list.lock() = vec![2];
+        nodes.resolve().await.unwrap();
+        assert_eq!(next_two().await, [all[1]; 2]);
     }
 
     #[tokio::test]
@@ -251,7 +301,7 @@ mod tests {
         assert_eq!(all.iter().map(|node| node.address.unwrap()).collect::<Vec<_>>(), [1, 2, 3].map(address));
         nodes.failed(all[0]);
         assert_eq!(order().await, [all[1], all[2], all[0]]);
-        nodes.succeeded(all[2]);
+        nodes.succeeded(all[2], None);
         assert_eq!(order().await, [all[2], all[0], all[1]]);
         nodes.failed(all[2]);
         assert_eq!(order().await, all);

@@ -2,7 +2,7 @@
 //!
 //! A connection works only while the runtime that opened it runs, so runtimes share none.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -20,8 +20,11 @@ use rustls::pki_types::ServerName;
 use tokio::runtime::{Handle, Id};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
-/// How many requests are sent to a node at a time. Each takes a connection, and many processes may open only 1024
-/// files.
+use crate::combiner::Combiner;
+use crate::nodes::NODES_MAX;
+
+/// How many requests are sent to a node at a time from each [`Queue`]. Each takes a connection, and many processes may
+/// open only 1024 files.
 const REQUESTS_MAX: usize = 128;
 /// A node closes connections that are idle for ten minutes.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(90);
@@ -42,6 +45,15 @@ pub(crate) enum Route {
     Socket(std::path::PathBuf),
 }
 
+/// Where a request waits for its turn.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Queue {
+    Common,
+    /// They give quota back, so they must not wait behind the checks that need it.
+    Settlements,
+}
+
+type QueueOfNode = (Option<SocketAddr>, Queue);
 type Sender = Box<dyn Fn(Request<Full<Bytes>>) -> ResponseFuture + Send + Sync>;
 
 pub(crate) struct Pool {
@@ -50,8 +62,10 @@ pub(crate) struct Pool {
     alive: oneshot::Sender<()>,
     tls: Arc<ClientConfig>,
     sender: Sender,
-    /// For each node that has requests now.
-    turns: Mutex<HashMap<Option<SocketAddr>, Weak<Semaphore>>>,
+    /// For each queue that has requests now.
+    turns: Mutex<HashMap<QueueOfNode, Weak<Semaphore>>>,
+    /// For each node that got a check. Idle ones are removed when there are `NODES_MAX`.
+    combiners: Mutex<BTreeMap<Option<SocketAddr>, Arc<Combiner>>>,
 }
 
 impl Pool {
@@ -60,7 +74,7 @@ impl Pool {
         let (alive, dropped) = oneshot::channel();
         tokio::spawn(dropped);
         let (runtime, sender) = (Handle::current().id(), route.sender(tls));
-        Self { runtime, alive, tls: Arc::clone(tls), sender, turns: Mutex::default() }
+        Self { runtime, alive, tls: Arc::clone(tls), sender, turns: Mutex::default(), combiners: Mutex::default() }
     }
 
     /// Whether its runtime still exists.
@@ -76,19 +90,27 @@ impl Pool {
         Arc::ptr_eq(&self.tls, tls)
     }
 
-    /// Waits until this node may get another request. The turn ends when the result is dropped.
-    pub async fn turn(&self, node: Option<SocketAddr>) -> Option<OwnedSemaphorePermit> {
-        self.turns_of(node).acquire_owned().await.ok()
+    /// Waits until this node may get another request from this queue. The turn ends when the result is dropped.
+    pub async fn turn(&self, node: Option<SocketAddr>, queue: Queue) -> Option<OwnedSemaphorePermit> {
+        self.turns_of((node, queue)).acquire_owned().await.ok()
     }
 
-    fn turns_of(&self, node: Option<SocketAddr>) -> Arc<Semaphore> {
+    fn turns_of(&self, queue: QueueOfNode) -> Arc<Semaphore> {
         let mut all = self.turns.lock();
-        all.get(&node).and_then(Weak::upgrade).unwrap_or_else(|| {
+        all.get(&queue).and_then(Weak::upgrade).unwrap_or_else(|| {
             let turns = Arc::new(Semaphore::new(REQUESTS_MAX));
             all.retain(|_, turns| turns.strong_count() > 0);
-            all.insert(node, Arc::downgrade(&turns));
+            all.insert(queue, Arc::downgrade(&turns));
             turns
         })
+    }
+
+    pub fn combiner(&self, node: Option<SocketAddr>) -> Arc<Combiner> {
+        let mut all = self.combiners.lock();
+        if all.len() >= NODES_MAX && !all.contains_key(&node) {
+            all.retain(|_, combiner| Arc::strong_count(combiner) > 1);
+        }
+        Arc::clone(all.entry(node).or_default())
     }
 
     pub fn send(&self, request: Request<Full<Bytes>>) -> ResponseFuture {

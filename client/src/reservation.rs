@@ -84,7 +84,7 @@ impl ReservationRequest {
         if matches!(result, Err(Error::Unavailable { may_have_happened: true, .. })) {
             tokio::spawn(cancel(self.client.clone(), call, self.ttl, Usage::cancelled(&check)));
         }
-        let answer = match (result, self.client.on_unavailable()) {
+        let mut answer = match (result, self.client.on_unavailable()) {
             (Err(Error::Unavailable { .. }), OnUnavailable::Allow) => {
                 return Ok(Reservation::new(None, &check, Decision::unavailable(true)));
             }
@@ -93,7 +93,7 @@ impl ReservationRequest {
             }
             (answer, _) => answer?,
         };
-        let decision = Decision::read(&answer, &check)?;
+        let decision = Decision::read(&mut answer, &check)?;
         if !decision.admitted {
             return Err(Error::Denied(Box::new(decision)));
         }
@@ -273,7 +273,7 @@ impl Hold {
 
     async fn settle(&self, used: &Usage) -> Result<SettlementByUnit, Error> {
         let call = Call::new(Method::POST, format!("{}/settle", self.path)).json(&used.body())?;
-        let answer = self.client.call(&call.repeatable(true)).await?;
+        let answer = self.client.call(&call.repeatable(true).settles()).await?;
         match answer.status {
             StatusCode::OK => {
                 answer.parse().inspect(|it: &SettlementByUnit| mistakes::warn_of_unused_costs(&it.unused_costs))

@@ -16,7 +16,9 @@ fn runtime() -> Runtime {
 #[tokio::test(flavor = "multi_thread")]
 async fn thousands_of_tasks_check_at_once_and_all_are_decided_over_few_connections() {
     let nodes = Nodes::start(1, &[("DEFAULT_LIMIT", "2000/1h"), ("CONNECTIONS_MAX", "500")]).await;
-    let client = Client::builder().endpoints(nodes.urls()).deadline(Duration::from_secs(50)).build().unwrap();
+    // Without combining, each check in flight takes a connection.
+    let client = Client::builder().endpoints(nodes.urls()).combine(false);
+    let client = client.deadline(Duration::from_secs(50)).build().unwrap();
     let mut checks = JoinSet::new();
     for _ in 0..3000 {
         let client = client.clone();

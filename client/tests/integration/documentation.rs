@@ -59,12 +59,17 @@ fn impatient() -> Result<Client, Error> {
     Ok(client)
 }
 
+fn direct() -> Result<Client, Error> {
+    let client = Client::builder().endpoint("http://edge-ready--peers:20001").prefer_leader().build()?;
+    Ok(client)
+}
+
 #[test]
 fn pages_show_only_code_that_is_tested() {
     let sources = ["accounts", "check", "layer", "lock", "tokens"].map(|name| format!("examples/{name}.rs"));
     let sources = sources.iter().map(String::as_str).chain(["tests/integration/documentation.rs"]);
     let tested: String = sources.map(|source| without_spaces(&read(source))).collect();
-    for (page, count) in [("README.md", 2), (GUIDE, 15)] {
+    for (page, count) in [("README.md", 2), (GUIDE, 16)] {
         let shown = blocks(page, "rust");
         assert_eq!(shown.len(), count, "{page}");
         for block in shown {
@@ -75,7 +80,7 @@ fn pages_show_only_code_that_is_tested() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn examples_work() {
-    assert!(secured(vec![], "3b1f").is_ok() && impatient().is_ok());
+    assert!(secured(vec![], "3b1f").is_ok() && impatient().is_ok() && direct().is_ok());
     let policies = tempfile::tempdir().unwrap();
     std::fs::write(policies.path().join("guide.yaml"), blocks(GUIDE, "yaml").join("---\n")).unwrap();
     let nodes = Nodes::start(1, &[("POLICIES", policies.path().to_str().unwrap())]).await;

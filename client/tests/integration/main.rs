@@ -4,14 +4,14 @@
 use std::time::Duration;
 
 mod accounts;
+mod combining;
 mod concurrency;
 mod costs;
-mod decisions;
 mod documentation;
+mod fake_node;
 mod layer;
 mod locks;
 mod proxy;
-mod quotas;
 mod reservations;
 mod security;
 

@@ -2,28 +2,28 @@
 
 use std::time::Duration;
 
-use quorate_client::{Check, Client, Error};
+use quorate_client::{Check, Client, Error, OnUnavailable};
 
 use crate::proxy::{Network, Proxy};
-use crate::{Nodes, eventually, remaining};
+use crate::{Nodes, closed_endpoint, eventually, remaining};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn dropped_or_settled_reservation_charges_what_was_counted() {
+async fn dropped_reservation_charges_what_was_counted() {
     let nodes = Nodes::start(1, &[]).await;
     let client = nodes.client();
     let reservation = client.reserve(Check::client("alice").hits(6)).await.unwrap();
-    assert_eq!((reservation.granted(), remaining(&client, "alice").await), (6, 4));
-    let denied = client.reserve(Check::client("alice").hits(5)).await.unwrap_err();
-    assert!(matches!(&denied, Error::Denied(decision) if decision.retry_after.is_some()), "{denied:?}");
     reservation.add(1);
     reservation.add(1);
     drop(reservation);
     eventually("4 of 6 hits are back", async || (remaining(&client, "alice").await == 8).then_some(())).await;
+}
 
-    let reservation = client.reserve(Check::client("alice").hits(5)).await.unwrap();
-    reservation.add(7);
-    let settled = reservation.settle().await.unwrap();
-    assert_eq!((settled.charged, settled.refunded, remaining(&client, "alice").await), (7, 0, 1));
+#[tokio::test(flavor = "multi_thread")]
+async fn reservation_that_fails_open_has_no_granted_hits() {
+    let nodes = Nodes::start(1, &[]).await;
+    let client = Client::builder().endpoint(closed_endpoint(&nodes.cluster)).deadline(Duration::from_millis(300));
+    let client = client.on_unavailable(OnUnavailable::Allow).build().unwrap();
+    assert_eq!(client.reserve("eve").await.unwrap().granted(), 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]

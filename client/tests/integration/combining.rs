@@ -1,0 +1,161 @@
+//! What the cases in `tests/clients` cannot show of combining and of preferring the leader.
+//!
+//! The clients run on one thread, so checks that are spawned together are collected before their request is sent.
+
+use std::time::Duration;
+
+use http::StatusCode;
+use quorate_client::{Client, ClientBuilder, Decision, Error};
+use serde_json::json;
+use tokio::runtime::{Builder, Runtime};
+use tokio::task::JoinHandle;
+
+use crate::fake_node::{FakeNode, Request};
+
+type Pending = JoinHandle<Result<Decision, Error>>;
+
+fn builder(node: &FakeNode) -> ClientBuilder {
+    Client::builder().endpoint(&node.url).deadline(Duration::from_secs(50))
+}
+
+fn spawn(client: &Client, id: &'static str) -> Pending {
+    let client = client.clone();
+    tokio::spawn(async move { client.check(id).await })
+}
+
+async fn is_admitted(check: Pending) -> bool {
+    check.await.unwrap().unwrap().admitted
+}
+
+/// Starts a check that gets no response, so that further ones are collected.
+async fn stall(client: &Client, node: &mut FakeNode) -> (Pending, Request) {
+    (spawn(client, "stalled"), node.next().await)
+}
+
+#[tokio::test]
+async fn combined_response_that_is_wrong_admits_nobody() {
+    let mut node = FakeNode::start("leader").await;
+    let client = builder(&node).build().unwrap();
+    let _stalled = stall(&client, &mut node).await;
+    let admission = json!({ "admitted": true, "limits": [] });
+    let part = json!({ "status": 200, "body": admission });
+    for (status, body, reason) in [
+        (StatusCode::OK, admission, "missing field `responses`"),
+        (StatusCode::OK, json!({ "responses": [part] }), "1 responses for 2 checks"),
+        (StatusCode::OK, json!({ "responses": [part, {}] }), "no valid status"),
+        (StatusCode::SERVICE_UNAVAILABLE, json!({ "error": "too many bodies" }), "too many bodies"),
+    ] {
+        let checks = ["a", "b"].map(|id| spawn(&client, id));
+        node.next().await.respond(status, &body);
+        for check in checks {
+            let error = check.await.unwrap().unwrap_err();
+            assert!(matches!(error, Error::Unavailable { may_have_happened: true, .. }), "{error:?}");
+            assert!(error.to_string().contains(reason), "{error}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn request_ends_with_its_last_caller_and_not_with_its_first() {
+    let mut node = FakeNode::start("leader").await;
+    let client = builder(&node).build().unwrap();
+    let (lone, _request) = stall(&client, &mut node).await;
+    let [first, second] = ["a", "b"].map(|id| spawn(&client, id));
+    lone.abort();
+    let request = node.next().await;
+    assert_eq!(request.clients(), ["a", "b"]);
+    first.abort();
+    assert!(first.await.unwrap_err().is_cancelled());
+    request.admit();
+    assert!(is_admitted(second).await);
+
+    let _stalled = stall(&client, &mut node).await;
+    let checks: Vec<_> = (0..256).map(|_| spawn(&client, "c")).collect();
+    // The runtime may send the first of so many checks before the last one has begun.
+    let mut requests = vec![];
+    while requests.iter().map(|request: &Request| request.clients().len()).sum::<usize>() < checks.len() {
+        requests.push(node.next().await);
+    }
+    checks.iter().for_each(JoinHandle::abort);
+    for request in requests {
+        request.abandoned().await;
+    }
+}
+
+#[tokio::test]
+async fn checks_wait_behind_128_requests_and_a_settlement_does_not() {
+    let mut node = FakeNode::start("leader").await;
+    let client = builder(&node).build().unwrap();
+    let hold = json!({ "admitted": true, "limits": [], "hold": { "id": "7", "expiresInSeconds": 60 } });
+    let (reservation, ()) =
+        tokio::join!(client.reserve("a"), async { node.next().await.respond(StatusCode::OK, &hold) });
+    let mut stalled = vec![];
+    for _ in 0..128 {
+        stalled.push(stall(&client, &mut node).await);
+    }
+    let [cancelled, waiting] = ["cancelled", "waiting"].map(|id| spawn(&client, id));
+    // Longer than checks are collected.
+    tokio::time::sleep(Duration::from_millis(20)).await;
+
+    let settlement = tokio::spawn(reservation.unwrap().settle());
+    let request = node.next().await;
+    assert_eq!(request.path, "/v1/holds/7/settle");
+    request.respond(StatusCode::OK, &json!({ "charged": 0, "refunded": 1, "overdrawn": 0 }));
+    assert_eq!(settlement.await.unwrap().unwrap().refunded, 1);
+
+    cancelled.abort();
+    assert!(cancelled.await.unwrap_err().is_cancelled());
+    stalled.pop().unwrap().1.admit();
+    let request = node.next().await;
+    assert_eq!(request.clients(), ["waiting"]);
+    request.admit();
+    assert!(is_admitted(waiting).await);
+}
+
+#[test]
+fn runtime_that_pauses_or_ends_with_collected_checks_strands_no_other() {
+    let runtime = || Builder::new_current_thread().enable_all().build().unwrap();
+    let (server, paused, other) = (Runtime::new().unwrap(), runtime(), runtime());
+    let mut node = server.block_on(FakeNode::start("leader"));
+    let client = builder(&node).build().unwrap();
+    let _stalled = paused.block_on(stall(&client, &mut node));
+    let mut collected = Box::pin(client.check("collected"));
+    paused.block_on(std::future::poll_fn(|context| {
+        assert!(collected.as_mut().poll(context).is_pending());
+        std::task::Poll::Ready(())
+    }));
+    let mut check = async || {
+        let check = spawn(&client, "other");
+        let request = node.next().await;
+        assert_eq!(request.clients(), ["other"]);
+        request.admit();
+        assert!(is_admitted(check).await);
+    };
+    other.block_on(check());
+    drop(paused);
+    other.block_on(check());
+}
+
+#[tokio::test]
+async fn leader_is_preferred_only_on_request_and_never_in_order() {
+    let (mut follower, mut leader) = (FakeNode::start("follower").await, FakeNode::start("leader").await);
+    let turns = builder(&follower).endpoint(&leader.url);
+    for (builder, expected) in
+        [(turns.clone(), 2), (turns.clone().prefer_leader(), 4), (turns.in_order().prefer_leader(), 0)]
+    {
+        let (client, mut at_leader) = (builder.build().unwrap(), 0);
+        // The first check goes to any node.
+        for number in 0..=4 {
+            let check = spawn(&client, "a");
+            tokio::select! {
+                request = follower.next() => request.admit(),
+                request = leader.next() => {
+                    at_leader += usize::from(number > 0);
+                    request.admit();
+                }
+            }
+            assert!(is_admitted(check).await);
+        }
+        assert_eq!(at_leader, expected);
+    }
+}
