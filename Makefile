@@ -19,9 +19,10 @@ PARSERS ?=
 
 TARGET = $(abspath $(or $(CARGO_TARGET_DIR),target))
 
-.PHONY: help build run dist images test test-faults test-doors test-python test-first-run test-dist fuzz simulate bench \
-	bench-durations generate kubernetes-up kubernetes-down test-alerts test-page test-upgrade test-kubernetes \
-	smoke-kubernetes chaos-operator test-periods test-redis test-envoy-gateway docs check verify advisories instructions fix
+.PHONY: help build run dist images test test-faults test-doors test-python test-go test-typescript test-clients \
+	test-first-run test-dist fuzz simulate bench bench-durations generate kubernetes-up kubernetes-down test-alerts \
+	test-page test-upgrade test-kubernetes smoke-kubernetes chaos-operator test-periods test-redis test-envoy-gateway \
+	docs check verify advisories instructions fix
 
 help: ## List all targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
@@ -71,12 +72,21 @@ test-page: ## Test the page at /ui in Chromium, which it installs from Debian
 test-python: ## Check and test the Python client, in a virtual environment below target/python
 	CARGO="$(CARGO)" tests/python.sh
 
+test-go: ## Check the Go client with gofmt, go vet and staticcheck, and test it with the race detector
+	CARGO="$(CARGO)" tests/go.sh
+
+test-typescript: ## Check the TypeScript client with Biome and tsc, and test it
+	CARGO="$(CARGO)" tests/typescript.sh
+
+test-clients: ## Run the cases that all four client libraries share, against real nodes
+	CARGO="$(CARGO)" tests/clients.sh
+
 test-first-run: ## Test `make run` and the README's requests in a copy of Docker's build context; needs root
 	CARGO="$(CARGO)" tests/first-run.sh
 
 test-dist: ## Package the programs of the tests as a release does, install the packages and get a decision
 	CARGO="$(CARGO)" tests/programs.sh
-	tests/tools.sh helm python
+	tests/tools.sh helm python tsc
 	PATH="$(TARGET)/tools/bin:$$PATH" tests/dist.sh
 
 test-upgrade: ## Replace nodes of the previous release with this one under load; builds that release
@@ -121,7 +131,7 @@ bench: ## Measure the performance in about half an hour; an estimate: RUNS=1 SEC
 	command -v "$${program%:*}" >/dev/null || { echo "== installing $${program#*:}"; \
 	sudo=$$([ "$$(id -u)" = 0 ] || echo sudo); \
 	$$sudo apt-get update && $$sudo apt-get install --yes "$${program#*:}"; }; done
-	$(if $(filter peers times redis,$(or $(ONLY),peers)),@tests/bench/peers.sh)
+	$(if $(filter peers library times redis,$(or $(ONLY),peers)),@tests/bench/peers.sh)
 	$(if $(filter operator restart,$(or $(ONLY),operator)),@test -x $(TARGET)/tools/bin/kube-apiserver || tests/tools.sh kubernetes)
 	$(if $(filter bindings,$(or $(ONLY),bindings)),@tests/tools.sh doors)
 	@echo "== building the program and the benchmark, optimised"

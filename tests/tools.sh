@@ -1,12 +1,14 @@
 #!/usr/bin/env bash
 # tools.sh [GROUP…]: installs the programs that these groups of tests need, or all groups. Each is installed once, below
 # target/tools, and linked in target/tools/bin. Only what cannot run from there is installed as a Debian package.
+# The group typescript-client is an exception: npm installs and builds in client/typescript.
 # Several calls can run at the same time: one that needs a group waits for the one that installs it.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 tools=$(realpath -m "${CARGO_TARGET_DIR:-target}")/tools
 mkdir -p "$tools/bin"
-groups=(helm kubernetes seaweedfs lint instructions faults doors python periods page alerts ratelimit redis)
+groups=(helm kubernetes seaweedfs lint instructions faults doors python periods page alerts ratelimit redis
+  staticcheck tsc typescript-client)
 
 fail() {
   echo "tests/tools.sh: $*" >&2
@@ -113,6 +115,7 @@ tzdata() {
   python3 -m pip install --quiet --no-deps --target "$folder" "tzdata==$version"
 }
 
+# The compiler for files outside the TypeScript client. It is pinned because new releases find new errors.
 typescript() {
   local version=5.9.3
   local folder=$tools/typescript-$version
@@ -120,6 +123,25 @@ typescript() {
   debian node=nodejs npm=npm
   npm install --silent --no-audit --no-fund --prefix "$folder" "typescript@$version"
   ln -sf "$folder/node_modules/.bin/tsc" "$tools/bin/"
+}
+
+# Installs what the TypeScript client's lock file pins, and builds the client. Each step runs only if its input has
+# changed, because it replaces files that another test may be using.
+typescript_client() {
+  local sources
+  debian node=nodejs npm=npm
+  cd client/typescript
+  if ! cmp --silent package-lock.json node_modules/.installed; then
+    echo "== installing the tools of the TypeScript client"
+    npm ci --loglevel error --ignore-scripts --no-audit --no-fund
+    cp package-lock.json node_modules/.installed
+  fi
+  sources=$(find src package.json tsconfig*.json -type f -exec sha256sum {} + | sort)
+  [[ ! -d dist || $(cat node_modules/.built 2>/dev/null) != "$sources" ]] || return 0
+  echo "== building the TypeScript client"
+  rm -f node_modules/.built
+  npm run --silent build
+  echo "$sources" >node_modules/.built
 }
 
 # envoyproxy/ratelimit, as `service_cmd`. It has no releases; this is the commit that Envoy Gateway 1.7.0 runs.
@@ -183,8 +205,11 @@ install_group() {
   lint)
     conda lint actionlint=1.7.12 biome=2.4.10 cargo-deny=0.19.0 docker-compose=5.5.1 ruff=0.16.9 shellcheck=0.11.0 -- \
       actionlint biome cargo-deny docker-compose ruff shellcheck
-    typescript
     ;;
+  tsc) typescript ;;
+  typescript-client) typescript_client ;;
+  # A release of staticcheck reads the standard library only up to the Go of its time; this one up to Go 1.26.
+  staticcheck) conda staticcheck staticcheck=2026.1 -- staticcheck ;;
   seaweedfs) conda seaweedfs seaweedfs=4.18 -- weed ;;
   instructions) debian valgrind=valgrind ;;
   faults)

@@ -16,6 +16,9 @@ jobs:
     - run: rustup toolchain install 1.95.0 --profile minimal --component clippy,rustfmt && rustup default 1.95.0
     - uses: actions/setup-go@v6
       with: {go-version-file: tests/kubernetes/go/go.mod, cache: false}
+    # The oldest version that the TypeScript client supports.
+    - uses: actions/setup-node@v6
+      with: {node-version: 20}
     # The tests get most of their tools from conda-forge.
     - uses: mamba-org/setup-micromamba@v3
       with: {micromamba-binary-path: /usr/local/bin/micromamba}

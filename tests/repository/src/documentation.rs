@@ -18,7 +18,7 @@ fn pages(folder: &Path, found: &mut Vec<PathBuf>) {
     for entry in std::fs::read_dir(folder).unwrap().map(Result::unwrap) {
         let (path, kind) = (entry.path(), entry.file_type().unwrap());
         let name = entry.file_name().into_string().unwrap();
-        if kind.is_dir() && !name.starts_with('.') && !matches!(&*name, "target" | "data" | "node_modules") {
+        if kind.is_dir() && !name.starts_with('.') && !matches!(&*name, "target" | "data" | "dist" | "node_modules") {
             pages(&path, found);
         } else if kind.is_file() && path.extension().is_some_and(|extension| extension == "md") {
             found.push(path);

@@ -1,0 +1,33 @@
+#!/usr/bin/env bash
+# Checks the Go client, and tests it with real nodes and the race detector. Arguments are passed to `go test`.
+# shellcheck source=common.sh
+source "$(dirname "$0")/common.sh"
+
+type -P go >/dev/null || { echo "go is missing; install Go" >&2 && exit 1; }
+tests/tools.sh staticcheck
+if [ -z "${RATELIMITER_BIN:-}" ]; then
+  build --bin ratelimiter
+  export RATELIMITER_BIN=$target/debug/ratelimiter
+fi
+
+# Tests that need other libraries are in modules of their own, so that the client requires none.
+mapfile -t modules < <(find client/go -name go.mod -printf '%h\n' | sort)
+# With the same flags for every command, the standard library is compiled once.
+GOFLAGS="$(go env GOFLAGS) -race"
+export GOFLAGS
+
+echo "== checking"
+unformatted=$(gofmt -l client/go)
+[[ -z $unformatted ]] || { echo "not formatted; run gofmt -w on: $unformatted" >&2 && exit 1; }
+for module in "${modules[@]}"; do
+  (cd "$module" && go vet ./... && staticcheck ./...)
+done
+echo "lint: Go client, gofmt, go vet and staticcheck: ok"
+
+echo "== testing"
+status=0
+for module in "${modules[@]}"; do
+  # Go's cache of results does not know that the node has changed.
+  go test -C "$module" -count=1 ./... "$@" || status=1
+done
+exit "$status"
