@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Packages programs that are already built as a release does, and installs the results outside the checkout, up to a
-# first decision. PROGRAMS is their directory; default: target/debug. Needs Helm, Git, binutils, and Python 3 with venv.
+# first decision. PROGRAMS is their directory; default: target/debug. Needs Helm, Git, binutils, Python 3 with venv, Go,
+# Node.js with npm, and tsc.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 repository=$PWD
@@ -22,7 +23,7 @@ stop() {
 }
 trap stop EXIT
 cd "$work"
-unset PYTHONPATH ARCHIVES
+unset PYTHONPATH NODE_PATH ARCHIVES "${!GIT_@}"
 
 passed=0 failed=0
 # check FUNCTION: runs it until its first failing command. In a condition, Bash would ignore `set -e`.
@@ -58,7 +59,7 @@ images() { grep -oE '[a-z0-9.:/-]*/(operator|ratelimiter)(:[0-9][0-9a-z.-]*)?("|
 
 release_has_all_files_and_none_of_an_earlier_one() {
   local expected=("${names[@]/%/-$architecture.tar.gz}" "quorate-$version.tgz" "quorate_client-$version-py3-none-any.whl"
-    install.yaml quorate.yaml SHA256SUMS)
+    "quorate-client-$version.tgz" "quorate-client-go-$version.tar.gz" install.yaml quorate.yaml SHA256SUMS)
   same "$(find "$dist" -type f -printf '%f\n' | sort)" "$(printf '%s\n' "${expected[@]}" | sort)"
 }
 
@@ -103,6 +104,21 @@ tag_must_match_the_version() {
   refused "the tag is" "$repository/release/version" "$version"
 }
 
+clients_must_match_the_version() {
+  local file
+  for file in client/python/pyproject.toml client/typescript/package{,-lock}.json client/go/go.mod; do
+    rm -rf changed
+    cp -R clone changed
+    sed -i "s/\"$version\"/\"0.0.1\"/; s|^module .*|&/v9|" "changed/$file"
+    refused "in $file is" changed/release/version
+  done
+}
+
+go_tag_is_pushed_to_the_commit_of_the_release() {
+  clone/release/publish-go
+  same "$(git -C origin.git rev-parse "client/go/v$version")" "$(git -C clone rev-parse "v$version^{commit}")"
+}
+
 invalid_settings_are_refused() {
   export DIST=$work/refused PROGRAMS=$work/old
   refused "use HOST/NAMESPACE" env REGISTRY=acme "$repository/release/dist"
@@ -142,15 +158,109 @@ python_client_from_the_wheel_gets_a_decision() {
 }
 
 python_client_from_a_git_url_gets_a_decision() {
-  # A repository of its own, so that changes are tested before they are committed.
-  mkdir -p clone/client
-  cp -R "$repository/client/python" clone/client
-  unset "${!GIT_@}"
-  git -C clone init --quiet
-  git -C clone add .
-  git -C clone -c user.name=test -c user.email=test@example.com -c commit.gpgSign=false commit --quiet --message test
-  git -C clone -c tag.gpgSign=false tag "v$version"
-  first_decision from-git "git+file://$work/clone@v$version#subdirectory=client/python"
+  first_decision from-git "git+file://$work/origin.git@v$version#subdirectory=client/python"
+}
+
+# guide_commands WORD: prints the block of commands in the installation guide that contains WORD.
+guide_commands() {
+  awk -v RS='```' -v word="$1" 'sub(/^sh\n/, "") && index($0, word)' "$repository/docs/guides/install.md" | grep .
+}
+
+# go_project NAME: enters a new module with a program. It gets no settings and modules from this machine, and no proxy.
+go_project() {
+  mkdir "$1"
+  cd "$1"
+  unset GOPRIVATE GONOPROXY GONOSUMDB
+  export GOENV=$work/$1.env GIT_CONFIG_GLOBAL=$work/$1.gitconfig GOMODCACHE=$work/$1.modules GOFLAGS=-modcacherw GOPROXY=off
+  go mod init "$1"
+  cat >main.go <<'GO'
+package main
+
+import (
+	"context"
+	"fmt"
+	"log"
+	"os"
+
+	quorate "example.com/quorate.git/client/go"
+)
+
+func main() {
+	client, err := quorate.New(quorate.Config{URLs: os.Args[1:2]})
+	if err != nil {
+		log.Fatal(err)
+	}
+	decision, err := client.Check(context.Background(), quorate.Request{ClientID: os.Args[2]})
+	if err != nil {
+		log.Fatal(err)
+	}
+	remaining, _ := decision.Remaining("")
+	fmt.Println(decision.Admitted, remaining)
+}
+GO
+}
+
+go_client_from_a_git_url_gets_a_decision() {
+  go_project go-from-git
+  guide_commands 'go get' | sed "s|REPOSITORY_URL|file://$work/origin.git|" | bash -e
+  same "$(go list -m all)" "go-from-git"$'\n'"example.com/quorate.git/client/go v$version"
+  cmp "$(go list -m -f '{{.Dir}}' example.com/quorate.git/client/go)/LICENSE" "$repository/LICENSE"
+  same "$(go run . "http://127.0.0.1:${ports[0]}" go-from-git)" "true 9"
+}
+
+go_client_from_the_archive_gets_a_decision() {
+  go_project go-from-archive
+  cp "$dist/quorate-client-go-$version.tar.gz" .
+  guide_commands 'go mod edit' | grep -v '^curl ' | bash -e
+  cmp quorate-client-go/LICENSE "$repository/LICENSE"
+  same "$(go run . "http://127.0.0.1:${ports[0]}" go-from-archive)" "true 9"
+}
+
+npm_tarball_installs_alone_and_has_the_licence() {
+  mkdir npm
+  cd npm
+  echo '{}' >package.json
+  npm install --offline --engine-strict --no-audit --no-fund "$dist/quorate-client-$version.tgz"
+  same "$(ls node_modules)" quorate-client
+  same "$(LC_ALL=C ls node_modules/quorate-client)" $'LICENSE\nREADME.md\ndist\npackage.json'
+  cmp node_modules/quorate-client/LICENSE "$repository/LICENSE"
+}
+
+# typescript_decision m|c: compiles a program as an ES module or as CommonJS, and counts a request with it.
+typescript_decision() {
+  cd npm
+  cat >"main.$1ts" <<TYPESCRIPT
+import { Client } from "quorate-client";
+
+const client = new Client("http://127.0.0.1:${ports[0]}", { onUnavailable: "throw" });
+client.check("from-$1js").then((decision) => {
+  console.log(decision.admitted, decision.limits[0].remaining);
+  // @ts-expect-error: fails if the types are missing or "any"
+  decision.admitted satisfies string;
+});
+TYPESCRIPT
+  # With node16, tsc rejects a `require` of an ES module, as Node.js does before 20.19.
+  tsc --strict --module node16 --target es2022 "main.$1ts"
+  same "$(node --no-experimental-require-module "main.$1js")" "true 9"
+}
+
+typescript_client_as_es_module_gets_a_decision() { typescript_decision m; }
+
+typescript_client_as_commonjs_gets_a_decision() { typescript_decision c; }
+
+# A repository of its own with a tagged release, so that changes are tested before they are committed.
+create_repository() {
+  local git=(git -C clone -c user.name=test -c user.email=test@example.com -c commit.gpgSign=false -c tag.gpgSign=false)
+  mkdir clone
+  (cd "$repository" && cp -R --parents LICENSE Cargo.toml release helm/quorate/Chart.yaml client/{go,python} \
+    client/typescript/package{,-lock}.json "$work/clone")
+  git init --quiet --bare origin.git
+  "${git[@]}" init --quiet
+  "${git[@]}" remote add origin "$work/origin.git"
+  "${git[@]}" add .
+  "${git[@]}" commit --quiet --message test
+  "${git[@]}" tag --message test "v$version"
+  "${git[@]}" push --quiet origin HEAD --tags
 }
 
 # pip installs into another environment since version 22.3.
@@ -164,8 +274,9 @@ architecture=$(uname -m | sed 's/x86_64/amd64/; s/aarch64/arm64/')
 # In two steps, as the release workflow does.
 DIST=$work/archives PROGRAMS=$programs REGISTRY='' "$repository/release/dist" --programs-only
 mkdir "$dist"
-touch "$dist/quorate-0.0.1.tgz"
+touch "$dist"/quorate-{0.0.1.tgz,client-0.0.1.tgz,client-go-0.0.1.tar.gz}
 DIST=$dist ARCHIVES=$work/archives REGISTRY=$registry REPOSITORY_URL=$url "$repository/release/dist"
+create_repository
 
 check release_has_all_files_and_none_of_an_earlier_one
 check checksums_match_and_cover_every_file
@@ -174,6 +285,8 @@ check krew_manifest_names_the_archive_of_the_plugin
 check chart_and_its_crd_use_only_images_of_the_registry
 check install_yaml_uses_only_images_of_the_registry
 check tag_must_match_the_version
+check clients_must_match_the_version
+check go_tag_is_pushed_to_the_commit_of_the_release
 check invalid_settings_are_refused
 
 # Six ports that neither TCP nor UDP uses.
@@ -192,6 +305,11 @@ node=$!
 check node_from_the_archive_becomes_ready
 check python_client_from_the_wheel_gets_a_decision
 check python_client_from_a_git_url_gets_a_decision
+check go_client_from_a_git_url_gets_a_decision
+check go_client_from_the_archive_gets_a_decision
+check npm_tarball_installs_alone_and_has_the_licence
+check typescript_client_as_es_module_gets_a_decision
+check typescript_client_as_commonjs_gets_a_decision
 
 echo "dist: $passed passed, $failed failed"
 [[ $failed == 0 ]]

@@ -57,6 +57,9 @@ jobs:
     steps:
     - uses: actions/checkout@v5
     - uses: sigstore/cosign-installer@v3
+    # The oldest version that the TypeScript client supports.
+    - uses: actions/setup-node@v6
+      with: {node-version: 20}
     - uses: actions/download-artifact@v8
       with: {pattern: programs-*, merge-multiple: true, path: target/archives}
     - run: release/dist
@@ -90,3 +93,5 @@ jobs:
         cosign sign-blob --yes --bundle target/dist/SHA256SUMS.bundle target/dist/SHA256SUMS
         gh release create "$TAG" --verify-tag --generate-notes \
           --notes "The images and the chart are in \`$REGISTRY\`." target/dist/*
+    - name: Publish the Go client
+      run: release/publish-go
