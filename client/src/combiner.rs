@@ -1,7 +1,7 @@
 //! Decides which checks for one node share a request, and when that is due. It sends nothing, and knows no JSON.
 //!
-//! A combiner belongs to a [`Pool`](crate::pool::Pool), and so to one runtime: a runtime that pauses or ends delays only
-//! its own checks.
+//! A combiner belongs to a [`Pool`](crate::pool::Pool), and so to one runtime: a runtime that pauses or ends delays
+//! only its own checks.
 
 use std::future::poll_fn;
 use std::sync::Arc;
