@@ -22,6 +22,8 @@ from .gate import Arrival, Gate
 from .waiting import PATIENCE, eventually, until
 
 ADMITTED = {"admitted": True, "limits": []}
+TIMEOUT = 2 * PATIENCE
+"""Longer than a test waits, so that no test mistakes a timeout for the end that it expects."""
 
 
 def collected(combiner: Combiner | None) -> int:
@@ -37,13 +39,13 @@ class Callers:
         self.client: Any
         self._start: Callable[[Callable[[], Any]], Future[Decision]]
         if kind == "threads":
-            self.client = stack.enter_context(Client(gate.url, timeout=PATIENCE, on_unavailable="raise"))
+            self.client = stack.enter_context(Client(gate.url, timeout=TIMEOUT, on_unavailable="raise"))
             self.combiner = self.client._transport.get()._combiner
             self._start = stack.enter_context(ThreadPoolExecutor(8)).submit
             self.close = self.client.close
         else:
             portal = stack.enter_context(start_blocking_portal())
-            self.client = AsyncClient(gate.url, timeout=PATIENCE, on_unavailable="raise")
+            self.client = AsyncClient(gate.url, timeout=TIMEOUT, on_unavailable="raise")
             self.combiner = portal.call(self.client._loops.transport)._combiner
             self._start = portal.start_task_soon
             self.close = lambda: portal.call(self.client.aclose)
