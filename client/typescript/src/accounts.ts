@@ -1,0 +1,99 @@
+import type { Caller } from "./caller.js";
+import { descriptorEntries, duration, invalid, text } from "./encoding.js";
+import { MissedEventsError, UnavailableError } from "./errors.js";
+import { get, read } from "./messages.js";
+import type { CallOptions, Descriptor } from "./options.js";
+
+const WAIT_MS = 30_000;
+const THRESHOLD_REACHED = "dev.quorate.threshold.reached";
+
+/** What one client has used of one limit in one period. `unit` is null for hits, and `end` for a balance. */
+export interface Period {
+  client: Record<string, string>;
+  name: string;
+  unit: string | null;
+  start: Date;
+  end: Date | null;
+  limit: number;
+  granted: number;
+  used: number;
+  reserved: number;
+  /** `limit + granted - used - reserved`, and at least 0. */
+  remaining: number;
+  /** What is used beyond `limit + granted`. */
+  overage: number;
+  /** The period has ended, and nothing of it can be settled. */
+  final: boolean;
+}
+
+/** A client's open periods, by the names of their limits. Empty if it was never charged or adjusted. */
+export type Account = Record<string, Period>;
+
+/** A client has used `threshold` percent of a limit. `id` is the same each time the event is read. */
+export interface ThresholdEvent {
+  id: string;
+  time: Date;
+  policy: string;
+  threshold: number;
+  period: Period;
+}
+
+export interface EventBatch {
+  /** The oldest first. Empty if only the cursor has changed. */
+  events: ThresholdEvent[];
+  /** Save it when you have handled the events, and pass it as `after` when your program restarts. */
+  cursor: string;
+}
+
+export interface EventsOptions extends CallOptions {
+  /** The cursor of an earlier batch. Default: start at the oldest event. */
+  after?: string | undefined;
+}
+
+type PeriodBody = Omit<Period, "start" | "end" | "remaining"> & { start: string; end: string | null };
+type EventBody = { id: string; type: string; time: string; data: PeriodBody & { policy: string; threshold: number } };
+
+/** @internal */
+export async function readAccount(caller: Caller, policy: string, client: Descriptor, options: CallOptions) {
+  if (!/^[^/]+\/[^/]+$/.test(text("policy", policy))) throw invalid("policy", policy, "namespace/name");
+  const query = new URLSearchParams();
+  for (const { key, value } of descriptorEntries(client)) query.set(`key.${key}`, value);
+  const message = get(`/v1/accounts/${policy.split("/").map(encodeURIComponent).join("/")}?${query}`);
+  const reply = await caller.call({ message, isRepeatable: true }, options);
+  const periods = read(reply, (body: { periods: PeriodBody[] }) => body.periods.map(toPeriod));
+  // Without all keys, the node lists several clients, and no adjustments.
+  if (!reply.body?.adjustments) throw invalid("client", client, "all countBy keys of the policy");
+  return Object.fromEntries(periods.map((period) => [period.name, period]));
+}
+
+/** @internal */
+export async function* readEvents(caller: Caller, namespace: string, options: EventsOptions) {
+  if (!/^[^/]+$/.test(text("namespace", namespace))) throw invalid("namespace", namespace, "a name without a slash");
+  for (let cursor = text("after", options.after ?? ""); ; ) {
+    const path = `/v1/events/${encodeURIComponent(namespace)}?after=${encodeURIComponent(cursor)}`;
+    const message = get(`${path}&wait=${duration(WAIT_MS)}`, "waiting");
+    const reply = await caller.call({ message, isRepeatable: true, waitMs: WAIT_MS }, options).catch((error) => {
+      if (!(error instanceof UnavailableError)) throw error;
+      // If a node fails during the wait, the timeout passes while the next one waits. That is not an outage.
+      return caller.call({ message: get(path), isRepeatable: true }, options);
+    });
+    if (reply.status === 410 && typeof reply.body?.next === "string") throw new MissedEventsError(reply.body.next);
+    const batch = read(reply, (body: { events: EventBody[]; next: string }) => ({
+      // A type of newer nodes must not stop the reader.
+      events: body.events.filter(({ type }) => type === THRESHOLD_REACHED).map(toEvent),
+      cursor: body.next,
+    }));
+    const isNew = batch.cursor !== cursor;
+    cursor = batch.cursor;
+    if (isNew) yield batch;
+  }
+}
+
+function toPeriod({ start, end, ...period }: PeriodBody): Period {
+  const remaining = Math.max(period.limit + period.granted - period.used - period.reserved, 0);
+  return { ...period, start: new Date(start), end: end ? new Date(end) : null, remaining };
+}
+
+function toEvent({ id, time, data: { policy, threshold, ...period } }: EventBody): ThresholdEvent {
+  return { id, time: new Date(time), policy, threshold, period: toPeriod(period) };
+}

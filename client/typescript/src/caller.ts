@@ -1,0 +1,102 @@
+// Sends a message to one node after the other until one answers, for as long as that cannot charge twice.
+
+import { setMaxListeners } from "node:events";
+import { DAY_MS, invalid, whole } from "./encoding.js";
+import { AbortError, UnavailableError } from "./errors.js";
+import { type Cancel, type Done, type Message, type Outcome, type Reply, reasonOf } from "./messages.js";
+import { type Node, Nodes } from "./nodes.js";
+import type { CallOptions, ClientOptions } from "./options.js";
+import { poolSettings } from "./pool.js";
+
+/** The pause after all nodes have failed. It doubles with each round. */
+const PAUSE_MIN_MS = 10;
+const PAUSE_MAX_MS = 500;
+/** A node has at least this long to connect or answer before the next one is asked. */
+const PATIENCE_MIN_MS = 100;
+/** Nodes remember an `id` for a minute, and would charge a later repetition again. */
+const REPEAT_MAX_MS = 50_000;
+
+/** A repeatable message has its effect once, however often it arrives. A node may hold its answer for `waitMs`. */
+type Call = { message: Message; isRepeatable: boolean; waitMs?: number };
+
+export class Caller {
+  readonly #options: { timeoutMs: number; combine: boolean; preferLeader: boolean };
+  readonly #nodes: Nodes;
+  /** Each of these ends the current attempt or pause of a call. */
+  readonly #interruptions = new Set<() => void>();
+  #isClosed = false;
+
+  constructor(urls: readonly string[], options: ClientOptions) {
+    const { timeoutMs = 5000, combine = true, preferLeader = true } = options;
+    this.#options = { timeoutMs: whole("timeoutMs", timeoutMs, 1, DAY_MS), combine, preferLeader };
+    this.#nodes = new Nodes(urls, poolSettings(options, Math.max(timeoutMs / 3, PATIENCE_MIN_MS)));
+  }
+
+  /** Returns the first reply that is not a failure, or rejects with an `UnavailableError` or an `AbortError`. */
+  async call({ message, isRepeatable, waitMs = 0 }: Call, { signal, timeoutMs }: CallOptions): Promise<Reply> {
+    if (signal && !(signal instanceof AbortSignal)) throw invalid("signal", signal, "an AbortSignal");
+    // Many calls may share a signal, and Node.js warns of a leak at its eleventh listener.
+    if (signal) setMaxListeners(0, signal);
+    let deadline = performance.now() + whole("timeoutMs", timeoutMs ?? this.#options.timeoutMs, 1, DAY_MS) + waitMs;
+    let tried: Node[] = [];
+    let reason = "the timeout is too short";
+    let mayHaveHappened = false;
+    for (let pauseMs = PAUSE_MIN_MS; ; ) {
+      if (this.#isClosed || signal?.aborted)
+        throw new AbortError(signal?.reason ?? "the client is closed", mayHaveHappened);
+      const now = performance.now();
+      const leftMs = deadline - now;
+      if (leftMs <= 0 || (mayHaveHappened && !isRepeatable)) throw new UnavailableError(reason, mayHaveHappened);
+      const node = this.#nodes.next(tried);
+      if (!node) {
+        await this.#within(Math.min(pauseMs, leftMs), signal, () => () => false);
+        pauseMs = Math.min(pauseMs * 2, PAUSE_MAX_MS);
+        tried = [];
+        continue;
+      }
+      // A message that can be repeated leaves half of its time for the next node.
+      const patienceMs = isRepeatable ? waitMs + Math.max((leftMs - waitMs) / 2, PATIENCE_MIN_MS) : leftMs;
+      const sender = this.#options.combine && message.path === "/v1/check" ? node.combiner : node.lanes[message.lane];
+      const outcome = await this.#within(Math.min(patienceMs, leftMs), signal, (done) => sender.send(message, done));
+      if ("status" in outcome && isAnswer(outcome)) {
+        if (outcome.role === "leader" && this.#options.preferLeader) this.#nodes.leader = node;
+        if (outcome.role === "follower" && this.#nodes.leader === node) this.#nodes.leader = undefined;
+        return outcome;
+      }
+      if (!signal?.aborted) this.#nodes.avoid(node);
+      tried.push(node);
+      reason = `${node.name}: ${"failure" in outcome ? outcome.failure : `status ${outcome.status}: ${reasonOf(outcome)}`}`;
+      mayHaveHappened ||= "status" in outcome || outcome.mayHaveArrived;
+      if (mayHaveHappened) deadline = Math.min(deadline, now + waitMs + REPEAT_MAX_MS);
+    }
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    for (const interrupt of this.#interruptions) interrupt();
+    for (const pool of this.#nodes.all.flatMap((node) => Object.values(node.lanes))) pool.agent.destroy();
+  }
+
+  /** Starts something, and cancels it after `ms`, when `signal` is aborted, or when the client is closed. */
+  #within(ms: number, signal: AbortSignal | undefined, start: (done: Done) => Cancel): Promise<Outcome> {
+    return new Promise((resolve) => {
+      const done: Done = (outcome) => {
+        clearTimeout(timer);
+        signal?.removeEventListener("abort", interrupt);
+        this.#interruptions.delete(interrupt);
+        resolve(outcome);
+      };
+      const cancel = start(done);
+      const interrupt = () => done({ failure: `no response within ${Math.ceil(ms)} ms`, mayHaveArrived: cancel() });
+      // A timer can fire up to 1 ms early, which would leave time for an attempt that cannot succeed.
+      const timer = setTimeout(interrupt, Math.ceil(ms) + 1);
+      signal?.addEventListener("abort", interrupt);
+      this.#interruptions.add(interrupt);
+    });
+  }
+}
+
+/** Whether every node would reply in this way. A 507 means that a share of the cluster's memory is full. */
+function isAnswer({ status, body }: Reply): boolean {
+  return status < 300 ? body !== undefined : status < 500 || status === 507;
+}

@@ -1,0 +1,72 @@
+import type { UnavailableError } from "./errors.js";
+import { type Reply, read } from "./messages.js";
+
+const FORWARDED_HEADERS = ["ratelimit-policy", "ratelimit", "retry-after"];
+
+/** The state of one limit after a request, in hits or in its `unit`. A `soft` limit denies nothing. */
+export interface Limit {
+  policy: string;
+  name: string;
+  limit: number;
+  remaining: number;
+  resetSeconds: number;
+  resetAt?: Date;
+  /** What is used or reserved of a calendar limit or a balance. It can exceed `limit`. */
+  used?: number;
+  unit?: string;
+  soft?: boolean;
+  /** Negative `hits` or the request's own `limit` had no effect, because this is an account. */
+  skipped?: boolean;
+}
+
+export interface Decision {
+  admitted: boolean;
+  /** The hits that were admitted. Fewer than requested only with `partial`. */
+  granted: number;
+  /** Empty if no policy matches, or if the client is exempt. */
+  limits: Limit[];
+  /** The fewest hits left under any limit that is not soft and has no unit. */
+  remaining?: number | undefined;
+  /** The limit that denies the request for the longest time, as `namespace/policy/limit`. */
+  deniedBy?: string | undefined;
+  /** The time until a denied request would be admitted. Undefined if it never would be. */
+  retryAfterSeconds?: number | undefined;
+  /** `ratelimit-policy`, `ratelimit` and `retry-after`, to pass on to your own clients. */
+  headers: Record<string, string>;
+  /** The units in `costs` that no matching limit has. They were not charged. */
+  unusedCosts: string[];
+  /** No node decided, so `admitted` follows the `onUnavailable` of the policies or of the client. */
+  unavailable: boolean;
+  /** Why the client's `onUnavailable` applied. */
+  error?: UnavailableError;
+}
+
+interface DecisionBody extends Pick<Decision, "admitted">, Partial<Pick<Decision, "granted" | "unusedCosts">> {
+  limits: (Omit<Limit, "resetAt"> & { resetAt?: string })[];
+  deniedBy?: { policy: string; name: string };
+  unavailable?: boolean;
+}
+
+/** @internal */
+export function readDecision(reply: Reply, hits: number, statuses = [200, 429]): Decision {
+  const names = FORWARDED_HEADERS.filter((name) => typeof reply.headers[name] === "string");
+  const headers = Object.fromEntries(names.map((name) => [name, String(reply.headers[name])]));
+  const body = reply.body as unknown as DecisionBody;
+  const limits = read(reply, () => body.limits.map(toLimit), statuses);
+  const left = limits.filter(({ soft, unit }) => !soft && !unit).map(({ remaining }) => remaining);
+  return {
+    admitted: body.admitted === true,
+    granted: body.granted ?? (body.admitted ? Math.max(hits, 0) : 0),
+    limits,
+    remaining: left.length > 0 ? left.reduce((a, b) => Math.min(a, b)) : undefined,
+    deniedBy: body.deniedBy && `${body.deniedBy.policy}/${body.deniedBy.name}`,
+    retryAfterSeconds: headers["retry-after"] ? Number(headers["retry-after"]) : undefined,
+    headers,
+    unusedCosts: body.unusedCosts ?? [],
+    unavailable: body.unavailable === true,
+  };
+}
+
+function toLimit({ resetAt, ...limit }: DecisionBody["limits"][number]): Limit {
+  return resetAt ? { ...limit, resetAt: new Date(resetAt) } : limit;
+}

@@ -1,0 +1,62 @@
+// Turns arguments into the fields of requests. It rejects what JSON or UTF-8 would silently change.
+
+import { inspect } from "node:util";
+import { InvalidArgumentError } from "./errors.js";
+import type { DecisionOptions, Descriptor, OnUnavailable } from "./options.js";
+
+export const DAY_MS = 86_400_000;
+
+export function invalid(name: string, value: unknown, wanted: string): InvalidArgumentError {
+  const shown = inspect(value, { depth: 0, maxArrayLength: 4, maxStringLength: 64 });
+  return new InvalidArgumentError(`${name}: ${shown} is not valid; use ${wanted}`);
+}
+
+/** A lone surrogate would become U+FFFD, and so name another client. */
+export function text(name: string, value: unknown): string {
+  if (typeof value === "string" && value.isWellFormed()) return value;
+  throw invalid(name, value, "a string without lone surrogates");
+}
+
+export function whole(name: string, value: number, min = 0, max = Number.MAX_SAFE_INTEGER): number {
+  if (Number.isSafeInteger(value) && value >= min && value <= max) return value;
+  throw invalid(name, value, `a whole number from ${min} to ${max}`);
+}
+
+/** A misspelled choice would otherwise show only in an outage. */
+export function choice(value: OnUnavailable): OnUnavailable {
+  if (value === "deny" || value === "allow" || value === "throw") return value;
+  throw invalid("onUnavailable", value, '"deny", "allow" or "throw"');
+}
+
+/** Nodes read at most five digits for each unit. */
+export function duration(ms: number): string {
+  const seconds = Math.floor(ms / 1000);
+  return `${Math.floor(seconds / 3600)}h${seconds % 3600}s${ms % 1000}ms`;
+}
+
+/** `Object.entries` would take a Map or a number for an empty object. */
+export function entries<T>(name: string, value: Readonly<Record<string, T>>): [string, T][] {
+  if (Object.prototype.toString.call(value) !== "[object Object]") throw invalid(name, value, "a plain object");
+  return Object.entries(value).map(([key, item]) => [text(`a key of ${name}`, key), item]);
+}
+
+export function descriptorEntries(descriptor: Descriptor): { key: string; value: string }[] {
+  const keys = typeof descriptor === "string" ? { client_id: descriptor } : descriptor;
+  return entries("descriptor", keys).map(([key, value]) => ({ key, value: text(key, value) }));
+}
+
+/** The body that checks, reservations and reports share. `JSON.stringify` omits its undefined fields. */
+export function checkBody(descriptors: Descriptor | readonly Descriptor[], options: DecisionOptions) {
+  const { domain = "default", hits = 1, costs = {}, id, partial, limit } = options;
+  const amounts = entries("costs", costs).map(([unit, cost]) => [unit, whole(`costs.${unit}`, cost)] as const);
+  return {
+    domain: text("domain", domain),
+    descriptors: (Array.isArray(descriptors) ? descriptors : [descriptors]).map(descriptorEntries),
+    hits: whole("hits", hits, Number.MIN_SAFE_INTEGER),
+    // Nodes before 0.4 refuse this field, even if it is empty.
+    costs: amounts.length > 0 ? Object.fromEntries(amounts) : undefined,
+    id: id === undefined ? undefined : text("id", id),
+    partial: partial ? true : undefined,
+    limit: limit && { hits: whole("limit.hits", limit.hits), window: duration(whole("windowMs", limit.windowMs)) },
+  };
+}

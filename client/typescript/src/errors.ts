@@ -1,0 +1,63 @@
+import type { Decision } from "./decision.js";
+
+/** The base of all errors of this package. */
+export class QuorateError extends Error {
+  override name = "QuorateError";
+}
+
+/** An argument is not valid. Nothing was sent. */
+export class InvalidArgumentError extends QuorateError {
+  override name = "InvalidArgumentError";
+}
+
+/** A node refused the request, and so would every other node: 400 for an invalid field, 401 or 403 for a token. */
+export class RefusedError extends QuorateError {
+  override name = "RefusedError";
+  readonly status: number;
+  constructor(status: number, reason: string) {
+    super(`the node refused the request with status ${status}: ${reason}`);
+    this.status = status;
+  }
+}
+
+/** The cursor is too old, from before a restore, or from another namespace. Continue after `oldest`. */
+export class MissedEventsError extends RefusedError {
+  override name = "MissedEventsError";
+  constructor(readonly oldest: string) {
+    super(410, `events may be missing; read the accounts to catch up, and continue after ${oldest}`);
+  }
+}
+
+/** No node answered in time. If `mayHaveHappened` is false, nothing was charged. */
+export class UnavailableError extends QuorateError {
+  override name = "UnavailableError";
+  readonly mayHaveHappened: boolean;
+  constructor(reason: string, mayHaveHappened: boolean) {
+    super(`no node decided, and ${effect(mayHaveHappened)}: ${reason}`);
+    this.mayHaveHappened = mayHaveHappened;
+  }
+}
+
+/** The call's signal was aborted, or the client was closed. `cause` is the signal's reason. */
+export class AbortError extends QuorateError {
+  override name = "AbortError";
+  readonly mayHaveHappened: boolean;
+  constructor(cause: unknown, mayHaveHappened: boolean) {
+    super(`the call was cancelled, and ${effect(mayHaveHappened)}: ${String(cause)}`, { cause });
+    this.mayHaveHappened = mayHaveHappened;
+  }
+}
+
+export class DeniedError extends QuorateError {
+  override name = "DeniedError";
+  constructor(readonly decision: Decision) {
+    const { error, deniedBy, retryAfterSeconds: seconds } = decision;
+    const advice = seconds === undefined ? "reserve less, or raise the limit" : `try again in ${seconds} s`;
+    const reason = error?.message ?? `${deniedBy ?? "a limit"} has too little left; ${advice}`;
+    super(`the reservation was denied: ${reason}`);
+  }
+}
+
+function effect(mayHaveHappened: boolean): string {
+  return mayHaveHappened ? "the request may have taken effect" : "the request did not take effect";
+}

@@ -1,0 +1,70 @@
+/** A client id, which is short for `{ client_id: id }`, or descriptor keys with their values. */
+export type Descriptor = string | Readonly<Record<string, string>>;
+
+/** What a check or reservation gets if no node decides. `"throw"` rejects with an `UnavailableError`. */
+export type OnUnavailable = "deny" | "allow" | "throw";
+
+export interface ClientOptions {
+  token?: string | undefined;
+  tls?: TlsOptions | undefined;
+  /** How long a call may take, with all its attempts. Default: 5000. */
+  timeoutMs?: number | undefined;
+  /** Default: `"deny"`. */
+  onUnavailable?: OnUnavailable | undefined;
+  /** Whether concurrent checks are combined into one request. Default: `true`. */
+  combine?: boolean | undefined;
+  /** Whether requests go to the leader once it is known. Otherwise the nodes take turns. Default: `true`. */
+  preferLeader?: boolean | undefined;
+}
+
+/** Certificates and keys are PEM text, not paths. `cert` and `key` are for mutual TLS. */
+export interface TlsOptions {
+  /** The CA that signed the nodes' certificates. Default: the CAs that Node.js trusts. */
+  ca?: string | undefined;
+  /** The name in the nodes' certificates. Default: the host of each URL. */
+  serverName?: string | undefined;
+  cert?: string | undefined;
+  key?: string | undefined;
+}
+
+export interface CallOptions {
+  /** Cancels the call, which then rejects with an `AbortError`, whatever `onUnavailable` says. */
+  signal?: AbortSignal | undefined;
+  timeoutMs?: number | undefined;
+}
+
+export interface Usage {
+  /** What limits without a unit take. Default: 1, and 0 in a report. */
+  hits?: number | undefined;
+  /** What limits with a unit take, such as `{ tokens: 4000 }`. */
+  costs?: Readonly<Record<string, number>> | undefined;
+}
+
+export interface ReportOptions extends Usage, CallOptions {
+  /** The domain of the policies. Default: `"default"`. */
+  domain?: string | undefined;
+  /** An idempotency key of at most 64 bytes. Requests with the same one are charged once within a minute. */
+  id?: string | undefined;
+}
+
+export interface DecisionOptions extends ReportOptions {
+  /** Charges only as many hits as remain; see `Decision.granted`. */
+  partial?: boolean | undefined;
+  /** Sets every matching limit with this window to this many hits, for this request. */
+  limit?: { hits: number; windowMs: number } | undefined;
+  onUnavailable?: OnUnavailable | undefined;
+}
+
+export interface CheckOptions extends DecisionOptions {
+  /** Gives the check a random `id`, so that it is repeated after a lost answer. */
+  exactlyOnce?: boolean | undefined;
+}
+
+export interface ReserveOptions extends DecisionOptions {
+  /** How long the reservation outlasts its last renewal: 1 s to 24 h. Default: 60,000. */
+  ttlMs?: number | undefined;
+  /** How many slots it takes of each `Concurrency` limit. Default: 1. */
+  slots?: number | undefined;
+  /** How long to wait for quota, in addition to `timeoutMs`: at most a minute. Default: 0. */
+  waitMs?: number | undefined;
+}

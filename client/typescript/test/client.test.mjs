@@ -1,0 +1,95 @@
+import assert from "node:assert/strict";
+import { X509Certificate } from "node:crypto";
+import dns from "node:dns/promises";
+import { readFileSync } from "node:fs";
+import { createServer } from "node:https";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import { Client, InvalidArgumentError } from "quorate-client";
+import { admission, fakeNode, freePort, PATIENCE_MS, serve, startNode } from "./servers.mjs";
+
+const OPTIONS = { timeoutMs: PATIENCE_MS, onUnavailable: "throw" };
+const secure = await startNode({ isSecure: true });
+after(secure.stop);
+
+test("invalid settings throw when the client is created", () => {
+  for (const urls of [[], "localhost:20001", "ftp://a", "http://user:secret@a", "http://a?b", undefined]) {
+    assert.throws(() => new Client(urls), { name: "InvalidArgumentError", message: /^urls(?!.*secret)/ });
+  }
+  for (const options of [
+    { onUnavailable: "Allow" },
+    { timeoutMs: "5s" },
+    { token: "a\nb" },
+    { tls: { ca: "ca.crt" } },
+  ]) {
+    assert.throws(() => new Client("https://127.0.0.1", options), InvalidArgumentError);
+  }
+});
+
+test("values that JSON would change are rejected, even when failing open", async () => {
+  const client = new Client(`http://127.0.0.1:${await freePort()}`, { onUnavailable: "allow" });
+  const descriptors = ["\ud800", { "\ud800": "a" }, { team: undefined }, { team: 7 }, 7, null, new Map([["a", "b"]])];
+  for (const each of descriptors) await assert.rejects(client.check(each), InvalidArgumentError);
+  const amounts = [Number.NaN, 2 ** 53, 1.5, 1n, "1"].flatMap((n) => [{ hits: n }, { costs: { tokens: n } }]);
+  for (const options of [...amounts, { id: "\udc00" }, { domain: "\udc00" }, { signal: new AbortController() }]) {
+    await assert.rejects(client.check("a", options), InvalidArgumentError);
+  }
+});
+
+test("aborted signal rejects, even when failing open or pausing", async () => {
+  const client = new Client(`http://127.0.0.1:${await freePort()}`, { ...OPTIONS, onUnavailable: "allow" });
+  for (const signal of [AbortSignal.abort(), AbortSignal.timeout(50)]) {
+    await assert.rejects(client.check("a", { signal }), { name: "AbortError", mayHaveHappened: false });
+  }
+});
+
+test("each address of a name is a node, and the leader among them is preferred", async (t) => {
+  const follower = await fakeNode(t);
+  const leader = await fakeNode(t, follower.port, "127.0.0.2");
+  const addresses = ["127.0.0.1", "127.0.0.2"].map((address) => ({ address, family: 4 }));
+  t.mock.method(dns, "lookup", async () => addresses);
+  const roles = [];
+  for (const [role, node] of Object.entries({ follower, leader })) {
+    void (async () => {
+      for (;;) {
+        const request = await node.next();
+        roles.push(role);
+        request.admit({ "quorate-role": role });
+      }
+    })();
+  }
+  const client = new Client(`http://localhost:${follower.port}`, OPTIONS);
+  for (let i = 0; i < 6; i++) await client.check("a");
+  // The first check does not wait for the addresses, and the second may be the follower's turn.
+  assert.deepEqual(roles.slice(2), ["leader", "leader", "leader", "leader"]);
+});
+
+test("private CA and server name are verified before anything is sent", async () => {
+  const { url, token, ca } = secure;
+  const certificate = new X509Certificate(readFileSync(join(secure.directory, "certs/node/tls.crt")));
+  const serverName = /DNS:(\w[^,]*)/.exec(certificate.subjectAltName)[1];
+  assert.equal((await new Client(url, { ...OPTIONS, token, tls: { ca } }).check("a")).remaining, 9);
+  assert.equal((await new Client(url, { ...OPTIONS, token, tls: { ca, serverName } }).check("a")).remaining, 8);
+  const refused = [undefined, { ca, serverName: "other.example" }].map((tls) => {
+    const check = new Client(url, { ...OPTIONS, timeoutMs: 1000, token, tls }).check("a");
+    return assert.rejects(check, { name: "UnavailableError", mayHaveHappened: false });
+  });
+  await Promise.all(refused);
+});
+
+test("client certificate is presented", async (t) => {
+  const [cert, key] = ["crt", "key"].map((it) => readFileSync(join(secure.directory, `certs/node/tls.${it}`), "utf8"));
+  const server = createServer({ cert, key, ca: secure.ca, requestCert: true }, (request, response) => {
+    response.end(JSON.stringify(admission(request.socket.getPeerCertificate().serialNumber)));
+  });
+  const url = (await serve(t, server)).replace("http:", "https:");
+  const decision = await new Client(url, { ...OPTIONS, tls: { ca: secure.ca, cert, key } }).check("a");
+  assert.equal(decision.limits[0].name, new X509Certificate(cert).serialNumber);
+});
+
+test("response of another service is no decision", async (t) => {
+  const node = await fakeNode(t);
+  const check = new Client(node.url, OPTIONS).check("a");
+  (await node.next()).respond(200, { admitted: true });
+  await assert.rejects(check, { name: "UnavailableError", message: /not that of a node/ });
+});

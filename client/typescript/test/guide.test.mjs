@@ -1,0 +1,127 @@
+// Installs the packed package in an empty project, and runs the examples of the guide and the README there.
+
+import assert from "node:assert/strict";
+import { execFile, spawn } from "node:child_process";
+import { once } from "node:events";
+import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { connect } from "node:net";
+import { dirname, join } from "node:path";
+import { after, test } from "node:test";
+import { promisify } from "node:util";
+import { eventually, freePort, PACKAGE, startNode, temporaryDirectory } from "./servers.mjs";
+
+const [node, secure, port] = [await startNode(), await startNode({ isSecure: true }), await freePort()];
+after(() => Promise.all([node.stop(), secure.stop()]));
+const env = { ...process.env, QUORATE_TOKEN: secure.token, NEXT_TELEMETRY_DISABLED: "1" };
+
+async function run(cwd, program, ...args) {
+  const result = promisify(execFile)(program, args, { cwd, env, timeout: 300_000 });
+  return (await result.catch((error) => assert.fail(`${error.message}${error.stdout}`))).stdout;
+}
+
+function write(directory, files) {
+  for (const [name, content] of Object.entries(files)) {
+    mkdirSync(dirname(join(directory, name)), { recursive: true });
+    writeFileSync(join(directory, name), content);
+  }
+}
+
+/** The code blocks of a page in one language, with the addresses of these tests. */
+function blocks(page, language) {
+  const text = readFileSync(join(PACKAGE, page), "utf8")
+    .replaceAll(/localhost:2000\d/g, new URL(node.url).host)
+    .replaceAll("localhost:20101", new URL(node.adminUrl).host)
+    .replaceAll("https://node-1.example:20001", secure.url)
+    .replaceAll("listen(3000)", `listen(${port}, "127.0.0.1")`)
+    .replaceAll("port: 3000", `port: ${port}, hostname: "127.0.0.1"`);
+  return [...text.matchAll(new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\`$`, "gms"))].map((match) => match[1]);
+}
+
+const GUIDE = "../../docs/guides/typescript.md";
+const [express, hono, route, ...steps] = blocks(GUIDE, "ts");
+const project = temporaryDirectory();
+const install = (cwd) => run(cwd, "npm", "install", "--offline", "--no-audit", "--no-fund", tarball);
+const tsc = (...args) => run(project, join(PACKAGE, "node_modules/.bin/tsc"), ...TSC_OPTIONS, ...args);
+const TSC_OPTIONS = ["--strict", "--target", "es2022", "--module", "node16"];
+
+// Without scripts, because a build would replace the files that the other tests are loading.
+const packed = await run(PACKAGE, "npm", "pack", "--silent", "--ignore-scripts", "--pack-destination", project);
+const tarball = join(project, packed.trim());
+write(project, { "package.json": "{}" });
+await install(project);
+
+test("import and require have types without @types/node, and the same classes", async () => {
+  write(project, {
+    "required.cts": `import { Client } from "quorate-client";
+      export const failure = new Client("${node.url}").check("a", { hits: 0.5 }).catch((error: unknown) => error);`,
+    "imported.mts": `import { Client, InvalidArgumentError } from "quorate-client";
+      import { failure } from "./required.cjs";
+      console.log((await failure) instanceof InvalidArgumentError);
+      // @ts-expect-error
+      () => new Client("${node.url}", { onUnavailable: "maybe" });
+      // Neither the idle connection nor the renewal may keep the process alive.
+      export const open = await new Client("${node.url}").reserve("open");`,
+  });
+  await tsc("imported.mts");
+  assert.equal(await run(project, "node", "imported.mjs"), "true\n");
+});
+
+test("examples compile", async () => {
+  for (const name of ["@hono", "@types", "express", "hono"]) {
+    symlinkSync(join(PACKAGE, "node_modules", name), join(project, "node_modules", name));
+  }
+  const typedRequest = `import express, { type Request } from "express";
+    import { type Client, rateLimit } from "quorate-client";
+    export const app = (client: Client) => express().use(rateLimit(client, { countBy: (req: Request) => req.path }));`;
+  const files = { "express.mts": express, "hono.mts": hono, "route.mts": route, "typed.mts": typedRequest };
+  Object.assign(files, { "steps.mts": steps.join("\n"), "readme.mts": blocks("README.md", "ts").join("\n") });
+  write(project, files);
+  await tsc("--skipLibCheck", ...Object.keys(files));
+});
+
+test("examples print what the guide and the README show", async () => {
+  write(project, { "plan.yaml": blocks(GUIDE, "yaml")[0], "certs/ca.crt": secure.ca });
+  for (const command of blocks(GUIDE, "sh")) await run(project, "sh", "-c", command);
+  assert.equal(await run(project, "node", "steps.mjs"), blocks(GUIDE, "text").join(""));
+  assert.equal(await run(project, "node", "readme.mjs"), blocks("README.md", "text").join(""));
+});
+
+/** Starts a server with these arguments of `node`, and uses up the default quota of 10 requests. */
+async function assertLimited(cwd, args, key) {
+  const server = spawn("node", args, { cwd, env, stdio: ["ignore", "ignore", "inherit"] });
+  const exited = once(server, "exit");
+  try {
+    await eventually("the server listens", async () => {
+      const socket = connect(port, "127.0.0.1");
+      return once(socket, "connect").then(
+        () => socket.destroy(),
+        () => false,
+      );
+    });
+    const get = () => fetch(`http://127.0.0.1:${port}/search`, { headers: { "x-api-key": key, connection: "close" } });
+    for (let left = 9; left >= 0; left--) {
+      const response = await get();
+      assert.equal(await response.text(), "found");
+      assert.match(response.headers.get("ratelimit"), new RegExp(`^"quorate/default/default";r=${left};`));
+    }
+    const denied = await get();
+    assert.deepEqual([denied.status, await denied.json()], [429, { title: "The quota is used up", status: 429 }]);
+    assert.ok(denied.headers.has("retry-after"));
+  } finally {
+    server.kill();
+    await exited;
+  }
+}
+
+test("example for Express limits its route", () => assertLimited(project, ["express.mjs"], "express"));
+test("example for Hono limits its route", () => assertLimited(project, ["hono.mjs"], "hono"));
+
+test("example for Next.js limits its route", { skip: process.env.NIGHTLY !== "1" && "needs NIGHTLY=1" }, async () => {
+  const app = temporaryDirectory();
+  cpSync(join(PACKAGE, "test/next"), app, { recursive: true });
+  write(app, { "app/search/route.ts": route });
+  await run(app, "npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund");
+  await install(app);
+  await run(app, "node", "node_modules/.bin/next", "build");
+  await assertLimited(app, ["node_modules/.bin/next", "start", "--hostname", "127.0.0.1", "--port", `${port}`], "next");
+});

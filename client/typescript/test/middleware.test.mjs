@@ -1,0 +1,116 @@
+import assert from "node:assert/strict";
+import { createServer } from "node:http";
+import { after, describe, test } from "node:test";
+import { createAdaptorServer } from "@hono/node-server";
+import express from "express";
+import { Hono } from "hono";
+import { Client, hashedKey, header, InvalidArgumentError, rateLimit, withRateLimit } from "quorate-client";
+import { fakeNode, freePort, PATIENCE_MS, policy, serve, startNode } from "./servers.mjs";
+
+/** Servers with one limited route, which respond to an error with status 500 and its name. */
+const frameworks = {
+  express(client, options) {
+    const app = express().get("/", rateLimit(client, options), (_request, response) => response.send("found"));
+    return createServer(app.use((error, _request, response, _next) => response.status(500).send(error.name)));
+  },
+  hono(client, options) {
+    const handler = withRateLimit(client, options, (c) => c.text("found"));
+    const app = new Hono().get("/", handler).onError((error, c) => c.text(error.name, 500));
+    return createAdaptorServer({ fetch: app.fetch, overrideGlobalObjects: false });
+  },
+};
+
+const twice = { algorithm: "FixedWindow", limit: 2, window: "1h" };
+const policies = Object.keys(frameworks).map((domain) => policy(domain, ["client_id"], twice));
+const node = await startNode({ policies: [...policies, policy("tenants", ["tenant", "app"], twice)] });
+after(node.stop);
+const client = new Client(node.url, { timeoutMs: PATIENCE_MS });
+
+for (const [domain, framework] of Object.entries(frameworks)) {
+  /** Returns a function that sends a request with a key, or without one. */
+  async function start(t, options = {}, from = client) {
+    const url = await serve(t, framework(from, { domain, countBy: header("X-Key"), ...options }));
+    return (key) => fetch(url, { headers: key === undefined ? {} : { "x-key": key } });
+  }
+  const remaining = async (key) => (await client.check(key, { domain, hits: 0 })).remaining;
+  const summary = async (response) => [response.status, await response.text()];
+
+  describe(domain, () => {
+    test("admitted and denied requests have the headers", async (t) => {
+      const get = await start(t);
+      const first = await get("ann");
+      assert.deepEqual(await summary(first), [200, "found"]);
+      assert.equal(first.headers.get("ratelimit-policy"), `"default/${domain}/main";q=2;w=3600`);
+      assert.equal(first.headers.get("ratelimit"), `"default/${domain}/main";r=1;t=3600`);
+      assert.equal(first.headers.get("quorate-role"), null);
+      await get("ann");
+      const denied = await get("ann");
+      assert.deepEqual(await summary(denied), [429, '{"title":"The quota is used up","status":429}']);
+      assert.equal(denied.headers.get("content-type"), "application/problem+json");
+      assert.equal(denied.headers.get("ratelimit").split(";t=")[1], denied.headers.get("retry-after"));
+      assert.equal((await get("bob")).status, 200);
+    });
+
+    test("requests without a key share a quota, and only skip exempts", async (t) => {
+      const statuses = [];
+      for (const countBy of [header("X-Key"), () => undefined, async () => null]) {
+        statuses.push((await (await start(t, { countBy }))()).status);
+      }
+      for (const skip of [async () => false, () => true]) statuses.push((await (await start(t, { skip }))()).status);
+      assert.deepEqual(statuses, [200, 200, 429, 429, 200]);
+    });
+
+    test("value that cannot be counted gets 400, even when failing open", async (t) => {
+      const expected = [400, '{"title":"The request cannot be counted","status":400}'];
+      const get = await start(t, { onUnavailable: "allow" });
+      for (const key of ["x".repeat(257), "\xff"]) assert.deepEqual(await summary(await get(key)), expected);
+      // As from a JSON body. These keys would match no policy.
+      const getWithObject = await start(t, { countBy: () => ({ other: "key" }) });
+      assert.deepEqual(await summary(await getWithObject()), expected);
+    });
+
+    test("header is counted as UTF-8, or by its hash", async (t) => {
+      await (await start(t))(Buffer.from("zoë").toString("latin1"));
+      await (await start(t, { countBy: header("x-KEY", { hashed: true }) }))("sk-demo-7f3a");
+      assert.equal(hashedKey("sk-demo-7f3a"), "88acab661f8405db1f1a5c65ca40a323");
+      assert.deepEqual([await remaining("zoë"), await remaining(hashedKey("sk-demo-7f3a"))], [1, 1]);
+    });
+
+    test("several keys make one descriptor", async (t) => {
+      const get = await start(t, { domain: "tenants", countBy: { tenant: header("X-Key"), app: () => domain } });
+      await get("acme");
+      assert.equal((await client.check({ tenant: "acme", app: domain }, { domain: "tenants" })).remaining, 0);
+    });
+
+    test("without a decision, onUnavailable applies", async (t) => {
+      const lost = new Client(`http://127.0.0.1:${await freePort()}`, { timeoutMs: 20 });
+      const results = [];
+      for (const onUnavailable of [undefined, "allow", "throw"]) {
+        results.push(await summary(await (await start(t, { onUnavailable }, lost))("ann")));
+      }
+      const unavailable = [503, '{"title":"The quota cannot be checked now","status":503}'];
+      assert.deepEqual(results, [unavailable, [200, "found"], [500, "UnavailableError"]]);
+    });
+
+    test("refused token goes to the error handler", async (t) => {
+      const fake = await fakeNode(t);
+      const response = (await start(t, {}, new Client(fake.url, { timeoutMs: PATIENCE_MS })))("ann");
+      (await fake.next()).respond(401, { error: "no token" });
+      assert.deepEqual(await summary(await response), [500, "RefusedError"]);
+    });
+
+    test("invalid countBy throws at the start", () => {
+      for (const countBy of ["X-Key", {}, { tenant: "X-Key" }]) {
+        assert.throws(() => framework(client, { countBy }), InvalidArgumentError);
+      }
+    });
+  });
+}
+
+test("immutable response gets the headers, and the handler all its arguments", async () => {
+  const redirect = (_request, { to }) => Response.redirect(to);
+  const handler = withRateLimit(client, { countBy: () => "moved" }, redirect);
+  const { status, headers } = await handler(new Request("http://localhost/"), { to: "http://localhost/new" });
+  assert.deepEqual([status, headers.get("location")], [302, "http://localhost/new"]);
+  assert.equal(headers.get("ratelimit"), '"quorate/default/default";r=9;t=60');
+});

@@ -1,0 +1,97 @@
+import assert from "node:assert/strict";
+import { after, test } from "node:test";
+import { setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
+import { Client, InvalidArgumentError } from "quorate-client";
+import { admission, eventually, fakeNode, PATIENCE_MS, policy, startNode } from "./servers.mjs";
+
+const OPTIONS = { timeoutMs: PATIENCE_MS, onUnavailable: "throw" };
+const slots = policy("slots", ["client_id"], { algorithm: "Concurrency", limit: 1, holdTimeout: "1m" });
+const node = await startNode({ policies: [slots] });
+after(node.stop);
+const client = new Client(node.url, OPTIONS);
+const remaining = async (id) => (await client.check(id, { hits: 0 })).remaining;
+const hold = (expiresInSeconds) => ({ ...admission("a"), hold: { id: "h", expiresInSeconds } });
+
+test("disposal settles what was added, and later counts throw", async () => {
+  const reservation = await client.reserve("disposed", { hits: 8 });
+  reservation.add(1);
+  reservation.add(2);
+  assert.throws(() => reservation.add(0.5), InvalidArgumentError);
+  await reservation[Symbol.asyncDispose]();
+  assert.equal(await remaining("disposed"), 7);
+  assert.throws(() => reservation.add(1), InvalidArgumentError);
+});
+
+test("total replaces what was added, and another total is refused", async () => {
+  const reservation = await client.reserve("total", { hits: 8 });
+  reservation.add(1);
+  assert.equal((await reservation.settle({ hits: 5 })).refunded, 3);
+  await assert.rejects(reservation.settle({ hits: 4 }), { name: "RefusedError", status: 409 });
+});
+
+test("open reservation is renewed", async () => {
+  const reservation = await client.reserve("renewed", { ttlMs: 9000 });
+  let least = Infinity;
+  await eventually("it expires later than before", async () => {
+    const { holds } = await (await fetch(`${node.adminUrl}/v1/holds`)).json();
+    least = Math.min(least, holds[0].expiresInSeconds);
+    return holds[0].expiresInSeconds > least + 1;
+  });
+  await reservation.settle();
+});
+
+test("forgotten reservation is not renewed, so one that waits gets its slot", async () => {
+  setFlagsFromString("--expose-gc");
+  const collectGarbage = runInNewContext("gc");
+  await client.reserve("forgotten", { domain: "slots", ttlMs: 1000 }).then(() => {});
+  let successor;
+  const waiting = client.reserve("forgotten", { domain: "slots", waitMs: PATIENCE_MS }).then((it) => {
+    successor = it;
+  });
+  await eventually("the slot is free", () => collectGarbage() ?? successor);
+  await waiting;
+  await successor.settle();
+});
+
+test("renewal survives a failure, and a failed disposal only warns", async (t) => {
+  const warnings = t.mock.method(process, "emitWarning", () => {});
+  const fake = await fakeNode(t);
+  const reserving = new Client(fake.url, OPTIONS).reserve("a", { ttlMs: 90_500 });
+  (await fake.next()).respond(200, hold(0.1));
+  const reservation = await reserving;
+  for (const [status, expiresInSeconds] of [[503], [200, 0.1], [200, 3600]]) {
+    const renewal = await fake.next();
+    assert.deepEqual([renewal.path, renewal.body], ["/v1/holds/h/renew", { ttl: "0h90s500ms" }]);
+    renewal.respond(status, { expiresInSeconds });
+  }
+  const disposing = reservation[Symbol.asyncDispose]();
+  (await fake.next()).respond(404, { error: "it has ended" });
+  await disposing;
+  assert.match(warnings.mock.calls[0].arguments[0], /was not settled.*it has ended/);
+});
+
+test("reservation that is cancelled in flight is refunded", async (t) => {
+  const fake = await fakeNode(t);
+  const controller = new AbortController();
+  const reserving = new Client(fake.url, OPTIONS).reserve("a", { costs: { tokens: 9 }, signal: controller.signal });
+  const first = await fake.next();
+  controller.abort();
+  await assert.rejects(reserving, { name: "AbortError", mayHaveHappened: true });
+  const repetition = await fake.next();
+  assert.deepEqual(repetition.body, first.body);
+  repetition.respond(200, hold(3600));
+  const settlement = await fake.next();
+  assert.deepEqual([settlement.path, settlement.body], ["/v1/holds/h/settle", { hits: 0, costs: { tokens: 0 } }]);
+  settlement.respond(200, { charged: 0, refunded: 1, overdrawn: 0 });
+});
+
+test("signal ends the wait for events", async () => {
+  const events = new Client(node.adminUrl, OPTIONS).events("default", { signal: AbortSignal.timeout(200) });
+  await assert.rejects(
+    async () => {
+      for await (const batch of events) assert.deepEqual(batch.events, []);
+    },
+    { name: "AbortError" },
+  );
+});

@@ -1,0 +1,123 @@
+// Servers for the tests: real nodes, and a fake one whose responses a test controls.
+
+import { execFileSync, spawn, spawnSync } from "node:child_process";
+import { randomInt } from "node:crypto";
+import { on, once } from "node:events";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { json } from "node:stream/consumers";
+import { setTimeout as sleep } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
+
+export const PACKAGE = fileURLToPath(new URL("..", import.meta.url));
+const PROGRAM = process.env.RATELIMITER_BIN ?? join(PACKAGE, "../../target/debug/ratelimiter");
+/** Long enough for a busy machine. No passing test waits for it. */
+export const PATIENCE_MS = 60_000;
+
+export function temporaryDirectory() {
+  const directory = mkdtempSync(join(tmpdir(), "quorate-typescript-"));
+  process.once("exit", () => rmSync(directory, { recursive: true, force: true }));
+  return directory;
+}
+
+/** Polls until `condition` returns something truthy, and returns that. */
+export async function eventually(what, condition) {
+  for (const deadline = Date.now() + PATIENCE_MS; Date.now() < deadline; await sleep(20)) {
+    const result = await condition();
+    if (result) return result;
+  }
+  throw new Error(`timed out waiting until ${what}`);
+}
+
+/** Listens below the ports that Linux gives to outgoing connections, and returns the port. */
+export async function listen(server, port = undefined, host = "127.0.0.1") {
+  for (;;) {
+    try {
+      await once(server.listen(port ?? randomInt(10_000, 20_000), host), "listening");
+      return server.address().port;
+    } catch (error) {
+      if (error.code !== "EADDRINUSE" || port) throw error;
+    }
+  }
+}
+
+const usedPorts = new Set();
+
+export async function freePort() {
+  const server = createServer();
+  const port = await listen(server);
+  await once(server.close(), "close");
+  if (usedPorts.has(port)) return freePort();
+  usedPorts.add(port);
+  return port;
+}
+
+/** Serves until the test ends, and returns the URL. */
+export async function serve(t, server, port, host = "127.0.0.1") {
+  t.after(() => server.close().closeAllConnections());
+  return `http://${host}:${await listen(server, port, host)}`;
+}
+
+export function policy(domain, countBy, limit) {
+  const spec = { domain, countBy, limits: [{ name: "main", ...limit }] };
+  return { apiVersion: "quorate.dev/v1alpha1", kind: "QuotaPolicy", metadata: { name: domain }, spec };
+}
+
+/** Starts a cluster of one node. A secure one has TLS on its data port, and requires a token for `decide`. */
+export async function startNode({ policies = [], isSecure = false } = {}) {
+  const directory = temporaryDirectory();
+  const env = { NODE_ID: "node-1", DATA_DIR: join(directory, "data"), BIND_HOST: "127.0.0.1", LOG: "error" };
+  for (const name of ["SERVER", "ADMIN", "GRPC", "HEALTH", "RAFT", "DISCOVERY"]) env[`${name}_PORT`] = await freePort();
+  env.CLUSTERS = `127.0.0.1:${env.DISCOVERY_PORT}`;
+  const security = isSecure ? secure(directory, env) : {};
+  const child = spawn(PROGRAM, { env: { ...env, STOP_WITH_STDIN: "true" }, stdio: ["pipe", "ignore", "inherit"] });
+  const exited = once(child, "exit");
+  await eventually("the node is ready", async () => {
+    if (child.exitCode !== null) throw new Error(`${PROGRAM} exited with status ${child.exitCode}`);
+    return (await fetch(`http://127.0.0.1:${env.HEALTH_PORT}/ready`).catch(() => undefined))?.ok;
+  });
+  const adminUrl = `http://127.0.0.1:${env.ADMIN_PORT}`;
+  for (const each of policies) {
+    const put = { method: "PUT", body: JSON.stringify(each) };
+    const response = await fetch(`${adminUrl}/v1/policies/default/${each.metadata.name}`, put);
+    if (!response.ok) throw new Error(await response.text());
+  }
+  const url = `${isSecure ? "https" : "http"}://127.0.0.1:${env.SERVER_PORT}`;
+  const stop = () => child.kill("SIGKILL") && exited;
+  return { url, adminUrl, port: env.SERVER_PORT, directory, stop, ...security };
+}
+
+function secure(directory, env) {
+  execFileSync(PROGRAM, ["certs", "--dir", join(directory, "certs")], { stdio: "pipe" });
+  const { stdout, stderr } = spawnSync(PROGRAM, ["token", "tests", "decide", "default"], { encoding: "utf8" });
+  env.SERVER_TLS_DIR = join(directory, "certs/node");
+  env.TOKENS_FILE = join(directory, "tokens");
+  writeFileSync(env.TOKENS_FILE, stdout);
+  const token = stderr.split(/\s+/).reduce((a, b) => (b.length > a.length ? b : a));
+  return { token, ca: readFileSync(join(directory, "certs/ca.crt"), "utf8") };
+}
+
+/** `next()` returns the next request, with the client ids of its checks. It gets no response until the test gives one. */
+export async function fakeNode(t, port, host) {
+  const server = createServer();
+  const requests = on(server, "request");
+  const url = await serve(t, server, port, host);
+  const next = async () => {
+    const [request, response] = (await requests.next()).value;
+    const closed = new Promise((resolve) => response.once("close", resolve));
+    const body = await json(request);
+    const ids = (body.requests ?? [body]).map((check) => check.descriptors?.[0][0].value);
+    const respond = (status, content, headers) => response.writeHead(status, headers).end(JSON.stringify(content));
+    const responses = ids.map((id) => ({ status: 200, headers: {}, body: admission(id) }));
+    const admit = (headers) => respond(200, body.requests ? { responses } : admission(ids[0]), headers);
+    return { path: request.url, body, ids, closed, respond, admit };
+  };
+  return { url, port: server.address().port, next };
+}
+
+/** Names its limit after the client, so that a test sees whose answer it has. */
+export function admission(id) {
+  return { admitted: true, limits: [{ policy: "default/fake", name: id, limit: 2, remaining: 1, resetSeconds: 1 }] };
+}
