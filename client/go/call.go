@@ -61,7 +61,10 @@ func (c *Client) do(ctx context.Context, call call) (*answer, error) {
 		if !hasFailed {
 			return answer, nil
 		}
-		last, mayHaveHappened = failure.Err, mayHaveHappened || failure.MayHaveHappened
+		if last == errNotSent || time.Now().Before(end) { // An attempt that was cut short explains little.
+			last = failure.Err
+		}
+		mayHaveHappened = mayHaveHappened || failure.MayHaveHappened
 		if mayHaveHappened && !call.repeatable {
 			return nil, err
 		}

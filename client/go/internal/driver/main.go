@@ -25,7 +25,7 @@ type call struct {
 	Op                           string
 
 	URLs                  []string
-	TimeoutMs             time.Duration
+	TimeoutMs             int64
 	Combine, PreferLeader bool
 	OnUnavailable, Token  string
 
@@ -35,7 +35,7 @@ type call struct {
 	Costs                map[string]int64
 	Partial, ExactlyOnce bool
 	Limit                struct{ Hits, WindowMs int64 }
-	TTLMs                time.Duration
+	TTLMs                int64
 
 	Policy, Namespace, After string
 	Key                      quorate.Descriptor
@@ -101,7 +101,7 @@ func run(ctx context.Context, c call) (object, error) {
 		decision, err := client.Report(ctx, c.request())
 		return decisionJSON(decision), err
 	case "reserve":
-		reservation, err := client.Reserve(ctx, c.request(), quorate.ReserveOptions{TTL: c.TTLMs * time.Millisecond})
+		reservation, err := client.Reserve(ctx, c.request(), quorate.ReserveOptions{TTL: milliseconds(c.TTLMs)})
 		if err != nil {
 			return nil, err
 		}
@@ -130,7 +130,7 @@ func run(ctx context.Context, c call) (object, error) {
 func (c call) config() quorate.Config {
 	choices := map[string]quorate.OnUnavailable{"error": quorate.ReturnError, "deny": quorate.Deny, "allow": quorate.Allow}
 	return quorate.Config{
-		URLs: c.URLs, Token: c.Token, Timeout: c.TimeoutMs * time.Millisecond, OnUnavailable: choices[c.OnUnavailable],
+		URLs: c.URLs, Token: c.Token, Timeout: milliseconds(c.TimeoutMs), OnUnavailable: choices[c.OnUnavailable],
 		DisableCombining: !c.Combine, DisableLeaderPreference: !c.PreferLeader,
 	}
 }
@@ -139,7 +139,7 @@ func (c call) request() quorate.Request {
 	return quorate.Request{
 		Domain: c.Domain, Descriptors: c.Descriptors, Hits: *c.Hits, NoHits: *c.Hits == 0, Costs: c.Costs,
 		Partial: c.Partial, ID: c.ID, ExactlyOnce: c.ExactlyOnce,
-		Limit: c.Limit.Hits, LimitWindow: time.Duration(c.Limit.WindowMs) * time.Millisecond,
+		Limit: c.Limit.Hits, LimitWindow: milliseconds(c.Limit.WindowMs),
 	}
 }
 
@@ -160,6 +160,8 @@ func each[T any](values []T, toJSON func(T) object) (objects []object) {
 	}
 	return objects
 }
+
+func milliseconds(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
 
 func unixOrNil(t time.Time) any {
 	if t.IsZero() {

@@ -1,0 +1,164 @@
+package quorate
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+)
+
+// patience bounds each wait of a test. It is reached only if the test fails.
+const patience = 30 * time.Second
+
+// A fakeNode hands each request to the test, which decides when and how it is answered.
+type fakeNode struct {
+	url      string
+	requests chan *fakeRequest
+}
+
+type fakeRequest struct {
+	*http.Request
+	body    string
+	respond chan http.HandlerFunc
+}
+
+// listen uses a port below those that the kernel gives to outgoing connections.
+func listen(t *testing.T) net.Listener {
+	for range 1000 {
+		if listener, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", 15000+rand.IntN(17000))); err == nil {
+			t.Cleanup(func() { listener.Close() })
+			return listener
+		}
+	}
+	t.Fatal("no port is free")
+	return nil
+}
+
+func startFakeNode(t *testing.T) *fakeNode {
+	listener := listen(t)
+	n := &fakeNode{"http://" + listener.Addr().String(), make(chan *fakeRequest, 1000)}
+	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		request := &fakeRequest{r, string(body), make(chan http.HandlerFunc, 1)}
+		n.requests <- request
+		select {
+		case respond := <-request.respond:
+			respond(w, r)
+		case <-r.Context().Done():
+		}
+	})}
+	go server.Serve(listener)
+	t.Cleanup(func() { server.Close() })
+	return n
+}
+
+func (r *fakeRequest) reply(status int, body string) {
+	r.respond <- func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(status)
+		io.WriteString(w, body)
+	}
+}
+
+func (r *fakeRequest) hangUp() {
+	r.respond <- func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }
+}
+
+// clientIDs returns whom a single or combined request charges.
+func (r *fakeRequest) clientIDs() (ids []string, isCombined bool) {
+	type check struct{ Descriptors [][]struct{ Value string } }
+	var body struct {
+		check
+		Requests []check
+	}
+	if err := json.Unmarshal([]byte(r.body), &body); err != nil {
+		panic(fmt.Sprintf("%q: %v", r.body, err))
+	}
+	if body.Requests == nil {
+		return []string{body.Descriptors[0][0].Value}, false
+	}
+	for _, check := range body.Requests {
+		ids = append(ids, check.Descriptors[0][0].Value)
+	}
+	return ids, true
+}
+
+// admit admits each check, with a limit that is named after its client.
+func (r *fakeRequest) admit() {
+	ids, isCombined := r.clientIDs()
+	var responses []string
+	for _, id := range ids {
+		body := fmt.Sprintf(`{"admitted":true,"limits":[{"name":%q}]}`, id)
+		if !isCombined {
+			r.reply(200, body)
+			return
+		}
+		responses = append(responses, `{"status":200,"body":`+body+`}`)
+	}
+	r.reply(200, `{"responses":[`+strings.Join(responses, ",")+`]}`)
+}
+
+func newClient(t *testing.T, config Config, urls ...string) *Client {
+	config.URLs, config.Timeout = urls, patience
+	c, err := New(config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	return c
+}
+
+func receive[T any](t *testing.T, from <-chan T) (value T) {
+	t.Helper()
+	select {
+	case value = <-from:
+	case <-time.After(patience):
+		t.Fatalf("no %T arrived", value)
+	}
+	return value
+}
+
+func await(t *testing.T, what string, condition func() bool) {
+	t.Helper()
+	for end := time.Now().Add(patience); !condition(); time.Sleep(time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatalf("waited in vain until %s", what)
+		}
+	}
+}
+
+// startCheck returns the error of a check, which is nil only if the check got its own answer from admit.
+func startCheck(ctx context.Context, c *Client, id string) <-chan error {
+	result := make(chan error, 1)
+	go func() {
+		decision, err := c.Check(ctx, Request{ClientID: id})
+		if limits := decision.Limits(); err == nil && (len(limits) != 1 || limits[0].Name != id) {
+			err = fmt.Errorf("%s got the answer %+v", id, limits)
+		}
+		result <- err
+	}()
+	return result
+}
+
+func wantNoError(t *testing.T, results ...<-chan error) {
+	t.Helper()
+	for _, result := range results {
+		if err := receive(t, result); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+func wantUnavailable(t *testing.T, err, cause error, mayHaveHappened bool) {
+	t.Helper()
+	var unavailable *UnavailableError
+	if !errors.As(err, &unavailable) || unavailable.MayHaveHappened != mayHaveHappened || cause != nil && !errors.Is(err, cause) {
+		t.Errorf("got %#v (%v), want one of %v with MayHaveHappened %v", err, err, cause, mayHaveHappened)
+	}
+}

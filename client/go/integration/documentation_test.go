@@ -1,0 +1,73 @@
+package integration
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// frame has what the pages leave to the reader. At its end, it requests the route that a page has limited.
+const frame = `package main
+
+import ("context"; "crypto/tls"; "crypto/x509"; "fmt"; "log"; "net/http"; "net/http/httptest"; "os"; "time")
+import quorate "example.com/quorate.git/client/go"
+
+var _, _, _ = tls.Config{}, os.Getenv, time.Second
+var hello, authorities = http.RedirectHandler("/", http.StatusFound), x509.NewCertPool()
+
+func main() {
+	if err := run(context.Background()); err != nil { log.Fatal(err) }
+	w := httptest.NewRecorder()
+	http.DefaultServeMux.ServeHTTP(w, httptest.NewRequest("GET", "/", nil))
+	fmt.Print(w.Code, w.Header()["Ratelimit-Policy"])
+}
+
+func run(ctx context.Context) error {
+%s
+return nil
+}`
+
+var codeBlock = regexp.MustCompile("(?ms)^```(\\w+)\n(.*?)^```$")
+
+func TestExamplesPrintWhatThePagesShow(t *testing.T) {
+	for page, route := range map[string]string{
+		"../README.md":               "404 []",
+		"../../../docs/guides/go.md": `302 ["quorate/default/default";q=10;w=60]`,
+	} {
+		t.Run(filepath.Base(page), func(t *testing.T) {
+			t.Parallel()
+			n, dir := startPlainNode(t), t.TempDir()
+			run := func(name string, args ...string) string {
+				command := exec.Command(name, args...)
+				command.Dir, command.Stderr = dir, os.Stderr
+				return string(must(command.Output()))
+			}
+			text := strings.NewReplacer("localhost:20001", n.data, "localhost:20101", n.admin).Replace(string(must(os.ReadFile(page))))
+			var code, want string
+			for _, block := range codeBlock.FindAllStringSubmatch(text, -1) {
+				switch language, content := block[1], block[2]; language {
+				case "go":
+					code += content
+				case "text":
+					want += content
+				case "yaml":
+					writeFile(t, dir, "plan.yaml", content)
+				case "sh":
+					run("sh", "-ec", strings.ReplaceAll(content, "curl", "curl --silent"))
+				default:
+					t.Fatalf("a block of %s is not run", language)
+				}
+			}
+			const module = "example.com/quorate.git/client/go"
+			writeFile(t, dir, "go.mod", fmt.Sprintf("module page\ngo 1.23\nrequire %s v0.0.0\nreplace %[1]s => %q\n", module, must(filepath.Abs(".."))))
+			writeFile(t, dir, "main.go", fmt.Sprintf(frame, code))
+			if got := run("go", "run", "."); got != want+route {
+				t.Errorf("got\n%s\nwant\n%s", got, want+route)
+			}
+		})
+	}
+}
