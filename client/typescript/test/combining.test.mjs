@@ -159,9 +159,10 @@ test("checks beyond 64 connections queue, and a settlement overtakes them", asyn
 });
 
 test("queue is bounded in bytes, and what does not fit is not sent", async (t) => {
-  const { client } = await busyClient(t);
+  const { node, client } = await busyClient(t);
   const huge = "x".repeat(16 << 20);
   for (const _ of names(8)) client.check(huge).catch(() => {});
+  for (const _ of names(8)) await node.next();
   const overflow = client.check("a", { timeoutMs: 200 });
   await assert.rejects(overflow, { name: "UnavailableError", mayHaveHappened: false });
 });
