@@ -74,8 +74,8 @@ func (c *Client) do(ctx context.Context, call call) (*answer, error) {
 		}
 		now = time.Now()
 	}
-	reason := cmp.Or(ctx.Err(), context.DeadlineExceeded)
-	return nil, &UnavailableError{mayHaveHappened, fmt.Errorf("%w; %w", last, reason)}
+	last = fmt.Errorf("%w; %w", last, cmp.Or(ctx.Err(), context.DeadlineExceeded))
+	return nil, &UnavailableError{mayHaveHappened, last}
 }
 
 // attempt sends a call to one node.
@@ -135,7 +135,7 @@ func newEndpoint(rawURL string, config Config) (*endpoint, error) {
 	}
 	e := &endpoint{url: u, header: http.Header{"Content-Type": {"application/json"}}}
 	if config.Token != "" {
-		e.header.Set("Authorization", "Bearer "+config.Token)
+		e.header.Set("Authorization", "Bearer "+strings.TrimSpace(config.Token))
 	}
 	// Certificates are for the name, also when a request goes to one of its addresses. HTTP/1.1 has
 	// one request on a connection, which makes connectionsMax the bound of requests in flight.
@@ -181,12 +181,16 @@ func (n *node) exchange(ctx context.Context, call call, beforeWrite func()) (*an
 		return nil, n.failure(isConnected, cmp.Or(ctx.Err(), err))
 	}
 	defer response.Body.Close()
-	h := response.Header
-	a := &answer{Status: response.StatusCode, role: h.Get("Quorate-Role")}
-	a.Headers = quotaHeaders{h.Get("Ratelimit-Policy"), h.Get("Ratelimit"), h.Get("Retry-After")}
-	if a.raw, err = io.ReadAll(io.LimitReader(response.Body, answerBytesMax)); err != nil {
+	// raw and Responses are sized in advance, because they are the largest allocations of a check.
+	raw := bytes.NewBuffer(make([]byte, 0, min(response.ContentLength, answerBytesMax)+bytes.MinRead))
+	if _, err := raw.ReadFrom(io.LimitReader(response.Body, answerBytesMax)); err != nil {
 		return nil, n.failure(true, cmp.Or(ctx.Err(), err))
-	} else if json.Unmarshal(a.raw, &a.Body) != nil && a.Status == http.StatusOK {
+	}
+	h := response.Header
+	a := &answer{Status: response.StatusCode, role: h.Get("Quorate-Role"), raw: raw.Bytes()}
+	a.Headers = quotaHeaders{h.Get("Ratelimit-Policy"), h.Get("Ratelimit"), h.Get("Retry-After")}
+	a.Body.Responses = make([]answer, 0, min(bytes.Count(a.raw, []byte(`"status":`)), batchChecksMax))
+	if json.Unmarshal(a.raw, &a.Body) != nil && a.Status == http.StatusOK {
 		return nil, n.failure(true, errUnreadable)
 	}
 	return a, nil

@@ -8,7 +8,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"log/slog"
-	"strings"
 	"sync/atomic"
 	"time"
 )
@@ -54,7 +53,6 @@ type Client struct {
 // New returns a client without contacting a node. Its errors match [ErrInvalid].
 func New(config Config) (*Client, error) {
 	config.Timeout = min(cmp.Or(config.Timeout, 4*time.Second), timeoutMax)
-	config.Token = strings.TrimSpace(config.Token)
 	if config.Timeout < 0 {
 		return nil, invalid("Timeout: %v is negative; use 0 for the default", config.Timeout)
 	}
@@ -70,8 +68,8 @@ func New(config Config) (*Client, error) {
 // Close closes idle connections, and stops renewing and settling reservations in the background.
 func (c *Client) Close() {
 	c.close()
-	for _, endpoint := range c.nodes.endpoints {
-		for _, pool := range endpoint.pools {
+	for _, e := range c.nodes.endpoints {
+		for _, pool := range e.pools {
 			pool.CloseIdleConnections()
 		}
 	}

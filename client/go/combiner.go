@@ -3,6 +3,7 @@ package quorate
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"net/http"
 	"slices"
 	"sync"
@@ -136,7 +137,7 @@ func (n *node) send(ctx context.Context, b *batch) {
 		if len(b.checks) == 1 {
 			copy(body, b.checks[0])
 		} else {
-			copy(body, slices.Concat([]byte(`{"requests":[`), bytes.Join(b.checks, []byte(",")), []byte("]}")))
+			_ = fmt.Appendf(body[:0], `{"requests":[%s]}`, bytes.Join(b.checks, []byte(",")))
 		}
 	})
 	switch {

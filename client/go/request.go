@@ -30,8 +30,7 @@ type Request struct {
 	Partial     bool             // charge the hits that are left, if not all are
 	ID          string           // an idempotency key: requests with it are charged once a minute
 	ExactlyOnce bool             // generate an ID for each call, unless there is one
-	// Limit replaces the number of hits in the matching limits whose window is LimitWindow.
-	Limit       int64
+	Limit       int64            // replaces the hits of the matching limits whose window is LimitWindow
 	LimitWindow time.Duration
 }
 
