@@ -169,6 +169,22 @@ pub(crate) enum Order {
     Endpoints,
 }
 
+/// The node whose answer a caller waits for. If the caller is cancelled, that node is no longer taken for the leader:
+/// a silent leader would never fail while all callers give up before their deadline.
+struct Awaited<'a> {
+    nodes: &'a Nodes,
+    /// `None` once the attempt has ended.
+    node: Option<Node>,
+}
+
+impl Drop for Awaited<'_> {
+    fn drop(&mut self) {
+        if let Some(node) = self.node {
+            self.nodes.forget_leader(node);
+        }
+    }
+}
+
 /// Sends calls to the nodes.
 pub(crate) struct Caller {
     pub nodes: Arc<Nodes>,
@@ -206,7 +222,10 @@ impl Caller {
                     // The other half is for the next node.
                     let half = (left.saturating_sub(call.wait) / 2).max(PATIENCE_MIN);
                     let patience = if call.is_repeatable { left.min(call.wait + half) } else { left };
-                    self.attempt(node, call, patience).await
+                    let mut awaited = Awaited { nodes: &self.nodes, node: Some(node) };
+                    let result = self.attempt(node, call, patience).await;
+                    awaited.node = None;
+                    result
                 }
                 Err(failure) => Err(failure),
             };

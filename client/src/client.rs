@@ -244,7 +244,8 @@ impl ClientBuilder {
 
     /// Sends requests to the leader instead of to all nodes in turns, which saves the round trip from a follower to the
     /// leader. Nodes take turns until one says that it is the leader, and again as soon as it fails or says that it is
-    /// a follower. Nodes of release 0.3.0 say neither. It has no effect together with [`in_order`](Self::in_order).
+    /// a follower, or a call to it is cancelled. Nodes of release 0.3.0 say neither. It has no effect together with
+    /// [`in_order`](Self::in_order).
     pub fn prefer_leader(mut self) -> Self {
         self.prefers_leader = true;
         self

@@ -179,6 +179,11 @@ impl Nodes {
         }
     }
 
+    /// Lets the nodes take turns again if this one was the leader, until one says that it is.
+    pub fn forget_leader(&self, node: Node) {
+        self.table.lock().forget_leader(node);
+    }
+
     /// Notes that a node gave no answer, or could not decide.
     pub fn failed(&self, node: Node) {
         let mut table = self.table.lock();

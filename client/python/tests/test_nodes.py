@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import socket
 import subprocess
 from pathlib import Path
@@ -10,13 +11,14 @@ from typing import Any
 import httpx
 import pytest
 
-from quorate import Client, _nodes
+from quorate import AsyncClient, Client, _nodes
 from quorate._nodes import Node, Nodes
 from quorate._steps import Request, Send, call
 
 from .cluster import PROGRAM, Cluster
 from .conftest import POLICIES
-from .waiting import eventually
+from .gate import Gate
+from .waiting import PATIENCE, eventually
 
 HOST = "quorate.test"
 
@@ -71,6 +73,37 @@ def test_search_for_an_unlisted_leader_keeps_one_connection_to_each_node(cluster
     with Client(followers, timeout=10, prefer_leader=True) as client:
         assert [client.check(name, domain="test").remaining for _ in range(4)] == [999, 998, 997, 996]
         assert sorted(node.url for node in client._transport.get()._connections._all.values()) == sorted(followers)
+
+
+def test_search_for_the_leader_passes_over_a_node_that_has_just_failed(monkeypatch: pytest.MonkeyPatch) -> None:
+    nodes = Nodes([f"http://127.0.0.1:{port}" for port in (1, 2, 3)], prefer_leader=True)
+    failed, second, third = nodes.in_order()
+    nodes.avoid(failed)
+
+    def ask_follower() -> Node:
+        node = nodes.in_order()[0]
+        nodes.note_role(node, "follower")
+        return node
+
+    assert [ask_follower() for _ in range(4)] == [second, third, second, third]
+    monkeypatch.setattr(_nodes, "PASS_OVER_SECONDS", 0)
+    assert [ask_follower() for _ in range(3)] == [second, third, failed]
+
+
+@pytest.mark.parametrize("combine", [True, False])
+@pytest.mark.parametrize("prefer_leader", [True, False])
+def test_silent_node_is_left_although_callers_cancel_before_their_timeout(prefer_leader: bool, combine: bool) -> None:
+    async def main(gates: dict[str, Gate]) -> None:
+        async with AsyncClient(list(gates), timeout=PATIENCE, prefer_leader=prefer_leader, combine=combine) as client:
+            silent = client._nodes.in_order()[0]
+            check = asyncio.create_task(client.check("a"))
+            await asyncio.to_thread(gates[silent.url].next)
+            check.cancel()
+            await asyncio.wait([check])
+            assert (client._nodes.in_order()[0] != silent) == prefer_leader
+
+    with Gate("") as first, Gate("") as second:
+        asyncio.run(main({first.url: first, second.url: second}))
 
 
 def test_frozen_address_is_avoided_and_the_name_is_verified(tmp_path: Path, addresses: list[str], name: str) -> None:

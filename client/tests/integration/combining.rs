@@ -159,3 +159,28 @@ async fn leader_is_preferred_only_on_request_and_never_in_order() {
         assert_eq!(at_leader, expected);
     }
 }
+
+#[tokio::test]
+async fn silent_leader_is_left_although_callers_cancel_before_their_deadline() {
+    let (mut follower, mut leader) = (FakeNode::start("follower").await, FakeNode::start("leader").await);
+    let client = builder(&follower).endpoint(&leader.url).prefer_leader().build().unwrap();
+    let mut next = async || {
+        tokio::select! {
+            request = follower.next() => ("follower", request),
+            request = leader.next() => ("leader", request),
+        }
+    };
+    // One of them finds the leader.
+    for _ in 0..2 {
+        let check = spawn(&client, "a");
+        next().await.1.admit();
+        assert!(is_admitted(check).await);
+    }
+    let cancelled = spawn(&client, "a");
+    let (role, _unanswered) = next().await;
+    assert_eq!(role, "leader");
+    cancelled.abort();
+    assert!(cancelled.await.unwrap_err().is_cancelled());
+    let _check = spawn(&client, "a");
+    assert_eq!(next().await.0, "follower");
+}

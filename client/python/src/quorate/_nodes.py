@@ -20,6 +20,8 @@ RESOLVE_EVERY = 5.0
 """Seconds after which the names are resolved again, if the client is in use."""
 ADDRESSES_MAX = 256
 """Further addresses of a name are ignored."""
+PASS_OVER_SECONDS = 10.0
+"""How long the search for the leader leaves out a node that has failed. Each visit to it could cost a check."""
 FORK_DELAY_MAX = 1.0
 """Seconds for which a fork waits for a slow name server."""
 RESOLVER = "quorate-resolver"
@@ -78,6 +80,7 @@ class Nodes:
         # Clients start at different nodes, and stay there to use their connections again.
         self._first = random.choice(self._nodes)
         self._prefer_leader = prefer_leader
+        self._failed_at: dict[Node, float] = {}
         self._process = os.getpid()
         self._resolve_in_background()
 
@@ -107,6 +110,8 @@ class Nodes:
 
     def avoid(self, node: Node) -> None:
         """Begins with the next node from now on, if this one was the first."""
+        # It is replaced, not changed, because other threads read it.
+        self._failed_at = {**self._recent_failures(), node: time.monotonic()}
         if self._first == node:
             self._first = next((other for other in self.in_order() if other != node), node)
 
@@ -115,7 +120,25 @@ class Nodes:
         if self._prefer_leader and role == "leader":
             self._first = node
         elif self._prefer_leader and role == "follower":
-            self.avoid(node)
+            self._search_on(node)
+
+    def note_cancelled(self, node: Node) -> None:
+        """With `prefer_leader`, leaves a node whose answer a caller did not await.
+
+        If all callers give up before their timeout, a silent leader never fails. One that works is soon found again.
+        """
+        if self._prefer_leader:
+            self._search_on(node)
+
+    def _search_on(self, node: Node) -> None:
+        """Begins with the next node that may be the leader, if this one was the first."""
+        if self._first == node:
+            passed_over = {node, *self._recent_failures()}
+            self._first = next((other for other in self.in_order() if other not in passed_over), node)
+
+    def _recent_failures(self) -> dict[Node, float]:
+        now = time.monotonic()
+        return {node: at for node, at in self._failed_at.items() if now - at < PASS_OVER_SECONDS}
 
     def _resolve_in_background(self) -> None:
         """A slow name server must delay neither a request nor an event loop."""

@@ -42,6 +42,8 @@ async def take_steps(
                 event = await _queue(step, places, io)
     finally:
         places.leave()
+        # Steps that were cancelled learn it now, and not when the garbage collector finds them.
+        steps.close()
 
 
 async def _queue(step: Turn | Line, places: Places, io: Io) -> Event:

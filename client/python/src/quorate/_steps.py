@@ -178,9 +178,13 @@ def attempt(
 ) -> Steps[Reply | Failure]:
     """Sends a request to one node. An answer from which another node's may differ is a failure."""
     url, content = node.url, encode(request.body)
-    event = yield Send(
-        node, url + request.path, request.method, content, connect_timeout, timeout, is_waiting, request.is_check
-    )
+    try:
+        event = yield Send(
+            node, url + request.path, request.method, content, connect_timeout, timeout, is_waiting, request.is_check
+        )
+    except GeneratorExit:
+        nodes.note_cancelled(node)
+        raise
     if isinstance(event, Reply):
         if event.status not in NO_ANSWER:
             nodes.note_role(node, event.headers.get(ROLE))
