@@ -66,10 +66,6 @@ func (c *Client) Events(ctx context.Context, namespace, after string) iter.Seq2[
 	return func(yield func(EventBatch, error) bool) {
 		for cursor, wait := after, time.Duration(0); ; {
 			batch, err := c.readEvents(ctx, namespace, cursor, wait)
-			if _, ok := err.(*UnavailableError); ok && wait > 0 {
-				wait = 0 // If a node fails during the wait, the time ends while the next one waits.
-				continue
-			}
 			if !yield(batch, err) || err != nil {
 				return
 			}
@@ -89,8 +85,9 @@ func (c *Client) readEvents(ctx context.Context, namespace, cursor string, wait 
 			Data json.RawMessage
 		}
 	}
-	path := "/v1/events/" + url.PathEscape(namespace) + "?after=" + url.QueryEscape(cursor) + "&wait=" + duration(wait)
-	err := c.fetch(ctx, call{path: path, wait: wait}, &page)
+	path := "/v1/events/" + url.PathEscape(namespace) + "?after=" + url.QueryEscape(cursor)
+	withWait := func(left time.Duration) (string, []byte) { return path + "&wait=" + duration(left), nil }
+	err := c.fetch(ctx, call{wait: wait, withWait: withWait}, &page)
 	if refused, ok := err.(*RefusedError); ok && refused.Status == http.StatusGone {
 		return EventBatch{}, &MissedEventsError{page.Next}
 	}

@@ -22,6 +22,8 @@ const (
 	pauseMax       = 500 * time.Millisecond
 	patienceMin    = 100 * time.Millisecond // for a node's answer, before the next node is asked
 	answerBytesMax = 16 << 20
+	checkBytesMax  = 1 << 20   // more than a valid check has. A node may hang up on a body that is too long
+	otherBytesMax  = 255 << 10 // of a report or reservation, with room for the last fields
 )
 
 // Each lane has its own connections to a node, so that its calls never queue behind those of others.
@@ -39,24 +41,32 @@ type call struct {
 	body       []byte // nil for a GET
 	repeatable bool   // it takes effect once, however often it arrives
 	lane       int
+	timeout    time.Duration // applies if it is not 0, and shorter than Config.Timeout
 	wait       time.Duration // how long a node may wait before it answers
+	// withWait, if set, makes path and body for the wait that is left, so that no node waits too long.
+	withWait func(time.Duration) (string, []byte)
 }
 
 // do sends a call until a node answers. Its errors are [*UnavailableError]s.
 func (c *Client) do(ctx context.Context, call call) (*answer, error) {
 	now := time.Now()
-	end := now.Add(c.config.Timeout + call.wait)
+	waitEnd := now.Add(call.wait)
+	end := waitEnd.Add(min(cmp.Or(call.timeout, timeoutMax), c.config.Timeout))
 	if deadline, ok := ctx.Deadline(); ok && deadline.Before(end) {
 		end = deadline
 	}
 	last, mayHaveHappened, pause := errNotSent, false, pauseMin
-	for attempts := 1; ctx.Err() == nil && now.Before(end); attempts++ {
+	for attempts := 1; ctx.Err() == nil && now.Before(end); attempts, now = attempts+1, time.Now() {
+		if call.withWait != nil {
+			call.wait = max(waitEnd.Sub(now), 0)
+			call.path, call.body = call.withWait(call.wait)
+		}
 		patience := end.Sub(now)
 		if call.repeatable { // The other half of the time is for the next node.
 			patience = min(patience, call.wait+max((patience-call.wait)/2, patienceMin))
 		}
 		n, count := c.nodes.pick(now)
-		answer, err := c.attempt(ctx, n, call, patience)
+		answer, err := c.attempt(ctx, n, call, now, now.Add(patience))
 		failure, hasFailed := err.(*UnavailableError)
 		if !hasFailed {
 			return answer, nil
@@ -72,15 +82,14 @@ func (c *Client) do(ctx context.Context, call call) (*answer, error) {
 			sleep(ctx, min(pause, time.Until(end)))
 			pause = min(2*pause, pauseMax)
 		}
-		now = time.Now()
 	}
 	last = fmt.Errorf("%w; %w", last, cmp.Or(ctx.Err(), context.DeadlineExceeded))
 	return nil, &UnavailableError{mayHaveHappened, last}
 }
 
 // attempt sends a call to one node.
-func (c *Client) attempt(ctx context.Context, n *node, call call, patience time.Duration) (a *answer, err error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+func (c *Client) attempt(ctx context.Context, n *node, call call, start, end time.Time) (a *answer, err error) {
+	ctx, cancel := context.WithDeadline(ctx, end)
 	defer cancel()
 	if call.path == checkPath && !c.config.DisableCombining {
 		a, err = n.combine(ctx, call)
@@ -90,7 +99,8 @@ func (c *Client) attempt(ctx context.Context, n *node, call call, patience time.
 	if err == nil && a.Status >= http.StatusInternalServerError {
 		err = n.failure(true, errors.New(a.refusal().Reason))
 	}
-	if !errors.Is(err, context.Canceled) {
+	// A late cancellation counts as a failure, or impatient callers would never leave a frozen node.
+	if !errors.Is(err, context.Canceled) || time.Since(start) >= call.wait+patienceMin {
 		c.nodes.observe(n, a, err)
 	}
 	return a, err

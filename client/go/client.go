@@ -60,9 +60,8 @@ func New(config Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Client{config: config, nodes: nodes}
-	c.open, c.close = context.WithCancel(context.Background())
-	return c, nil
+	open, cancel := context.WithCancel(context.Background())
+	return &Client{config: config, nodes: nodes, open: open, close: cancel}, nil
 }
 
 // Close closes idle connections, and stops renewing and settling reservations in the background.
@@ -78,7 +77,7 @@ func (c *Client) Close() {
 // Check charges a request if its limits allow it. A denial is a [Decision], not an error. A check
 // that may have reached a node is repeated only if it has an ID, is ExactlyOnce, or only reads.
 func (c *Client) Check(ctx context.Context, request Request) (Decision, error) {
-	body, err := request.encode(1, "")
+	body, err := request.encode(1, "", checkBytesMax)
 	if err != nil {
 		return Decision{}, err
 	}
@@ -90,7 +89,7 @@ func (c *Client) Check(ctx context.Context, request Request) (Decision, error) {
 // confirms it, and charged once. OnUnavailable does not apply.
 func (c *Client) Report(ctx context.Context, spent Request) (Decision, error) {
 	spent.ExactlyOnce = true
-	body, err := spent.encode(0, "")
+	body, err := spent.encode(0, "", otherBytesMax)
 	if err != nil {
 		return Decision{}, err
 	}

@@ -26,7 +26,7 @@ func TestInvalidConfigIsRejected(t *testing.T) {
 
 func TestStringsAreEncodedWithoutLossOrRejected(t *testing.T) {
 	for _, id := range []string{"", `a"b`, `a\b`, "a\x00\n", "ü\u2028\ufffd<😀,"} {
-		body, err := (&Request{ClientID: id}).encode(1, "")
+		body, err := (&Request{ClientID: id}).encode(1, "", checkBytesMax)
 		if ids, _ := (&fakeRequest{body: string(body)}).clientIDs(); err != nil || ids[0] != id {
 			t.Errorf("%q: got %s, %v", id, body, err)
 		}
@@ -36,7 +36,7 @@ func TestStringsAreEncodedWithoutLossOrRejected(t *testing.T) {
 		{ClientID: bad}, {Domain: bad}, {ID: bad}, {Costs: map[string]int64{bad: 1}},
 		{Descriptors: []Descriptor{{bad: "a"}}}, {Descriptors: []Descriptor{{"a": bad}}},
 	} {
-		if _, err := request.encode(1, ""); !errors.Is(err, ErrInvalid) {
+		if _, err := request.encode(1, "", checkBytesMax); !errors.Is(err, ErrInvalid) {
 			t.Errorf("%+v: got %v", request, err)
 		}
 	}
@@ -46,7 +46,7 @@ func TestDescriptorKeysAreSorted(t *testing.T) {
 	request := Request{ClientID: "x", Descriptors: []Descriptor{{"c": "3", "a": "1", "b": "2"}, {}}, Hits: -2}
 	want := `{"domain":"default","descriptors":[[{"key":"client_id","value":"x"}],` +
 		`[{"key":"a","value":"1"},{"key":"b","value":"2"},{"key":"c","value":"3"}],[]],"hits":-2}`
-	if body, _ := request.encode(1, ""); string(body) != want {
+	if body, _ := request.encode(1, "", checkBytesMax); string(body) != want {
 		t.Errorf("got %s", body)
 	}
 }
@@ -225,5 +225,58 @@ func TestEventsWaitOnlyAfterAnEmptyBatchAndSkipUnknownTypes(t *testing.T) {
 	want := `after=c0&wait=0h0m0s0ms ["c1",1,false] after=c1&wait=0h0m0s0ms ["c2",0,false] after=c2&wait=0h0m30s0ms ["",0,true] `
 	if strings.Join(got, " ") != want {
 		t.Errorf("got %s", got)
+	}
+}
+
+func TestFrozenLeaderIsLeftAlsoIfItsCallersCancel(t *testing.T) {
+	frozen, healthy := startFakeNode(t), startFakeNode(t)
+	c := newClient(t, Config{}, frozen.url, healthy.url)
+	c.nodes.leader = c.nodes.all[0]
+	ctx, cancel := context.WithCancel(context.Background())
+	canceled := startCheck(ctx, c, "a")
+	expectPath(t, frozen, checkPath)
+	time.AfterFunc(patienceMin, cancel)
+	wantUnavailable(t, receive(t, canceled), context.Canceled, true)
+	next := startCheck(context.Background(), c, "b")
+	expectPath(t, healthy, checkPath).admit()
+	wantNoError(t, next)
+}
+
+// A node that still waits when the time is up would count as unavailable, and Allow would admit.
+func TestWaitForQuotaEndsBeforeTheDeadlineAndIsNotRestarted(t *testing.T) {
+	fake := startFakeNode(t)
+	c, result := newClient(t, Config{OnUnavailable: Allow}, fake.url), make(chan error)
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	go func() {
+		_, err := c.Reserve(ctx, Request{}, ReserveOptions{Wait: time.Minute})
+		result <- err
+	}()
+	waitOf := func(request *fakeRequest) time.Duration {
+		var body struct{ Wait string }
+		_ = json.Unmarshal([]byte(request.body), &body)
+		wait, _ := time.ParseDuration(body.Wait)
+		return wait
+	}
+	first := expectPath(t, fake, "/v1/holds")
+	first.hangUp()
+	again := expectPath(t, fake, "/v1/holds")
+	again.reply(429, `{"admitted":false,"limits":[]}`)
+	if waitOf(first) >= patience || waitOf(again) >= waitOf(first) {
+		t.Errorf("the node was to wait %v, and then %v", waitOf(first), waitOf(again))
+	}
+	if err := receive(t, result); !errors.As(err, new(*DeniedError)) {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestRenewalLeavesAFrozenNodeInTimeForTheGrantedTTL(t *testing.T) {
+	fake := startFakeNode(t)
+	c := newClient(t, Config{}, fake.url)
+	c.config.Timeout = time.Hour
+	// A policy's holdTimeout can shorten the TTL.
+	go c.renew(c.open, hold{"h1", 1}, time.Hour, time.Now())
+	for range 2 {
+		expectPath(t, fake, "/v1/holds/h1/renew")
 	}
 }

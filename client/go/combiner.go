@@ -42,10 +42,7 @@ type batch struct {
 // combine has the same results as exchange has for this check.
 func (n *node) combine(ctx context.Context, check call) (*answer, error) {
 	n.mu.Lock()
-	if len(check.body) >= batchBytesMax || time.Until(n.oldUntil) > 0 {
-		n.mu.Unlock()
-		return n.exchange(ctx, check, func() {})
-	} else if n.inFlight == 0 {
+	if n.inFlight == 0 || len(check.body) >= batchBytesMax || time.Until(n.oldUntil) > 0 {
 		n.inFlight++
 		n.mu.Unlock()
 		defer n.finish()
@@ -140,13 +137,11 @@ func (n *node) send(ctx context.Context, b *batch) {
 			_ = fmt.Appendf(body[:0], `{"requests":[%s]}`, bytes.Join(b.checks, []byte(",")))
 		}
 	})
-	switch {
-	case b.err != nil || len(b.checks) <= 1:
-	case b.outer.Status == http.StatusBadRequest:
-		n.mu.Lock()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if isCombined := b.err == nil && len(b.checks) > 1; isCombined && b.outer.Status == http.StatusBadRequest {
 		n.oldUntil = time.Now().Add(oldNodeFor)
-		n.mu.Unlock()
-	case b.outer.Status < http.StatusMultipleChoices && len(b.outer.Body.Responses) != len(b.checks):
+	} else if isCombined && b.outer.Status < http.StatusMultipleChoices && len(b.outer.Body.Responses) != len(b.checks) {
 		b.err = n.failure(true, errUnreadable)
 	}
 }

@@ -102,15 +102,15 @@ func (ns *nodes) resolve(e *endpoint) {
 	for _, ip := range ips[:min(len(ips), addressesMax)] {
 		addresses = append(addresses, net.JoinHostPort(ip.String(), e.url.Port()))
 	}
-	if len(addresses) > 0 {
-		ns.update(e, addresses)
-	}
+	ns.update(e, addresses)
 }
 
 func (ns *nodes) update(e *endpoint, addresses []string) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
-	isGone := func(n *node) bool { return n.endpoint == e && !slices.Contains(addresses, n.address) }
+	isGone := func(n *node) bool {
+		return n.endpoint == e && len(addresses) > 0 && !slices.Contains(addresses, n.address)
+	}
 	ns.all = slices.DeleteFunc(ns.all, isGone)
 	for _, address := range addresses {
 		if !slices.ContainsFunc(ns.all, func(n *node) bool { return n.endpoint == e && n.address == address }) {

@@ -42,22 +42,20 @@ func (r *Request) hits(byDefault int64) int64 {
 }
 
 func (r *Request) isRepeatable() bool {
-	onlyReads := r.NoHits
-	for _, cost := range r.Costs {
-		onlyReads = onlyReads && cost == 0
-	}
+	isCost := func(amount int64) bool { return amount != 0 }
+	onlyReads := r.NoHits && !slices.ContainsFunc(slices.Collect(maps.Values(r.Costs)), isCost)
 	return onlyReads || r.ID != "" || r.ExactlyOnce
 }
 
 // encode returns the JSON body, with moreFields at its end. It does not use json.Marshal, which is
 // slower, and replaces invalid UTF-8 and could thereby charge another customer.
-func (r *Request) encode(defaultHits int64, moreFields string) (_ []byte, err error) {
+func (r *Request) encode(defaultHits int64, moreFields string, bytesMax int) (_ []byte, err error) {
 	body := make([]byte, 0, 160)
 	add := func(syntax, text string) {
-		if !utf8.ValidString(text) {
-			err = invalid("a key, value, unit, domain or ID is not valid UTF-8; encode or hash it")
-		}
 		body = appendQuoted(append(body, syntax...), text)
+		if !utf8.ValidString(text) || len(body) > bytesMax {
+			err = invalid("a key, value, unit, domain or ID is not valid UTF-8, or far too long; encode or hash it")
+		}
 	}
 	add(`{"domain":`, cmp.Or(r.Domain, "default"))
 	body = append(body, `,"descriptors":[`...)
@@ -66,11 +64,9 @@ func (r *Request) encode(defaultHits int64, moreFields string) (_ []byte, err er
 		body = append(body, `}],`...)
 	}
 	for _, descriptor := range r.Descriptors {
-		// In another order, a repetition with the same ID would be a different request.
-		keys := slices.AppendSeq(make([]string, 0, 16), maps.Keys(descriptor))
-		slices.Sort(keys)
 		body = append(body, '[')
-		for _, key := range keys {
+		// In another order, a repetition with the same ID would be a different request.
+		for _, key := range slices.Sorted(maps.Keys(descriptor)) {
 			add(`{"key":`, key)
 			add(`,"value":`, descriptor[key])
 			body = append(body, `},`...)

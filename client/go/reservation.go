@@ -51,20 +51,25 @@ type hold struct {
 func (c *Client) Reserve(ctx context.Context, estimate Request, options ReserveOptions) (*Reservation, error) {
 	ttl, start := cmp.Or(options.TTL, time.Minute), time.Now()
 	estimate.ExactlyOnce = true
-	body, err := estimate.encode(1, fmt.Sprintf(`,"ttl":%q,"slots":%d,"wait":%q`,
-		duration(ttl), cmp.Or(options.Slots, 1), duration(options.Wait)))
+	moreFields := fmt.Sprintf(`,"ttl":%q,"slots":%d`, duration(ttl), cmp.Or(options.Slots, 1))
+	body, err := estimate.encode(1, moreFields, otherBytesMax)
 	if err != nil {
 		return nil, err
 	}
-	noCosts := map[string]int64{}
+	nothing := usage{new(int64), map[string]int64{}} // With costs, the hits stand for the request itself.
 	for unit := range estimate.Costs {
-		noCosts[unit] = 0
+		nothing.Hits, nothing.Costs[unit] = nil, 0
 	}
-	reserve := call{path: "/v1/holds", body: body, repeatable: true, wait: max(options.Wait, 0)}
+	if deadline, ok := ctx.Deadline(); ok { // The denial must arrive in time, or OnUnavailable would apply.
+		options.Wait = min(options.Wait, time.Until(deadline)-min(time.Until(deadline)/4, c.config.Timeout))
+	}
+	reserve := call{repeatable: true, wait: max(options.Wait, 0), withWait: func(left time.Duration) (string, []byte) {
+		return "/v1/holds", fmt.Appendf(nil, `{"wait":%q,%s`, duration(left), body[1:])
+	}}
 	answer, err := c.do(ctx, reserve)
 	// A repetition returns the hold whose answer was lost. A caller with its own ID can still use that.
 	if failure, ok := err.(*UnavailableError); ok && failure.MayHaveHappened && estimate.ID == "" {
-		go c.insist(reserve, ttl, func(h hold) { _, _ = c.settle(h, ttl, usage{new(int64), noCosts}) })
+		go c.insist(reserve, ttl, func(h hold) { _, _ = c.settle(h, ttl, usage{new(int64), nothing.Costs}) })
 	}
 	decision, err := c.decide(answer, err, estimate.hits(1))
 	if err != nil {
@@ -80,10 +85,7 @@ func (c *Client) Reserve(ctx context.Context, estimate Request, options ReserveO
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		if r.used.Hits == nil && len(r.used.Costs) == 0 {
-			r.used.Costs = noCosts
-		}
-		if len(r.used.Costs) == 0 {
-			r.used.Hits = cmp.Or(r.used.Hits, new(int64))
+			return c.settle(decision.hold, ttl, nothing)
 		}
 		return c.settle(decision.hold, ttl, r.used)
 	})
@@ -140,14 +142,15 @@ func (c *Client) insist(call call, ttl time.Duration, then func(hold)) {
 }
 
 func (c *Client) renew(ctx context.Context, h hold, ttl time.Duration, sent time.Time) {
-	body := fmt.Appendf(nil, `{"ttl":%q}`, duration(ttl))
-	renew := call{path: "/v1/holds/" + h.ID + "/renew", body: body, lane: upkeepLane}
+	renew := call{path: "/v1/holds/" + h.ID + "/renew", body: []byte(`{"ttl":"` + duration(ttl) + `"}`), lane: upkeepLane}
 	for h.ID != "" {
-		left := time.Duration(h.ExpiresInSeconds*float64(time.Second)) - time.Since(sent)
-		if !sleep(ctx, max(left/3, 200*time.Millisecond)) {
+		granted := time.Duration(h.ExpiresInSeconds * float64(time.Second))
+		if !sleep(ctx, max((granted-time.Since(sent))/3, 200*time.Millisecond)) {
 			return
 		}
+		// A node that hangs must leave time for another one before the reservation expires.
 		now := time.Now()
+		renew.timeout = max(min(granted, ttl), time.Second) / 3
 		if err := c.fetch(ctx, renew, &h); err == nil {
 			sent = now
 		} else if _, ok := err.(*RefusedError); ok && ctx.Err() == nil {

@@ -2,6 +2,7 @@ package integration
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net/http"
 	"strings"
@@ -78,5 +79,20 @@ func TestHashedHeaderIsCountedByTheHashOfTheOtherClients(t *testing.T) {
 	decision := must(client.Check(context.Background(), quorate.Request{ClientID: "88acab661f8405db1f1a5c65ca40a323", NoHits: true}))
 	if left, _ := decision.Remaining(""); left != 4 {
 		t.Errorf("%d are left", left)
+	}
+}
+
+// A node hangs up on a body that is too long, which must not pass for an outage.
+func TestHugeKeyIsInvalidEvenWhenFailingOpen(t *testing.T) {
+	t.Parallel()
+	client := newClient(t, quorate.Config{OnUnavailable: quorate.Allow}, "http://"+startPlainNode(t).data)
+	ctx, long := context.Background(), quorate.Request{ClientID: strings.Repeat("x", 300<<10)}
+	_, checkErr := client.Check(ctx, quorate.Request{ClientID: strings.Repeat("\x01", 1<<20)})
+	_, reportErr := client.Report(ctx, long)
+	_, reserveErr := client.Reserve(ctx, long, quorate.ReserveOptions{})
+	for _, err := range []error{checkErr, reportErr, reserveErr} {
+		if !errors.Is(err, quorate.ErrInvalid) {
+			t.Errorf("got %v", err)
+		}
 	}
 }

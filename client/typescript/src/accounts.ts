@@ -1,6 +1,6 @@
 import type { Caller } from "./caller.js";
 import { descriptorEntries, duration, invalid, text } from "./encoding.js";
-import { MissedEventsError, UnavailableError } from "./errors.js";
+import { MissedEventsError } from "./errors.js";
 import { get, read } from "./messages.js";
 import type { CallOptions, Descriptor } from "./options.js";
 
@@ -71,12 +71,8 @@ export async function* readEvents(caller: Caller, namespace: string, options: Ev
   if (!/^[^/]+$/.test(text("namespace", namespace))) throw invalid("namespace", namespace, "a name without a slash");
   for (let cursor = text("after", options.after ?? ""); ; ) {
     const path = `/v1/events/${encodeURIComponent(namespace)}?after=${encodeURIComponent(cursor)}`;
-    const message = get(`${path}&wait=${duration(WAIT_MS)}`, "waiting");
-    const reply = await caller.call({ message, isRepeatable: true, waitMs: WAIT_MS }, options).catch((error) => {
-      if (!(error instanceof UnavailableError)) throw error;
-      // If a node fails during the wait, the timeout passes while the next one waits. That is not an outage.
-      return caller.call({ message: get(path), isRepeatable: true }, options);
-    });
+    const message = (waitMs: number) => get(`${path}&wait=${duration(waitMs)}`, "waiting");
+    const reply = await caller.call({ message, isRepeatable: true, waitMs: WAIT_MS }, options);
     if (reply.status === 410 && typeof reply.body?.next === "string") throw new MissedEventsError(reply.body.next);
     const batch = read(reply, (body: { events: EventBody[]; next: string }) => ({
       // A type of newer nodes must not stop the reader.

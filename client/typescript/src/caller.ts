@@ -1,6 +1,5 @@
 // Sends a message to one node after the other until one answers, for as long as that cannot charge twice.
 
-import { setMaxListeners } from "node:events";
 import { DAY_MS, invalid, whole } from "./encoding.js";
 import { AbortError, UnavailableError } from "./errors.js";
 import { type Cancel, type Done, type Message, type Outcome, type Reply, reasonOf } from "./messages.js";
@@ -16,14 +15,21 @@ const PATIENCE_MIN_MS = 100;
 /** Nodes remember an `id` for a minute, and would charge a later repetition again. */
 const REPEAT_MAX_MS = 50_000;
 
-/** A repeatable message has its effect once, however often it arrives. A node may hold its answer for `waitMs`. */
-type Call = { message: Message; isRepeatable: boolean; waitMs?: number };
+/**
+ * A repeatable message has its effect once, however often it arrives. A node may hold its answer for `waitMs`. Then
+ * `message` is a function of the wait that is left, because a node that waited longer would count as unavailable.
+ */
+type Call = { message: Message | ((waitMs: number) => Message); isRepeatable: boolean; waitMs?: number };
 
 export class Caller {
   readonly #options: { timeoutMs: number; combine: boolean; preferLeader: boolean };
   readonly #nodes: Nodes;
-  /** Each of these ends the current attempt or pause of a call. */
-  readonly #interruptions = new Set<() => void>();
+  /** Each function ends the current attempt or pause of a call with this signal. */
+  readonly #interruptions = new Map<AbortSignal | undefined, Set<() => void>>();
+  /** The one listener for all calls with a signal, because adding a listener takes longer the more there are. */
+  readonly #onAbort = ({ target }: Event) => {
+    for (const interrupt of this.#interruptions.get(target as AbortSignal) ?? []) interrupt();
+  };
   #isClosed = false;
 
   constructor(urls: readonly string[], options: ClientOptions) {
@@ -33,11 +39,10 @@ export class Caller {
   }
 
   /** Returns the first reply that is not a failure, or rejects with an `UnavailableError` or an `AbortError`. */
-  async call({ message, isRepeatable, waitMs = 0 }: Call, { signal, timeoutMs }: CallOptions): Promise<Reply> {
+  async call(call: Call, { signal, timeoutMs }: CallOptions): Promise<Reply> {
     if (signal && !(signal instanceof AbortSignal)) throw invalid("signal", signal, "an AbortSignal");
-    // Many calls may share a signal, and Node.js warns of a leak at its eleventh listener.
-    if (signal) setMaxListeners(0, signal);
-    let deadline = performance.now() + whole("timeoutMs", timeoutMs ?? this.#options.timeoutMs, 1, DAY_MS) + waitMs;
+    const waitEnd = performance.now() + (call.waitMs ?? 0);
+    let deadline = waitEnd + whole("timeoutMs", timeoutMs ?? this.#options.timeoutMs, 1, DAY_MS);
     let tried: Node[] = [];
     let reason = "the timeout is too short";
     let mayHaveHappened = false;
@@ -46,7 +51,7 @@ export class Caller {
         throw new AbortError(signal?.reason ?? "the client is closed", mayHaveHappened);
       const now = performance.now();
       const leftMs = deadline - now;
-      if (leftMs <= 0 || (mayHaveHappened && !isRepeatable)) throw new UnavailableError(reason, mayHaveHappened);
+      if (leftMs <= 0 || (mayHaveHappened && !call.isRepeatable)) throw new UnavailableError(reason, mayHaveHappened);
       const node = this.#nodes.next(tried);
       if (!node) {
         await this.#within(Math.min(pauseMs, leftMs), signal, () => () => false);
@@ -54,8 +59,10 @@ export class Caller {
         tried = [];
         continue;
       }
+      const waitMs = Math.max(Math.ceil(waitEnd - now), 0);
+      const message = typeof call.message === "function" ? call.message(waitMs) : call.message;
       // A message that can be repeated leaves half of its time for the next node.
-      const patienceMs = isRepeatable ? waitMs + Math.max((leftMs - waitMs) / 2, PATIENCE_MIN_MS) : leftMs;
+      const patienceMs = call.isRepeatable ? waitMs + Math.max((leftMs - waitMs) / 2, PATIENCE_MIN_MS) : leftMs;
       const sender = this.#options.combine && message.path === "/v1/check" ? node.combiner : node.lanes[message.lane];
       const outcome = await this.#within(Math.min(patienceMs, leftMs), signal, (done) => sender.send(message, done));
       if ("status" in outcome && isAnswer(outcome)) {
@@ -63,7 +70,8 @@ export class Caller {
         if (outcome.role === "follower" && this.#nodes.leader === node) this.#nodes.leader = undefined;
         return outcome;
       }
-      if (!signal?.aborted) this.#nodes.avoid(node);
+      // A late abort counts as a failure, or impatient callers would never leave a frozen node.
+      if (!signal?.aborted || performance.now() - now >= waitMs + PATIENCE_MIN_MS) this.#nodes.avoid(node);
       tried.push(node);
       reason = `${node.name}: ${"failure" in outcome ? outcome.failure : `status ${outcome.status}: ${reasonOf(outcome)}`}`;
       mayHaveHappened ||= "status" in outcome || outcome.mayHaveArrived;
@@ -73,25 +81,28 @@ export class Caller {
 
   close(): void {
     this.#isClosed = true;
-    for (const interrupt of this.#interruptions) interrupt();
+    for (const interruptions of this.#interruptions.values()) for (const interrupt of interruptions) interrupt();
     for (const pool of this.#nodes.all.flatMap((node) => Object.values(node.lanes))) pool.agent.destroy();
   }
 
   /** Starts something, and cancels it after `ms`, when `signal` is aborted, or when the client is closed. */
   #within(ms: number, signal: AbortSignal | undefined, start: (done: Done) => Cancel): Promise<Outcome> {
     return new Promise((resolve) => {
+      const interruptions = this.#interruptions.get(signal) ?? new Set();
       const done: Done = (outcome) => {
         clearTimeout(timer);
-        signal?.removeEventListener("abort", interrupt);
-        this.#interruptions.delete(interrupt);
         resolve(outcome);
+        interruptions.delete(interrupt);
+        if (interruptions.size > 0) return;
+        this.#interruptions.delete(signal);
+        signal?.removeEventListener("abort", this.#onAbort);
       };
       const cancel = start(done);
       const interrupt = () => done({ failure: `no response within ${Math.ceil(ms)} ms`, mayHaveArrived: cancel() });
       // A timer can fire up to 1 ms early, which would leave time for an attempt that cannot succeed.
       const timer = setTimeout(interrupt, Math.ceil(ms) + 1);
-      signal?.addEventListener("abort", interrupt);
-      this.#interruptions.add(interrupt);
+      signal?.addEventListener("abort", this.#onAbort);
+      this.#interruptions.set(signal, interruptions.add(interrupt));
     });
   }
 }

@@ -46,7 +46,8 @@ export class Client {
     body.id ||= randomUUID();
     const request = { ttlMs, units: Object.keys(body.costs ?? {}) };
     const attempt = async (waitMs: number, options: Options.CallOptions) => {
-      const message = post("/v1/holds", { ...body, wait: duration(waitMs) }, waitMs > 0 ? "waiting" : "ordinary");
+      const lane = waitMs > 0 ? "waiting" : "ordinary";
+      const message = (leftMs: number) => post("/v1/holds", { ...body, wait: duration(leftMs) }, lane);
       const reply = await this.#caller.call({ message, isRepeatable: true, waitMs }, options);
       const decision = readDecision(reply, body.hits);
       if (!decision.admitted) throw new DeniedError(decision);

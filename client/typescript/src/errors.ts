@@ -58,6 +58,4 @@ export class DeniedError extends QuorateError {
   }
 }
 
-function effect(mayHaveHappened: boolean): string {
-  return mayHaveHappened ? "the request may have taken effect" : "the request did not take effect";
-}
+const effect = (isPossible: boolean) => `the request ${isPossible ? "may have taken" : "did not take"} effect`;

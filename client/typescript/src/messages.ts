@@ -1,4 +1,4 @@
-import { RefusedError, UnavailableError } from "./errors.js";
+import { InvalidArgumentError, RefusedError, UnavailableError } from "./errors.js";
 
 /** Each lane has its own requests in flight, so renewals and settlements (`upkeep`) never queue behind checks. */
 export type Lane = "ordinary" | "upkeep" | "waiting";
@@ -28,9 +28,13 @@ export type Done = (outcome: Outcome) => void;
 /** Gives up on a message, and returns whether it may have arrived. */
 export type Cancel = () => boolean;
 
+/** A node may hang up on a body that is too long, which would pass for an outage. No valid check has 1 MiB. */
 export function post(path: string, body: object, lane: Lane = "ordinary"): Message {
   const json = JSON.stringify(body);
-  return { method: "POST", path, lane, bytes: Buffer.byteLength(json), body: () => json };
+  const bytes = Buffer.byteLength(json);
+  const bytesMax = path === "/v1/check" ? 1 << 20 : 256 << 10;
+  if (bytes > bytesMax) throw new InvalidArgumentError(`the request has ${bytes} bytes; give at most ${bytesMax}`);
+  return { method: "POST", path, lane, bytes, body: () => json };
 }
 
 export function get(path: string, lane: Lane = "ordinary"): Message {

@@ -23,6 +23,8 @@ export interface Settlement extends Settled {
 }
 
 type HoldBody = { id: string; expiresInSeconds: number };
+/** The time that a node has granted, which a policy can make shorter than `ttlMs`. `endsAt` is a `performance.now()`. */
+type Term = { endsAt: number; lengthMs: number };
 
 /**
  * Hits and costs that stay charged until you settle what was really used. It is renewed until then.
@@ -48,7 +50,7 @@ export class Reservation implements AsyncDisposable {
     this.#request = request;
     if (!reply || decision.unavailable) return;
     this.#path = read(reply, (body: { hold: HoldBody }) => `/v1/holds/${encodeURIComponent(body.hold.id)}`);
-    this.#scheduleRenewal(read(reply, (body: { hold: HoldBody }) => expiry(reply, body.hold)));
+    this.#scheduleRenewal(read(reply, (body: { hold: HoldBody }) => termOf(reply, body.hold)));
   }
 
   /** Counts used hits, or a cost in `unit`, in addition to those before. They may exceed what was reserved. */
@@ -92,36 +94,33 @@ export class Reservation implements AsyncDisposable {
   }
 
   /** The timer keeps neither the process nor the reservation alive, so a forgotten reservation expires. */
-  #scheduleRenewal(expiresAt: number): void {
+  #scheduleRenewal(term: Term): void {
     const weak = new WeakRef(this);
     const renew = () => {
       const reservation = weak.deref();
-      if (reservation) void reservation.#renew(expiresAt);
+      if (reservation) void reservation.#renew(term);
     };
-    this.#renewal = setTimeout(renew, Math.max((expiresAt - performance.now()) / 3, RENEW_EVERY_MIN_MS)).unref();
+    this.#renewal = setTimeout(renew, Math.max((term.endsAt - performance.now()) / 3, RENEW_EVERY_MIN_MS)).unref();
   }
 
-  async #renew(expiresAt: number): Promise<void> {
+  async #renew(term: Term): Promise<void> {
     const message = post(`${this.#path}/renew`, { ttl: duration(this.#request.ttlMs) }, "upkeep");
     // A node that hangs must leave time for another one before the reservation expires.
-    const timeoutMs = Math.min(Math.ceil(this.#request.ttlMs / 3), RENEW_TIMEOUT_MAX_MS);
+    const timeoutMs = Math.ceil(Math.min(term.lengthMs / 3, this.#request.ttlMs / 3, RENEW_TIMEOUT_MAX_MS));
     try {
       const reply = await this.#caller.call({ message, isRepeatable: true }, { timeoutMs });
-      expiresAt = read(reply, (hold: HoldBody) => expiry(reply, hold));
+      term = read(reply, (hold: HoldBody) => termOf(reply, hold));
     } catch (error) {
       if (error instanceof RefusedError && this.#state === "open") warn("a reservation was not renewed", error);
       if (!(error instanceof UnavailableError)) return;
     }
-    if (this.#state === "open") this.#scheduleRenewal(expiresAt);
+    if (this.#state === "open") this.#scheduleRenewal(term);
   }
 }
 
-/** When a reservation expires, on the clock of `performance.now()`. */
-function expiry({ sentAt }: Reply, { expiresInSeconds }: HoldBody): number {
-  return sentAt + expiresInSeconds * 1000;
+function termOf({ sentAt }: Reply, { expiresInSeconds }: HoldBody): Term {
+  return { endsAt: sentAt + expiresInSeconds * 1000, lengthMs: Math.max(expiresInSeconds, 1) * 1000 };
 }
 
 /** @internal */
-export function zeros(units: string[]): Record<string, number> {
-  return Object.fromEntries(units.map((unit) => [unit, 0]));
-}
+export const zeros = (units: string[]) => Object.fromEntries(units.map((unit) => [unit, 0]));

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
 import dns from "node:dns/promises";
+import { getEventListeners } from "node:events";
 import { readFileSync } from "node:fs";
 import { createServer } from "node:https";
 import { join } from "node:path";
@@ -92,4 +93,41 @@ test("response of another service is no decision", async (t) => {
   const check = new Client(node.url, OPTIONS).check("a");
   (await node.next()).respond(200, { admitted: true });
   await assert.rejects(check, { name: "UnavailableError", message: /not that of a node/ });
+});
+
+test("frozen leader is left also if its callers abort", async (t) => {
+  const nodes = [await fakeNode(t), await fakeNode(t)];
+  const urls = nodes.map(({ url }) => url);
+  const client = new Client(urls, OPTIONS);
+  t.after(() => client.close());
+  const first = client.check("a");
+  const arrivals = nodes.map((node, index) => node.next().then((request) => ({ request, index })));
+  const { request, index: leader } = await Promise.race(arrivals);
+  request.admit({ "quorate-role": "leader" });
+  await first;
+
+  const controller = new AbortController();
+  const aborted = client.check("b", { signal: controller.signal });
+  await nodes[leader].next();
+  setTimeout(() => controller.abort(), 150);
+  await assert.rejects(aborted, { name: "AbortError" });
+  client.check("c").catch(() => {});
+  assert.equal((await Promise.race([arrivals[1 - leader], nodes[leader].next()])).index, 1 - leader);
+});
+
+test("calls share one listener of their signal, and leave none", async (t) => {
+  const fake = await fakeNode(t);
+  const client = new Client(fake.url, OPTIONS);
+  t.after(() => client.close());
+  const controller = new AbortController();
+  const { signal } = controller;
+  const first = client.check("a", { signal });
+  (await fake.next()).admit();
+  await first;
+  assert.equal(getEventListeners(signal, "abort").length, 0);
+  const calls = Promise.allSettled(Array.from({ length: 20 }, () => client.check("a", { signal })));
+  assert.equal(getEventListeners(signal, "abort").length, 1);
+  controller.abort();
+  for (const { reason } of await calls) assert.equal(reason.name, "AbortError");
+  assert.equal(getEventListeners(signal, "abort").length, 0);
 });

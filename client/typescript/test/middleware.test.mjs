@@ -114,3 +114,12 @@ test("immutable response gets the headers, and the handler all its arguments", a
   assert.deepEqual([status, headers.get("location")], [302, "http://localhost/new"]);
   assert.equal(headers.get("ratelimit"), '"quorate/default/default";r=9;t=60');
 });
+
+// A node hangs up on a body that is too long, which must not pass for an outage.
+test("huge key is invalid, even when failing open", async () => {
+  const failOpen = { onUnavailable: "allow" };
+  const handler = withRateLimit(client, { ...failOpen, countBy: () => "x".repeat(5e6) }, () => new Response());
+  assert.equal((await handler(new Request("http://localhost/"))).status, 400);
+  await assert.rejects(client.reserve("x".repeat(300 << 10), failOpen), InvalidArgumentError);
+  await assert.rejects(client.report("x".repeat(300 << 10)), InvalidArgumentError);
+});

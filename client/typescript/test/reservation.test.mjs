@@ -66,7 +66,12 @@ test("renewal survives a failure, and a failed disposal only warns", async (t) =
     renewal.respond(status, { expiresInSeconds });
   }
   const disposing = reservation[Symbol.asyncDispose]();
-  (await fake.next()).respond(404, { error: "it has ended" });
+  // On a busy machine, a renewal of so short a reservation times out and is repeated.
+  const settlement = await eventually("it settles", async () => {
+    const request = await fake.next();
+    return request.path.endsWith("/settle") && request;
+  });
+  settlement.respond(404, { error: "it has ended" });
   await disposing;
   assert.match(warnings.mock.calls[0].arguments[0], /was not settled.*it has ended/);
 });
@@ -94,4 +99,32 @@ test("signal ends the wait for events", async () => {
     },
     { name: "AbortError" },
   );
+});
+
+// A node that still waits when the time is up would count as unavailable, and "allow" would admit.
+test("wait for quota is not restarted after a failure", async (t) => {
+  const fake = await fakeNode(t);
+  const reserving = new Client(fake.url, OPTIONS).reserve("a", { waitMs: 60_000 });
+  const first = await fake.next();
+  first.respond(503, {});
+  const again = await fake.next();
+  again.respond(429, { admitted: false, limits: [] });
+  await assert.rejects(reserving, { name: "DeniedError" });
+  assert.deepEqual({ ...again.body, wait: first.body.wait }, first.body);
+  assert.match(again.body.wait, /^0h[1-5]?\ds/);
+});
+
+test("renewal gets a third of the time that the node has granted", async (t) => {
+  const fake = await fakeNode(t);
+  const client = new Client(fake.url, OPTIONS);
+  t.after(() => client.close());
+  const reserving = client.reserve("a", { ttlMs: 60_000 });
+  // A policy's holdTimeout can shorten the TTL.
+  (await fake.next()).respond(200, hold(1.5));
+  const reservation = await reserving;
+  const timers = t.mock.method(globalThis, "setTimeout");
+  await fake.next();
+  const patienceMs = timers.mock.calls.map((call) => call.arguments[1]).filter((ms) => ms < PATIENCE_MS / 3);
+  assert.ok(patienceMs.length > 0 && Math.max(...patienceMs) <= 501, String(patienceMs));
+  assert.ok(reservation.decision.admitted);
 });
