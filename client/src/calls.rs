@@ -10,7 +10,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, timeout_at};
 
-use crate::check::CHECK_PATH;
+use crate::check::{CHECK_PATH, duration};
 use crate::combined::{Destination, Reply};
 use crate::combiner::{Entry, Expired};
 use crate::connection::{Answer, Connections, Failure};
@@ -26,6 +26,10 @@ const PAUSE_MAX: Duration = Duration::from_millis(500);
 const PATIENCE_MIN: Duration = Duration::from_millis(100);
 /// Longer deadlines could overflow the clock.
 const DEADLINE_MAX: Duration = Duration::from_hours(24);
+/// More than any valid check has. A node may hang up on a body that is too long, which would pass for an outage.
+const CHECK_BYTES_MAX: usize = 1 << 20;
+/// What a node accepts in the body of a report, a reservation or a lock.
+const OTHER_BYTES_MAX: usize = 256 << 10;
 
 /// A request to the HTTP API, for any node; see [`Client::send`](crate::Client::send).
 #[derive(Clone, Debug)]
@@ -36,8 +40,8 @@ pub struct Call {
     body: Bytes,
     /// Whether the request has its effect once, however often it arrives.
     is_repeatable: bool,
-    /// How long a node may wait before it answers.
-    wait: Duration,
+    /// How long a node may wait before it answers. `None` if the route has no `wait`.
+    wait: Option<Duration>,
     deadline: Option<Duration>,
     /// `None` if it is sent even if the node has many requests of this client.
     queue: Option<Queue>,
@@ -65,7 +69,7 @@ impl Call {
             path,
             body: Bytes::new(),
             is_repeatable: false,
-            wait: Duration::ZERO,
+            wait: None,
             deadline: None,
             queue: Some(Queue::Common),
             accepts_server_errors: false,
@@ -100,13 +104,34 @@ impl Call {
     }
 
     pub(crate) fn json(self, body: &impl Serialize) -> Result<Self, Error> {
-        Ok(self.body(serde_json::to_vec(body).map_err(|error| Error::Invalid(error.to_string()))?))
+        let body = serde_json::to_vec(body).map_err(|error| Error::Invalid(error.to_string()))?;
+        let (bytes, bytes_max) = (body.len(), if self.is_check { CHECK_BYTES_MAX } else { OTHER_BYTES_MAX });
+        if bytes > bytes_max {
+            return Err(Error::Invalid(format!(
+                "the request has {bytes} bytes, and was not sent; give at most {bytes_max}, and hash long keys"
+            )));
+        }
+        Ok(self.body(body))
     }
 
+    /// Lets a node wait before it answers. The call must have a query, or a body that is an object with fields.
     pub(crate) fn waits(mut self, wait: Duration) -> Self {
-        self.wait = wait;
+        self.wait = Some(wait);
         // It would keep its turn for all that time, perhaps while the release that it awaits has none.
         if wait.is_zero() { self } else { self.urgent() }
+    }
+
+    /// The call for one attempt, with `wait` in its body or query if the route has one.
+    fn with_wait(&self, wait: Duration) -> Cow<'_, Self> {
+        if self.wait.is_none() {
+            return Cow::Borrowed(self);
+        }
+        let (mut call, wait) = (self.clone(), duration(wait));
+        match self.body.strip_suffix(b"}") {
+            Some(fields) => call.body = [fields, format!(r#","wait":"{wait}"}}"#).as_bytes()].concat().into(),
+            None => call.path = format!("{}&wait={wait}", self.path).into(),
+        }
+        Cow::Owned(call)
     }
 
     /// For a renewal, which must not wait behind thousands of checks.
@@ -212,18 +237,20 @@ impl Caller {
     /// Asks the nodes in turns, for at most `within` and the call's own wait.
     async fn in_turns(&self, call: &Call, within: Duration) -> Result<Answer, Unanswered> {
         let mut now = Instant::now();
-        let end = now + within + call.wait;
+        let end = now + within + call.wait.unwrap_or_default();
         let left = || end.saturating_duration_since(Instant::now());
         let (mut pause, mut failures, mut unanswered) = (PAUSE_MIN, 0, Unanswered::default());
         while now < end {
             let result = match self.next_node(now, end).await {
                 Ok(node) => {
                     let left = left();
+                    // A node that began the whole wait again would outlast the call, and so count as unavailable.
+                    let wait = left.saturating_sub(within);
                     // The other half is for the next node.
-                    let half = (left.saturating_sub(call.wait) / 2).max(PATIENCE_MIN);
-                    let patience = if call.is_repeatable { left.min(call.wait + half) } else { left };
+                    let half = (left.saturating_sub(wait) / 2).max(PATIENCE_MIN);
+                    let patience = if call.is_repeatable { left.min(wait + half) } else { left };
                     let mut awaited = Awaited { nodes: &self.nodes, node: Some(node) };
-                    let result = self.attempt(node, call, patience).await;
+                    let result = self.attempt(node, &call.with_wait(wait), patience).await;
                     awaited.node = None;
                     result
                 }
@@ -258,13 +285,14 @@ impl Caller {
             unanswered.note(Failure::NotSent(reason));
             vec![]
         });
+        let wait = call.wait.unwrap_or_default();
         for node in nodes {
-            match self.attempt(node, call, within + call.wait).await {
+            match self.attempt(node, &call.with_wait(wait), within + wait).await {
                 Ok(answer) => return Ok(Answer { is_repeated: unanswered.may_have_happened, ..answer }),
                 Err(failure) => unanswered.note(failure),
             }
             // The next node would begin the whole wait again. The caller knows how much of it is left.
-            if unanswered.may_have_happened && !(call.is_repeatable && call.wait.is_zero()) {
+            if unanswered.may_have_happened && !(call.is_repeatable && wait.is_zero()) {
                 break;
             }
         }

@@ -78,7 +78,8 @@ impl Client {
     /// Dropping the future cancels only this check. If it was not sent yet, it never is.
     ///
     /// # Errors
-    /// [`Error::Refused`], and [`Error::Unavailable`] unless [`OnUnavailable`] says otherwise.
+    /// [`Error::Refused`], [`Error::Invalid`] for a check of more than 1 MiB, and [`Error::Unavailable`] unless
+    /// [`OnUnavailable`] says otherwise.
     pub async fn check(&self, check: impl Into<Check>) -> Result<Decision, Error> {
         let check = check.into().with_id(false);
         let call = Call::check(&check)?;
@@ -162,6 +163,10 @@ impl Client {
 
     pub(crate) fn is_in_order(&self) -> bool {
         self.0.caller.order == Order::Endpoints
+    }
+
+    pub(crate) fn deadline(&self) -> Duration {
+        self.0.caller.deadline
     }
 
     /// The deadline of a call that should have reached a second node after half of this time.

@@ -8,7 +8,7 @@ use crate::Decision;
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// A setting of the client is not valid.
+    /// A setting of the client is not valid, or a request, which was then not sent.
     #[error("{0}")]
     Invalid(String),
     /// No node gave an answer before the client's deadline.

@@ -5,7 +5,6 @@ use std::time::{Duration, SystemTime};
 use http::{Method, StatusCode};
 use serde::Deserialize;
 
-use crate::check::duration;
 use crate::connection::Answer;
 use crate::lock::encoded;
 use crate::{Call, Client, Error, Period};
@@ -122,7 +121,7 @@ impl Events {
             )));
         }
         let answer = match self.read(self.wait).await {
-            // If a node fails during the wait, the deadline passes while the next one waits. That is no outage.
+            // A client that asks in order tries no other node if one fails during the wait. That is no outage.
             Err(Error::Unavailable { may_have_happened: true, .. }) if !self.wait.is_zero() => {
                 self.read(Duration::ZERO).await
             }
@@ -138,7 +137,7 @@ impl Events {
 
     async fn read(&self, wait: Duration) -> Result<Answer, Error> {
         let (namespace, cursor) = (encoded(&self.namespace), encoded(&self.cursor));
-        let path = format!("/v1/events/{namespace}?after={cursor}&wait={}", duration(wait));
+        let path = format!("/v1/events/{namespace}?after={cursor}");
         self.client.call(&Call::new(Method::GET, path).repeatable(true).waits(wait)).await
     }
 }

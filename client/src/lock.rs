@@ -114,7 +114,6 @@ impl LockRequest {
                 owner: &owner,
                 id: &id,
                 ttl: duration(self.ttl),
-                wait: duration(wait),
                 lock_delay: duration(self.delay),
                 permits: self.permits,
             };
@@ -202,7 +201,6 @@ struct AcquireBody<'a> {
     owner: &'a str,
     id: &'a str,
     ttl: String,
-    wait: String,
     lock_delay: String,
     permits: u32,
 }

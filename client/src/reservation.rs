@@ -24,6 +24,8 @@ const SETTLED_AFTER_END: Duration = Duration::from_mins(1);
 const PAUSE: Duration = Duration::from_secs(1);
 /// How often a reservation is renewed at most.
 const KEPT_EVERY_MIN: Duration = Duration::from_millis(200);
+/// The shortest time that nodes grant a reservation.
+const TTL_MIN: Duration = Duration::from_secs(1);
 
 /// A request for a [`Reservation`]: await it.
 #[derive(Debug)]
@@ -74,11 +76,9 @@ impl ReservationRequest {
             check: &'a Check,
             ttl: String,
             slots: u64,
-            wait: String,
         }
         let check = self.check.with_id(true);
-        let (ttl, wait) = (duration(self.ttl), duration(self.wait));
-        let body = Body { check: &check, ttl, slots: self.slots, wait };
+        let body = Body { check: &check, ttl: duration(self.ttl), slots: self.slots };
         let call = Call::new(Method::POST, "/v1/holds").json(&body)?.repeatable(true).waits(self.wait);
         let result = self.client.call(&call).await;
         if matches!(result, Err(Error::Unavailable { may_have_happened: true, .. })) {
@@ -305,10 +305,13 @@ impl Hold {
     async fn keep(mut self, ttl: Duration) {
         loop {
             // A limit on slots may allow less than `ttl`.
-            tokio::time::sleep((ttl.min(self.end.remaining()) / 3).max(KEPT_EVERY_MIN)).await;
+            let left = ttl.min(self.end.remaining());
+            tokio::time::sleep((left / 3).max(KEPT_EVERY_MIN)).await;
+            // A node that hangs must leave time for another one before the reservation expires.
+            let deadline = self.client.deadline_for(left.max(TTL_MIN) / 3).min(self.client.deadline());
             let call = Call::new(Method::POST, format!("{}/renew", self.path)).json(&json!({ "ttl": duration(ttl) }));
             let Ok(call) = call else { return };
-            match self.client.call(&call.repeatable(true).urgent()).await {
+            match self.client.call(&call.repeatable(true).urgent().deadline(deadline)).await {
                 Ok(answer) if answer.status == StatusCode::OK => {
                     if let Ok(Renewed { expires_in_seconds }) = answer.parse() {
                         self.end = answer.sent.after(seconds(expires_in_seconds));

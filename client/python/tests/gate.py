@@ -24,9 +24,13 @@ class Arrival:
         self.response: Future[tuple[int, bytes] | None] = Future()
 
     @property
+    def body(self) -> Any:
+        return json.loads(self._content)
+
+    @property
     def clients(self) -> str | list[str]:
         """The client of a single check, or the clients of a combined request."""
-        body = json.loads(self._content)
+        body = self.body
         names = [str(check["descriptors"][0][0]["value"]) for check in body.get("requests", [body])]
         return names if "requests" in body else names[0]
 

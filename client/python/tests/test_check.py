@@ -1,10 +1,10 @@
-"""The choice of `on_unavailable` for one check. The shared cases in tests/clients cover the answers to checks."""
+"""When `on_unavailable` applies to one check. The shared cases in tests/clients cover the answers to checks."""
 
 from __future__ import annotations
 
 import pytest
 
-from quorate import Client, Unavailable
+from quorate import Client, RequestRejected, Unavailable
 
 
 def test_choice_of_a_check_replaces_that_of_its_client() -> None:
@@ -20,3 +20,20 @@ def test_choice_of_a_check_replaces_that_of_its_client() -> None:
 def test_misspelled_choice_is_refused_while_the_nodes_answer(client: Client, name: str) -> None:
     with pytest.raises(ValueError, match="is not a choice"):
         client.check(name, domain="test", on_unavailable="Allow")  # type: ignore[arg-type]
+
+
+def test_huge_key_is_invalid_even_when_failing_open(client: Client) -> None:
+    # A node hangs up on a body that is too long, which must not pass for an outage.
+    with pytest.raises(RequestRejected, match=r"status 400.*was not sent"):
+        client.check("x" * 5_000_000, on_unavailable="allow")
+    long = "x" * (300 << 10)
+    with pytest.raises(RequestRejected, match="was not sent"), client.reserve(long, on_unavailable="allow"):
+        pass
+    with pytest.raises(RequestRejected, match="was not sent"):
+        client.report(long)
+
+
+def test_largest_valid_check_is_sent(client: Client) -> None:
+    texts = [str(i).ljust(256, "\x01") for i in range(16)]
+    decision = client.check([{text: text for text in texts}] * 16, domain="test")
+    assert (decision.admitted, decision.is_unavailable) == (True, False)

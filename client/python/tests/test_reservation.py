@@ -6,15 +6,18 @@ import asyncio
 import threading
 import time
 from collections.abc import AsyncIterator, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import anyio
 import pytest
 
 from quorate import AsyncClient, Client, Denied, Reservation, Settled
+from quorate._steps import Failure, Pause, Send, Served, now
 
 from .cluster import Cluster
 from .conftest import POLICIES
+from .gate import Gate
 
 LIMIT = 1000
 
@@ -186,3 +189,36 @@ def test_slot_is_kept_for_as_long_as_the_block_runs_and_then_goes_to_who_waits(c
         order.append("first")
     waiting.join()
     assert order == ["first", "second"]
+
+
+def test_wait_for_quota_is_not_restarted_after_a_failure(cluster: Cluster) -> None:
+    # A node that still waits when the time is up would count as unavailable, and "allow" would admit.
+    with ThreadPoolExecutor() as pool, Gate(cluster.urls[0]) as gate, Client(gate.url, timeout=30) as client:
+        reserving = pool.submit(client.reserve("a", wait=60, on_unavailable="allow").__enter__)
+        first = gate.next()
+        # Only time that passes can shorten the wait.
+        time.sleep(1)
+        first.answer(503, {})
+        again = gate.next()
+        again.answer(429, {"admitted": False, "limits": []})
+        assert isinstance(reserving.exception(), Denied)
+    assert {**again.body, "wait": first.body["wait"]} == first.body
+    assert again.body["wait"] != "0h0m0s0ms"
+    assert not again.body["wait"].startswith(("0h1m", "0h0m59s"))
+
+
+def test_renewal_leaves_a_frozen_node_in_time_for_the_granted_ttl(client: Client) -> None:
+    reservation = Reservation(client._nodes, client._undecided, {"hits": 1}, 3600, 1, 0, None, timeout=60)
+    # A policy's `holdTimeout` can shorten the TTL.
+    reservation._path, reservation._until = "/v1/holds/h", now() + 2
+    steps = reservation._keep()
+    pause = next(steps)
+    next(steps)
+    step = steps.send(Served(stalled=0))
+    assert isinstance(pause, Pause)
+    assert isinstance(step, Send)
+    assert pause.seconds + step.timeout < 1.5, "there is time for another node"
+    while isinstance(step, Send):
+        step = steps.send(Failure("refused", may_have_arrived=False))
+    assert isinstance(step, Pause)
+    assert step.seconds <= 0.2, "there is time for another round"

@@ -18,7 +18,7 @@ pub struct FakeNode {
 /// A request that waits for its response.
 pub struct Request {
     pub path: String,
-    body: Value,
+    pub body: Value,
     response: oneshot::Sender<(StatusCode, String)>,
 }
 

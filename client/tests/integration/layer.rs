@@ -6,7 +6,7 @@ use axum::body::Body;
 use axum::routing::post;
 use axum::{Extension, Router};
 use http::{HeaderMap, Request, Response};
-use quorate_client::{Check, Client, Decision, OnUnavailable, RateLimitLayer, header};
+use quorate_client::{Check, Client, Decision, Error, OnUnavailable, RateLimitLayer, Report, header};
 use quorate_harness::cluster::ClusterBuilder;
 use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_client::HealthClient;
@@ -89,4 +89,22 @@ async fn client_of_tonic_beyond_the_limit_gets_resource_exhausted() {
     let denied = client.check(HealthCheckRequest::default()).await.unwrap_err();
     assert_eq!((denied.code(), denied.message()), (tonic::Code::ResourceExhausted, "the quota is used up"));
     assert!(denied.metadata().contains_key("retry-after"), "{denied:?}");
+}
+
+/// A node hangs up on a body that is too long, which must not pass for an outage.
+#[tokio::test(flavor = "multi_thread")]
+async fn huge_key_is_invalid_even_when_failing_open() {
+    let nodes = Nodes::start(1, &[]).await;
+    let client = Client::builder().endpoints(nodes.urls()).on_unavailable(OnUnavailable::Allow).build().unwrap();
+    let (huge, long) = ("x".repeat(5_000_000), "x".repeat(300 << 10));
+    assert!(matches!(client.check(huge.as_str()).await, Err(Error::Invalid(_))));
+    assert!(matches!(client.reserve(long.as_str()).await, Err(Error::Invalid(_))));
+    assert!(matches!(client.report(Report::client(long)).await, Err(Error::Invalid(_))));
+    assert_eq!(send(&service(client.clone()), "/", &[("x-api-key", huge.as_str())]).await.status(), 429);
+
+    // The largest valid check, with almost every byte escaped.
+    let text = "\u{1}".repeat(254);
+    let entries = || (10..26).map(|i| (format!("{i}{text}"), format!("{i}{text}")));
+    let largest = (1..16).fold(Check::by(entries()), |check, _| check.and_by(entries()));
+    assert!(client.check(largest).await.is_ok());
 }

@@ -2,8 +2,11 @@
 
 use std::time::Duration;
 
+use http::StatusCode;
 use quorate_client::{Check, Client, Error, OnUnavailable};
+use serde_json::json;
 
+use crate::fake_node::FakeNode;
 use crate::proxy::{Network, Proxy};
 use crate::{Nodes, closed_endpoint, eventually, remaining};
 
@@ -100,4 +103,36 @@ async fn reservation_is_renewed_only_if_asked() {
     let _renewed = reserve(&renewed).await.renewed().await.unwrap();
     eventually("it was renewed three times", async || (renewed.answers() == 4).then_some(())).await;
     assert_eq!(other.answers(), 1);
+}
+
+/// A node that still waits at the deadline would count as unavailable, and `Allow` would admit.
+#[tokio::test]
+async fn wait_for_quota_is_not_restarted_after_a_failure() {
+    let mut node = FakeNode::start("leader").await;
+    let client = Client::builder().endpoint(&node.url).on_unavailable(OnUnavailable::Allow).build().unwrap();
+    let reserving = tokio::spawn(client.reserve("a").wait(Duration::from_mins(1)).into_future());
+    let first = node.next().await;
+    let id = first.body["id"].clone();
+    first.respond(StatusCode::SERVICE_UNAVAILABLE, &json!({}));
+    let again = node.next().await;
+    assert_eq!(again.body["id"], id);
+    let wait = again.body["wait"].as_str().unwrap();
+    assert!(wait.ends_with('s') && !wait.starts_with("1m") && wait != "0s", "{wait}");
+    again.respond(StatusCode::TOO_MANY_REQUESTS, &json!({ "admitted": false, "limits": [] }));
+    assert!(matches!(reserving.await.unwrap(), Err(Error::Denied(_))));
+}
+
+#[tokio::test]
+async fn renewal_leaves_a_frozen_node_in_time_for_the_granted_ttl() {
+    let mut node = FakeNode::start("leader").await;
+    let client = Client::builder().endpoint(&node.url).deadline(Duration::from_secs(50)).build().unwrap();
+    let reserving = tokio::spawn(client.reserve("a").ttl(Duration::from_hours(1)).renewed().into_future());
+    // A policy's `holdTimeout` can shorten the TTL.
+    let hold = json!({ "admitted": true, "limits": [], "hold": { "id": "h", "expiresInSeconds": 1 } });
+    node.next().await.respond(StatusCode::OK, &hold);
+    let _reservation = reserving.await.unwrap().unwrap();
+    let frozen = node.next().await;
+    // With the client's deadline, the first attempt alone would take 25 s.
+    let again = tokio::time::timeout(Duration::from_secs(20), node.next()).await.expect("it still waits");
+    assert_eq!([frozen.path.as_str(), again.path.as_str()], ["/v1/holds/h/renew"; 2]);
 }

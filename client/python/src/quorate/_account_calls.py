@@ -10,7 +10,7 @@ from urllib.parse import quote, urlencode
 
 from ._counts import whole
 from ._nodes import Nodes
-from ._steps import Reply, Request, Steps, call, duration, insist, turn
+from ._steps import Reply, Request, Steps, call, insist, turn
 from .accounts import Account, Adjusted, Adjustment, Event, EventBatch, Period
 from .answers import not_from_a_node, read, read_date
 from .errors import MissedEvents, Unavailable
@@ -98,12 +98,12 @@ class AccountCalls:
             return EventBatch(events=events, cursor=str(body["next"]))
 
     def _wait(self, path: str) -> Steps[Reply | None]:
-        request = Request("GET", f"{path}&wait={duration(EVENT_WAIT)}")
+        request = Request("GET", path)
         try:
             left = yield from turn("ask", self._timeout)
             return (yield from call(self._nodes, request, left, EVENT_WAIT))
         except Unavailable:
-            # If a node fails during the wait, the timeout passes while the next one waits. That is no outage.
+            # `call` makes only one round. The caller then reads without a wait, for as many rounds as it takes.
             return None
 
     def _insist(self, request: Request) -> Steps[Reply]:

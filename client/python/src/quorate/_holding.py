@@ -12,12 +12,15 @@ from ._nodes import Nodes
 from ._steps import Reply, Steps, now
 from .answers import read_seconds
 
+TTL_MIN = 1.0
+"""The fewest seconds for which nodes grant a lock or a reservation."""
+
 
 class Holding(ABC):
     """Something that a node keeps for this client until its time ends. It belongs to the process that created it."""
 
     def __init__(self, nodes: Nodes, timeout: float, ttl: float) -> None:
-        if not 1 <= check_seconds("ttl", ttl) <= 86400:
+        if not TTL_MIN <= check_seconds("ttl", ttl) <= 86400:
             raise ValueError(f"ttl: {ttl} is outside the range; use 1 to 86400 seconds")
         self._nodes = nodes
         self._timeout = timeout

@@ -8,7 +8,7 @@ from typing import Any
 
 from ._check import OnUnavailable, Undecided, check_seconds, log, new_id
 from ._counts import COST_MAX, HITS_MAX, UNITS_MAX, check_unit, check_used, whole
-from ._holding import Holding
+from ._holding import TTL_MIN, Holding
 from ._mistakes import warn_of_uncounted_units, warn_of_unused_costs, warn_of_unused_hits
 from ._nodes import Nodes
 from ._steps import Pause, Purpose, Request, Steps, call, duration, insist, line_up, turn
@@ -136,7 +136,7 @@ class Reservation(Holding):
 
     def _reserve(self, purpose: Purpose, timeout: float, wait: float) -> Steps[Decision]:
         left = yield from turn(purpose, timeout)
-        request = Request("POST", "/v1/holds", {**self._body, "wait": duration(wait)})
+        request = Request("POST", "/v1/holds", self._body)
         self._was_sent = True
         reply = yield from call(self._nodes, request, left, wait)
         decision, body = read_decision(reply, self._body["hits"])
@@ -150,17 +150,20 @@ class Reservation(Holding):
 
     def _keep(self) -> Steps[None]:
         # A limit on slots may allow less than `ttl`.
-        pause = min(self._ttl, self.remaining) / 2
+        term = min(self._ttl, self.remaining)
+        pause = term / 2
         while self._path:
             yield Pause(pause)
             request = Request("POST", f"{self._path}/renew", {"ttl": duration(self._ttl)})
             try:
-                left = yield from turn("renew", min(self._timeout, self._ttl / 2))
+                # A node that hangs must leave time for another one before the reservation expires.
+                left = yield from turn("renew", min(self._timeout, max(term, TTL_MIN) / 2))
                 reply = yield from call(self._nodes, request, left)
                 self._extend(reply, read(reply, 200))
-                pause = min(self._ttl, self.remaining) / 2
+                term = min(self._ttl, self.remaining)
+                pause = term / 2
             except Unavailable:
-                pause = min(1.0, self._ttl / 10)
+                pause = min(1.0, max(term, TTL_MIN) / 10)
             except RequestRejected as error:
                 if self._is_over:
                     return

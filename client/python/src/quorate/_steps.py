@@ -10,7 +10,7 @@ import json
 import sys
 import time
 from collections.abc import Generator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, Literal, TypeVar
 
 from ._nodes import ATTEMPTS_MIN, Node, Nodes
@@ -24,6 +24,10 @@ NO_ANSWER = frozenset({408, 500, 502, 503, 504})
 """Statuses after which another node may still answer."""
 ROLE = "quorate-role"
 """The header in which a node says whether it is the leader. Nodes before 0.4 do not send it."""
+CHECK_BYTES_MAX = 1 << 20
+"""More than any valid check has. A node may hang up on a body that is too long, which would pass for an outage."""
+OTHER_BYTES_MAX = 256 << 10
+"""What a node accepts in the body of a report, a reservation or a lock."""
 # With ASCII escapes, two lone surrogates in a row would become one valid character, and so another client's key.
 ENCODER = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"))
 
@@ -50,6 +54,12 @@ class Request:
     """Whether it has the same effect when it arrives twice."""
     is_check: bool = False
     """Whether it may be combined with other checks."""
+
+    def with_wait(self, seconds: float) -> Request:
+        """Lets the node keep its answer back. The request must have a body or a query."""
+        if self.body is None:
+            return replace(self, path=f"{self.path}&wait={duration(seconds)}")
+        return replace(self, body={**self.body, "wait": duration(seconds)})
 
 
 @dataclass(frozen=True)
@@ -178,6 +188,9 @@ def attempt(
 ) -> Steps[Reply | Failure]:
     """Sends a request to one node. An answer from which another node's may differ is a failure."""
     url, content = node.url, encode(request.body)
+    bytes_max = CHECK_BYTES_MAX if request.is_check else OTHER_BYTES_MAX
+    if len(content) > bytes_max:
+        raise Unencodable(f"it has {len(content)} bytes; give at most {bytes_max}, and hash long keys")
     try:
         event = yield Send(
             node, url + request.path, request.method, content, connect_timeout, timeout, is_waiting, request.is_check
@@ -209,10 +222,13 @@ def call(nodes: Nodes, request: Request, timeout: float, wait: float = 0.0) -> S
         left = deadline - time.monotonic()
         if left <= 0:
             break
+        # A node that began the whole wait again would outlast the call, and so count as unavailable.
+        wait_left = min(max(left - timeout, 0.0), wait)
+        sent = request.with_wait(wait_left) if wait > 0 else request
         # A node that does not answer leaves time for the others.
-        share = max(left - wait, timeout / ATTEMPTS_MIN) / min(len(order) - i, ATTEMPTS_MIN)
-        patience = min(share + wait, left) if request.is_repeatable else left
-        outcome = yield from attempt(nodes, node, request, share, patience, is_waiting=wait > 0)
+        share = max(left - wait_left, timeout / ATTEMPTS_MIN) / min(len(order) - i, ATTEMPTS_MIN)
+        patience = min(share + wait_left, left) if request.is_repeatable else left
+        outcome = yield from attempt(nodes, node, sent, share, patience, is_waiting=wait > 0)
         if isinstance(outcome, Reply):
             return outcome
         reasons[outcome.reason] = None

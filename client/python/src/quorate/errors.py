@@ -40,7 +40,7 @@ class RequestRejected(QuorateError):
 
 
 class Unencodable(RequestRejected):
-    """A request that JSON cannot carry. Callers catch it as `RequestRejected`, because a node would answer 400."""
+    """A request that JSON cannot carry, or that is far too long. Callers catch it as `RequestRejected`."""
 
     def __init__(self, reason: str) -> None:
         QuorateError.__init__(self, f"the request is invalid (status 400), and was not sent: {reason}")
