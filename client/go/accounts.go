@@ -43,6 +43,9 @@ type EventBatch struct {
 // was never charged. It needs the admin port, or a data port that requires tokens.
 func (c *Client) Account(ctx context.Context, policy string, customer Descriptor) ([]Period, error) {
 	namespace, name, _ := strings.Cut(policy, "/")
+	if namespace == "" || name == "" || strings.Contains(name, "/") {
+		return nil, invalid("policy: %q is not valid; use namespace/name, such as default/plan", policy)
+	}
 	query := url.Values{}
 	for key, value := range customer {
 		query.Set("key."+key, value)
@@ -77,6 +80,9 @@ func (c *Client) Events(ctx context.Context, namespace, after string) iter.Seq2[
 }
 
 func (c *Client) readEvents(ctx context.Context, namespace, cursor string, wait time.Duration) (EventBatch, error) {
+	if namespace == "" || strings.Contains(namespace, "/") {
+		return EventBatch{}, invalid("namespace: %q is not valid; use a name without a slash", namespace)
+	}
 	var page struct {
 		Next   string
 		Events []struct {

@@ -83,7 +83,9 @@ func (c *Client) do(ctx context.Context, call call) (*answer, error) {
 			pause = min(2*pause, pauseMax)
 		}
 	}
-	last = fmt.Errorf("%w; %w", last, cmp.Or(ctx.Err(), context.DeadlineExceeded))
+	if cause := cmp.Or(ctx.Err(), context.DeadlineExceeded); !errors.Is(last, cause) {
+		last = fmt.Errorf("%w; %w", last, cause)
+	}
 	return nil, &UnavailableError{mayHaveHappened, last}
 }
 
@@ -121,13 +123,12 @@ func (c *Client) fetch(ctx context.Context, call call, result any) error {
 	return nil
 }
 
-// sleep reports whether d has passed before ctx has ended.
-func sleep(ctx context.Context, d time.Duration) bool {
+// sleep returns when d has passed or ctx has ended.
+func sleep(ctx context.Context, d time.Duration) {
 	select {
 	case <-time.After(d):
 	case <-ctx.Done():
 	}
-	return ctx.Err() == nil
 }
 
 // An endpoint is one of Config.URLs with its connections.

@@ -77,39 +77,33 @@ func (c *Client) Close() {
 // Check charges a request if its limits allow it. A denial is a [Decision], not an error. A check
 // that may have reached a node is repeated only if it has an ID, is ExactlyOnce, or only reads.
 func (c *Client) Check(ctx context.Context, request Request) (Decision, error) {
-	body, err := request.encode(1, "", checkBytesMax)
-	if err != nil {
-		return Decision{}, err
-	}
-	answer, err := c.do(ctx, call{path: checkPath, body: body, repeatable: request.isRepeatable()})
-	return c.decide(answer, err, request.hits(1))
+	return c.orOnUnavailable(c.charge(ctx, checkPath, &request, 1, checkBytesMax))
 }
 
 // Report charges what was already spent, so no limit denies it. It is repeated until a node
 // confirms it, and charged once. OnUnavailable does not apply.
 func (c *Client) Report(ctx context.Context, spent Request) (Decision, error) {
 	spent.ExactlyOnce = true
-	body, err := spent.encode(0, "", otherBytesMax)
-	if err != nil {
-		return Decision{}, err
-	}
-	answer, err := c.do(ctx, call{path: "/v1/report", body: body, repeatable: true})
-	if err != nil {
-		return Decision{}, err
-	}
-	return answer.decision(spent.hits(0))
+	return c.charge(ctx, "/v1/report", &spent, 0, otherBytesMax)
 }
 
-// decide returns the decision in the result of a call, or else applies OnUnavailable. A cancellation
-// stays an error, because the sender of an HTTP request can cause one to evade its limit.
-func (c *Client) decide(answer *answer, err error, hits int64) (decision Decision, _ error) {
-	if err == nil {
-		decision, err = answer.decision(hits)
+func (c *Client) charge(ctx context.Context, path string, r *Request, defaultHits int64, bytesMax int) (Decision, error) {
+	body, err := r.encode(defaultHits, bytesMax)
+	if err != nil {
+		return Decision{}, err
 	}
+	answer, err := c.do(ctx, call{path: path, body: body, repeatable: r.isRepeatable()})
+	return readDecision(answer, err, r.hits(defaultHits))
+}
+
+// orOnUnavailable applies OnUnavailable if no node has decided. A cancellation stays an error,
+// because the sender of an HTTP request can cause one to evade its limit.
+func (c *Client) orOnUnavailable(decision Decision, err error) (Decision, error) {
 	if _, ok := err.(*UnavailableError); !ok || errors.Is(err, context.Canceled) {
 		return decision, err
 	}
-	c.warn("quorate: no node decided, so OnUnavailable applies", err)
+	effects := map[OnUnavailable]string{ReturnError: "fail", Deny: "are denied", Allow: "are admitted"}
+	c.warn("quorate: no node decided, so requests "+effects[c.config.OnUnavailable], err)
 	if c.config.OnUnavailable == ReturnError {
 		return Decision{}, err
 	}

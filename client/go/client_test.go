@@ -1,9 +1,12 @@
 package quorate
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
+	"io"
+	"log"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -26,7 +29,7 @@ func TestInvalidConfigIsRejected(t *testing.T) {
 
 func TestStringsAreEncodedWithoutLossOrRejected(t *testing.T) {
 	for _, id := range []string{"", `a"b`, `a\b`, "a\x00\n", "ü\u2028\ufffd<😀,"} {
-		body, err := (&Request{ClientID: id}).encode(1, "", checkBytesMax)
+		body, err := (&Request{ClientID: id}).encode(1, checkBytesMax)
 		if ids, _ := (&fakeRequest{body: string(body)}).clientIDs(); err != nil || ids[0] != id {
 			t.Errorf("%q: got %s, %v", id, body, err)
 		}
@@ -36,7 +39,7 @@ func TestStringsAreEncodedWithoutLossOrRejected(t *testing.T) {
 		{ClientID: bad}, {Domain: bad}, {ID: bad}, {Costs: map[string]int64{bad: 1}},
 		{Descriptors: []Descriptor{{bad: "a"}}}, {Descriptors: []Descriptor{{"a": bad}}},
 	} {
-		if _, err := request.encode(1, "", checkBytesMax); !errors.Is(err, ErrInvalid) {
+		if _, err := request.encode(1, checkBytesMax); !errors.Is(err, ErrInvalid) {
 			t.Errorf("%+v: got %v", request, err)
 		}
 	}
@@ -46,7 +49,7 @@ func TestDescriptorKeysAreSorted(t *testing.T) {
 	request := Request{ClientID: "x", Descriptors: []Descriptor{{"c": "3", "a": "1", "b": "2"}, {}}, Hits: -2}
 	want := `{"domain":"default","descriptors":[[{"key":"client_id","value":"x"}],` +
 		`[{"key":"a","value":"1"},{"key":"b","value":"2"},{"key":"c","value":"3"}],[]],"hits":-2}`
-	if body, _ := request.encode(1, "", checkBytesMax); string(body) != want {
+	if body, _ := request.encode(1, checkBytesMax); string(body) != want {
 		t.Errorf("got %s", body)
 	}
 }
@@ -274,9 +277,57 @@ func TestRenewalLeavesAFrozenNodeInTimeForTheGrantedTTL(t *testing.T) {
 	fake := startFakeNode(t)
 	c := newClient(t, Config{}, fake.url)
 	c.config.Timeout = time.Hour
-	// A policy's holdTimeout can shorten the TTL.
-	go c.renew(c.open, hold{"h1", 1}, time.Hour, time.Now())
+	// A policy's holdTimeout can shorten the TTL, and the granted time includes the wait for quota.
+	go c.renew(c.open, hold{"h1", 601}, time.Hour, time.Now().Add(-600*time.Second))
 	for range 2 {
 		expectPath(t, fake, "/v1/holds/h1/renew")
+	}
+}
+
+func TestPolicyOrNamespaceOfTheWrongFormIsRejected(t *testing.T) {
+	c := newClient(t, Config{}, startFakeNode(t).url)
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel() // A request would end with another error.
+	for _, policy := range []string{"plan", "", "/plan", "default/", "a/b/c"} {
+		if _, err := c.Account(ctx, policy, nil); !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), "use namespace/name") {
+			t.Errorf("policy %q: got %v", policy, err)
+		}
+	}
+	for _, namespace := range []string{"", "default/plan"} {
+		for _, err := range c.Events(ctx, namespace, "") {
+			if !errors.Is(err, ErrInvalid) {
+				t.Errorf("namespace %q: got %v", namespace, err)
+			}
+		}
+	}
+}
+
+func TestErrorNamesTheEndOfItsCallOnce(t *testing.T) {
+	fake := startFakeNode(t)
+	c := newClient(t, Config{}, fake.url)
+	ctx, cancel := context.WithCancel(context.Background())
+	go func() { <-fake.requests; cancel() }()
+	_, canceled := c.Check(ctx, Request{ExactlyOnce: true})
+	c.config.Timeout = 50 * time.Millisecond
+	_, late := c.Check(context.Background(), Request{ExactlyOnce: true})
+	for cause, err := range map[error]error{context.Canceled: canceled, context.DeadlineExceeded: late} {
+		if !errors.Is(err, cause) || strings.Count(err.Error(), cause.Error()) != 1 {
+			t.Errorf("got %v", err)
+		}
+	}
+}
+
+func TestLogSaysWhatBecomesOfUndecidedRequests(t *testing.T) {
+	defer log.SetOutput(log.Writer()) // slog writes there by default.
+	for choice, want := range map[OnUnavailable]string{ReturnError: "fail", Deny: "are denied", Allow: "are admitted"} {
+		var logged bytes.Buffer
+		log.SetOutput(&logged)
+		ctx, cancel := context.WithTimeout(context.Background(), 0)
+		_, _ = newClient(t, Config{OnUnavailable: choice}, startFakeNode(t).url).Check(ctx, Request{})
+		cancel()
+		log.SetOutput(io.Discard)
+		if !strings.Contains(logged.String(), "no node decided, so requests "+want) {
+			t.Errorf("choice %d: got %s", choice, &logged)
+		}
 	}
 }

@@ -84,9 +84,11 @@ type answer struct {
 	raw  []byte // the whole body, for the calls that are not decisions
 }
 
-// decision returns the decision about a request for this many hits.
-func (a *answer) decision(hits int64) (Decision, error) {
-	if a.Status >= http.StatusMultipleChoices && a.Status != http.StatusTooManyRequests {
+// readDecision returns the decision in the result of a call for this many hits.
+func readDecision(a *answer, err error, hits int64) (Decision, error) {
+	if err != nil {
+		return Decision{}, err
+	} else if a.Status >= http.StatusMultipleChoices && a.Status != http.StatusTooManyRequests {
 		return Decision{}, a.refusal()
 	} else if a.Body.Limits == nil {
 		return Decision{}, &UnavailableError{true, errUnreadable}

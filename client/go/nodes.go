@@ -108,10 +108,9 @@ func (ns *nodes) resolve(e *endpoint) {
 func (ns *nodes) update(e *endpoint, addresses []string) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
-	isGone := func(n *node) bool {
+	ns.all = slices.DeleteFunc(ns.all, func(n *node) bool {
 		return n.endpoint == e && len(addresses) > 0 && !slices.Contains(addresses, n.address)
-	}
-	ns.all = slices.DeleteFunc(ns.all, isGone)
+	})
 	for _, address := range addresses {
 		if !slices.ContainsFunc(ns.all, func(n *node) bool { return n.endpoint == e && n.address == address }) {
 			ns.all = append(ns.all, &node{endpoint: e, address: address})

@@ -42,14 +42,13 @@ func (r *Request) hits(byDefault int64) int64 {
 }
 
 func (r *Request) isRepeatable() bool {
-	isCost := func(amount int64) bool { return amount != 0 }
-	onlyReads := r.NoHits && !slices.ContainsFunc(slices.Collect(maps.Values(r.Costs)), isCost)
+	onlyReads := r.NoHits && cmp.Or(slices.Collect(maps.Values(r.Costs))...) == 0 // no cost but 0
 	return onlyReads || r.ID != "" || r.ExactlyOnce
 }
 
-// encode returns the JSON body, with moreFields at its end. It does not use json.Marshal, which is
-// slower, and replaces invalid UTF-8 and could thereby charge another customer.
-func (r *Request) encode(defaultHits int64, moreFields string, bytesMax int) (_ []byte, err error) {
+// encode returns the JSON body. It does not use json.Marshal, which is slower, and replaces
+// invalid UTF-8 and could thereby charge another customer.
+func (r *Request) encode(defaultHits int64, bytesMax int) (_ []byte, err error) {
 	body := make([]byte, 0, 160)
 	add := func(syntax, text string) {
 		body = appendQuoted(append(body, syntax...), text)
@@ -93,7 +92,7 @@ func (r *Request) encode(defaultHits int64, moreFields string, bytesMax int) (_ 
 	} else if r.ExactlyOnce {
 		body = fmt.Appendf(body, `,"id":"%016x%016x"`, rand.Uint64(), rand.Uint64())
 	}
-	return append(append(body, moreFields...), '}'), err
+	return append(body, '}'), err
 }
 
 func appendQuoted(body []byte, text string) []byte {

@@ -49,10 +49,9 @@ type hold struct {
 // Reserve charges an estimate, or returns a [*DeniedError]. The client renews the reservation until
 // it is settled, even after ctx has ended, so always defer [Reservation.Settle].
 func (c *Client) Reserve(ctx context.Context, estimate Request, options ReserveOptions) (*Reservation, error) {
-	ttl, start := cmp.Or(options.TTL, time.Minute), time.Now()
+	ttl, slots, start := cmp.Or(options.TTL, time.Minute), cmp.Or(options.Slots, 1), time.Now()
 	estimate.ExactlyOnce = true
-	moreFields := fmt.Sprintf(`,"ttl":%q,"slots":%d`, duration(ttl), cmp.Or(options.Slots, 1))
-	body, err := estimate.encode(1, moreFields, otherBytesMax)
+	body, err := estimate.encode(1, otherBytesMax)
 	if err != nil {
 		return nil, err
 	}
@@ -64,14 +63,14 @@ func (c *Client) Reserve(ctx context.Context, estimate Request, options ReserveO
 		options.Wait = min(options.Wait, time.Until(deadline)-min(time.Until(deadline)/4, c.config.Timeout))
 	}
 	reserve := call{repeatable: true, wait: max(options.Wait, 0), withWait: func(left time.Duration) (string, []byte) {
-		return "/v1/holds", fmt.Appendf(nil, `{"wait":%q,%s`, duration(left), body[1:])
+		return "/v1/holds", fmt.Appendf(nil, `{"wait":%q,"ttl":%q,"slots":%d,%s`, duration(left), duration(ttl), slots, body[1:])
 	}}
 	answer, err := c.do(ctx, reserve)
 	// A repetition returns the hold whose answer was lost. A caller with its own ID can still use that.
 	if failure, ok := err.(*UnavailableError); ok && failure.MayHaveHappened && estimate.ID == "" {
 		go c.insist(reserve, ttl, func(h hold) { _, _ = c.settle(h, ttl, usage{new(int64), nothing.Costs}) })
 	}
-	decision, err := c.decide(answer, err, estimate.hits(1))
+	decision, err := c.orOnUnavailable(readDecision(answer, err, estimate.hits(1)))
 	if err != nil {
 		return nil, err
 	} else if !decision.Admitted {
@@ -143,14 +142,12 @@ func (c *Client) insist(call call, ttl time.Duration, then func(hold)) {
 
 func (c *Client) renew(ctx context.Context, h hold, ttl time.Duration, sent time.Time) {
 	renew := call{path: "/v1/holds/" + h.ID + "/renew", body: []byte(`{"ttl":"` + duration(ttl) + `"}`), lane: upkeepLane}
-	for h.ID != "" {
-		granted := time.Duration(h.ExpiresInSeconds * float64(time.Second))
-		if !sleep(ctx, max((granted-time.Since(sent))/3, 200*time.Millisecond)) {
-			return
-		}
+	for h.ID != "" && ctx.Err() == nil {
+		left := time.Duration(h.ExpiresInSeconds*float64(time.Second)) - time.Since(sent)
+		sleep(ctx, max(left/3, 200*time.Millisecond))
 		// A node that hangs must leave time for another one before the reservation expires.
 		now := time.Now()
-		renew.timeout = max(min(granted, ttl), time.Second) / 3
+		renew.timeout = max(left, time.Second) / 3
 		if err := c.fetch(ctx, renew, &h); err == nil {
 			sent = now
 		} else if _, ok := err.(*RefusedError); ok && ctx.Err() == nil {

@@ -55,7 +55,7 @@ func TestExamplesPrintWhatThePagesShow(t *testing.T) {
 				case "text":
 					want += content
 				case "yaml":
-					writeFile(t, dir, "plan.yaml", content)
+					writeFile(t, dir, "budget.yaml", content)
 				case "sh":
 					run("sh", "-ec", strings.ReplaceAll(content, "curl", "curl --silent"))
 				default:

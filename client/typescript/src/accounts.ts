@@ -1,5 +1,5 @@
 import type { Caller } from "./caller.js";
-import { descriptorEntries, duration, invalid, text } from "./encoding.js";
+import { CALL_OPTIONS, descriptorEntries, duration, invalid, known, text } from "./encoding.js";
 import { MissedEventsError } from "./errors.js";
 import { get, read } from "./messages.js";
 import type { CallOptions, Descriptor } from "./options.js";
@@ -56,10 +56,9 @@ type EventBody = { id: string; type: string; time: string; data: PeriodBody & { 
 /** @internal */
 export async function readAccount(caller: Caller, policy: string, client: Descriptor, options: CallOptions) {
   if (!/^[^/]+\/[^/]+$/.test(text("policy", policy))) throw invalid("policy", policy, "namespace/name");
-  const query = new URLSearchParams();
-  for (const { key, value } of descriptorEntries(client)) query.set(`key.${key}`, value);
-  const message = get(`/v1/accounts/${policy.split("/").map(encodeURIComponent).join("/")}?${query}`);
-  const reply = await caller.call({ message, isRepeatable: true }, options);
+  const keys = descriptorEntries(client).map(({ key, value }): [string, string] => [`key.${key}`, value]);
+  const message = get(`/v1/accounts/${encodeURIComponent(policy).replace("%2F", "/")}?${new URLSearchParams(keys)}`);
+  const reply = await caller.call({ message, isRepeatable: true }, known(options, CALL_OPTIONS));
   const periods = read(reply, (body: { periods: PeriodBody[] }) => body.periods.map(toPeriod));
   // Without all keys, the node lists several clients, and no adjustments.
   if (!reply.body?.adjustments) throw invalid("client", client, "all countBy keys of the policy");
@@ -69,7 +68,7 @@ export async function readAccount(caller: Caller, policy: string, client: Descri
 /** @internal */
 export async function* readEvents(caller: Caller, namespace: string, options: EventsOptions) {
   if (!/^[^/]+$/.test(text("namespace", namespace))) throw invalid("namespace", namespace, "a name without a slash");
-  for (let cursor = text("after", options.after ?? ""); ; ) {
+  for (let cursor = text("after", known(options, ["after", ...CALL_OPTIONS]).after ?? ""); ; ) {
     const path = `/v1/events/${encodeURIComponent(namespace)}?after=${encodeURIComponent(cursor)}`;
     const message = (waitMs: number) => get(`${path}&wait=${duration(waitMs)}`, "waiting");
     const reply = await caller.call({ message, isRepeatable: true, waitMs: WAIT_MS }, options);
@@ -79,9 +78,8 @@ export async function* readEvents(caller: Caller, namespace: string, options: Ev
       events: body.events.filter(({ type }) => type === THRESHOLD_REACHED).map(toEvent),
       cursor: body.next,
     }));
-    const isNew = batch.cursor !== cursor;
+    if (batch.cursor !== cursor) yield { ...batch };
     cursor = batch.cursor;
-    if (isNew) yield batch;
   }
 }
 

@@ -108,6 +108,4 @@ export class Caller {
 }
 
 /** Whether every node would reply in this way. A 507 means that a share of the cluster's memory is full. */
-function isAnswer({ status, body }: Reply): boolean {
-  return status < 300 ? body !== undefined : status < 500 || status === 507;
-}
+const isAnswer = ({ status, body }: Reply) => (status < 300 ? body !== undefined : status < 500 || status === 507);

@@ -2,14 +2,12 @@ import { randomUUID } from "node:crypto";
 import { type Account, type EventBatch, type EventsOptions, readAccount, readEvents } from "./accounts.js";
 import { Caller } from "./caller.js";
 import { type Decision, readDecision } from "./decision.js";
-import { checkBody, choice, DAY_MS, duration, whole } from "./encoding.js";
+import { checkBody, choice, DAY_MS, duration, known, whole } from "./encoding.js";
 import { AbortError, DeniedError, UnavailableError } from "./errors.js";
 import { post } from "./messages.js";
 import type * as Options from "./options.js";
 import { Reservation, zeros } from "./reservation.js";
 import { warn } from "./warnings.js";
-
-type Descriptors = Options.Descriptor | readonly Options.Descriptor[];
 
 /** A client of one cluster. Create one and share it. While it is idle, it does not keep the process alive. */
 export class Client {
@@ -18,14 +16,15 @@ export class Client {
 
   /** A host in `urls` may be a DNS name with several addresses, each of which is a node. */
   constructor(urls: string | readonly string[], options: Options.ClientOptions = {}) {
+    known(options, ["token", "tls", "timeoutMs", "onUnavailable", "combine", "preferLeader"]);
     this.#onUnavailable = choice(options.onUnavailable ?? "deny");
     this.#caller = new Caller([urls].flat(), options);
   }
 
   /** Charges a request if its limits allow it. A denial is a result, not an error. `hits: 0` only reads. */
-  async check(descriptors: Descriptors, options: Options.CheckOptions = {}): Promise<Decision> {
+  async check(descriptors: Options.Descriptors, options: Options.CheckOptions = {}): Promise<Decision> {
+    const body = checkBody("check", descriptors, options);
     const onUnavailable = choice(options.onUnavailable ?? this.#onUnavailable);
-    const body = checkBody(descriptors, options);
     if (options.exactlyOnce) body.id ||= randomUUID();
     const onlyReads = body.hits === 0 && !Object.values(body.costs ?? {}).some((cost) => cost > 0);
     const call = { message: post("/v1/check", body), isRepeatable: Boolean(body.id) || onlyReads };
@@ -37,21 +36,18 @@ export class Client {
   }
 
   /** Charges an estimate, which you settle later. Rejects with a `DeniedError` if too little is left. */
-  async reserve(descriptors: Descriptors, options: Options.ReserveOptions = {}): Promise<Reservation> {
+  async reserve(descriptors: Options.Descriptors, options: Options.ReserveOptions = {}): Promise<Reservation> {
+    const body = checkBody("reserve", descriptors, options);
     const onUnavailable = choice(options.onUnavailable ?? this.#onUnavailable);
     const ttlMs = whole("ttlMs", options.ttlMs ?? 60_000, 1000, DAY_MS);
     const waitMs = whole("waitMs", options.waitMs ?? 0, 0, 60_000);
-    const slots = whole("slots", options.slots ?? 1);
-    const body = { ...checkBody(descriptors, options), ttl: duration(ttlMs), slots };
-    body.id ||= randomUUID();
+    const fields = { id: body.id || randomUUID(), ttl: duration(ttlMs), slots: whole("slots", options.slots ?? 1) };
     const request = { ttlMs, units: Object.keys(body.costs ?? {}) };
     const attempt = async (waitMs: number, options: Options.CallOptions) => {
       const lane = waitMs > 0 ? "waiting" : "ordinary";
-      const message = (leftMs: number) => post("/v1/holds", { ...body, wait: duration(leftMs) }, lane);
+      const message = (leftMs: number) => post("/v1/holds", { ...body, ...fields, wait: duration(leftMs) }, lane);
       const reply = await this.#caller.call({ message, isRepeatable: true, waitMs }, options);
-      const decision = readDecision(reply, body.hits);
-      if (!decision.admitted) throw new DeniedError(decision);
-      return new Reservation(this.#caller, request, decision, reply);
+      return new Reservation(this.#caller, request, readDecision(reply, body.hits), reply);
     };
     return attempt(waitMs, options).catch((error) => {
       // Repeats the call to find and refund its reservation. A caller with its own id may repeat the call itself.
@@ -60,15 +56,13 @@ export class Client {
           .then((abandoned) => abandoned.settle({ hits: 0, costs: zeros(request.units) }))
           .catch((cause) => cause instanceof DeniedError || warn("an unanswered reservation may stay charged", cause));
       }
-      const decision = decideWithoutNodes(error, onUnavailable, body.hits);
-      if (!decision.admitted) throw new DeniedError(decision);
-      return new Reservation(this.#caller, request, decision);
+      return new Reservation(this.#caller, request, decideWithoutNodes(error, onUnavailable, body.hits));
     });
   }
 
   /** Charges what was already spent, once and even beyond the limits. It ignores `onUnavailable`, and rejects. */
-  async report(descriptors: Descriptors, options: Options.ReportOptions = {}): Promise<Decision> {
-    const body = checkBody(descriptors, { ...options, hits: options.hits ?? 0 });
+  async report(descriptors: Options.Descriptors, options: Options.ReportOptions = {}): Promise<Decision> {
+    const body = checkBody("report", descriptors, options);
     body.id ||= randomUUID();
     const reply = await this.#caller.call({ message: post("/v1/report", body), isRepeatable: true }, options);
     // No node denies a report, so a 429 is from a proxy.

@@ -41,10 +41,10 @@ export interface Decision {
   error?: UnavailableError;
 }
 
-interface DecisionBody extends Pick<Decision, "admitted">, Partial<Pick<Decision, "granted" | "unusedCosts">> {
-  limits: (Omit<Limit, "resetAt"> & { resetAt?: string })[];
+type LimitBody = Omit<Limit, "resetAt"> & { resetAt?: string };
+interface DecisionBody extends Partial<Pick<Decision, "admitted" | "granted" | "unusedCosts" | "unavailable">> {
+  limits: LimitBody[];
   deniedBy?: { policy: string; name: string };
-  unavailable?: boolean;
 }
 
 /** @internal */
@@ -67,6 +67,4 @@ export function readDecision(reply: Reply, hits: number, statuses = [200, 429]):
   };
 }
 
-function toLimit({ resetAt, ...limit }: DecisionBody["limits"][number]): Limit {
-  return resetAt ? { ...limit, resetAt: new Date(resetAt) } : limit;
-}
+const toLimit = ({ resetAt, ...limit }: LimitBody) => (resetAt ? { ...limit, resetAt: new Date(resetAt) } : limit);

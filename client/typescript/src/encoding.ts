@@ -2,9 +2,13 @@
 
 import { inspect } from "node:util";
 import { InvalidArgumentError } from "./errors.js";
-import type { DecisionOptions, Descriptor, OnUnavailable } from "./options.js";
+import type { CheckOptions, Descriptor, Descriptors, OnUnavailable } from "./options.js";
 
 export const DAY_MS = 86_400_000;
+export const CALL_OPTIONS = ["signal", "timeoutMs"];
+const report = ["domain", "hits", "costs", "id", ...CALL_OPTIONS];
+const decision = [...report, "partial", "limit", "onUnavailable"];
+const OPTIONS = { report, check: [...decision, "exactlyOnce"], reserve: [...decision, "ttlMs", "slots", "waitMs"] };
 
 export function invalid(name: string, value: unknown, wanted: string): InvalidArgumentError {
   const shown = inspect(value, { depth: 0, maxArrayLength: 4, maxStringLength: 64 });
@@ -40,19 +44,27 @@ export function entries<T>(name: string, value: Readonly<Record<string, T>>): [s
   return Object.entries(value).map(([key, item]) => [text(`a key of ${name}`, key), item]);
 }
 
+/** Returns the options. A misspelled one would be ignored, and so charge another domain or reveal a secret. */
+export function known<T extends object>(options: T, keys: string[], name = "options"): T {
+  const unknown = entries(name, options as Record<string, unknown>).find(([key]) => !keys.includes(key));
+  if (unknown) throw invalid(`a key of ${name}`, unknown[0], `one of ${keys.join(", ")}`);
+  return options;
+}
+
 export function descriptorEntries(descriptor: Descriptor): { key: string; value: string }[] {
   const keys = typeof descriptor === "string" ? { client_id: descriptor } : descriptor;
   return entries("descriptor", keys).map(([key, value]) => ({ key, value: text(key, value) }));
 }
 
 /** The body that checks, reservations and reports share. `JSON.stringify` omits its undefined fields. */
-export function checkBody(descriptors: Descriptor | readonly Descriptor[], options: DecisionOptions) {
-  const { domain = "default", hits = 1, costs = {}, id, partial, limit } = options;
+export function checkBody(call: keyof typeof OPTIONS, descriptors: Descriptors, options: CheckOptions) {
+  const { domain = "default", hits, costs = {}, id, partial, limit } = known(options, OPTIONS[call]);
+  if (limit) known(limit, ["hits", "windowMs"], "limit");
   const amounts = entries("costs", costs).map(([unit, cost]) => [unit, whole(`costs.${unit}`, cost)] as const);
   return {
     domain: text("domain", domain),
     descriptors: (Array.isArray(descriptors) ? descriptors : [descriptors]).map(descriptorEntries),
-    hits: whole("hits", hits, Number.MIN_SAFE_INTEGER),
+    hits: whole("hits", hits === undefined ? (call === "report" ? 0 : 1) : hits, Number.MIN_SAFE_INTEGER),
     // Nodes before 0.4 refuse this field, even if it is empty.
     costs: amounts.length > 0 ? Object.fromEntries(amounts) : undefined,
     id: id === undefined ? undefined : text("id", id),

@@ -4,7 +4,6 @@ export type { Account, EventBatch, EventsOptions, Period, ThresholdEvent } from 
 export { Client } from "./client.js";
 export type { Decision, Limit } from "./decision.js";
 export * from "./errors.js";
-export type { CountBy, RateLimitOptions } from "./middleware.js";
-export { hashedKey, header, rateLimit, withRateLimit } from "./middleware.js";
+export * from "./middleware.js";
 export type * from "./options.js";
 export type { Reservation, Settled, Settlement } from "./reservation.js";

@@ -41,13 +41,11 @@ export function get(path: string, lane: Lane = "ordinary"): Message {
   return { method: "GET", path, lane, bytes: path.length, body: () => "" };
 }
 
-export function asObject(value: unknown): Record<string, unknown> | undefined {
-  return typeof value === "object" && value !== null ? (value as Record<string, unknown>) : undefined;
-}
+export const asObject = (value: unknown) =>
+  typeof value === "object" && value !== null ? (value as Record<string, unknown>) : undefined;
 
-export function reasonOf(reply: Reply): string {
-  return typeof reply.body?.error === "string" ? reply.body.error : "the response gives no reason; check the URL";
-}
+export const reasonOf = ({ body }: Reply) =>
+  typeof body?.error === "string" ? body.error : "the response gives no reason; check the URL";
 
 /** Converts the body of a reply with one of `statuses`. If `convert` throws, the reply is not from a node. */
 export function read<Body, Result>(reply: Reply, convert: (body: Body) => Result, statuses = [200]): Result {

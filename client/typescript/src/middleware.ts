@@ -1,23 +1,22 @@
 import { isUtf8 } from "node:buffer";
 import { createHash } from "node:crypto";
 import type { Client } from "./client.js";
-import { choice, entries, invalid, text } from "./encoding.js";
+import { choice, entries, invalid, known, text } from "./encoding.js";
 import { InvalidArgumentError, RefusedError } from "./errors.js";
-import type { OnUnavailable } from "./options.js";
+import type { CheckOptions } from "./options.js";
 import { warn } from "./warnings.js";
 
+const OPTIONS = ["countBy", "skip", "domain", "onUnavailable"];
 type Awaitable<T> = T | Promise<T>;
 
 /** Returns a value to count a request by. All requests without one share a quota, so none bypasses the limit. */
 export type CountBy<Incoming> = (request: Incoming) => Awaitable<string | null | undefined>;
 
-export interface RateLimitOptions<Incoming> {
+export interface RateLimitOptions<Incoming> extends Pick<CheckOptions, "domain" | "onUnavailable"> {
   /** A function for `client_id`, or one for each descriptor key. So a request never chooses its own keys. */
   countBy: CountBy<Incoming> | Readonly<Record<string, CountBy<Incoming>>>;
   /** Exempts the requests for which it returns `true`. */
   skip?: ((request: Incoming) => Awaitable<boolean>) | undefined;
-  domain?: string | undefined;
-  onUnavailable?: OnUnavailable | undefined;
 }
 
 /** The parts of Express's request and response that the middleware uses. */
@@ -32,7 +31,7 @@ export function rateLimit<Incoming extends NodeRequest = NodeRequest>(
   client: Client,
   options: Partial<RateLimitOptions<Incoming>> = {},
 ): (request: Incoming, response: NodeResponse, next: (error?: unknown) => void) => Promise<void> {
-  const countBy = options.countBy ?? ((request: Incoming) => request.ip);
+  const countBy = known(options, OPTIONS).countBy ?? ((request: Incoming) => request.ip);
   const judge = createJudge(client, { ...options, countBy });
   return async (request, response, next) => {
     try {
@@ -69,7 +68,8 @@ export function withRateLimit<Incoming = Request, Rest extends unknown[] = []>(
 }
 
 /** Counts by a header of a Node.js request, a `Request` or a context of Hono. Set `hashed` if it has a secret. */
-export function header(name: string, { hashed = false } = {}): CountBy<unknown> {
+export function header(name: string, options: { hashed?: boolean | undefined } = {}): CountBy<unknown> {
+  const { hashed } = known(options, ["hashed"]);
   const lowerCase = text("name", name).toLowerCase();
   return (request) => {
     const { headers, req } = request as { headers?: NodeRequest["headers"] | Headers; req: { raw: Request } };
@@ -91,7 +91,7 @@ export function hashedKey(secret: string | Uint8Array): string {
 
 /** Validates the options when the application starts, and returns what decides each request. */
 function createJudge<Incoming>(client: Client, options: RateLimitOptions<Incoming>) {
-  const { countBy, skip, domain = "default", onUnavailable } = options;
+  const { countBy, skip, domain = "default", onUnavailable } = known(options, OPTIONS);
   const sources = entries("countBy", typeof countBy === "object" ? countBy : { client_id: countBy });
   if (sources.length === 0 || sources.some(([, source]) => typeof source !== "function")) {
     throw invalid("countBy", countBy, 'a function such as header("X-Api-Key"), or one for each key');

@@ -73,13 +73,14 @@ export class Nodes {
 }
 
 function parseUrl(text: string, index: number): URL {
-  const url = URL.canParse(text) ? new URL(text) : undefined;
-  if (url && /^https?:$/.test(url.protocol) && url.href === url.origin + url.pathname) return url;
   // The message omits the URL, which may contain a password.
-  throw new InvalidArgumentError(`urls[${index}]: is not a valid URL of a node; use one like http://localhost:20001`);
+  const wrong = (fault: string) => new InvalidArgumentError(`urls[${index}]: ${fault}; use only http[s]://HOST:PORT`);
+  if (!/^\s*https?:\/\//i.test(text)) throw wrong("does not begin with http:// or https://");
+  if (!URL.canParse(text)) throw wrong("has no valid host and port");
+  const url = new URL(text);
+  if (url.href === `${url.origin}/`) return url;
+  throw wrong(url.username || url.password ? "has a user or password" : "has a path, query or fragment");
 }
 
 /** The host without the brackets of an IPv6 address. */
-function hostOf(url: URL): string {
-  return url.hostname.replace(/^\[|\]$/g, "");
-}
+const hostOf = (url: URL) => url.hostname.replace(/^\[|\]$/g, "");

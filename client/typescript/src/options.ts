@@ -1,5 +1,6 @@
 /** A client id, which is short for `{ client_id: id }`, or descriptor keys with their values. */
 export type Descriptor = string | Readonly<Record<string, string>>;
+export type Descriptors = Descriptor | readonly Descriptor[];
 
 /** What a check or reservation gets if no node decides. `"throw"` rejects with an `UnavailableError`. */
 export type OnUnavailable = "deny" | "allow" | "throw";

@@ -3,6 +3,7 @@
 import * as http from "node:http";
 import * as https from "node:https";
 import { createSecureContext } from "node:tls";
+import { known } from "./encoding.js";
 import { InvalidArgumentError } from "./errors.js";
 import { asObject, type Cancel, type Done, type Message, type Outcome, type Reply } from "./messages.js";
 import type { ClientOptions } from "./options.js";
@@ -21,8 +22,9 @@ export function poolSettings({ token, tls }: ClientOptions, connectMs: number) {
   if (token !== undefined && !/^\s*[!-~]+\s*$/.test(token)) {
     throw new InvalidArgumentError("token: is empty or not printable ASCII; use one from `ratelimiter token`");
   }
+  const { ca, cert, key } = known(tls ?? {}, ["ca", "serverName", "cert", "key"], "tls");
   // Node.js ignores a CA that it cannot parse.
-  if ([tls?.ca, tls?.cert, tls?.key].some((pem) => pem !== undefined && !String(pem).includes("-----BEGIN"))) {
+  if ([ca, cert, key].some((pem) => pem !== undefined && !String(pem).includes("-----BEGIN"))) {
     throw new InvalidArgumentError('tls: ca, cert or key is not PEM text; use readFileSync(path, "utf8")');
   }
   const headers = { "content-type": "application/json", ...(token && { authorization: `Bearer ${token.trim()}` }) };
@@ -80,14 +82,15 @@ export class Pool {
   }
 
   #open({ method, path, bytes }: Message): http.ClientRequest {
-    const { protocol, host, port, pathname } = this.url;
+    const { protocol, host, port } = this.url;
     // The agent also takes the name that it expects in the certificate from the header `host`.
     const headers = { ...this.settings.headers, host };
-    const target = { protocol, host: this.address, port, path: pathname.replace(/\/$/, "") + path };
     this.#pendingBytes += bytes + REQUEST_BYTES;
-    return http.request({ ...target, agent: this.agent, method, headers }).once("close", () => {
-      this.#pendingBytes -= bytes + REQUEST_BYTES;
-    });
+    return http
+      .request({ protocol, host: this.address, port, path, agent: this.agent, method, headers })
+      .once("close", () => {
+        this.#pendingBytes -= bytes + REQUEST_BYTES;
+      });
   }
 }
 

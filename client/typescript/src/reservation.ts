@@ -1,12 +1,13 @@
 import type { Caller } from "./caller.js";
 import type { Decision } from "./decision.js";
-import { duration, entries, text, whole } from "./encoding.js";
-import { InvalidArgumentError, RefusedError, UnavailableError } from "./errors.js";
+import { CALL_OPTIONS, duration, entries, known, text, whole } from "./encoding.js";
+import { DeniedError, InvalidArgumentError, RefusedError, UnavailableError } from "./errors.js";
 import { post, type Reply, read } from "./messages.js";
 import type { CallOptions, Usage } from "./options.js";
 import { warn } from "./warnings.js";
 
 const RENEW_EVERY_MIN_MS = 200;
+const RENEW_TIMEOUT_MIN_MS = 333;
 const RENEW_TIMEOUT_MAX_MS = 5000;
 
 /** What a reservation cost in the end, in hits or in one unit. `overdrawn` was charged beyond the limits. */
@@ -23,8 +24,6 @@ export interface Settlement extends Settled {
 }
 
 type HoldBody = { id: string; expiresInSeconds: number };
-/** The time that a node has granted, which a policy can make shorter than `ttlMs`. `endsAt` is a `performance.now()`. */
-type Term = { endsAt: number; lengthMs: number };
 
 /**
  * Hits and costs that stay charged until you settle what was really used. It is renewed until then.
@@ -43,14 +42,15 @@ export class Reservation implements AsyncDisposable {
   #state: "open" | "settling" | "settled" = "open";
   #renewal: NodeJS.Timeout | undefined;
 
-  /** @internal */
+  /** @internal Throws a `DeniedError` unless the decision admits. */
   constructor(caller: Caller, request: { ttlMs: number; units: string[] }, decision: Decision, reply?: Reply) {
+    if (!decision.admitted) throw new DeniedError(decision);
     this.decision = decision;
     this.#caller = caller;
     this.#request = request;
     if (!reply || decision.unavailable) return;
     this.#path = read(reply, (body: { hold: HoldBody }) => `/v1/holds/${encodeURIComponent(body.hold.id)}`);
-    this.#scheduleRenewal(read(reply, (body: { hold: HoldBody }) => termOf(reply, body.hold)));
+    this.#scheduleRenewal(read(reply, (body: { hold: HoldBody }) => expiry(reply, body.hold)));
   }
 
   /** Counts used hits, or a cost in `unit`, in addition to those before. They may exceed what was reserved. */
@@ -66,6 +66,7 @@ export class Reservation implements AsyncDisposable {
    * After an `UnavailableError` you can call it again, until a minute after the reservation has expired.
    */
   async settle(totals: Usage & CallOptions = {}): Promise<Settlement> {
+    known(totals, ["hits", "costs", ...CALL_OPTIONS]);
     if (totals.hits !== undefined) this.#hits = whole("hits", totals.hits);
     for (const [unit, cost] of entries("costs", totals.costs ?? {})) this.#costs.set(unit, whole(unit, cost));
     this.#state = "settling";
@@ -94,33 +95,30 @@ export class Reservation implements AsyncDisposable {
   }
 
   /** The timer keeps neither the process nor the reservation alive, so a forgotten reservation expires. */
-  #scheduleRenewal(term: Term): void {
+  #scheduleRenewal(expiresAt: number): void {
     const weak = new WeakRef(this);
-    const renew = () => {
-      const reservation = weak.deref();
-      if (reservation) void reservation.#renew(term);
-    };
-    this.#renewal = setTimeout(renew, Math.max((term.endsAt - performance.now()) / 3, RENEW_EVERY_MIN_MS)).unref();
+    const renew = () => void weak.deref()?.renew(expiresAt);
+    this.#renewal = setTimeout(renew, Math.max((expiresAt - performance.now()) / 3, RENEW_EVERY_MIN_MS)).unref();
   }
 
-  async #renew(term: Term): Promise<void> {
+  private async renew(expiresAt: number): Promise<void> {
     const message = post(`${this.#path}/renew`, { ttl: duration(this.#request.ttlMs) }, "upkeep");
     // A node that hangs must leave time for another one before the reservation expires.
-    const timeoutMs = Math.ceil(Math.min(term.lengthMs / 3, this.#request.ttlMs / 3, RENEW_TIMEOUT_MAX_MS));
+    const halfLeftMs = (expiresAt - performance.now()) / 2;
+    const timeoutMs = Math.ceil(Math.min(Math.max(halfLeftMs, RENEW_TIMEOUT_MIN_MS), RENEW_TIMEOUT_MAX_MS));
     try {
       const reply = await this.#caller.call({ message, isRepeatable: true }, { timeoutMs });
-      term = read(reply, (hold: HoldBody) => termOf(reply, hold));
+      expiresAt = read(reply, (hold: HoldBody) => expiry(reply, hold));
     } catch (error) {
       if (error instanceof RefusedError && this.#state === "open") warn("a reservation was not renewed", error);
       if (!(error instanceof UnavailableError)) return;
     }
-    if (this.#state === "open") this.#scheduleRenewal(term);
+    if (this.#state === "open") this.#scheduleRenewal(expiresAt);
   }
 }
 
-function termOf({ sentAt }: Reply, { expiresInSeconds }: HoldBody): Term {
-  return { endsAt: sentAt + expiresInSeconds * 1000, lengthMs: Math.max(expiresInSeconds, 1) * 1000 };
-}
+/** When a reservation expires, on the clock of `performance.now()`. A policy can grant less than `ttlMs`. */
+const expiry = ({ sentAt }: Reply, { expiresInSeconds }: HoldBody) => sentAt + expiresInSeconds * 1000;
 
 /** @internal */
 export const zeros = (units: string[]) => Object.fromEntries(units.map((unit) => [unit, 0]));

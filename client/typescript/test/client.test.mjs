@@ -6,7 +6,7 @@ import { readFileSync } from "node:fs";
 import { createServer } from "node:https";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { Client, InvalidArgumentError } from "quorate-client";
+import { Client, header, InvalidArgumentError, rateLimit, withRateLimit } from "quorate-client";
 import { admission, fakeNode, freePort, PATIENCE_MS, serve, startNode } from "./servers.mjs";
 
 const OPTIONS = { timeoutMs: PATIENCE_MS, onUnavailable: "throw" };
@@ -25,6 +25,52 @@ test("invalid settings throw when the client is created", () => {
   ]) {
     assert.throws(() => new Client("https://127.0.0.1", options), InvalidArgumentError);
   }
+});
+
+test("invalid URL is refused with what is wrong, and without its secrets", () => {
+  for (const [url, fault] of [
+    ["http://127.0.0.1:20001/v1/check", "has a path"],
+    ["http://127.0.0.1?secret", "has a path, query or fragment"],
+    ["http://127.0.0.1#secret", "fragment"],
+    ["http://user:secret@127.0.0.1", "has a user or password"],
+    ["localhost:20001", "does not begin with http:// or https://"],
+    ["127.0.0.1:20001", "does not begin with http:// or https://"],
+    ["http://127.0.0.1:99999", "has no valid host and port"],
+    ["http://127.0.0.1:1,http://127.0.0.1:2", "has no valid host and port"],
+  ]) {
+    const message = new RegExp(`^urls\\[1\\]: (?!.*secret).*${fault}`);
+    assert.throws(() => new Client(["http://127.0.0.1:1/", url]), { name: "InvalidArgumentError", message });
+  }
+});
+
+test("unknown options are refused everywhere", async () => {
+  const url = `http://127.0.0.1:${await freePort()}`;
+  const client = new Client(url, { timeoutMs: 1, onUnavailable: "allow" });
+  const reservation = await client.reserve("a");
+  const uses = {
+    client: (options) => new Client(url, options),
+    tls: (tls) => new Client(url, { tls }),
+    check: (options) => client.check("a", options),
+    limit: (limit) => client.check("a", { limit }),
+    reserve: (options) => client.reserve("a", options),
+    settle: (options) => reservation.settle(options),
+    report: (options) => client.report("a", options),
+    account: (options) => client.account("default/plan", "a", options),
+    events: (options) => client.events("default", options).next(),
+    header: (options) => header("a", options),
+    rateLimit: (options) => rateLimit(client, options),
+    withRateLimit: (options) => withRateLimit(client, options, () => new Response()),
+  };
+  for (const [name, use] of Object.entries(uses)) {
+    const unknown = { name: "InvalidArgumentError", message: /'domian' is not valid; use one of \w+/ };
+    await assert.rejects(async () => use({ domian: "llm" }), unknown, name);
+    for (const options of [true, "llm", () => "a"]) {
+      await assert.rejects(async () => use(options), InvalidArgumentError, name);
+    }
+  }
+  await assert.rejects(client.check("a", { waitMs: 1 }), InvalidArgumentError);
+  await assert.rejects(client.report("a", { partial: true }), InvalidArgumentError);
+  reservation.add(1); // A refused settlement has not ended it.
 });
 
 test("values that JSON would change are rejected, even when failing open", async () => {

@@ -17,12 +17,12 @@ const decision = ({ limits, retryAfterSeconds, error: _, ...rest }) => ({
 });
 
 const operations = {
-  client({ n, urls, onUnavailable, ...options }) {
+  client({ urls, onUnavailable, ...options }, n) {
     const choice = onUnavailable === "error" ? "throw" : onUnavailable;
     clients.set(n, new quorate.Client(urls, { ...options, onUnavailable: choice }));
     return {};
   },
-  async check({ n, client, descriptors, ...options }) {
+  async check({ client, descriptors, ...options }, n) {
     const controller = new AbortController();
     controllers.set(n, controller);
     try {
@@ -38,7 +38,7 @@ const operations = {
   async report({ client, descriptors, ...options }) {
     return decision(await clients.get(client).report(descriptors, options));
   },
-  async reserve({ n, client, descriptors, ...options }) {
+  async reserve({ client, descriptors, ...options }, n) {
     const reservation = await clients.get(client).reserve(descriptors, options);
     reservations.set(n, reservation);
     return decision(reservation.decision);
@@ -64,14 +64,14 @@ function describe(error) {
   return { kind: error instanceof quorate.AbortError ? "cancelled" : "other" };
 }
 
-async function run(call) {
+async function run({ n, op, ...fields }) {
   let result;
   try {
-    result = { ok: await operations[call.op](call) };
+    result = { ok: await operations[op](fields, n) };
   } catch (error) {
     result = { error: { ...describe(error), message: error.message.toWellFormed() } };
   }
-  process.stdout.write(`${JSON.stringify({ n: call.n, ...result })}\n`);
+  process.stdout.write(`${JSON.stringify({ n, ...result })}\n`);
 }
 
 for await (const line of createInterface({ input: process.stdin })) {

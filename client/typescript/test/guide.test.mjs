@@ -80,7 +80,7 @@ test("examples compile", async () => {
 });
 
 test("examples print what the guide and the README show", async () => {
-  write(project, { "plan.yaml": blocks(GUIDE, "yaml")[0], "certs/ca.crt": secure.ca });
+  write(project, { "budget.yaml": blocks(GUIDE, "yaml")[0], "certs/ca.crt": secure.ca });
   for (const command of blocks(GUIDE, "sh")) await run(project, "sh", "-c", command);
   assert.equal(await run(project, "node", "steps.mjs"), blocks(GUIDE, "text").join(""));
   assert.equal(await run(project, "node", "readme.mjs"), blocks("README.md", "text").join(""));

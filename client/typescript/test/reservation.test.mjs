@@ -128,3 +128,20 @@ test("renewal gets a third of the time that the node has granted", async (t) => 
   assert.ok(patienceMs.length > 0 && Math.max(...patienceMs) <= 501, String(patienceMs));
   assert.ok(reservation.decision.admitted);
 });
+
+test("renewal does not take the wait for quota for time that is left", async (t) => {
+  const fake = await fakeNode(t);
+  const client = new Client(fake.url, OPTIONS);
+  t.after(() => client.close());
+  const reserving = client.reserve("a", { waitMs: 60_000 });
+  const request = await fake.next();
+  const now = performance.now.bind(performance);
+  t.mock.method(performance, "now", () => now() + 30_000);
+  request.respond(200, hold(31.5));
+  const reservation = await reserving;
+  const timers = t.mock.method(globalThis, "setTimeout");
+  await fake.next();
+  const patienceMs = timers.mock.calls.map((call) => call.arguments[1]).filter((ms) => ms < PATIENCE_MS / 3);
+  assert.ok(patienceMs.length > 0 && Math.max(...patienceMs) <= 501, String(patienceMs));
+  assert.ok(reservation.decision.admitted);
+});
