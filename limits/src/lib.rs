@@ -57,8 +57,10 @@ pub use log::command::{
     ReservationId, Reserve, Run, Sequence, SessionId,
 };
 pub use log::encoded::{
-    EncodedBatch, EncodedCommands, EncodedPart, KEY_OPERATIONS_MAX, PartPacker, decode_outcomes, encode_outcomes,
+    EncodedBatch, EncodedCommands, EncodedPart, KEY_OPERATIONS_MAX, PartPacker, decode_outcomes, decode_part_outcome,
+    encode_outcomes,
 };
+pub use log::encoded_outcomes::EncodedOutcomes;
 pub use log::keys::{ExpiryChange, ExpiryCondition, KeyCommand, KeyOperation, KeyReply, Throttled};
 pub use log::outcome::{
     Attempted, CountersMax, Decision, Leased, LimitLabel, LimitState, Outcome, PartOutcome, PolicyConflict,

@@ -1,7 +1,10 @@
 //! How values are encoded: with postcard, and with a version byte in front of those that are sent or stored alone.
 
-use serde::Serialize;
-use serde::de::DeserializeOwned;
+use std::fmt;
+use std::marker::PhantomData;
+
+use serde::de::{DeserializeOwned, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer, Serialize};
 
 /// The version of batches and outcomes that this release writes, and the only one that it reads.
 pub const VERSION: u8 = 1;
@@ -60,4 +63,26 @@ pub(crate) fn decode_versioned<T: DeserializeOwned>(bytes: &[u8], what: &'static
         return Err(CodecError::Version { what, found: *version });
     }
     decode(rest, what)
+}
+
+/// A list whose items are decoded to check them, and not kept.
+pub(crate) struct CheckedList<T>(PhantomData<T>);
+
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for CheckedList<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_seq(Self(PhantomData))
+    }
+}
+
+impl<'de, T: Deserialize<'de>> Visitor<'de> for CheckedList<T> {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a list")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Self, A::Error> {
+        while list.next_element::<T>()?.is_some() {}
+        Ok(self)
+    }
 }

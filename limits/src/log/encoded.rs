@@ -9,10 +9,14 @@
 //! the log. There is no other way to make one.
 
 use bytes::Bytes;
+use serde::Serialize;
 
-use crate::base::codec::{CodecError, TooLarge, VERSION, append, decode, decode_versioned, encode, encode_versioned};
+use crate::base::codec::{
+    CheckedList, CodecError, TooLarge, VERSION, append, decode, decode_versioned, encode, encode_versioned,
+};
 use crate::base::time::ClusterTime;
-use crate::log::command::{Batch, Command, Part, Sequence, SessionId};
+use crate::log::command::{Batch, Charge, Command, Part, Sequence, SessionId};
+use crate::log::encoded_outcomes::EncodedOutcomes;
 use crate::log::outcome::PartOutcome;
 
 /// Maximum size of a batch, and so of a log entry: 4 MiB. Storage and transport must accept entries of this size.
@@ -36,6 +40,9 @@ const PART_HEAD_BYTES_MAX: usize = 1 + 10 + 10 + 5;
 const USUAL_COMMAND_BYTES: usize = 48;
 /// The number of [`Part::Commands`] among the kinds of part.
 const KIND_COMMANDS: u32 = 1;
+/// The same for [`Command::Decide`] and [`PartOutcome::Applied`].
+const KIND_DECIDE: u32 = 0;
+const KIND_APPLIED: u32 = 0;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EncodedCommands {
@@ -49,6 +56,15 @@ impl EncodedCommands {
     }
 
     pub fn push(&mut self, command: &Command) {
+        self.push_value(command);
+    }
+
+    /// Adds a [`Command::Decide`] without a copy of its charges.
+    pub fn push_decide(&mut self, revision: u64, charges: &[Charge]) {
+        self.push_value(&(KIND_DECIDE, revision, charges));
+    }
+
+    fn push_value(&mut self, command: &impl Serialize) {
         // Otherwise the first command grows it three times.
         self.bytes.reserve(USUAL_COMMAND_BYTES);
         self.bytes = append(std::mem::take(&mut self.bytes), command);
@@ -142,11 +158,13 @@ impl EncodedPart {
     pub fn received(bytes: Bytes) -> Result<Self, CodecError> {
         const WHAT: &str = "part";
         check_size(bytes.len(), PART_BYTES_MAX, WHAT)?;
-        let mut commands = 1;
-        if let Ok(((KIND_COMMANDS, _, _), list)) = postcard::take_from_bytes::<(u32, SessionId, Sequence)>(&bytes) {
-            commands = check_count(list, WHAT)?;
-        }
-        decode::<Part>(&bytes, WHAT)?;
+        let commands = match postcard::take_from_bytes::<(u32, SessionId, Sequence)>(&bytes) {
+            Ok(((KIND_COMMANDS, _, _), list)) => {
+                let count = check_count(list, WHAT)?;
+                decode::<CheckedList<Command>>(list, WHAT).map(|_| count)?
+            }
+            _ => decode::<Part>(&bytes, WHAT).map(|_| 1)?,
+        };
         Ok(Self { bytes, commands })
     }
 
@@ -238,9 +256,23 @@ impl Batch {
 }
 
 pub fn encode_outcomes(outcomes: &[PartOutcome]) -> Vec<u8> {
-    let commands =
-        outcomes.iter().map(|part| if let PartOutcome::Applied(outcomes) = part { outcomes.len() } else { 0 });
-    encode_versioned(outcomes, 16 + commands.sum::<usize>() * 24)
+    outcomes.iter().fold(encode_versioned(&outcomes.len(), 16), |bytes, outcome| {
+        let PartOutcome::Applied(applied) = outcome else { return append(bytes, outcome) };
+        let mut bytes = append(bytes, &(KIND_APPLIED, applied.count()));
+        bytes.extend_from_slice(applied.as_bytes());
+        bytes
+    })
+}
+
+/// Decodes the leader's answer to one part. The outcomes of its commands stay encoded, and are checked when they are read.
+///
+/// # Errors
+/// As for [`decode_outcomes`], or it has no outcome.
+pub fn decode_part_outcome(bytes: &Bytes) -> Result<PartOutcome, CodecError> {
+    if let Ok(((VERSION, 1, KIND_APPLIED, count), rest)) = postcard::take_from_bytes::<(u8, usize, u32, usize)>(bytes) {
+        return Ok(PartOutcome::Applied(EncodedOutcomes::received(count, bytes.slice_ref(rest))));
+    }
+    decode_outcomes(bytes)?.pop().ok_or(CodecError::Empty("outcome"))
 }
 
 /// Decodes the outcomes of a batch. Allocates at most a small multiple of the length of `bytes`.

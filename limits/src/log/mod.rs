@@ -6,6 +6,7 @@ mod charge;
 pub mod command;
 mod counter_id;
 pub mod encoded;
+pub mod encoded_outcomes;
 pub mod keys;
 pub mod outcome;
 pub mod overrides;

@@ -12,6 +12,7 @@ use crate::locks::LockOutcome;
 use crate::log::accounts::AccountOutcome;
 use crate::log::bindings::BindingOutcome;
 use crate::log::command::{ReservationId, Run};
+use crate::log::encoded_outcomes::EncodedOutcomes;
 use crate::log::keys::KeyReply;
 use crate::log::overrides::OverrideOutcome;
 use crate::members::DecommissionOutcome;
@@ -21,7 +22,7 @@ use crate::policy::{Owner, PolicyId, PolicyName};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PartOutcome {
     /// Applied, now or by an earlier copy: one outcome for each command.
-    Applied(Arc<Vec<Outcome>>),
+    Applied(EncodedOutcomes),
     /// The cluster is bootstrapped, the session is open, or the feature level is reached.
     Done,
     /// The session was never opened, or has ended; nothing was charged. For a part that opens a session: it was not

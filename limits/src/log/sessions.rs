@@ -10,12 +10,13 @@ use siphasher::sip128::{Hasher128, SipHasher13};
 
 use crate::base::codec;
 use crate::log::command::{Run, Sequence, SessionId};
+use crate::log::encoded_outcomes::{EncodedOutcomes, OutcomeEncoder};
 use crate::log::outcome::{LimitLabel, Outcome, PartOutcome, ReservationOutcome};
 
 /// Number of results kept for each session, and how far behind the highest sequence a part may still arrive.
 pub const RESULTS_KEPT: u64 = 64;
 
-/// Maximum number of outcomes and limit states (32 bytes each) that a session keeps: 8 MiB. Beyond it the oldest
+/// Maximum number of outcomes and limit states that a session keeps: about 3 MiB of usual decisions. Beyond it the oldest
 /// results are dropped early, and their parts can no longer be sent again.
 pub const KEPT_STATES_MAX: u64 = 1 << 18;
 
@@ -44,22 +45,39 @@ struct Session {
 
 #[derive(Clone, Debug)]
 struct KeptResult {
-    outcomes: Arc<Vec<Outcome>>,
+    outcomes: EncodedOutcomes,
     states: u64,
     /// Made when the hash of the state is needed. Most results are dropped before.
     digest: OnceLock<u128>,
 }
 
+/// The result of a part while its commands are applied.
+pub(crate) struct NewResult {
+    outcomes: OutcomeEncoder,
+    states: u64,
+}
+
+impl NewResult {
+    pub fn with_capacity(commands: usize) -> Self {
+        Self { outcomes: OutcomeEncoder::with_capacity(commands), states: 0 }
+    }
+
+    pub fn push(&mut self, outcome: &Outcome) {
+        self.states += states_of(outcome);
+        self.outcomes.push(outcome);
+    }
+}
+
 impl KeptResult {
-    fn new(outcomes: Arc<Vec<Outcome>>) -> Self {
-        let states = outcomes.iter().map(states_of).sum();
+    fn from_stored(outcomes: EncodedOutcomes) -> Self {
+        let states = outcomes.iter().map(|outcome| states_of(&outcome)).sum();
         Self { states, digest: OnceLock::new(), outcomes }
     }
 
     fn digest(&self) -> u128 {
         *self.digest.get_or_init(|| {
             let mut hasher = SipHasher13::new();
-            self.outcomes.iter().for_each(|outcome| hash_outcome(outcome, &mut hasher));
+            self.outcomes.iter().for_each(|outcome| hash_outcome(&outcome, &mut hasher));
             hasher.finish128().as_u128()
         })
     }
@@ -132,12 +150,14 @@ impl Sessions {
         if sequence <= session.floor {
             return Some(PartOutcome::SequenceTooOld);
         }
-        session.results.get(&sequence).map(|kept| PartOutcome::Applied(Arc::clone(&kept.outcomes)))
+        session.results.get(&sequence).map(|kept| PartOutcome::Applied(kept.outcomes.clone()))
     }
 
-    pub fn keep(&mut self, session: SessionId, sequence: Sequence, outcomes: Arc<Vec<Outcome>>) {
-        let Some(session) = self.open.get_mut(&session) else { return };
-        let kept = KeptResult::new(outcomes);
+    /// Keeps the result of a part, and returns it.
+    pub fn keep(&mut self, session: SessionId, sequence: Sequence, result: NewResult) -> EncodedOutcomes {
+        let outcomes = result.outcomes.finish();
+        let Some(session) = self.open.get_mut(&session) else { return outcomes };
+        let kept = KeptResult { outcomes: outcomes.clone(), states: result.states, digest: OnceLock::new() };
         session.states += kept.states;
         session.results.insert(sequence, kept);
         session.highest = session.highest.max(sequence);
@@ -149,6 +169,7 @@ impl Sessions {
             session.floor = session.floor.max(*oldest.key());
             session.states -= oldest.remove().states;
         }
+        outcomes
     }
 
     /// The node that opened a session.
@@ -200,7 +221,7 @@ impl Sessions {
             node: session.node,
             highest: session.highest,
             floor: session.floor,
-            results: session.results.iter().map(|(sequence, kept)| (*sequence, Arc::clone(&kept.outcomes))).collect(),
+            results: session.results.iter().map(|(sequence, kept)| (*sequence, kept.outcomes.clone())).collect(),
         });
         StoredSessions { open: open.collect(), runs: Arc::clone(&self.runs) }
     }
@@ -217,7 +238,7 @@ impl Sessions {
         let mut open = BTreeMap::new();
         for StoredSession { id, node, highest, floor, results } in stored.open {
             let results: BTreeMap<_, _> =
-                results.into_iter().map(|(sequence, outcomes)| (sequence, KeptResult::new(outcomes))).collect();
+                results.into_iter().map(|(sequence, outcomes)| (sequence, KeptResult::from_stored(outcomes))).collect();
             let states = results.values().map(|kept| kept.states).sum();
             if results.len() as u64 > RESULTS_KEPT || states > KEPT_STATES_MAX {
                 return Err("more results than a session keeps");
@@ -267,7 +288,7 @@ struct StoredSession {
     node: u64,
     highest: Sequence,
     floor: Sequence,
-    results: Vec<(Sequence, Arc<Vec<Outcome>>)>,
+    results: Vec<(Sequence, EncodedOutcomes)>,
 }
 
 #[cfg(test)]

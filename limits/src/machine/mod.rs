@@ -28,6 +28,7 @@ use crate::log::command::{
 use crate::log::keys::KeyReply;
 use crate::log::outcome::{CountersMax, Outcome, PartOutcome, PolicyConflict, PolicyOutcome, ReservationOutcome};
 use crate::log::overrides::{OverrideOutcome, OverrideRefusal};
+use crate::log::sessions::NewResult;
 use crate::members::Members;
 use crate::policy::costs::Costs;
 use crate::policy::staging::{StagedChanges, StagedOutcome, StagingCommand};
@@ -424,7 +425,7 @@ impl StateMachine {
         if self.state.locks.len() > 0 || !self.state.slot_queues.is_empty() {
             self.state.locks.heard(node, self.state.now);
         }
-        let mut outcomes = Vec::with_capacity(commands.len());
+        let mut result = NewResult::with_capacity(commands.len());
         for stretch in commands.chunks(WARMED) {
             let charges = || stretch.iter().flat_map(charges_of);
             self.state.counters.warm(charges().flat_map(|charge| charge.counters.iter().copied()));
@@ -439,11 +440,11 @@ impl StateMachine {
             if !self.state.overrides.is_empty() {
                 self.state.overrides.warm(charges().map(|charge| charge.resolved.overridden));
             }
-            outcomes.extend(stretch.iter().map(|command| self.apply_command(node, command, touched)));
+            for command in stretch {
+                result.push(&self.apply_command(node, command, touched));
+            }
         }
-        let outcomes = Arc::new(outcomes);
-        self.state.sessions.keep(session, sequence, Arc::clone(&outcomes));
-        PartOutcome::Applied(outcomes)
+        PartOutcome::Applied(self.state.sessions.keep(session, sequence, result))
     }
 
     fn apply_command(&mut self, node: u64, command: &Command, touched: &mut BTreeSet<String>) -> Outcome {

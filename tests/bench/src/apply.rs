@@ -103,7 +103,7 @@ fn measure_policies() -> Result<(f64, usize), String> {
     let ms = started.elapsed().as_secs_f64() * 1e3;
     match outcomes.first() {
         Some(PartOutcome::Applied(outcomes))
-            if matches!(outcomes[..], [Outcome::Policies(PolicyOutcome::Applied { .. })]) =>
+            if matches!(outcomes.to_vec()[..], [Outcome::Policies(PolicyOutcome::Applied { .. })]) =>
         {
             Ok((ms, count * bytes_of_one))
         }

@@ -108,7 +108,7 @@ fn outcomes() -> impl Strategy<Value = Vec<PartOutcome>> {
         1 => Just(Outcome::Policies(PolicyOutcome::Conflict(PolicyConflict::OwnedBy(policy_name("p"), Owner::Api)))),
     ];
     let part = prop_oneof![
-        4 => prop::collection::vec(outcome, 0..5).prop_map(|outcomes| PartOutcome::Applied(Arc::new(outcomes))),
+        4 => prop::collection::vec(outcome, 0..5).prop_map(|outcomes| PartOutcome::Applied(outcomes.into_iter().collect())),
         1 => Just(PartOutcome::Done),
         1 => Just(PartOutcome::UnknownSession),
         1 => Just(PartOutcome::SequenceTooOld),

@@ -151,3 +151,25 @@ fn part_with_too_many_commands_is_refused_before_decoding() {
     let commands: EncodedCommands = too_many.into_iter().collect();
     assert!(EncodedCommands::decode_list(&commands.to_list()).is_err());
 }
+
+#[test]
+fn decision_without_a_copy_has_the_bytes_of_its_command() {
+    let (policy, counters) = (crate::PolicyId(3), [crate::CounterId([7; 16])].into_iter().collect());
+    let charge = Charge { policy, resolved: crate::Resolved::default(), hits: 2, counters, given: None };
+    let mut commands = EncodedCommands::default();
+    commands.push_decide(300, std::slice::from_ref(&charge));
+    assert_eq!(commands, EncodedCommands::from_iter([Command::Decide { revision: 300, charges: [charge].into() }]));
+}
+
+#[test]
+fn encoded_outcomes_have_the_bytes_of_a_list_and_end_at_damaged_ones() {
+    let outcomes = vec![crate::Outcome::Reset, crate::Outcome::OverridesChanged { revision: 300 }];
+    let applied = PartOutcome::Applied(outcomes.iter().cloned().collect());
+    let bytes = Bytes::from(encode_outcomes(std::slice::from_ref(&applied)));
+    assert_eq!(bytes[..], [&[VERSION, 1, 0][..], &encode(&outcomes)].concat());
+    assert_eq!(encode(&applied), bytes[2..]);
+    assert_eq!(decode_part_outcome(&bytes), Ok(applied));
+    let Ok(PartOutcome::Applied(cut)) = decode_part_outcome(&bytes.slice(..bytes.len() - 1)) else { panic!() };
+    assert_eq!((cut.count(), cut.to_vec()), (2, vec![crate::Outcome::Reset]));
+    assert_eq!(decode_part_outcome(&encode_outcomes(&[PartOutcome::Done]).into()), Ok(PartOutcome::Done));
+}

@@ -16,9 +16,10 @@ fn opened() -> Sessions {
 }
 
 /// A result with this many limit states, which `remaining` distinguishes from others.
-fn result(remaining: u64, limits: usize) -> Arc<Vec<Outcome>> {
-    let limit = LimitState { remaining, ..LimitState::default() };
-    Arc::new(vec![Outcome::Decided(Decision { admitted: true, limits: vec![limit; limits].into() })])
+fn result(remaining: u64, limits: usize) -> NewResult {
+    let (limit, mut result) = (LimitState { remaining, ..LimitState::default() }, NewResult::with_capacity(1));
+    result.push(&Outcome::Decided(Decision { admitted: true, limits: vec![limit; limits].into() }));
+    result
 }
 
 fn keep(sessions: &mut Sessions, sequence: Sequence) {
@@ -35,7 +36,7 @@ fn session_not_open_is_unknown() {
 fn resent_part_gets_the_kept_result() {
     let mut sessions = opened();
     keep(&mut sessions, 1);
-    assert_eq!(sessions.answer(S, 1), Some(PartOutcome::Applied(result(1, 1))));
+    assert_eq!(sessions.answer(S, 1), Some(PartOutcome::Applied(result(1, 1).outcomes.finish())));
 }
 
 #[test]
@@ -48,7 +49,7 @@ fn results_of_the_latest_64_sequences_are_kept() {
     assert_eq!(sessions.answer(S, 36), Some(PartOutcome::SequenceTooOld));
     assert_eq!(sessions.answer(S, 37), None, "a gap inside the window applies when it arrives");
     keep(&mut sessions, 37);
-    assert_eq!(sessions.answer(S, 37), Some(PartOutcome::Applied(result(37, 1))));
+    assert_eq!(sessions.answer(S, 37), Some(PartOutcome::Applied(result(37, 1).outcomes.finish())));
     for sequence in 101..=300 {
         keep(&mut sessions, sequence);
     }
@@ -87,7 +88,7 @@ fn session_opened_again_keeps_its_results() {
     let mut sessions = opened();
     keep(&mut sessions, 1);
     assert_eq!(sessions.open(1, run(1), S), PartOutcome::Done);
-    assert_eq!(sessions.answer(S, 1), Some(PartOutcome::Applied(result(1, 1))));
+    assert_eq!(sessions.answer(S, 1), Some(PartOutcome::Applied(result(1, 1).outcomes.finish())));
 }
 
 #[test]

@@ -187,9 +187,9 @@ impl CounterShard {
         counter.with_older(older.map(|older| Arc::clone(&older.bins)))
     }
 
-    /// [Touches](SortedTable::touch) the record that points to a counter's extension.
+    /// [Touches](super::sorted_table::Home::touch) the record that points to a counter's extension.
     pub fn touch_address(&self, id: CounterId) -> usize {
-        self.older.touch(id)
+        self.older.home_of(id).map_or(0, |home| home.touch())
     }
 
     /// Reads the count of references of a counter's extension, and the next line of the cache.

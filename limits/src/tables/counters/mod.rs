@@ -13,8 +13,10 @@ use std::hash::Hasher;
 use std::sync::Arc;
 
 use siphasher::sip128::{Hasher128, SipHasher13};
+use smallvec::SmallVec;
 
 pub(crate) use self::counter_shard::{Counter, CounterKind, CounterShard, Label};
+use self::sorted_table::Home;
 pub(crate) use self::weights::PolicyWeight;
 use self::weights::Weights;
 use crate::log::command::CounterId;
@@ -80,7 +82,9 @@ impl Counters {
     /// Loads counters that are about to be used into the processor's cache. With a million counters nearly every access
     /// is a cache miss. Here the misses overlap; one after the other they would take most of the time of a batch.
     pub fn warm(&self, ids: impl Iterator<Item = CounterId>) {
-        std::hint::black_box(ids.map(|id| self.shards[shard_of(id)].counters.touch(id)).sum::<usize>());
+        // The addresses come first: the shorter the loop that reads, the more of its misses overlap.
+        let homes: SmallVec<[_; 64]> = ids.filter_map(|id| self.shards[shard_of(id)].counters.home_of(id)).collect();
+        std::hint::black_box(homes.iter().map(Home::touch).sum::<usize>());
     }
 
     /// The same for their extensions. That takes two rounds, because the first finds their addresses.

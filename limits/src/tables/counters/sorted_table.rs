@@ -19,6 +19,22 @@ const SEGMENT: usize = 11;
 
 type Segment<T> = Arc<[Option<T>; SEGMENT]>;
 
+/// A place in a table, whose memory has not been read yet.
+pub(crate) struct Home<'a, T> {
+    segment: &'a Segment<T>,
+    at: usize,
+}
+
+impl<T> Home<'_, T> {
+    /// Reads the memory that a change of the record most likely needs: its segment's count of references, and the places from
+    /// its home on. No branch depends on what is read, so the processor continues while it waits for it.
+    #[inline]
+    pub fn touch(&self) -> usize {
+        let read = |after: usize| usize::from(self.segment[(self.at + after).min(SEGMENT - 1)].is_some());
+        Arc::strong_count(self.segment) + read(0) + read(1) + read(2) + read(3)
+    }
+}
+
 #[derive(Clone, Debug)]
 pub(crate) struct SortedTable<T> {
     homes: usize,
@@ -48,12 +64,10 @@ impl<T: Record> SortedTable<T> {
         self.at(self.find(id).ok()?)
     }
 
-    /// Reads the memory that a change of this record most likely needs: its segment's count of references, its home and
-    /// the place after it. No branch depends on what is read, so the processor continues while it waits for it.
-    pub fn touch(&self, id: CounterId) -> usize {
+    /// Where a search for this record begins.
+    pub fn home_of(&self, id: CounterId) -> Option<Home<'_, T>> {
         let home = self.home(id);
-        let references = self.segments.get(home / SEGMENT).map_or(0, Arc::strong_count);
-        references + usize::from(self.at(home).is_some()) + usize::from(self.at(home + 1).is_some())
+        Some(Home { segment: self.segments.get(home / SEGMENT)?, at: home % SEGMENT })
     }
 
     /// Inserts a record, or replaces and returns the one with its id.

@@ -85,7 +85,7 @@ impl<P: Platform> Node<P> {
     async fn forwarded(&self, from: u64, body: Bytes) -> Answer {
         let part = EncodedPart::received(body).map_err(|error| unreadable(from, &error))?;
         Ok(encode(&match self.queue.submit(part).await {
-            Ok(outcome) => ForwardAnswer::Applied(encode_outcomes(&[outcome])),
+            Ok(outcome) => ForwardAnswer::Applied(encode_outcomes(&[outcome]).into()),
             Err(Refused::NotLeader(not_leader)) => ForwardAnswer::NotLeader(not_leader.leader),
             Err(Refused::DiskFull) => ForwardAnswer::DiskFull,
         }))

@@ -9,7 +9,7 @@ use crate::span::{REMOTE_SPAN_BYTES, RemoteSpan};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ForwardAnswer {
     /// The outcome, encoded by `quorate_limits`.
-    Applied(Vec<u8>),
+    Applied(#[serde(with = "byte_string")] Bytes),
     /// This node does not lead; the given one may.
     NotLeader(Option<u64>),
     /// This node leads, its disk is full, and no other voter can take over. The part was not proposed.
@@ -23,6 +23,20 @@ pub enum ReadAnswer {
     Outcomes(Vec<Outcome>, u64),
     /// This node does not lead, or cannot confirm it with a majority.
     NotLeader(Option<u64>),
+}
+
+/// The same bytes as for a list of `u8`, which serde would copy one by one.
+mod byte_string {
+    use bytes::Bytes;
+    use serde::{Deserialize as _, Deserializer, Serializer};
+
+    pub fn serialize<S: Serializer>(bytes: &Bytes, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_bytes(bytes)
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Bytes, D::Error> {
+        <&[u8]>::deserialize(deserializer).map(Bytes::copy_from_slice)
+    }
 }
 
 /// The body of a message with a part whose request is traced: the span, and the part.

@@ -88,7 +88,7 @@ impl OfflineClient {
             if let [PartOutcome::Applied(outcomes)] =
                 &self.state.apply(&Batch { stamp: ClusterTime(1), parts: vec![part] })[..]
             {
-                replies.extend(outcomes.iter().filter_map(|outcome| KeyReply::try_from(outcome.clone()).ok()));
+                replies.extend(outcomes.iter().filter_map(|outcome| KeyReply::try_from(outcome).ok()));
             }
             assert!(replies.len() == pipeline.operations.len(), "each operation has a reply");
         }

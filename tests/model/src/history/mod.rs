@@ -412,8 +412,9 @@ impl History {
         }
         let applied = command.zip(outcomes.first()).map(|(command, outcome)| {
             let PartOutcome::Applied(outcomes) = outcome else { panic!("not applied: {outcome:?}") };
-            self.remember(&command, &outcomes[0]);
-            (command, &outcomes[0])
+            let outcome = outcomes.to_vec().remove(0);
+            self.remember(&command, &outcome);
+            (command, outcome)
         });
         if !self.is_checked {
             return Ok(());
@@ -426,6 +427,7 @@ impl History {
             self.model.end_entry(&events, &called)?;
             return self.follow_accounts(None);
         };
+        let outcome = &outcome;
         if let Command::ChangePolicies(_) = command {
             let rules = self.machine.rules();
             self.model.set_policies(rules.policies().map(|(id, .., policy)| (id, policy.clone())).collect())?;

@@ -70,7 +70,7 @@ pub struct Ledger {
     /// The revision at which the overrides were last compared with the model's.
     overrides_revision: u64,
     override_versions: OverrideVersions,
-    first_outcomes: BTreeMap<(SessionId, Sequence), Arc<Vec<Outcome>>>,
+    first_outcomes: BTreeMap<(SessionId, Sequence), quorate_limits::EncodedOutcomes>,
     policies: BTreeMap<PolicyId, (Owner, Policy)>,
     /// Deleted policies, and when their `keepUseFor` ends.
     kept: BTreeMap<PolicyId, (Policy, u64)>,
@@ -317,11 +317,12 @@ impl Ledger {
                         format!("part {sequence} was sent again and had another outcome")
                     });
                 }
-                self.first_outcomes.insert(name, Arc::clone(outcomes));
+                self.first_outcomes.insert(name, outcomes.clone());
+                let outcomes = outcomes.to_vec();
                 ensure(commands.len() == outcomes.len(), || {
                     "the number of outcomes differs from the number of commands".to_owned()
                 })?;
-                commands.iter().zip(outcomes.iter()).try_for_each(|(command, outcome)| self.command(command, outcome))
+                commands.iter().zip(&outcomes).try_for_each(|(command, outcome)| self.command(command, outcome))
             }
             _ => Ok(()),
         }

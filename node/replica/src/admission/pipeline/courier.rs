@@ -10,8 +10,8 @@ use std::time::Duration;
 use openraft_rt::{AsyncRuntime, Instant as _, Select2};
 use quorate_limits::feature_level::{Level, RESERVATIONS};
 use quorate_limits::{
-    DecommissionOutcome, EncodedCommands, EncodedPart, Outcome, Part, PartOutcome, SessionId, StateMachine,
-    decode_outcomes,
+    DecommissionOutcome, EncodedCommands, EncodedOutcomes, EncodedPart, Outcome, Part, PartOutcome, SessionId,
+    StateMachine, decode_part_outcome,
 };
 use quorate_node_network::transport::Lane;
 use quorate_node_platform::{Instant, Platform};
@@ -121,11 +121,11 @@ impl<P: Platform> Courier<P> {
         &self,
         commands: &EncodedCommands,
         until: Instant<P>,
-    ) -> Result<Arc<Vec<Outcome>>, UnavailableReason> {
+    ) -> Result<EncodedOutcomes, UnavailableReason> {
         let numbered = self.number(until).await?;
         let part = EncodedPart::of_commands(numbered.id, numbered.sequence, commands);
         match self.deliver(&part.map_err(UnavailableReason::TooLarge)?, until).await? {
-            PartOutcome::Applied(outcomes) if outcomes.len() == commands.count() => Ok(outcomes),
+            PartOutcome::Applied(outcomes) if outcomes.count() == commands.count() => Ok(outcomes),
             PartOutcome::UnknownSession => {
                 if self.session.end(numbered.id) {
                     info!("the session has ended; opening a new one");
@@ -179,7 +179,7 @@ impl<P: Platform> Courier<P> {
                     None => self.call(leader, Kind::Forward, part.as_bytes()).await?,
                 };
                 match decode(&answer).ok()? {
-                    ForwardAnswer::Applied(outcomes) => Some(Ok(decode_outcomes(&outcomes).ok()?.pop()?)),
+                    ForwardAnswer::Applied(outcomes) => decode_part_outcome(&outcomes).ok().map(Ok),
                     ForwardAnswer::NotLeader(leader) => Some(Err(NotLeader { leader }.into())),
                     ForwardAnswer::DiskFull => Some(Err(Refused::DiskFull)),
                 }

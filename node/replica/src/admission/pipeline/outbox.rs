@@ -7,7 +7,7 @@ use std::time::Duration;
 use openraft_rt::Instant as _;
 use parking_lot::{Mutex, MutexGuard};
 use quorate_limits::encoded::{BATCH_BYTES_TARGET, PART_COMMANDS_MAX};
-use quorate_limits::{EncodedCommands, Outcome, SmallVec};
+use quorate_limits::{EncodedCommands, EncodedOutcomes, Outcome, SmallVec};
 use quorate_node_platform::{Instant, Platform, others_first};
 use tokio::sync::oneshot;
 
@@ -27,6 +27,8 @@ const PACE: Pace = Pace { gap_per_kib: Duration::from_millis(2), large_max: LARG
 /// One for each command. Most callers have a single one.
 pub type Outcomes = SmallVec<[Outcome; 1]>;
 
+type Reply = oneshot::Sender<Result<Outcomes, UnavailableReason>>;
+
 /// What happens to the commands.
 pub enum Purpose {
     /// They go through the log and count once.
@@ -39,7 +41,7 @@ pub enum Purpose {
 struct Item<I> {
     commands: EncodedCommands,
     until: I,
-    reply: oneshot::Sender<Result<Outcomes, UnavailableReason>>,
+    reply: Reply,
     /// The request, if it is traced.
     span: Option<Span>,
 }
@@ -162,18 +164,33 @@ impl<P: Platform> Outbox<P> {
             replies.push((item.commands.count(), item.reply));
             commands.append(&item.commands);
         }
-        let answered = async {
-            match self.purpose {
-                Purpose::Commit => self.courier.commit(&commands, until).await.map(Arc::unwrap_or_clone),
-                Purpose::Read => self.courier.read(&commands, until).await.map(|(outcomes, _)| outcomes),
+        let span = Span::shared("ask the leader", &traced);
+        match self.purpose {
+            Purpose::Commit => {
+                let outcomes = in_span(span, self.courier.commit(&commands, until)).await;
+                self.reply(&commands, replies, outcomes.as_ref().map(EncodedOutcomes::iter).map_err(|reason| *reason));
             }
-        };
-        let outcomes = in_span(Span::shared("ask the leader", &traced), answered).await;
-        self.waiting.lock().leave(&commands);
-        let mut outcomes = outcomes.map(Vec::into_iter);
+            Purpose::Read => {
+                let answer = in_span(span, self.courier.read(&commands, until)).await;
+                self.reply(&commands, replies, answer.map(|(outcomes, _)| outcomes.into_iter()));
+            }
+        }
+    }
+
+    /// Gives each caller as many outcomes as it had commands.
+    fn reply(
+        &self,
+        commands: &EncodedCommands,
+        replies: Vec<(usize, Reply)>,
+        mut outcomes: Result<impl Iterator<Item = Outcome>, UnavailableReason>,
+    ) {
+        self.waiting.lock().leave(commands);
         for (count, reply) in replies {
-            let part = outcomes.as_mut().map(|outcomes| outcomes.by_ref().take(count).collect());
-            let _ = reply.send(part.map_err(|reason| *reason));
+            let _ = reply.send(outcomes.as_mut().map_err(|reason| *reason).and_then(|outcomes| {
+                let mut own = Outcomes::with_capacity(count);
+                own.extend(outcomes.take(count));
+                if own.len() == count { Ok(own) } else { Err(self.courier.unexpected.note("for valid outcomes", &own)) }
+            }));
         }
     }
 }
