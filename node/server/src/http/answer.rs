@@ -100,6 +100,10 @@ pub(super) fn bad_body(errors: Vec<FieldError>) -> BadRequest {
 }
 
 pub(crate) fn too_long(bytes_max: usize) -> Response<Body> {
+    if bytes_max == 0 {
+        let text = "this is the health port, which takes no request bodies; send decisions to the data port";
+        return error(StatusCode::PAYLOAD_TOO_LARGE, text);
+    }
     error(StatusCode::PAYLOAD_TOO_LARGE, format!("the body is too long; send at most {bytes_max} bytes at a time"))
 }
 
