@@ -19,7 +19,8 @@ const GROWTH_BYTES_MAX: usize = 64 << 10;
 /// The body is not valid JSON, or a field is missing, unknown or invalid.
 pub fn parse_body<T: DeserializeOwned>(body: &[u8]) -> Result<T, FieldError> {
     // Nearly all bodies need none of the steps below, which allocate for each field.
-    if let Ok(value) = serde_json::from_slice(body) {
+    // Checking all of the text at once is faster than checking each of its strings.
+    if let Ok(Ok(value)) = str::from_utf8(body).map(serde_json::from_str) {
         return Ok(value);
     }
     let text = text::decode(body).map_err(|error| FieldError::new("", format!("the body {error}")))?;
@@ -148,7 +149,8 @@ impl<'de, T: Deserialize<'de>> Visitor<'de> for BoundedList<T> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Vec<T>, A::Error> {
-        let mut list = Vec::new();
+        // Most lists have one item, and thousands of them wait in memory for their decisions.
+        let mut list = Vec::with_capacity(1);
         while list.len() < self.max {
             let Some(item) = items.next_element()? else { return Ok(list) };
             list.push(item);

@@ -76,23 +76,31 @@ impl Caller {
         decision
     }
 
-    /// Decides requests in order.
-    pub async fn decide_all(&self, requests: &[Request], deadline: Duration) -> Vec<Result<Verdict, Unavailable>> {
+    /// Decides requests in order. Calls `done` once for each, with its position, but not always in order.
+    pub async fn decide_all(
+        &self,
+        requests: &[Request],
+        deadline: Duration,
+        mut done: impl FnMut(usize, &Result<Verdict, Unavailable>) + Send,
+    ) {
         let since = Instant::now();
-        let decisions = in_span(Span::step("admission"), self.node.limiter().decide_all(requests, deadline)).await;
-        let elapsed = since.elapsed();
-        for (request, decision) in requests.iter().zip(&decisions) {
-            self.count_after(elapsed, decision);
+        let decided = |at: usize, decision: &Result<Verdict, Unavailable>| {
+            self.metrics.count_untimed(decision);
             if let Ok(verdict) = decision {
-                self.check_request(request, verdict);
+                self.check_request(&requests[at], verdict);
             }
-        }
-        decisions
+            done(at, decision);
+        };
+        in_span(Span::step("admission"), self.node.limiter().decide_all(requests, deadline, decided)).await;
+        self.metrics.time_batch(requests.len(), since.elapsed());
     }
 
     /// Counts the decision for a request that arrived at `since`.
     pub fn count(&self, since: Instant, decision: &Result<Verdict, Unavailable>) {
-        self.count_after(since.elapsed(), decision);
+        match decision {
+            Ok(verdict) => self.metrics.count(verdict, since.elapsed()),
+            Err(unavailable) => self.metrics.count_unavailable(unavailable, since.elapsed()),
+        }
     }
 
     /// Reports costs that no limit takes. The log names their unit, because a gateway shows no answer.
@@ -118,13 +126,6 @@ impl Caller {
         self.metrics.invalid_addresses.inc();
         if let Some((key, _)) = invalid.into_iter().find(|(_, value)| is_list(value)) {
             self.list_warning.log(&request.domain, key);
-        }
-    }
-
-    fn count_after(&self, elapsed: Duration, decision: &Result<Verdict, Unavailable>) {
-        match decision {
-            Ok(verdict) => self.metrics.count(verdict, elapsed),
-            Err(unavailable) => self.metrics.count_unavailable(unavailable, elapsed),
         }
     }
 }

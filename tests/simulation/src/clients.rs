@@ -432,11 +432,12 @@ async fn decide_large_batch(run: &Run, running: &RunningNode) {
         SentRequest { keys, request: request.clone(), counters, baseline, deadline: LARGE_DEADLINE }
     });
     let sent: Vec<SentRequest> = sent.collect();
-    let responses = running.until_crash(running.node.limiter().decide_all(&requests, LARGE_DEADLINE)).await;
-    let responses: Vec<_> = match responses {
-        Some(responses) => responses.into_iter().map(Some).collect(),
-        None => requests.iter().map(|_| None).collect(),
+    let mut responses = vec![None; requests.len()];
+    let done = |at: usize, response: &Result<Verdict, Unavailable>| {
+        assert!(responses[at].replace(response.clone()).is_none(), "request {at} has two responses");
     };
+    let has_ended = running.until_crash(running.node.limiter().decide_all(&requests, LARGE_DEADLINE, done)).await;
+    assert!(has_ended.is_none() || responses.iter().all(Option::is_some), "a request has no response");
     for (sent, response) in sent.iter().zip(responses) {
         let what = format!("decide {} counters", sent.counters.len());
         record(run, running, &what, response.as_ref(), |verdict| {

@@ -1,11 +1,13 @@
 //! The result of a request: a verdict, or the reason why there is none.
 
+use std::borrow::Cow;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_limits::{
-    Algorithm, AppliedOverride, Costs, CounterId, Date, Decision, Enforcement, Limit, LimitLabel, LimitState, Matched,
-    OnUnavailable, Overridden, Policy, PolicyName, Repeated, Request, Rules, SmallVec, TooLarge, Total,
+    Algorithm, AppliedOverride, Charge, Costs, CounterId, Date, Decision, Enforcement, Limit, LimitLabel, LimitState,
+    Matched, OnUnavailable, Overridden, Policy, PolicyName, Repeated, Request, Rules, SmallVec, TooLarge, Total,
 };
 use quorate_node_platform::Platform;
 
@@ -80,6 +82,7 @@ pub struct LimitReport<'a> {
 }
 
 impl<'a> LimitReport<'a> {
+    #[inline]
     fn new(policy: &'a PolicyName, name: &'a str, limit: u64, window_ns: u64, state: &LimitState) -> Self {
         Self {
             descriptor: 0,
@@ -97,6 +100,15 @@ impl<'a> LimitReport<'a> {
             soft: false,
             unit: None,
             total: state.total,
+        }
+    }
+
+    fn repeated((label, limit): &'a LabelAndLimit, state: &LimitState) -> Self {
+        Self {
+            refill: limit.as_ref().filter(|it| it.algorithm == Algorithm::TokenBucket).map(|bucket| bucket.limit),
+            soft: limit.as_ref().is_some_and(|limit| limit.soft),
+            unit: limit.as_ref().and_then(|limit| limit.unit.as_deref()),
+            ..Self::new(&label.policy, &label.name, label.capacity, label.window_ns, state)
         }
     }
 
@@ -212,38 +224,77 @@ impl Verdict {
 
     /// Every limit that applies, charge by charge. Empty when no policy matches.
     pub fn limits(&self) -> impl Iterator<Item = LimitReport<'_>> {
-        let mut rest = self.decision.limits.as_slice();
-        let matched =
-            self.matched.charges.iter().zip(&self.matched.descriptors).flat_map(move |(charge, descriptor)| {
-                let states = rest.split_off(..charge.counters.len()).unwrap_or_default();
-                let (policy, limits) = (self.rules.policy(charge.policy), self.rules.limits(charge));
-                states.iter().enumerate().filter_map(move |(at, state)| {
-                    let (policy, limit) = (policy?, limits.get(at)?);
-                    let window_ns = if limit.algorithm == Algorithm::Concurrency { 0 } else { limit.window_ns };
-                    let report = LimitReport::new(
-                        &policy.name,
-                        &policy.limits.get(at)?.name,
-                        charge.effective_limit(limit).capacity(),
-                        window_ns,
-                        state,
-                    );
-                    Some(LimitReport {
-                        descriptor: *descriptor,
-                        refill: (limit.algorithm == Algorithm::TokenBucket).then_some(limit.limit),
-                        shadow: policy.enforcement == Enforcement::Shadow,
-                        soft: limit.soft,
-                        unit: policy.limits.get(at)?.unit.as_deref(),
-                        ..report
-                    })
-                })
-            });
-        let repeated = self.labels.as_deref().unwrap_or_default().iter().zip(&self.decision.limits);
-        matched.chain(repeated.map(|((it, limit), state)| LimitReport {
-            refill: limit.as_ref().filter(|it| it.algorithm == Algorithm::TokenBucket).map(|bucket| bucket.limit),
-            soft: limit.as_ref().is_some_and(|limit| limit.soft),
-            unit: limit.as_ref().and_then(|limit| limit.unit.as_deref()),
-            ..LimitReport::new(&it.policy, &it.name, it.capacity, it.window_ns, state)
-        }))
+        LimitReports { verdict: self, next_state: 0, next_charge: 0, current: None }
+    }
+
+    /// The number of [`limits`](Self::limits).
+    pub fn limit_count(&self) -> usize {
+        self.decision.limits.len()
+    }
+}
+
+/// The limits of a verdict. Every answer reads them several times, and nested adapters would copy each report at every level.
+struct LimitReports<'a> {
+    verdict: &'a Verdict,
+    next_state: usize,
+    next_charge: usize,
+    current: Option<CurrentCharge<'a>>,
+}
+
+/// The charge whose limits are being reported.
+struct CurrentCharge<'a> {
+    charge: &'a Charge,
+    descriptor: usize,
+    policy: Option<&'a Policy>,
+    limits: Cow<'a, [Limit]>,
+    /// The positions of those that are left.
+    left: Range<usize>,
+}
+
+impl<'a> Iterator for LimitReports<'a> {
+    type Item = LimitReport<'a>;
+
+    #[inline]
+    fn next(&mut self) -> Option<LimitReport<'a>> {
+        let Verdict { rules, matched, decision, labels, .. } = self.verdict;
+        loop {
+            let state = decision.limits.get(self.next_state)?;
+            if let Some(labels) = labels {
+                self.next_state += 1;
+                return Some(LimitReport::repeated(labels.get(self.next_state - 1)?, state));
+            }
+            if let Some(current) = &mut self.current
+                && let Some(at) = current.left.next()
+            {
+                self.next_state += 1;
+                match current.report(at, state) {
+                    Some(report) => return Some(report),
+                    None => continue,
+                }
+            }
+            let (charge, descriptor) =
+                (matched.charges.get(self.next_charge)?, *matched.descriptors.get(self.next_charge)?);
+            let (policy, limits, left) = (rules.policy(charge.policy), rules.limits(charge), 0..charge.counters.len());
+            self.current = Some(CurrentCharge { charge, descriptor, policy, limits, left });
+            self.next_charge += 1;
+        }
+    }
+}
+
+impl<'a> CurrentCharge<'a> {
+    #[inline]
+    fn report(&self, at: usize, state: &LimitState) -> Option<LimitReport<'a>> {
+        let (policy, limit) = (self.policy?, self.limits.get(at)?);
+        let (stated, capacity) = (policy.limits.get(at)?, self.charge.effective_limit(limit).capacity());
+        let window_ns = if limit.algorithm == Algorithm::Concurrency { 0 } else { limit.window_ns };
+        Some(LimitReport {
+            descriptor: self.descriptor,
+            refill: (limit.algorithm == Algorithm::TokenBucket).then_some(limit.limit),
+            shadow: policy.enforcement == Enforcement::Shadow,
+            soft: limit.soft,
+            unit: stated.unit.as_deref(),
+            ..LimitReport::new(&policy.name, &stated.name, capacity, window_ns, state)
+        })
     }
 }
 

@@ -3,19 +3,18 @@
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Response, StatusCode};
-use quorate_api::http::{BatchAnswer, BatchResult, CheckBody, CheckRequest};
+use quorate_api::http::{CheckBody, CheckRequest, ErrorBody};
 use quorate_limits::OnUnavailable;
-use quorate_node_platform::Tokio;
-use quorate_node_replica::admission::{TimeSlice, Unavailable, UnavailableReason};
+use quorate_node_replica::admission::{Unavailable, UnavailableReason, Verdict};
 
 use super::answer::{BoundedBody, HandlerResult, bad_request};
-use super::check_json::{allowed, bounded, to_answer};
+use super::batch_results::BatchResults;
+use super::check_json::{Granted, allowed, bounded, respond, status_of, write_answer};
 use super::guard::{Callers, refuse};
 use super::idempotency_key::IdempotencyKey;
 use super::{CHECK_BODY_BYTES_MAX, DECISION_DEADLINE, Doors, SharedDoors, answer, combined, holds};
 use crate::access::Sender;
 use crate::half_close::Connection;
-use crate::headers;
 
 pub(super) async fn check(
     State(doors): SharedDoors,
@@ -47,12 +46,7 @@ async fn check_one(doors: &Doors, sender: &Sender, check: CheckBody) -> HandlerR
     }
     let request = bounded(check).map_err(bad_request)?;
     Ok(match doors.callers.decide(&request, DECISION_DEADLINE).await {
-        Ok(verdict) => {
-            let status = if verdict.admitted { StatusCode::OK } else { StatusCode::TOO_MANY_REQUESTS };
-            let mut response = answer::json(status, &to_answer(&request, &verdict));
-            headers::add_verdict(response.headers_mut(), &verdict);
-            response
-        }
+        Ok(verdict) => respond(status_of(&verdict), &request, &verdict, &Granted::default()),
         Err(unavailable) => {
             answer::undecided(&unavailable, || answer::json(StatusCode::OK, &allowed(doors.node.rules().revision())))
         }
@@ -73,26 +67,23 @@ async fn check_batch(doors: &Doors, sender: &Sender, checks: Vec<CheckBody>) -> 
         }
         requests.push(bounded(check).map_err(|error| bad_request(format!("checks[{i}].{error}")))?);
     }
-    let decisions = doors.callers.decide_all(&requests, DECISION_DEADLINE).await;
-    let too_large = |decision: &Result<_, Unavailable>| match decision {
-        Err(Unavailable { reason: reason @ UnavailableReason::TooLarge(_), .. }) => Some(*reason),
-        _ => None,
-    };
-    // None of these was sent to the cluster.
-    if let Some([reason, ..]) = decisions.iter().map(too_large).collect::<Option<Vec<_>>>().as_deref() {
-        return Ok(answer::unavailable(*reason));
-    }
-    let result = |request, decision| match decision {
-        Ok(verdict) => BatchResult::Decided(to_answer(request, &verdict)),
-        Err(Unavailable { on_unavailable: OnUnavailable::Allow, .. }) => {
-            BatchResult::Decided(allowed(doors.node.rules().revision()))
+    let (mut results, mut too_large) = (BatchResults::with_capacity(requests.len()), vec![]);
+    let write = |at: usize, decision: &Result<Verdict, Unavailable>| {
+        results.add(at, |json| match decision {
+            Ok(verdict) => write_answer(json.0, &requests[at], verdict, &Granted::default()),
+            Err(Unavailable { on_unavailable: OnUnavailable::Allow, .. }) => {
+                json.value("", &allowed(doors.node.rules().revision()));
+            }
+            Err(Unavailable { reason, .. }) => json.value("", &ErrorBody::from(reason.to_string())),
+        });
+        if let Err(Unavailable { reason: reason @ UnavailableReason::TooLarge(_), .. }) = decision {
+            too_large.push(*reason);
         }
-        Err(Unavailable { reason, .. }) => BatchResult::Failed(reason.to_string().into()),
     };
-    let (mut results, mut slice) = (Vec::with_capacity(decisions.len()), TimeSlice::<Tokio>::begin());
-    for (request, decision) in requests.iter().zip(decisions) {
-        results.push(result(request, decision));
-        slice.yield_if_over().await;
-    }
-    Ok(answer::json(StatusCode::OK, &BatchAnswer { results }))
+    doors.callers.decide_all(&requests, DECISION_DEADLINE, write).await;
+    Ok(match too_large.first() {
+        // None of these was sent to the cluster.
+        Some(reason) if too_large.len() == requests.len() => answer::unavailable(*reason),
+        _ => answer::raw(StatusCode::OK, results.finish()),
+    })
 }

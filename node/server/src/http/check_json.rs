@@ -1,11 +1,21 @@
 //! Checks and their verdicts as JSON, for single checks, batches and reservations.
 
-use quorate_api::http::{CheckAnswer, CheckBody, LimitAnswer, LimitRef, policy_ref};
+use axum::body::Body;
+use axum::http::{Response, StatusCode};
+use quorate_api::http::{CheckAnswer, CheckBody, HoldAnswer};
 use quorate_limits::{Limit, Request};
+use quorate_node_platform::long_work;
 use quorate_node_replica::admission::{LimitReport, Verdict};
 
+use super::answer;
+use super::json_writer::JsonWriter;
 use crate::check_bounds;
-use crate::headers::whole_seconds;
+use crate::headers::{self, whole_seconds};
+
+/// The answer with one limit.
+pub(super) const ANSWER_BYTES_USUAL: usize = 160;
+/// While a response with more limits is written, the other requests of this thread move to another one.
+const LIMITS_AT_ONCE: usize = 1024;
 
 /// The request of a check.
 ///
@@ -25,37 +35,77 @@ pub(super) fn bounded(check: CheckBody) -> Result<Request, String> {
     check_bounds(&request).map(|()| request)
 }
 
-/// A verdict as JSON. It leaves out policies in shadow mode.
-pub(super) fn to_answer(request: &Request, verdict: &Verdict) -> CheckAnswer {
-    let limits = verdict.limits().filter(|limit| !limit.shadow).map(|limit| LimitAnswer {
-        policy: policy_ref(limit.policy),
-        name: limit.name.to_owned(),
-        limit: limit.limit,
-        remaining: limit.remaining,
-        used: limit.total.used(),
-        unit: limit.unit.map(ToOwned::to_owned),
-        soft: limit.soft,
-        skipped: limit.is_skipped(),
-        reset_seconds: whole_seconds(limit.reset),
-        reset_at: limit.reset_at.map(|date| date.to_string()),
-    });
-    CheckAnswer {
-        admitted: verdict.admitted,
-        granted: None,
-        hold: None,
-        limits: limits.collect(),
-        denied_by: denied_by(verdict)
-            .map(|limit| LimitRef { policy: policy_ref(limit.policy), name: limit.name.to_owned() }),
-        unused_costs: verdict.unused_costs(request).into_iter().map(ToOwned::to_owned).collect(),
-        revision: verdict.revision,
-        unavailable: false,
+/// What the answer to an attempt has in addition.
+#[derive(Default)]
+pub(super) struct Granted {
+    /// The hits of a partial request.
+    pub hits: Option<i64>,
+    pub hold: Option<HoldAnswer>,
+}
+
+/// The response with a verdict, and its headers.
+pub(super) fn respond(status: StatusCode, request: &Request, verdict: &Verdict, granted: &Granted) -> Response<Body> {
+    let render = || {
+        let mut json = Vec::with_capacity(ANSWER_BYTES_USUAL * verdict.limit_count().max(1));
+        write_answer(&mut json, request, verdict, granted);
+        let mut response = answer::raw(status, json);
+        headers::add_verdict(response.headers_mut(), verdict);
+        response
+    };
+    if verdict.limit_count() > LIMITS_AT_ONCE { long_work(render) } else { render() }
+}
+
+/// The status of the response to a check.
+pub(super) fn status_of(verdict: &Verdict) -> StatusCode {
+    if verdict.admitted { StatusCode::OK } else { StatusCode::TOO_MANY_REQUESTS }
+}
+
+/// Appends a verdict as the JSON of a [`CheckAnswer`], without policies in shadow mode. Building that type would allocate for every
+/// name.
+pub(super) fn write_answer(json: &mut Vec<u8>, request: &Request, verdict: &Verdict, granted: &Granted) {
+    let mut json = JsonWriter(json);
+    json.raw(if verdict.admitted { r#"{"admitted":true"# } else { r#"{"admitted":false"# });
+    json.optional(r#","granted":"#, granted.hits.as_ref());
+    json.optional(r#","hold":"#, granted.hold.as_ref());
+    json.raw(r#","limits":["#);
+    for limit in verdict.limits().filter(|limit| !limit.shadow) {
+        write_name(&mut json, &limit);
+        json.number(r#","limit":"#, limit.limit);
+        json.number(r#","remaining":"#, limit.remaining);
+        json.optional(r#","used":"#, limit.total.used().as_ref());
+        json.optional(r#","unit":"#, limit.unit);
+        json.optional(r#","soft":"#, limit.soft.then_some(&true));
+        json.optional(r#","skipped":"#, limit.is_skipped().then_some(&true));
+        json.number(r#","resetSeconds":"#, whole_seconds(limit.reset));
+        json.optional(r#","resetAt":"#, limit.reset_at.map(|date| date.to_string()).as_ref());
+        json.raw("},");
     }
+    json.close("]");
+    if let Some(limit) = denied_by(verdict) {
+        json.raw(r#","deniedBy":"#);
+        write_name(&mut json, &limit);
+        json.raw("}");
+    }
+    json.optional(r#","unusedCosts":"#, Some(&verdict.unused_costs(request)).filter(|units| !units.is_empty()));
+    json.number(r#","revision":"#, verdict.revision);
+    json.raw("}");
+}
+
+/// Begins an object with the fields `policy` and `name`.
+#[inline]
+fn write_name(json: &mut JsonWriter<'_>, limit: &LimitReport<'_>) {
+    json.text(r#"{"policy":""#, &limit.policy.namespace);
+    json.text("/", &limit.policy.name);
+    json.text(r#"","name":""#, limit.name);
+    json.raw("\"");
 }
 
 /// Of the limits that deny a request, the one with the longest wait.
 pub(super) fn denied_by(verdict: &Verdict) -> Option<LimitReport<'_>> {
-    let against = verdict.limits().filter(|limit| limit.exceeded && !limit.shadow && !verdict.admitted);
-    against.max_by_key(LimitReport::wait)
+    if verdict.admitted {
+        return None;
+    }
+    verdict.limits().filter(|limit| limit.exceeded && !limit.shadow).max_by_key(LimitReport::wait)
 }
 
 /// The result of a request that is admitted without a decision, as the policies say.

@@ -16,42 +16,50 @@ use quorate_node_replica::admission::{CombinedCheck, TimeSlice};
 use quorate_node_replica::span::{Span, in_span};
 
 use super::answer::{self, bad_request};
-use super::check_json::bounded;
+use super::check_json::{ANSWER_BYTES_USUAL, bounded};
 use super::guard::{Callers, refuse};
 use super::holds::{Asked, request_key, respond_to_attempt};
+use super::json_writer::JsonWriter;
 use super::{DECISION_DEADLINE, Doors};
 use crate::access::Sender;
 
+/// A check with one entry.
+const CHECK_BYTES_USUAL: usize = 80;
 /// The response to a check with one limit.
 const RESPONSE_BYTES_USUAL: usize = 384;
-const RESEND: &[u8] = br#"{"resend":true}"#;
 
 pub(super) async fn check(doors: &Doors, sender: &Sender, bodies: Vec<Box<str>>) -> Response<Body> {
     let (since, rules, mut slice) = (Instant::now(), doors.node.rules(), TimeSlice::<Tokio>::begin());
     let (mut checks, mut refusals) = (Vec::with_capacity(bodies.len()), Vec::with_capacity(bodies.len()));
     for body in bodies {
         refusals.push(parse(&rules, sender, &body).map(|check| checks.push(check)).err());
-        slice.yield_if_over().await;
+        if slice.is_due_after(body.len() / CHECK_BYTES_USUAL) {
+            slice.yield_if_over().await;
+        }
     }
     let results = doors.node.limiter().decide_combined(&checks, DECISION_DEADLINE);
     let mut results = checks.iter().zip(in_span(Span::step("admission"), results).await);
-    let mut json = Vec::with_capacity(refusals.len() * RESPONSE_BYTES_USUAL);
-    json.extend_from_slice(br#"{"responses":["#);
+    let mut body = Vec::with_capacity(refusals.len() * RESPONSE_BYTES_USUAL);
+    let mut json = JsonWriter(&mut body);
+    json.raw(r#"{"responses":["#);
     for refusal in refusals {
         let response = refusal.map(|refusal| *refusal).or_else(|| {
             let (CombinedCheck { request, is_partial, .. }, result) = results.next()?;
             let asked = Asked { request, is_partial: *is_partial, is_reservation: false, since };
             Some(respond_to_attempt(doors, &asked, result?))
         });
+        let written = json.0.len();
         match response {
             Some(response) => embed(&mut json, response).await,
-            None => json.extend_from_slice(RESEND),
+            None => json.raw(r#"{"resend":true}"#),
         }
-        json.push(b',');
-        slice.yield_if_over().await;
+        json.raw(",");
+        if slice.is_due_after((json.0.len() - written) / ANSWER_BYTES_USUAL) {
+            slice.yield_if_over().await;
+        }
     }
-    close(&mut json, b"]}");
-    answer::raw(StatusCode::OK, json)
+    json.close("]}");
+    answer::raw(StatusCode::OK, body)
 }
 
 /// Parses one of the bodies. The error is the response that refuses it.
@@ -67,30 +75,20 @@ fn parse(rules: &Rules, sender: &Sender, body: &str) -> Result<CombinedCheck, Bo
 }
 
 /// Appends `{"status":…,"headers":{…},"body":…}`.
-async fn embed(json: &mut Vec<u8>, response: Response<Body>) {
+async fn embed(json: &mut JsonWriter<'_>, response: Response<Body>) {
     let (head, mut body) = response.into_parts();
-    for text in [r#"{"status":"#, head.status.as_str(), r#","headers":{"#] {
-        json.extend_from_slice(text.as_bytes());
-    }
+    json.number(r#"{"status":"#, head.status.as_u16().into());
+    json.raw(r#","headers":{"#);
     for (name, value) in head.headers.iter().filter(|(name, _)| *name != CONTENT_TYPE) {
-        for text in ["\"", name.as_str(), "\":"] {
-            json.extend_from_slice(text.as_bytes());
-        }
-        // Writing text to memory cannot fail.
-        let _ = serde_json::to_writer(&mut *json, value.to_str().unwrap_or_default());
-        json.push(b',');
+        json.text("\"", name.as_str());
+        json.value("\":", value.to_str().unwrap_or_default());
+        json.raw(",");
     }
-    close(json, br#"},"body":"#);
+    json.close(r#"},"body":"#);
     while let Some(Ok(frame)) = body.frame().await {
-        json.extend_from_slice(frame.data_ref().map_or(&[], |data| data));
+        json.0.extend_from_slice(frame.data_ref().map_or(&[], |data| data));
     }
-    json.push(b'}');
-}
-
-/// Ends a list or an object whose items each end with a comma.
-fn close(json: &mut Vec<u8>, end: &[u8]) {
-    json.pop_if(|last| *last == b',');
-    json.extend_from_slice(end);
+    json.raw("}");
 }
 
 #[cfg(test)]

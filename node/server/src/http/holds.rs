@@ -21,14 +21,13 @@ use quorate_node_replica::admission::{AttemptOptions, AttemptResult, AttemptVerd
 use serde_json::json;
 
 use super::answer::{BoundedBody, HandlerResult, PathParts, bad_request};
-use super::check_json::{allowed, bounded, to_answer};
+use super::check_json::{self, Granted, allowed, bounded, status_of};
 use super::guard::{Callers, refuse};
 use super::idempotency_key::IdempotencyKey;
 use super::locks::{ID_BYTES_MAX, NAME_BYTES_MAX, TTL, WAIT_MAX, nanos, own_seconds, seconds, span, text};
 use super::{BODY_BYTES_MAX, DECISION_DEADLINE, Doors, SharedDoors, answer};
 use crate::access::Sender;
 use crate::half_close::Connection;
-use crate::headers;
 use crate::request_bounds::HITS_MAX;
 
 /// Maximum number of reservations in a list, and of the limits of each.
@@ -174,13 +173,10 @@ pub(super) fn respond_to_attempt(doors: &Doors, asked: &Asked<'_>, outcome: Atte
             return answer;
         }
     };
-    let mut shown = to_answer(request, &verdict);
-    shown.granted = is_partial.then_some(hits);
-    shown.hold = hold
+    let hold = hold
         .map(|(id, left)| HoldAnswer { id: format!("{:032x}", id.0), expires_in_seconds: own_seconds(nanos(left)) });
-    let status = if verdict.admitted { StatusCode::OK } else { StatusCode::TOO_MANY_REQUESTS };
-    let mut response = answer::json(status, &shown);
-    headers::add_verdict(response.headers_mut(), &verdict);
+    let granted = Granted { hits: is_partial.then_some(hits), hold };
+    let response = check_json::respond(status_of(&verdict), request, &verdict, &granted);
     doors.callers.check_request(request, &verdict);
     doors.callers.count(since, &Ok(verdict));
     response

@@ -9,13 +9,12 @@ use quorate_api::http::{CheckBody, ReportBody, parse_body};
 use quorate_node_replica::admission::AttemptOptions;
 
 use super::answer::{BoundedBody, HandlerResult, bad_request};
-use super::check_json::{bounded, to_answer};
+use super::check_json::{Granted, bounded, respond};
 use super::guard::{Callers, refuse};
 use super::idempotency_key::IdempotencyKey;
 use super::locks::{ID_BYTES_MAX, text};
 use super::{BODY_BYTES_MAX, DECISION_DEADLINE, Doors, SharedDoors, answer, holds};
 use crate::access::Sender;
-use crate::headers;
 
 pub(super) async fn report(
     State(doors): SharedDoors,
@@ -57,9 +56,7 @@ async fn charge(doors: &Doors, sender: &Sender, key: IdempotencyKey, body: &[u8]
     Ok(match &decision {
         Ok(verdict) => {
             doors.callers.check_request(&request, verdict);
-            let mut response = answer::json(StatusCode::OK, &to_answer(&request, verdict));
-            headers::add_verdict(response.headers_mut(), verdict);
-            response
+            respond(StatusCode::OK, &request, verdict, &Granted::default())
         }
         Err(unavailable) => answer::unavailable(unavailable.reason),
     })

@@ -1,9 +1,9 @@
 //! The counters whose labels name policies and limits. Their number is bounded.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use foldhash::HashMap;
 use parking_lot::Mutex;
 use prometheus::{IntCounter, IntCounterVec};
 use quorate_api::http::policy_ref;

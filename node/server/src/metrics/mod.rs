@@ -228,6 +228,24 @@ pub struct DoorMetrics {
 impl DoorMetrics {
     pub fn count(&self, verdict: &Verdict, elapsed: Duration) {
         self.seconds.observe(elapsed.as_secs_f64());
+        self.count_verdict(verdict);
+    }
+
+    /// Records the duration of the decisions of a batch. Count each with [`count_untimed`](Self::count_untimed).
+    pub fn time_batch(&self, decisions: usize, elapsed: Duration) {
+        let (local, seconds) = (self.seconds.local(), elapsed.as_secs_f64());
+        (0..decisions).for_each(|_| local.observe(seconds));
+        local.flush();
+    }
+
+    pub fn count_untimed(&self, decision: &Result<Verdict, Unavailable>) {
+        match decision {
+            Ok(verdict) => self.count_verdict(verdict),
+            Err(unavailable) => self.count_undecided(unavailable),
+        }
+    }
+
+    fn count_verdict(&self, verdict: &Verdict) {
         let mut has_limits = false;
         for limit in verdict.limits() {
             has_limits = true;
@@ -261,6 +279,10 @@ impl DoorMetrics {
 
     pub fn count_unavailable(&self, unavailable: &Unavailable, elapsed: Duration) {
         self.seconds.observe(elapsed.as_secs_f64());
+        self.count_undecided(unavailable);
+    }
+
+    fn count_undecided(&self, unavailable: &Unavailable) {
         self.unavailable.inc();
         match unavailable.on_unavailable {
             OnUnavailable::Allow => self.unavailable_allowed.inc(),

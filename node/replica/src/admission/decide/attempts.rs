@@ -210,9 +210,8 @@ impl<P: Platform> Limiter<P> {
         deadline: Duration,
         client: &mut Option<WaitingClient<P>>,
     ) -> AttemptResult {
-        let requests = std::slice::from_ref(request);
-        let evaluated = self.evaluate(requests, Action::Attempt(attempt), (P::now(), deadline), client).await.pop();
-        self.to_attempt_verdict(request, evaluated.ok_or(UnavailableReason::Internal)??)
+        let evaluated = self.evaluate_alone(request, Action::Attempt(attempt), (P::now(), deadline), client).await?;
+        self.to_attempt_verdict(request, evaluated)
     }
 
     pub(super) fn to_attempt_verdict(&self, request: &Request, evaluated: Evaluated) -> AttemptResult {

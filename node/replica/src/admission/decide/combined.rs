@@ -10,7 +10,7 @@ use quorate_limits::feature_level::RESERVATIONS;
 use quorate_limits::{Attempt, EncodedCommands, Matched, Request, RequestKey, Rules, SmallVec};
 use quorate_node_platform::Platform;
 
-use super::evaluation::{Action, Evaluated, command};
+use super::evaluation::{Action, Evaluated, push};
 use super::rematch::{Corrections, match_yielding};
 use super::{AttemptResult, AttemptVerdict};
 use crate::admission::{Limiter, TimeSlice, UnavailableReason};
@@ -19,6 +19,8 @@ use crate::admission::{Limiter, TimeSlice, UnavailableReason};
 const CHECK_BYTES_MAX: usize = 8 << 10;
 /// Checks are handed back once those before them have commands of this size. It bounds the work and the answer.
 const ALL_BYTES_MAX: usize = 256 << 10;
+/// The most that one check counts for in that, so that it cannot have all others handed back.
+const HUGE_CHECK_BYTES: usize = ALL_BYTES_MAX / 8;
 
 /// A check with the [options](super::AttemptOptions) that need no reservation.
 #[derive(Clone, Debug)]
@@ -67,7 +69,7 @@ impl<P: Platform> Limiter<P> {
         // Only the log remembers ids, so a single attempt rules out the way that writes nothing.
         let any_attempt = positions.iter().find_map(|at| checks[*at].attempt());
         let mut outcomes = match self.send(action(any_attempt.as_ref()), &matched, commands, until).await {
-            // Reads and denials need no disk, so they have answers by themselves.
+            // Reads and repeated denials need no disk, so they have answers by themselves.
             Err(UnavailableReason::DiskFull) => return results,
             outcomes => outcomes.map(IntoIterator::into_iter),
         };
@@ -75,9 +77,11 @@ impl<P: Platform> Limiter<P> {
         for (at, matched) in positions.into_iter().zip(matched) {
             let outcomes = outcomes.as_mut().map_err(|reason| *reason);
             let outcome = outcomes.and_then(|outcomes| outcomes.next().ok_or(UnavailableReason::Internal));
+            if slice.is_due_after(matched.charges.len()) {
+                slice.yield_if_over().await;
+            }
             let evaluation = self.conclude(Action::Decide, &rules, matched, outcome, until);
             results[at] = evaluation.map(|evaluation| self.to_combined_result(&checks[at], evaluation?));
-            slice.yield_if_over().await;
         }
         results
     }
@@ -100,11 +104,14 @@ impl<P: Platform> Limiter<P> {
             if needs_newer_members {
                 continue;
             }
-            let action = action(attempt.as_ref());
-            let matched =
-                self.resolved(rules, match_yielding(rules, request, &mut slice).await, &Corrections::default());
-            let encoded = EncodedCommands::from_iter([command(action, &matched)]);
-            bytes += encoded.bytes();
+            let (action, mut encoded) = (action(attempt.as_ref()), EncodedCommands::default());
+            let mut matched = match_yielding(rules, request, &mut slice).await;
+            self.resolve(rules, &mut matched, &Corrections::default());
+            push(&mut encoded, action, &matched);
+            if slice.is_due_after(matched.charges.len()) {
+                slice.yield_if_over().await;
+            }
+            bytes += encoded.bytes().min(HUGE_CHECK_BYTES);
             if encoded.bytes() > CHECK_BYTES_MAX {
                 continue;
             }

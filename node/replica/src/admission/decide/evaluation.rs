@@ -45,7 +45,7 @@ pub struct Evaluated {
     pub is_local: bool,
 }
 
-type Evaluation = Result<Evaluated, Unavailable>;
+pub type Evaluation = Result<Evaluated, Unavailable>;
 
 impl<P: Platform> Limiter<P> {
     /// The first round of [`evaluate`](Self::evaluate) without its lists. They would take a third of the allocations of a request.
@@ -80,53 +80,56 @@ impl<P: Platform> Limiter<P> {
 
     /// Boxed, because it is rare and large.
     async fn evaluate_boxed(&self, request: &Request, action: Action<'_>, times: (Instant<P>, Duration)) -> Evaluation {
-        let mut all = Box::pin(self.evaluate(std::slice::from_ref(request), action, times, &mut None)).await;
-        all.pop().unwrap_or_else(|| Err(UnavailableReason::Deadline.into()))
+        Box::pin(self.evaluate_alone(request, action, times, &mut None)).await
     }
 
-    /// Returns one evaluation for each request, in their order. A `client` that may wait sends its commands itself.
+    /// [`evaluate`](Self::evaluate) for one request.
+    pub(super) async fn evaluate_alone(
+        &self,
+        request: &Request,
+        action: Action<'_>,
+        times: (Instant<P>, Duration),
+        client: &mut Option<WaitingClient<P>>,
+    ) -> Evaluation {
+        let mut result = Err(UnavailableReason::Internal.into());
+        self.evaluate(std::slice::from_ref(request), action, times, client, |_, evaluation| result = evaluation).await;
+        result
+    }
+
+    /// Calls `done` once for each request, with its position, as soon as its evaluation stands. A `client` that may wait sends
+    /// its commands itself.
     pub(super) async fn evaluate(
         &self,
         requests: &[Request],
         action: Action<'_>,
         (began, deadline): (Instant<P>, Duration),
         client: &mut Option<WaitingClient<P>>,
-    ) -> Vec<Evaluation> {
-        let all = |reason: UnavailableReason| requests.iter().map(|_| Err(reason.into())).collect::<Vec<Evaluation>>();
+        mut done: impl FnMut(usize, Evaluation) + Send,
+    ) {
+        let mut open: Vec<_> = (0..requests.len()).collect();
         if let Err(reason) = self.check_joined(&self.consensus.state().rules()) {
-            return all(reason);
+            return refuse_all(&open, reason, &mut done);
         }
         if !self.consensus.state().has_reached(ACCOUNTS)
             && requests.iter().any(Request::spends)
             && !self.reaches(ACCOUNTS).await
         {
-            return all(UnavailableReason::OlderMembers);
+            return refuse_all(&open, UnavailableReason::OlderMembers, &mut done);
         }
         let are_in_force =
             matches!(action, Action::Check(Consistency::Local)) || self.policies_in_force(began + deadline).await;
         let mut rules = self.consensus.state().rules();
         if !are_in_force {
-            let (mut refusals, mut slice) = (Vec::with_capacity(requests.len()), TimeSlice::<P>::begin());
-            for request in requests {
-                let matched = match_yielding(&rules, request, &mut slice).await;
-                refusals.push(Err(unavailable(UnavailableReason::AwaitsPolicies, &rules, &matched.charges)));
-            }
-            return refusals;
+            return Self::leave_to_policies(&rules, (requests, &open), UnavailableReason::AwaitsPolicies, &mut done)
+                .await;
         }
-        let (until, mut evaluations, mut recall_pause) =
-            (began + deadline, all(UnavailableReason::Deadline), RECALL_PAUSE);
-        let (mut open, mut corrections) = ((0..requests.len()).collect::<Vec<_>>(), Corrections::default());
+        let (until, mut corrections, mut recall_pause) = (began + deadline, Corrections::default(), RECALL_PAUSE);
         loop {
             let (matched, commands) =
-                match self.prepare(action, (&rules, &corrections), requests, &mut open, &mut evaluations).await {
+                match self.prepare(action, (&rules, &corrections), requests, &mut open, &mut done).await {
                     Ok(prepared) if !open.is_empty() => prepared,
-                    Ok(_) => return evaluations,
-                    Err(too_large) => {
-                        for at in open {
-                            evaluations[at] = Err(UnavailableReason::TooLarge(too_large).into());
-                        }
-                        return evaluations;
-                    }
+                    Ok(_) => return,
+                    Err(too_large) => return refuse_all(&open, UnavailableReason::TooLarge(too_large), &mut done),
                 };
             let mut missing = UnavailableReason::Internal;
             let outcomes = match client.take() {
@@ -144,19 +147,23 @@ impl<P: Platform> Limiter<P> {
             };
             let mut outcomes = outcomes.map(IntoIterator::into_iter);
             (corrections.awaits, corrections.is_outdated) = (None, false);
+            let mut slice = TimeSlice::<P>::begin();
             for (at, matched) in std::mem::take(&mut open).into_iter().zip(matched) {
+                if slice.is_due_after(matched.charges.iter().map(|charge| charge.counters.len()).sum()) {
+                    slice.yield_if_over().await;
+                }
                 let outcomes = outcomes.as_mut().map_err(|reason| *reason);
                 let outcome = outcomes.and_then(|outcomes| outcomes.next().ok_or(missing));
                 if let Ok(outcome) = &outcome {
                     corrections.note(outcome);
                 }
                 match self.conclude(action, &rules, matched, outcome, began + deadline / 2) {
-                    Some(evaluation) => evaluations[at] = evaluation,
+                    Some(evaluation) => done(at, evaluation),
                     None => open.push(at),
                 }
             }
             if open.is_empty() {
-                return evaluations;
+                return;
             }
             if !corrections.is_outdated {
                 P::sleep(recall_pause).await;
@@ -168,14 +175,23 @@ impl<P: Platform> Limiter<P> {
                 P::timeout(left, self.corrected_rules(&rules, &corrections)).await.filter(|_| !left.is_zero())
             else {
                 let reason = corrections.awaits.unwrap_or(UnavailableReason::Deadline);
-                let mut slice = TimeSlice::<P>::begin();
-                for at in open {
-                    let matched = match_yielding(&rules, &requests[at], &mut slice).await;
-                    evaluations[at] = Err(unavailable(reason, &rules, &matched.charges));
-                }
-                return evaluations;
+                return Self::leave_to_policies(&rules, (requests, &open), reason, &mut done).await;
             };
             rules = newer;
+        }
+    }
+
+    /// Ends the open requests without a decision, each as its policies say.
+    async fn leave_to_policies(
+        rules: &Rules,
+        (requests, open): (&[Request], &[usize]),
+        reason: UnavailableReason,
+        done: &mut (impl FnMut(usize, Evaluation) + Send),
+    ) {
+        let mut slice = TimeSlice::<P>::begin();
+        for at in open {
+            let matched = match_yielding(rules, &requests[*at], &mut slice).await;
+            done(*at, Err(unavailable(reason, rules, &matched.charges)));
         }
     }
 
@@ -199,24 +215,32 @@ impl<P: Platform> Limiter<P> {
         (rules, corrections): (&Arc<Rules>, &Corrections),
         requests: &[Request],
         open: &mut Vec<usize>,
-        evaluations: &mut [Evaluation],
+        done: &mut (impl FnMut(usize, Evaluation) + Send),
     ) -> Result<(Vec<Matched>, EncodedCommands), TooLarge> {
         let (mut all, mut commands) = (VecDeque::with_capacity(open.len()), EncodedCommands::default());
         let mut slice = TimeSlice::<P>::begin();
         for at in open.iter() {
-            let matched = self.resolved(rules, match_yielding(rules, &requests[*at], &mut slice).await, corrections);
+            let matched = match_yielding(rules, &requests[*at], &mut slice).await;
+            let matched = all.push_back_mut(matched);
+            self.resolve(rules, matched, corrections);
             // Nothing of a batch that is too large is decided, not even here.
             if open.len() > 1 {
-                encode(&mut commands, action, &matched)?;
+                encode(&mut commands, action, matched)?;
             }
-            all.push_back(matched);
+            if slice.is_due_after(matched.charges.len()) {
+                slice.yield_if_over().await;
+            }
         }
         // Earlier requests of a batch come first, so this ends at the first that needs the cluster.
         for at in open.iter() {
             let outcome = all.front().and_then(|first| self.outcome_here(action, rules, &requests[*at], first));
             let Some(outcome) = outcome else { break };
             let Some(matched) = all.pop_front() else { break };
-            evaluations[*at] = Ok(Evaluated { rules: Arc::clone(rules), matched, outcome, is_local: true });
+            let steps = matched.charges.len();
+            done(*at, Ok(Evaluated { rules: Arc::clone(rules), matched, outcome, is_local: true }));
+            if slice.is_due_after(steps) {
+                slice.yield_if_over().await;
+            }
         }
         open.drain(..open.len() - all.len());
         if commands.count() != all.len() {
@@ -300,6 +324,7 @@ impl<P: Platform> Limiter<P> {
 
     /// `None` if the request must be sent again. Leases are returned within milliseconds, unless their node has failed, so
     /// after `recalled_until` a denial stands.
+    #[inline]
     pub(super) fn conclude(
         &self,
         action: Action<'_>,
@@ -329,14 +354,28 @@ impl<P: Platform> Limiter<P> {
     }
 }
 
+/// Ends the open requests without a decision, whatever their policies say.
+fn refuse_all(open: &[usize], reason: UnavailableReason, done: &mut impl FnMut(usize, Evaluation)) {
+    for at in open {
+        done(*at, Err(reason.into()));
+    }
+}
+
 /// Adds the command of a request, unless all of them together take more than [`REQUEST_BYTES_MAX`].
 fn encode(commands: &mut EncodedCommands, action: Action<'_>, matched: &Matched) -> Result<(), TooLarge> {
-    commands.push(&command(action, matched));
+    push(commands, action, matched);
     let bytes = commands.bytes();
     if bytes > REQUEST_BYTES_MAX { Err(TooLarge { bytes, max: REQUEST_BYTES_MAX }) } else { Ok(()) }
 }
 
-pub(super) fn command(action: Action<'_>, matched: &Matched) -> Command {
+pub(super) fn push(commands: &mut EncodedCommands, action: Action<'_>, matched: &Matched) {
+    match action {
+        Action::Decide | Action::Check(_) => commands.push_decide(matched.revision, &matched.charges),
+        Action::Reset | Action::Attempt(_) => commands.push(&command(action, matched)),
+    }
+}
+
+fn command(action: Action<'_>, matched: &Matched) -> Command {
     let (revision, charges) = (matched.revision, matched.charges.clone());
     match action {
         Action::Reset => Command::Reset { revision, charges },

@@ -15,10 +15,10 @@ use quorate_node_platform::Platform;
 pub use self::adjustments::AdjustRequest;
 pub use self::attempts::{AttemptOptions, AttemptResult, AttemptVerdict, Reservation};
 pub use self::combined::CombinedCheck;
-use self::evaluation::{Action, Evaluated};
+use self::evaluation::{Action, Evaluated, Evaluation};
 use self::local::lease_id;
 use super::known_denials::FORGOTTEN;
-use super::{Consistency, Limiter, TimeSlice, Unavailable, Verdict};
+use super::{Consistency, Limiter, Unavailable, Verdict};
 
 impl<P: Platform> Limiter<P> {
     /// Decides a request. It is charged if it is admitted, and changes nothing if it is denied. With 0 hits it only
@@ -32,14 +32,19 @@ impl<P: Platform> Limiter<P> {
 
     /// Decides requests one by one, in order. Each sees the charges of those before it. Only those that must wait until
     /// leases are returned, or must be matched again, come after the others.
-    pub async fn decide_all(&self, requests: &[Request], deadline: Duration) -> Vec<Result<Verdict, Unavailable>> {
-        let answers = self.evaluate(requests, Action::Decide, (P::now(), deadline), &mut None).await;
-        let (mut verdicts, mut slice) = (Vec::with_capacity(requests.len()), TimeSlice::<P>::begin());
-        for (request, answer) in requests.iter().zip(answers) {
-            verdicts.push(answer.and_then(|answer| self.to_verdict(Action::Decide, request, answer)));
-            slice.yield_if_over().await;
-        }
-        verdicts
+    ///
+    /// Calls `done` once for each request, with its position. No list of verdicts is made, because thousands of them would not
+    /// stay in the processor's cache.
+    pub async fn decide_all(
+        &self,
+        requests: &[Request],
+        deadline: Duration,
+        mut done: impl FnMut(usize, &Result<Verdict, Unavailable>) + Send,
+    ) {
+        let evaluated = |at: usize, evaluation: Evaluation| {
+            done(at, &evaluation.and_then(|evaluated| self.to_verdict(Action::Decide, &requests[at], evaluated)));
+        };
+        self.evaluate(requests, Action::Decide, (P::now(), deadline), &mut None, evaluated).await;
     }
 
     /// Evaluates a request without charging it.
@@ -76,6 +81,7 @@ impl<P: Platform> Limiter<P> {
     }
 
     /// Also notes the decision for usage, leases and known denials.
+    #[inline]
     fn to_verdict(&self, action: Action<'_>, request: &Request, evaluated: Evaluated) -> Result<Verdict, Unavailable> {
         let Evaluated { rules, matched, outcome, is_local } = evaluated;
         let decision = match outcome {

@@ -10,6 +10,9 @@ use crate::admission::{Limiter, TimeSlice, UnavailableReason};
 /// A request with more descriptors is matched in steps, between which other requests can run.
 pub(super) const DESCRIPTORS_AT_ONCE: usize = 4;
 
+/// What matching a descriptor counts in a [`TimeSlice`]. It takes long if there are many policies or long lists.
+const MATCH_STEPS: usize = 4;
+
 /// What the cluster has said about earlier matches of the same requests.
 #[derive(Default)]
 pub(super) struct Corrections {
@@ -53,18 +56,19 @@ impl Corrections {
 impl<P: Platform> Limiter<P> {
     /// Matches a request by this node's own estimate of the date.
     pub(super) fn matched(&self, rules: &Rules, request: &Request) -> Matched {
-        self.resolved(rules, rules.match_request(request), &Corrections::default())
+        let mut matched = rules.match_request(request);
+        self.resolve(rules, &mut matched, &Corrections::default());
+        matched
     }
 
     /// Adds the periods to a match, and what the cluster has said about earlier ones.
-    pub(super) fn resolved(&self, rules: &Rules, mut matched: Matched, corrections: &Corrections) -> Matched {
+    pub(super) fn resolve(&self, rules: &Rules, matched: &mut Matched, corrections: &Corrections) {
         if matched.needs_date
             && let Some(date) = corrections.date.or_else(|| rules.date(self.consensus.clock().now()))
         {
-            rules.resolve_periods(&mut matched, date);
+            rules.resolve_periods(matched, date);
         }
         matched.charges.iter_mut().for_each(|charge| corrections.accept_overrides(charge));
-        matched
     }
 
     /// Waits for the rules of the next match. The log is ahead of this node, or was when the commands were evaluated.
@@ -78,10 +82,13 @@ impl<P: Platform> Limiter<P> {
 
 /// Like [`Rules::match_request`], but yields whenever the slice is over.
 pub(super) async fn match_yielding<P: Platform>(rules: &Rules, request: &Request, slice: &mut TimeSlice<P>) -> Matched {
-    slice.yield_if_over().await;
     if request.descriptors.len() <= DESCRIPTORS_AT_ONCE {
+        if slice.is_due_after(request.descriptors.len() * MATCH_STEPS) {
+            slice.yield_if_over().await;
+        }
         return rules.match_request(request);
     }
+    slice.yield_if_over().await;
     for step in rules.match_in_steps(request) {
         match step {
             Some(matched) => return matched,

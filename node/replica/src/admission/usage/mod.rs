@@ -8,7 +8,7 @@ mod heavy_clients;
 
 use std::borrow::Cow;
 use std::cmp::Reverse;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,7 +31,7 @@ const REASSIGN_INTERVAL: Duration = Duration::from_secs(5);
 /// The minimum interval between two log lines about the same policy.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
-type Policies<P> = HashMap<PolicyId, Arc<Mutex<Counted<P>>>>;
+type Policies<P> = BTreeMap<PolicyId, Arc<Mutex<Counted<P>>>>;
 
 /// The size of a full sketch, in which every value has the maximum length.
 const fn sketch_bytes(keys: usize) -> usize {
@@ -74,7 +74,7 @@ pub struct Usage<P: Platform> {
 
 impl<P: Platform> Default for Usage<P> {
     fn default() -> Self {
-        let (began, now, before) = (P::now(), HashMap::new(), HashMap::new());
+        let (began, now, before) = (P::now(), BTreeMap::new(), BTreeMap::new());
         let periods = Periods { began, began_before: began, now, before, free_bytes: SKETCHES_BYTES_MAX };
         Self { periods: RwLock::new(periods), reassigned: Mutex::new(None) }
     }

@@ -1,12 +1,43 @@
-use axum::http::StatusCode;
-use quorate_limits::OnUnavailable;
+use quorate_limits::{LimitState, OnUnavailable, Total};
 use quorate_node_replica::admission::{Unavailable, UnavailableReason};
 use quorate_node_replica::testing::{admits, exceeded, policy, shadow, verdict};
 use serde_json::json;
 
 use super::*;
-use crate::http::answer;
 use crate::http::testing::whole;
+
+/// Also checks that the bytes are those of the API's type.
+fn answer_with(request: &Request, verdict: &Verdict, granted: &Granted) -> CheckAnswer {
+    let mut json = vec![];
+    write_answer(&mut json, request, verdict, granted);
+    let answer = serde_json::from_slice(&json).unwrap();
+    assert_eq!(String::from_utf8(json).unwrap(), serde_json::to_string(&answer).unwrap());
+    answer
+}
+
+fn to_answer(request: &Request, verdict: &Verdict) -> CheckAnswer {
+    answer_with(request, verdict, &Granted::default())
+}
+
+#[test]
+fn answer_has_every_optional_field_in_its_place() {
+    let mut plan = policy("p", &[("month", 100, 60_000)]);
+    (plan.limits[0].soft, plan.limits[0].unit) = (true, Some("tokens".into()));
+    let total = Total::OfAccount { used: 7, allowance: 120, is_skipped: true };
+    let verdict = verdict(vec![plan], vec![LimitState { total, end_minute: 30_000_000, ..admits(113, 1) }]);
+    let check = json!({"descriptors": [[{"key": "client_id", "value": "a"}]], "costs": {"usd": 1}});
+    let request = bounded(serde_json::from_value(check).unwrap()).unwrap();
+    let granted = Granted { hits: Some(3), hold: Some(HoldAnswer { id: "ab".to_owned(), expires_in_seconds: 1.5 }) };
+    let expected = json!({
+        "admitted": true, "granted": 3, "hold": {"id": "ab", "expiresInSeconds": 1.5},
+        "limits": [{
+            "policy": "test/p", "name": "month", "limit": 120, "remaining": 113, "used": 7, "unit": "tokens", "soft": true,
+            "skipped": true, "resetSeconds": 1, "resetAt": "2027-01-15T08:00:00Z",
+        }],
+        "unusedCosts": ["usd"], "revision": 1,
+    });
+    assert_eq!(serde_json::to_value(answer_with(&request, &verdict, &granted)).unwrap(), expected);
+}
 
 #[test]
 fn answer_lists_every_limit_that_can_deny() {
