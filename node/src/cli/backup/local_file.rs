@@ -11,6 +11,9 @@ use quorate_node_storage::sync_folder_of;
 
 /// The end of the name of an unfinished file.
 pub(super) const PARTIAL: &str = ".partial";
+/// A file is flushed whenever this much is written. A node's log may be on the same disk, and its flushes would wait for
+/// one of the whole backup.
+const FLUSH_BYTES: usize = 1 << 20;
 
 /// A name next to `path` that nobody else uses.
 fn partial_name(path: &Path) -> PathBuf {
@@ -27,6 +30,8 @@ fn is_foreign(path: &Path) -> bool {
 /// Dropping it before [`finish`](Self::finish) leaves the target unchanged.
 pub(super) struct NewFile {
     file: File,
+    /// `None` for a pipe or a device, which cannot be flushed.
+    unflushed_bytes: Option<usize>,
     /// The temporary file and its target; `None` for a pipe or a device, which must not be replaced.
     rename: Option<(PathBuf, PathBuf)>,
 }
@@ -43,15 +48,24 @@ impl NewFile {
         let target = path.canonicalize().unwrap_or_else(|_| path.to_owned());
         let partial = partial_name(&target);
         let file = File::options().write(true).create_new(true).mode(0o600).open(&partial)?;
-        Ok(Self { file, rename: Some((partial, target)) })
+        Ok(Self { file, unflushed_bytes: Some(0), rename: Some((partial, target)) })
     }
 
     pub fn direct(file: File) -> Self {
-        Self { file, rename: None }
+        // The standard output may be redirected to a file.
+        let unflushed_bytes = file.metadata().is_ok_and(|found| found.is_file()).then_some(0);
+        Self { file, unflushed_bytes, rename: None }
     }
 
     pub fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.file.write_all(bytes)
+        self.file.write_all(bytes)?;
+        let Some(unflushed_bytes) = &mut self.unflushed_bytes else { return Ok(()) };
+        *unflushed_bytes += bytes.len();
+        if *unflushed_bytes >= FLUSH_BYTES {
+            self.file.sync_data()?;
+            *unflushed_bytes = 0;
+        }
+        Ok(())
     }
 
     pub fn finish(&mut self) -> io::Result<()> {
@@ -68,5 +82,28 @@ impl Drop for NewFile {
             // It is gone if it was finished.
             let _ = fs::remove_file(partial);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn file_is_flushed_as_it_is_written_and_a_device_never() {
+        let dir = tempfile::tempdir().unwrap();
+        let half = vec![0; FLUSH_BYTES / 2];
+        let unflushed_after_writes = |mut file: NewFile| {
+            [(); 3].map(|()| {
+                file.write(&half).unwrap();
+                file.unflushed_bytes
+            })
+        };
+        let named = NewFile::create(&dir.path().join("named")).unwrap();
+        let redirected = NewFile::direct(File::create(dir.path().join("redirected")).unwrap());
+        for file in [named, redirected] {
+            assert_eq!(unflushed_after_writes(file), [Some(half.len()), Some(0), Some(half.len())]);
+        }
+        assert_eq!(unflushed_after_writes(NewFile::create(Path::new("/dev/null")).unwrap()), [None; 3]);
     }
 }
