@@ -12,6 +12,8 @@ SECONDS ?= 3
 # Other sizes for its parts overrides, memory, backup and operator, such as "--overrides 1000", "--counters 100000" or
 # "--clusters 10 --policies 500".
 SIZES ?=
+# The release of its part previous. tests/bench/src/previous.rs and the part's template name it too.
+BENCH_PREVIOUS = 0.3.0
 
 # How long each parser is fuzzed, and which; all of them unless named.
 FUZZ ?= 600s
@@ -125,7 +127,7 @@ smoke-kubernetes: build ## Test the test cluster itself: start it, cause every n
 chaos-operator: ## On the running test cluster, stop the operator before and after each of its writes
 	STOP_AT=all tests/kubernetes/scenarios stops::
 
-bench: ## Measure the performance in about half an hour; an estimate: RUNS=1 SECONDS=1; parts, as in docs/benchmarks.md: ONLY="peers times"
+bench: ## Measure the performance in about 40 minutes; an estimate: RUNS=1 SECONDS=1; parts, as in docs/benchmarks.md: ONLY="peers times"
 	@for program in wrk:wrk $(if $(filter locks operator restart,$(or $(ONLY),locks)),etcd:etcd-server) \
 	$(if $(filter peers features times redis,$(or $(ONLY),peers)),h2load:nghttp2-client redis-server:redis-server protoc:protobuf-compiler); do \
 	command -v "$${program%:*}" >/dev/null || { echo "== installing $${program#*:}"; \
@@ -134,12 +136,14 @@ bench: ## Measure the performance in about half an hour; an estimate: RUNS=1 SEC
 	$(if $(filter peers library times redis,$(or $(ONLY),peers)),@tests/bench/peers.sh)
 	$(if $(filter operator restart,$(or $(ONLY),operator)),@test -x $(TARGET)/tools/bin/kube-apiserver || tests/tools.sh kubernetes)
 	$(if $(filter bindings,$(or $(ONLY),bindings)),@tests/tools.sh doors)
+	$(if $(filter previous,$(or $(ONLY),previous)),@CARGO="$(CARGO)" PREVIOUS=$(BENCH_PREVIOUS) tests/previous-release.sh --optimized >/dev/null)
 	@echo "== building the program and the benchmark, optimised"
 	$(CARGO) build --locked --release --package quorate-node
 	$(if $(filter operator restart,$(or $(ONLY),operator)),$(CARGO) build --locked --release --package quorate-operator)
 	$(CARGO) build --locked --release --package quorate-bench --bins
 	@mkdir -p $(TARGET)/bench
 	ulimit -n "$$(ulimit -Hn)"; RATELIMITER_BIN=$(TARGET)/release/ratelimiter TMPDIR=$(TARGET)/bench \
+	PREVIOUS_RATELIMITER_BIN=$(TARGET)/releases/$(BENCH_PREVIOUS)-optimized/ratelimiter \
 	OPERATOR_BIN=$(TARGET)/release/quorate-operator ENVOY_BIN=$(TARGET)/tools/bin/envoy \
 	$(TARGET)/release/bench --runs $(RUNS) --seconds $(SECONDS) $(ONLY:%=--only %) $(SIZES)
 

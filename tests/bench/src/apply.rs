@@ -3,12 +3,14 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use quorate_limits::feature_level::LATEST;
 use quorate_limits::{
     Algorithm, Batch, ClusterTime, Command, Descriptor, Enforcement, KeyMatch, Limit, OnUnavailable, Outcome, Override,
     Owner, Part, PartOutcome, Policy, PolicyName, PolicyOptions, PolicyOutcome, Request, Run, SessionId, SetId,
     Settings, StagingCommand, StateMachine, ValueMatch,
 };
 
+use crate::Options;
 use crate::report::Figure;
 
 /// The largest size of the commands in one entry.
@@ -19,37 +21,52 @@ const LIMITS: usize = 16;
 const SESSION: SessionId = SessionId(7);
 const HOUR_NS: u64 = 3600 * 1_000_000_000;
 
-pub fn figures() -> Result<Vec<Figure>, String> {
+/// The commands of an entry for this many clients.
+type Shape = fn(&StateMachine, usize) -> Vec<Command>;
+
+const SHAPES: [(&str, Shape); 2] = [
+    ("batch", |state, count| (0..count).map(|client| command(state, client..client + 1)).collect()),
+    ("command", |state, count| vec![command(state, 0..count)]),
+];
+
+pub fn figures(options: Options) -> Result<Vec<Figure>, String> {
     let mut figures = vec![];
     for algorithm in [Algorithm::FixedWindow, Algorithm::SlidingWindow] {
-        for (entry, (ms, counters)) in ["batch", "command"].into_iter().zip(measure(algorithm)?) {
-            let name = format!("largest {entry}, {algorithm:?}");
-            figures.push(Figure::new(format!("{name}: counters"), "counters", vec![counters as f64]));
-            figures.push(Figure::new(format!("{name}: longest apply"), "ms", vec![ms]));
+        for (entry, shape) in SHAPES {
+            let runs = (0..options.runs).map(|_| measure(algorithm, shape)).collect::<Result<Vec<_>, _>>()?;
+            let each = |what, unit, value: fn(&Applies) -> f64| {
+                Figure::new(format!("largest {entry}, {algorithm:?}: {what}"), unit, runs.iter().map(value).collect())
+            };
+            figures.extend([
+                each("counters", "counters", |run| run.counters as f64),
+                each("new", "ms", |run| run.new_ms),
+                each("existing", "ms", |run| run.existing_ms),
+            ]);
         }
     }
-    let (ms, bytes) = measure_policies()?;
-    figures.push(Figure::mebibytes("largest set of policies: size", &[bytes as u64]));
-    figures.push(Figure::new("largest set of policies: apply", "ms", vec![ms]));
+    let runs = (0..options.runs).map(|_| measure_policies()).collect::<Result<Vec<_>, _>>()?;
+    let (times, sizes): (_, Vec<_>) = runs.into_iter().map(|(ms, bytes)| (ms, bytes as u64)).unzip();
+    figures.push(Figure::mebibytes("largest set of policies: size", &sizes));
+    figures.push(Figure::new("largest set of policies: apply", "ms", times));
     Ok(figures)
 }
 
-/// The longest time of an apply in milliseconds, and the number of its counters: for a batch of many commands, and for
-/// one of a single command. It covers new counters, existing ones, and used-up ones, which deny the requests.
-fn measure(algorithm: Algorithm) -> Result<[(f64, usize); 2], String> {
-    let many = |state: &StateMachine, count: usize| -> Vec<Command> {
-        (0..count).map(|client| command(state, client..client + 1)).collect()
-    };
-    let one = |state: &StateMachine, count: usize| vec![command(state, 0..count)];
-    Ok([longest(algorithm, many)?, longest(algorithm, one)?])
+/// The largest entries of one shape, applied to a new state machine.
+struct Applies {
+    /// In each entry.
+    counters: usize,
+    /// The entry that creates the counters, in an empty table.
+    new_ms: f64,
+    /// The slowest of the later ones: two that use the counters up, and one that is denied.
+    existing_ms: f64,
 }
 
-fn longest(algorithm: Algorithm, make: impl Fn(&StateMachine, usize) -> Vec<Command>) -> Result<(f64, usize), String> {
+fn measure(algorithm: Algorithm, shape: Shape) -> Result<Applies, String> {
     let mut state = new_state_machine(algorithm);
     let mut sequence = 0;
     let mut batch = |state: &StateMachine, count| {
         sequence += 1;
-        let part = Part::Commands { session: SESSION, sequence, commands: Arc::new(make(state, count)) };
+        let part = Part::Commands { session: SESSION, sequence, commands: Arc::new(shape(state, count)) };
         Batch { stamp: ClusterTime(1_000_000_000 + sequence), parts: vec![part] }
     };
     let bytes_of_ten = batch(&state, 10).encode().len();
@@ -57,20 +74,20 @@ fn longest(algorithm: Algorithm, make: impl Fn(&StateMachine, usize) -> Vec<Comm
     if batch(&state, count).encode().len() > BATCH_BYTES {
         return Err("the batch is larger than the maximum".to_owned());
     }
-    let mut longest = 0f64;
-    // The first batch creates the counters, the next two use them up, and the last one is denied.
-    for _ in 0..4 {
+    let counters = count * POLICIES * LIMITS;
+    let mut apply = || {
         let batch = batch(&state, count);
         let started = Instant::now();
-        let outcomes = state.apply(&batch);
-        longest = longest.max(started.elapsed().as_secs_f64() * 1e3);
-        drop(outcomes);
-    }
-    let counters = count * POLICIES * LIMITS;
-    if state.counters() < counters {
-        return Err(format!("{} of {counters} counters are in use", state.counters()));
-    }
-    Ok((longest, counters))
+        // Freeing them is not timed.
+        let _outcomes = state.apply(&batch);
+        let ms = started.elapsed().as_secs_f64() * 1e3;
+        match state.counters() {
+            // A counter that takes more memory counts as several.
+            found if found >= counters => Ok(ms),
+            found => Err(format!("{found} of {counters} counters are in use")),
+        }
+    };
+    Ok(Applies { counters, new_ms: apply()?, existing_ms: apply()?.max(apply()?).max(apply()?) })
 }
 
 /// Measures how many milliseconds it takes to apply the largest set of policies once all of its pieces are staged. Also
@@ -144,8 +161,9 @@ fn new_state_machine(algorithm: Algorithm) -> StateMachine {
     let change = Command::ChangePolicies(put);
     let put = Part::Commands { session: SessionId(1), sequence: 1, commands: Arc::new(vec![change]) };
     let session = Part::OpenSession { node: 2, run: Run { boot: 1, name: 2 }, session: SESSION };
-    let parts = vec![open, put, session, Part::RaiseFeatureLevel(quorate_limits::feature_level::SLIDING_BINS)];
+    let parts = vec![open, session, Part::RaiseFeatureLevel(LATEST), put];
     state.apply(&Batch { stamp: ClusterTime(1_000_000_000), parts });
+    assert_eq!(state.feature_level(), LATEST);
     state
 }
 

@@ -21,7 +21,7 @@ const SNAPSHOT_TIMEOUT: Duration = Duration::from_mins(2);
 pub async fn measure(options: Options, size: StateSize) -> Result<Vec<Figure>, String> {
     println!("memory: filling the caches of three nodes");
     let cluster = size.cluster().await?;
-    let warm = memory::warm_up(&cluster).await?;
+    let warm = size.warm_up(&cluster).await?;
     let (mut figures, mut settled) = (vec![Figure::mebibytes("1,000 counters: memory of a node", &warm)], vec![]);
     for counters in size.steps() {
         println!("memory: creating {} counters", format_count(counters));

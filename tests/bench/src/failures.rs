@@ -1,6 +1,6 @@
 //! Measures what clients notice when the leader ends under load, with TLS for clients and between the nodes.
 
-use quorate_harness::cluster::{Cluster, Signal, TIMEOUT};
+use quorate_harness::cluster::{Cluster, ClusterBuilder, Signal, TIMEOUT};
 use quorate_harness::load::{Load, LoadHistory};
 
 use crate::report::Figure;
@@ -12,7 +12,7 @@ use crate::{Options, servers};
 const ADMISSIONS: u64 = 5000;
 
 pub async fn measure(options: Options) -> Result<Vec<Figure>, String> {
-    let (cluster, mut figures) = (servers::encrypted_cluster().await?, vec![]);
+    let (cluster, mut figures) = (servers::start_encrypted(ClusterBuilder::new(3).exclusive()).await?, vec![]);
     for (name, signal) in [("SIGKILL", Signal::KILL), ("SIGTERM", Signal::TERM)] {
         let mut runs = vec![];
         for run in 1..=options.runs {
@@ -34,6 +34,16 @@ pub async fn measure(options: Options) -> Result<Vec<Figure>, String> {
         ]);
     }
     Ok(figures)
+}
+
+/// The longest time without a decision when the leader is killed, in milliseconds. `id` must be new.
+pub async fn outage_ms(cluster: &Cluster, id: &str) -> Result<f64, String> {
+    match Failover::measure(cluster, Signal::KILL, id).await? {
+        Failover { history, lost: 0, over_limit: 0 } => Ok(longest_gap_ms(&history)),
+        Failover { lost, over_limit, .. } => {
+            Err(format!("{lost} admissions were lost, and {over_limit} exceeded a limit"))
+        }
+    }
 }
 
 struct Failover {

@@ -11,7 +11,7 @@ use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
 use crate::Options;
-use crate::report::{Figure, ratio};
+use crate::report::Figure;
 use crate::rows::{Access, ENVOY, FEW, Row, SINGLES};
 use crate::servers::{self, put_policies};
 use crate::throughput::{self, Target};
@@ -31,16 +31,7 @@ async fn compare(
     rows: &[(Row, [&'static str; 2])],
 ) -> Result<Vec<Figure>, String> {
     let plain = servers::start(ClusterBuilder::new(3).with_lock_of(cluster)).await?;
-    let turns = rows.iter().flat_map(|&(row, [with, without])| {
-        let featured = Target::Nodes(cluster, access.clone());
-        [(Row { name: with, ..row }, featured), (Row { name: without, ..row }, Target::plain(&plain))]
-    });
-    let mut figures = throughput::measure(options, &turns.collect::<Vec<_>>()).await?;
-    for (_, [with, without]) in rows {
-        figures.push(ratio(&figures, with, without));
-        figures.push(ratio(&figures, &format!("{with}, CPU time"), &format!("{without}, CPU time")));
-    }
-    Ok(figures)
+    throughput::compare(options, [Target::Nodes(cluster, access), Target::plain(&plain)], rows).await
 }
 
 async fn with_tokens(options: Options) -> Result<Vec<Figure>, String> {
@@ -60,7 +51,8 @@ async fn with_tokens(options: Options) -> Result<Vec<Figure>, String> {
 
 async fn with_tls(options: Options) -> Result<Vec<Figure>, String> {
     let rows = [(Row { connections: FEW, ..SINGLES }, ["with TLS", "without TLS"])];
-    compare(options, &servers::encrypted_cluster().await?, Access { is_encrypted: true, token: None }, &rows).await
+    let cluster = servers::start_encrypted(ClusterBuilder::new(3).exclusive()).await?;
+    compare(options, &cluster, Access { is_encrypted: true, token: None }, &rows).await
 }
 
 /// The nodes send traces. Their metrics are read every second, and as much as the web UI reads every two.

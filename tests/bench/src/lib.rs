@@ -37,6 +37,7 @@ mod backup;
 mod bindings;
 mod capacity;
 mod cc;
+mod cost;
 mod decisions;
 mod failures;
 mod features;
@@ -55,12 +56,14 @@ mod paced;
 mod page;
 mod peers;
 mod plot;
+mod previous;
 mod process;
 mod report;
 mod rows;
 mod scrapes;
 mod servers;
 mod throughput;
+mod turns;
 mod usage;
 mod wrk;
 
@@ -100,6 +103,8 @@ pub struct Sizes {
 pub enum Part {
     /// Throughput next to other rate limiters, which must be installed, and next to the floor.
     Peers,
+    /// Throughput, failover and memory next to the previous release, which must be built.
+    Previous,
     /// Throughput of batches, leases, denials and reads.
     Decisions,
     /// Checks through the Rust library, next to throttlecrab-server, which must be installed.
@@ -110,6 +115,8 @@ pub enum Part {
     Times,
     /// Latency with a delay between the nodes.
     Zones,
+    /// Cores and memory at fixed rates, and the highest rate within Envoy's timeout on slow disks across zones.
+    Cost,
     /// CPU time without requests.
     Idle,
     /// The loss of the leader under load.
@@ -151,16 +158,18 @@ impl Part {
     async fn measure(self, options: Options, sizes: Sizes) -> Result<Vec<Figure>, String> {
         match self {
             Self::Peers => peers::measure(options).await,
+            Self::Previous => previous::measure(options, sizes.state).await,
             Self::Decisions => decisions::measure(options).await,
             Self::Library => library::measure(options).await,
             Self::Features => features::measure(options).await,
             Self::Times => latency::with_slow_disks(options).await,
             Self::Zones => latency::with_slow_links(options).await,
+            Self::Cost => cost::measure(options, sizes.state).await,
             Self::Idle => idle::measure(options).await,
             Self::Failures => failures::measure(options).await,
             Self::Memory => capacity::measure(options, sizes.state).await,
             Self::Backup => backup::measure(options, sizes.state).await,
-            Self::Apply => apply::figures(),
+            Self::Apply => apply::figures(options),
             Self::Scrapes => scrapes::measure(options).await,
             Self::Neighbours => neighbours::measure(options).await,
             Self::Lists => lists::measure(options).await,

@@ -20,8 +20,6 @@ use quorate_harness::cluster::{Cluster, TIMEOUT, eventually, pause};
 pub const COUNTERS: u32 = 1_000_000;
 /// The number of clients in the first phase.
 const WARM_UP_CLIENTS: u32 = 1000;
-/// The number of bytes that each node writes in the first phase: more than its log caches.
-const WARM_UP_BYTES: u64 = 192 << 20;
 /// The number of checks in a request; the API allows no more.
 pub const CHECKS: u32 = 1000;
 /// The number of requests in flight.
@@ -30,11 +28,14 @@ const CONNECTIONS: u32 = 8;
 const SETTLED: (u64, Duration) = (1 << 20, Duration::from_millis(500));
 
 #[derive(Clone, Copy, Debug, PartialEq, clap::Args)]
-#[command(next_help_heading = "Sizes of the parts `memory` and `backup`")]
+#[command(next_help_heading = "Sizes of the parts `memory`, `backup`, `cost` and `previous`")]
 pub struct StateSize {
     /// Counters of the larger state; the smaller one has a tenth of them.
     #[arg(long, default_value_t = 4_000_000, value_parser = clap::value_parser!(u32).range(10_000..=50_000_000))]
     counters: u32,
+    /// MiB that each node writes before its memory is read. The default is more than its log caches.
+    #[arg(long, default_value_t = 192)]
+    warm_up_mib: u32,
 }
 
 impl StateSize {
@@ -55,15 +56,21 @@ impl StateSize {
         .await;
         Ok(cluster)
     }
+
+    /// Fills the caches with decisions about a few clients. Returns the memory of each node in bytes.
+    pub async fn warm_up(self, cluster: &Cluster) -> Result<Vec<u64>, String> {
+        let bytes = (u64::from(self.warm_up_mib) << 20) * cluster.nodes().len() as u64;
+        let started = written(cluster)?;
+        while written(cluster)? - started < bytes {
+            check_few_clients(cluster).await?;
+        }
+        settled_memory(cluster).await
+    }
 }
 
-/// Fills the caches with decisions about a few clients. Returns the memory of each node in bytes.
-pub async fn warm_up(cluster: &Cluster) -> Result<Vec<u64>, String> {
-    let (targets, started) = (cluster.addresses(), written(cluster)?);
-    while written(cluster)? - started < WARM_UP_BYTES * targets.len() as u64 {
-        check_clients(&targets, WARM_UP_DOMAIN, WARM_UP_CLIENTS, 500).await?;
-    }
-    settled_memory(cluster).await
+/// Sends a few seconds of full load for the clients of the first phase.
+pub async fn check_few_clients(cluster: &Cluster) -> Result<(), String> {
+    check_clients(&cluster.addresses(), WARM_UP_DOMAIN, WARM_UP_CLIENTS, 500).await
 }
 
 /// Gives each of the first `clients` clients a counter. Returns the memory of each node in bytes.

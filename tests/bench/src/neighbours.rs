@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 
 use super::Options;
 use super::paced::PacedLoad;
-use super::report::{Figure, percentile};
+use super::report::{Figure, combine, percentile};
 use super::rows::RequestKind;
 
 /// Requests per second of the other clients.
@@ -59,7 +59,12 @@ pub async fn measure(options: Options) -> Result<Vec<Figure>, String> {
             pause(SETTLE).await;
         }
     }
-    Ok(figures.into())
+    let [alone, others @ ..] = &figures;
+    let ratios = others.iter().map(|other| {
+        let name = format!("{} / alone", other.name);
+        combine(&figures, &name, "ratio", [&other.name, &alone.name], |other, alone| other / alone)
+    });
+    Ok(figures.iter().cloned().chain(ratios).collect())
 }
 
 async fn put_policies(cluster: &Cluster) {

@@ -15,8 +15,8 @@ pub fn section(part: Part, options: Options, figures: &[Figure]) -> Result<Strin
     let (name, Options { runs, seconds }) = (part.name(), options);
     let table = render(&template(part), figures).map_err(|why| format!("tests/bench/tables/{name}.md: {why}"))?;
     let length = match part {
-        Part::Apply | Part::Operator => String::new(),
-        Part::Failures | Part::Memory => format!(" RUNS={runs}"),
+        Part::Operator => String::new(),
+        Part::Apply | Part::Failures | Part::Memory => format!(" RUNS={runs}"),
         _ => format!(" RUNS={runs} SECONDS={seconds}"),
     };
     Ok(format!("\n{table}\n`make bench ONLY={name}{length}` on {}.\n\n", host::hardware()?))

@@ -71,8 +71,8 @@ pub async fn start(builder: ClusterBuilder) -> Result<Cluster, String> {
 }
 
 /// The same with TLS for clients and between the nodes. Clients of the benchmark that read figures need no TLS.
-pub async fn encrypted_cluster() -> Result<Cluster, String> {
-    let cluster = build_encrypted(ClusterBuilder::new(3).exclusive().set("SERVER_TLS_DIR", "{dir}/server")).await;
+pub async fn start_encrypted(builder: ClusterBuilder) -> Result<Cluster, String> {
+    let cluster = build_encrypted(builder.set("SERVER_TLS_DIR", "{dir}/server")).await;
     accept_plain(&cluster.dir().join("certs/node"), &cluster.dir().join("server"));
     cluster.start_nodes(..).await;
     put_policies(cluster.node(0).admin_client()).await?;

@@ -7,7 +7,7 @@ use quorate_client::Client;
 use quorate_harness::cluster::{Cluster, Node, pause};
 
 use crate::process::{Process, total_cpu};
-use crate::report::{Figure, format_value};
+use crate::report::{Figure, format_value, ratio};
 use crate::rows::{Access, RequestKind, Row};
 use crate::servers::processes;
 use crate::usage::Usage;
@@ -70,9 +70,25 @@ pub async fn measure(options: Options, rows: &[(Row, Target<'_>)]) -> Result<Vec
     Ok(figures.into_iter().flatten().collect())
 }
 
-pub struct Sample {
+/// Measures each row on both targets, under its two names. Also returns the ratios of their rates and of their CPU times.
+pub async fn compare(
+    options: Options,
+    targets: [Target<'_>; 2],
+    rows: &[(Row, [&'static str; 2])],
+) -> Result<Vec<Figure>, String> {
+    let turns =
+        rows.iter().flat_map(|&(row, names)| names.map(|name| Row { name, ..row }).into_iter().zip(targets.clone()));
+    let mut figures = measure(options, &turns.collect::<Vec<_>>()).await?;
+    for (_, [first, second]) in rows {
+        figures.push(ratio(&figures, first, second));
+        figures.push(ratio(&figures, &format!("{first}, CPU time"), &format!("{second}, CPU time")));
+    }
+    Ok(figures)
+}
+
+struct Sample {
     /// Decisions per second.
-    pub rate: f64,
+    rate: f64,
     /// CPU time of the servers, in microseconds per decision.
     cpu: f64,
 }
@@ -84,7 +100,7 @@ impl Sample {
 }
 
 /// Measures a row once. Nodes must have made the decisions that the row is meant to measure, under one leader.
-pub async fn checked_sample(row: Row, target: &Target<'_>, span: Duration) -> Result<Sample, String> {
+async fn checked_sample(row: Row, target: &Target<'_>, span: Duration) -> Result<Sample, String> {
     let (Target::Nodes(cluster, _) | Target::Leader(cluster) | Target::Via(cluster, _) | Target::Library(cluster, _)) =
         target
     else {

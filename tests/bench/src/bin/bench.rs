@@ -5,14 +5,20 @@ use std::process::ExitCode;
 
 use clap::{Parser, ValueEnum as _};
 use futures::FutureExt as _;
+use mimalloc::MiMalloc;
 use quorate_bench::{Options, Part, Sizes};
+
+/// That of the node, because the part `apply` runs the state machine in this process.
+#[global_allocator]
+static ALLOCATOR: MiMalloc = MiMalloc;
 
 /// Measures three nodes of the built program, next to other servers.
 ///
-/// The full benchmark takes about half an hour and needs an otherwise idle host. Each part writes its figures to
+/// The full benchmark takes about 40 minutes and needs an otherwise idle host. Each part writes its figures to
 /// target/bench/results.json when it ends. With at least 3 runs of 2 s and the default sizes, an optimized build also
-/// writes the part's table to docs/benchmarks.md. The variables `RATELIMITER_BIN` and `OPERATOR_BIN` name the programs;
-/// `make bench` builds them and sets the variables. Data is stored below `TMPDIR`, which must be on a disk.
+/// writes the part's table to docs/benchmarks.md. The variables `RATELIMITER_BIN`, `PREVIOUS_RATELIMITER_BIN` and
+/// `OPERATOR_BIN` name the programs; `make bench` builds them and sets the variables. Data is stored below `TMPDIR`, which
+/// must be on a disk.
 #[derive(Parser)]
 struct Arguments {
     /// Rounds over all rows of a part.

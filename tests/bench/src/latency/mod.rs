@@ -1,6 +1,7 @@
 //! Measures the latency of Envoy's rate limit service: next to envoyproxy/ratelimit, with slow disks, and with slow links.
 
-mod envoy_load;
+pub mod envoy_load;
+pub mod highest_rate;
 mod relay;
 mod timer;
 

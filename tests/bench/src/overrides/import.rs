@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use quorate_harness::cluster::{ClusterBuilder, pause};
 
-use super::setup::{self, OTHER_PREFIX, Overrides};
+use super::setup::{self, OTHER_PREFIX};
 use crate::Options;
 use crate::background_load::{Load, WARM_UP};
 use crate::report::{Figure, format_count};
@@ -43,7 +43,7 @@ impl Run {
     async fn measure(clients: u32, before: Duration) -> Result<Self, String> {
         let cluster = setup::cluster(ClusterBuilder::new(3).exclusive(), HUGE_LIMIT).await?;
         // Creating them during the import would take processor time from the load.
-        let batches = Overrides::ByClient(clients).batches(0);
+        let batches = setup::batches(0..clients);
         let [same, other] =
             [PREFIX, OTHER_PREFIX].map(|prefix| Load::start(&cluster.addresses(), prefix, clients, RATE));
         pause(WARM_UP).await;

@@ -1,23 +1,26 @@
-//! Measures many overrides next to a few: decisions, writes and memory. `import` measures their import under load.
+//! Measures decisions with overrides next to none, and the writes and memory of many. `import` measures their import under
+//! load.
 
 mod import;
 mod setup;
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use hyper::Method;
 use quorate_harness::cluster::{Cluster, ClusterBuilder};
 
-use self::setup::{Overrides, PREFIXES};
 use crate::Options;
 use crate::memory::settled_memory;
 use crate::report::{Figure, format_count, median};
 use crate::rows::{BATCHES, Row, SINGLES};
 use crate::servers::HUGE_LIMIT;
-use crate::throughput::{Target, checked_sample};
+use crate::throughput::{self, Target};
+use crate::turns::in_turns;
 
-/// HTTP takes most of the time of single requests. Batches show the cost of matching.
-const COMPARED_ROWS: [Row; 2] = [SINGLES, BATCHES];
+/// So few clients that their overrides and counters stay in the processor's caches.
+const FEW_CLIENTS: u32 = 1000;
+/// Writes are compared with those into a cluster that has this many overrides.
+const WRITTEN_FEW: u32 = 10;
 /// Writes of each kind in one run.
 const WRITES: u32 = 11;
 
@@ -30,70 +33,59 @@ pub struct OverrideSizes {
 }
 
 pub async fn measure(options: Options, sizes: OverrideSizes) -> Result<Vec<Figure>, String> {
-    let mut figures = compare(options, sizes.overrides).await?;
+    let mut figures = with_few_clients(options).await?;
+    figures.extend(with_many_clients(options, sizes.overrides).await?);
     figures.extend(import::measure(options, sizes.overrides).await?);
     Ok(figures)
 }
 
-async fn compare(options: Options, clients: u32) -> Result<Vec<Figure>, String> {
-    println!("overrides: {} in one cluster, {PREFIXES} in another", format_count(clients));
-    // With a limit of 0, a decision that misses its override is a denial, and fails the row.
-    let few = setup::cluster(ClusterBuilder::new(3).exclusive(), 0).await?;
-    let many = setup::cluster(ClusterBuilder::new(3).with_lock_of(&few), 0).await?;
-    let sides = [(&few, Overrides::ByPrefix), (&many, Overrides::ByClient(clients))];
-    setup::import(&few, Overrides::ByPrefix.batches(0)).await?;
-    let memory = memory(&many, clients).await?;
+async fn with_few_clients(options: Options) -> Result<Vec<Figure>, String> {
+    let [with, without] = clusters(FEW_CLIENTS).await?;
+    setup::import(&with, setup::batches(0..FEW_CLIENTS)).await?;
+    setup::wait_for_overrides(&with, FEW_CLIENTS).await;
+    let rows =
+        [(Row { keys: FEW_CLIENTS, ..BATCHES }, ["batches with 1,000 overrides", "batches of 1,000 clients without"])];
+    throughput::compare(options, [&with, &without].map(Target::plain), &rows).await
+}
 
-    let mut figures = vec![];
-    for row in COMPARED_ROWS.map(|row| Row { keys: clients, ..row }) {
-        for (cluster, _) in sides {
-            decisions_per_second(cluster, row, options.span()).await?;
-        }
-        let span = options.span();
-        let rate = async |cluster: &Cluster, _| decisions_per_second(cluster, row, span).await;
-        figures.extend(in_turns(options, sides, row.name, "decisions/s", rate).await?);
-    }
-    for (name, write) in [("create one override", Write::Create), ("change one override", Write::Change)] {
-        let time = async |cluster: &Cluster, overrides| write_time(cluster, overrides, write).await;
-        figures.extend(in_turns(options, sides, name, "ms", time).await?);
+async fn with_many_clients(options: Options, clients: u32) -> Result<Vec<Figure>, String> {
+    let [with, without] = clusters(clients).await?;
+    let memory = memory(&with, clients).await?;
+    // HTTP takes most of the time of single requests. Batches show the cost of matching.
+    let rows = [
+        (Row { keys: clients, ..SINGLES }, ["single with many overrides", "single without"]),
+        (Row { keys: clients, ..BATCHES }, ["batches with many overrides", "batches without"]),
+    ];
+    let mut figures = throughput::compare(options, [&with, &without].map(Target::plain), &rows).await?;
+
+    let (many, few) = (with, without);
+    setup::import(&few, setup::batches(0..WRITTEN_FEW)).await?;
+    setup::wait_for_overrides(&few, WRITTEN_FEW).await;
+    for (what, write) in [("create one override", Write::Create), ("change one override", Write::Change)] {
+        let time = async |cluster: &Cluster, _| write_time(cluster, write).await;
+        figures.extend(in_turns(options, [("many", &many), ("few", &few)], what, "ms", time).await?);
     }
     figures.extend(memory);
     Ok(figures)
 }
 
-/// Measures both clusters in each run. Returns a figure for each, and their ratio.
-async fn in_turns(
-    options: Options,
-    sides: [(&Cluster, Overrides); 2],
-    name: &str,
-    unit: &'static str,
-    measure: impl AsyncFn(&Cluster, Overrides) -> Result<f64, String>,
-) -> Result<[Figure; 3], String> {
-    let counts = sides.map(|(_, overrides)| format_count(overrides.count()));
-    let mut figures = counts.each_ref().map(|count| Figure::new(format!("{name}, {count} overrides"), unit, vec![]));
-    for run in 1..=options.runs {
-        println!("run {run} of {}: {name}", options.runs);
-        // The second one may pay for work that the first has left, such as a snapshot.
-        for side in if run % 2 == 1 { [0, 1] } else { [1, 0] } {
-            let (cluster, overrides) = sides[side];
-            let value = measure(cluster, overrides).await;
-            let value = value.map_err(|why| format!("{}: not reported, because {why}", figures[side].name))?;
-            figures[side].runs.push(value);
-        }
-    }
-    let [few, many] = figures;
-    let ratios = many.runs.iter().zip(&few.runs).map(|(many, few)| many / few).collect();
-    Ok([few, many, Figure::new(format!("{name}, {} / {} overrides", counts[1], counts[0]), "ratio", ratios)])
+/// A cluster that is to get an override for each client, and one that admits them without. Their limits are of one kind.
+async fn clusters(clients: u32) -> Result<[Cluster; 2], String> {
+    println!("overrides: {} in one cluster, none in another", format_count(clients));
+    // With a limit of 0, a decision that misses its override is a denial, and fails the row.
+    let with = setup::cluster(ClusterBuilder::new(3).exclusive(), 0).await?;
+    let without = setup::cluster(ClusterBuilder::new(3).with_lock_of(&with), HUGE_LIMIT).await?;
+    Ok([with, without])
 }
 
 /// Imports an override for each client into a cluster that has none. Resident memory has one value for each node.
 async fn memory(cluster: &Cluster, clients: u32) -> Result<[Figure; 2], String> {
     // The first batches also grow what does not depend on the number of overrides, such as buffers for parsing.
     let first = clients / 10;
-    setup::import(cluster, Overrides::ByClient(first).batches(0)).await?;
+    setup::import(cluster, setup::batches(0..first)).await?;
     setup::wait_for_overrides(cluster, first).await;
     let before = settled_memory(cluster).await?;
-    setup::import(cluster, Overrides::ByClient(clients).batches(first)).await?;
+    setup::import(cluster, setup::batches(first..clients)).await?;
     setup::wait_for_overrides(cluster, clients).await;
     let after = settled_memory(cluster).await?;
     let reported = cluster.node(0).client().metric("quorate_overrides_bytes").await?;
@@ -105,10 +97,6 @@ async fn memory(cluster: &Cluster, clients: u32) -> Result<[Figure; 2], String> 
     ])
 }
 
-async fn decisions_per_second(cluster: &Cluster, row: Row, span: Duration) -> Result<f64, String> {
-    Ok(checked_sample(row, &Target::plain(cluster), span).await?.rate)
-}
-
 #[derive(Clone, Copy)]
 enum Write {
     Create,
@@ -116,11 +104,12 @@ enum Write {
 }
 
 /// The median time of a `PUT` in milliseconds.
-async fn write_time(cluster: &Cluster, overrides: Overrides, write: Write) -> Result<f64, String> {
+async fn write_time(cluster: &Cluster, write: Write) -> Result<f64, String> {
     let (mut admin, mut times) = (cluster.node(0).admin_client(), vec![]);
-    for at in (0..WRITES).map(|step| step * (overrides.count() - 1) / (WRITES - 1)) {
-        let path = Overrides::path(at);
-        let body = |limit| overrides.document(at, limit).to_string().into();
+    let overrides = cluster.node(0).client().metric("quorate_overrides").await? as u32;
+    for at in (0..WRITES).map(|step| step * (overrides - 1) / (WRITES - 1)) {
+        let path = setup::path(at);
+        let body = |limit| setup::document(at, limit).to_string().into();
         // This is not timed. The namespace may be full, and writing the same values again would change nothing.
         let before = match write {
             Write::Create => setup::write(&mut admin, Method::DELETE, &path, "".into()).await?,

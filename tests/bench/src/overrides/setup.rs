@@ -1,5 +1,7 @@
 //! Starts the clusters of the part `overrides`, and writes their policies and overrides.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 use hyper::Method;
 use quorate_harness::client::Client;
@@ -11,59 +13,35 @@ use crate::servers::HUGE_LIMIT;
 
 /// The prefix of the clients of the policy without overrides.
 pub const OTHER_PREFIX: &str = "other-";
-/// One for each digit with which the number of a client can begin.
-pub const PREFIXES: u32 = 10;
 /// The most entries that a node applies as one command.
 const BATCH: u32 = 1000;
 
-/// Overrides that together match all clients of the policy `plans`.
-#[derive(Clone, Copy)]
-pub enum Overrides {
-    /// [`PREFIXES`] overrides.
-    ByPrefix,
-    /// One for each of this many clients.
-    ByClient(u32),
+pub fn path(client: u32) -> String {
+    format!("/v1/overrides/bench/{PREFIX}{client}")
 }
 
-impl Overrides {
-    pub fn count(self) -> u32 {
-        match self {
-            Self::ByPrefix => PREFIXES,
-            Self::ByClient(clients) => clients,
-        }
-    }
+/// The override of the client with this number, for the policy `plans`.
+pub fn document(client: u32, limit: u64) -> Value {
+    let client = format!("{PREFIX}{client}");
+    json!({
+        "apiVersion": "quorate.dev/v1alpha1",
+        "kind": "QuotaOverride",
+        "metadata": {"name": client, "namespace": "bench"},
+        "spec": {
+            "policyRef": {"name": "plans"},
+            "match": [{"key": "client_id", "exact": client}],
+            "limits": [{"name": "monthly", "limit": limit}],
+        },
+    })
+}
 
-    pub fn path(at: u32) -> String {
-        format!("/v1/overrides/bench/{PREFIX}{at}")
-    }
-
-    pub fn document(self, at: u32, limit: u64) -> Value {
-        let client = format!("{PREFIX}{at}");
-        let condition = match self {
-            Self::ByPrefix => json!({"key": "client_id", "prefix": client}),
-            Self::ByClient(_) => json!({"key": "client_id", "exact": client}),
-        };
-        json!({
-            "apiVersion": "quorate.dev/v1alpha1",
-            "kind": "QuotaOverride",
-            "metadata": {"name": client, "namespace": "bench"},
-            "spec": {
-                "policyRef": {"name": "plans"},
-                "match": [condition],
-                "limits": [{"name": "monthly", "limit": limit}],
-            },
-        })
-    }
-
-    /// The bodies that create them, from the one with the number `from` on.
-    pub fn batches(self, from: u32) -> Vec<Bytes> {
-        let batch = |first: u32| {
-            let put: Vec<_> =
-                (first..self.count().min(first + BATCH)).map(|at| self.document(at, HUGE_LIMIT)).collect();
-            json!({"put": put}).to_string().into()
-        };
-        (from..self.count()).step_by(BATCH as usize).map(batch).collect()
-    }
+/// The bodies that create an override for each of these clients.
+pub fn batches(clients: Range<u32>) -> Vec<Bytes> {
+    let batch = |first: u32| {
+        let put: Vec<_> = (first..clients.end.min(first + BATCH)).map(|client| document(client, HUGE_LIMIT)).collect();
+        json!({"put": put}).to_string().into()
+    };
+    clients.clone().step_by(BATCH as usize).map(batch).collect()
 }
 
 /// Starts a cluster with the policy `plans`, which has this limit, and another policy that admits everything.

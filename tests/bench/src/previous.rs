@@ -1,0 +1,65 @@
+//! Measures this build next to the previous release, in the same rounds: memory, throughput and failover.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use quorate_harness::cluster::{Cluster, ClusterBuilder};
+
+use crate::memory::{self, StateSize};
+use crate::report::Figure;
+use crate::rows::{BATCHES, Row, SINGLES};
+use crate::throughput::{self, Target};
+use crate::turns::in_turns;
+use crate::{Options, failures, servers};
+
+/// The release that the template names.
+const RELEASE: &str = "0.3.0";
+const SIDES: [&str; 2] = ["this build", "previous"];
+const ROWS: [(Row, [&str; 2]); 2] =
+    [(BATCHES, ["batches, this build", "batches, previous"]), (SINGLES, ["single, this build", "single, previous"])];
+
+pub async fn measure(options: Options, size: StateSize) -> Result<Vec<Figure>, String> {
+    let program = program()?;
+    let mut figures = under_load(options, size, &program).await?;
+    figures.extend(failover(options, &program).await?);
+    Ok(figures)
+}
+
+fn program() -> Result<PathBuf, String> {
+    let remedy = "`make bench ONLY=previous` builds the release and sets the variable";
+    let program = std::env::var_os("PREVIOUS_RATELIMITER_BIN");
+    let program = PathBuf::from(program.ok_or_else(|| format!("PREVIOUS_RATELIMITER_BIN is not set; {remedy}"))?);
+    let output = Command::new(&program).arg("--version").output();
+    let output = output.map_err(|error| format!("{}: {error}; {remedy}", program.display()))?;
+    if !String::from_utf8_lossy(&output.stdout).split_whitespace().any(|word| word == RELEASE) {
+        return Err(format!("{} is not release {RELEASE}; {remedy}", program.display()));
+    }
+    Ok(program)
+}
+
+async fn under_load(options: Options, size: StateSize, program: &Path) -> Result<Vec<Figure>, String> {
+    let this = servers::cluster().await?;
+    let previous = servers::start(ClusterBuilder::new(3).with_lock_of(&this).program(program)).await?;
+    let sides = [(SIDES[0], &this), (SIDES[1], &previous)];
+    for (side, cluster) in sides {
+        println!("filling the caches: {side}");
+        size.warm_up(cluster).await?;
+    }
+    // Memory is first, because the other rows create more counters.
+    let mut figures = Vec::from(in_turns(options, sides, "memory of a node", "MiB", memory_after_load).await?);
+    figures.extend(throughput::compare(options, [&this, &previous].map(Target::plain), &ROWS).await?);
+    Ok(figures)
+}
+
+/// The median of the nodes, in MiB.
+async fn memory_after_load(cluster: &Cluster, _run: u32) -> Result<f64, String> {
+    memory::check_few_clients(cluster).await?;
+    Ok(Figure::mebibytes("", &memory::settled_memory(cluster).await?).median())
+}
+
+async fn failover(options: Options, program: &Path) -> Result<[Figure; 3], String> {
+    let this = servers::start_encrypted(ClusterBuilder::new(3).exclusive()).await?;
+    let previous = servers::start_encrypted(ClusterBuilder::new(3).with_lock_of(&this).program(program)).await?;
+    let outage = async |cluster: &Cluster, run: u32| failures::outage_ms(cluster, &run.to_string()).await;
+    in_turns(options, [(SIDES[0], &this), (SIDES[1], &previous)], "time without a decision", "ms", outage).await
+}
