@@ -107,9 +107,9 @@ impl Call {
         let body = serde_json::to_vec(body).map_err(|error| Error::Invalid(error.to_string()))?;
         let (bytes, bytes_max) = (body.len(), if self.is_check { CHECK_BYTES_MAX } else { OTHER_BYTES_MAX });
         if bytes > bytes_max {
-            return Err(Error::Invalid(format!(
-                "the request has {bytes} bytes, and was not sent; give at most {bytes_max}, and hash long keys"
-            )));
+            let reason =
+                format!("it has {bytes} bytes, and was not sent; give at most {bytes_max}, and hash long keys");
+            return Err(Error::Refused { status: StatusCode::PAYLOAD_TOO_LARGE.as_u16(), reason });
         }
         Ok(self.body(body))
     }

@@ -78,8 +78,7 @@ impl Client {
     /// Dropping the future cancels only this check. If it was not sent yet, it never is.
     ///
     /// # Errors
-    /// [`Error::Refused`], [`Error::Invalid`] for a check of more than 1 MiB, and [`Error::Unavailable`] unless
-    /// [`OnUnavailable`] says otherwise.
+    /// [`Error::Refused`], and [`Error::Unavailable`] unless [`OnUnavailable`] says otherwise.
     pub async fn check(&self, check: impl Into<Check>) -> Result<Decision, Error> {
         let check = check.into().with_id(false);
         let call = Call::check(&check)?;

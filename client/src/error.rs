@@ -8,7 +8,7 @@ use crate::Decision;
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// A setting of the client is not valid, or a request, which was then not sent.
+    /// A setting of the client is not valid.
     #[error("{0}")]
     Invalid(String),
     /// No node gave an answer before the client's deadline.
@@ -20,6 +20,7 @@ pub enum Error {
         may_have_happened: bool,
     },
     /// A node refused the request, for example because a field is too long or the token is unknown. Nothing happened.
+    /// A request that is too large for any node gets the status 413 without being sent.
     #[error("Quorate refused the request with status {status}: {reason}")]
     Refused {
         /// The HTTP status.

@@ -158,7 +158,7 @@ async fn decide(client: &Client, check: Check) -> Result<Decision, Refusal> {
     let decision = match client.check(check).await {
         Ok(decision) => decision,
         // Only the client of the service can cause this, with a value that is too long.
-        Err(Error::Refused { status: 400 | 413, reason } | Error::Invalid(reason)) => {
+        Err(Error::Refused { status: 400 | 413, reason }) => {
             tracing::debug!(reason, "a request cannot be counted, and is denied");
             Decision::default()
         }

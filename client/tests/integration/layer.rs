@@ -93,13 +93,13 @@ async fn client_of_tonic_beyond_the_limit_gets_resource_exhausted() {
 
 /// A node hangs up on a body that is too long, which must not pass for an outage.
 #[tokio::test(flavor = "multi_thread")]
-async fn huge_key_is_invalid_even_when_failing_open() {
+async fn huge_key_is_refused_even_when_failing_open() {
     let nodes = Nodes::start(1, &[]).await;
     let client = Client::builder().endpoints(nodes.urls()).on_unavailable(OnUnavailable::Allow).build().unwrap();
     let (huge, long) = ("x".repeat(5_000_000), "x".repeat(300 << 10));
-    assert!(matches!(client.check(huge.as_str()).await, Err(Error::Invalid(_))));
-    assert!(matches!(client.reserve(long.as_str()).await, Err(Error::Invalid(_))));
-    assert!(matches!(client.report(Report::client(long)).await, Err(Error::Invalid(_))));
+    assert!(matches!(client.check(huge.as_str()).await, Err(Error::Refused { status: 413, .. })));
+    assert!(matches!(client.reserve(long.as_str()).await, Err(Error::Refused { status: 413, .. })));
+    assert!(matches!(client.report(Report::client(long)).await, Err(Error::Refused { status: 413, .. })));
     assert_eq!(send(&service(client.clone()), "/", &[("x-api-key", huge.as_str())]).await.status(), 429);
 
     // The largest valid check, with almost every byte escaped.
