@@ -1,41 +1,98 @@
-//! Decides requests in one process: `decide REQUESTS CLIENTS`. `make instructions` counts what a decision costs.
+//! Decides requests in one process: `decide CASE REQUESTS CLIENTS`. `make instructions` counts what a decision costs.
 //!
-//! Each request is matched, encoded, sealed into a batch, decoded and applied, as on the nodes of a cluster.
+//! Each request is matched, encoded, sealed into a batch, decoded and applied, as on the nodes of a cluster. Then its policy
+//! and its limits are read, as on the node that responds.
 
 use std::error::Error;
+use std::hint::black_box;
 
 use quorate_limits::{
-    Algorithm, Batch, ClusterTime, Command, EncodedCommands, EncodedPart, Enforcement, Limit, Matched, OnUnavailable,
-    Owner, Part, PartOutcome, PartPacker, Policy, PolicyChange, PolicyName, PolicyOptions, Request, Run, SessionId,
-    Settings, StateMachine, feature_level,
+    AccountOptions, Algorithm, Batch, Calendar, ClusterTime, Command, Date, EncodedCommands, EncodedPart, Enforcement,
+    KeyMatch, Limit, LimitValues, Matched, OnUnavailable, Outcome, OverrideChange, Owner, Part, PartOutcome,
+    PartPacker, Period, Policy, PolicyChange, PolicyName, PolicyOptions, QuotaOverride, Request, Rules, Run, SessionId,
+    Settings, StateMachine, ValueMatch, feature_level,
 };
 
+const USAGE: &str = "usage: decide single|batch|calendar|override|account REQUESTS CLIENTS";
 /// The session of the one node.
 const SESSION: SessionId = SessionId(1);
 /// Commands in a batch.
-const BATCH: u64 = 100;
+const BATCH: usize = 100;
+/// A node reads the limits of a decision for its headers, its body and its metrics.
+const READS: usize = 3;
+/// No request is denied.
+const LIMIT: u64 = 1 << 40;
 
-fn policy() -> Policy {
-    let (limit, window_ns) = (1 << 40, 86_400_000_000_000);
+#[derive(Clone, Copy, PartialEq)]
+enum Case {
+    /// A `FixedWindow`, and a log entry for each request. All other cases have [`BATCH`] requests in an entry.
+    Single,
+    /// A `FixedWindow`.
+    Batch,
+    /// A `CalendarWindow`.
+    Calendar,
+    /// A `CalendarWindow`, and an override for each client.
+    Override,
+    /// A `CalendarWindow` with accounts.
+    Account,
+}
+
+impl Case {
+    fn parse(name: &str) -> Option<Self> {
+        Some(match name {
+            "single" => Self::Single,
+            "batch" => Self::Batch,
+            "calendar" => Self::Calendar,
+            "override" => Self::Override,
+            "account" => Self::Account,
+            _ => return None,
+        })
+    }
+}
+
+fn name(name: &str) -> PolicyName {
+    PolicyName { namespace: "example".to_owned(), name: name.to_owned() }
+}
+
+fn policy(case: Case) -> Policy {
+    let month = Calendar { period: Period::Month, time_zone: "UTC".into(), starts_on: 1 };
+    let (algorithm, window_ns, calendar) = match case {
+        Case::Single | Case::Batch => (Algorithm::FixedWindow, Period::Day.nominal_ns(), None),
+        _ => (Algorithm::CalendarWindow, Period::Month.nominal_ns(), Some(month)),
+    };
     Policy {
-        name: PolicyName { namespace: "example".to_owned(), name: "clients".to_owned() },
+        name: name("clients"),
         domain: "default".to_owned(),
         matches: vec![],
         count_by: vec!["client_id".to_owned()],
         limits: vec![Limit {
-            name: "day".to_owned(),
-            algorithm: Algorithm::FixedWindow,
-            limit,
+            name: "quota".to_owned(),
+            algorithm,
+            limit: LIMIT,
             window_ns,
             burst: 0,
-            calendar: None,
+            calendar,
             soft: false,
             unit: None,
         }],
         overrides: vec![],
         enforcement: Enforcement::Enforce,
         on_unavailable: OnUnavailable::Deny,
-        options: PolicyOptions::default(),
+        options: PolicyOptions {
+            accounts: (case == Case::Account).then(AccountOptions::default),
+            ..PolicyOptions::default()
+        },
+    }
+}
+
+fn quota_override(client: &str) -> QuotaOverride {
+    QuotaOverride {
+        name: name(client),
+        policy: "clients".to_owned(),
+        expires_at: None,
+        priority: 0,
+        limits: vec![LimitValues { name: "quota".to_owned(), limit: Some(2 * LIMIT), ..LimitValues::default() }],
+        matches: vec![KeyMatch { key: "client_id".to_owned(), value: ValueMatch::Exact(client.to_owned()) }],
     }
 }
 
@@ -51,24 +108,77 @@ fn apply(machine: &mut StateMachine, part: EncodedPart, stamp: u64) -> Result<()
     }
 }
 
-fn main() -> Result<(), Box<dyn Error>> {
-    let numbers: Result<Vec<u64>, _> = std::env::args().skip(1).map(|number| number.parse()).collect();
-    let &[requests, clients] = numbers?.as_slice() else { return Err("usage: decide REQUESTS CLIENTS".into()) };
+/// A cluster with the policy and the overrides of a case. Its session has sent one part.
+fn cluster(case: Case, clients: &[String]) -> Result<StateMachine, Box<dyn Error>> {
     let mut machine = StateMachine::new(Settings { secret: *b"an example's key", counters_max: 1 << 30 });
     machine.set_members([(1, "node-1".to_owned())].into());
+    let date = Date::parse("2027-01-15T00:00:00Z").map(|date| date.offset_from(ClusterTime(1)));
     let open = Part::OpenSession { node: 1, run: Run { boot: 1, name: 1 }, session: SESSION };
-    apply(&mut machine, EncodedPart::new(&open)?, 1)?;
-    apply(&mut machine, EncodedPart::new(&Part::RaiseFeatureLevel(feature_level::LATEST))?, 1)?;
-    let put = Command::ChangePolicies(PolicyChange::Put(Owner::Api, vec![policy()]));
-    let mut commands = EncodedCommands::from_iter([put]);
-    for batch in 0..=requests / BATCH {
-        apply(&mut machine, EncodedPart::of_commands(SESSION, batch + 1, &commands)?, 2 + batch)?;
-        let rules = machine.rules();
-        let of_client = |number| Request::of_client(&format!("client-{}", number % clients));
-        let matched = (batch * BATCH..(batch + 1) * BATCH).map(|number| rules.match_request(&of_client(number)));
-        let decide = |Matched { revision, charges, .. }| Command::Decide { revision, charges };
-        commands = matched.map(decide).collect();
+    for part in [open, Part::RaiseFeatureLevel(feature_level::LATEST), Part::SetDate(date)] {
+        apply(&mut machine, EncodedPart::new(&part)?, 1)?;
     }
-    println!("{requests} requests of {clients} clients decided");
+    let put = clients.iter().filter(|_| case == Case::Override).map(|client| quota_override(client)).collect();
+    let commands = EncodedCommands::from_iter([
+        Command::ChangePolicies(PolicyChange::Put(Owner::Api, vec![policy(case)])),
+        Command::ChangeOverrides(OverrideChange { owner: Owner::Direct, put, delete: Vec::new() }),
+    ]);
+    apply(&mut machine, EncodedPart::of_commands(SESSION, 1, &commands)?, 1)?;
+    Ok(machine)
+}
+
+fn matched(rules: &Rules, request: &Request, now: ClusterTime) -> Matched {
+    let mut matched = rules.match_request(request);
+    if matched.needs_date
+        && let Some(date) = rules.date(now)
+    {
+        rules.resolve_periods(&mut matched, date);
+    }
+    matched
+}
+
+fn command(matched: &Matched) -> Command {
+    Command::Decide { revision: matched.revision, charges: matched.charges.clone() }
+}
+
+fn respond(rules: &Rules, request: &Request, matched: &Matched) {
+    black_box(rules.invalid_addresses(request, matched));
+    for charge in &matched.charges {
+        for _ in 0..READS {
+            black_box((rules.policy(charge.policy), rules.limits(black_box(charge))));
+        }
+    }
+}
+
+/// Fails unless the requests of a client were charged under the limit of the case, because a refusal costs less.
+fn verify(machine: &StateMachine, case: Case, request: &Request, charged: usize) -> Result<(), Box<dyn Error>> {
+    let read = matched(&machine.rules(), &Request { hits: 0, ..request.clone() }, machine.now());
+    let limit = if case == Case::Override { 2 * LIMIT } else { LIMIT };
+    match machine.evaluate(machine.now(), &command(&read)) {
+        Outcome::Decided(it) if it.limits.iter().map(|it| it.remaining).eq([limit - charged as u64]) => Ok(()),
+        other => Err(format!("after {charged} requests of the first client: {other:?}").into()),
+    }
+}
+
+fn main() -> Result<(), Box<dyn Error>> {
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let [case, count, clients] = arguments.as_slice() else { return Err(USAGE.into()) };
+    let (case, count) = (Case::parse(case).ok_or(USAGE)?, count.parse::<usize>()?);
+    let clients: Vec<_> = (0..clients.parse::<u64>()?).map(|number| format!("client-{number}")).collect();
+    let requests: Vec<_> = clients.iter().map(|client| Request::of_client(client)).collect();
+    let (mut machine, mut pending) = (cluster(case, &clients)?, requests.iter().cycle().take(count).peekable());
+    let (mut sequence, mut batch) = (1, Vec::new());
+    while pending.peek().is_some() {
+        let (rules, next) = (machine.rules(), pending.by_ref().take(if case == Case::Single { 1 } else { BATCH }));
+        batch.extend(next.map(|request| (request, matched(&rules, request, machine.now()))));
+        sequence += 1;
+        let commands: EncodedCommands = batch.iter().map(|(_, matched)| command(matched)).collect();
+        apply(&mut machine, EncodedPart::of_commands(SESSION, sequence, &commands)?, sequence)?;
+        for (request, matched) in &batch {
+            respond(&rules, request, matched);
+        }
+        batch.clear();
+    }
+    verify(&machine, case, requests.first().ok_or(USAGE)?, count.div_ceil(clients.len()))?;
+    println!("{count} requests of {} clients decided", clients.len());
     Ok(())
 }
