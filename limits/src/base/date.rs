@@ -93,7 +93,11 @@ impl ClusterDate {
 
     /// The first moment `since` a time at which the date went back to before this second, unless it has returned. The result
     /// is that moment by the present offset.
+    #[inline]
     pub(crate) fn went_back_before(&self, seconds: u64, since: ClusterTime) -> Option<Date> {
+        if matches!(self.set_backs, SetBacks::Never) {
+            return None;
+        }
         let mut steps = self.set_backs.results(self.offset_ns?);
         let (at, _) = steps
             .find(|(at, offset_ns)| *at >= since && at.0.saturating_add_signed(*offset_ns) / SECOND_NS < seconds)?;

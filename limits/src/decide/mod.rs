@@ -26,10 +26,12 @@ use crate::base::time::ClusterTime;
 use crate::locks::Locks;
 use crate::log::command::{Charge, CounterId, Reserve};
 use crate::log::outcome::{Decision, LimitState, Outcome};
+use crate::policy::plan::Plan;
+use crate::policy::quota_override::Overridden;
 use crate::policy::{Algorithm, Enforcement, Limit, PolicyId};
 use crate::tables::accounts::AccountRegister;
 use crate::tables::counters::Counters;
-use crate::tables::override_table::OverrideTable;
+use crate::tables::override_table::{OverrideTable, PlanRef};
 use crate::tables::policy_table::{PolicyRow, PolicyTable};
 use crate::tables::reservation_table::ReservationTable;
 use crate::tables::slot_queues::SlotQueues;
@@ -57,7 +59,7 @@ pub(crate) struct DecisionContext<'a> {
     pub counters_max: u64,
 }
 
-impl DecisionContext<'_> {
+impl<'a> DecisionContext<'a> {
     /// Decides a request. Afterwards `writes` contains the changes; it is empty unless the request is admitted. Costs
     /// at most n log n for n counters in the request.
     pub fn decide(&self, revision: u64, charges: &[Charge], writes: &mut Writes) -> Outcome {
@@ -130,33 +132,35 @@ impl DecisionContext<'_> {
     }
 
     /// The limits that apply to a charge, as they are counted, each with its counter.
-    pub fn limits_of<'a>(
+    #[inline]
+    pub fn limits_of<'r>(
         &self,
-        row: &'a PolicyRow,
-        charge: &'a Charge,
-    ) -> impl Iterator<Item = (Cow<'a, Limit>, CounterId)> + use<'a> {
-        let inline = charge.resolved.overridden.inline();
-        let counted = row.limits(inline).unwrap_or_default();
-        let stated = if charge.given.is_some() && self.level.matches_given_limit_as_stated() {
-            row.stated_limits(inline).unwrap_or_default()
-        } else {
-            counted
-        };
-        let of_object = self.overrides.limits(row, charge.resolved.overridden).unwrap_or_default();
-        charge.counters.iter().zip(stated.iter().zip(counted)).enumerate().map(move |(at, (id, (stated, counted)))| {
-            let limit = match of_object.get(at) {
-                Some(stated) => Cow::Owned(charge.counted_limit(stated, &row.counted(stated)).into_owned()),
-                None => charge.counted_limit(stated, counted),
+        row: &'r PolicyRow,
+        charge: &'r Charge,
+    ) -> impl Iterator<Item = (Cow<'r, Limit>, CounterId)> + use<'r>
+    where
+        'a: 'r,
+    {
+        let overridden = charge.resolved.overridden;
+        // Where an object has no effect or no limits, those of the policy apply.
+        let of_object = matches!(overridden, Overridden::Object(_)).then(|| self.overrides.plan(row, overridden));
+        let of_object = of_object.flatten().filter(|plan| !plan.stated().is_empty());
+        let as_stated = of_object.is_some() || self.level.matches_given_limit_as_stated();
+        let plan = of_object.or_else(|| row.plan(overridden.inline()).map(PlanRef::Shared));
+        charge.counters.iter().enumerate().map_while(move |(at, id)| {
+            let limit = match plan.as_ref()? {
+                PlanRef::Shared(plan) => limit_at(plan, at, charge, as_stated)?,
+                PlanRef::Uncached(plan) => Cow::Owned(limit_at(plan, at, charge, as_stated)?.into_owned()),
             };
-            (limit, *id)
+            Some((limit, *id))
         })
     }
 
     /// The limits of all charges in the order in which a decision reports them, each with its charge and counter.
-    pub fn limits<'a>(
-        &'a self,
-        charges: &'a [Charge],
-    ) -> impl Iterator<Item = (&'a Charge, Cow<'a, Limit>, CounterId)> {
+    pub fn limits<'r>(
+        &'r self,
+        charges: &'r [Charge],
+    ) -> impl Iterator<Item = (&'r Charge, Cow<'r, Limit>, CounterId)> {
         let rows = charges.iter().filter_map(move |charge| Some((charge, self.table.row(charge.policy)?)));
         rows.flat_map(|(charge, row)| self.limits_of(row, charge).map(move |(limit, id)| (charge, limit, id)))
     }
@@ -198,6 +202,15 @@ impl DecisionContext<'_> {
             writes.and_then(|writes| writes.get(id)).map_or(0, |write| write.hits.unsigned_abs()),
         )
     }
+}
+
+/// A limit of a plan as it is counted for a charge. A limit that the request sets is compared with the window `as_stated`, or else
+/// as counted.
+#[inline]
+fn limit_at<'a>(plan: &'a Plan, at: usize, charge: &Charge, as_stated: bool) -> Option<Cow<'a, Limit>> {
+    let counted = plan.counted().get(at)?;
+    let compared = if charge.given.is_some() && as_stated { plan.stated().get(at)? } else { counted };
+    Some(charge.counted_limit(compared, counted))
 }
 
 /// The limits that may deny a request, each with its counter and state.

@@ -48,11 +48,11 @@ impl DecisionContext<'_> {
             let limits = row.limits(charge.resolved.overridden.inline());
             return limits.is_none_or(|limits| limits.len() != charge.counters.len()).then_some(Outcome::Rematch);
         };
-        let Some(head) = self.overrides.in_force_for(row, id) else { return changed() };
-        if charge.counters.len() != if head.limits.is_empty() { 0 } else { row.policy.limits.len() } {
+        let Some(object) = self.overrides.in_force_for(row, id) else { return changed() };
+        if charge.counters.len() != object.plan.stated().len() {
             return changed();
         }
-        let is_doubted = head.expires_at.is_some() && self.date.is_doubted();
+        let is_doubted = object.expires_at.is_some() && self.date.is_doubted();
         (is_doubted && !self.level.has_one_rule_without_date()).then_some(Outcome::OtherDate(None))
     }
 
@@ -78,8 +78,8 @@ impl DecisionContext<'_> {
         };
         // A `Balance` needs the date only to show it, so any will do.
         let needs_date = row.calendars > 0 || (!row.books.is_empty() && self.date.offset_ns.is_none());
-        ((needs_date && !charge.counters.is_empty()) || expires())
+        self.date.at(self.now).is_none()
             && self.level.has_one_rule_without_date()
-            && self.date.at(self.now).is_none()
+            && ((needs_date && !charge.counters.is_empty()) || expires())
     }
 }

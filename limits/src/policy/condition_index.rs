@@ -13,9 +13,19 @@ use crate::base::step_count;
 use crate::policy::addresses::{ClientAddress, Network};
 use crate::policy::{KeyMatch, ValueMatch};
 
-/// A hash map that is never iterated, so its order has no effect. Its keys come from policies, so it needs no random
-/// seed.
+/// Up to this many keys of a [`Lookup`] are compared one by one, which is faster than hashing one.
+const COMPARED_MAX: usize = 8;
+
+/// A hash map whose order has no effect. Its keys come from policies, so it needs no random seed.
 type Lookup<V> = hashbrown::HashMap<String, V, BuildHasherDefault<SipHasher13>>;
+
+#[inline]
+fn find<'a, V>(lookup: &'a Lookup<V>, key: &str) -> Option<&'a V> {
+    if lookup.len() > COMPARED_MAX {
+        return lookup.get(key);
+    }
+    lookup.iter().find(|(other, _)| *other == key).map(|(_, value)| value)
+}
 
 /// Sets of conditions, each identified by a number.
 #[derive(Debug, Default)]
@@ -62,15 +72,15 @@ impl KeyIndex {
     fn candidates(&self, value: &str, found: &mut impl FnMut(u32)) {
         let mut all = |sets: Option<&Vec<u32>>| sets.into_iter().flatten().copied().for_each(&mut *found);
         all(Some(&self.any));
-        all(self.exact.get(value));
+        all(find(&self.exact, value));
         if self.prefixes.is_empty() && self.suffixes.is_empty() && self.networks.is_empty() {
             return;
         }
         for (length, prefixes) in self.prefixes.range(..=value.len()) {
-            all(value.get(..*length).and_then(|start| prefixes.get(start)));
+            all(value.get(..*length).and_then(|start| find(prefixes, start)));
         }
         for (length, suffixes) in self.suffixes.range(..=value.len()) {
-            all(value.get(value.len() - length..).and_then(|end| suffixes.get(end)));
+            all(value.get(value.len() - length..).and_then(|end| find(suffixes, end)));
         }
         if !self.networks.is_empty() {
             self.candidates_by_address(value, found);
@@ -132,8 +142,11 @@ impl ConditionIndex {
             found(number);
         };
         self.always.iter().copied().for_each(&mut found);
+        if self.keys.is_empty() {
+            return;
+        }
         for (position, (key, value)) in entries.iter().enumerate() {
-            let Some(index) = self.keys.get(key) else { continue };
+            let Some(index) = find(&self.keys, key) else { continue };
             if !entries[..position].iter().any(|(earlier, _)| earlier == key) {
                 index.candidates(value, &mut found);
             }

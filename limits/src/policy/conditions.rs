@@ -1,5 +1,7 @@
 //! Conditions on the entries of a descriptor, and how specific they are.
 
+mod encoded;
+
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Deserializer, Serialize};

@@ -67,7 +67,9 @@ impl Ledger<'_> {
         let mut has_skipped = false;
         for (charge, row) in charges.iter().filter_map(|charge| Some((charge, table.row(charge.policy)?))) {
             let unlimited = Charge { given: None, ..charge.clone() };
-            for (limit, id) in self.state.decision_context(self.state.now).limits_of(row, &unlimited) {
+            let limits = self.state.decision_context(self.state.now).limits_of(row, &unlimited);
+            let limits: Vec<_> = limits.map(|(limit, id)| (limit.into_owned(), id)).collect();
+            for (limit, id) in limits {
                 if self.state.decision_context(self.state.now).open_account(row, charge, &limit, id).is_some() {
                     has_skipped = true;
                     continue;

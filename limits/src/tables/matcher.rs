@@ -148,10 +148,9 @@ impl Rules {
     }
 
     fn resolve_period(&self, charge: &mut Charge, date: Date) {
-        if self.table.row(charge.policy).is_some_and(|row| row.calendars > 0) {
-            let limits = self.limits(charge);
-            let periods = limits.iter().filter_map(|limit| Some(limit.calendar.as_ref()?.bounds(date))).collect();
-            charge.resolved.periods = periods;
+        if let Some(row) = self.table.row(charge.policy).filter(|row| row.calendars > 0) {
+            let plan = self.overrides.plan(row, charge.resolved.overridden);
+            charge.resolved.periods = plan.map(|plan| plan.periods(date)).unwrap_or_default();
         }
     }
 
@@ -448,7 +447,7 @@ impl IndexedPolicy {
         if object.expires_at.is_some() && rules.level.retries_after_expiry() {
             resolved.after_expiry = best_object(object.expires_at).map_or(inline, |(_, id, _)| Overridden::Object(id));
         }
-        (resolved, object.is_exempt())
+        (resolved, object.plan.stated().is_empty())
     }
 }
 

@@ -17,8 +17,8 @@ use crate::base::time::ClusterTime;
 use crate::log::command::{Charge, PolicyChange};
 use crate::log::outcome::{PolicyConflict, PolicyOutcome};
 use crate::policy::accounts::AccountOptions;
-use crate::policy::leases;
-use crate::policy::{Algorithm, Consistency, Enforcement, Limit, Owner, Policy, PolicyId, PolicyKey, PolicyName};
+use crate::policy::plan::Plan;
+use crate::policy::{Algorithm, Enforcement, Limit, Owner, Policy, PolicyId, PolicyKey, PolicyName};
 use crate::tables::accounts::Books;
 use crate::tables::algorithm;
 use crate::tables::counters::{Counter, Label};
@@ -33,8 +33,8 @@ pub(crate) struct PolicyRow {
     /// The table's revision at which the policy's domain last changed; the same in all rows of a domain.
     pub domain_revision: u64,
     pub policy: Arc<Policy>,
-    /// The limits as they are counted: the policy's, and those of each override. Empty if they are counted as they are.
-    counted: Vec<Vec<Limit>>,
+    /// See [`Plan::all_of`].
+    plans: Arc<[Plan]>,
     /// The [views](views::distinct) of those limits that have several.
     views: Vec<Vec<Limit>>,
     /// See [`views::splits_counters`].
@@ -67,13 +67,8 @@ impl PolicyRow {
         let encoded = codec::encode(&(owner, &policy));
         hasher.write(&encoded);
         let (bytes, digest) = (encoded.len() as u64, hasher.finish128().as_u128());
-        let stated = || std::iter::once(&policy.limits).chain(policy.overrides.iter().map(|over| &over.limits));
-        let counted: Vec<Vec<Limit>> = match policy.options.consistency {
-            Consistency::Exact => Vec::new(),
-            Consistency::Leased => stated().map(|limits| limits.iter().map(leases::counted).collect()).collect(),
-        };
-        let all: Vec<&Limit> =
-            if counted.is_empty() { stated().flatten().collect() } else { counted.iter().flatten().collect() };
+        let plans = Plan::all_of(&policy);
+        let all: Vec<&Limit> = plans.iter().flat_map(Plan::counted).collect();
         let mut lives_ns = [0; 6];
         for limit in &all {
             let longest = &mut lives_ns[limit.algorithm as usize];
@@ -94,7 +89,7 @@ impl PolicyRow {
             books: Books::default(),
             labels: labels(&policy.limits),
             policy,
-            counted,
+            plans,
             views,
             traceable_since,
             smallest_burst,
@@ -154,25 +149,16 @@ impl PolicyRow {
         self.views.iter().find(|views| views[0].name == limit.name).map_or(&[], Vec::as_slice)
     }
 
-    /// The limits with this override, as they are counted; `None` when the policy has no such override.
+    /// The plan with this inline override; `None` when the policy has no such override.
+    #[inline]
+    pub fn plan(&self, overridden: Option<u16>) -> Option<&Plan> {
+        self.plans.get(overridden.map_or(0, |index| usize::from(index) + 1))
+    }
+
+    /// The limits of that plan, as they are counted.
+    #[inline]
     pub fn limits(&self, overridden: Option<u16>) -> Option<&[Limit]> {
-        if self.counted.is_empty() {
-            return self.stated_limits(overridden);
-        }
-        self.counted.get(overridden.map_or(0, |index| usize::from(index) + 1)).map(Vec::as_slice)
-    }
-
-    /// The limits with this override, as the policy states them; `None` when the policy has no such override.
-    pub fn stated_limits(&self, overridden: Option<u16>) -> Option<&[Limit]> {
-        match overridden {
-            None => Some(&self.policy.limits),
-            Some(index) => self.policy.overrides.get(usize::from(index)).map(|over| over.limits.as_slice()),
-        }
-    }
-
-    /// A limit that an override states, as it is counted.
-    pub fn counted(&self, stated: &Limit) -> Limit {
-        if self.counted.is_empty() { stated.clone() } else { leases::counted(stated) }
+        self.plan(overridden).map(Plan::counted)
     }
 
     /// The limits without an override to which a counter with this label may belong, and with this algorithm if that is known.
@@ -301,7 +287,7 @@ impl PolicyTable {
     }
 
     /// Plans a change: the rows of the policies that differ from the current ones, and the ids to remove.
-    fn plan(&self, change: &PolicyChange, bytes_max: u64) -> Result<Plan, PolicyConflict> {
+    fn plan(&self, change: &PolicyChange, bytes_max: u64) -> Result<PlannedChange, PolicyConflict> {
         let (owner, puts, names): (Owner, &[Policy], &[PolicyName]) = match change {
             PolicyChange::Put(owner, policies) | PolicyChange::ReplaceAll(owner, policies) => (*owner, policies, &[]),
             PolicyChange::Delete(owner, names) => (*owner, &[], names),
@@ -339,7 +325,8 @@ impl PolicyTable {
             let row = PolicyRow::new(id, owner, self.revision + 1, Arc::new(policy.clone()));
             (id, if let Some(before) = self.rows.get(&id) { row.after(before) } else { row })
         };
-        let plan = Plan { puts: puts.into_values().filter(|policy| differs(policy)).map(row).collect(), deletes };
+        let plan =
+            PlannedChange { puts: puts.into_values().filter(|policy| differs(policy)).map(row).collect(), deletes };
         let bytes = self.bytes_after(&plan);
         // A table that is already too large may still shrink.
         if bytes > bytes_max && bytes > self.bytes {
@@ -348,7 +335,7 @@ impl PolicyTable {
         Ok(plan)
     }
 
-    fn bytes_after(&self, plan: &Plan) -> u64 {
+    fn bytes_after(&self, plan: &PlannedChange) -> u64 {
         let replaced = plan.deletes.iter().chain(plan.puts.iter().map(|(id, _)| id));
         let replaced = replaced.filter(|id| !self.is_kept(**id));
         let removed: u64 = replaced.filter_map(|id| self.rows.get(id)).map(|row| row.bytes).sum();
@@ -534,7 +521,7 @@ impl PolicyTable {
     }
 }
 
-struct Plan {
+struct PlannedChange {
     puts: Vec<(PolicyId, PolicyRow)>,
     deletes: BTreeSet<PolicyId>,
 }

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use siphasher::sip::SipHasher13;
 
-pub(crate) use self::stored::expiry;
 use self::stored::{StoredLimitValues, StoredQuotaOverride};
+pub(crate) use self::stored::{expiry_and_priority, limits_range};
 use crate::base::codec;
 use crate::base::date::Date;
 use crate::base::level::{ACCOUNTS, CLIENT_QUOTAS};
@@ -166,7 +166,7 @@ pub(crate) fn applied(all: &[LimitValues], policy: &Policy) -> Result<Vec<Limit>
 }
 
 /// Checks that values fit the limits of a policy.
-pub(crate) fn check(all: &[LimitValues], policy: &Policy) -> Result<(), Misfit> {
+fn check(all: &[LimitValues], policy: &Policy) -> Result<(), Misfit> {
     all.iter().try_for_each(|values| {
         let limit = policy.limits.iter().find(|limit| limit.name == values.name);
         let limit = limit.ok_or_else(|| Misfit::NoLimit(values.name.clone()))?;

@@ -1,14 +1,15 @@
 //! The encoding of an override object. What a later feature level has added takes a value that was invalid before.
 
+use std::ops::Range;
 use std::sync::Arc;
 
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize};
 
 use super::{LimitValues, QuotaOverride};
 use crate::base::date::Date;
 use crate::policy::{KeyMatch, PolicyName};
 
-/// The conditions are the last field, so that apply can read the others without decoding them.
+/// The conditions are the last field, so that the others can be read without decoding them.
 #[derive(Serialize, Deserialize)]
 pub(super) struct StoredQuotaOverride {
     name: PolicyName,
@@ -36,9 +37,19 @@ impl StoredExpiry {
     }
 }
 
-/// Reads only [`QuotaOverride::expires_at`] from its place in an encoded override.
-pub(crate) fn expiry<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Date>, D::Error> {
-    Ok(StoredExpiry::deserialize(deserializer)?.split().0)
+/// The fields of an encoded override in front of its limits: its three names, and its expiry.
+type StoredHead<'a> = ([&'a [u8]; 3], StoredExpiry);
+
+/// Reads only these two fields of an encoded override.
+pub(crate) fn expiry_and_priority(encoded: &[u8]) -> (Option<Date>, i32) {
+    postcard::from_bytes::<StoredHead<'_>>(encoded).map_or((None, 0), |(_, expiry)| expiry.split())
+}
+
+/// Where an encoded override has its limits. Its conditions follow them. `None` for damaged bytes.
+pub(crate) fn limits_range(encoded: &[u8]) -> Option<Range<usize>> {
+    let (_, limits) = postcard::take_from_bytes::<StoredHead<'_>>(encoded).ok()?;
+    let (_, conditions) = postcard::take_from_bytes::<Vec<LimitValues>>(limits).ok()?;
+    Some(encoded.len() - limits.len()..encoded.len() - conditions.len())
 }
 
 impl From<QuotaOverride> for StoredQuotaOverride {

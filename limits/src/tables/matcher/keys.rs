@@ -12,15 +12,12 @@ impl Rules {
     /// or by a `QuotaOverride` of a policy that it has matched.
     pub fn invalid_addresses<'a>(&self, request: &'a Request, matched: &Matched) -> Vec<&'a (String, String)> {
         let Some(domain) = self.domains.get(&request.domain) else { return Vec::new() };
-        let mut of_objects = BTreeSet::new();
-        if !self.overrides.is_empty() {
-            let rows = matched.charges.iter().filter_map(|charge| self.table.row(charge.policy));
-            let keys = rows.flat_map(|row| self.overrides.keys(row));
-            of_objects.extend(keys.filter_map(|(key, is_address)| is_address.then_some(key)));
-        }
-        if domain.address_keys.is_empty() && of_objects.is_empty() {
+        if domain.address_keys.is_empty() && !self.overrides.reads_addresses() {
             return Vec::new();
         }
+        let rows = matched.charges.iter().filter_map(|charge| self.table.row(charge.policy));
+        let keys = rows.flat_map(|row| self.overrides.keys(row));
+        let of_objects: BTreeSet<_> = keys.filter_map(|(key, is_address)| is_address.then_some(key)).collect();
         let entries = request.descriptors.iter().flat_map(|descriptor| &descriptor.entries);
         let expected =
             entries.filter(|(key, _)| domain.address_keys.contains(key) || of_objects.contains(key.as_str()));

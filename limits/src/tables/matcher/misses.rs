@@ -26,7 +26,6 @@ impl Rules {
     pub fn matching_overrides(&self, policy: &Policy, descriptor: &Descriptor) -> impl Iterator<Item = QuotaOverride> {
         let row = self.table.find(&policy.name).into_iter();
         row.flat_map(|(_, row)| self.overrides.matching(row, &descriptor.entries, self.level))
-            .map(|(.., definition)| definition)
     }
 
     /// The policies of the request's domain that do not apply to it, in the order of their ids.

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::entry::{EntryByName, Metadata, OverrideEntry};
+use super::entry::{EntryByName, Metadata, OverrideEntry, PreparedEntry};
 use super::{OverrideTable, OverridesSize};
 use crate::base::codec;
 use crate::base::date::Date;
@@ -95,6 +95,7 @@ impl OverrideTable {
         let definition = entry.definition()?;
         if !metadata.is_expired {
             self.note_terms(&definition, moment);
+            self.plans.note_removal();
         }
         self.index((entry, metadata), &definition, false).ok()?;
         Some(definition)
@@ -126,7 +127,7 @@ impl OverrideTable {
         let (PolicyName { namespace, .. }, id) = (&definition.name, metadata.id);
         let policy = PolicyKey::of(namespace, &definition.policy);
         let change = |sum: &mut u64, by: u64| *sum = if is_added { sum.wrapping_add(by) } else { sum.wrapping_sub(by) };
-        self.entries.set(id, is_added.then_some(entry));
+        self.entries.set(id, is_added.then(|| PreparedEntry::new((entry, metadata), definition)).as_ref());
         set_member(&mut self.names, EntryByName(entry.clone()), is_added);
 
         let (mut result, indexed_before) = (Ok(()), self.index.bytes() + self.facts.bytes());
@@ -176,6 +177,7 @@ impl OverrideTable {
 
     /// Must follow every change of the policies: it can give an override an effect, or another one.
     pub(crate) fn follow_policies(&mut self, policies: &PolicyTable, now: ClusterTime) {
+        self.plans.clear();
         let deleted: BTreeSet<_> =
             self.terms_changed.keys().copied().filter(|id| policies.row(*id).is_none()).collect();
         for id in deleted {

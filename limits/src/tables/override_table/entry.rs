@@ -1,6 +1,7 @@
 //! One [`QuotaOverride`] in the table. It stays encoded, because its decoded form takes five times the memory.
 
 use std::cmp::Ordering;
+use std::ops::Range;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -8,7 +9,9 @@ use serde::{Deserialize, Serialize};
 use super::index::LeadList;
 use crate::base::codec;
 use crate::base::date::Date;
-use crate::policy::quota_override::{LimitValues, OverrideId, QuotaOverride};
+use crate::base::level::Level;
+use crate::policy::conditions::Specificity;
+use crate::policy::quota_override::{OverrideId, QuotaOverride, digest, expiry_and_priority, limits_range};
 use crate::policy::{Owner, PolicyName};
 
 /// The encoded override, its encoded [`Metadata`], and the length of that in one byte. One allocation is one cache miss.
@@ -27,15 +30,69 @@ pub(super) struct Metadata {
     pub lead: LeadList,
 }
 
-/// The fields of a [`QuotaOverride`] in front of its conditions.
-#[derive(Default, Deserialize)]
-pub(crate) struct OverrideHead<'a> {
-    pub namespace: &'a str,
-    _name: &'a str,
-    pub policy: &'a str,
-    #[serde(deserialize_with = "crate::policy::quota_override::expiry")]
-    pub expires_at: Option<Date>,
-    pub limits: Vec<LimitValues>,
+/// An entry, and 8 bytes with which a decision reads it without decoding it.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct PreparedEntry {
+    pub entry: OverrideEntry,
+    /// Where `entry` has its limits. Empty if they end beyond 64 KiB, which no valid override's do.
+    limits: Range<u16>,
+    /// A hash of the encoded limits.
+    pub limits_hash: u16,
+    has_expiry_or_priority: bool,
+    /// As [`Metadata::is_expired`].
+    pub is_expired: bool,
+}
+
+impl PreparedEntry {
+    pub fn new((entry, metadata): (&OverrideEntry, Metadata), definition: &QuotaOverride) -> Self {
+        let limits = limits_range(&entry.0).unwrap_or_default();
+        let short = u16::try_from(limits.start).and_then(|start| Ok(start..u16::try_from(limits.end)?));
+        let [low, high, ..] = digest(entry.0.get(limits).unwrap_or_default()).to_le_bytes();
+        Self {
+            entry: entry.clone(),
+            limits: short.unwrap_or_default(),
+            limits_hash: u16::from_le_bytes([low, high]),
+            has_expiry_or_priority: definition.expires_at.is_some() || definition.priority != 0,
+            is_expired: metadata.is_expired,
+        }
+    }
+
+    #[inline]
+    fn limits_range(&self) -> Range<usize> {
+        if self.limits.is_empty() {
+            return limits_range(&self.entry.0).unwrap_or_default();
+        }
+        self.limits.start.into()..self.limits.end.into()
+    }
+
+    /// The encoded [`QuotaOverride::limits`].
+    #[inline]
+    pub fn limits(&self) -> &[u8] {
+        self.entry.0.get(self.limits_range()).unwrap_or_default()
+    }
+
+    #[inline]
+    fn expiry_and_priority(&self) -> (Option<Date>, i32) {
+        if self.has_expiry_or_priority { expiry_and_priority(&self.entry.0) } else { (None, 0) }
+    }
+
+    #[inline]
+    pub fn expires_at(&self) -> Option<Date> {
+        self.expiry_and_priority().0
+    }
+
+    pub fn is_of(&self, policy: &PolicyName) -> bool {
+        let names = postcard::from_bytes::<(&[u8], &[u8], &[u8])>(&self.entry.0);
+        names.is_ok_and(|(namespace, _, name)| {
+            namespace == policy.namespace.as_bytes() && name == policy.name.as_bytes()
+        })
+    }
+
+    /// `None` unless all its conditions hold.
+    pub fn specificity(&self, entries: &[(String, String)], level: Level) -> Option<Specificity> {
+        let (conditions, (_, priority)) = (self.entry.0.get(self.limits_range().end..)?, self.expiry_and_priority());
+        Specificity::of_encoded(conditions, priority, entries, level)
+    }
 }
 
 impl OverrideEntry {
@@ -46,10 +103,6 @@ impl OverrideEntry {
         }
         bytes.push(u8::try_from(bytes.len() - encoded.len()).unwrap_or(u8::MAX));
         Self(bytes.into())
-    }
-
-    pub fn bytes(&self) -> &[u8] {
-        &self.0
     }
 
     /// The encoded override and the encoded metadata.
@@ -74,10 +127,6 @@ impl OverrideEntry {
     /// `None` as for [`metadata`](Self::metadata).
     pub fn definition(&self) -> Option<QuotaOverride> {
         codec::decode(self.encoded(), "override").ok()
-    }
-
-    pub fn head(&self) -> OverrideHead<'_> {
-        postcard::from_bytes(&self.0).unwrap_or_default()
     }
 
     /// Namespace and name, in the order of [`PolicyName`].

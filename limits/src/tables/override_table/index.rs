@@ -10,12 +10,13 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::hash::Hasher;
+use std::sync::Arc;
 
-use imbl::{OrdMap, OrdSet};
+use imbl::OrdMap;
 use siphasher::sip::SipHasher13;
 
+use super::hashes::IdsByHash;
 use crate::base::codec;
-use crate::base::indexes::{change_sum, set_member};
 use crate::base::level::{LATEST, Level};
 use crate::base::step_count;
 use crate::log::overrides::{ALIKE_MAX, OverrideRefusal, SHAPES_MAX};
@@ -43,26 +44,34 @@ enum ValueCut {
     Ipv6(u8),
 }
 
+impl ValueCut {
+    fn is_of_address(self) -> bool {
+        matches!(self, Self::Ipv4(_) | Self::Ipv6(_))
+    }
+}
+
 /// The position of the condition by whose list an override is indexed in any case. It is chosen when the override is written and
 /// stored with it. Without one, lists are indexed in the order of the conditions.
 pub(super) type LeadList = Option<usize>;
 
 /// Keys, each with a cut, in order.
-type IndexShape = Vec<(String, ValueCut)>;
+type IndexShape = Arc<[(String, ValueCut)]>;
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct MatchIndex {
-    /// The shapes of each policy, and how many hashes have them.
-    shapes: OrdMap<(PolicyKey, IndexShape), u64>,
-    hashes: OrdSet<(u64, OverrideId)>,
+    /// The shapes of each policy in order, and how many hashes have them.
+    shapes: OrdMap<PolicyKey, Arc<Vec<(IndexShape, u64)>>>,
+    hashes: IdsByHash,
     shape_bytes: u64,
+    /// How many parts of all shapes read an address.
+    address_parts: usize,
     /// See [`Level::indexes_overrides_in_any_order`].
     pub chooses_lists: bool,
 }
 
 impl MatchIndex {
     pub fn bytes(&self) -> u64 {
-        self.shape_bytes + self.hashes.len() as u64 * HASH_BYTES
+        self.shape_bytes + self.hashes.len() * HASH_BYTES
     }
 
     /// The list under which the fewest other overrides are stored, the longest among equals. `None` if all lists are indexed.
@@ -103,24 +112,44 @@ impl MatchIndex {
     ) -> Result<(), OverrideRefusal> {
         let mut result = Ok(());
         for parts in combinations(&definition.matches, lead) {
-            let (hash, shapes) = (hash_of_parts(policy, &parts), self.shapes.len());
-            let shape: IndexShape = parts.iter().map(|(key, cut, _)| ((*key).to_owned(), *cut)).collect();
-            let bytes = SHAPE_BYTES + shape.iter().map(|(key, _)| PART_BYTES + key.len() as u64).sum::<u64>();
-            change_sum(&mut self.shapes, (policy, shape), 1, is_added);
-            set_member(&mut self.hashes, (hash, id), is_added);
-            if self.shapes.len() < shapes {
-                self.shape_bytes -= bytes;
-            } else if self.shapes.len() > shapes {
-                self.shape_bytes += bytes;
-                if self.shapes_of(policy).nth(SHAPES_MAX).is_some() {
-                    result = Err(OverrideRefusal::TooManyShapes(definition.name.clone()));
-                }
+            let hash = hash_of_parts(policy, &parts);
+            let shape = parts.iter().map(|(key, cut, _)| ((*key).to_owned(), *cut)).collect();
+            self.hashes.set(hash, id, is_added);
+            if self.count_shape(policy, shape, is_added) && self.shapes_of(policy).len() > SHAPES_MAX {
+                result = Err(OverrideRefusal::TooManyShapes(definition.name.clone()));
             }
             if is_added && self.under(hash).nth(ALIKE_MAX).is_some() {
                 result = Err(OverrideRefusal::TooManyAlike(definition.name.clone()));
             }
         }
         result
+    }
+
+    /// Counts one hash more or less for a shape. Returns whether the shape is new.
+    fn count_shape(&mut self, policy: PolicyKey, shape: IndexShape, is_added: bool) -> bool {
+        let bytes = SHAPE_BYTES + shape.iter().map(|(key, _)| PART_BYTES + key.len() as u64).sum::<u64>();
+        let address_parts = shape.iter().filter(|(_, cut)| cut.is_of_address()).count();
+        let shapes = Arc::make_mut(self.shapes.entry(policy).or_default());
+        let position = shapes.binary_search_by(|(other, _)| other.cmp(&shape));
+        match position {
+            Ok(at) if is_added => shapes[at].1 += 1,
+            Ok(at) if shapes[at].1 > 1 => shapes[at].1 -= 1,
+            Ok(at) => {
+                shapes.remove(at);
+                self.shape_bytes -= bytes;
+                self.address_parts -= address_parts;
+            }
+            Err(at) if is_added => {
+                shapes.insert(at, (shape, 1));
+                self.shape_bytes += bytes;
+                self.address_parts += address_parts;
+            }
+            Err(_) => {}
+        }
+        if shapes.is_empty() {
+            self.shapes.remove(&policy);
+        }
+        is_added && position.is_err()
     }
 
     /// The overrides of a policy that may match, in no particular order, and some more than once.
@@ -143,17 +172,21 @@ impl MatchIndex {
 
     /// The keys of the indexed conditions of a policy's overrides, and whether each is read as an address. Some repeat.
     pub fn keys(&self, policy: PolicyKey) -> impl Iterator<Item = (&str, bool)> {
-        let parts = self.shapes_of(policy).flatten();
-        parts.map(|(key, cut)| (key.as_str(), matches!(cut, ValueCut::Ipv4(_) | ValueCut::Ipv6(_))))
+        let parts = self.shapes_of(policy).flat_map(|shape| shape.iter());
+        parts.map(|(key, cut)| (key.as_str(), cut.is_of_address()))
     }
 
-    fn shapes_of(&self, policy: PolicyKey) -> impl Iterator<Item = &IndexShape> {
-        let all = self.shapes.range((policy, IndexShape::new())..);
-        all.map_while(move |((other, shape), _)| (*other == policy).then_some(shape))
+    /// Whether any of the [`keys`](Self::keys) of any policy is read as an address.
+    pub fn reads_addresses(&self) -> bool {
+        self.address_parts > 0
+    }
+
+    fn shapes_of(&self, policy: PolicyKey) -> impl ExactSizeIterator<Item = &IndexShape> {
+        self.shapes.get(&policy).map_or(&[][..], |shapes| shapes).iter().map(|(shape, _)| shape)
     }
 
     fn under(&self, hash: u64) -> impl Iterator<Item = OverrideId> {
-        self.hashes.range((hash, OverrideId(0))..=(hash, OverrideId(u64::MAX))).map(|(_, id)| *id)
+        self.hashes.get(hash).iter().copied()
     }
 }
 
@@ -221,10 +254,11 @@ fn alternatives(KeyMatch { key, value }: &KeyMatch) -> Option<Vec<ValuePart<'_>>
 }
 
 /// The hash of a descriptor by a shape; `None` if it lacks one of the parts.
+#[inline]
 fn hash_of(policy: PolicyKey, shape: &IndexShape, entries: &[(String, String)]) -> Option<u64> {
     step_count::add();
     let mut hasher = hasher(policy);
-    for (key, cut) in shape {
+    for (key, cut) in shape.iter() {
         let value = value_of(entries, key)?;
         let (bytes, network) = (value.as_bytes(), &mut Vec::new());
         let part = match *cut {
@@ -256,6 +290,7 @@ fn hasher(policy: PolicyKey) -> SipHasher13 {
 }
 
 /// The hash decides whether a write is refused, so it must not depend on the platform.
+#[inline]
 fn absorb(hasher: &mut SipHasher13, key: &str, cut: ValueCut, part: &[u8]) {
     let kind = match cut {
         ValueCut::Whole => 0,

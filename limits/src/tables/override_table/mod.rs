@@ -1,15 +1,16 @@
 //! The [`QuotaOverride`]s in the replicated state. Writing one costs its own size, however many there are.
 //!
-//! They name their policy and do not depend on it: one that does not [fit](quota_override::check) is skipped when it is read.
+//! They name their policy and do not depend on it: one that does not [fit](QuotaOverride::limits_in) is skipped when it is read.
 
 mod by_id;
 mod calendars;
 mod change;
 mod entry;
 mod facts;
+mod hashes;
 mod index;
 mod listing;
-mod prefilter;
+mod plans;
 mod reindex;
 mod stored;
 
@@ -20,18 +21,23 @@ use imbl::{OrdMap, OrdSet};
 use self::by_id::EntriesById;
 use self::calendars::Calendars;
 pub(crate) use self::change::Moment;
-use self::entry::{EntryByName, OverrideHead};
+use self::entry::{EntryByName, PreparedEntry};
 use self::facts::Facts;
 use self::index::MatchIndex;
 pub use self::listing::{Digest, OverrideFilter, StoredOverride};
+use self::plans::PlanCache;
+pub(crate) use self::plans::PlanRef;
 pub(crate) use self::stored::StoredOverrides;
 use crate::base::date::Date;
 use crate::base::level::Level;
 use crate::base::time::ClusterTime;
 use crate::policy::conditions::Specificity;
-use crate::policy::quota_override::{self, Overridden, OverrideId, QuotaOverride};
+use crate::policy::quota_override::{Overridden, OverrideId, QuotaOverride};
 use crate::policy::{Algorithm, Limit, Owner, PolicyId, PolicyKey};
 use crate::tables::policy_table::PolicyRow;
+
+/// With fewer overrides, the entries stay in the processor's cache.
+const WARMED_MIN: usize = 4096;
 
 /// Clones share all entries that neither of them changes.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -55,6 +61,7 @@ pub struct OverrideTable {
     size: OverridesSize,
     /// The sum of the hashes of all entries.
     sum: u64,
+    plans: PlanCache,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -68,6 +75,12 @@ struct PolicyOverrides {
 struct OverridesSize {
     count: u64,
     bytes: u64,
+}
+
+/// An override that has an effect on its policy.
+pub(crate) struct InForce<'a> {
+    pub plan: PlanRef<'a>,
+    pub expires_at: Option<Date>,
 }
 
 impl OverrideTable {
@@ -102,11 +115,21 @@ impl OverrideTable {
         entries: &[(String, String)],
         after: Option<Date>,
         level: Level,
-    ) -> Option<(Specificity, OverrideId, QuotaOverride)> {
-        let lasting =
-            self.matching(row, entries, level).filter(|(.., it)| it.expires_at.is_none() || it.expires_at > after);
-        let fitting = lasting.filter(|(.., it)| quota_override::check(&it.limits, &row.policy).is_ok());
-        fitting.max_by(|one, other| one.0.cmp(&other.0).then_with(|| other.2.name.cmp(&one.2.name)))
+    ) -> Option<(Specificity, OverrideId, InForce<'_>)> {
+        let mut best: Option<(Specificity, OverrideId, &PreparedEntry, InForce<'_>)> = None;
+        self.index.candidates(row.key, entries).for_each(|id| {
+            if let Some(it) = self.entries.prepared(id)
+                && let Some(rank) = it.specificity(entries, level)
+                && best.as_ref().is_none_or(|(other, _, first, _)| {
+                    rank > *other || (rank == *other && it.entry.name() < first.entry.name())
+                })
+                && let Some(in_force) = self.in_force_with(row, it)
+                && (in_force.expires_at.is_none() || in_force.expires_at > after)
+            {
+                best = Some((rank, id, it, in_force));
+            }
+        });
+        best.map(|(rank, id, _, in_force)| (rank, id, in_force))
     }
 
     /// The overrides of a policy that match and have not expired, whether they fit it or not. Some may repeat.
@@ -115,15 +138,12 @@ impl OverrideTable {
         row: &PolicyRow,
         entries: &[(String, String)],
         level: Level,
-    ) -> impl Iterator<Item = (Specificity, OverrideId, QuotaOverride)> {
-        self.index.candidates(row.key, entries).filter_map(move |id| {
-            let entry = self.entries.get(id).filter(|entry| prefilter::may_match(entry.encoded(), entries, level))?;
-            let definition = entry.definition().filter(|it| !self.is_expiring(it.expires_at))?;
-            let (rank, policy) =
-                (Specificity::of(&definition.matches, definition.priority, entries, level)?, &row.policy.name);
-            (definition.name.namespace == policy.namespace && definition.policy == policy.name)
-                .then_some((rank, id, definition))
-        })
+    ) -> impl Iterator<Item = QuotaOverride> {
+        let candidates = self.index.candidates(row.key, entries).filter_map(|id| self.entries.prepared(id));
+        candidates
+            .filter(move |it| !self.is_expiring(it.expires_at()) && it.specificity(entries, level).is_some())
+            .filter(|it| it.is_of(&row.policy.name))
+            .filter_map(|it| it.entry.definition())
     }
 
     /// The keys by which the overrides of a policy select requests, and whether each is read as an address. Some repeat.
@@ -131,41 +151,59 @@ impl OverrideTable {
         self.index.keys(row.key)
     }
 
+    pub(crate) fn reads_addresses(&self) -> bool {
+        self.index.reads_addresses()
+    }
+
     /// Loads overrides that are about to be used into the processor's cache, like [`Counters::warm`](super::counters::Counters::warm).
     pub(crate) fn warm(&self, overridden: impl Iterator<Item = Overridden>) {
+        if self.len() < WARMED_MIN {
+            return;
+        }
         let entries =
-            overridden.filter_map(|it| if let Overridden::Object(id) = it { self.entries.get(id) } else { None });
+            overridden.filter_map(|it| if let Overridden::Object(id) = it { self.entries.prepared(id) } else { None });
         let entries: Vec<_> = entries.collect();
-        std::hint::black_box(entries.iter().filter_map(|entry| entry.bytes().last()).max());
+        std::hint::black_box(entries.iter().filter_map(|entry| entry.limits().last()).max());
     }
 
     pub(crate) fn definition(&self, id: OverrideId) -> Option<QuotaOverride> {
         self.entries.get(id)?.definition()
     }
 
-    /// An override that has an effect on this policy.
-    pub(crate) fn in_force_for(&self, row: &PolicyRow, id: OverrideId) -> Option<OverrideHead<'_>> {
-        let (head, policy) = (
-            self.entries.get(id).filter(|entry| entry.metadata().is_some_and(|it| !it.is_expired))?.head(),
-            &row.policy,
-        );
-        let is_own = head.namespace == policy.name.namespace && head.policy == policy.name.name;
-        (is_own && !self.is_expiring(head.expires_at) && quota_override::check(&head.limits, policy).is_ok())
-            .then_some(head)
+    /// `None` unless the override has an effect on this policy.
+    pub(crate) fn in_force_for(&self, row: &PolicyRow, id: OverrideId) -> Option<InForce<'_>> {
+        self.in_force_with(row, self.entries.prepared(id)?)
     }
 
-    /// The limits of a policy as an object states them; `None` for any other override, and for one that has no effect.
-    pub(crate) fn limits(&self, row: &PolicyRow, overridden: Overridden) -> Option<Vec<Limit>> {
-        let Overridden::Object(id) = overridden else { return None };
-        quota_override::applied(&self.in_force_for(row, id)?.limits, &row.policy).ok()
+    #[inline]
+    fn in_force_with(&self, row: &PolicyRow, entry: &PreparedEntry) -> Option<InForce<'_>> {
+        let plan = entry.is_of(&row.policy.name).then(|| self.plan_with(row, entry))??;
+        Some(InForce { plan, expires_at: entry.expires_at() })
     }
 
-    /// The limits of a policy with any kind of override, as they are stated; `None` if it has no such override.
-    pub(crate) fn stated_limits<'a>(&self, row: &'a PolicyRow, overridden: Overridden) -> Option<Cow<'a, [Limit]>> {
+    /// The plan of a policy with any kind of override; `None` if it has no such override, or that has no effect. An object must
+    /// have been matched for this policy. It never moves to another, so its names are not compared again.
+    #[inline]
+    pub(crate) fn plan<'a>(&'a self, row: &'a PolicyRow, overridden: Overridden) -> Option<PlanRef<'a>> {
         match overridden {
-            Overridden::Object(_) => self.limits(row, overridden).map(Cow::Owned),
-            _ => row.stated_limits(overridden.inline()).map(Cow::Borrowed),
+            Overridden::Object(id) => self.plan_with(row, self.entries.prepared(id)?),
+            _ => row.plan(overridden.inline()).map(PlanRef::Shared),
         }
+    }
+
+    #[inline]
+    fn plan_with(&self, row: &PolicyRow, entry: &PreparedEntry) -> Option<PlanRef<'_>> {
+        let has_ended = entry.is_expired || (self.expiring_until.is_some() && self.is_expiring(entry.expires_at()));
+        if has_ended { None } else { self.plans.get(row, entry) }
+    }
+
+    /// The [stated](crate::policy::plan::Plan::stated) limits of that plan.
+    #[inline]
+    pub(crate) fn stated_limits<'a>(&'a self, row: &'a PolicyRow, overridden: Overridden) -> Option<Cow<'a, [Limit]>> {
+        Some(match self.plan(row, overridden)? {
+            PlanRef::Shared(plan) => Cow::Borrowed(plan.stated()),
+            PlanRef::Uncached(plan) => Cow::Owned(plan.stated().to_vec()),
+        })
     }
 
     fn is_expiring(&self, expires_at: Option<Date>) -> bool {

@@ -257,7 +257,7 @@ impl ReservedCharge {
             if self.algorithm != Algorithm::TokenBucket {
                 return row.limits(None)?.iter().find(is_it).cloned();
             }
-            let present = row.counted(overrides.limits(row, self.overridden)?.iter().find(is_it)?);
+            let present = overrides.plan(row, self.overridden)?.counted().iter().find(is_it)?.clone();
             return Some(present).filter(|present| present.terms() == self.own_limit().terms());
         }
         if row.counting == self.counting {
