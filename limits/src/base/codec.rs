@@ -1,10 +1,7 @@
 //! How values are encoded: with postcard, and with a version byte in front of those that are sent or stored alone.
 
-use std::fmt;
-use std::marker::PhantomData;
-
-use serde::de::{DeserializeOwned, SeqAccess, Visitor};
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 
 /// The version of batches and outcomes that this release writes, and the only one that it reads.
 pub const VERSION: u8 = 1;
@@ -44,9 +41,25 @@ pub(crate) fn append<T: Serialize + ?Sized>(bytes: Vec<u8>, value: &T) -> Vec<u8
 
 /// Decodes a value. Extra bytes are an error.
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8], what: &'static str) -> Result<T, CodecError> {
-    let (value, rest) =
-        postcard::take_from_bytes(bytes).map_err(|error| CodecError::Malformed { what, why: error.to_string() })?;
-    if rest.is_empty() { Ok(value) } else { Err(CodecError::Trailing { what, extra: rest.len() }) }
+    decode_with(bytes, what, take)
+}
+
+/// The same with a function that takes the value from the start of the bytes.
+pub(crate) fn decode_with<'a, T>(
+    mut bytes: &'a [u8],
+    what: &'static str,
+    take: impl FnOnce(&mut &'a [u8]) -> postcard::Result<T>,
+) -> Result<T, CodecError> {
+    let value = take(&mut bytes).map_err(|error| CodecError::Malformed { what, why: error.to_string() })?;
+    if bytes.is_empty() { Ok(value) } else { Err(CodecError::Trailing { what, extra: bytes.len() }) }
+}
+
+/// Takes a value from the start of the bytes.
+#[inline]
+pub(crate) fn take<'a, T: Deserialize<'a>>(bytes: &mut &'a [u8]) -> postcard::Result<T> {
+    let (value, rest) = postcard::take_from_bytes(bytes)?;
+    *bytes = rest;
+    Ok(value)
 }
 
 /// Encodes the version, then the value. Reserves `capacity` bytes.
@@ -56,33 +69,11 @@ pub(crate) fn encode_versioned<T: Serialize + ?Sized>(value: &T, capacity: usize
     append(bytes, value)
 }
 
-/// Decodes a value behind its version. Extra bytes are an error.
-pub(crate) fn decode_versioned<T: DeserializeOwned>(bytes: &[u8], what: &'static str) -> Result<T, CodecError> {
+/// The bytes of a value behind its version.
+pub(crate) fn behind_version<'a>(bytes: &'a [u8], what: &'static str) -> Result<&'a [u8], CodecError> {
     let (version, rest) = bytes.split_first().ok_or(CodecError::Empty(what))?;
     if *version != VERSION {
         return Err(CodecError::Version { what, found: *version });
     }
-    decode(rest, what)
-}
-
-/// A list whose items are decoded to check them, and not kept.
-pub(crate) struct CheckedList<T>(PhantomData<T>);
-
-impl<'de, T: Deserialize<'de>> Deserialize<'de> for CheckedList<T> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_seq(Self(PhantomData))
-    }
-}
-
-impl<'de, T: Deserialize<'de>> Visitor<'de> for CheckedList<T> {
-    type Value = Self;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a list")
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Self, A::Error> {
-        while list.next_element::<T>()?.is_some() {}
-        Ok(self)
-    }
+    Ok(rest)
 }

@@ -12,10 +12,11 @@ use bytes::Bytes;
 use serde::Serialize;
 
 use crate::base::codec::{
-    CheckedList, CodecError, TooLarge, VERSION, append, decode, decode_versioned, encode, encode_versioned,
+    CodecError, TooLarge, VERSION, append, behind_version, decode, decode_with, encode, encode_versioned, take,
 };
 use crate::base::time::ClusterTime;
 use crate::log::command::{Batch, Charge, Command, Part, Sequence, SessionId};
+use crate::log::decoding::{KIND_COMMANDS, KIND_DECIDE, take_batch, take_command};
 use crate::log::encoded_outcomes::EncodedOutcomes;
 use crate::log::outcome::PartOutcome;
 
@@ -38,10 +39,7 @@ const BATCH_HEAD_BYTES_MAX: usize = 1 + 10 + 5;
 const PART_HEAD_BYTES_MAX: usize = 1 + 10 + 10 + 5;
 /// Enough for a decision about two counters.
 const USUAL_COMMAND_BYTES: usize = 48;
-/// The number of [`Part::Commands`] among the kinds of part.
-const KIND_COMMANDS: u32 = 1;
-/// The same for [`Command::Decide`] and [`PartOutcome::Applied`].
-const KIND_DECIDE: u32 = 0;
+/// The number of [`PartOutcome::Applied`] among its variants.
 const KIND_APPLIED: u32 = 0;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -158,10 +156,11 @@ impl EncodedPart {
     pub fn received(bytes: Bytes) -> Result<Self, CodecError> {
         const WHAT: &str = "part";
         check_size(bytes.len(), PART_BYTES_MAX, WHAT)?;
+        // As `u32`, because the derived decoder also reads a kind that is encoded in more bytes than it needs.
         let commands = match postcard::take_from_bytes::<(u32, SessionId, Sequence)>(&bytes) {
-            Ok(((KIND_COMMANDS, _, _), list)) => {
-                let count = check_count(list, WHAT)?;
-                decode::<CheckedList<Command>>(list, WHAT).map(|_| count)?
+            Ok(((kind, _, _), list)) if kind == u32::from(KIND_COMMANDS) => {
+                check_count(list, WHAT)?;
+                decode_with(list, WHAT, skip_commands)?
             }
             _ => decode::<Part>(&bytes, WHAT).map(|_| 1)?,
         };
@@ -244,7 +243,7 @@ impl Batch {
     /// # Errors
     /// The version is unknown, or the bytes are not exactly one batch.
     pub fn decode(bytes: &[u8]) -> Result<Self, CodecError> {
-        decode_versioned(bytes, "batch")
+        decode_with(behind_version(bytes, "batch")?, "batch", take_batch)
     }
 
     /// Reads only the stamp of an encoded batch; `None` when it cannot be read.
@@ -280,7 +279,18 @@ pub fn decode_part_outcome(bytes: &Bytes) -> Result<PartOutcome, CodecError> {
 /// # Errors
 /// The version is unknown, or the bytes are not exactly one list of outcomes.
 pub fn decode_outcomes(bytes: &[u8]) -> Result<Vec<PartOutcome>, CodecError> {
-    decode_versioned(bytes, "list of outcomes")
+    const WHAT: &str = "list of outcomes";
+    decode(behind_version(bytes, WHAT)?, WHAT)
+}
+
+/// Decodes a list of commands without keeping them, and returns their number.
+fn skip_commands(list: &mut &[u8]) -> postcard::Result<usize> {
+    let (count, mut decoded) = (take(list)?, Vec::with_capacity(1));
+    for _ in 0..count {
+        decoded.clear();
+        take_command(list, &mut decoded)?;
+    }
+    Ok(count)
 }
 
 fn check_size(bytes: usize, max: usize, what: &'static str) -> Result<(), CodecError> {

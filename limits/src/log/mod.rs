@@ -5,6 +5,7 @@ pub mod bindings;
 mod charge;
 pub mod command;
 mod counter_id;
+mod decoding;
 pub mod encoded;
 pub mod encoded_outcomes;
 pub mod keys;

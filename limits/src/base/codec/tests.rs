@@ -151,7 +151,7 @@ proptest! {
     }
 
     #[test]
-    fn damaged_bytes_are_decoded_without_a_panic(
+    fn damaged_bytes_are_decoded_as_the_derived_decoder_does_it(
         batch in batches(),
         position in any::<prop::sample::Index>(),
         byte in any::<u8>(),
@@ -159,7 +159,9 @@ proptest! {
         let mut bytes = batch.encode();
         let position = position.index(bytes.len());
         bytes[position] = byte;
-        let _ = (Batch::decode(&bytes), Batch::peek_stamp(&bytes));
+        let _ = Batch::peek_stamp(&bytes);
+        let derived = behind_version(&bytes, "batch").and_then(|bytes| decode::<Batch>(bytes, "batch"));
+        prop_assert_eq!(Batch::decode(&bytes), derived);
     }
 }
 

@@ -198,11 +198,12 @@ fn stored_sessions_beyond_a_bound_are_refused() {
     };
     assert_eq!(refusal(runs), Some("too many sessions"));
     let results = |stored: &mut StoredSessions| {
-        stored.open[0].results = (0..=RESULTS_KEPT).map(|sequence| (sequence, result(1, 1))).collect();
+        stored.open[0].results =
+            (0..=RESULTS_KEPT).map(|sequence| (sequence, result(1, 1).outcomes.finish())).collect();
     };
     assert_eq!(refusal(results), Some("more results than a session keeps"));
     let large = |stored: &mut StoredSessions| {
-        stored.open[0].results = vec![(1, result(1, usize::try_from(KEPT_STATES_MAX).unwrap()))];
+        stored.open[0].results = vec![(1, result(1, usize::try_from(KEPT_STATES_MAX).unwrap()).outcomes.finish())];
     };
     assert_eq!(refusal(large), Some("more results than a session keeps"));
 }
