@@ -27,6 +27,7 @@ run_tests() {
     tests=$(test_program cluster) || return
     "$tests" \
       commands::status_says_why_a_node_is_not_ready \
+      failover::idle_leader_killed \
       failover::leader_killed_under_load \
       gateway_apis::leader_killed_under_load \
       locks::client_that_disconnects_or_whose_node_is_killed \

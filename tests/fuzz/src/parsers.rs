@@ -16,7 +16,7 @@ use quorate_node_replica::backup_file;
 use quorate_node_replica::peers::bootstrap::{PromiseAnswer, PromiseRequest};
 use quorate_node_replica::peers::forward::{ForwardAnswer, ReadAnswer, split_traced, with_trace};
 use quorate_node_replica::peers::raft::{
-    Append, AppendAnswer, RequestVote, SnapshotAnswer, SnapshotPiece, Transfer, VoteAnswer,
+    Append, AppendAnswer, Evidence, RequestVote, SnapshotAnswer, SnapshotPiece, Transfer, VoteAnswer,
 };
 use quorate_node_replica::peers::stale_disk::StaleDisk;
 use quorate_node_replica::peers::status::StatusAnswer;
@@ -207,6 +207,7 @@ fn frame(bytes: &[u8]) {
             Kind::Status => both::<StatusAnswer, AppendAnswer>(&body),
             Kind::StaleDisk => both::<StaleDisk, ()>(&body),
             Kind::Clock => round::<quorate_limits::Date>(&body),
+            Kind::Evidence => round::<Evidence>(&body),
             Kind::Usage => both::<Option<PolicyName>, UsageAnswer>(&body),
         }
     }

@@ -1,5 +1,6 @@
 //! Injects faults into a world.
 
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use super::hold_clients::nanos;
 use super::oracles::calendar;
 use super::oracles::date::RIGHT_CLOCK_ERROR_MAX;
 use super::run::Run;
-use super::world::World;
+use super::world::{RunningNode, World};
 use super::{Sim, chance};
 
 /// How often each fault was injected.
@@ -22,6 +23,10 @@ pub struct FaultCounts {
     pub crashes: u64,
     /// Partitions: links cut in one direction or both.
     pub partitions: u64,
+    /// Leaders that kept running while they seemed to refuse connections.
+    pub false_refusals: u64,
+    /// How many of these were replaced for that.
+    pub false_elections: u64,
     /// Requests to a leader to transfer its leadership.
     pub leader_transfers: u64,
     /// Disks that were full for a while.
@@ -54,6 +59,9 @@ pub async fn inject_faults(run: &Arc<Run>, span: Duration) {
         Sim::sleep(chance::millis(50, 700)).await;
         if chance::happens(250) {
             unreliable_clocks.jump(run);
+        }
+        if chance::happens(100) {
+            refuse_connections(run);
         }
         if wants_outage && run.is_upgraded() && chance::happens(150) {
             wants_outage = false;
@@ -93,6 +101,7 @@ pub async fn change_members(run: &Arc<Run>, span: Duration) {
             50..60 => cut_one_link(run),
             60..70 => crash_one(run),
             70..78 => transfer_leadership(run),
+            78..83 => refuse_connections(run),
             _ => heal(run),
         }
     }
@@ -316,6 +325,37 @@ fn cut_one_link(run: &Run) {
     run.world().network().cut(from, to);
     run.count(|counts| counts.partitions += u64::from(from != to));
     run.world().history().record(format_args!("cut {from} to {to}"));
+}
+
+/// Gives most hosts false evidence that the leader's process is gone, for a while.
+fn refuse_connections(run: &Arc<Run>) {
+    let Some(incarnation) = run.world().leader().map(|leader| leader.incarnation) else { return };
+    let (world, leader, span) = (run.world_handle(), incarnation.host, chance::millis(20, 1500));
+    let refused: Vec<_> = (0..world.config().hosts()).filter(|host| *host != leader && chance::happens(850)).collect();
+    // Appends withdraw the evidence, so most leaders are also silent, for less than their lease.
+    let silence = chance::happens(700).then(|| chance::millis(20, 200));
+    for host in &refused {
+        world.network().reject(*host, leader, io::ErrorKind::ConnectionRefused);
+        if silence.is_some() {
+            world.network().cut(leader, *host);
+        }
+    }
+    run.count(|counts| counts.false_refusals += 1);
+    world.history().record(format_args!("{leader} seems to refuse the connections of {refused:?}"));
+    let elections = |world: &World| world.all_running().iter().map(RunningNode::early_elections).sum::<u64>();
+    let (run, before) = (Arc::clone(run), elections(&world));
+    Sim::spawn(async move {
+        if let Some(silence) = silence {
+            Sim::sleep(silence).await;
+            for host in refused {
+                world.network().reconnect(leader, host);
+            }
+        }
+        Sim::sleep(span).await;
+        world.network().accept_all(leader);
+        let is_replaced = world.network().is_alive(incarnation) && elections(&world) > before;
+        run.count(|counts| counts.false_elections += u64::from(is_replaced));
+    });
 }
 
 fn slow_down(run: &Run) {

@@ -14,7 +14,7 @@ use futures::future::BoxFuture;
 use parking_lot::{Mutex, MutexGuard};
 use quorate_node_network::gossip::{Contacts, Datagrams};
 use quorate_node_network::transport::{Lane, Service, Transport};
-use quorate_node_platform::Platform as _;
+use quorate_node_platform::{Platform as _, wait_until};
 use quorate_node_replica::peers::raft::AppendAnswer;
 use quorate_node_replica::peers::{Envelope, Kind, decode, decode_answer};
 use tokio::sync::{Notify, oneshot};
@@ -26,6 +26,10 @@ use super::{Sim, chance};
 const REPEATED_PERMILLE: u64 = 20;
 /// How many of a thousand frames to a paused host are lost. The others wait until it continues.
 const LOST_TO_PAUSED_PERMILLE: u64 = 200;
+/// After this time a connection that is not opened fails.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+/// After this time TCP's keepalive finds that a connection was closed, if the notice was lost.
+const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(7);
 
 /// One run of a host, from its start to its crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,6 +58,8 @@ pub struct NetworkCounts {
 #[derive(Default)]
 pub struct Network {
     state: Mutex<NetworkState>,
+    /// Notified when connections may have ended.
+    closed: Notify,
 }
 
 #[derive(Default)]
@@ -63,6 +69,8 @@ struct NetworkState {
     address_changes: BTreeMap<usize, u8>,
     incarnations: u64,
     cut: BTreeSet<(usize, usize)>,
+    /// The error with which the idle connections of a link fail.
+    rejected: BTreeMap<(usize, usize), io::ErrorKind>,
     /// The longest extra delay of each link.
     slow: BTreeMap<(usize, usize), Duration>,
     loss_permille: u64,
@@ -164,6 +172,7 @@ impl Network {
         if state.hosts.get(&incarnation.host).is_some_and(|host| host.incarnation == incarnation) {
             state.hosts.remove(&incarnation.host);
         }
+        self.closed.notify_waiters();
     }
 
     /// Whether this incarnation still runs.
@@ -174,6 +183,23 @@ impl Network {
     /// Cuts a link in one direction. Requests that are on their way through it are lost too.
     pub fn cut(&self, from: usize, to: usize) {
         self.state().cut.insert((from, to));
+    }
+
+    /// Repairs a link that was [cut](Self::cut).
+    pub fn reconnect(&self, from: usize, to: usize) {
+        self.state().cut.remove(&(from, to));
+    }
+
+    /// Makes the connections with which one host watches another fail with this error, as a firewall could. Frames
+    /// still pass, so a leader that seems to be gone continues to work.
+    pub fn reject(&self, from: usize, to: usize, error: io::ErrorKind) {
+        self.state().rejected.insert((from, to), error);
+        self.closed.notify_waiters();
+    }
+
+    /// Ends all rejections of connections to this host.
+    pub fn accept_all(&self, to: usize) {
+        self.state().rejected.retain(|link, _| link.1 != to);
     }
 
     /// Delays everything on a link by up to `extra`.
@@ -190,6 +216,7 @@ impl Network {
     pub fn heal(&self) {
         let mut state = self.state();
         state.cut.clear();
+        state.rejected.clear();
         state.slow.clear();
         state.loss_permille = 0;
     }
@@ -241,6 +268,29 @@ impl Network {
             drop(self.deliver(from, *to, frame.clone()).await);
         }
         parts.len()
+    }
+
+    /// Keeps an idle connection open, and returns why it ended.
+    async fn watch(&self, from: usize, to: Destination) -> io::ErrorKind {
+        let rejection = || self.state().rejected.get(&(from, to.host)).copied();
+        if let Some(error) = rejection() {
+            Sim::sleep(chance::micros(100, 3000)).await;
+            return error;
+        }
+        let Some((there, back)) = self.delay(from, to.host).zip(self.delay(to.host, from)) else {
+            Sim::sleep(CONNECT_TIMEOUT).await;
+            return io::ErrorKind::TimedOut;
+        };
+        Sim::sleep(there).await;
+        let Some(receiver) = self.receiver_at(to).map(|(receiver, ..)| receiver) else {
+            Sim::sleep(back).await;
+            return io::ErrorKind::ConnectionRefused;
+        };
+        wait_until(&self.closed, || (!self.is_alive(receiver) || rejection().is_some()).then_some(())).await;
+        if rejection().is_none() {
+            Sim::sleep(self.delay(to.host, from).unwrap_or(KEEPALIVE_TIMEOUT)).await;
+        }
+        io::ErrorKind::ConnectionReset
     }
 
     /// Delivers a request and returns the response; `None` if one of them is lost.
@@ -338,6 +388,18 @@ impl Transport for SimTransport {
                 Ok(result) => result,
                 Err(_) => std::future::pending().await,
             }
+        }
+        .boxed()
+    }
+
+    fn watch(&self, address: &str) -> BoxFuture<'static, io::Error> {
+        let (network, from, to) = (Arc::clone(&self.network), self.from, address.parse().ok().and_then(destination));
+        async move {
+            let Some(to) = to else { return io::ErrorKind::AddrNotAvailable.into() };
+            if !network.is_alive(from) {
+                return std::future::pending().await;
+            }
+            network.watch(from.host, to).await.into()
         }
         .boxed()
     }

@@ -12,7 +12,7 @@ use super::oracles::ledger::LogCounts;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Totals([(&'static str, u64); EVENTS]);
 
-const EVENTS: usize = 66;
+const EVENTS: usize = 68;
 
 impl Default for Totals {
     fn default() -> Self {
@@ -26,6 +26,8 @@ impl Totals {
         Self([
             ("crashes", faults.crashes),
             ("partitions", faults.partitions),
+            ("false refusals", faults.false_refusals),
+            ("elections after false refusals", faults.false_elections),
             ("leadership transfers", faults.leader_transfers),
             ("full disks", faults.full_disks),
             ("failed flushes", faults.failed_flushes),

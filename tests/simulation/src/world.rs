@@ -80,6 +80,11 @@ impl RunningNode {
         self.host.run_now(|| self.node.date()).map(|date| date.0)
     }
 
+    /// The number of elections that the node has started because its leader refused connections.
+    pub fn early_elections(&self) -> u64 {
+        self.host.run_now(|| self.node.figures()).early_elections
+    }
+
     pub fn is_ready(&self) -> bool {
         self.host.run_now(|| self.node.ready().is_ok())
     }

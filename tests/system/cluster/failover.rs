@@ -2,13 +2,16 @@
 
 use std::time::{Duration, Instant};
 
-use quorate_harness::client::{check_body, limit, policy};
+use quorate_harness::certificates::build_encrypted;
+use quorate_harness::client::{Outcome, check_body, limit, policy};
 use quorate_harness::cluster::{ClusterBuilder, Signal, TIMEOUT, documented_duration, eventually, figure, pause, runs};
 use quorate_harness::load::{Load, LoadHistory, assert_charged};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
 const LIMIT: u64 = 5000;
+/// The documented time without a decision after the leader's process has ended.
+const FAILOVER_MAX: Duration = Duration::from_millis(200);
 
 /// Each request counts for a client of its round, and for one tenant of all rounds.
 fn round_policies() -> [Value; 2] {
@@ -66,7 +69,25 @@ async fn leader_killed_under_load_decisions_resume_and_no_admission_is_lost() {
         "kill -9 of the leader under load, {rounds} times: decisions resume after {median:.2?} (median), {worst:.2?} \
          (worst); {admitted} admitted, {unknown} unknown, {used} used"
     ));
+    documented_duration("the median failover", median, FAILOVER_MAX);
     documented_duration("the longest failover", worst, Duration::from_secs(3));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn idle_leader_killed_with_tls_refused_connections_start_the_election() {
+    let cluster = build_encrypted(ClusterBuilder::new(3)).await;
+    cluster.start_nodes(..).await;
+    let leader = cluster.leader().await;
+    let survivors = [1, 2].map(|offset| cluster.node((leader + offset) % 3));
+    let killed_at = Instant::now();
+    cluster.node(leader).kill();
+    assert_eq!(survivors[0].client().increment("a").await, Outcome::Admitted);
+    documented_duration("the failover of an idle cluster with TLS", killed_at.elapsed(), FAILOVER_MAX);
+    let mut early_elections = 0;
+    for node in survivors {
+        early_elections += node.client().metric("quorate_raft_early_elections_total").await.unwrap();
+    }
+    assert_eq!(early_elections, 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]

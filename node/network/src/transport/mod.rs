@@ -46,6 +46,11 @@ pub enum Lane {
 pub trait Transport: Send + Sync + 'static {
     /// Sends `frame` to `address` (`host:port`) and waits for its answer. It has no timeout; the caller sets one.
     fn call(&self, address: &str, lane: Lane, frame: Bytes) -> BoxFuture<'static, io::Result<Bytes>>;
+
+    /// Opens a connection of its own to `address`, sends no frame, and returns why it ended or was not opened. The
+    /// kind is `ConnectionRefused` only if the host has reported that nothing listens there. Dropping the future closes
+    /// the connection.
+    fn watch(&self, address: &str) -> BoxFuture<'static, io::Error>;
 }
 
 /// The server's side: answers every frame. `None` closes the connection, because the frame was not valid.

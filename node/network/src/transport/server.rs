@@ -31,7 +31,7 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 /// address.
 const STRANGERS_MAX: usize = 64;
 const STRANGER_MAX: usize = 8;
-/// The same for the address of a member: several nodes may share it, and each opens four connections.
+/// The same for the address of a member: several nodes may share it, and each opens up to five connections.
 const MEMBER_MAX: usize = 64;
 /// The pause after the system refused a new connection, for example for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);

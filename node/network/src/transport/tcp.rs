@@ -80,6 +80,13 @@ impl Transport for TcpTransport {
         let waiting = self.connection(address, lane).submit(frame);
         async move { waiting?.answer().await }.boxed()
     }
+
+    fn watch(&self, address: &str) -> BoxFuture<'static, io::Error> {
+        // Not a lane's connection: after that broke, `RECONNECT_PAUSE` would delay the next attempt.
+        let connection = LaneConnection { address: address.to_owned(), ..LaneConnection::default() };
+        let tls = self.tls.clone();
+        async move { connection.until_ended(Lane::Control, &tls).await }.boxed()
+    }
 }
 
 /// A connection, from before it is open until after it broke. Its task ends when it is closed.
@@ -197,12 +204,16 @@ impl LaneConnection {
     }
 
     async fn run(self: Arc<Self>, lane: Lane, tls: TlsSource) {
-        let error = match self.talk(lane, &tls).await {
+        self.close(&self.until_ended(lane, &tls).await);
+    }
+
+    async fn until_ended(&self, lane: Lane, tls: &TlsSource) -> io::Error {
+        let error = match self.talk(lane, tls).await {
             Err(error) => error,
             Ok(()) => io::Error::new(io::ErrorKind::ConnectionReset, "the peer closed it"),
         };
         tracing::debug!(address = self.address, ?lane, %error, "connection ended");
-        self.close(&error);
+        error
     }
 
     async fn talk(&self, lane: Lane, tls: &TlsSource) -> io::Result<()> {

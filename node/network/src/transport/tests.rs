@@ -118,6 +118,18 @@ async fn frames_up_to_the_limit_pass_larger_ones_are_refused_before_sending() {
 }
 
 #[tokio::test]
+async fn watched_peer_closes_connections_only_a_closed_port_is_a_refusal() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let transport = TcpTransport::new(None);
+    // As a server does that has too many connections.
+    let (closed, ()) = tokio::join!(transport.watch(&address), async { drop(listener.accept().await.unwrap()) });
+    assert_ne!(closed.kind(), io::ErrorKind::ConnectionRefused, "{closed}");
+    drop(listener);
+    assert_eq!(transport.watch(&address).await.kind(), io::ErrorKind::ConnectionRefused);
+}
+
+#[tokio::test]
 async fn server_stops_and_restarts_pending_calls_fail_and_new_ones_succeed() {
     let server = Server::start().await;
     let transport = TcpTransport::new(None);

@@ -12,6 +12,7 @@ mod first_snapshot;
 mod image;
 mod leader_contact;
 mod leader_queue;
+mod leader_watch;
 mod log_adapter;
 mod log_bounds;
 mod machine;
@@ -168,6 +169,7 @@ pub struct Consensus<P: Platform> {
     link: Arc<Link<P>>,
     receiver: Arc<Receiver<P>>,
     leader_contact: Arc<LeaderContact<P>>,
+    early_elections: Arc<AtomicU64>,
     /// Whether the leader's queue has had no request for a long time, and has little to drop.
     is_quiet: Arc<AtomicBool>,
     /// After this long without a message from the leader, this node reports that there is no leader.
@@ -208,7 +210,10 @@ impl<P: Platform> Consensus<P> {
         let silence_max = tuning.election_max * 3 / 2;
         let (leader_contact, is_quiet) = (Arc::default(), Arc::default());
         P::spawn(ticks::keep_time(raft.clone(), Arc::clone(&leader_contact), Arc::clone(&is_quiet), tuning.clone()));
-        Ok(Self { raft, state, clock, link, receiver, leader_contact, is_quiet, silence_max })
+        let early_elections = Arc::default();
+        let this = Self { raft, state, clock, link, receiver, leader_contact, early_elections, is_quiet, silence_max };
+        P::spawn(this.clone().watch_leaders());
+        Ok(this)
     }
 
     pub fn state(&self) -> &Arc<State> {

@@ -31,6 +31,7 @@ impl<P: Platform> Consensus<P> {
             Kind::Vote | Kind::PreVote => self.vote(kind, body).await,
             Kind::Snapshot => self.snapshot(from, body).await,
             Kind::TransferLeader => self.transfer(body).await,
+            Kind::Evidence => Ok(encode(&self.evidence().await.ok_or(Refusal::NotRunning)?)),
             _ => Err(Refusal::Malformed),
         }
     }

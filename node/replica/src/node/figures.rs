@@ -45,6 +45,7 @@ pub struct Figures {
     pub steps: Vec<MetricFamily>,
     pub rules: Arc<Rules>,
     pub stale_disk_frames: u64,
+    pub early_elections: u64,
     pub unexpected_outcomes: u64,
     /// Free bytes on its disk, if known.
     pub free: Option<u64>,
@@ -80,6 +81,7 @@ impl<P: Platform> Node<P> {
             steps: self.steps(),
             rules: self.rules(),
             stale_disk_frames: self.consensus.link().stale.uncounted(),
+            early_elections: self.consensus.early_elections(),
             unexpected_outcomes: self.limiter.courier.unexpected.count(),
             free: self.disk_space.free(),
             low_disk_space: self.disk_space.is_low(),

@@ -45,6 +45,8 @@ pub enum Kind {
     TracedForward = 13,
     /// The wall clock. Needs [`CLIENT_QUOTAS`](quorate_limits::feature_level::CLIENT_QUOTAS).
     Clock = 14,
+    /// Whether the leader refuses the node's connections. Needs [`EVIDENCE_LEVEL`](super::raft::EVIDENCE_LEVEL).
+    Evidence = 15,
 }
 
 impl Kind {
@@ -64,6 +66,7 @@ impl Kind {
             12 => Self::Usage,
             13 => Self::TracedForward,
             14 => Self::Clock,
+            15 => Self::Evidence,
             _ => return None,
         })
     }

@@ -156,6 +156,14 @@ impl<P: Platform> Link<P> {
         self.gossip.address_of(node).or_else(|| self.members.lock().get(&node).cloned())
     }
 
+    /// Keeps an idle connection to a node open, and returns why it ended. See [`Transport::watch`].
+    pub async fn watch(&self, node: u64) -> io::Error {
+        match self.address(node) {
+            Some(address) => self.transport.watch(&address).await,
+            None => io::Error::other(CallError::NoAddress(node)),
+        }
+    }
+
     /// Calls a node of this cluster. The answer may take `limit`, plus the [time](travel_time) to transfer `body`.
     ///
     /// # Errors

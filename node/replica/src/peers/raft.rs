@@ -115,6 +115,20 @@ pub struct VoteAnswer {
     pub last: Option<LogId>,
 }
 
+/// The feature level from which all members answer a request for [`Evidence`].
+pub const EVIDENCE_LEVEL: u32 = 4;
+
+/// What a voter knows of its leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Evidence {
+    /// The voter's current term.
+    pub term: u64,
+    /// The voter's last log position.
+    pub last: Option<LogId>,
+    /// Whether the leader of that term has refused the voter's connection, and sent no append since.
+    pub is_witness: bool,
+}
+
 /// A piece of a snapshot, in order from offset 0.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotPiece {

@@ -398,6 +398,11 @@ fn totals(figures: &Figures) -> prometheus::Result<Vec<MetricFamily>> {
             "Frames and answers that were ignored because the data of their sender is an older copy.",
         ),
         (
+            "raft_early_elections_total",
+            figures.early_elections,
+            "Elections that this node started because the leader refused the connections of a majority.",
+        ),
+        (
             "admission_unexpected_outcomes_total",
             figures.unexpected_outcomes,
             "Answers of the cluster that did not match this node's request; each is a bug.",

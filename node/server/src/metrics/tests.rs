@@ -58,6 +58,7 @@ fn figures() -> Figures {
         steps: STEPS.iter().flat_map(|step| prometheus::core::Collector::collect(&step.histogram())).collect(),
         rules: verdict(vec![policy("p", &[("day", 9, 1000)])], vec![admits(8, 1)]).rules().clone(),
         stale_disk_frames: 6,
+        early_elections: 0,
         unexpected_outcomes: 0,
         free: Some(7000),
         low_disk_space: false,

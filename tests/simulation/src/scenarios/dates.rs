@@ -168,7 +168,13 @@ async fn sleep_until(cluster: &Cluster, date: u64) {
     Sim::sleep(Duration::from_nanos(date - cluster.world().date())).await;
 }
 
-async fn put_policies(cluster: &Cluster) {
+/// Charges one hit of a calendar limit, which needs a confirmed date. Call [`put_policies`] first.
+pub async fn admit_by_date(cluster: &Cluster, host: usize) {
+    expect(cluster, host, MONTH, true).await;
+}
+
+/// Adds the policies with calendar limits.
+pub async fn put_policies(cluster: &Cluster) {
     ensure_calendar_policies(&cluster.run, &cluster.node(LEADER)).await;
     Sim::sleep(4 * COMMIT_TIME).await;
 }

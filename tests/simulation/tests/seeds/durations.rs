@@ -17,7 +17,7 @@ use quorate_simulation::{Sim, chance, clients};
 use super::scenario_seeds;
 
 /// A counter that is never used up, so that the cluster decides every request.
-const COUNTER: Key = Key { kind: Kind::Long, client: "a" };
+pub const COUNTER: Key = Key { kind: Kind::Long, client: "a" };
 /// The default deadline of a decision in the HTTP API.
 const DEADLINE: Duration = Duration::from_secs(3);
 const CLIENTS_PER_HOST: usize = 3;
@@ -25,7 +25,7 @@ const CLIENTS_PER_HOST: usize = 3;
 /// The longest duration that `measure` returns on any seed. All guarantees must hold meanwhile.
 #[track_caller]
 #[expect(clippy::needless_pass_by_value, reason = "every caller writes the closure in place")]
-fn longest(what: &str, measure: impl AsyncFn(&Cluster) -> Duration) -> Duration {
+pub fn longest(what: &str, measure: impl AsyncFn(&Cluster) -> Duration) -> Duration {
     let config = || with_policy(cluster::config(), COUNTER.kind.policy(1_000_000));
     let mut longest = Duration::ZERO;
     for seed in scenario_seeds() {
@@ -36,14 +36,14 @@ fn longest(what: &str, measure: impl AsyncFn(&Cluster) -> Duration) -> Duration 
     longest
 }
 
-async fn timed(steps: impl Future) -> Duration {
+pub async fn timed(steps: impl Future) -> Duration {
     let started = Sim::now();
     steps.await;
     Sim::now() - started
 }
 
 /// Runs `steps` at a random moment while clients send requests to all nodes.
-async fn under_load(cluster: &Cluster, steps: impl Future<Output = Duration>) -> Duration {
+pub async fn under_load(cluster: &Cluster, steps: impl Future<Output = Duration>) -> Duration {
     let is_done = Cell::new(false);
     let client = async |host: usize| {
         while !is_done.get() && cluster.world().running(host).is_some() {
@@ -62,20 +62,8 @@ async fn under_load(cluster: &Cluster, steps: impl Future<Output = Duration>) ->
 }
 
 /// Waits until each of these hosts has admitted a request that is sent now.
-async fn all_admit(cluster: &Cluster, hosts: &[usize]) {
+pub async fn all_admit(cluster: &Cluster, hosts: &[usize]) {
     join_all(hosts.iter().map(|host| cluster.admit(*host, COUNTER, 1))).await;
-}
-
-#[test]
-fn leader_crashes_under_load_decisions_resume_within_3_s() {
-    let outage = longest("from the leader's crash until both other nodes decide", async |cluster| {
-        let failover = async {
-            cluster.world().crash(LEADER);
-            all_admit(cluster, &[FOLLOWER, OTHER_FOLLOWER]).await;
-        };
-        under_load(cluster, timed(failover)).await
-    });
-    assert!(outage < Duration::from_secs(3), "{outage:?}");
 }
 
 #[test]

@@ -3,6 +3,7 @@
 
 mod accounts;
 mod durations;
+mod elections;
 mod idle;
 
 use std::ops::Range;

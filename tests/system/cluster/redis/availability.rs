@@ -80,8 +80,9 @@ async fn no_leader_pending_commands_get_errors_and_the_connection_closes() {
     let leader = cluster.leader().await;
     let survivor = cluster.node((leader + 1) % 3);
     let (mut client, mut idle) = (connect(survivor).await, connect(survivor).await);
-    cluster.node(leader).kill();
+    // The leader last, or the others could replace it in between.
     cluster.node((leader + 2) % 3).kill();
+    cluster.node(leader).kill();
     // `AUTH` ends a submission.
     let commands = ["INCR a", "MULTI", "INCR a", "EXEC", "AUTH token", "INCR later"];
     let started = Instant::now();

@@ -30,6 +30,10 @@ impl Transport for OtherNode {
         let response = encode_answer(*self.run.lock(), &Ok(Bytes::from_static(b"a response")));
         async move { Ok(response) }.boxed()
     }
+
+    fn watch(&self, _: &str) -> BoxFuture<'static, io::Error> {
+        std::future::pending().boxed()
+    }
 }
 
 /// The link of node 1 to the other.
@@ -94,6 +98,10 @@ impl Transport for NewNode {
         let response = encode_answer(Run { boot: 1, name: 1 }, &Err(Refusal::OtherNode(9)));
         async move { Ok(response) }.boxed()
     }
+
+    fn watch(&self, _: &str) -> BoxFuture<'static, io::Error> {
+        std::future::pending().boxed()
+    }
 }
 
 #[tokio::test]
@@ -115,6 +123,10 @@ impl Transport for SlowNode {
             Ok(response)
         }
         .boxed()
+    }
+
+    fn watch(&self, _: &str) -> BoxFuture<'static, io::Error> {
+        std::future::pending().boxed()
     }
 }
 
