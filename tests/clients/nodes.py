@@ -37,7 +37,8 @@ class Nodes:
                 leader = self._cluster.leader()
                 self._kill([name for name, index in self._indexes.items() if index == leader])
             case "lose the quorum":
-                self._kill(["leader", "follower-1"])
+                # The leader comes last, so that no election fits in between.
+                self._kill(["follower-1", "leader"])
             case "transfer leadership":
                 url = f"{self._cluster.admin_urls[self._cluster.leader()]}/v1/cluster/transfer-leader"
                 cluster.HTTP.post(url, timeout=30).raise_for_status()

@@ -4,15 +4,14 @@
 //! also after a restart, must find the same entry and reach the same outcomes and the same state.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use quorate_limits::binding::BindingOutcome;
 use quorate_limits::encoded::{BATCH_BYTES_MAX, BATCH_BYTES_TARGET};
 use quorate_limits::feature_level::{ACCOUNTS, BINDINGS, SLIDING_BINS};
 use quorate_limits::{
-    Algorithm, Batch, Charge, Command, CounterId, Decision, Limit, LockOutcome, Outcome, Overridden, Owner, Part,
-    PartOutcome, Policy, PolicyChange, PolicyConflict, PolicyId, PolicyOutcome, ReservationCommand, ReservationId,
-    Sequence, SessionId, SetId, StagedOutcome, StagingCommand, StateMachine,
+    Algorithm, Batch, Charge, Command, CounterId, Decision, EncodedOutcomes, Limit, LockOutcome, Outcome, Overridden,
+    Owner, Part, PartOutcome, Policy, PolicyChange, PolicyConflict, PolicyId, PolicyOutcome, ReservationCommand,
+    ReservationId, Sequence, SessionId, SetId, StagedOutcome, StagingCommand, StateMachine,
 };
 use quorate_node_replica::probe::Step;
 use quorate_node_storage::LogId;
@@ -70,7 +69,7 @@ pub struct Ledger {
     /// The revision at which the overrides were last compared with the model's.
     overrides_revision: u64,
     override_versions: OverrideVersions,
-    first_outcomes: BTreeMap<(SessionId, Sequence), quorate_limits::EncodedOutcomes>,
+    first_outcomes: BTreeMap<(SessionId, Sequence), EncodedOutcomes>,
     policies: BTreeMap<PolicyId, (Owner, Policy)>,
     /// Deleted policies, and when their `keepUseFor` ends.
     kept: BTreeMap<PolicyId, (Policy, u64)>,

@@ -56,12 +56,12 @@ impl<P: Platform> Limiter<P> {
         deadline: Duration,
     ) -> Evaluation {
         if self.awaits_policies() || request.descriptors.len() > DESCRIPTORS_AT_ONCE {
-            return self.evaluate_boxed(request, action, (P::now(), deadline)).await;
+            return self.evaluate_alone(request, action, (P::now(), deadline), &mut None).await;
         }
         let rules = self.consensus.state().rules();
         self.check_joined(&rules)?;
         if !rules.level().has_accounts() && request.spends() {
-            return self.evaluate_boxed(request, action, (P::now(), deadline)).await;
+            return self.evaluate_alone(request, action, (P::now(), deadline), &mut None).await;
         }
         let matched = self.matched(&rules, request);
         if let Some(outcome) = self.outcome_here(action, &rules, request, &matched) {
@@ -75,12 +75,7 @@ impl<P: Platform> Limiter<P> {
             return evaluation;
         }
         // Nothing was charged.
-        self.evaluate_boxed(request, action, (began, deadline)).await
-    }
-
-    /// Boxed, because it is rare and large.
-    async fn evaluate_boxed(&self, request: &Request, action: Action<'_>, times: (Instant<P>, Duration)) -> Evaluation {
-        Box::pin(self.evaluate_alone(request, action, times, &mut None)).await
+        self.evaluate_alone(request, action, (began, deadline), &mut None).await
     }
 
     /// [`evaluate`](Self::evaluate) for one request.
@@ -92,7 +87,9 @@ impl<P: Platform> Limiter<P> {
         client: &mut Option<WaitingClient<P>>,
     ) -> Evaluation {
         let mut result = Err(UnavailableReason::Internal.into());
-        self.evaluate(std::slice::from_ref(request), action, times, client, |_, evaluation| result = evaluation).await;
+        let done = |_, evaluation| result = evaluation;
+        // Boxed, because it is large, and the futures of all single requests contain this one.
+        Box::pin(self.evaluate(std::slice::from_ref(request), action, times, client, done)).await;
         result
     }
 
