@@ -60,13 +60,13 @@ pub use log::encoded::{
     EncodedBatch, EncodedCommands, EncodedPart, KEY_OPERATIONS_MAX, PartPacker, decode_outcomes, decode_part_outcome,
     encode_outcomes,
 };
-pub use log::encoded_outcomes::EncodedOutcomes;
 pub use log::keys::{ExpiryChange, ExpiryCondition, KeyCommand, KeyOperation, KeyReply, Throttled};
 pub use log::outcome::{
-    Attempted, CountersMax, Decision, Leased, LimitLabel, LimitState, Outcome, PartOutcome, PolicyConflict,
-    PolicyOutcome, Repeated, ReservationOutcome, Settled, SettledCosts, Total,
+    Attempted, CountersMax, Decision, Leased, LimitLabel, LimitState, Outcome, PolicyConflict, PolicyOutcome, Repeated,
+    ReservationOutcome, Settled, SettledCosts, Total,
 };
 pub use log::overrides::{OverrideChange, OverrideOutcome, OverrideRefusal};
+pub use log::part_outcome::{EncodedOutcomes, PartOutcome};
 pub use log::resolved::Resolved;
 pub use log::spending::{ClientValues, Spending};
 pub use log::{encoded, sessions};

@@ -17,8 +17,7 @@ use crate::base::codec::{
 use crate::base::time::ClusterTime;
 use crate::log::command::{Batch, Charge, Command, Part, Sequence, SessionId};
 use crate::log::decoding::{KIND_COMMANDS, KIND_DECIDE, take_batch, take_command};
-use crate::log::encoded_outcomes::EncodedOutcomes;
-use crate::log::outcome::PartOutcome;
+use crate::log::part_outcome::{EncodedOutcomes, PartOutcome};
 
 /// Maximum size of a batch, and so of a log entry: 4 MiB. Storage and transport must accept entries of this size.
 pub const BATCH_BYTES_MAX: usize = 4 << 20;

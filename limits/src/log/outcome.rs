@@ -1,4 +1,4 @@
-//! The results of applying parts and commands.
+//! The results of applying commands.
 
 use std::sync::Arc;
 
@@ -11,32 +11,11 @@ use crate::client_names::ClientNameOutcome;
 use crate::locks::LockOutcome;
 use crate::log::accounts::AccountOutcome;
 use crate::log::bindings::BindingOutcome;
-use crate::log::command::{ReservationId, Run};
-use crate::log::encoded_outcomes::EncodedOutcomes;
+use crate::log::command::ReservationId;
 use crate::log::keys::KeyReply;
 use crate::log::overrides::OverrideOutcome;
-use crate::members::DecommissionOutcome;
 use crate::policy::staging::StagedOutcome;
 use crate::policy::{Owner, PolicyId, PolicyName};
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum PartOutcome {
-    /// Applied, now or by an earlier copy: one outcome for each command.
-    Applied(EncodedOutcomes),
-    /// The cluster is bootstrapped, the session is open, or the feature level is reached.
-    Done,
-    /// The session was never opened, or has ended; nothing was charged. For a part that opens a session: it was not
-    /// opened, because a later one was, because there are already [`crate::log::sessions::SESSIONS_MAX`] nodes, or because
-    /// another node has a session with this id.
-    UnknownSession,
-    /// The sequence number is below those whose results are kept. This copy of the part charged nothing.
-    SequenceTooOld,
-    /// The node runs on an older copy of its disk.
-    StaleDisk {
-        latest: Run,
-    },
-    Decommission(DecommissionOutcome),
-}
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {

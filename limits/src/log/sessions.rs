@@ -10,8 +10,8 @@ use siphasher::sip128::{Hasher128, SipHasher13};
 
 use crate::base::codec;
 use crate::log::command::{Run, Sequence, SessionId};
-use crate::log::encoded_outcomes::{EncodedOutcomes, OutcomeEncoder};
-use crate::log::outcome::{LimitLabel, Outcome, PartOutcome, ReservationOutcome};
+use crate::log::outcome::{LimitLabel, Outcome, ReservationOutcome};
+use crate::log::part_outcome::{EncodedOutcomes, OutcomeEncoder, PartOutcome};
 
 /// Number of results kept for each session, and how far behind the highest sequence a part may still arrive.
 pub const RESULTS_KEPT: u64 = 64;

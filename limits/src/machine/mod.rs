@@ -26,8 +26,9 @@ use crate::log::command::{
     Sequence, SessionId,
 };
 use crate::log::keys::KeyReply;
-use crate::log::outcome::{CountersMax, Outcome, PartOutcome, PolicyConflict, PolicyOutcome, ReservationOutcome};
+use crate::log::outcome::{CountersMax, Outcome, PolicyConflict, PolicyOutcome, ReservationOutcome};
 use crate::log::overrides::{OverrideOutcome, OverrideRefusal};
+use crate::log::part_outcome::PartOutcome;
 use crate::log::sessions::NewResult;
 use crate::members::Members;
 use crate::policy::costs::Costs;

@@ -3,7 +3,7 @@ mod holders;
 use super::*;
 use crate::locks::{Acquire, Acquired, LockName, Wait};
 use crate::log::command::{Attempt, Command, Part, Run, SessionId};
-use crate::log::outcome::PartOutcome;
+use crate::log::part_outcome::PartOutcome;
 use crate::policy::{Algorithm, KeyMatch, OnExpiry, Override, Policy, PolicyOptions, ValueMatch};
 use crate::reservations::tests::ten_seconds;
 use crate::testing::{SECOND, World, client, limit, members, policy};

@@ -1,4 +1,4 @@
-//! The outcomes of a part as bytes.
+//! The result of applying a part. The outcomes of its commands stay bytes.
 //!
 //! Every node keeps the latest outcomes of all sessions, and only the node that sent a part reads them. Encoded, a decision takes
 //! about 20 bytes instead of 160.
@@ -11,10 +11,31 @@ use serde::ser::{Error as _, SerializeSeq as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::base::codec;
+use crate::log::command::Run;
 use crate::log::outcome::Outcome;
+use crate::members::DecommissionOutcome;
 
 /// Enough for a decision about one limit.
 const USUAL_OUTCOME_BYTES: usize = 24;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PartOutcome {
+    /// Applied, now or by an earlier copy: one outcome for each command.
+    Applied(EncodedOutcomes),
+    /// The cluster is bootstrapped, the session is open, or the feature level is reached.
+    Done,
+    /// The session was never opened, or has ended; nothing was charged. For a part that opens a session: it was not
+    /// opened, because a later one was, because there are already [`crate::log::sessions::SESSIONS_MAX`] nodes, or because
+    /// another node has a session with this id.
+    UnknownSession,
+    /// The sequence number is below those whose results are kept. This copy of the part charged nothing.
+    SequenceTooOld,
+    /// The node runs on an older copy of its disk.
+    StaleDisk {
+        latest: Run,
+    },
+    Decommission(DecommissionOutcome),
+}
 
 /// One outcome for each command of a part. It is stored and sent as a list of [`Outcome`]s. Clones share the bytes.
 #[derive(Clone, Default, PartialEq, Eq)]
