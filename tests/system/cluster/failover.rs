@@ -79,6 +79,13 @@ async fn idle_leader_killed_with_tls_refused_connections_start_the_election() {
     cluster.start_nodes(..).await;
     let leader = cluster.leader().await;
     let survivors = [1, 2].map(|offset| cluster.node((leader + offset) % 3));
+    for node in survivors {
+        eventually(TIMEOUT, "the node has the feature level of early elections", async || {
+            let level = node.client().metric("quorate_feature_level").await?;
+            if level >= 4 { Ok(()) } else { Err(format!("it has level {level}")) }
+        })
+        .await;
+    }
     let killed_at = Instant::now();
     cluster.node(leader).kill();
     assert_eq!(survivors[0].client().increment("a").await, Outcome::Admitted);

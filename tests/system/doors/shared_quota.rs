@@ -7,15 +7,17 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use quorate_harness::cluster::{Cluster, Node, TIMEOUT, documented_duration, eventually, figure, runs};
+use quorate_harness::cluster::{Cluster, Node, Signal, TIMEOUT, documented_duration, eventually, figure, runs};
 use tokio::task::JoinSet;
 
 use super::apis::{ApiConnection, ApiGateways, Decision, QuotaDomain};
 
 /// Longer than an election.
 const LONG: Duration = Duration::from_secs(2);
-/// Shorter than any election.
+/// Shorter than the election timers.
 const SHORT: Duration = Duration::from_millis(100);
+/// The labels of the APIs that have that timeout.
+const SHORT_DOORS: [&str; 2] = ["authorize", "rls"];
 
 fn count(decisions: &[Decision], decision: Decision) -> u64 {
     decisions.iter().filter(|other| **other == decision).count() as u64
@@ -143,9 +145,17 @@ async fn leader_killed(quota: QuotaDomain) {
         few => Err(few.to_string()),
     })
     .await;
+    // A killed leader may be replaced within the gateways' timeout, so it is silent until they have had timeouts.
+    cluster.node(leader).signal(Signal::STOP);
     // Requests that are sent before this is set were sent to a cluster with a leader.
-    cluster.node(leader).kill();
     killed.set(Instant::now()).expect("once");
+    for label in SHORT_DOORS {
+        eventually(TIMEOUT, "requests time out", async || {
+            (unavailable_counted(label, survivors).await > 0).then_some(()).ok_or_else(|| format!("none at {label}"))
+        })
+        .await;
+    }
+    cluster.node(leader).kill();
     let results = connections.join_all().await;
 
     let admitted = total(&results, Decision::Admitted);
@@ -199,13 +209,16 @@ async fn send_until_denied(
 async fn assert_unavailable_counted(results: &[ConnectionResult], survivors: [&Node; 2]) {
     for label in ["http", "authorize", "rls", "bucket"] {
         let received = total(results.iter().filter(|result| result.label == Some(label)), Decision::Unavailable);
-        let mut counted = 0;
-        for node in survivors {
-            let name = format!(r#"quorate_unavailable_total{{answer="denied",door="{label}"}}"#);
-            counted += node.client().metric(&name).await.unwrap();
-        }
+        let counted = unavailable_counted(label, survivors).await;
         assert!(counted >= received, "{label}: {received} were unavailable, {counted} are counted");
-        let has_short_timeout = matches!(label, "authorize" | "rls");
-        assert!(!has_short_timeout || received > 0, "{label}: an election takes longer than {SHORT:?}");
+        assert!(!SHORT_DOORS.contains(&label) || received > 0, "{label}: an election takes longer than {SHORT:?}");
     }
+}
+
+async fn unavailable_counted(label: &str, survivors: [&Node; 2]) -> u64 {
+    let (name, mut counted) = (format!(r#"quorate_unavailable_total{{answer="denied",door="{label}"}}"#), 0);
+    for node in survivors {
+        counted += node.client().metric(&name).await.unwrap();
+    }
+    counted
 }
