@@ -2,6 +2,7 @@
 //! camelCase names. A request with an unknown field is rejected, and the error names the field.
 
 mod check_request;
+mod plain_checks;
 
 use std::collections::BTreeMap;
 use std::marker::PhantomData;
@@ -11,6 +12,7 @@ use quorate_limits::{Descriptor, GivenLimit, PolicyName, Request, Settled, Settl
 use serde::{Deserialize, Deserializer, Serialize};
 
 pub use self::check_request::CheckRequest;
+pub use self::plain_checks::PlainChecks;
 use crate::body::BoundedList;
 pub use crate::body::parse_body;
 pub use crate::costs::CostsBody;
@@ -84,13 +86,13 @@ pub struct GivenLimitBody {
 impl From<CheckBody> for Request {
     fn from(body: CheckBody) -> Self {
         let descriptors = body.descriptors.into_iter().map(|entries| Descriptor {
-            entries: entries.into_iter().map(|entry| (entry.key, entry.value)).collect(),
+            entries: entries.into_iter().map(|entry| (entry.key.into(), entry.value.into())).collect(),
             hits: None,
             limit: body.limit.as_ref().map(|limit| GivenLimit { hits: limit.hits, window_ns: limit.window.as_nanos() }),
             costs: body.costs.0.clone(),
             is_report: false,
         });
-        Self { domain: body.domain, descriptors: descriptors.collect(), hits: body.hits }
+        Self { domain: body.domain.into(), descriptors: descriptors.collect(), hits: body.hits }
     }
 }
 
@@ -288,20 +290,6 @@ pub struct LimitRef {
     /// `namespace/name`.
     pub policy: String,
     pub name: String,
-}
-
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct BatchAnswer {
-    pub results: Vec<BatchResult>,
-}
-
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(untagged)]
-pub enum BatchResult {
-    Decided(CheckAnswer),
-    /// The check failed. This does not affect the others.
-    Failed(ErrorBody),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -7,7 +7,7 @@ use std::error::Error;
 use std::hint::black_box;
 
 use quorate_limits::{
-    AccountOptions, Algorithm, Batch, Calendar, ClusterTime, Command, Date, EncodedCommands, EncodedPart, Enforcement,
+    AccountOptions, Algorithm, Calendar, ClusterTime, Command, Date, EncodedCommands, EncodedPart, Enforcement,
     KeyMatch, Limit, LimitValues, Matched, OnUnavailable, Outcome, OverrideChange, Owner, Part, PartOutcome,
     PartPacker, Period, Policy, PolicyChange, PolicyName, PolicyOptions, QuotaOverride, Request, Rules, Run, SessionId,
     Settings, StateMachine, ValueMatch, feature_level,
@@ -100,7 +100,7 @@ fn quota_override(client: &str) -> QuotaOverride {
 fn apply(machine: &mut StateMachine, part: EncodedPart, stamp: u64) -> Result<(), Box<dyn Error>> {
     let mut packer = PartPacker::default();
     packer.add(part).map_err(|_| "the first part always fits")?;
-    let outcomes = machine.apply(&Batch::decode(&packer.seal(ClusterTime(stamp)).into_bytes())?);
+    let outcomes = machine.apply_encoded(&packer.seal(ClusterTime(stamp)).into_bytes(), |step| step())?;
     if matches!(outcomes[..], [PartOutcome::Applied(_) | PartOutcome::Done]) {
         Ok(())
     } else {

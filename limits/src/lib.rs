@@ -6,7 +6,10 @@
 //!
 //! A request takes three steps: [`Rules::match_request`] finds the policies that apply and identifies the counters, a
 //! [`Command`] carries these through the log, and [`StateMachine::apply`] decides.
-
+#![expect(
+    clippy::inline_always,
+    reason = "a decision stalls the processor wherever it copies what a call has just written"
+)]
 #![allow(missing_docs, reason = "nobody outside this repository imports it; docs state what a name does not")]
 #![deny(clippy::float_arithmetic)]
 
@@ -44,6 +47,7 @@ pub use base::time::ClusterTime;
 pub use client_names::{
     CLIENT_NAME_BYTES_MAX, CLIENT_NAMES_MAX, ClientNameCommand, ClientNameId, ClientNameOutcome, ClientNames,
 };
+pub use compact_str::CompactString;
 pub use decide::slots::SLOTS_MAX;
 pub use locks::{
     Acquire, Acquired, HolderStatus, LISTED_MAX, LOCK_WAITERS_MAX, LOCKS_BYTES_MAX, LockCommand, LockEvent, LockName,
@@ -72,6 +76,7 @@ pub use log::spending::{ClientValues, Spending};
 pub use log::{encoded, sessions};
 pub use machine::StateMachine;
 pub use machine::accounts::AccountMemory;
+pub use machine::long_work::LongWork;
 pub use machine::restore::{PAUSE_MIN_NS, Restore};
 pub use machine::restored_holders::{DATE_ERROR_NS, age_ns};
 pub use machine::snapshot::{Decoder, Frozen, SnapshotError};
@@ -79,7 +84,7 @@ pub use members::{DecommissionOutcome, Members};
 pub use policy::accounts::AccountOptions;
 pub use policy::addresses::{AddressKey, ClientAddress, Network};
 pub use policy::calendar::{Bounds, Calendar, Period};
-pub use policy::conditions::outranks;
+pub use policy::conditions::{KeyValue, outranks};
 pub use policy::costs::Costs;
 pub use policy::long_value;
 pub use policy::quota_override::{LimitValues, Misfit, Overridden, OverrideId, QuotaOverride};

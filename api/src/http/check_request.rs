@@ -15,7 +15,7 @@ use crate::spec::default_domain;
 #[serde(untagged, try_from = "RawCheckRequest")]
 pub enum CheckRequest {
     One(CheckBody),
-    /// At most [`CHECKS_MAX`] checks, each decided independently; the answer is a [`BatchAnswer`](super::BatchAnswer).
+    /// At most [`CHECKS_MAX`] checks, each decided independently; the answer is `{"results":[…]}`.
     Batch {
         /// The answers have the same order.
         checks: Vec<CheckBody>,

@@ -10,7 +10,7 @@ fn check_body_without_optional_fields_gets_defaults() {
     let CheckRequest::One(check) = CheckRequest::parse(body).unwrap() else { panic!("one check") };
     assert_eq!((check.domain.as_str(), check.hits, check.descriptors.len()), ("default", 1, 2));
     let request = Request::from(check);
-    assert_eq!(request.descriptors[0].entries, [("client_id".to_owned(), "a".to_owned())]);
+    assert_eq!(request.descriptors[0].entries[..], [("client_id".into(), "a".into())]);
     assert_eq!((request.domain.as_str(), request.hits, request.descriptors[0].hits), ("default", 1, None));
 }
 
@@ -109,17 +109,11 @@ fn answers_are_converted_to_the_documented_json_and_back() {
 
     let denied_by = Some(LimitRef { policy: "ns/p".to_owned(), name: "minute".to_owned() });
     let denied = CheckAnswer { admitted: false, denied_by, ..answer.clone() };
-    let failed = ErrorBody::from("no leader".to_owned());
-    let batch = BatchAnswer {
-        results: vec![BatchResult::Decided(answer), BatchResult::Decided(denied), BatchResult::Failed(failed)],
-    };
-    let value = json!({"results":[
-        admitted,
-        {"admitted":false,"limits":limits,"deniedBy":{"policy":"ns/p","name":"minute"},"revision":7},
-        {"error":"no leader"},
-    ]});
-    assert_eq!(serde_json::to_value(&batch).unwrap(), value);
-    assert_eq!(serde_json::from_value::<BatchAnswer>(value).unwrap(), batch);
+    let value = json!({"admitted":false,"limits":limits,"deniedBy":{"policy":"ns/p","name":"minute"},"revision":7});
+    assert_eq!(serde_json::to_value(&denied).unwrap(), value);
+    assert_eq!(serde_json::from_value::<CheckAnswer>(value).unwrap(), denied);
+    assert_eq!(serde_json::from_value::<CheckAnswer>(admitted).unwrap(), answer);
+    assert_eq!(serde_json::to_value(ErrorBody::from("no leader".to_owned())).unwrap(), json!({"error":"no leader"}));
 }
 
 #[test]

@@ -35,8 +35,47 @@ pub(crate) fn encode<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
     postcard::to_stdvec(value).unwrap_or_default()
 }
 
-pub(crate) fn append<T: Serialize + ?Sized>(bytes: Vec<u8>, value: &T) -> Vec<u8> {
-    postcard::to_extend(value, bytes).unwrap_or_default()
+pub(crate) fn append<T: Serialize + ?Sized>(mut bytes: Vec<u8>, value: &T) -> Vec<u8> {
+    append_to(&mut bytes, value);
+    bytes
+}
+
+#[inline]
+pub(crate) fn append_to<T: Serialize + ?Sized>(bytes: &mut Vec<u8>, value: &T) {
+    // See `encode`.
+    let _ = postcard::serialize_with_flavor(value, Appender(bytes));
+}
+
+/// The size of the largest `u64`, encoded.
+const NUMBER_BYTES_MAX: usize = 10;
+
+/// Where postcard writes. Its own output for a vector calls `memcpy` for each number, although most have one byte.
+struct Appender<'a>(&'a mut Vec<u8>);
+
+impl postcard::ser_flavors::Flavor for Appender<'_> {
+    type Output = ();
+
+    #[inline]
+    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+        self.0.push(byte);
+        Ok(())
+    }
+
+    #[inline]
+    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+        if bytes.len() > NUMBER_BYTES_MAX {
+            self.0.extend_from_slice(bytes);
+        } else {
+            for byte in bytes {
+                self.0.push(*byte);
+            }
+        }
+        Ok(())
+    }
+
+    fn finalize(self) -> postcard::Result<()> {
+        Ok(())
+    }
 }
 
 /// Decodes a value. Extra bytes are an error.
@@ -60,6 +99,43 @@ pub(crate) fn take<'a, T: Deserialize<'a>>(bytes: &mut &'a [u8]) -> postcard::Re
     let (value, rest) = postcard::take_from_bytes(bytes)?;
     *bytes = rest;
     Ok(value)
+}
+
+/// Like [`append_to`] for a number, without a step for each byte.
+#[inline(always)]
+pub(crate) fn append_number(bytes: &mut Vec<u8>, number: u64) {
+    if let Ok(byte @ ..128) = u8::try_from(number) {
+        return bytes.push(byte);
+    }
+    if number >> 56 > 0 {
+        return append_to(bytes, &number);
+    }
+    // Each byte gets 7 bits, and all but the last get their high bit.
+    let halves = number & 0xfff_ffff | (number >> 28) << 32;
+    let quarters = halves & 0x3fff_0000_3fff | (halves & 0x0fff_c000_0fff_c000) << 2;
+    let sevens = quarters & 0x007f_007f_007f_007f | (quarters & 0x3f80_3f80_3f80_3f80) << 1;
+    let unused = sevens.leading_zeros() / 8;
+    bytes.extend_from_slice(&(sevens | 0x0080_8080_8080_8080 >> (8 * unused)).to_le_bytes());
+    bytes.truncate(bytes.len() - unused as usize);
+}
+
+/// Like [`take`] for an unsigned number. Most have one byte.
+#[inline(always)]
+pub(crate) fn take_number<T: From<u8> + DeserializeOwned>(bytes: &mut &[u8]) -> postcard::Result<T> {
+    match bytes.split_first() {
+        Some((number @ ..128, rest)) => {
+            *bytes = rest;
+            Ok(T::from(*number))
+        }
+        _ => take(bytes),
+    }
+}
+
+/// Takes the number of a variant, if it is this one.
+#[inline]
+pub(crate) fn take_kind(bytes: &mut &[u8], kind: u8) -> bool {
+    let rest = bytes.split_first().filter(|(first, _)| **first == kind);
+    rest.map(|(_, rest)| *bytes = rest).is_some()
 }
 
 /// Encodes the version, then the value. Reserves `capacity` bytes.

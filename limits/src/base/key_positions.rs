@@ -1,9 +1,9 @@
 //! Gives distinct keys consecutive positions, in the order in which they first occur.
 
-use std::hash::{BuildHasherDefault, Hash};
+use std::hash::Hash;
 
+use foldhash::fast::FixedState;
 use hashbrown::HashMap;
-use siphasher::sip128::SipHasher13;
 
 use crate::base::step_count;
 
@@ -11,12 +11,12 @@ use crate::base::step_count;
 const COMPARED_MAX: usize = 16;
 
 /// The position of each distinct key, from 0. Takes linear time for any number of keys. The map is never iterated, so
-/// its order has no effect.
+/// its order has no effect. No client can choose keys that collide, because they are ids that the cluster makes.
 #[derive(Debug)]
 pub(crate) struct KeyPositions<K> {
     keys: Vec<K>,
     /// All of `keys` once there are more than `COMPARED_MAX`, otherwise empty.
-    map: HashMap<K, usize, BuildHasherDefault<SipHasher13>>,
+    map: HashMap<K, usize, FixedState>,
 }
 
 impl<K> Default for KeyPositions<K> {

@@ -7,6 +7,7 @@ pub mod indexes;
 pub mod key_positions;
 pub mod level;
 pub mod settings;
+pub mod short_text;
 pub mod small_vec;
 pub mod step_count;
 pub mod time;

@@ -56,6 +56,7 @@ impl DecisionContext<'_> {
 
     /// Evaluates one charge on one limit, after the earlier charges of the request, and records the writes. The limit comes
     /// with its position in the policy, and its counter.
+    #[inline]
     pub(super) fn charge_hits(
         &self,
         (row, charge): (&PolicyRow, &Charge),
@@ -63,16 +64,16 @@ impl DecisionContext<'_> {
         may_repeat: bool,
         writes: &mut Writes,
     ) -> LimitState {
-        let (policy, demand @ Demand { hits, admission: checked }) =
-            (charge.policy, self.demand(row, charge, limit, at));
+        let (policy, demand @ Demand { hits, admission }) = (charge.policy, self.demand(row, charge, limit, at));
         if self.level.has_variants() && limit.has_variants() {
             let stored = self.counters.get_labelled(id, policy);
             if self.stays_plain(row, charge, stored.as_ref()) && (!may_repeat || writes.get(id).is_none()) {
-                let ((value, label), algorithm) = (stored.unzip(), limit.algorithm);
-                let label = label.filter(|label| *label != Label::default()).unwrap_or_else(|| self.label(limit));
+                let (value, algorithm) = (stored.as_ref().map(|(value, _)| value), limit.algorithm);
+                let label = stored.as_ref().map(|(_, label)| *label).filter(|label| *label != Label::default());
+                let (label, weight) =
+                    (label.unwrap_or_else(|| self.label(limit)), value.map_or(0, CounterValue::weight));
                 let (Evaluation { charged, limit_state }, forgiven) =
-                    self.evaluate(value.as_ref(), checked, (limit, &[]), (id, policy), hits);
-                let weight = value.map_or(0, |value| value.weight());
+                    self.evaluate(value, admission, (limit, &[]), (id, policy), hits);
                 let write = Write { charged, id, policy, algorithm, label, hits, forgiven, weight, repeated: false };
                 writes.put(write, may_repeat);
                 return limit_state;
@@ -81,6 +82,19 @@ impl DecisionContext<'_> {
                 return self.charge_variants(&site, (charge, limit, demand), may_repeat, writes);
             }
         }
+        self.charge_without_variants((row, charge), (limit, id), demand, may_repeat, writes)
+    }
+
+    /// For accounts and calendar windows, and for all counters of a cluster without [`Level::has_variants`](crate::Level::has_variants).
+    fn charge_without_variants(
+        &self,
+        (row, charge): (&PolicyRow, &Charge),
+        (limit, id): (&Limit, CounterId),
+        demand: Demand,
+        may_repeat: bool,
+        writes: &mut Writes,
+    ) -> LimitState {
+        let (policy, Demand { hits, admission: checked }) = (charge.policy, demand);
         if !row.books.is_empty()
             && let Some(state) = self.charge_account((row, charge), (limit, id), demand, may_repeat, writes)
         {
@@ -167,7 +181,22 @@ impl DecisionContext<'_> {
     }
 
     /// Also returns the hits that are admitted but not added. `sharing` are all views that read this counter.
+    #[inline(always)]
     fn evaluate(
+        &self,
+        value: Option<&CounterValue>,
+        admission: Admission,
+        (limit, sharing): (&Limit, &[Limit]),
+        id: (CounterId, PolicyId),
+        hits: i64,
+    ) -> (Evaluation, u64) {
+        if admission == Admission::Checked(Overdraft::Deny) && hits >= 0 {
+            return (self.evaluate_plain(value, limit, hits), 0);
+        }
+        self.evaluate_refund_or_overdraft(value, admission, (limit, sharing), id, hits)
+    }
+
+    fn evaluate_refund_or_overdraft(
         &self,
         value: Option<&CounterValue>,
         admission: Admission,
@@ -210,6 +239,7 @@ impl DecisionContext<'_> {
         (written(charged), size - added)
     }
 
+    #[inline(always)]
     fn evaluate_plain(&self, value: Option<&CounterValue>, limit: &Limit, hits: i64) -> Evaluation {
         if !self.level.keeps_use_beyond_burst() {
             return legacy::evaluate(value, self.now, limit, hits, self.level);

@@ -36,6 +36,15 @@ use crate::tables::policy_table::{PolicyRow, PolicyTable};
 use crate::tables::reservation_table::ReservationTable;
 use crate::tables::slot_queues::SlotQueues;
 
+/// Whether a request has a [`Decision`]. The error is any other outcome.
+pub(crate) type Decided = Result<(), Box<Outcome>>;
+
+/// The outcome of a function that writes a decision in place.
+pub(crate) fn outcome_of(decide: impl FnOnce(&mut Decision) -> Decided) -> Outcome {
+    let mut decision = Decision::default();
+    decide(&mut decision).map_or_else(|other| *other, |()| Outcome::Decided(decision))
+}
+
 #[derive(Clone, Copy)]
 pub(crate) struct DecisionContext<'a> {
     pub now: ClusterTime,
@@ -63,27 +72,40 @@ impl<'a> DecisionContext<'a> {
     /// Decides a request. Afterwards `writes` contains the changes; it is empty unless the request is admitted. Costs
     /// at most n log n for n counters in the request.
     pub fn decide(&self, revision: u64, charges: &[Charge], writes: &mut Writes) -> Outcome {
+        outcome_of(|decision| self.decide_into(revision, charges, writes, decision))
+    }
+
+    /// The same, but it writes a decision in place, because copying one that was just written stalls the processor.
+    pub fn decide_into(
+        &self,
+        revision: u64,
+        charges: &[Charge],
+        writes: &mut Writes,
+        decision: &mut Decision,
+    ) -> Decided {
         writes.clear();
-        if let Some(outcome) = self.outdated(revision, charges) {
-            return outcome;
-        }
-        let mut limits: SmallVec<[LimitState; 2]> = SmallVec::new();
-        let mut denied = false;
-        let mut uncharged = SmallVec::<[PolicyId; 2]>::new();
+        self.verify_revision(revision, charges)?;
+        let Decision { admitted, limits } = decision;
+        limits.clear();
+        let (mut denied, mut domain, mut uncharged) = (false, None, SmallVec::<[PolicyId; 2]>::new());
         for charge in charges {
-            let Some(row) = self.table.row(charge.policy) else { continue };
+            let row = self.verified_row(revision, charge, &mut domain).inspect_err(|_| writes.clear())?;
             let shadow = row.policy.enforcement == Enforcement::Shadow;
             if shadow && self.awaits_date(row, charge) {
                 uncharged.push(charge.policy);
             }
             let may_repeat = charges.len() > 1
                 || (!self.level.has_variants() && (row.has_views() || charge.resolved.overrides_revision > 0));
-            for (at, (limit, id)) in self.limits_of(row, charge).enumerate() {
+            let Some((plan, as_stated)) = self.plan_of(row, charge) else { continue };
+            for (at, &id) in charge.counters.iter().enumerate() {
+                let Some(counted) = plan.counted().get(at) else { break };
+                let given = charge.given.and_then(|_| limit_at(&plan, at, charge, as_stated));
+                let limit = given.as_deref().unwrap_or(counted);
                 step_count::add();
                 let limit_state = if limit.algorithm == Algorithm::Concurrency {
-                    self.take_slots(charge, &limit, id, may_repeat, writes)
+                    self.take_slots(charge, limit, id, may_repeat, writes)
                 } else {
-                    self.charge_hits((row, charge), (&limit, at, id), may_repeat, writes)
+                    self.charge_hits((row, charge), (limit, at, id), may_repeat, writes)
                 };
                 limits.push(limit_state);
                 denied |= limit_state.exceeded && !shadow;
@@ -92,15 +114,16 @@ impl<'a> DecisionContext<'a> {
                 }
             }
         }
+        *admitted = !denied;
         if denied {
             writes.clear();
-            self.restate_uncharged(charges, &mut limits, |_| true);
-            self.retry_after_expiry(charges, &mut limits);
-            return Outcome::Decided(Decision { admitted: false, limits });
+            self.restate_uncharged(charges, limits, |_| true);
+            self.retry_after_expiry(charges, limits);
+            return Ok(());
         }
         // Most requests charge all their policies once, and need no more memory.
         if uncharged.is_empty() && !writes.list.iter().any(|write| write.repeated || write.growth() > 0) {
-            return Outcome::Decided(Decision { admitted: true, limits });
+            return Ok(());
         }
         self.finish_admission(charges, limits, uncharged.into_iter().collect(), writes)
     }
@@ -110,25 +133,41 @@ impl<'a> DecisionContext<'a> {
     fn finish_admission(
         &self,
         charges: &[Charge],
-        mut limits: SmallVec<[LimitState; 2]>,
+        limits: &mut [LimitState],
         mut uncharged: BTreeSet<PolicyId>,
         writes: &mut Writes,
-    ) -> Outcome {
+    ) -> Decided {
         writes.drop_policies(&uncharged, true);
         let mut full = BTreeSet::new();
         if let Some(policy) = self.find_full(charges, writes, &mut full) {
             writes.clear();
-            return Outcome::CountersFull(policy);
+            return Err(Box::new(Outcome::CountersFull(policy)));
         }
         writes.drop_policies(&full, false);
         uncharged.append(&mut full);
         if !uncharged.is_empty() {
-            self.restate_uncharged(charges, &mut limits, |policy| uncharged.contains(&policy));
+            self.restate_uncharged(charges, limits, |policy| uncharged.contains(&policy));
         }
         if self.level.reports_limits_after_request() && writes.list.iter().any(|write| write.repeated) {
-            self.restate_repeated(charges, &mut limits, writes, &uncharged);
+            self.restate_repeated(charges, limits, writes, &uncharged);
         }
-        Outcome::Decided(Decision { admitted: true, limits })
+        Ok(())
+    }
+
+    /// The plan that applies to a charge, and the argument `as_stated` of [`limit_at`].
+    #[inline(always)]
+    fn plan_of<'r>(&self, row: &'r PolicyRow, charge: &Charge) -> Option<(PlanRef<'r>, bool)>
+    where
+        'a: 'r,
+    {
+        let overridden = charge.resolved.overridden;
+        // Where an object has no effect or no limits, those of the policy apply.
+        if matches!(overridden, Overridden::Object(_))
+            && let Some(plan) = self.overrides.plan(row, overridden).filter(|plan| !plan.stated().is_empty())
+        {
+            return Some((plan, true));
+        }
+        Some((PlanRef::Shared(row.plan(overridden.inline())?), self.level.matches_given_limit_as_stated()))
     }
 
     /// The limits that apply to a charge, as they are counted, each with its counter.
@@ -141,16 +180,13 @@ impl<'a> DecisionContext<'a> {
     where
         'a: 'r,
     {
-        let overridden = charge.resolved.overridden;
-        // Where an object has no effect or no limits, those of the policy apply.
-        let of_object = matches!(overridden, Overridden::Object(_)).then(|| self.overrides.plan(row, overridden));
-        let of_object = of_object.flatten().filter(|plan| !plan.stated().is_empty());
-        let as_stated = of_object.is_some() || self.level.matches_given_limit_as_stated();
-        let plan = of_object.or_else(|| row.plan(overridden.inline()).map(PlanRef::Shared));
+        let plan = self.plan_of(row, charge);
         charge.counters.iter().enumerate().map_while(move |(at, id)| {
-            let limit = match plan.as_ref()? {
-                PlanRef::Shared(plan) => limit_at(plan, at, charge, as_stated)?,
-                PlanRef::Uncached(plan) => Cow::Owned(limit_at(plan, at, charge, as_stated)?.into_owned()),
+            let limit = match *plan.as_ref()? {
+                (PlanRef::Shared(plan), as_stated) => limit_at(plan, at, charge, as_stated)?,
+                (PlanRef::Uncached(ref plan), as_stated) => {
+                    Cow::Owned(limit_at(plan, at, charge, as_stated)?.into_owned())
+                }
             };
             Some((limit, *id))
         })
@@ -206,7 +242,7 @@ impl<'a> DecisionContext<'a> {
 
 /// A limit of a plan as it is counted for a charge. A limit that the request sets is compared with the window `as_stated`, or else
 /// as counted.
-#[inline]
+#[inline(always)]
 fn limit_at<'a>(plan: &'a Plan, at: usize, charge: &Charge, as_stated: bool) -> Option<Cow<'a, Limit>> {
     let counted = plan.counted().get(at)?;
     let compared = if charge.given.is_some() && as_stated { plan.stated().get(at)? } else { counted };

@@ -8,27 +8,46 @@ use crate::policy::Enforcement;
 use crate::policy::quota_override::Overridden;
 use crate::tables::policy_table::PolicyRow;
 
-impl DecisionContext<'_> {
+impl<'a> DecisionContext<'a> {
     /// The outcome of a request that must be matched again. Before the bootstrap every request has one.
     pub fn outdated(&self, revision: u64, charges: &[Charge]) -> Option<Outcome> {
-        if self.counters_max == 0 || (charges.is_empty() && self.table.revision() != revision) {
-            return Some(Outcome::Rematch);
-        }
         let mut domain = None;
-        charges.iter().find_map(|charge| {
-            let row = self.table.row(charge.policy).filter(|row| {
-                row.domain_revision == revision
-                    && domain.replace(&row.policy.domain).is_none_or(|earlier| *earlier == row.policy.domain)
-                    && row.policy.enforcement != Enforcement::Disabled
-            });
-            let Some(row) = row else { return Some(Outcome::Rematch) };
-            let is_plain = charge.resolved.overridden == Overridden::None
-                && row.calendars == 0
-                && row.books.is_empty()
-                && charge.resolved.overrides_revision >= self.overrides.revision_of(row)
-                && charge.counters.len() == row.policy.limits.len();
-            if is_plain { None } else { self.other_override(row, charge).or_else(|| self.other_date(row, charge)) }
-        })
+        let verify = |charge| self.verified_row(revision, charge, &mut domain).map(drop);
+        self.verify_revision(revision, charges).and_then(|()| charges.iter().try_for_each(verify)).err().map(|it| *it)
+    }
+
+    /// The part of [`outdated`](Self::outdated) that concerns no charge.
+    #[inline]
+    pub(super) fn verify_revision(&self, revision: u64, charges: &[Charge]) -> Result<(), Box<Outcome>> {
+        let is_outdated = self.counters_max == 0 || (charges.is_empty() && self.table.revision() != revision);
+        if is_outdated { Err(Box::new(Outcome::Rematch)) } else { Ok(()) }
+    }
+
+    /// The policy of a charge, unless the charge is outdated. `domain` is that of the earlier charges of its request.
+    #[inline(always)]
+    pub(super) fn verified_row(
+        &self,
+        revision: u64,
+        charge: &Charge,
+        domain: &mut Option<&'a str>,
+    ) -> Result<&'a PolicyRow, Box<Outcome>> {
+        let row = self.table.row(charge.policy).filter(|row| {
+            row.domain_revision == revision
+                && domain.replace(&row.policy.domain).is_none_or(|earlier| earlier == row.policy.domain)
+                && row.policy.enforcement != Enforcement::Disabled
+        });
+        let row = row.ok_or_else(|| Box::new(Outcome::Rematch))?;
+        let is_plain = matches!(charge.resolved.overridden, Overridden::None)
+            && row.calendars == 0
+            && row.books.is_empty()
+            && charge.resolved.overrides_revision >= self.overrides.revision_of(row)
+            && charge.counters.len() == row.policy.limits.len();
+        if is_plain {
+            return Ok(row);
+        }
+        self.other_override(row, charge)
+            .or_else(|| self.other_date(row, charge))
+            .map_or(Ok(row), |it| Err(Box::new(it)))
     }
 
     /// The same for an adjustment. Its policy may be disabled, and it waits for the date in any policy.

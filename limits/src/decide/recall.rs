@@ -5,44 +5,46 @@
 
 use smallvec::SmallVec;
 
-use crate::decide::{DecisionContext, Writes, enforced};
+use crate::decide::{Decided, DecisionContext, Writes, enforced};
 use crate::log::command::{Charge, CounterId};
 use crate::log::outcome::{Decision, Outcome};
 
 impl DecisionContext<'_> {
     /// Decides a request, unless nodes must return leases first: those of counters that get hits back, or that deny the
     /// request although something of their leases may be left. Adds these counters to `recalled`.
+    #[inline(always)]
     pub fn decide_or_recall(
         &self,
-        revision: u64,
-        charges: &[Charge],
-        writes: &mut Writes,
-        recalled: &mut Vec<CounterId>,
-    ) -> Outcome {
-        if self.reservations.charges.leases() == 0 {
-            return self.decide(revision, charges, writes);
-        }
-        if self.recall(charges.iter().filter(|charge| charge.hits < 0), recalled) {
+        (revision, charges): (u64, &[Charge]),
+        (writes, recalled): (&mut Writes, &mut Vec<CounterId>),
+        decision: &mut Decision,
+    ) -> Decided {
+        let has_leases = self.reservations.charges.leases() > 0;
+        if has_leases && self.recall(charges.iter().filter(|charge| charge.hits < 0), recalled) {
             writes.clear();
-            return Outcome::Recalled(Decision::default());
+            return Err(Box::new(Outcome::Recalled(Decision::default())));
         }
-        match self.decide(revision, charges, writes) {
-            Outcome::Decided(decision) if !decision.admitted => {
-                let exceeded = enforced(self, charges, &decision).filter(|(_, _, state)| state.exceeded);
-                // What never fits after the expiry of its override may fit now.
-                let expires = self.has_expiring_override(charges);
-                let leased = exceeded.map(|(_, counter, state)| {
-                    ((state.retry_ns < u64::MAX || expires) && self.reservations.charges.is_leased(counter, self.now))
-                        .then_some(counter)
-                });
-                let Some(counters) = leased.collect::<Option<SmallVec<[CounterId; 2]>>>() else {
-                    return Outcome::Decided(decision);
-                };
-                recalled.extend(counters);
-                Outcome::Recalled(decision)
-            }
-            outcome => outcome,
+        self.decide_into(revision, charges, writes, decision)?;
+        if has_leases
+            && !decision.admitted
+            && let Some(counters) = self.leased_denials(charges, decision)
+        {
+            recalled.extend(counters);
+            return Err(Box::new(Outcome::Recalled(std::mem::take(decision))));
         }
+        Ok(())
+    }
+
+    /// The counters that deny a request, if each of them may admit it once its leases are returned.
+    fn leased_denials(&self, charges: &[Charge], denial: &Decision) -> Option<SmallVec<[CounterId; 2]>> {
+        let exceeded = enforced(self, charges, denial).filter(|(_, _, state)| state.exceeded);
+        // What never fits after the expiry of its override may fit now.
+        let expires = self.has_expiring_override(charges);
+        let leased = exceeded.map(|(_, counter, state)| {
+            ((state.retry_ns < u64::MAX || expires) && self.reservations.charges.is_leased(counter, self.now))
+                .then_some(counter)
+        });
+        leased.collect()
     }
 
     /// Adds the counters of these charges to `recalled` of which nodes hold leases. Returns whether there are any.

@@ -77,6 +77,7 @@ pub(crate) struct Writes {
 }
 
 impl Writes {
+    #[inline]
     pub fn clear(&mut self) {
         self.list.clear();
         self.positions.clear();
@@ -93,13 +94,17 @@ impl Writes {
 
     /// Makes the changes, and removes the writes.
     pub fn take(&mut self, counters: &mut Counters) {
-        for Write { charged, id, policy, algorithm, label, .. } in self.list.drain(..) {
+        for &mut Write { ref mut charged, id, policy, algorithm, label, .. } in &mut self.list {
             let Some(value) = charged else { continue };
-            variants::put(counters, (id, policy), algorithm, (value, label));
+            if !counters.update((id, policy), (algorithm, label), value) {
+                let Some(value) = charged.take() else { continue };
+                variants::put(counters, (id, policy), algorithm, (value, label));
+            }
             if let Some(shared) = self.shared.get(&id) {
                 shared.views.iter().for_each(|view| counters.remove(*view, policy));
             }
         }
+        self.list.clear();
         if self.list.capacity() > WRITES_KEPT {
             self.list = Vec::new();
             self.positions = KeyPositions::default();
@@ -131,9 +136,10 @@ impl Writes {
     }
 
     /// Adds a write, or replaces that of its counter. Only one that `may_repeat` can be found again.
+    #[inline(always)]
     pub(super) fn put(&mut self, write: Write, may_repeat: bool) {
-        let position = if may_repeat { self.positions.get_or_insert(write.id) } else { self.list.len() };
-        match self.list.get_mut(position) {
+        let position = may_repeat.then(|| self.positions.get_or_insert(write.id));
+        match position.and_then(|position| self.list.get_mut(position)) {
             Some(earlier) => *earlier = Write { repeated: true, ..write },
             None => self.list.push(write),
         }

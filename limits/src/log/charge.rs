@@ -67,11 +67,13 @@ impl Charge {
     }
 
     /// A limit of the charge's policy, with the number that the request itself sets, if there is one.
+    #[inline]
     pub fn effective_limit<'a>(&self, limit: &'a Limit) -> Cow<'a, Limit> {
         self.counted_limit(limit, limit)
     }
 
     /// The same for a limit that is `counted` with another window than the policy has `stated`.
+    #[inline]
     pub(crate) fn counted_limit<'a>(&self, stated: &Limit, counted: &'a Limit) -> Cow<'a, Limit> {
         match self.given {
             Some(given) if given.replaces(stated) => Cow::Owned(Limit { limit: given.hits, ..counted.clone() }),

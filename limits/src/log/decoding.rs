@@ -1,66 +1,127 @@
-//! Decodes a batch, with the same result as its derived decoder.
+//! Decodes a batch piece by piece, with the same result as its derived decoder.
 //!
-//! That one returns each [`Command`] by value through five calls, and these copies took a tenth of the time of a busy cluster.
-//! Here a decision and its charges are written where they stay. Everything else is left to the derived decoders.
+//! That one returns each [`Command`] by value through five calls. Here a decision and its charges are written where they stay.
+//! Everything else is left to the derived decoders.
 
 use std::sync::Arc;
 
 use smallvec::SmallVec;
 
-use crate::base::codec::take;
-use crate::log::command::{Batch, Charge, Command, Part};
+use crate::base::codec::{take, take_kind, take_number};
+use crate::log::command::{Batch, Charge, Command, CounterId, Part, Sequence, SessionId};
+use crate::log::resolved::Resolved;
+use crate::policy::PolicyId;
 
 /// The number of [`Part::Commands`] among the kinds of part. It is encoded as one byte.
 pub(super) const KIND_COMMANDS: u8 = 1;
 /// The same for [`Command::Decide`].
 pub(super) const KIND_DECIDE: u8 = 0;
+/// The same for a [`Resolved`] that says nothing.
+const KIND_PLAIN: u8 = 0;
+/// The same for `None`.
+const KIND_NONE: u8 = 0;
 /// The size of a decision with one counter. A list gets memory in advance only for as many of them as its bytes can hold.
 const DECISION_BYTES_MIN: usize = 24;
+
+/// The start of a part.
+pub(crate) enum PartHead {
+    /// A [`Part::Commands`], whose commands follow.
+    Commands {
+        session: SessionId,
+        sequence: Sequence,
+        count: usize,
+    },
+    Other(Box<Part>),
+}
 
 /// Takes a batch from the start of `bytes`.
 pub(super) fn take_batch(bytes: &mut &[u8]) -> postcard::Result<Batch> {
     let mut batch = Batch { stamp: take(bytes)?, parts: Vec::new() };
     for _ in 0..take::<usize>(bytes)? {
-        batch.parts.push(take_part(bytes)?);
+        batch.parts.push(match take_part_head(bytes)? {
+            PartHead::Commands { session, sequence, count } => {
+                let mut commands = Vec::new();
+                take_commands(bytes, count, &mut commands)?;
+                Part::Commands { session, sequence, commands: Arc::new(commands) }
+            }
+            PartHead::Other(part) => *part,
+        });
     }
     Ok(batch)
 }
 
-fn take_part(bytes: &mut &[u8]) -> postcard::Result<Part> {
+pub(crate) fn take_part_head(bytes: &mut &[u8]) -> postcard::Result<PartHead> {
     if !take_kind(bytes, KIND_COMMANDS) {
-        return take(bytes);
+        return take(bytes).map(PartHead::Other);
     }
-    let (session, sequence, count) = take::<(_, _, usize)>(bytes)?;
-    let mut commands = Vec::with_capacity(count.min(bytes.len() / DECISION_BYTES_MIN));
-    for _ in 0..count {
-        take_command(bytes, &mut commands)?;
-    }
-    Ok(Part::Commands { session, sequence, commands: Arc::new(commands) })
+    let (session, sequence, count) = take(bytes)?;
+    Ok(PartHead::Commands { session, sequence, count })
 }
 
-/// Takes a command from the start of `bytes`, and appends it to `commands`.
+/// Takes `count` commands from the start of `bytes`. They replace those in `commands`, whose memory is used again.
+pub(crate) fn take_commands(bytes: &mut &[u8], count: usize, commands: &mut Vec<Command>) -> postcard::Result<()> {
+    commands.truncate(count);
+    commands.reserve(count.min(bytes.len() / DECISION_BYTES_MIN).saturating_sub(commands.len()));
+    // A copy, so that the position stays in a register.
+    let mut rest = *bytes;
+    for at in 0..count {
+        if at == commands.len() {
+            commands.push(blank_decision());
+        }
+        take_command(&mut rest, &mut commands[at])?;
+    }
+    *bytes = rest;
+    Ok(())
+}
+
+fn blank_decision() -> Command {
+    Command::Decide { revision: 0, charges: SmallVec::new() }
+}
+
 #[inline]
-pub(super) fn take_command(bytes: &mut &[u8], commands: &mut Vec<Command>) -> postcard::Result<()> {
+fn take_command(bytes: &mut &[u8], command: &mut Command) -> postcard::Result<()> {
     if !take_kind(bytes, KIND_DECIDE) {
-        commands.push(take(bytes)?);
+        *command = take(bytes)?;
         return Ok(());
     }
-    let (revision, count) = take::<(_, usize)>(bytes)?;
-    if let Command::Decide { charges, .. } = commands.push_mut(Command::Decide { revision, charges: SmallVec::new() }) {
-        for _ in 0..count {
-            let (policy, resolved, hits) = (take(bytes)?, take(bytes)?, take(bytes)?);
-            charges.push(Charge { policy, resolved, hits, counters: SmallVec::new(), given: None });
-            let Some(Charge { counters, given, .. }) = charges.last_mut() else { continue };
-            for _ in 0..take::<usize>(bytes)? {
-                counters.push(take(bytes)?);
-            }
-            *given = take(bytes)?;
+    if !matches!(command, Command::Decide { .. }) {
+        *command = blank_decision();
+    }
+    let Command::Decide { revision, charges } = command else { return Ok(()) };
+    *revision = take_number(bytes)?;
+    let count = take_number(bytes)?;
+    charges.truncate(count);
+    for at in 0..count {
+        if at == charges.len() {
+            let resolved = Resolved::default();
+            charges.push(Charge { policy: PolicyId(0), resolved, hits: 0, counters: SmallVec::new(), given: None });
         }
+        take_charge(bytes, &mut charges[at])?;
     }
     Ok(())
 }
 
-/// Takes the number of a variant, if it is this one.
-fn take_kind(bytes: &mut &[u8], kind: u8) -> bool {
-    bytes.strip_prefix(&[kind]).map(|rest| *bytes = rest).is_some()
+#[inline]
+fn take_charge(
+    bytes: &mut &[u8],
+    Charge { policy, resolved, hits, counters, given }: &mut Charge,
+) -> postcard::Result<()> {
+    *policy = PolicyId(take_number(bytes)?);
+    *resolved = if take_kind(bytes, KIND_PLAIN) { Resolved::default() } else { take(bytes)? };
+    *hits = take(bytes)?;
+    counters.clear();
+    for _ in 0..take_number::<usize>(bytes)? {
+        match bytes.split_first_chunk::<17>() {
+            Some(([16, id @ ..], rest)) => {
+                counters.push(CounterId(*id));
+                *bytes = rest;
+            }
+            _ => counters.push(take(bytes)?),
+        }
+    }
+    *given = if take_kind(bytes, KIND_NONE) { None } else { take(bytes)? };
+    Ok(())
 }
+
+#[cfg(test)]
+mod tests;

@@ -12,11 +12,12 @@ use bytes::Bytes;
 use serde::Serialize;
 
 use crate::base::codec::{
-    CodecError, TooLarge, VERSION, append, behind_version, decode, decode_with, encode, encode_versioned, take,
+    CodecError, TooLarge, VERSION, append, append_to, behind_version, decode, decode_with, encode, encode_versioned,
+    take,
 };
 use crate::base::time::ClusterTime;
 use crate::log::command::{Batch, Charge, Command, Part, Sequence, SessionId};
-use crate::log::decoding::{KIND_COMMANDS, KIND_DECIDE, take_batch, take_command};
+use crate::log::decoding::{KIND_COMMANDS, KIND_DECIDE, take_batch, take_commands};
 use crate::log::part_outcome::{EncodedOutcomes, PartOutcome};
 
 /// Maximum size of a batch, and so of a log entry: 4 MiB. Storage and transport must accept entries of this size.
@@ -64,7 +65,7 @@ impl EncodedCommands {
     fn push_value(&mut self, command: &impl Serialize) {
         // Otherwise the first command grows it three times.
         self.bytes.reserve(USUAL_COMMAND_BYTES);
-        self.bytes = append(std::mem::take(&mut self.bytes), command);
+        append_to(&mut self.bytes, command);
         self.count += 1;
     }
 
@@ -286,8 +287,7 @@ pub fn decode_outcomes(bytes: &[u8]) -> Result<Vec<PartOutcome>, CodecError> {
 fn skip_commands(list: &mut &[u8]) -> postcard::Result<usize> {
     let (count, mut decoded) = (take(list)?, Vec::with_capacity(1));
     for _ in 0..count {
-        decoded.clear();
-        take_command(list, &mut decoded)?;
+        take_commands(list, 1, &mut decoded)?;
     }
     Ok(count)
 }

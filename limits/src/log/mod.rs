@@ -5,7 +5,7 @@ pub mod bindings;
 mod charge;
 pub mod command;
 mod counter_id;
-mod decoding;
+pub mod decoding;
 pub mod encoded;
 pub mod keys;
 pub mod outcome;

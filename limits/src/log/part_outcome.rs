@@ -9,14 +9,17 @@ use bytes::Bytes;
 use serde::de::{SeqAccess, Visitor};
 use serde::ser::{Error as _, SerializeSeq as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use smallvec::SmallVec;
 
-use crate::base::codec;
+use crate::base::codec::{self, append_number, take, take_kind, take_number};
 use crate::log::command::Run;
-use crate::log::outcome::Outcome;
+use crate::log::outcome::{Decision, Outcome, Total};
 use crate::members::DecommissionOutcome;
 
 /// Enough for a decision about one limit.
 const USUAL_OUTCOME_BYTES: usize = 24;
+/// The number of [`Outcome::Decided`] among its variants. It is encoded as one byte.
+const KIND_DECIDED: u8 = 0;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PartOutcome {
@@ -57,7 +60,26 @@ impl OutcomeEncoder {
     }
 
     pub fn push(&mut self, outcome: &Outcome) {
-        self.bytes = codec::append(std::mem::take(&mut self.bytes), outcome);
+        codec::append_to(&mut self.bytes, outcome);
+        self.count += 1;
+    }
+
+    /// Like [`push`](Self::push) for an [`Outcome::Decided`], without the steps of serde for the usual limit.
+    #[inline]
+    pub fn push_decision(&mut self, Decision { admitted, limits }: &Decision) {
+        let bytes = &mut self.bytes;
+        bytes.extend_from_slice(&[KIND_DECIDED, u8::from(*admitted)]);
+        append_number(bytes, limits.len() as u64);
+        for state in limits {
+            if state.end_minute != 0 || state.total != Total::Unknown {
+                codec::append_to(bytes, state);
+                continue;
+            }
+            append_number(bytes, state.remaining);
+            append_number(bytes, state.reset_ns);
+            append_number(bytes, state.retry_ns);
+            bytes.push(state.exceeded.into());
+        }
         self.count += 1;
     }
 
@@ -81,13 +103,60 @@ impl EncodedOutcomes {
     }
 
     /// Decodes one outcome after the other.
-    pub fn iter(&self) -> impl Iterator<Item = Outcome> {
-        let mut bytes = postcard::Deserializer::from_bytes(&self.bytes);
-        (0..self.count).map_while(move |_| Outcome::deserialize(&mut bytes).ok())
+    #[expect(clippy::iter_without_into_iter, reason = "no caller needs it")]
+    pub fn iter(&self) -> OutcomeDecoder<'_> {
+        OutcomeDecoder { left: self.count, bytes: &self.bytes }
     }
 
     pub fn to_vec(&self) -> Vec<Outcome> {
         self.iter().collect()
+    }
+}
+
+/// Reads [`EncodedOutcomes`], up to the first that is not valid.
+pub struct OutcomeDecoder<'a> {
+    left: usize,
+    bytes: &'a [u8],
+}
+
+impl OutcomeDecoder<'_> {
+    /// Appends the next `count` outcomes to a list, or as many as there are. Decisions are written where they stay.
+    pub fn take_into(&mut self, count: usize, list: &mut SmallVec<[Outcome; 1]>) {
+        let (before, count) = (list.len(), count.min(self.left));
+        list.reserve_exact(count);
+        list.resize_with(before + count, || Outcome::Decided(Decision::default()));
+        self.left -= count;
+        if let Some(valid) = list[before..].iter_mut().position(|outcome| self.read(outcome).is_err()) {
+            list.truncate(before + valid);
+            self.left = 0;
+        }
+    }
+
+    /// `outcome` is a decision without limits.
+    #[inline]
+    fn read(&mut self, outcome: &mut Outcome) -> postcard::Result<()> {
+        let bytes = &mut self.bytes;
+        if let Outcome::Decided(Decision { admitted, limits }) = outcome
+            && take_kind(bytes, KIND_DECIDED)
+        {
+            *admitted = take(bytes)?;
+            for _ in 0..take_number::<usize>(bytes)? {
+                limits.push(take(bytes)?);
+            }
+        } else {
+            *outcome = take(bytes)?;
+        }
+        Ok(())
+    }
+}
+
+impl Iterator for OutcomeDecoder<'_> {
+    type Item = Outcome;
+
+    fn next(&mut self) -> Option<Outcome> {
+        let mut one = SmallVec::new();
+        self.take_into(1, &mut one);
+        one.pop()
     }
 }
 

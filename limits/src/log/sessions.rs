@@ -10,7 +10,7 @@ use siphasher::sip128::{Hasher128, SipHasher13};
 
 use crate::base::codec;
 use crate::log::command::{Run, Sequence, SessionId};
-use crate::log::outcome::{LimitLabel, Outcome, ReservationOutcome};
+use crate::log::outcome::{Decision, LimitLabel, Outcome, ReservationOutcome};
 use crate::log::part_outcome::{EncodedOutcomes, OutcomeEncoder, PartOutcome};
 
 /// Number of results kept for each session, and how far behind the highest sequence a part may still arrive.
@@ -65,6 +65,13 @@ impl NewResult {
     pub fn push(&mut self, outcome: &Outcome) {
         self.states += states_of(outcome);
         self.outcomes.push(outcome);
+    }
+
+    /// Adds an [`Outcome::Decided`] without a copy of its decision.
+    #[inline]
+    pub fn push_decision(&mut self, decision: &Decision) {
+        self.states += states_of_decision(decision);
+        self.outcomes.push_decision(decision);
     }
 }
 
@@ -251,14 +258,18 @@ impl Sessions {
 
 fn states_of(outcome: &Outcome) -> u64 {
     match outcome {
-        Outcome::Decided(decision) => 1 + decision.limits.len() as u64,
-        Outcome::Reservation(ReservationOutcome::Attempted(attempted)) => 1 + attempted.decision.limits.len() as u64,
+        Outcome::Decided(decision) => states_of_decision(decision),
+        Outcome::Reservation(ReservationOutcome::Attempted(attempted)) => states_of_decision(&attempted.decision),
         Outcome::Reservation(ReservationOutcome::Repeated(repeated)) => {
             1 + repeated.labels.iter().map(LimitLabel::bytes).sum::<u64>() / 32
         }
         Outcome::Lock(outcome) => 1 + outcome.text_bytes() / 32,
         _ => 1,
     }
+}
+
+fn states_of_decision(decision: &Decision) -> u64 {
+    1 + decision.limits.len() as u64
 }
 
 fn hash_outcome(outcome: &Outcome, hasher: &mut SipHasher13) {

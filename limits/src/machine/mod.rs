@@ -3,8 +3,13 @@
 pub mod accounts;
 #[cfg(any(test, feature = "testing"))]
 mod audit;
+mod batches;
 mod bindings;
+mod commands;
 mod date;
+pub mod long_work;
+mod parts;
+mod policies;
 pub mod restore;
 pub mod restored_holders;
 mod sets;
@@ -14,37 +19,20 @@ mod sweep;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::base::level::Level;
 use crate::base::settings::Settings;
 use crate::base::time::ClusterTime;
 use crate::client_names::ClientNames;
-use crate::decide::Writes;
+use crate::decide::{Writes, outcome_of};
 use crate::keys;
 use crate::locks::{Acquired, LockCommand, LockEvent, LockName, LockOutcome, LockQuery, LockStatus};
-use crate::log::command::{
-    Batch, Charge, Command, CounterId, Part, PolicyChange, RequestKey, ReservationCommand, ReservationId, Run,
-    Sequence, SessionId,
-};
-use crate::log::keys::KeyReply;
-use crate::log::outcome::{CountersMax, Outcome, PolicyConflict, PolicyOutcome, ReservationOutcome};
-use crate::log::overrides::{OverrideOutcome, OverrideRefusal};
-use crate::log::part_outcome::PartOutcome;
-use crate::log::sessions::NewResult;
+use crate::log::command::{Command, CounterId, RequestKey, ReservationCommand, ReservationId, Run};
+use crate::log::outcome::Outcome;
 use crate::members::Members;
-use crate::policy::costs::Costs;
-use crate::policy::staging::{StagedChanges, StagedOutcome, StagingCommand};
-use crate::policy::{Owner, PolicyId};
-use crate::reservations::Ledger;
+use crate::policy::PolicyId;
 use crate::state::ReplicatedState;
 use crate::tables::matcher::Rules;
 use crate::tables::policy_table::PolicyTable;
 use crate::tables::reservation_table::LiveReservation;
-
-/// About how many reservations learn of their owner's renewal with each batch.
-const RENEWED_MAX: usize = 256;
-
-/// Number of commands whose counters are loaded into the processor's cache together.
-const WARMED: usize = 64;
 
 /// Applies batches to the replicated state of a cluster. The same batches, with the same memberships between them,
 /// always give the same state, to the byte.
@@ -85,42 +73,6 @@ impl StateMachine {
         Self { state, rules, writes: Writes::default(), lock_events, called_waiters, recalled_leases }
     }
 
-    /// Applies a batch. Returns one outcome for each part, in order.
-    ///
-    /// Time first advances to the batch's stamp, if that is later. The cost is linear in the batch's commands, except
-    /// for a change of policies, which iterates over all policies of the domains that it changes.
-    pub fn apply(&mut self, batch: &Batch) -> Vec<PartOutcome> {
-        self.state.now = self.state.now.max(batch.stamp);
-        #[cfg(feature = "testing")]
-        if crate::bugs::TIME_WITHOUT_MAX.get() {
-            self.state.now = batch.stamp;
-        }
-        self.lock_events.clear();
-        self.recalled_leases.clear();
-        self.state.locks.advance(self.state.now, &mut self.lock_events);
-        self.expire_overrides();
-        if self.state.table.has_ended_use(self.state.now) {
-            self.end_kept_use();
-        }
-        self.ledger().expire();
-        // Also ends waits whose time is over, which must not block the requests of this batch.
-        self.called_waiters =
-            if self.state.level.calls_waiters_before_batch() { self.call_waiters() } else { Vec::new() };
-        let (counters_before, keyspaces_before) = (self.state.counters.len(), self.state.keyspaces.version());
-        let mut touched = BTreeSet::new();
-        let outcomes = batch.parts.iter().map(|part| self.apply_part(part, &mut touched)).collect();
-        self.update_rules(&touched);
-        // Once for each batch, because it visits all policies.
-        if self.state.keyspaces.version() != keyspaces_before {
-            self.state.index_domains();
-        }
-        self.state.reservations.apply_renewals(RENEWED_MAX);
-        let called = self.call_waiters();
-        self.called_waiters.extend(called);
-        self.sweep(batch.parts.is_empty(), self.state.counters.len().saturating_sub(counters_before));
-        outcomes
-    }
-
     /// Replaces the rules if the policies of the `touched` domains, the overrides, the bindings or the date have changed.
     fn update_rules(&mut self, touched: &BTreeSet<String>) {
         let (ReplicatedState { table, overrides, bindings, date, level, .. }, rules) = (&self.state, &self.rules);
@@ -151,9 +103,9 @@ impl StateMachine {
         }
         let context = self.state.decision_context(now.max(self.state.now));
         match command {
-            Command::Decide { revision, charges } => {
-                context.decide_or_recall(*revision, charges, &mut Writes::default(), &mut Vec::new())
-            }
+            Command::Decide { revision, charges } => outcome_of(|it| {
+                context.decide_or_recall((*revision, charges), (&mut Writes::default(), &mut Vec::new()), it)
+            }),
             Command::Reset { revision, charges } => context.outdated(*revision, charges).unwrap_or(Outcome::Reset),
             Command::ChangePolicies(change) => {
                 let (mut table, bytes_max) = (PolicyTable::clone(&self.state.table), self.state.table_bytes_max());
@@ -247,29 +199,6 @@ impl StateMachine {
         self.state.reservations.next_expiry().into_iter().chain(of_overrides).min()
     }
 
-    /// The counters in the reservations that a batch would end. Applying it takes time for each, although the batch is small.
-    pub fn ended_counters(&self, batch: &Batch) -> usize {
-        let reservations = &self.state.reservations;
-        let counters = |command: &Command| match command {
-            Command::Reservation(
-                ReservationCommand::Settle { reservation, .. }
-                | ReservationCommand::SettleCosts { reservation, .. }
-                | ReservationCommand::GiveUp { reservation, .. }
-                | ReservationCommand::Release(reservation),
-            ) => reservations.get(*reservation).map_or(0, |reservation| reservation.charges.len()),
-            Command::Lock(LockCommand::ReleaseOwner { domain, owner }) => {
-                reservations.owners.charges(&self.rules.owner_key(domain, owner))
-            }
-            _ => 0,
-        };
-        let parts = batch.parts.iter().filter(|_| reservations.len() > 0);
-        parts
-            .map(
-                |part| if let Part::Commands { commands, .. } = part { commands.iter().map(counters).sum() } else { 0 },
-            )
-            .sum()
-    }
-
     /// Whether a request with this key was admitted, so that its repetition charges nothing.
     pub fn is_answered(&self, key: RequestKey) -> bool {
         self.state.reservations.repeat(key, self.state.now).is_some()
@@ -359,279 +288,6 @@ impl StateMachine {
     /// not forgery. A call costs about 20 ns for each policy, staged piece, kept result and counter.
     pub fn state_hash(&self) -> u128 {
         self.state.hash()
-    }
-
-    fn apply_part(&mut self, part: &Part, touched: &mut BTreeSet<String>) -> PartOutcome {
-        match part {
-            // The removed node may have sent the part before it was removed.
-            Part::OpenSession { node, .. } | Part::OpenNumberedSession { node, .. }
-                if self.state.members.is_removed(*node) =>
-            {
-                PartOutcome::UnknownSession
-            }
-            Part::OpenSession { node, run, session } if !self.state.level.numbers_sessions() => {
-                self.state.sessions.open(*node, *run, *session)
-            }
-            Part::OpenSession { node, session, .. } => self.state.sessions.refuse_unnumbered(*node, *session),
-            Part::OpenNumberedSession { node, run, number } if self.state.level.numbers_sessions() => {
-                let before = self.state.sessions.runs().get(node).copied();
-                let outcome = self.state.sessions.open_numbered(*node, *run, *number);
-                if outcome == PartOutcome::Done && before.is_some_and(|before| before != *run) {
-                    self.state.locks.end_waits(*node, self.state.now, &mut self.lock_events);
-                    self.state.slot_queues.end_waits(*node, self.state.now);
-                }
-                outcome
-            }
-            // No node sends it below this feature level.
-            Part::OpenNumberedSession { .. } => PartOutcome::UnknownSession,
-            Part::Commands { session, sequence, commands } => {
-                self.apply_commands(*session, *sequence, commands, touched)
-            }
-            Part::Bootstrap { settings, policies } => {
-                if !self.state.settings.is_bootstrapped() {
-                    self.state.settings = settings.clone();
-                    self.change_policies(&PolicyChange::Put(Owner::Builtin, policies.clone()), touched);
-                    let ReplicatedState { settings, table, overrides, bindings, date, level, .. } = &self.state;
-                    self.rules =
-                        Arc::new(Rules::new(settings, Arc::clone(table), (overrides, bindings), (*date, *level)));
-                }
-                PartOutcome::Done
-            }
-            Part::RaiseFeatureLevel(level) => {
-                self.state.raise(Level(*level));
-                PartOutcome::Done
-            }
-            Part::SetDate(offset_ns) => {
-                self.set_date(*offset_ns);
-                PartOutcome::Done
-            }
-            Part::Decommission { node } => {
-                PartOutcome::Decommission(self.state.members.decommission(*node, self.state.now))
-            }
-        }
-    }
-
-    fn apply_commands(
-        &mut self,
-        session: SessionId,
-        sequence: Sequence,
-        commands: &[Command],
-        touched: &mut BTreeSet<String>,
-    ) -> PartOutcome {
-        if let Some(answer) = self.state.sessions.answer(session, sequence) {
-            return answer;
-        }
-        let node = self.state.sessions.node(session).unwrap_or_default();
-        // Only those who wait need to know it.
-        if self.state.locks.len() > 0 || !self.state.slot_queues.is_empty() {
-            self.state.locks.heard(node, self.state.now);
-        }
-        let mut result = NewResult::with_capacity(commands.len());
-        for stretch in commands.chunks(WARMED) {
-            let charges = || stretch.iter().flat_map(charges_of);
-            self.state.counters.warm(charges().flat_map(|charge| charge.counters.iter().copied()));
-            if self.state.register.opened > 0 {
-                let of_accounts = charges().filter(|charge| charge.resolved.spending.is_some());
-                self.state.counters.warm_extensions(of_accounts.flat_map(|charge| charge.counters.iter().copied()));
-            }
-            if let Some(Command::Key(_)) = stretch.first() {
-                let key = |command: &Command| if let Command::Key(it) = command { it.operation.key() } else { None };
-                self.state.counters.warm(stretch.iter().filter_map(key));
-            }
-            if !self.state.overrides.is_empty() {
-                self.state.overrides.warm(charges().map(|charge| charge.resolved.overridden));
-            }
-            for command in stretch {
-                result.push(&self.apply_command(node, command, touched));
-            }
-        }
-        PartOutcome::Applied(self.state.sessions.keep(session, sequence, result))
-    }
-
-    fn apply_command(&mut self, node: u64, command: &Command, touched: &mut BTreeSet<String>) -> Outcome {
-        match command {
-            Command::Decide { revision, charges } => self.ledger().decide(*revision, charges),
-            Command::Reset { revision, charges } => self.ledger().reset(*revision, charges),
-            Command::ChangePolicies(change) => Outcome::Policies(self.change_policies(change, touched)),
-            Command::ClientName(command) => Outcome::ClientName(self.state.client_names.apply(command)),
-            Command::Staging(command) => self.stage(command, touched),
-            Command::Lock(_) if !self.state.level.has_reservations() => Outcome::Lock(LockOutcome::NotYet),
-            Command::Reservation(_) if !self.state.level.has_reservations() => {
-                Outcome::Reservation(ReservationOutcome::NotYet)
-            }
-            Command::Lock(_) if self.must_await_age(command) => Outcome::Lock(LockOutcome::NotYet),
-            Command::Reservation(_) if self.must_await_age(command) => Outcome::Reservation(ReservationOutcome::NotYet),
-            Command::Reservation(command) => {
-                let outcome = self.apply_to_reservations(node, command);
-                self.note_slot_grant(command, &outcome);
-                outcome
-            }
-            Command::Lock(command) => {
-                let outcome = self.apply_to_locks(node, command);
-                self.note_lock_grant(command, &outcome);
-                Outcome::Lock(outcome)
-            }
-            Command::ChangeOverrides(_) if !self.state.level.has_override_objects() => {
-                Outcome::Overrides(OverrideOutcome::Refused(OverrideRefusal::NotYet))
-            }
-            Command::ChangeOverrides(change) => {
-                let (overrides, moment) = self.state.overrides_now();
-                Outcome::Overrides(overrides.change(change, moment))
-            }
-            Command::ChangeBindings(change) => Outcome::Bindings(self.change_bindings(change)),
-            Command::Key(_) if !self.state.level.has_keyspaces() => Outcome::Key(KeyReply::NotYet),
-            Command::Key(command) => Outcome::Key(keys::apply(&mut self.state, command)),
-            Command::Account(command) => crate::accounts::apply(&mut self.state, command),
-            Command::SetCountersMax(max) => {
-                if self.state.level.can_set_counters_max() && Settings::COUNTERS_MAX_RANGE.contains(max) {
-                    self.state.settings.counters_max = *max;
-                }
-                Outcome::CountersMax(CountersMax(self.state.settings.counters_max))
-            }
-        }
-    }
-
-    fn ledger(&mut self) -> Ledger<'_> {
-        Ledger { state: &mut self.state, writes: &mut self.writes, recalled: &mut self.recalled_leases }
-    }
-
-    fn apply_to_reservations(&mut self, node: u64, command: &ReservationCommand) -> Outcome {
-        let mut ledger = self.ledger();
-        Outcome::Reservation(match *command {
-            ReservationCommand::Attempt(ref attempt) => return ledger.attempt(node, attempt),
-            ReservationCommand::Lease(ref lease) => return ledger.lease(lease),
-            ReservationCommand::Settle { reservation, hits } => {
-                ledger.settle(reservation, Some(hits), &Costs::default())
-            }
-            ReservationCommand::SettleCosts { .. } if !ledger.state.level.has_accounts() => ReservationOutcome::NotYet,
-            ReservationCommand::SettleCosts { reservation, hits, ref costs } => ledger.settle(reservation, hits, costs),
-            ReservationCommand::Renew { reservation, ttl_ns } => ledger.renew(reservation, ttl_ns),
-            ReservationCommand::Release(reservation) => ledger.release(reservation),
-            ReservationCommand::GiveUp { reservation, place } => ledger.give_up(reservation, place),
-            ReservationCommand::ReturnLease { reservation, used } => ledger.return_lease(reservation, used),
-            ReservationCommand::Find(reservation) => self.find(reservation, self.state.now),
-        })
-    }
-
-    fn find(&self, id: ReservationId, now: ClusterTime) -> ReservationOutcome {
-        let left_ns = self.state.reservations.left_ns(id, now);
-        left_ns.map_or(ReservationOutcome::Unknown, |left_ns| ReservationOutcome::Live { left_ns })
-    }
-
-    /// A command for an owner applies to its reservations too.
-    fn apply_to_locks(&mut self, node: u64, command: &LockCommand) -> LockOutcome {
-        let now = self.state.now;
-        let mut outcome = self.state.locks.apply(node, command, now, &mut self.lock_events);
-        if let LockCommand::RenewOwner { domain, owner, .. } | LockCommand::ReleaseOwner { domain, owner } = command
-            && let LockOutcome::Owner(status) = &mut outcome
-        {
-            let owner = self.rules.owner_key(domain, owner);
-            if let LockCommand::RenewOwner { ttl_ns, .. } = command {
-                self.ledger().renew_owned(&owner, *ttl_ns);
-            }
-            status.add(&self.state.reservations.owners.status(&owner, now));
-            if let LockCommand::ReleaseOwner { .. } = command {
-                self.ledger().release_owned(&owner);
-            }
-        }
-        outcome
-    }
-
-    /// The waiting requests that can have their slots now.
-    fn call_waiters(&mut self) -> Vec<ReservationId> {
-        let ReplicatedState { now, reservations, locks, slot_queues, .. } = &mut self.state;
-        let (now, index) = (*now, &reservations.charges);
-        let paused_until = locks.pause().until;
-        let usage = |counter| {
-            if now < paused_until {
-                // More than any limit.
-                return (u64::MAX / 2, Some(paused_until));
-            }
-            (index.slots_in_use(counter, now), index.slot_ends(counter, now).next())
-        };
-        slot_queues.call(now, usage, |node| locks.is_heard(node, now))
-    }
-
-    fn change_policies(&mut self, change: &PolicyChange, touched: &mut BTreeSet<String>) -> PolicyOutcome {
-        let (bytes_max, before) = (self.state.table_bytes_max(), Arc::clone(&self.state.table));
-        let table = Arc::make_mut(&mut self.state.table);
-        let outcome = table.change(change, bytes_max, touched);
-        if self.state.level.has_variants() {
-            table.record_edits(&before, self.state.now);
-        }
-        if self.state.level.has_accounts() {
-            table.record_books(&before, self.state.now);
-        }
-        if self.state.level.keeps_use_of_deleted_policies() {
-            table.keep_deleted(&before, self.state.now);
-        }
-        self.state.index_domains();
-        if self.revision() != before.revision() {
-            self.state.overrides.follow_policies(&self.state.table, self.state.now);
-        }
-        outcome
-    }
-
-    /// Changes no revision, because no request matches these policies.
-    #[cold]
-    fn end_kept_use(&mut self) {
-        Arc::make_mut(&mut self.state.table).end_kept_use(self.state.now);
-        self.state.index_domains();
-    }
-
-    fn stage(&mut self, command: &StagingCommand, touched: &mut BTreeSet<String>) -> Outcome {
-        let (now, is_reached) = (self.state.now, self.state.level.stages_policies());
-        let staging = Arc::make_mut(&mut self.state.staging);
-        match command {
-            StagingCommand::StageOverrides { .. }
-            | StagingCommand::StageBindings { .. }
-            | StagingCommand::Commit { .. }
-                if !self.state.level.commits_sets_whole() =>
-            {
-                Outcome::Staged(StagedOutcome::NotYet)
-            }
-            StagingCommand::StageOverrides { set, piece, put, delete } => {
-                let changes = StagedChanges::Overrides(put.into(), delete.into());
-                Outcome::Staged(staging.stage_changes(*set, *piece, &changes, now))
-            }
-            StagingCommand::StageBindings { set, piece, put, delete } => {
-                let changes = StagedChanges::Bindings(put.into(), delete.into());
-                Outcome::Staged(staging.stage_changes(*set, *piece, &changes, now))
-            }
-            StagingCommand::Commit { owner, set, pieces, prune } => {
-                let staged = staging.take_whole(*set, *pieces, now);
-                self.commit_set(*owner, staged, *prune, touched)
-            }
-            StagingCommand::Stage { .. } if !is_reached => Outcome::Staged(StagedOutcome::NotYet),
-            StagingCommand::Stage { set, piece, policies } => {
-                Outcome::Staged(staging.stage(*set, *piece, policies, now))
-            }
-            StagingCommand::ReplaceAll { owner, set, pieces } => {
-                Outcome::Policies(match staging.take(*set, *pieces, now) {
-                    Some(policies) => self.change_policies(&PolicyChange::ReplaceAll(*owner, policies), touched),
-                    None => PolicyOutcome::Conflict(PolicyConflict::Incomplete),
-                })
-            }
-        }
-    }
-}
-
-fn charges_of(command: &Command) -> &[Charge] {
-    match command {
-        Command::Decide { charges, .. } => charges.as_slice(),
-        Command::Reservation(ReservationCommand::Attempt(attempt)) => attempt.charges.as_slice(),
-        Command::Reservation(ReservationCommand::Lease(lease)) => lease.charges.as_slice(),
-        Command::Reset { .. }
-        | Command::ChangePolicies(_)
-        | Command::ChangeOverrides(_)
-        | Command::ChangeBindings(_)
-        | Command::ClientName(_)
-        | Command::Staging(_)
-        | Command::Lock(_)
-        | Command::Reservation(_)
-        | Command::Key(_)
-        | Command::Account(_)
-        | Command::SetCountersMax(_) => &[],
     }
 }
 

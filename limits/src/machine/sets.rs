@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::StateMachine;
 use crate::log::bindings::{BindingChange, BindingOutcome};
-use crate::log::command::{Command, PolicyChange};
+use crate::log::command::PolicyChange;
 use crate::log::outcome::{Outcome, PolicyConflict, PolicyOutcome};
 use crate::log::overrides::{OverrideChange, OverrideOutcome};
 use crate::policy::Owner;
@@ -33,13 +33,12 @@ impl StateMachine {
             Ok(planned) => planned,
             Err(refusal) => return Outcome::Bindings(BindingOutcome::Refused(refusal)),
         };
-        // Only locks and reservations depend on the node that has sent a command.
-        match self.apply_command(0, &Command::ChangeOverrides(OverrideChange { owner, put, delete }), touched) {
-            Outcome::Overrides(OverrideOutcome::Applied { .. }) => {
+        match self.change_overrides(&OverrideChange { owner, put, delete }) {
+            OverrideOutcome::Applied { .. } => {
                 self.change_policies(&policies, touched);
                 Outcome::Policies(PolicyOutcome::Applied { revision: self.write_bindings(bindings) })
             }
-            refused => refused,
+            refused => Outcome::Overrides(refused),
         }
     }
 }

@@ -6,8 +6,9 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::base::level::{LIMIT_STATES_AFTER_REQUEST, Level};
-use crate::log::command::{Charge, Run, SessionId};
+use crate::log::command::{Batch, Charge, Part, PolicyChange, Run, SessionId};
 use crate::log::outcome::{Decision, LimitState, PolicyOutcome};
+use crate::log::part_outcome::PartOutcome;
 use crate::machine::snapshot::Frozen;
 use crate::members::DecommissionOutcome;
 use crate::policy::{Algorithm, Enforcement, Limit, Owner, Policy, PolicyId, PolicyOptions};
@@ -127,7 +128,7 @@ proptest! {
             let batch = history.batch(event);
             let outcomes = history.world.machine.apply(&batch);
             if let Some(other) = &mut other {
-                prop_assert_eq!(other.apply(&Batch::decode(&batch.encode()).unwrap()), outcomes);
+                prop_assert_eq!(other.apply_encoded(&batch.encode(), |step| step()), Ok(outcomes));
                 prop_assert_eq!(other.state_hash(), history.world.machine.state_hash());
                 let request = client("a", 1);
                 let matched = history.world.machine.rules().match_request(&request);

@@ -4,27 +4,71 @@
 //! each set whose stored condition holds, once. The caller then checks the rest of the set.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::hash::BuildHasherDefault;
 
+use hashbrown::HashTable;
 use siphasher::sip128::SipHasher13;
 
 use crate::base::level::{LATEST, Level};
+use crate::base::short_text::same;
 use crate::base::step_count;
 use crate::policy::addresses::{ClientAddress, Network};
+use crate::policy::conditions::KeyValue;
 use crate::policy::{KeyMatch, ValueMatch};
 
 /// Up to this many keys of a [`Lookup`] are compared one by one, which is faster than hashing one.
 const COMPARED_MAX: usize = 8;
 
-/// A hash map whose order has no effect. Its keys come from policies, so it needs no random seed.
-type Lookup<V> = hashbrown::HashMap<String, V, BuildHasherDefault<SipHasher13>>;
+/// A map from texts. Its keys come from policies, so its hash needs no random seed.
+#[derive(Debug, Default)]
+struct Lookup<V> {
+    entries: Vec<(String, V)>,
+    /// The position of each entry.
+    positions: HashTable<usize>,
+}
 
-#[inline]
-fn find<'a, V>(lookup: &'a Lookup<V>, key: &str) -> Option<&'a V> {
-    if lookup.len() > COMPARED_MAX {
-        return lookup.get(key);
+impl<V: Default> Lookup<V> {
+    #[inline]
+    fn get(&self, key: &str) -> Option<&V> {
+        if self.entries.len() > COMPARED_MAX {
+            return self.position(key).map(|at| &self.entries[at].1);
+        }
+        self.entries.iter().find(|(other, _)| same(other, key)).map(|(_, value)| value)
     }
-    lookup.iter().find(|(other, _)| *other == key).map(|(_, value)| value)
+
+    fn position(&self, key: &str) -> Option<usize> {
+        self.positions.find(hash(key), |at| self.entries[*at].0 == key).copied()
+    }
+
+    fn get_or_default(&mut self, key: &str) -> &mut V {
+        let at = self.position(key).unwrap_or_else(|| {
+            let Self { entries, positions } = self;
+            entries.push((key.to_owned(), V::default()));
+            *positions.insert_unique(hash(key), entries.len() - 1, |at| hash(&entries[*at].0)).get()
+        });
+        &mut self.entries[at].1
+    }
+}
+
+fn hash(key: &str) -> u64 {
+    SipHasher13::new().hash(key.as_bytes()).h1
+}
+
+/// Texts in the order of their lengths, so that a value needs one lookup for each length that occurs.
+#[derive(Debug, Default)]
+struct ByLength(Vec<(usize, Lookup<Vec<u32>>)>);
+
+impl ByLength {
+    fn of(&mut self, length: usize) -> &mut Lookup<Vec<u32>> {
+        let at = self.0.partition_point(|(other, _)| *other < length);
+        if self.0.get(at).is_none_or(|(other, _)| *other != length) {
+            self.0.insert(at, (length, Lookup::default()));
+        }
+        &mut self.0[at].1
+    }
+
+    fn up_to(&self, max: usize) -> impl Iterator<Item = &(usize, Lookup<Vec<u32>>)> {
+        self.0.iter().take_while(move |(length, _)| *length <= max)
+    }
 }
 
 /// Sets of conditions, each identified by a number.
@@ -38,9 +82,8 @@ pub(crate) struct ConditionIndex {
 #[derive(Debug, Default)]
 struct KeyIndex {
     exact: Lookup<Vec<u32>>,
-    /// By length, so that a value needs one lookup for each length that occurs.
-    prefixes: BTreeMap<usize, Lookup<Vec<u32>>>,
-    suffixes: BTreeMap<usize, Lookup<Vec<u32>>>,
+    prefixes: ByLength,
+    suffixes: ByLength,
     /// By whether they are IPv6, and by their bits.
     networks: BTreeMap<(bool, u8), BTreeMap<Network, Vec<u32>>>,
     any: Vec<u32>,
@@ -49,12 +92,12 @@ struct KeyIndex {
 impl KeyIndex {
     /// Stores a set so that no value finds it twice.
     fn add(&mut self, number: u32, value: &ValueMatch) {
-        let add_to = |texts: &mut Lookup<Vec<u32>>, text: &str| texts.entry_ref(text).or_default().push(number);
+        let add_to = |texts: &mut Lookup<Vec<u32>>, text: &str| texts.get_or_default(text).push(number);
         match value {
             ValueMatch::Exact(text) => add_to(&mut self.exact, text),
             ValueMatch::In(texts) => BTreeSet::from_iter(texts).into_iter().for_each(|it| add_to(&mut self.exact, it)),
-            ValueMatch::Prefix(text) => add_to(self.prefixes.entry(text.len()).or_default(), text),
-            ValueMatch::Suffix(text) => add_to(self.suffixes.entry(text.len()).or_default(), text),
+            ValueMatch::Prefix(text) => add_to(self.prefixes.of(text.len()), text),
+            ValueMatch::Suffix(text) => add_to(self.suffixes.of(text.len()), text),
             ValueMatch::Cidr(networks) => {
                 let mut networks = networks.clone();
                 networks.sort_unstable();
@@ -70,17 +113,14 @@ impl KeyIndex {
     }
 
     fn candidates(&self, value: &str, found: &mut impl FnMut(u32)) {
-        let mut all = |sets: Option<&Vec<u32>>| sets.into_iter().flatten().copied().for_each(&mut *found);
+        let mut all = |sets: Option<&Vec<u32>>| sets.map_or(&[][..], Vec::as_slice).iter().for_each(|it| found(*it));
         all(Some(&self.any));
-        all(find(&self.exact, value));
-        if self.prefixes.is_empty() && self.suffixes.is_empty() && self.networks.is_empty() {
-            return;
+        all(self.exact.get(value));
+        for (length, prefixes) in self.prefixes.up_to(value.len()) {
+            all(value.get(..*length).and_then(|start| prefixes.get(start)));
         }
-        for (length, prefixes) in self.prefixes.range(..=value.len()) {
-            all(value.get(..*length).and_then(|start| find(prefixes, start)));
-        }
-        for (length, suffixes) in self.suffixes.range(..=value.len()) {
-            all(value.get(value.len() - length..).and_then(|end| find(suffixes, end)));
+        for (length, suffixes) in self.suffixes.up_to(value.len()) {
+            all(value.get(value.len() - length..).and_then(|end| suffixes.get(end)));
         }
         if !self.networks.is_empty() {
             self.candidates_by_address(value, found);
@@ -128,7 +168,7 @@ impl ConditionIndex {
         let mut index = Self::default();
         for (number, conditions, present) in sets {
             match index_keys(conditions, present).min_by_key(rank) {
-                Some((key, value)) => index.keys.entry_ref(key).or_default().add(number, value),
+                Some((key, value)) => index.keys.get_or_default(key).add(number, value),
                 None => index.always.push(number),
             }
         }
@@ -136,17 +176,18 @@ impl ConditionIndex {
     }
 
     /// Calls `found` with each set that may hold, in no particular order.
-    pub fn candidates(&self, entries: &[(String, String)], mut found: impl FnMut(u32)) {
+    #[inline]
+    pub fn candidates(&self, entries: &[KeyValue], mut found: impl FnMut(u32)) {
         let mut found = |number| {
             step_count::add();
             found(number);
         };
         self.always.iter().copied().for_each(&mut found);
-        if self.keys.is_empty() {
+        if self.keys.entries.is_empty() {
             return;
         }
         for (position, (key, value)) in entries.iter().enumerate() {
-            let Some(index) = find(&self.keys, key) else { continue };
+            let Some(index) = self.keys.get(key) else { continue };
             if !entries[..position].iter().any(|(earlier, _)| earlier == key) {
                 index.candidates(value, &mut found);
             }

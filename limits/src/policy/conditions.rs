@@ -4,9 +4,11 @@ mod encoded;
 
 use std::collections::BTreeSet;
 
+use compact_str::CompactString;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::base::level::{LATEST, Level};
+use crate::base::short_text::same;
 use crate::policy::addresses::{ClientAddress, Network};
 
 /// All but the first three need [`CLIENT_QUOTAS`](crate::base::level::CLIENT_QUOTAS).
@@ -60,8 +62,8 @@ impl ValueMatch {
     fn holds(&self, value: Option<&str>, level: Level) -> bool {
         let Some(value) = value else { return matches!(self, Self::Not(_)) };
         match self {
-            Self::Exact(text) => value == text,
-            Self::Prefix(text) => value.starts_with(text),
+            Self::Exact(text) => same(value, text),
+            Self::Prefix(text) => value.get(..text.len()).is_some_and(|start| same(start, text)),
             Self::Any => true,
             Self::In(texts) => texts.iter().any(|text| value == text),
             Self::Suffix(text) => value.ends_with(text),
@@ -105,12 +107,16 @@ impl KeyMatch {
     }
 }
 
+/// An entry of a descriptor. Texts of up to 24 bytes need no allocation.
+pub type KeyValue = (CompactString, CompactString);
+
 /// The value of the first entry with this key; later entries with the same key are ignored everywhere.
-pub(crate) fn value_of<'a>(entries: &'a [(String, String)], key: &str) -> Option<&'a str> {
-    entries.iter().find(|(name, _)| name == key).map(|(_, value)| value.as_str())
+#[inline(always)]
+pub(crate) fn value_of<'a>(entries: &'a [(impl AsRef<str>, impl AsRef<str>)], key: &str) -> Option<&'a str> {
+    entries.iter().find(|(name, _)| same(name.as_ref(), key)).map(|(_, value)| value.as_ref())
 }
 
-pub(crate) fn all_hold(conditions: &[KeyMatch], entries: &[(String, String)], level: Level) -> bool {
+pub(crate) fn all_hold(conditions: &[KeyMatch], entries: &[KeyValue], level: Level) -> bool {
     conditions.iter().all(|condition| condition.holds_at(value_of(entries, &condition.key), level))
 }
 
@@ -129,7 +135,7 @@ pub(crate) struct Specificity {
 
 impl Specificity {
     /// `None` unless all conditions hold.
-    pub fn of(conditions: &[KeyMatch], priority: i32, entries: &[(String, String)], level: Level) -> Option<Self> {
+    pub fn of(conditions: &[KeyMatch], priority: i32, entries: &[KeyValue], level: Level) -> Option<Self> {
         let mut rank = Self { priority, ..Self::default() };
         for condition in conditions {
             let value = value_of(entries, &condition.key);

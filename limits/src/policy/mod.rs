@@ -206,6 +206,7 @@ impl Policy {
 
     /// The value of a `count_by` key as it identifies a counter: the network of an address, the counted part of a
     /// [long value](long_value), or the value itself.
+    #[inline]
     pub fn counted_value<'a>(&self, key: &str, value: &'a str, level: Level) -> Cow<'a, str> {
         let value = long_value::counted(value);
         let addresses = self.options.addresses.iter().find(|addresses| addresses.key == key);

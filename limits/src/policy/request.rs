@@ -1,15 +1,17 @@
 //! A request to the limiter: a domain, descriptors and hits (the model of Envoy's rate limit service).
 
+use compact_str::CompactString;
 use serde::{Deserialize, Serialize};
+use smallvec::SmallVec;
 
-use crate::policy::conditions::value_of;
+use crate::policy::conditions::{KeyValue, value_of};
 use crate::policy::costs::Costs;
 use crate::policy::{Algorithm, Limit};
 
 /// An ordered list of key-value entries that describes one aspect of a request.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Descriptor {
-    pub entries: Vec<(String, String)>,
+    pub entries: SmallVec<[KeyValue; 1]>,
     /// Hits of this descriptor alone; `None` uses those of the request.
     pub hits: Option<i64>,
     pub limit: Option<GivenLimit>,
@@ -43,21 +45,23 @@ impl GivenLimit {
 impl Descriptor {
     /// A descriptor of these entries, without hits or a limit of its own.
     pub fn of<'a>(entries: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
-        let entries = entries.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
-        Self { entries, hits: None, limit: None, costs: Costs::default(), is_report: false }
+        let entries = entries.into_iter().map(|(key, value)| (key.into(), value.into())).collect();
+        Self { entries, ..Self::default() }
     }
 
     /// The value of the first entry with this key.
+    #[inline]
     pub fn value(&self, key: &str) -> Option<&str> {
         value_of(&self.entries, key)
     }
 }
 
+/// One with a single short entry needs no allocation. So the usual checks of a batch follow each other in memory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Request {
-    pub domain: String,
+    pub domain: CompactString,
     /// Either all descriptors are charged or none.
-    pub descriptors: Vec<Descriptor>,
+    pub descriptors: SmallVec<[Descriptor; 1]>,
     /// How much to charge. Defaults to 1; 0 only reads, a negative number is a refund.
     pub hits: i64,
 }
@@ -70,6 +74,12 @@ impl Request {
 
     /// The request of the simple API: one hit on the descriptor `[("client_id", id)]` of domain `default`.
     pub fn of_client(client_id: &str) -> Self {
-        Self { domain: "default".to_owned(), descriptors: vec![Descriptor::of([("client_id", client_id)])], hits: 1 }
+        Self::of("default", Descriptor::of([("client_id", client_id)]))
+    }
+
+    /// One hit on one descriptor.
+    #[inline]
+    pub fn of(domain: &str, descriptor: Descriptor) -> Self {
+        Self { domain: domain.into(), descriptors: [descriptor].into(), hits: 1 }
     }
 }

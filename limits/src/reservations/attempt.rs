@@ -7,7 +7,7 @@ use smallvec::SmallVec;
 
 use super::Ledger;
 use crate::base::domain_memory::domain_of;
-use crate::decide::{DecisionContext, Writes, enforced, left};
+use crate::decide::{DecisionContext, Writes, enforced, left, outcome_of};
 use crate::locks::OWNER_LOCKS_MAX;
 use crate::log::command::{Attempt, Charge, RequestKey, Reserve};
 use crate::log::outcome::{Attempted, Decision, LimitLabel, Outcome, ReservationOutcome};
@@ -39,7 +39,8 @@ impl Ledger<'_> {
             *partial && charges.iter().any(|charge| charge.hits > 0) && self.state.level.partial_forgoes_overdraft();
         let context = DecisionContext { reserve, place, forgoes_overdraft, ..self.state.decision_context(now) };
         let mut charges = Cow::Borrowed(charges);
-        let mut outcome = context.decide_or_recall(*revision, &charges, self.writes, self.recalled);
+        let mut outcome =
+            outcome_of(|it| context.decide_or_recall((*revision, &charges), (self.writes, self.recalled), it));
         if let Outcome::Decided(decision) = &outcome
             && !decision.admitted
             && *partial
@@ -50,7 +51,7 @@ impl Ledger<'_> {
         }
         let uses_quota = self.writes.uses_quota();
         let reserved = reserve.map_or_else(Vec::new, |reserve| self.reserved_charges(&charges, reserve));
-        self.charge(&charges, &outcome);
+        self.charge(&charges, if let Outcome::Decided(decision) = &outcome { Ok(decision) } else { Err(&outcome) });
         let Outcome::Decided(decision) = outcome else { return outcome };
         if let Some(place) =
             place.filter(|_| decision.admitted && !uses_quota && self.state.level.limits_records_without_quota())

@@ -6,7 +6,7 @@ use super::Ledger;
 use crate::accounts::announce;
 use crate::base::key_positions::KeyPositions;
 use crate::base::time::ClusterTime;
-use crate::decide::applied;
+use crate::decide::{Decided, applied};
 use crate::log::command::{Charge, CounterId, Reserve};
 use crate::log::outcome::{Decision, Outcome, Total};
 use crate::policy::{Algorithm, Limit};
@@ -21,12 +21,13 @@ const KEPT_SLICES: u64 = 32;
 const RENEWABLE_SECONDS: u64 = 24 * 3600;
 
 impl Ledger<'_> {
-    pub fn decide(&mut self, revision: u64, charges: &[Charge]) -> Outcome {
+    #[inline]
+    pub fn decide(&mut self, revision: u64, charges: &[Charge], decision: &mut Decision) -> Decided {
         let context = self.state.decision_context(self.state.now);
-        let outcome = context.decide_or_recall(revision, charges, self.writes, self.recalled);
-        self.charge(charges, &outcome);
+        let decided = context.decide_or_recall((revision, charges), (self.writes, self.recalled), decision);
+        self.charge(charges, decided.as_ref().map(|()| &*decision).map_err(|other| &**other));
         self.announce_thresholds();
-        outcome
+        decided
     }
 
     /// Writes the events of the last decision. It must follow the reservation, because what is reserved is not used.
@@ -40,14 +41,15 @@ impl Ledger<'_> {
     }
 
     /// Writes what a decision charges.
-    pub(super) fn charge(&mut self, charges: &[Charge], outcome: &Outcome) {
+    #[inline]
+    pub(super) fn charge(&mut self, charges: &[Charge], outcome: Result<&Decision, &Outcome>) {
         let state = &mut *self.state;
         self.writes.take(&mut state.counters);
         state.register.opened += u64::from(std::mem::take(&mut self.writes.accounts.has_new));
-        if matches!(outcome, Outcome::CountersFull(_)) || self.writes.squeezed {
+        if matches!(outcome, Err(Outcome::CountersFull(_))) || self.writes.squeezed {
             state.fast_sweep_steps = state.counters.round_steps();
         }
-        if matches!(outcome, Outcome::Decided(decision) if decision.admitted) {
+        if outcome.is_ok_and(|decision| decision.admitted) {
             let refunded = charges.iter().filter(|charge| charge.hits < 0).flat_map(|charge| &charge.counters);
             refunded.for_each(|counter| state.reservations.forget_leases(*counter));
         }

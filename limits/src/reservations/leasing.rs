@@ -63,7 +63,7 @@ impl Ledger<'_> {
                 charge.used_before = self.used_for_certain(charge).unwrap_or(0);
             }
         }
-        self.charge(&charged, &Outcome::Decided(decision.clone()));
+        self.charge(&charged, Ok(&decision));
         let lease = Reservation { is_lease: true, ..self.reservation(reserved, hits, ttl_ns, ttl_ns) };
         self.state.reservations.begin(*reservation, lease);
         Outcome::Reservation(ReservationOutcome::Leased(Leased { decision, hits: hits.unsigned_abs(), ttl_ns }))

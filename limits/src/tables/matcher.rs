@@ -20,7 +20,7 @@ use crate::log::overrides::{OverrideChange, OverrideOutcome};
 use crate::log::resolved::Resolved;
 use crate::log::spending::{ClientValues, Spending};
 use crate::policy::condition_index::ConditionIndex;
-use crate::policy::conditions::{Specificity, all_hold, value_of};
+use crate::policy::conditions::{KeyValue, Specificity, all_hold, value_of};
 use crate::policy::quota_override::{Overridden, QuotaOverride};
 use crate::policy::request::{Descriptor, Request};
 use crate::policy::{Enforcement, KeyMatch, Limit, Override, Owner, Policy, PolicyId, PolicyName};
@@ -77,6 +77,8 @@ pub struct Rules {
     settings: Settings,
     table: Arc<PolicyTable>,
     domains: Arc<BTreeMap<String, Arc<DomainIndex>>>,
+    /// Whether a policy of any domain reads a key as an address.
+    has_address_keys: bool,
     overrides: OverrideTable,
     bindings: BindingTable,
     date: ClusterDate,
@@ -95,6 +97,7 @@ impl Rules {
             settings,
             table: Arc::default(),
             domains: Arc::default(),
+            has_address_keys: false,
             overrides: OverrideTable::default(),
             bindings: BindingTable::default(),
             date,
@@ -118,8 +121,13 @@ impl Rules {
                 None => Arc::make_mut(&mut domains).remove(name),
             };
         }
+        let has_address_keys = if touched.is_empty() {
+            self.has_address_keys
+        } else {
+            domains.values().any(|it| !it.address_keys.is_empty())
+        };
         let (overrides, bindings) = (overrides.clone(), bindings.clone());
-        Self { settings: self.settings.clone(), table, domains, overrides, bindings, date, level }
+        Self { settings: self.settings.clone(), table, domains, has_address_keys, overrides, bindings, date, level }
     }
 
     /// The policies that apply to a request, and the counters to charge.
@@ -127,19 +135,25 @@ impl Rules {
     /// Each descriptor that a policy matches makes one charge, with the descriptor's own hits or else the request's.
     /// Disabled policies are ignored. Fallback policies apply only when no other policy matches any descriptor.
     pub fn match_request(&self, request: &Request) -> Matched {
-        let Some(domain) = self.domains.get(&request.domain) else {
-            return Matched { revision: self.revision(), ..Matched::default() };
-        };
-        let (mut matched, all) = (domain.begin(), 0..request.descriptors.len());
-        domain.add(&mut matched, &domain.regular, (request, all.clone()), self);
-        if matched.charges.is_empty() {
-            domain.add(&mut matched, &domain.fallback, (request, all), self);
+        let mut matched = Matched::default();
+        self.match_into(request, &mut matched);
+        matched
+    }
+
+    /// The same, written to an empty `matched` in place.
+    pub fn match_into(&self, request: &Request, matched: &mut Matched) {
+        if let Some(domain) = self.domains.get(request.domain.as_str()) {
+            let all = 0..request.descriptors.len();
+            domain.begin(matched);
+            domain.add(matched, &domain.regular, (request, all.clone()), self);
+            if matched.charges.is_empty() {
+                domain.add(matched, &domain.fallback, (request, all), self);
+            }
+            DomainIndex::finish(matched);
         }
-        DomainIndex::finish(&mut matched);
         if matched.charges.is_empty() {
             matched.revision = self.revision();
         }
-        matched
     }
 
     /// Gives each charge the periods of its calendar limits that contain `date`.
@@ -183,8 +197,17 @@ impl Rules {
 
     /// The limits of a charge's counters, with the override applied, as the policy states them.
     pub fn limits(&self, charge: &Charge) -> Cow<'_, [Limit]> {
-        let row = self.table.row(charge.policy);
-        row.and_then(|row| self.overrides.stated_limits(row, charge.resolved.overridden)).unwrap_or_default()
+        self.policy_and_limits(charge).map(|(_, limits)| limits).unwrap_or_default()
+    }
+
+    /// The [`policy`](Self::policy) of a charge and its [`limits`](Self::limits), with one lookup.
+    #[inline(always)]
+    pub fn policy_and_limits(&self, charge: &Charge) -> Option<(&Policy, Cow<'_, [Limit]>)> {
+        let row = self.table.row(charge.policy)?;
+        if matches!(charge.resolved.overridden, Overridden::None) {
+            return Some((&row.policy, Cow::Borrowed(&row.policy.limits)));
+        }
+        Some((&row.policy, self.overrides.stated_limits(row, charge.resolved.overridden).unwrap_or_default()))
     }
 
     pub fn override_of(&self, charge: &Charge) -> Option<AppliedOverride<'_>> {
@@ -330,8 +353,8 @@ impl DomainIndex {
         Some(Self { revision, regular: index(false), fallback: index(true), address_keys, policies })
     }
 
-    fn begin(&self) -> Matched {
-        Matched { revision: self.revision, is_leased: true, ..Matched::default() }
+    fn begin(&self, matched: &mut Matched) {
+        (matched.revision, matched.is_leased) = (self.revision, true);
     }
 
     /// Adds the charges of some descriptors of a request.
@@ -355,7 +378,9 @@ impl DomainIndex {
                     descriptors.push(number);
                 }
             });
-            charges[first..].sort_unstable_by_key(|charge| charge.policy);
+            if charges.len() > first + 1 {
+                charges[first..].sort_unstable_by_key(|charge| charge.policy);
+            }
         }
     }
 
@@ -382,6 +407,7 @@ impl IndexedPolicy {
     }
 
     /// The charge of a descriptor; `None` when the policy does not match it.
+    #[inline]
     fn charge(&self, descriptor: &Descriptor, hits: i64, rules: &Rules) -> Option<Charge> {
         let (entries, policy) = (&descriptor.entries, &self.policy);
         if !all_hold(&policy.matches, entries, rules.level) {
@@ -402,8 +428,8 @@ impl IndexedPolicy {
     }
 
     /// The values of the `countBy` keys as they are counted; `None` if one is missing.
-    #[inline]
-    fn values<'a>(&self, entries: &'a [(String, String)], rules: &Rules) -> Option<SmallVec<[Cow<'a, str>; 2]>> {
+    #[inline(always)]
+    fn values<'a>(&self, entries: &'a [KeyValue], rules: &Rules) -> Option<SmallVec<[Cow<'a, str>; 2]>> {
         let mut values = SmallVec::new();
         for key in &self.policy.count_by {
             values.push(self.policy.counted_value(key, value_of(entries, key)?, rules.level));
@@ -420,7 +446,8 @@ impl IndexedPolicy {
 
     /// Finds the override that matches with the highest priority and is the most specific, and whether that is an exemption.
     /// Among equals, inline overrides come first in their order, then objects by name.
-    fn resolve(&self, entries: &[(String, String)], rules: &Rules) -> (Resolved, bool) {
+    #[inline]
+    fn resolve(&self, entries: &[KeyValue], rules: &Rules) -> (Resolved, bool) {
         let mut best: Option<(Specificity, Overridden, bool)> = None;
         self.overrides.candidates(entries, |number| {
             let Some((index, over)) = u16::try_from(number).ok().zip(self.policy.overrides.get(number as usize)) else {

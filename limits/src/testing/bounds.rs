@@ -72,7 +72,7 @@ fn renewal_of_25600_counters_costs_no_more_than_one_of_a_single_counter() {
         }
         assert_eq!(step_count::take(), 2 * 200, "{algorithm:?}");
         let release = world.part(vec![ReservationCommand::Release(ReservationId(1)).into()]);
-        assert_eq!(world.machine.ended_counters(&world.batch(vec![release])), 25_600);
+        assert_eq!(world.long_steps(vec![release]), 1, "{algorithm:?}");
     }
 }
 

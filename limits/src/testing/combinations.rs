@@ -283,7 +283,7 @@ fn shadow_policy_gives_a_default_time_and_frees_its_slots_as_if_enforced() {
 #[test]
 fn disabled_policy_still_gives_a_default_time() {
     let world = world(Policy { enforcement: Enforcement::Disabled, ..of(Algorithm::Concurrency, 1, 30 * SECOND) });
-    let elsewhere = Request { domain: "other".to_owned(), ..client("a", 1) };
+    let elsewhere = Request { domain: "other".into(), ..client("a", 1) };
     let timeouts = [client("a", 1), elsewhere].map(|request| world.machine.rules().hold_timeout(&request));
     assert_eq!(timeouts, [Some(30 * SECOND), None]);
 }

@@ -37,8 +37,8 @@ pub fn requests() -> impl Strategy<Value = Request> {
     });
     let hits = prop_oneof![5 => 1..3i64, 1 => Just(0), 1 => -2..0i64, 1 => 3..9i64];
     (prop::collection::vec(descriptor, 1..4), hits).prop_map(|(descriptors, hits)| Request {
-        domain: "default".to_owned(),
-        descriptors,
+        domain: "default".into(),
+        descriptors: descriptors.into(),
         hits,
     })
 }

@@ -12,6 +12,7 @@ mod known_pitfalls;
 mod shares;
 mod variants;
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -92,7 +93,7 @@ pub fn descriptor(entries: &[(&str, &str)]) -> Descriptor {
 
 pub fn request(hits: i64, descriptors: &[&[(&str, &str)]]) -> Request {
     Request {
-        domain: "default".to_owned(),
+        domain: "default".into(),
         descriptors: descriptors.iter().map(|entries| descriptor(entries)).collect(),
         hits,
     }
@@ -146,6 +147,17 @@ impl World {
 
     pub fn batch(&self, parts: Vec<Part>) -> Batch {
         Batch { stamp: ClusterTime(self.now), parts }
+    }
+
+    /// Applies the bytes of a batch, and returns how many of its steps were [long work](crate::LongWork).
+    pub fn long_steps(&mut self, parts: Vec<Part>) -> u32 {
+        thread_local!(static STEPS: Cell<u32> = const { Cell::new(0) });
+        let counted: crate::LongWork = |step| {
+            STEPS.set(STEPS.get() + 1);
+            step();
+        };
+        self.machine.apply_encoded(&self.batch(parts).encode(), counted).unwrap();
+        STEPS.take()
     }
 
     pub fn raise(&mut self, level: u32) {

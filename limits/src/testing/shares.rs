@@ -21,7 +21,7 @@ fn world(domains: &[&str], level: u32) -> World {
 fn fill(world: &mut World, domain: &str, number: usize) -> usize {
     let request = |client: usize| {
         let descriptors = vec![descriptor(&[(&format!("k{number}"), &client.to_string())])];
-        Request { domain: domain.to_owned(), descriptors, hits: 1 }
+        Request { domain: domain.into(), descriptors: Vec::into(descriptors), hits: 1 }
     };
     (0..5000).take_while(|client| !matches!(world.decide(&request(*client)), Outcome::CountersFull(_))).count()
 }

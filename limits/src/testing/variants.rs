@@ -52,7 +52,7 @@ fn slower_variants_do_not_displace_the_use_of_a_large_bucket() {
     let mut plain_first = world(vec![policy], LATEST);
     assert!(plain_first.admits(&client("a", 100)));
     let all: Vec<_> = (0..20).map(|plan| under(plan, "a", -1).descriptors.remove(0)).collect();
-    assert!(plain_first.admits(&Request { descriptors: all, ..client("a", -1) }));
+    assert!(plain_first.admits(&Request { descriptors: all.into(), ..client("a", -1) }));
     assert_eq!(admitted(&mut plain_first, &client("a", 1)), 20);
 }
 
@@ -153,7 +153,7 @@ fn counted_clients_that_need_more_memory_leave_room_for_other_policies() {
         let refused = ids().filter(|id| matches!(world.decide(&under(0, id, 1)), Outcome::CountersFull(_))).count();
         assert!((1..160).contains(&refused), "{refused}");
         let of_neighbour = |id: String| request(1, &[&[("user", &id)]]);
-        let of_others = |id: String| Request { domain: "other".to_owned(), ..client(&id, 1) };
+        let of_others = |id: String| Request { domain: "other".into(), ..client(&id, 1) };
         let mut decided = |request: Request| matches!(world.decide(&request), Outcome::Decided(_));
         let neighbours = ids().map(of_neighbour).map(&mut decided).filter(|it| *it).count();
         let others = ids().map(of_others).map(&mut decided).filter(|it| *it).count();

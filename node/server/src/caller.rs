@@ -45,7 +45,7 @@ impl Caller {
             Ok(BindingLookup::Found(_)) => {}
             Ok(BindingLookup::Unknown) => self.note_uncounted(Uncounted::UnknownBinding, &unknown_binding(wanted)),
             Ok(BindingLookup::Deleted) => self.note_uncounted(Uncounted::DeletedBinding, &deleted_binding(wanted)),
-            Err(unavailable) => self.metrics.count_unavailable(unavailable, since.elapsed()),
+            Err(unavailable) => self.count(since, &Err(unavailable.clone())),
         }
         lookup
     }
@@ -83,24 +83,21 @@ impl Caller {
         deadline: Duration,
         mut done: impl FnMut(usize, &Result<Verdict, Unavailable>) + Send,
     ) {
-        let since = Instant::now();
+        let (since, mut counts) = (Instant::now(), self.metrics.batch());
         let decided = |at: usize, decision: &Result<Verdict, Unavailable>| {
-            self.metrics.count_untimed(decision);
+            counts.count(decision);
             if let Ok(verdict) = decision {
                 self.check_request(&requests[at], verdict);
             }
             done(at, decision);
         };
         in_span(Span::step("admission"), self.node.limiter().decide_all(requests, deadline, decided)).await;
-        self.metrics.time_batch(requests.len(), since.elapsed());
+        counts.finish(since.elapsed());
     }
 
     /// Counts the decision for a request that arrived at `since`.
     pub fn count(&self, since: Instant, decision: &Result<Verdict, Unavailable>) {
-        match decision {
-            Ok(verdict) => self.metrics.count(verdict, since.elapsed()),
-            Err(unavailable) => self.metrics.count_unavailable(unavailable, since.elapsed()),
-        }
+        self.metrics.count(decision, since.elapsed());
     }
 
     /// Reports costs that no limit takes. The log names their unit, because a gateway shows no answer.

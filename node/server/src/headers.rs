@@ -2,11 +2,11 @@
 //! draft-ietf-httpapi-ratelimit-headers-10, `Retry-After`, and `X-RateLimit-Decision` for gateways that cannot read
 //! bodies.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use axum::http::header::RETRY_AFTER;
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
+use foldhash::HashMap;
 use quorate_limits::{OnUnavailable, SmallVec};
 use quorate_node_replica::admission::{LimitReport, Unavailable, Verdict};
 
@@ -34,8 +34,8 @@ pub(super) fn without_verdict(unavailable: &Unavailable) -> &'static str {
     }
 }
 
-/// The value of a header. That of one or two limits needs no allocation.
-type Text = SmallVec<[u8; 128]>;
+/// Enough for the value of a header with one or two limits.
+const VALUE_BYTES_USUAL: usize = 128;
 
 /// Adds `X-RateLimit-Decision`.
 pub(super) fn mark(headers: &mut HeaderMap, decision: &'static str) {
@@ -65,12 +65,13 @@ pub(super) fn decision(verdict: &Verdict) -> &'static str {
 /// Calls `add` with each of the other headers of a verdict. They leave out soft limits and policies in shadow mode,
 /// because clients wait when a limit has nothing left.
 pub(super) fn for_each_quota(verdict: &Verdict, mut add: impl FnMut(HeaderName, &[u8])) {
-    let limits = tightest(verdict.limits().filter(LimitReport::is_enforced));
+    let limits = verdict.visit_limits(|| tightest(verdict.limits().filter(LimitReport::is_enforced)));
     if limits.is_empty() {
         return;
     }
-    add(POLICY, &policy_field(&limits));
-    add(LIMIT, &limit_field(&limits));
+    let mut text = Vec::with_capacity(VALUE_BYTES_USUAL);
+    add(POLICY, policy_field(&mut text, &limits));
+    add(LIMIT, limit_field(&mut text, &limits));
     if !verdict.admitted
         && let Some(seconds) = retry_after(verdict.limits())
     {
@@ -136,7 +137,7 @@ fn tightest<'a>(limits: impl Iterator<Item = LimitReport<'a>>) -> SmallVec<[Limi
     let limits = [first, second].into_iter().chain(limits);
     let mut kept: Vec<LimitReport<'a>> = Vec::with_capacity(4);
     // A request can match thousands of limits, so they are not searched one by one.
-    let mut places = BTreeMap::new();
+    let mut places = HashMap::default();
     for limit in limits {
         let place = *places.entry((limit.policy, limit.name)).or_insert(kept.len());
         match kept.get_mut(place) {
@@ -154,8 +155,8 @@ fn tightest<'a>(limits: impl Iterator<Item = LimitReport<'a>>) -> SmallVec<[Limi
 
 /// `"ns/name/limit";q=100;w=60`. `w` is optional, and left out if the window is not a whole number of seconds. The draft
 /// has no parameter for a burst or for units of our own, and asks for the vendor's name in additional ones.
-fn policy_field(limits: &[LimitReport<'_>]) -> Text {
-    field(limits, |text, limit| {
+fn policy_field<'a>(text: &'a mut Vec<u8>, limits: &[LimitReport<'_>]) -> &'a [u8] {
+    field(text, limits, |text, limit| {
         push_number(text, ";q=", quota(limit));
         if limit.window.is_zero() && !limit.is_balance() {
             text.extend_from_slice(br#";qu="concurrent-requests""#);
@@ -174,8 +175,8 @@ fn policy_field(limits: &[LimitReport<'_>]) -> Text {
 
 /// `"ns/name/limit";r=99;t=60`. If the limit denies the request, `t` is when it no longer does, so that `t` is never
 /// later than `Retry-After`.
-fn limit_field(limits: &[LimitReport<'_>]) -> Text {
-    field(limits, |text, limit| {
+fn limit_field<'a>(text: &'a mut Vec<u8>, limits: &[LimitReport<'_>]) -> &'a [u8] {
+    field(text, limits, |text, limit| {
         push_number(text, ";r=", limit.remaining);
         if let Some(wait) = wait(limit) {
             push_number(text, ";t=", whole_seconds(wait));
@@ -183,20 +184,30 @@ fn limit_field(limits: &[LimitReport<'_>]) -> Text {
     })
 }
 
-fn field(limits: &[LimitReport<'_>], parameters: impl Fn(&mut Text, &LimitReport<'_>)) -> Text {
-    let mut text = Text::new();
-    for (i, limit) in limits.iter().enumerate() {
-        let separator = if i == 0 { "\"" } else { ", \"" };
-        // These names are DNS names and labels, so they need no escaping. Without formatting this takes a third of the time.
-        for part in [separator, &limit.policy.namespace, "/", &limit.policy.name, "/", limit.name, "\""] {
-            text.extend_from_slice(part.as_bytes());
+/// Replaces `text` by a list of the limits, each with its parameters.
+fn field<'a>(
+    text: &'a mut Vec<u8>,
+    limits: &[LimitReport<'_>],
+    parameters: impl Fn(&mut Vec<u8>, &LimitReport<'_>),
+) -> &'a [u8] {
+    text.clear();
+    for limit in limits {
+        if !text.is_empty() {
+            text.extend_from_slice(b", ");
         }
-        parameters(&mut text, limit);
+        // These names are DNS names and labels, so they need no escaping. Without formatting this takes a third of the time.
+        for (before, name) in [(b'"', &*limit.policy.namespace), (b'/', &limit.policy.name), (b'/', limit.name)] {
+            text.push(before);
+            text.extend_from_slice(name.as_bytes());
+        }
+        text.push(b'"');
+        parameters(text, limit);
     }
     text
 }
 
-fn push_number(text: &mut Text, name: &str, number: u64) {
+#[inline]
+fn push_number(text: &mut Vec<u8>, name: &str, number: u64) {
     text.extend_from_slice(name.as_bytes());
     text.extend_from_slice(itoa::Buffer::new().format(number.min(INTEGER_MAX)).as_bytes());
 }

@@ -76,25 +76,25 @@ mod tests {
             assert_eq!(check_bounds(&request(|r| r.descriptors[0].hits = Some(-hits))), Ok(()));
         }
         let widest = request(|r| {
-            r.domain = "d".repeat(128);
-            r.descriptors[0].entries = vec![("k".repeat(256), "v".repeat(256)); 16];
-            r.descriptors = vec![r.descriptors[0].clone(); 16];
+            r.domain = "d".repeat(128).into();
+            r.descriptors[0].entries = vec![("k".repeat(256).into(), "v".repeat(256).into()); 16].into();
+            r.descriptors = vec![r.descriptors[0].clone(); 16].into();
         });
         assert_eq!(check_bounds(&widest), Ok(()));
-        assert_eq!(check_bounds(&request(|r| r.descriptors[0].entries[0].1 = String::new())), Ok(()));
+        assert_eq!(check_bounds(&request(|r| r.descriptors[0].entries[0].1 = "".into())), Ok(()));
     }
 
     #[test]
     fn request_beyond_bounds_is_refused_by_field() {
         let entry = |i: usize, key: usize, value: usize| {
             move |r: &mut Request| {
-                r.descriptors[0].entries = vec![("k".to_owned(), "v".to_owned()); i + 1];
-                r.descriptors[0].entries[i] = ("k".repeat(key), "v".repeat(value));
+                r.descriptors[0].entries = vec![("k".into(), "v".into()); i + 1].into();
+                r.descriptors[0].entries[i] = ("k".repeat(key).into(), "v".repeat(value).into());
             }
         };
         let cases: Vec<(Request, &str)> = vec![
-            (request(|r| r.domain = String::new()), "domain: is empty; give 1 to 128 bytes"),
-            (request(|r| r.domain = "d".repeat(129)), "domain: has 129 bytes; give at most 128"),
+            (request(|r| r.domain = "".into()), "domain: is empty; give 1 to 128 bytes"),
+            (request(|r| r.domain = "d".repeat(129).into()), "domain: has 129 bytes; give at most 128"),
             (request(|r| r.hits = HITS_MAX + 1), "hits: 1000000001 is out of bounds; give -1000000000 to 1000000000"),
             (
                 request(|r| r.hits = i64::MIN),
@@ -106,7 +106,7 @@ mod tests {
             ),
             (request(|r| r.descriptors.clear()), "descriptors: has 0 entries; give 1 to 16"),
             (
-                request(|r| r.descriptors = vec![r.descriptors[0].clone(); 17]),
+                request(|r| r.descriptors = vec![r.descriptors[0].clone(); 17].into()),
                 "descriptors: has 17 entries; give 1 to 16",
             ),
             (request(|r| r.descriptors[0].entries.clear()), "descriptors[0]: has 0 entries; give 1 to 16"),

@@ -170,7 +170,7 @@ fn new_state_machine(algorithm: Algorithm) -> StateMachine {
 /// A request with one descriptor for each of these clients.
 fn command(state: &StateMachine, clients: std::ops::Range<usize>) -> Command {
     let descriptors = clients.map(|client| Descriptor::of([("client_id", format!("client-{client}").as_str())]));
-    let request = Request { domain: "default".to_owned(), descriptors: descriptors.collect(), hits: 1 };
+    let request = Request { domain: "default".into(), descriptors: descriptors.collect(), hits: 1 };
     let matched = state.rules().match_request(&request);
     Command::Decide { revision: matched.revision, charges: matched.charges }
 }

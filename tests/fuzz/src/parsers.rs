@@ -3,7 +3,7 @@
 //! parsing it again.
 
 use bytes::Bytes;
-use quorate_api::http::{BootstrapBody, CheckRequest, HexId, TransferBody};
+use quorate_api::http::{BootstrapBody, CheckRequest, HexId, PlainChecks, TransferBody};
 use quorate_api::{OverrideDocument, PolicyDocument, SetError, files};
 use quorate_api::{parse_override, parse_override_batch, parse_policy, parse_policy_set};
 use quorate_limits::{
@@ -61,6 +61,7 @@ fn backup(bytes: &[u8]) {
 }
 
 fn check(bytes: &[u8]) {
+    assert!(PlainChecks::read(bytes).is_none_or(|checks| checks.is_parsed_from(bytes)), "the two parsers differ");
     let checks = match CheckRequest::parse(bytes) {
         Ok(CheckRequest::One(check)) => vec![check],
         Ok(CheckRequest::Batch { checks }) => checks,
@@ -238,12 +239,14 @@ fn batch(bytes: &[u8]) {
     if let Ok(outcomes) = decode_outcomes(bytes) {
         assert!(decode_outcomes(&encode_outcomes(&outcomes)).is_ok_and(|again| again == outcomes), "it changed");
     }
-    let Ok(batch) = Batch::decode(bytes) else { return };
+    let Ok(batch) = Batch::decode(bytes) else {
+        return assert!(StateMachine::default().apply_encoded(bytes, |step| step()).is_err(), "it was applied");
+    };
     assert!(Batch::decode(&batch.encode()).is_ok_and(|again| again == batch), "it changed in a round trip");
     assert!(Batch::peek_stamp(bytes) == Some(batch.stamp), "the stamp is read from the start");
     let (mut one, mut other) = (StateMachine::default(), StateMachine::default());
     for _ in 0..2 {
-        assert!(one.apply(&batch) == other.apply(&batch), "two nodes have different results");
+        assert!(Ok(one.apply(&batch)) == other.apply_encoded(bytes, |step| step()), "two nodes have different results");
     }
     assert!(one.state_hash() == other.state_hash(), "two nodes have different states");
 }

@@ -34,3 +34,8 @@ pub use history::History;
 pub use model::{Model, Violation};
 
 const SECOND: u64 = 1_000_000_000;
+
+/// The entries of a descriptor, as the commands for accounts name a client.
+fn client_of(descriptor: &quorate_limits::Descriptor) -> Vec<(String, String)> {
+    descriptor.entries.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect()
+}

@@ -74,7 +74,7 @@ pub fn request(customer: &str, operation: Operation, amounts: Amounts) -> Reques
         is_report: operation == Operation::Report,
         ..Descriptor::of([("kind", POLICY), ("client_id", customer)])
     };
-    Request { domain: DOMAIN.to_owned(), descriptors: vec![descriptor], hits: amounts[0].cast_signed() }
+    Request { domain: DOMAIN.into(), descriptors: [descriptor].into(), hits: amounts[0].cast_signed() }
 }
 
 pub fn grant_request(customer: &str, limit: usize, amount: u64, id: String) -> AdjustRequest {

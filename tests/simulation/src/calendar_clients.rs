@@ -52,8 +52,8 @@ impl CalendarPolicy {
     }
 
     pub fn request(self, client: &str, hits: u64) -> Request {
-        let descriptors = vec![Descriptor::of([("kind", self.name), ("client_id", client)])];
-        Request { domain: DOMAIN.to_owned(), descriptors, hits: hits.cast_signed() }
+        let descriptors = [Descriptor::of([("kind", self.name), ("client_id", client)])].into();
+        Request { domain: DOMAIN.into(), descriptors, hits: hits.cast_signed() }
     }
 
     /// Reports the verdict on a request that was `sent` at this true date.

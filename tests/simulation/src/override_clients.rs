@@ -76,7 +76,7 @@ impl Customer {
 
     fn request(self, hits: u64) -> Request {
         let descriptor = Descriptor::of([("kind", self.policy), ("client_id", self.number.to_string().as_str())]);
-        Request { domain: domain_of(self.policy).to_owned(), descriptors: vec![descriptor], hits: hits.cast_signed() }
+        Request { domain: domain_of(self.policy).into(), descriptors: [descriptor].into(), hits: hits.cast_signed() }
     }
 
     /// What is known before a request is sent: the revision of the last write, and the true date.

@@ -131,7 +131,7 @@ fn slots_policy() -> Policy {
 
 /// A request for a slot.
 pub fn slot_request() -> Request {
-    Request { domain: "slots".to_owned(), ..Request::of_client("all") }
+    Request { domain: "slots".into(), ..Request::of_client("all") }
 }
 
 /// The policies of which nodes may take leases, by name. The last one matches no request; it is changed.
@@ -171,7 +171,7 @@ pub fn policy_in(domain: &str, kind: &str, limit: Limit, consistency: Consistenc
 /// A request for a policy of which nodes may take leases.
 pub fn leased_request(name: &str, hits: i64) -> Request {
     let descriptor = Descriptor::of([("kind", name), ("client_id", "all")]);
-    Request { domain: leases::DOMAIN.to_owned(), descriptors: vec![descriptor], hits }
+    Request { domain: leases::DOMAIN.into(), descriptors: [descriptor].into(), hits }
 }
 
 /// The policies with which a world is bootstrapped. Their limits are random. In a large world a request can match very
@@ -207,7 +207,7 @@ pub fn crowd_request() -> Request {
     let first = chance::below(1 << 20);
     let descriptor = |n: u64| Descriptor::of([("client_id", format!("{}", first + n).as_str())]);
     let count = if chance::happens(500) { DESCRIPTORS_MAX as u64 } else { 1 };
-    Request { domain: Kind::Crowd.name().to_owned(), descriptors: (0..count).map(descriptor).collect(), hits: 1 }
+    Request { domain: Kind::Crowd.name().into(), descriptors: (0..count).map(descriptor).collect(), hits: 1 }
 }
 
 /// A set of policies that no request matches. It is usually too large for one log entry.
@@ -257,5 +257,5 @@ impl Key {
 /// A request that charges these counters, all or none. It has one descriptor for each.
 pub fn request(keys: &[Key], hits: i64) -> Request {
     let descriptors = keys.iter().map(|key| key.descriptor()).collect();
-    Request { domain: "default".to_owned(), descriptors, hits }
+    Request { domain: "default".into(), descriptors, hits }
 }

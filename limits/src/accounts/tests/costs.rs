@@ -114,7 +114,7 @@ fn priority_comes_before_specificity_and_an_override_can_be_soft() {
         Policy { overrides, ..plain(vec![day(10)]) }
     };
     let (mut world, mut request) = (world(plan(0)), client("a", 0));
-    request.descriptors[0].entries.push(("plan".to_owned(), "pro".to_owned()));
+    request.descriptors[0].entries.push(("plan".into(), "pro".into()));
     let limit = |world: &mut World| {
         world.machine = StateMachine::decode(&world.bytes()).unwrap();
         world.decision(&request).limits[0].remaining

@@ -1,9 +1,9 @@
 //! Evaluates conditions without decoding them, because decoding allocates each key and each value.
 
-use postcard::take_from_bytes;
 use serde::Deserialize;
 
-use super::Specificity;
+use super::{KeyValue, Specificity};
+use crate::base::codec;
 use crate::base::level::Level;
 use crate::policy::addresses::{ClientAddress, Network};
 
@@ -18,7 +18,7 @@ const NOT: u8 = 6;
 
 impl Specificity {
     /// Like [`Specificity::of`], for bytes that begin with an encoded list of conditions.
-    pub fn of_encoded(conditions: &[u8], priority: i32, entries: &[(String, String)], level: Level) -> Option<Self> {
+    pub fn of_encoded(conditions: &[u8], priority: i32, entries: &[KeyValue], level: Level) -> Option<Self> {
         let (mut rank, mut reader) = (Self { priority, ..Self::default() }, ConditionReader(conditions));
         for _ in 0..reader.take::<usize>()? {
             let key = reader.take::<&[u8]>()?;
@@ -41,9 +41,7 @@ struct ConditionReader<'a>(&'a [u8]);
 impl<'a> ConditionReader<'a> {
     #[inline]
     fn take<T: Deserialize<'a>>(&mut self) -> Option<T> {
-        let value;
-        (value, self.0) = take_from_bytes(self.0).ok()?;
-        Some(value)
+        codec::take(&mut self.0).ok()
     }
 
     /// Reads what follows the variant of a condition that is no negation, and adds the condition to `rank`.
@@ -80,7 +78,6 @@ impl<'a> ConditionReader<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::codec;
     use crate::base::level::LATEST;
     use crate::{KeyMatch, ValueMatch};
 
@@ -101,7 +98,7 @@ mod tests {
                 [("x", one), ("y", other)].map(|(key, it)| KeyMatch { key: key.to_owned(), value: it.clone() });
             let encoded = codec::encode(&matches.to_vec());
             for (x, y, key) in values.iter().flat_map(|x| values.iter().flat_map(move |y| [(x, y, "x"), (x, y, "z")])) {
-                let entries = [(key.to_owned(), (*x).to_owned()), ("y".to_owned(), (*y).to_owned())];
+                let entries = [(key.into(), (*x).into()), ("y".into(), (*y).into())];
                 let expected = Specificity::of(&matches, -3, &entries, level);
                 assert_eq!(Specificity::of_encoded(&encoded, -3, &entries, level), expected, "{matches:?} {entries:?}");
             }

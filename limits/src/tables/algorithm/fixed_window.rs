@@ -6,6 +6,7 @@ use super::{CounterValue, CounterWords, Evaluation};
 use crate::policy::Limit;
 
 /// The first hit after the end of a window starts the next window and counts in it.
+#[inline]
 pub fn evaluate(counter: Option<CounterWords>, now: u64, limit: &Limit, hits: i64) -> Evaluation {
     let live = live(counter, now, limit);
     let (start, used) = live.unwrap_or((now, 0));

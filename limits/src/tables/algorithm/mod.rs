@@ -126,6 +126,7 @@ impl Evaluation {
 ///
 /// 0 hits only read the limit, and negative hits are a refund. Neither is ever denied. A refund never takes the use
 /// below zero, and has no effect on a counter that was never used or has expired.
+#[inline(always)]
 pub fn evaluate(counter: Option<&CounterValue>, now: ClusterTime, limit: &Limit, hits: i64) -> Evaluation {
     let words = counter.map(|value| value.words);
     match limit.algorithm {

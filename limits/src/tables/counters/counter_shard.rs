@@ -83,6 +83,20 @@ impl Counter {
         self.words
     }
 
+    /// Changes the words of a counter without an extension that has this policy, kind and label. Returns whether it is one.
+    #[inline]
+    pub fn set_words(
+        &mut self,
+        expected: (PolicyId, CounterKind, Label),
+        &CounterWords([a, b, c]): &CounterWords,
+    ) -> bool {
+        let is_expected = (self.policy(), self.kind, self.label) == expected && !self.has_older();
+        if is_expected {
+            self.words = CounterWords([a, b, c]);
+        }
+        is_expected
+    }
+
     pub fn policy(&self) -> PolicyId {
         self.policy
     }
@@ -130,6 +144,7 @@ impl Counter {
     }
 
     /// Its value with this extension.
+    #[inline(always)]
     pub fn with_older(&self, older: Option<Arc<[u8]>>) -> CounterValue {
         let layout = match self.kind {
             CounterKind::Bins => CounterLayout::Bins(older),
@@ -143,7 +158,7 @@ impl Counter {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct OlderBins {
+pub(super) struct OlderBins {
     id: CounterId,
     bins: Arc<[u8]>,
 }
@@ -163,7 +178,7 @@ impl Record for OlderBins {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct CounterShard {
     pub counters: SortedTable<Counter>,
-    older: SortedTable<OlderBins>,
+    pub(super) older: SortedTable<OlderBins>,
 }
 
 impl FromIterator<(Counter, CounterValue)> for CounterShard {
@@ -182,14 +197,10 @@ impl FromIterator<(Counter, CounterValue)> for CounterShard {
 }
 
 impl CounterShard {
+    #[inline(always)]
     pub fn value(&self, counter: &Counter) -> CounterValue {
         let older = if counter.has_older() { self.older.get(counter.id) } else { None };
         counter.with_older(older.map(|older| Arc::clone(&older.bins)))
-    }
-
-    /// [Touches](super::sorted_table::Home::touch) the record that points to a counter's extension.
-    pub fn touch_address(&self, id: CounterId) -> usize {
-        self.older.home_of(id).map_or(0, |home| home.touch())
     }
 
     /// Reads the count of references of a counter's extension, and the next line of the cache.

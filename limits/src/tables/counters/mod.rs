@@ -16,7 +16,7 @@ use siphasher::sip128::{Hasher128, SipHasher13};
 use smallvec::SmallVec;
 
 pub(crate) use self::counter_shard::{Counter, CounterKind, CounterShard, Label};
-use self::sorted_table::Home;
+use self::sorted_table::{Record, SortedTable, WARMED_MAX};
 pub(crate) use self::weights::PolicyWeight;
 use self::weights::Weights;
 use crate::log::command::CounterId;
@@ -72,26 +72,33 @@ impl Counters {
         self.get_labelled(id, policy).map(|(value, _)| value)
     }
 
-    #[inline]
+    #[inline(always)]
     pub fn get_labelled(&self, id: CounterId, policy: PolicyId) -> Option<(CounterValue, Label)> {
         let shard = &self.shards[shard_of(id)];
         let counter = shard.counters.get(id)?;
         (counter.policy() == policy).then(|| (shard.value(counter), counter.label()))
     }
 
-    /// Loads counters that are about to be used into the processor's cache. With a million counters nearly every access
-    /// is a cache miss. Here the misses overlap; one after the other they would take most of the time of a batch.
+    /// Loads counters that are about to be used into the processor's cache; see [`sorted_table::warm`].
     pub fn warm(&self, ids: impl Iterator<Item = CounterId>) {
-        // The addresses come first: the shorter the loop that reads, the more of its misses overlap.
-        let homes: SmallVec<[_; 64]> = ids.filter_map(|id| self.shards[shard_of(id)].counters.home_of(id)).collect();
-        std::hint::black_box(homes.iter().map(Home::touch).sum::<usize>());
+        self.warm_in(ids, |shard| &shard.counters);
     }
 
     /// The same for their extensions. That takes two rounds, because the first finds their addresses.
     pub fn warm_extensions(&self, ids: impl Iterator<Item = CounterId> + Clone) {
-        let shards = ids.map(|id| (&self.shards[shard_of(id)], id));
-        std::hint::black_box(shards.clone().map(|(shard, id)| shard.touch_address(id)).sum::<usize>());
-        std::hint::black_box(shards.map(|(shard, id)| shard.touch_extension(id)).sum::<usize>());
+        self.warm_in(ids.clone(), |shard| &shard.older);
+        std::hint::black_box(ids.map(|id| self.shards[shard_of(id)].touch_extension(id)).sum::<usize>());
+    }
+
+    fn warm_in<T: Record>(
+        &self,
+        ids: impl Iterator<Item = CounterId>,
+        table: impl Fn(&CounterShard) -> &SortedTable<T>,
+    ) {
+        let mut records = SmallVec::<[_; WARMED_MAX]>::new();
+        // `extend` would call `next`, which is slow for nested iterators.
+        ids.for_each(|id| records.push((table(&self.shards[shard_of(id)]), id)));
+        sorted_table::warm(&records);
     }
 
     pub fn put(&mut self, id: CounterId, policy: PolicyId, algorithm: Algorithm, value: CounterValue) {
@@ -115,7 +122,33 @@ impl Counters {
         self.insert(Counter::new(id, value.words, policy, kind, label), value);
     }
 
+    /// Like [`put_labelled`](Self::put_labelled), but only if the counter exists and nothing but its words change. Returns whether
+    /// that is so.
+    #[inline]
+    pub fn update(
+        &mut self,
+        (id, policy): (CounterId, PolicyId),
+        (algorithm, label): (Algorithm, Label),
+        value: &CounterValue,
+    ) -> bool {
+        let kind = match value.layout {
+            CounterLayout::Words => CounterKind::Words(algorithm),
+            CounterLayout::Bins(None) => CounterKind::Bins,
+            _ => return false,
+        };
+        self.set_words(id, (policy, kind, label), &value.words)
+    }
+
+    #[inline]
+    fn set_words(&mut self, id: CounterId, expected: (PolicyId, CounterKind, Label), words: &CounterWords) -> bool {
+        let counter = Arc::make_mut(&mut self.shards[shard_of(id)]).counters.get_mut(id);
+        counter.is_some_and(|counter| counter.set_words(expected, words))
+    }
+
     pub fn put_key(&mut self, id: CounterId, keyspace: PolicyId, words: CounterWords) {
+        if self.set_words(id, (keyspace, CounterKind::Key, Label::default()), &words) {
+            return;
+        }
         let key = Counter::new(id, words, keyspace, CounterKind::Key, Label::default());
         self.insert(key, CounterValue { words, layout: CounterLayout::Words });
     }

@@ -5,7 +5,10 @@
 //! its home or behind it, with no gap between, so that the records stay in order. This is linear probing, without a
 //! wrap at the end. How full the table is depends on how the shard grew, and is never visible.
 
+use std::hint::black_box;
 use std::sync::Arc;
+
+use smallvec::SmallVec;
 
 use crate::log::command::CounterId;
 
@@ -17,21 +20,43 @@ pub(crate) trait Record: Clone {
 /// fill an allocator's block of 512.
 const SEGMENT: usize = 11;
 
+/// So many records are [warmed](warm) together.
+pub(crate) const WARMED_MAX: usize = 64;
+
 type Segment<T> = Arc<[Option<T>; SEGMENT]>;
 
-/// A place in a table, whose memory has not been read yet.
-pub(crate) struct Home<'a, T> {
-    segment: &'a Segment<T>,
-    at: usize,
-}
+/// How many marks from a record's home on are compared at once. Nearly all records are among these places.
+const MARKS_COMPARED: usize = 16;
 
-impl<T> Home<'_, T> {
-    /// Reads the memory that a change of the record most likely needs: its segment's count of references, and the places from
-    /// its home on. No branch depends on what is read, so the processor continues while it waits for it.
-    #[inline]
-    pub fn touch(&self) -> usize {
-        let read = |after: usize| usize::from(self.segment[(self.at + after).min(SEGMENT - 1)].is_some());
-        Arc::strong_count(self.segment) + read(0) + read(1) + read(2) + read(3)
+/// Loads records that are about to be used into the processor's cache. With a million records nearly every access is a cache
+/// miss. Here the misses overlap; one after the other they would take most of the time of a batch.
+///
+/// Addresses are collected before they are read, because the shorter the loop that reads, the more of its misses overlap.
+pub(crate) fn warm<T: Record>(records: &[(&SortedTable<T>, CounterId)]) {
+    for records in records.chunks(WARMED_MAX) {
+        let mut homes = SmallVec::<[_; WARMED_MAX]>::new();
+        for (table, id) in records {
+            let home = table.home(*id);
+            if let Some(addresses) = table.marks_from(home).zip(table.segments.get(home / SEGMENT)) {
+                homes.push(addresses);
+            }
+        }
+        let read = |([first, .., last], segment): &(&[u8; MARKS_COMPARED], &Segment<T>)| {
+            usize::from(first ^ last) ^ Arc::as_ptr(segment).addr()
+        };
+        black_box(homes.iter().map(read).max());
+        let mut places = SmallVec::<[_; WARMED_MAX]>::new();
+        for (table, id) in records {
+            let place = table.likely_place(*id);
+            if let Some(segment) = table.segments.get(place / SEGMENT) {
+                // A record may end in the next line of the cache.
+                places.push((segment, &segment[place % SEGMENT], &segment[(place % SEGMENT + 1).min(SEGMENT - 1)]));
+            }
+        }
+        let read = |(segment, first, next): &(&Segment<T>, &Option<T>, &Option<T>)| {
+            Arc::strong_count(segment) + usize::from(first.is_some()) + usize::from(next.is_some())
+        };
+        black_box(places.iter().map(read).sum::<usize>());
     }
 }
 
@@ -41,11 +66,14 @@ pub(crate) struct SortedTable<T> {
     len: usize,
     /// Enough for all homes, and for records that are behind the last one.
     segments: Vec<Segment<T>>,
+    /// For each place, the [`mark`] of the last record that was put there. They fit into the processor's cache far better than
+    /// records, so a search reads only the record that it most likely wants. No result depends on them.
+    marks: Vec<u8>,
 }
 
 impl<T> Default for SortedTable<T> {
     fn default() -> Self {
-        Self { homes: 0, len: 0, segments: Vec::new() }
+        Self { homes: 0, len: 0, segments: Vec::new(), marks: Vec::new() }
     }
 }
 
@@ -60,14 +88,15 @@ impl<T: Record> FromIterator<T> for SortedTable<T> {
 }
 
 impl<T: Record> SortedTable<T> {
+    #[inline]
     pub fn get(&self, id: CounterId) -> Option<&T> {
         self.at(self.find(id).ok()?)
     }
 
-    /// Where a search for this record begins.
-    pub fn home_of(&self, id: CounterId) -> Option<Home<'_, T>> {
-        let home = self.home(id);
-        Some(Home { segment: self.segments.get(home / SEGMENT)?, at: home % SEGMENT })
+    /// The caller must not change the record's id.
+    #[inline]
+    pub fn get_mut(&mut self, id: CounterId) -> Option<&mut T> {
+        self.at_mut(self.find(id).ok()?).as_mut()
     }
 
     /// Inserts a record, or replaces and returns the one with its id.
@@ -83,8 +112,8 @@ impl<T: Record> SortedTable<T> {
         }
         // Moves the records behind it by one, up to the next gap.
         let mut moved = Some(record);
-        while moved.is_some() {
-            std::mem::swap(self.at_mut(place), &mut moved);
+        while let Some(record) = moved {
+            moved = self.set(place, record);
             place += 1;
         }
         self.len += 1;
@@ -96,7 +125,9 @@ impl<T: Record> SortedTable<T> {
         let removed = self.at_mut(place).take();
         // Closes the gap with those records behind it that are not at their home.
         while self.at(place + 1).is_some_and(|next| self.home(next.id()) <= place) {
-            *self.at_mut(place) = self.at_mut(place + 1).take();
+            if let Some(next) = self.at_mut(place + 1).take() {
+                self.set(place, next);
+            }
             place += 1;
         }
         self.len -= 1;
@@ -132,8 +163,20 @@ impl<T: Record> SortedTable<T> {
         places.max().unwrap_or(0)
     }
 
+    #[cfg(test)]
+    pub fn is_found_by_mark(&self, id: CounterId) -> bool {
+        self.search(id) == Ok(self.likely_place(id))
+    }
+
     /// The place of a record, or the one where it belongs.
+    #[inline]
     fn find(&self, id: CounterId) -> Result<usize, usize> {
+        let likely = self.likely_place(id);
+        if self.at(likely).is_some_and(|record| record.id() == id) { Ok(likely) } else { self.search(id) }
+    }
+
+    /// The same without the marks.
+    fn search(&self, id: CounterId) -> Result<usize, usize> {
         let (mut place, wanted) = (self.home(id), u128::from_be_bytes(id.0));
         loop {
             match self.at(place).map(|record| u128::from_be_bytes(record.id().0)) {
@@ -142,6 +185,30 @@ impl<T: Record> SortedTable<T> {
                 _ => return Err(place),
             }
         }
+    }
+
+    /// The first place from a record's home on that has its mark, or else its home.
+    #[inline]
+    fn likely_place(&self, id: CounterId) -> usize {
+        const ONES: u128 = u128::MAX / 255;
+        let home = self.home(id);
+        let Some(marks) = self.marks_from(home) else { return home };
+        // An equal mark becomes a byte of 0. The lowest such byte is the lowest that gets its high bit from the subtraction.
+        let differences = u128::from_le_bytes(*marks) ^ (ONES * u128::from(mark(id)));
+        let equal = differences.wrapping_sub(ONES) & !differences & (ONES << 7);
+        home + equal.trailing_zeros() as usize / 8 % MARKS_COMPARED
+    }
+
+    fn marks_from(&self, place: usize) -> Option<&[u8; MARKS_COMPARED]> {
+        self.marks.get(place..)?.first_chunk()
+    }
+
+    /// Puts a record at a place, and returns the one that was there.
+    fn set(&mut self, place: usize, record: T) -> Option<T> {
+        let mark = mark(record.id());
+        let before = self.at_mut(place).replace(record);
+        self.marks[place] = mark;
+        before
     }
 
     fn home(&self, CounterId(id): CounterId) -> usize {
@@ -154,6 +221,7 @@ impl<T: Record> SortedTable<T> {
         self.segments.get(place / SEGMENT)?[place % SEGMENT].as_ref()
     }
 
+    #[inline]
     fn at_mut(&mut self, place: usize) -> &mut Option<T> {
         if self.segments.len() <= place / SEGMENT {
             self.reach(place);
@@ -167,6 +235,7 @@ impl<T: Record> SortedTable<T> {
         while self.segments.len() <= place / SEGMENT {
             self.segments.push(Arc::new([const { None }; SEGMENT]));
         }
+        self.marks.resize(self.segments.len() * SEGMENT + MARKS_COMPARED, 0);
     }
 
     /// Makes the table as large as its records need.
@@ -179,14 +248,20 @@ impl<T: Record> SortedTable<T> {
     fn fill(&mut self, len: usize, records: impl Iterator<Item = T>) {
         (self.len, self.homes) = (len, homes_for(len));
         self.segments.reserve_exact(self.homes / SEGMENT + 2);
+        self.marks = Vec::with_capacity(self.homes + 4 * SEGMENT + MARKS_COMPARED);
         let mut next = 0;
         for record in records {
             let place = self.home(record.id()).max(next);
-            *self.at_mut(place) = Some(record);
+            self.set(place, record);
             next = place + 1;
         }
         self.reach(self.homes - 1);
     }
+}
+
+/// A byte of an id that neither its shard nor its home depends on.
+fn mark(CounterId(id): CounterId) -> u8 {
+    id[15]
 }
 
 /// The table grows when 7 of 8 homes would be in use. Then it gets room for an eighth more records, and for a few.

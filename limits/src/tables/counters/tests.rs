@@ -7,15 +7,17 @@ use proptest::prelude::*;
 use super::*;
 use crate::tables::algorithm::CounterWords;
 
-/// Ids in a small number of shards.
+/// Ids in a small number of shards, with only two marks. Half of them come again.
 fn ids() -> impl Strategy<Value = CounterId> {
-    (prop::sample::select(&[0u8, 7, 255]), any::<u16>(), any::<bool>()).prop_map(|(shard, number, last)| {
-        let mut id = [0; 16];
-        id[0] = shard;
-        id[1..3].copy_from_slice(&number.to_be_bytes());
-        id[15] = u8::from(last);
-        CounterId(id)
-    })
+    (prop::sample::select(&[0u8, 7, 255]), prop_oneof![0..4_u16, any::<u16>()], any::<bool>()).prop_map(
+        |(shard, number, last)| {
+            let mut id = [0; 16];
+            id[0] = shard;
+            id[1..3].copy_from_slice(&number.to_be_bytes());
+            id[15] = u8::from(last);
+            CounterId(id)
+        },
+    )
 }
 
 #[derive(Clone, Debug)]
@@ -88,7 +90,10 @@ proptest! {
         for step in steps {
             match step {
                 CounterChange::Put(id, policy, start, older) => {
-                    put(&mut counters, id, PolicyId(policy), value(start, older));
+                    let kind = (Algorithm::SlidingWindow, Label::default());
+                    if !counters.update((id, PolicyId(policy)), kind, &value(start, older)) {
+                        put(&mut counters, id, PolicyId(policy), value(start, older));
+                    }
                     plain.insert(id, (PolicyId(policy), value(start, older)));
                 }
                 CounterChange::Remove(id, policy) => {
@@ -220,4 +225,17 @@ fn counters_stay_near_their_home_when_they_come_and_go_in_order() {
     }
     assert!(counters.len() < 3000 && !counters.shards[7].counters.is_sparse());
     assert!(counters.shards[7].counters.farthest() < 200);
+}
+
+#[test]
+fn marks_point_to_nearly_all_counters_while_they_come_and_go() {
+    let mut table = SortedTable::default();
+    // All are of one shard.
+    let id = |number: u32| CounterId((SipHasher13::new().hash(&number.to_le_bytes()).as_u128() >> 8).to_be_bytes());
+    for number in 0..3000 {
+        table.put(Counter::new(id(number), CounterWords([0; 3]), PolicyId(1), CounterKind::Key, Label::default()));
+    }
+    (0..3000).step_by(10).for_each(|number| assert!(table.remove(id(number)).is_some()));
+    let marked = table.iter().filter(|counter| table.is_found_by_mark(counter.id)).count();
+    assert!(marked > 2700 * 95 / 100, "{marked} of 2700");
 }

@@ -9,6 +9,7 @@ use crate::log::resolved::Resolved;
 use crate::log::spending::{ClientValues, Spending};
 use crate::policy::PolicyName;
 use crate::policy::quota_override::Overridden;
+use crate::policy::request::Descriptor;
 
 impl Rules {
     /// The revision and the charge for an [`Adjust`](crate::Adjust) of a client. The policy may be disabled, and an exemption is
@@ -21,6 +22,7 @@ impl Rules {
     ) -> Option<(u64, Charge)> {
         let (id, row) = self.table.find(name)?;
         let indexed = IndexedPolicy::new(&self.settings.secret, id, &row.policy);
+        let client = &Descriptor::of(client.iter().map(|(key, value)| (key.as_str(), value.as_str()))).entries;
         let (values, (resolved, is_exempt)) = (indexed.values(client, self)?, indexed.resolve(client, self));
         let resolved = Resolved {
             overridden: if is_exempt { Overridden::None } else { resolved.overridden },

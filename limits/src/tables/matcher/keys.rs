@@ -5,13 +5,20 @@ use std::collections::BTreeSet;
 use super::{Matched, Rules};
 use crate::policy::Policy;
 use crate::policy::addresses::ClientAddress;
+use crate::policy::conditions::KeyValue;
 use crate::policy::request::Request;
 
 impl Rules {
     /// The entries of a request whose values are no addresses, although they are read as such: by a policy of its domain,
     /// or by a `QuotaOverride` of a policy that it has matched.
-    pub fn invalid_addresses<'a>(&self, request: &'a Request, matched: &Matched) -> Vec<&'a (String, String)> {
-        let Some(domain) = self.domains.get(&request.domain) else { return Vec::new() };
+    #[inline]
+    pub fn invalid_addresses<'a>(&self, request: &'a Request, matched: &Matched) -> Vec<&'a KeyValue> {
+        let reads_addresses = self.has_address_keys || self.overrides.reads_addresses();
+        if reads_addresses { self.find_invalid_addresses(request, matched) } else { Vec::new() }
+    }
+
+    fn find_invalid_addresses<'a>(&self, request: &'a Request, matched: &Matched) -> Vec<&'a KeyValue> {
+        let Some(domain) = self.domains.get(request.domain.as_str()) else { return Vec::new() };
         if domain.address_keys.is_empty() && !self.overrides.reads_addresses() {
             return Vec::new();
         }
@@ -20,7 +27,7 @@ impl Rules {
         let of_objects: BTreeSet<_> = keys.filter_map(|(key, is_address)| is_address.then_some(key)).collect();
         let entries = request.descriptors.iter().flat_map(|descriptor| &descriptor.entries);
         let expected =
-            entries.filter(|(key, _)| domain.address_keys.contains(key) || of_objects.contains(key.as_str()));
+            entries.filter(|(key, _)| domain.address_keys.contains(key.as_str()) || of_objects.contains(key.as_str()));
         expected.filter(|(_, value)| ClientAddress::parse(value, self.level).is_none()).collect()
     }
 

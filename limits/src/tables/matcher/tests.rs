@@ -33,21 +33,21 @@ fn scan(rules: &Rules, request: &Request) -> Vec<(PolicyId, Overridden, i64, usi
     if regular.is_empty() { matched(true) } else { regular }
 }
 
-fn value<'a>(descriptor: &'a Descriptor, key: &str) -> Option<&'a String> {
-    descriptor.entries.iter().find(|(name, _)| name == key).map(|(_, value)| value)
+fn value<'a>(descriptor: &'a Descriptor, key: &str) -> Option<&'a str> {
+    descriptor.entries.iter().find(|(name, _)| name == key).map(|(_, value)| value.as_str())
 }
 
 fn all_hold(conditions: &[KeyMatch], descriptor: &Descriptor) -> bool {
     conditions.iter().all(|condition| holds(&condition.value, value(descriptor, &condition.key)))
 }
 
-fn holds(condition: &ValueMatch, value: Option<&String>) -> bool {
+fn holds(condition: &ValueMatch, value: Option<&str>) -> bool {
     match (condition, value) {
         (ValueMatch::Not(other), _) => !holds(other, value),
         (_, None) => false,
         (ValueMatch::Any, _) => true,
         (ValueMatch::Exact(text), Some(value)) => text == value,
-        (ValueMatch::In(texts), Some(value)) => texts.contains(value),
+        (ValueMatch::In(texts), Some(value)) => texts.iter().any(|text| text == value),
         (ValueMatch::Prefix(text), Some(value)) => value.starts_with(text),
         (ValueMatch::Suffix(text), Some(value)) => value.ends_with(text),
         (ValueMatch::Cidr(networks), Some(value)) => bits(networks, value).is_some(),
@@ -184,7 +184,7 @@ fn objects() -> impl Strategy<Value = Vec<QuotaOverride>> {
 fn requests() -> impl Strategy<Value = Request> {
     let entries = prop::collection::vec((key(), text()), 0..4);
     let descriptor = (entries, prop::option::of(-2..5i64)).prop_map(|(entries, hits)| Descriptor {
-        entries,
+        entries: entries.into_iter().map(|(key, value)| (key.into(), value.into())).collect(),
         hits,
         limit: None,
         costs: crate::Costs::default(),
@@ -192,8 +192,8 @@ fn requests() -> impl Strategy<Value = Request> {
     });
     let domain = prop_oneof![4 => Just("default"), 1 => Just("other"), 1 => Just("none")];
     (domain, prop::collection::vec(descriptor, 0..4), -1..3i64).prop_map(|(domain, descriptors, hits)| Request {
-        domain: domain.to_owned(),
-        descriptors,
+        domain: domain.into(),
+        descriptors: descriptors.into(),
         hits,
     })
 }
@@ -255,10 +255,10 @@ proptest! {
 fn valued(rules: &Rules, request: &Request) -> Vec<(Charge, Vec<String>)> {
     let mut found = vec![];
     for descriptor in &request.descriptors {
-        let alone = Request { descriptors: vec![descriptor.clone()], ..request.clone() };
+        let alone = Request { descriptors: [descriptor.clone()].into(), ..request.clone() };
         for charge in rules.match_request(&alone).charges.into_iter().filter(|charge| !charge.counters.is_empty()) {
             let policy = rules.policy(charge.policy).unwrap();
-            let values = policy.count_by.iter().map(|key| value(descriptor, key).unwrap().clone()).collect();
+            let values = policy.count_by.iter().map(|key| value(descriptor, key).unwrap().to_owned()).collect();
             found.push((charge, values));
         }
     }
@@ -365,7 +365,7 @@ fn disabled_policy_does_not_suppress_the_fallback() {
 fn domain_without_policies_matches_none_at_the_tables_revision() {
     let mut world = World::new(vec![policy("p")]);
     world.put(policy("q"));
-    let other = Request { domain: "elsewhere".to_owned(), ..client("a", 1) };
+    let other = Request { domain: "elsewhere".into(), ..client("a", 1) };
     assert_eq!(world.machine.rules().match_request(&other), Matched { revision: 2, ..Matched::default() });
 }
 
@@ -373,7 +373,7 @@ fn domain_without_policies_matches_none_at_the_tables_revision() {
 fn hits_of_a_descriptor_replace_those_of_the_request() {
     let world = World::new(vec![policy("p")]);
     let own = Descriptor { hits: Some(5), ..descriptor(&[("client_id", "a")]) };
-    let both = Request { descriptors: vec![own, descriptor(&[("client_id", "b")])], ..client("", 2) };
+    let both = Request { descriptors: vec![own, descriptor(&[("client_id", "b")])].into(), ..client("", 2) };
     let matched = world.machine.rules().match_request(&both);
     assert_eq!(matched.charges.iter().map(|charge| charge.hits).collect::<Vec<_>>(), [5, 2]);
 }

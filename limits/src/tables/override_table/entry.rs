@@ -10,7 +10,7 @@ use super::index::LeadList;
 use crate::base::codec;
 use crate::base::date::Date;
 use crate::base::level::Level;
-use crate::policy::conditions::Specificity;
+use crate::policy::conditions::{KeyValue, Specificity};
 use crate::policy::quota_override::{OverrideId, QuotaOverride, digest, expiry_and_priority, limits_range};
 use crate::policy::{Owner, PolicyName};
 
@@ -89,7 +89,7 @@ impl PreparedEntry {
     }
 
     /// `None` unless all its conditions hold.
-    pub fn specificity(&self, entries: &[(String, String)], level: Level) -> Option<Specificity> {
+    pub fn specificity(&self, entries: &[KeyValue], level: Level) -> Option<Specificity> {
         let (conditions, (_, priority)) = (self.entry.0.get(self.limits_range().end..)?, self.expiry_and_priority());
         Specificity::of_encoded(conditions, priority, entries, level)
     }

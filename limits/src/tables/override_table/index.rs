@@ -22,7 +22,7 @@ use crate::base::step_count;
 use crate::log::overrides::{ALIKE_MAX, OverrideRefusal, SHAPES_MAX};
 use crate::policy::PolicyKey;
 use crate::policy::addresses::{ClientAddress, Network};
-use crate::policy::conditions::{KeyMatch, ValueMatch, value_of};
+use crate::policy::conditions::{KeyMatch, KeyValue, ValueMatch, value_of};
 use crate::policy::quota_override::{OverrideId, QuotaOverride};
 
 /// Under how many hashes one override is stored at most: the product of the lengths of its lists. Other lists are only verified.
@@ -153,7 +153,7 @@ impl MatchIndex {
     }
 
     /// The overrides of a policy that may match, in no particular order, and some more than once.
-    pub fn candidates(&self, policy: PolicyKey, entries: &[(String, String)]) -> impl Iterator<Item = OverrideId> {
+    pub fn candidates(&self, policy: PolicyKey, entries: &[KeyValue]) -> impl Iterator<Item = OverrideId> {
         self.shapes_of(policy)
             .filter_map(move |shape| hash_of(policy, shape, entries))
             .flat_map(|hash| self.under(hash))
@@ -255,7 +255,7 @@ fn alternatives(KeyMatch { key, value }: &KeyMatch) -> Option<Vec<ValuePart<'_>>
 
 /// The hash of a descriptor by a shape; `None` if it lacks one of the parts.
 #[inline]
-fn hash_of(policy: PolicyKey, shape: &IndexShape, entries: &[(String, String)]) -> Option<u64> {
+fn hash_of(policy: PolicyKey, shape: &IndexShape, entries: &[KeyValue]) -> Option<u64> {
     step_count::add();
     let mut hasher = hasher(policy);
     for (key, cut) in shape.iter() {

@@ -31,7 +31,7 @@ pub(crate) use self::stored::StoredOverrides;
 use crate::base::date::Date;
 use crate::base::level::Level;
 use crate::base::time::ClusterTime;
-use crate::policy::conditions::Specificity;
+use crate::policy::conditions::{KeyValue, Specificity};
 use crate::policy::quota_override::{Overridden, OverrideId, QuotaOverride};
 use crate::policy::{Algorithm, Limit, Owner, PolicyId, PolicyKey};
 use crate::tables::policy_table::PolicyRow;
@@ -112,7 +112,7 @@ impl OverrideTable {
     pub(crate) fn best(
         &self,
         row: &PolicyRow,
-        entries: &[(String, String)],
+        entries: &[KeyValue],
         after: Option<Date>,
         level: Level,
     ) -> Option<(Specificity, OverrideId, InForce<'_>)> {
@@ -136,7 +136,7 @@ impl OverrideTable {
     pub(crate) fn matching(
         &self,
         row: &PolicyRow,
-        entries: &[(String, String)],
+        entries: &[KeyValue],
         level: Level,
     ) -> impl Iterator<Item = QuotaOverride> {
         let candidates = self.index.candidates(row.key, entries).filter_map(|id| self.entries.prepared(id));

@@ -6,10 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_limits::{
-    Algorithm, AppliedOverride, Charge, Costs, CounterId, Date, Decision, Enforcement, Limit, LimitLabel, LimitState,
-    Matched, OnUnavailable, Overridden, Policy, PolicyName, Repeated, Request, Rules, SmallVec, TooLarge, Total,
+    Algorithm, AppliedOverride, Charge, Costs, CounterId, Date, Decision, Enforcement, KeyValue, Limit, LimitLabel,
+    LimitState, Matched, OnUnavailable, Overridden, Policy, PolicyName, Repeated, Request, Rules, SmallVec, TooLarge,
+    Total,
 };
-use quorate_node_platform::Platform;
+use quorate_node_platform::{Platform, long_work};
 
 use super::usage::{Usage, is_nearly_used};
 
@@ -47,6 +48,9 @@ pub fn queue_keys(matched: &Matched) -> impl Iterator<Item = QueueKey> {
         charge.counters.iter().map(|id| (*id, charge.resolved.overridden, charge.given.map(|given| given.hits)))
     })
 }
+
+/// The work for this many limits takes less than a millisecond.
+const LIMITS_AT_ONCE: usize = 1024;
 
 /// When to try again after a wait behind others. Nobody knows how much they will take.
 const BEHIND_OTHERS_RETRY_NS: u64 = 1_000_000_000;
@@ -138,6 +142,7 @@ impl<'a> LimitReport<'a> {
 }
 
 impl Verdict {
+    #[inline]
     pub fn new(rules: Arc<Rules>, matched: Matched, decision: Decision) -> Self {
         Self { admitted: decision.admitted, revision: rules.revision(), rules, matched, decision, labels: None }
     }
@@ -190,19 +195,22 @@ impl Verdict {
 
     /// Counts the request for its client.
     pub(super) fn note<P: Platform>(&self, usage: &Usage<P>, request: &Request) {
-        usage.note(&self.rules, request, &self.matched, &self.decision);
+        self.visit_limits(|| usage.note(&self.rules, request, &self.matched, &self.decision));
     }
 
     /// See [`Rules::invalid_addresses`].
-    pub fn invalid_addresses<'a>(&self, request: &'a Request) -> Vec<&'a (String, String)> {
+    pub fn invalid_addresses<'a>(&self, request: &'a Request) -> Vec<&'a KeyValue> {
         self.rules.invalid_addresses(request, &self.matched)
     }
 
     /// The units of the request's costs that no matching policy has, each once.
+    #[inline]
     pub fn unused_costs<'a>(&self, request: &'a Request) -> Vec<&'a str> {
-        if request.descriptors.iter().all(|descriptor| descriptor.costs.is_empty()) {
-            return Vec::new();
-        }
+        let has_costs = request.descriptors.iter().any(|descriptor| !descriptor.costs.is_empty());
+        if has_costs { self.units_without_limit(request) } else { Vec::new() }
+    }
+
+    fn units_without_limit<'a>(&self, request: &'a Request) -> Vec<&'a str> {
         let repeated = self.labels.as_ref().map(|_| self.rules.match_request(request));
         let charges = &repeated.as_ref().unwrap_or(&self.matched).charges;
         let limits = || charges.iter().filter_map(|charge| self.rules.policy(charge.policy)).flat_map(|it| &it.limits);
@@ -225,6 +233,13 @@ impl Verdict {
     /// Every limit that applies, charge by charge. Empty when no policy matches.
     pub fn limits(&self) -> impl Iterator<Item = LimitReport<'_>> {
         LimitReports { verdict: self, next_state: 0, next_charge: 0, current: None }
+    }
+
+    /// Runs work for each of the [`limits`](Self::limits). If they are many, the other requests of this thread move to another
+    /// one meanwhile.
+    #[inline]
+    pub fn visit_limits<T>(&self, work: impl FnOnce() -> T) -> T {
+        if self.limit_count() > LIMITS_AT_ONCE { long_work(work) } else { work() }
     }
 
     /// The number of [`limits`](Self::limits).
@@ -251,10 +266,11 @@ struct CurrentCharge<'a> {
     left: Range<usize>,
 }
 
+#[expect(clippy::inline_always, reason = "each caller then computes only the fields that it reads")]
 impl<'a> Iterator for LimitReports<'a> {
     type Item = LimitReport<'a>;
 
-    #[inline]
+    #[inline(always)]
     fn next(&mut self) -> Option<LimitReport<'a>> {
         let Verdict { rules, matched, decision, labels, .. } = self.verdict;
         loop {
@@ -274,15 +290,17 @@ impl<'a> Iterator for LimitReports<'a> {
             }
             let (charge, descriptor) =
                 (matched.charges.get(self.next_charge)?, *matched.descriptors.get(self.next_charge)?);
-            let (policy, limits, left) = (rules.policy(charge.policy), rules.limits(charge), 0..charge.counters.len());
+            let (policy, limits) = rules.policy_and_limits(charge).unzip();
+            let (limits, left) = (limits.unwrap_or_default(), 0..charge.counters.len());
             self.current = Some(CurrentCharge { charge, descriptor, policy, limits, left });
             self.next_charge += 1;
         }
     }
 }
 
+#[expect(clippy::inline_always, reason = "as for `LimitReports`")]
 impl<'a> CurrentCharge<'a> {
-    #[inline]
+    #[inline(always)]
     fn report(&self, at: usize, state: &LimitState) -> Option<LimitReport<'a>> {
         let (policy, limit) = (self.policy?, self.limits.get(at)?);
         let (stated, capacity) = (policy.limits.get(at)?, self.charge.effective_limit(limit).capacity());

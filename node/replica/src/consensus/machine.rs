@@ -10,7 +10,7 @@ use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
 use openraft_rt::Instant as _;
 use prometheus::Histogram;
-use quorate_limits::{Batch, Command, Frozen, Part, StateMachine};
+use quorate_limits::{Frozen, StateMachine};
 use quorate_node_platform::{Platform, long_work};
 use quorate_node_storage::{Image, LogId, SnapshotStore, invalid};
 
@@ -25,10 +25,6 @@ use super::types::{Applied, Proposal, RaftLogId, Snapshot, SnapshotMeta, StoredM
 pub const FEATURE_LEVEL: u32 = quorate_limits::feature_level::LATEST;
 /// An entry up to this size is applied within milliseconds.
 const SHORT_ENTRY_BYTES: usize = 128 << 10;
-/// So is one that ends reservations with this many counters.
-const SHORT_ENTRY_COUNTERS: usize = 4096;
-/// And a change of this many overrides.
-const SHORT_ENTRY_OVERRIDES: usize = 128;
 
 pub struct Machine<P: Platform> {
     pub(super) state: Arc<State>,
@@ -102,20 +98,19 @@ impl<P: Platform> Machine<P> {
     }
 
     fn apply_proposal(&self, at: LogId, proposal: &Proposal) -> io::Result<Applied> {
-        let decode = || Batch::decode(&proposal.0).map_err(|error| invalid(format!("log entry: {error}")));
-        if proposal.0.len() > SHORT_ENTRY_BYTES {
-            return long_work(|| self.apply_batch(at, &decode()?));
+        let batch = &proposal.0;
+        if batch.len() > SHORT_ENTRY_BYTES {
+            long_work(|| self.apply_batch(at, batch))
+        } else {
+            self.apply_batch(at, batch)
         }
-        let batch = decode()?;
-        let is_long = batch.parts.iter().any(rebuilds_indexes)
-            || self.state.read(|machine| machine.ended_counters(&batch)) > SHORT_ENTRY_COUNTERS;
-        if is_long { long_work(|| self.apply_batch(at, &batch)) } else { self.apply_batch(at, &batch) }
     }
 
-    fn apply_batch(&self, at: LogId, batch: &Batch) -> io::Result<Applied> {
+    fn apply_batch(&self, at: LogId, batch: &[u8]) -> io::Result<Applied> {
         let began = P::now();
         let mut machine = self.state.lock();
-        let outcomes = machine.apply(batch);
+        let outcomes = machine.apply_encoded(batch, |step| long_work(step));
+        let outcomes = outcomes.map_err(|error| invalid(format!("log entry: {error}")))?;
         *self.state.changed_by.lock() = Some(at);
         self.state.apply_times.observe(P::now().saturating_duration_since(began).as_secs_f64());
         self.clock.applied(machine.now());
@@ -129,16 +124,6 @@ impl<P: Platform> Machine<P> {
         self.state.publish(machine);
         Ok(Applied(outcomes))
     }
-}
-
-/// Even a small change may have all policies of a domain indexed again, and a new feature level converts whole tables.
-fn rebuilds_indexes(part: &Part) -> bool {
-    let is_change = |command: &Command| match command {
-        Command::ChangeOverrides(change) => change.put.len() + change.delete.len() > SHORT_ENTRY_OVERRIDES,
-        other => matches!(other, Command::ChangePolicies(_) | Command::Staging(_)),
-    };
-    matches!(part, Part::RaiseFeatureLevel(_))
-        || matches!(part, Part::Commands { commands, .. } if commands.iter().any(is_change))
 }
 
 impl<P: Platform> Snapshots<P> {

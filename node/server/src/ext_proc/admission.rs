@@ -97,7 +97,7 @@ impl ExternalProcessor {
             }
         }
         let costs = binding.costs.iter().map(|cost| (cost.unit.as_str(), cost.reserve)).collect();
-        Ok(Request { domain: binding.domain.clone(), descriptors: vec![Descriptor { costs, ..descriptor }], hits: 1 })
+        Ok(Request::of(&binding.domain, Descriptor { costs, ..descriptor }))
     }
 
     /// The error is why no reservation can be made at all.

@@ -109,7 +109,7 @@ pub(super) async fn example(State(doors): SharedDoors, headers: HeaderMap) -> Re
 
 fn request(id: ClientNameId) -> Request {
     let descriptor = Descriptor::of([(BUCKET_KEY, id.to_string().as_str())]);
-    Request { domain: BUCKET_DOMAIN.to_owned(), descriptors: vec![descriptor], hits: 1 }
+    Request::of(BUCKET_DOMAIN, descriptor)
 }
 
 fn not_found(id: &str) -> Response<Body> {

@@ -3,13 +3,13 @@
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Response, StatusCode};
-use quorate_api::http::{CheckBody, CheckRequest, ErrorBody};
-use quorate_limits::OnUnavailable;
+use quorate_api::http::{CheckBody, CheckRequest, ErrorBody, PlainChecks};
+use quorate_limits::{OnUnavailable, Request};
 use quorate_node_replica::admission::{Unavailable, UnavailableReason, Verdict};
 
 use super::answer::{BoundedBody, HandlerResult, bad_request};
 use super::batch_results::BatchResults;
-use super::check_json::{Granted, allowed, bounded, respond, status_of, write_answer};
+use super::check_json::{Granted, allowed, bounded, is_valid, respond, status_of, undecided, write_answer};
 use super::guard::{Callers, refuse};
 use super::idempotency_key::IdempotencyKey;
 use super::{CHECK_BODY_BYTES_MAX, DECISION_DEADLINE, Doors, SharedDoors, answer, combined, holds};
@@ -26,14 +26,29 @@ pub(super) async fn check(
 }
 
 async fn check_any(doors: &Doors, sender: &Sender, key: IdempotencyKey, body: &[u8]) -> HandlerResult {
+    // Refusals are left to the general way below.
+    let is_valid = |request: &Request| is_valid(sender, request);
+    match PlainChecks::read(body) {
+        Some(PlainChecks::One(request)) if !key.is_present() && is_valid(&request) => {
+            return Ok(decide_one(doors, &request).await);
+        }
+        Some(PlainChecks::Batch(requests)) if requests.iter().all(is_valid) => {
+            return Ok(decide_batch(doors, &requests).await);
+        }
+        _ => {}
+    }
+    // Boxed, so that the future of a plain check stays small.
+    Box::pin(check_parsed(doors, sender, key, body)).await
+}
+
+async fn check_parsed(doors: &Doors, sender: &Sender, key: IdempotencyKey, body: &[u8]) -> HandlerResult {
     match CheckRequest::parse(body).map_err(bad_request)? {
         CheckRequest::One(check) => check_one(doors, sender, key.add_to(check)).await,
         CheckRequest::Batch { checks } => check_batch(doors, sender, checks).await,
         CheckRequest::Combined(_) if key.is_present() => {
             Err(bad_request("Idempotency-Key cannot name several checks; give each of `requests` its own id"))
         }
-        // Boxed, so that the future of a single check stays small.
-        CheckRequest::Combined(bodies) => Ok(Box::pin(combined::check(doors, sender, bodies)).await),
+        CheckRequest::Combined(bodies) => Ok(combined::check(doors, sender, bodies).await),
     }
 }
 
@@ -44,13 +59,14 @@ async fn check_one(doors: &Doors, sender: &Sender, check: CheckBody) -> HandlerR
     if check.partial || check.id.is_some() {
         return holds::attempt(doors, sender, &Connection::unwatched(), check, None).await;
     }
-    let request = bounded(check).map_err(bad_request)?;
-    Ok(match doors.callers.decide(&request, DECISION_DEADLINE).await {
-        Ok(verdict) => respond(status_of(&verdict), &request, &verdict, &Granted::default()),
-        Err(unavailable) => {
-            answer::undecided(&unavailable, || answer::json(StatusCode::OK, &allowed(doors.node.rules().revision())))
-        }
-    })
+    Ok(decide_one(doors, &bounded(check).map_err(bad_request)?).await)
+}
+
+async fn decide_one(doors: &Doors, request: &Request) -> Response<Body> {
+    match doors.callers.decide(request, DECISION_DEADLINE).await {
+        Ok(verdict) => respond(status_of(&verdict), request, &verdict, &Granted::default()),
+        Err(unavailable) => undecided(&unavailable, doors.node.rules().revision()),
+    }
 }
 
 async fn check_batch(doors: &Doors, sender: &Sender, checks: Vec<CheckBody>) -> HandlerResult {
@@ -67,6 +83,10 @@ async fn check_batch(doors: &Doors, sender: &Sender, checks: Vec<CheckBody>) -> 
         }
         requests.push(bounded(check).map_err(|error| bad_request(format!("checks[{i}].{error}")))?);
     }
+    Ok(decide_batch(doors, &requests).await)
+}
+
+async fn decide_batch(doors: &Doors, requests: &[Request]) -> Response<Body> {
     let (mut results, mut too_large) = (BatchResults::with_capacity(requests.len()), vec![]);
     let write = |at: usize, decision: &Result<Verdict, Unavailable>| {
         results.add(at, |json| match decision {
@@ -80,10 +100,10 @@ async fn check_batch(doors: &Doors, sender: &Sender, checks: Vec<CheckBody>) -> 
             too_large.push(*reason);
         }
     };
-    doors.callers.decide_all(&requests, DECISION_DEADLINE, write).await;
-    Ok(match too_large.first() {
+    doors.callers.decide_all(requests, DECISION_DEADLINE, write).await;
+    match too_large.first() {
         // None of these was sent to the cluster.
         Some(reason) if too_large.len() == requests.len() => answer::unavailable(*reason),
         _ => answer::raw(StatusCode::OK, results.finish()),
-    })
+    }
 }

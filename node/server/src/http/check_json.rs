@@ -4,18 +4,16 @@ use axum::body::Body;
 use axum::http::{Response, StatusCode};
 use quorate_api::http::{CheckAnswer, CheckBody, HoldAnswer};
 use quorate_limits::{Limit, Request};
-use quorate_node_platform::long_work;
-use quorate_node_replica::admission::{LimitReport, Verdict};
+use quorate_node_replica::admission::{LimitReport, Unavailable, Verdict};
 
 use super::answer;
 use super::json_writer::JsonWriter;
+use crate::access::Sender;
 use crate::check_bounds;
 use crate::headers::{self, whole_seconds};
 
 /// The answer with one limit.
 pub(super) const ANSWER_BYTES_USUAL: usize = 160;
-/// While a response with more limits is written, the other requests of this thread move to another one.
-const LIMITS_AT_ONCE: usize = 1024;
 
 /// The request of a check.
 ///
@@ -35,6 +33,11 @@ pub(super) fn bounded(check: CheckBody) -> Result<Request, String> {
     check_bounds(&request).map(|()| request)
 }
 
+/// Whether a [plain check](quorate_api::http::PlainChecks) of this sender is decided, and not refused.
+pub(super) fn is_valid(sender: &Sender, request: &Request) -> bool {
+    sender.check_domain(&request.domain).is_ok() && check_bounds(request).is_ok()
+}
+
 /// What the answer to an attempt has in addition.
 #[derive(Default)]
 pub(super) struct Granted {
@@ -45,14 +48,18 @@ pub(super) struct Granted {
 
 /// The response with a verdict, and its headers.
 pub(super) fn respond(status: StatusCode, request: &Request, verdict: &Verdict, granted: &Granted) -> Response<Body> {
-    let render = || {
+    verdict.visit_limits(|| {
         let mut json = Vec::with_capacity(ANSWER_BYTES_USUAL * verdict.limit_count().max(1));
         write_answer(&mut json, request, verdict, granted);
         let mut response = answer::raw(status, json);
         headers::add_verdict(response.headers_mut(), verdict);
         response
-    };
-    if verdict.limit_count() > LIMITS_AT_ONCE { long_work(render) } else { render() }
+    })
+}
+
+/// The response to a check without a decision, at this revision of the policies.
+pub(super) fn undecided(unavailable: &Unavailable, revision: u64) -> Response<Body> {
+    answer::undecided(unavailable, || answer::json(StatusCode::OK, &allowed(revision)))
 }
 
 /// The status of the response to a check.

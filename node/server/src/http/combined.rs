@@ -9,14 +9,14 @@ use axum::http::header::CONTENT_TYPE;
 use axum::http::{Response, StatusCode};
 use axum::response::IntoResponse as _;
 use http_body_util::BodyExt as _;
-use quorate_api::http::CheckRequest;
+use quorate_api::http::{CheckRequest, PlainChecks};
 use quorate_limits::Rules;
 use quorate_node_platform::Tokio;
 use quorate_node_replica::admission::{CombinedCheck, TimeSlice};
 use quorate_node_replica::span::{Span, in_span};
 
 use super::answer::{self, bad_request};
-use super::check_json::{ANSWER_BYTES_USUAL, bounded};
+use super::check_json::{ANSWER_BYTES_USUAL, bounded, is_valid};
 use super::guard::{Callers, refuse};
 use super::holds::{Asked, request_key, respond_to_attempt};
 use super::json_writer::JsonWriter;
@@ -64,6 +64,11 @@ pub(super) async fn check(doors: &Doors, sender: &Sender, bodies: Vec<Box<str>>)
 
 /// Parses one of the bodies. The error is the response that refuses it.
 fn parse(rules: &Rules, sender: &Sender, body: &str) -> Result<CombinedCheck, Box<Response<Body>>> {
+    if let Some(PlainChecks::One(request)) = PlainChecks::read(body.as_bytes())
+        && is_valid(sender, &request)
+    {
+        return Ok(CombinedCheck { request, is_partial: false, key: None });
+    }
     let invalid = |error: String| Box::new(bad_request(error).into_response());
     let CheckRequest::One(check) = CheckRequest::parse(body.as_bytes()).map_err(|error| invalid(error.to_string()))?
     else {

@@ -150,7 +150,7 @@ fn to_answer(request: &Request, verdict: &Verdict, sender: &Sender) -> ExplainAn
         others,
         others_omitted: unmatched.count(),
         revision: verdict.revision,
-        domain: domain.clone(),
+        domain: domain.to_string(),
         other_domains,
         binding: None,
     }

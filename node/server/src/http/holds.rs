@@ -21,7 +21,7 @@ use quorate_node_replica::admission::{AttemptOptions, AttemptResult, AttemptVerd
 use serde_json::json;
 
 use super::answer::{BoundedBody, HandlerResult, PathParts, bad_request};
-use super::check_json::{self, Granted, allowed, bounded, status_of};
+use super::check_json::{self, Granted, bounded, status_of};
 use super::guard::{Callers, refuse};
 use super::idempotency_key::IdempotencyKey;
 use super::locks::{ID_BYTES_MAX, NAME_BYTES_MAX, TTL, WAIT_MAX, nanos, own_seconds, seconds, span, text};
@@ -165,9 +165,7 @@ pub(super) fn respond_to_attempt(doors: &Doors, asked: &Asked<'_>, outcome: Atte
                 // There is no reservation, so nothing can be settled.
                 answer::unavailable(unavailable.reason)
             } else {
-                answer::undecided(&unavailable, || {
-                    answer::json(StatusCode::OK, &allowed(doors.node.rules().revision()))
-                })
+                check_json::undecided(&unavailable, doors.node.rules().revision())
             };
             doors.callers.count(since, &Err(unavailable));
             return answer;

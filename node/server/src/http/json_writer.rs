@@ -21,9 +21,11 @@ impl JsonWriter<'_> {
     #[inline]
     pub fn text(&mut self, before: &str, text: &str) {
         self.raw(before);
-        if text.bytes().all(|byte| byte >= b' ' && byte != b'"' && byte != b'\\') {
-            return self.raw(text);
-        }
+        if text.bytes().any(|byte| matches!(byte, ..b' ' | b'"' | b'\\')) { self.escaped(text) } else { self.raw(text) }
+    }
+
+    #[cold]
+    fn escaped(&mut self, text: &str) {
         let quoted = serde_json::to_string(text).unwrap_or_default();
         self.raw(quoted.strip_prefix('"').and_then(|it| it.strip_suffix('"')).unwrap_or_default());
     }

@@ -17,17 +17,18 @@ pub(super) fn mask(domain: &str, mut period: AccountPeriod) -> AccountPeriod {
 }
 
 /// Replaces masked ids by the real ones.
-pub(super) fn unmask<'a>(
+pub(super) fn unmask<'a, Text: AsRef<str> + From<String> + 'a>(
     doors: &Doors,
     domain: &str,
-    entries: impl IntoIterator<Item = &'a mut (String, String)>,
+    entries: impl IntoIterator<Item = &'a mut (Text, Text)>,
 ) -> Result<(), String> {
     let buckets = LazyCell::new(|| doors.node.limiter().buckets());
-    for (key, value) in entries {
+    for (key, text) in entries {
+        let (key, value) = (key.as_ref(), text.as_ref());
         let Some(range) = masked_ids(domain, key, value) else { continue };
         let ids = buckets.iter().map(|(_, id)| id).filter(|id| range.contains(id));
-        *value = match ids.collect::<Vec<_>>()[..] {
-            [id] => id.to_string(),
+        *text = match ids.collect::<Vec<_>>()[..] {
+            [id] => id.to_string().into(),
             [] => return Err(format!("{key}: no bucket has an id like {value:?}; it may have been deleted")),
             _ => return Err(format!("{key}: several buckets have an id like {value:?}; give the whole id")),
         };

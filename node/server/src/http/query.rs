@@ -3,15 +3,20 @@
 
 use std::borrow::Cow;
 
+use memchr::{memchr, memchr2};
+
 /// A parameter whose percent-encoding is invalid or does not decode to UTF-8.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct BadEncoding;
 
 /// The first parameter of this name.
 pub(super) fn parameter<'a>(query: Option<&'a str>, name: &str) -> Result<Option<Cow<'a, str>>, BadEncoding> {
-    for pair in query.unwrap_or_default().split('&') {
-        let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
-        let is_named = key == name || (key.contains(['%', '+']) && decode(key).is_ok_and(|key| key == name));
+    let mut rest = query.unwrap_or_default();
+    while !rest.is_empty() {
+        let pair;
+        (pair, rest) = split(rest, b'&');
+        let (key, value) = split(pair, b'=');
+        let is_named = key == name || (is_encoded(key) && decode(key).is_ok_and(|key| key == name));
         if is_named {
             return decode(value).map(Some);
         }
@@ -23,14 +28,23 @@ pub(super) fn parameter<'a>(query: Option<&'a str>, name: &str) -> Result<Option
 pub(super) fn parameters(query: Option<&str>) -> Result<Vec<(String, String)>, BadEncoding> {
     let pairs = query.unwrap_or_default().split('&').filter(|pair| !pair.is_empty());
     let decoded = pairs.map(|pair| {
-        let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
+        let (key, value) = split(pair, b'=');
         Ok((decode(key)?.into_owned(), decode(value)?.into_owned()))
     });
     decoded.collect()
 }
 
+/// The text before and after the first separator. `str::split_once` takes several times the instructions.
+fn split(text: &str, separator: u8) -> (&str, &str) {
+    memchr(separator, text.as_bytes()).map_or((text, ""), |at| (&text[..at], &text[at + 1..]))
+}
+
+fn is_encoded(text: &str) -> bool {
+    memchr2(b'%', b'+', text.as_bytes()).is_some()
+}
+
 fn decode(text: &str) -> Result<Cow<'_, str>, BadEncoding> {
-    if !text.contains(['%', '+']) {
+    if !is_encoded(text) {
         return Ok(Cow::Borrowed(text));
     }
     let mut decoded = Vec::with_capacity(text.len());

@@ -69,8 +69,11 @@ fn request(doors: &Doors, sender: &Sender, uri: &Uri) -> Result<Request, Box<Res
     let named = domain(uri).transpose().filter(|_| doors.node.feature_level().rate_api_has_domains());
     let named = named.transpose().map_err(|error| refused(&error))?;
     sender.check_domain(named.as_deref().unwrap_or(DEFAULT_DOMAIN)).map_err(|it| refuse(&it, Callers::Clients))?;
-    let request = client(uri).map_err(|error| refused(&error))?;
-    Ok(Request { domain: named.unwrap_or(request.domain), ..request })
+    let mut request = client(uri).map_err(|error| refused(&error))?;
+    if let Some(domain) = named {
+        request.domain = domain.into();
+    }
+    Ok(request)
 }
 
 fn domain(uri: &Uri) -> Result<Option<String>, String> {

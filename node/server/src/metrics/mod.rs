@@ -7,27 +7,26 @@ use std::time::Duration;
 use prometheus::core::Collector;
 use prometheus::proto::{Metric, MetricFamily};
 use prometheus::{
-    Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry,
-    TextEncoder,
+    HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry, TextEncoder,
 };
 use quorate_api::http::policy_ref;
 use quorate_api::usage::DeniedAnswer;
-use quorate_limits::{Algorithm, OnUnavailable};
+use quorate_limits::Algorithm;
 use quorate_node_network::gossip;
-use quorate_node_replica::admission::{Unavailable, Verdict};
 use quorate_node_replica::node::Figures;
 
 use self::by_policy::{LABELLED_LIMITS_MAX, OTHER, PolicyCounters};
-use self::uncounted::UncountedRequests;
 
 mod accounts;
 mod by_client;
 mod by_policy;
+mod door;
 mod ext_proc;
 mod resp;
 mod uncounted;
 
 pub use by_client::{LABELLED_CLIENTS_MAX, RequestsByClient};
+pub use door::DoorMetrics;
 pub use ext_proc::{CostOutcome, ExtProcMetrics};
 pub use resp::{CommandResult, OpenConnection, RespMetrics};
 pub use uncounted::Uncounted;
@@ -141,23 +140,6 @@ impl Metrics {
         self.wait_seconds.with_label_values(&[what]).observe(elapsed.as_secs_f64());
     }
 
-    /// The metrics of one API. Each API has its own name.
-    pub fn door(&self, door: &'static str) -> DoorMetrics {
-        let unavailable = |answer| self.unavailable.with_label_values(&[answer, door]);
-        DoorMetrics {
-            seconds: self.seconds.with_label_values(&[door]),
-            unmatched: self.by_policy.decisions.with_label_values(&[NONE, NONE, "admitted", door]),
-            unavailable: self.by_policy.decisions.with_label_values(&[NONE, NONE, "unavailable", door]),
-            unavailable_allowed: unavailable("allowed"),
-            unavailable_denied: unavailable("denied"),
-            invalid_addresses: self.invalid_addresses.with_label_values(&[door]),
-            unused_costs: self.unused_costs.with_label_values(&[door]),
-            uncounted: UncountedRequests::new(&self.uncounted, door),
-            by_policy: Arc::clone(&self.by_policy),
-            door,
-        }
-    }
-
     /// How often each policy denied a request since the start, or would have in shadow mode, and how often little was
     /// left.
     pub fn denied(&self) -> DeniedAnswer {
@@ -210,85 +192,6 @@ fn count(metric: &Metric) -> u64 {
 fn add<M: Collector + Clone + 'static>(registry: &Registry, metric: M) -> prometheus::Result<M> {
     registry.register(Box::new(metric.clone()))?;
     Ok(metric)
-}
-
-pub struct DoorMetrics {
-    seconds: Histogram,
-    unmatched: IntCounter,
-    unavailable: IntCounter,
-    unavailable_allowed: IntCounter,
-    unavailable_denied: IntCounter,
-    pub invalid_addresses: IntCounter,
-    pub unused_costs: IntCounter,
-    pub uncounted: UncountedRequests,
-    by_policy: Arc<PolicyCounters>,
-    door: &'static str,
-}
-
-impl DoorMetrics {
-    pub fn count(&self, verdict: &Verdict, elapsed: Duration) {
-        self.seconds.observe(elapsed.as_secs_f64());
-        self.count_verdict(verdict);
-    }
-
-    /// Records the duration of the decisions of a batch. Count each with [`count_untimed`](Self::count_untimed).
-    pub fn time_batch(&self, decisions: usize, elapsed: Duration) {
-        let (local, seconds) = (self.seconds.local(), elapsed.as_secs_f64());
-        (0..decisions).for_each(|_| local.observe(seconds));
-        local.flush();
-    }
-
-    pub fn count_untimed(&self, decision: &Result<Verdict, Unavailable>) {
-        match decision {
-            Ok(verdict) => self.count_verdict(verdict),
-            Err(unavailable) => self.count_undecided(unavailable),
-        }
-    }
-
-    fn count_verdict(&self, verdict: &Verdict) {
-        let mut has_limits = false;
-        for limit in verdict.limits() {
-            has_limits = true;
-            self.by_policy.count(verdict.rules(), self.door, limit.policy, limit.name, |counters| {
-                match (limit.shadow, limit.exceeded) {
-                    (true, true) => counters.shadow_denied.inc(),
-                    (false, true) => counters.denied.inc(),
-                    // A denied request is charged to no limit.
-                    (_, false) if verdict.admitted => {
-                        counters.admitted.inc();
-                        if limit.is_nearly_used() {
-                            counters.near_limit.inc();
-                        }
-                    }
-                    (_, false) => {}
-                }
-            });
-        }
-        if has_limits {
-            return;
-        }
-        match verdict.policies().next() {
-            // The request is exempt from it.
-            Some((policy, ..)) => {
-                self.by_policy
-                    .count(verdict.rules(), self.door, &policy.name, NONE, |counters| counters.admitted.inc());
-            }
-            None => self.unmatched.inc(),
-        }
-    }
-
-    pub fn count_unavailable(&self, unavailable: &Unavailable, elapsed: Duration) {
-        self.seconds.observe(elapsed.as_secs_f64());
-        self.count_undecided(unavailable);
-    }
-
-    fn count_undecided(&self, unavailable: &Unavailable) {
-        self.unavailable.inc();
-        match unavailable.on_unavailable {
-            OnUnavailable::Allow => self.unavailable_allowed.inc(),
-            OnUnavailable::Deny => self.unavailable_denied.inc(),
-        }
-    }
 }
 
 /// What the node reports about itself now. These metrics exist only for one scrape.

@@ -2,7 +2,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorate_limits::{Date, OnUnavailable};
-use quorate_node_replica::admission::UnavailableReason;
+use quorate_node_replica::admission::{Unavailable, UnavailableReason};
 use quorate_node_replica::consensus::Role;
 use quorate_node_replica::node::{ClusterStatus, STEPS};
 use quorate_node_replica::testing::{admits, exceeded, policy, shadow, verdict};
@@ -78,13 +78,48 @@ fn decisions(metrics: &Metrics) -> Vec<String> {
 }
 
 #[test]
+fn batch_is_counted_like_its_single_decisions_also_with_many_limits_and_if_its_client_leaves() {
+    let of = |name: &str, state| {
+        Ok(verdict(vec![policy(name, &[("a", 10, 1000), ("b", 10, 1000)])], vec![admits(9, 1), state]))
+    };
+    let states = [admits(9, 1), admits(1, 1), exceeded(0, Some(1))];
+    let mut all: Vec<_> = (0..36).map(|at| of(&format!("p{}", at % 6), states[at / 6 % 3])).collect();
+    all.insert(0, Ok(verdict(vec![shadow("s", &[("a", 1, 1000)])], vec![exceeded(0, Some(1))])));
+    all.extend([Ok(verdict(vec![], vec![])), Err(UnavailableReason::Deadline.into())]);
+    let counted = |count: &dyn Fn(&DoorMetrics)| {
+        let metrics = Metrics::new().unwrap();
+        count(&metrics.door("http"));
+        let text = text(&metrics);
+        (
+            decisions(&metrics),
+            text.lines()
+                .filter(|line| line.contains("near_limit") || line.contains("seconds_count"))
+                .collect::<String>(),
+        )
+    };
+    let singles = counted(&|door| all.iter().for_each(|decision| door.count(decision, SPAN)));
+    let batch = |door: &DoorMetrics, is_finished: bool| {
+        let mut batch = door.batch();
+        for decision in &all {
+            batch.count(decision);
+        }
+        if is_finished {
+            batch.finish(SPAN);
+        }
+    };
+    assert_eq!(singles.0.len(), 6 * 3 + 3);
+    assert_eq!(counted(&|door| batch(door, true)), singles);
+    assert_eq!(counted(&|door| batch(door, false)).0, singles.0);
+}
+
+#[test]
 fn decision_is_counted_for_each_limit_with_its_verdict() {
     let metrics = Metrics::new().unwrap();
     let door = metrics.door("http");
     let policies = || vec![policy("p", &[("a", 10, 1000), ("b", 10, 1000)]), shadow("s", &[("c", 1, 1000)])];
-    door.count(&verdict(policies(), vec![admits(9, 1), admits(9, 1), admits(0, 1)]), SPAN);
-    door.count(&verdict(policies(), vec![admits(8, 1), admits(8, 1), exceeded(0, Some(1))]), SPAN);
-    door.count(&verdict(policies(), vec![admits(8, 1), exceeded(0, Some(1)), exceeded(0, Some(1))]), SPAN);
+    door.count(&Ok(verdict(policies(), vec![admits(9, 1), admits(9, 1), admits(0, 1)])), SPAN);
+    door.count(&Ok(verdict(policies(), vec![admits(8, 1), admits(8, 1), exceeded(0, Some(1))])), SPAN);
+    door.count(&Ok(verdict(policies(), vec![admits(8, 1), exceeded(0, Some(1)), exceeded(0, Some(1))])), SPAN);
     assert_eq!(
         decisions(&metrics),
         [
@@ -102,9 +137,9 @@ fn decision_is_counted_for_each_limit_with_its_verdict() {
 fn request_without_a_policy_or_a_decision_is_counted_too() {
     let metrics = Metrics::new().unwrap();
     let door = metrics.door("http");
-    door.count(&verdict(vec![], vec![]), SPAN);
+    door.count(&Ok(verdict(vec![], vec![])), SPAN);
     for on_unavailable in [OnUnavailable::Allow, OnUnavailable::Deny, OnUnavailable::Deny] {
-        door.count_unavailable(&Unavailable { reason: UnavailableReason::Deadline, on_unavailable }, SPAN);
+        door.count(&Err(Unavailable { reason: UnavailableReason::Deadline, on_unavailable }), SPAN);
     }
     assert_eq!(
         decisions(&metrics),
@@ -131,7 +166,7 @@ fn largest_scrape_has_24_000_series_and_less_than_12_mb() {
     }
     let verdict = verdict(policies, vec![admits(9, 1); 260 * 16]);
     for door in ["authorize", "http"] {
-        metrics.door(door).count(&verdict, SPAN);
+        metrics.door(door).count(&Ok(verdict.clone()), SPAN);
     }
     let text = metrics.text(&Figures { rules: Arc::clone(verdict.rules()), ..figures() }, true).unwrap();
     assert!(text.contains(r#"{door="authorize",limit="other",policy="other",verdict="admitted"} 160"#));

@@ -21,14 +21,18 @@ const REPORT_KEY: &str = "quorate.report";
 pub(super) fn read(asked: RateLimitRequest, level: Level) -> Request {
     let hits = i64::from(asked.hits_addend.max(1));
     let descriptors = asked.descriptors.into_iter().map(|asked| descriptor(asked, hits, level)).collect();
-    Request { domain: asked.domain, descriptors, hits }
+    Request { domain: asked.domain.into(), descriptors, hits }
 }
 
 fn descriptor(asked: RateLimitDescriptor, hits: i64, level: Level) -> Descriptor {
     // A number beyond the range of `i64` is still refused as too large.
     let own = asked.hits_addend.map(|own| i64::try_from(own).unwrap_or(i64::MAX));
     let mut descriptor = Descriptor {
-        entries: asked.entries.into_iter().map(|entry| (entry.key, gateway_value(entry.value, level))).collect(),
+        entries: asked
+            .entries
+            .into_iter()
+            .map(|entry| (entry.key.into(), gateway_value(entry.value, level).into()))
+            .collect(),
         hits: if asked.is_negative_hits { Some(-own.unwrap_or(hits)) } else { own },
         limit: asked.limit.and_then(given),
         costs: Costs::default(),
@@ -159,7 +163,7 @@ mod tests {
             let request = asked(marked(&[(UNIT_KEY, "tokens"), ("team", "a"), (REPORT_KEY, "true")], hits));
             let costs = [("tokens", hits)].into_iter().collect();
             assert_eq!(
-                request.descriptors,
+                request.descriptors[..],
                 [Descriptor { hits: Some(0), costs, is_report, ..Descriptor::of([("team", "a")]) }]
             );
             assert!(!has_too_many_hits(&request));

@@ -80,7 +80,7 @@ pub fn key_with_list<'a>(keys: impl IntoIterator<Item = &'a BindingKey>, head: &
 }
 
 fn collect<'a>(entries: impl Iterator<Item = (&'a str, Result<String, String>)>) -> Result<Descriptor, String> {
-    let entries = entries.map(|(key, value)| Ok((key.to_owned(), value?)));
+    let entries = entries.map(|(key, value)| Ok((key.into(), value?.into())));
     Ok(Descriptor { entries: entries.collect::<Result<_, String>>()?, ..Descriptor::of([]) })
 }
 

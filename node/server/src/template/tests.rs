@@ -39,7 +39,7 @@ impl RequestHead for Uniform<'_> {
 fn value_of(source: KeySource, head: &Uniform<'_>) -> Result<String, String> {
     let mut entries = descriptor(&[BindingKey { key: "k".to_owned(), source }], head, Level(LATEST))?.entries;
     assert_eq!((entries.len(), entries[0].0.as_str()), (1, "k"));
-    Ok(entries.remove(0).1)
+    Ok(entries.remove(0).1.into())
 }
 
 fn claim(claims: &[Claim<'_>]) -> Result<String, String> {

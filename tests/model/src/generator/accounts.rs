@@ -8,6 +8,7 @@ use quorate_limits::{
 
 use super::{CLIENTS, Generator, PLANS};
 use crate::SECOND;
+use crate::client_of;
 
 const UNITS: [&str; 2] = ["tokens", "usd"];
 /// No limit has it.
@@ -97,7 +98,7 @@ impl Generator {
     /// The keys of a client as an administrator names them.
     pub fn client(&mut self) -> Vec<(String, String)> {
         let client = self.one_of(&[CLIENTS[0], CLIENTS[0], CLIENTS[1]]);
-        Descriptor::of([("client_id", client), ("plan", self.one_of(&PLANS))]).entries.into_iter().collect()
+        client_of(&Descriptor::of([("client_id", client), ("plan", self.one_of(&PLANS))]))
     }
 
     pub fn account_change(&mut self) -> AccountChange {

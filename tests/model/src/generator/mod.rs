@@ -290,7 +290,7 @@ impl Generator {
                 is_report: false,
             }
         });
-        Request { descriptors: descriptors.collect(), domain: self.domain.to_owned(), hits }
+        Request { descriptors: descriptors.collect(), domain: self.domain.into(), hits }
     }
 
     /// A check whose descriptors may have hits of their own, as those of Envoy.

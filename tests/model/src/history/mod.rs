@@ -476,7 +476,8 @@ impl History {
         self.reads.clear();
         for (client, plan) in CLIENTS.into_iter().flat_map(|client| PLANS.map(|plan| (client, plan))) {
             let descriptors = vec![Descriptor::of([("client_id", client), ("plan", plan)])];
-            let read = rules.match_request(&Request { domain: DOMAIN.to_owned(), descriptors, hits: 0 });
+            let read =
+                rules.match_request(&Request { domain: DOMAIN.into(), descriptors: Vec::into(descriptors), hits: 0 });
             if !self.reads.contains(&read) {
                 self.reads.push(read);
             }

@@ -52,7 +52,8 @@ pub fn perform(cluster: &mut Cluster, step: &Step) -> Answer {
             1 => format!("[::ffff:{address}]:443"),
             2 => format!("64:ff9b::{address}"),
             _ => format!("{address}/32"),
-        };
+        }
+        .into();
     }
     cluster.perform(&step)
 }

@@ -9,6 +9,7 @@ use super::cluster::{DOMAIN, FIRST_DATE};
 use super::step::{Line, Name, Step};
 use crate::Generator;
 use crate::adjusting::Adjusting;
+use crate::client_of;
 use crate::generator::CLIENTS;
 
 /// No client of the generator has this plan.
@@ -122,7 +123,7 @@ impl Author {
     /// Ids are few, so that some are repeated, or come with another body.
     fn account_step(&mut self, who: Who) -> Step {
         let policy = self.policy();
-        let client = self.request(who, |generator| generator.request(0)).descriptors[0].entries.clone();
+        let client = client_of(&self.request(who, |generator| generator.request(0)).descriptors[0]);
         if self.generator.happens(10) {
             return Step::Forget(policy.name, client);
         }
@@ -161,9 +162,9 @@ impl Author {
         let mut request = draw(&mut self.generator);
         for (key, value) in request.descriptors.iter_mut().flat_map(|descriptor| &mut descriptor.entries) {
             match (who, key.as_str()) {
-                (Who::Observed, "client_id") => CLIENTS[0].clone_into(value),
-                (Who::Other, "client_id") => CLIENTS[1].clone_into(value),
-                (Who::Other, _) if self.generator.happens(40) => OTHER_PLAN.clone_into(value),
+                (Who::Observed, "client_id") => *value = CLIENTS[0].into(),
+                (Who::Other, "client_id") => *value = CLIENTS[1].into(),
+                (Who::Other, _) if self.generator.happens(40) => *value = OTHER_PLAN.into(),
                 _ => {}
             }
         }

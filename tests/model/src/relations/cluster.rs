@@ -15,6 +15,7 @@ use super::accounts::hidden;
 use super::answer::{Answer, period};
 use super::author::named;
 use super::step::{Name, Step};
+use crate::client_of;
 
 pub const DOMAIN: &str = "default";
 /// Two minutes before a month ends in UTC, on a Sunday.
@@ -49,8 +50,8 @@ pub struct Cluster {
 
 pub fn request_of(client: &str, plan: &str, hits: i64) -> Request {
     Request {
-        domain: DOMAIN.to_owned(),
-        descriptors: vec![Descriptor::of([("client_id", client), ("plan", plan)])],
+        domain: DOMAIN.into(),
+        descriptors: [Descriptor::of([("client_id", client), ("plan", plan)])].into(),
         hits,
     }
 }
@@ -159,7 +160,7 @@ impl Cluster {
 
     /// Whether the client of a request has an account in a policy.
     pub fn has_account(&self, policy: &PolicyName, request: &Request) -> bool {
-        let page = self.machine.account(policy, &request.descriptors[0].entries);
+        let page = self.machine.account(policy, &client_of(&request.descriptors[0]));
         page.is_some_and(|page| page.periods(PeriodSpan::Open).next().is_some())
     }
 

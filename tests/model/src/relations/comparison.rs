@@ -65,7 +65,7 @@ pub fn difference(history: &[Line], level: u32, perform: fn(&mut Cluster, &Step)
 
 /// Compares the accounts and events of the first client.
 pub fn other_statement(first: &Cluster, second: &Cluster) -> Option<String> {
-    let client = &request_of(CLIENTS[0], PLANS[0], 0).descriptors[0].entries;
+    let client = &crate::client_of(&request_of(CLIENTS[0], PLANS[0], 0).descriptors[0]);
     ["p", "q"].into_iter().find_map(|policy| {
         let [expected, found] = [first, second].map(|cluster| cluster.statement(&named(policy), client));
         let only = |one: &[String], other: &[String]| -> Vec<_> {

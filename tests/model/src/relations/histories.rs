@@ -216,7 +216,7 @@ fn holder_step(author: &mut Author, asks: &mut Vec<Step>) -> Step {
         }
         _ => {
             let request =
-                Request { domain: DOMAIN.to_owned(), descriptors: vec![Descriptor::of([(JOB, "1")])], hits: 1 };
+                Request { domain: DOMAIN.into(), descriptors: [Descriptor::of([(JOB, "1")])].into(), hits: 1 };
             Step::Reserve { name, request, ttl_ns, owner: Some(owner), has_id: true, partial: false }
         }
     };

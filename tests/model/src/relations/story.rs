@@ -10,6 +10,7 @@ use quorate_limits::{
 use super::step::{Line, Step};
 use crate::SECOND;
 use crate::adjusting::Adjusting;
+use crate::client_of;
 
 /// Nanoseconds.
 pub struct Span(pub u64);
@@ -29,7 +30,7 @@ pub struct Asking<'a>(pub &'a Request);
 impl Display for Asking<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let descriptors = self.0.descriptors.iter().map(|descriptor| {
-            let values = client(&descriptor.entries);
+            let values = client(&client_of(descriptor));
             let given =
                 descriptor.limit.map(|it| format!(" with its own limit of {} in {}", it.hits, Span(it.window_ns)));
             let (hits, costs) = (descriptor.hits.unwrap_or(self.0.hits), costs(&descriptor.costs));

@@ -51,7 +51,7 @@ pub fn many_leases_expire_on_an_isolated_node(seed: u64, bug: Option<Bug>) -> Re
     script(seed, bug, plenty, async |cluster| {
         let request = |client: usize| {
             let descriptor = Descriptor::of([("kind", "total"), ("client_id", client.to_string().as_str())]);
-            Request { descriptors: vec![descriptor], ..leased_request("total", 1) }
+            Request { descriptors: [descriptor].into(), ..leased_request("total", 1) }
         };
         let requests: Vec<_> = (0..CLIENTS).map(request).collect();
         join_all(requests.iter().map(|request| show_demand(cluster, FOLLOWER, request))).await;

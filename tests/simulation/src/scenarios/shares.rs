@@ -55,8 +55,8 @@ pub fn new_clients_fill_the_share(seed: u64, bug: Option<Bug>) -> Report {
 }
 
 async fn decide(cluster: &Cluster, client: u64) -> Result<bool, UnavailableReason> {
-    let descriptors = vec![Descriptor::of([("kind", "plan"), ("client_id", &client.to_string())])];
-    let request = Request { domain: DOMAIN.to_owned(), descriptors, hits: 1 };
+    let descriptors = [Descriptor::of([("kind", "plan"), ("client_id", &client.to_string())])].into();
+    let request = Request { domain: DOMAIN.into(), descriptors, hits: 1 };
     let running = cluster.node(chance::index(HOSTS.len()));
     let answer = running.until_crash(running.node.limiter().decide(&request, TIMEOUT)).await.unwrap();
     answer.map(|verdict| verdict.admitted).map_err(|unavailable| unavailable.reason)

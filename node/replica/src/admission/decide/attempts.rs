@@ -1,5 +1,6 @@
 //! Requests that are charged once however often they are sent, partly if necessary, or only for a while.
 
+use std::mem;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -210,12 +211,14 @@ impl<P: Platform> Limiter<P> {
         deadline: Duration,
         client: &mut Option<WaitingClient<P>>,
     ) -> AttemptResult {
-        let evaluated = self.evaluate_alone(request, Action::Attempt(attempt), (P::now(), deadline), client).await?;
-        self.to_attempt_verdict(request, evaluated)
+        let to_verdict = |evaluated: Evaluated<'_>| self.to_attempt_verdict(request, evaluated);
+        self.evaluate_alone(request, Action::Attempt(attempt), (P::now(), deadline), client, to_verdict).await
     }
 
-    pub(super) fn to_attempt_verdict(&self, request: &Request, evaluated: Evaluated) -> AttemptResult {
-        let Evaluated { rules, mut matched, outcome, .. } = evaluated;
+    pub(super) fn to_attempt_verdict(&self, request: &Request, evaluated: Evaluated<'_>) -> AttemptResult {
+        let Evaluated { rules, matched, outcome, .. } = evaluated;
+        let (rules, mut matched, outcome) =
+            (Arc::clone(rules), mem::take(matched), mem::replace(outcome, Outcome::Rematch));
         let (verdict, Attempted { hits, reservation, is_queued, .. }) = match outcome {
             Outcome::Reservation(ReservationOutcome::Repeated(first)) => {
                 let attempted = first.attempted.clone();
@@ -225,12 +228,12 @@ impl<P: Platform> Limiter<P> {
             Outcome::Reservation(ReservationOutcome::Attempted(first)) if first.revision != matched.revision => {
                 (Verdict::new(rules, Matched::default(), Decision { admitted: true, limits: SmallVec::new() }), first)
             }
-            Outcome::Reservation(ReservationOutcome::Attempted(attempted)) => {
+            Outcome::Reservation(ReservationOutcome::Attempted(mut attempted)) => {
                 if attempted.decision.admitted {
                     // The usage of clients counts what was granted.
                     matched.charges.iter_mut().for_each(|charge| charge.hits = charge.hits.min(attempted.hits));
                 }
-                (Verdict::new(rules, matched, attempted.decision.clone()), attempted)
+                (Verdict::new(rules, matched, mem::take(&mut attempted.decision)), attempted)
             }
             Outcome::Reservation(outcome) => return Ok(Err(outcome)),
             Outcome::Recalled(denial) => {

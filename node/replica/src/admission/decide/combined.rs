@@ -10,9 +10,10 @@ use quorate_limits::feature_level::RESERVATIONS;
 use quorate_limits::{Attempt, EncodedCommands, Matched, Request, RequestKey, Rules, SmallVec};
 use quorate_node_platform::Platform;
 
-use super::evaluation::{Action, Evaluated, push};
+use super::evaluation::{Action, Evaluated, outcome_at, push};
 use super::rematch::{Corrections, match_yielding};
 use super::{AttemptResult, AttemptVerdict};
+use crate::admission::usage::LastPolicy;
 use crate::admission::{Limiter, TimeSlice, UnavailableReason};
 
 /// A check with a larger command, about 400 counters, is handed back.
@@ -62,7 +63,7 @@ impl<P: Platform> Limiter<P> {
         if self.awaits_policies() || self.check_joined(&rules).is_err() {
             return results;
         }
-        let Prepared { positions, matched, commands } = self.prepare_combined(&rules, checks, &mut results).await;
+        let Prepared { positions, mut matched, commands } = self.prepare_combined(&rules, checks, &mut results).await;
         if positions.is_empty() {
             return results;
         }
@@ -71,15 +72,14 @@ impl<P: Platform> Limiter<P> {
         let mut outcomes = match self.send(action(any_attempt.as_ref()), &matched, commands, until).await {
             // Reads and repeated denials need no disk, so they have answers by themselves.
             Err(UnavailableReason::DiskFull) => return results,
-            outcomes => outcomes.map(IntoIterator::into_iter),
+            outcomes => outcomes,
         };
         let mut slice = TimeSlice::<P>::begin();
-        for (at, matched) in positions.into_iter().zip(matched) {
-            let outcomes = outcomes.as_mut().map_err(|reason| *reason);
-            let outcome = outcomes.and_then(|outcomes| outcomes.next().ok_or(UnavailableReason::Internal));
+        for (sent, (at, matched)) in positions.into_iter().zip(&mut matched).enumerate() {
             if slice.is_due_after(matched.charges.len()) {
                 slice.yield_if_over().await;
             }
+            let outcome = outcome_at(&mut outcomes, sent, UnavailableReason::Internal);
             let evaluation = self.conclude(Action::Decide, &rules, matched, outcome, until);
             results[at] = evaluation.map(|evaluation| self.to_combined_result(&checks[at], evaluation?));
         }
@@ -105,7 +105,8 @@ impl<P: Platform> Limiter<P> {
                 continue;
             }
             let (action, mut encoded) = (action(attempt.as_ref()), EncodedCommands::default());
-            let mut matched = match_yielding(rules, request, &mut slice).await;
+            let mut matched = Matched::default();
+            match_yielding(rules, request, &mut matched, &mut slice).await;
             self.resolve(rules, &mut matched, &Corrections::default());
             push(&mut encoded, action, &matched);
             if slice.is_due_after(matched.charges.len()) {
@@ -115,8 +116,8 @@ impl<P: Platform> Limiter<P> {
             if encoded.bytes() > CHECK_BYTES_MAX {
                 continue;
             }
-            if let Some(outcome) = self.outcome_here(action, rules, request, &matched) {
-                let evaluated = Evaluated { rules: Arc::clone(rules), matched, outcome, is_local: true };
+            if let Some(outcome) = &mut self.outcome_here(action, rules, request, &matched) {
+                let evaluated = Evaluated { rules, matched: &mut matched, outcome, is_local: true };
                 results[at] = Some(self.to_combined_result(check, evaluated));
             } else {
                 prepared.positions.push(at);
@@ -127,10 +128,10 @@ impl<P: Platform> Limiter<P> {
         prepared
     }
 
-    fn to_combined_result(&self, check: &CombinedCheck, evaluated: Evaluated) -> AttemptResult {
+    fn to_combined_result(&self, check: &CombinedCheck, evaluated: Evaluated<'_>) -> AttemptResult {
         let request = &check.request;
         if check.attempt().is_none() {
-            let verdict = self.to_verdict(Action::Decide, request, evaluated)?;
+            let verdict = self.to_verdict(Action::Decide, request, evaluated, &mut LastPolicy::default())?;
             let hits = if verdict.admitted { request.hits } else { 0 };
             return Ok(Ok(AttemptVerdict { verdict, hits, reservation: None, is_queued: false }));
         }

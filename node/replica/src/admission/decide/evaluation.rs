@@ -14,8 +14,9 @@ use quorate_node_platform::{Instant, Platform};
 
 use super::rematch::{Corrections, DESCRIPTORS_AT_ONCE, match_yielding};
 use crate::admission::pipeline::Outcomes;
+use crate::admission::usage::LastPolicy;
 use crate::admission::wait::WaitingClient;
-use crate::admission::{Consistency, Limiter, REQUEST_BYTES_MAX, TimeSlice, Unavailable, UnavailableReason};
+use crate::admission::{Consistency, Limiter, REQUEST_BYTES_MAX, TimeSlice, Unavailable, UnavailableReason, Verdict};
 
 /// The first and the longest pause before a request is decided again for which leases were recalled.
 const RECALL_PAUSE: Duration = Duration::from_millis(5);
@@ -26,6 +27,8 @@ const POLICIES_PAUSE: Duration = Duration::from_millis(10);
 const TURN_BYTES_MIN: usize = 32 << 10;
 /// Each turn takes a round trip and a flush, and all must fit into the deadline.
 const TURNS_MAX: usize = 8;
+/// Enough for a decision about one counter.
+const COMMAND_BYTES_USUAL: usize = 32;
 
 #[derive(Clone, Copy)]
 pub enum Action<'a> {
@@ -36,16 +39,17 @@ pub enum Action<'a> {
     Attempt(&'a Attempt),
 }
 
-/// The outcome that stands for a request, and how the request was matched for it.
-pub struct Evaluated {
-    pub rules: Arc<Rules>,
-    pub matched: Matched,
-    pub outcome: Outcome,
+/// The outcome that stands for a request, and how the request was matched for it. Both are large, so they stay where they are
+/// until their reader takes them.
+pub struct Evaluated<'a> {
+    pub rules: &'a Arc<Rules>,
+    pub matched: &'a mut Matched,
+    pub outcome: &'a mut Outcome,
     /// Whether this node has decided by itself.
     pub is_local: bool,
 }
 
-pub type Evaluation = Result<Evaluated, Unavailable>;
+pub type Evaluation<'a> = Result<Evaluated<'a>, Unavailable>;
 
 impl<P: Platform> Limiter<P> {
     /// The first round of [`evaluate`](Self::evaluate) without its lists. They would take a third of the allocations of a request.
@@ -54,43 +58,51 @@ impl<P: Platform> Limiter<P> {
         request: &Request,
         action: Action<'_>,
         deadline: Duration,
-    ) -> Evaluation {
+    ) -> Result<Verdict, Unavailable> {
+        let to_verdict =
+            |evaluated: Evaluated<'_>| self.to_verdict(action, request, evaluated, &mut LastPolicy::default());
         if self.awaits_policies() || request.descriptors.len() > DESCRIPTORS_AT_ONCE {
-            return self.evaluate_alone(request, action, (P::now(), deadline), &mut None).await;
+            return self.evaluate_alone(request, action, (P::now(), deadline), &mut None, to_verdict).await;
         }
         let rules = self.consensus.state().rules();
         self.check_joined(&rules)?;
         if !rules.level().has_accounts() && request.spends() {
-            return self.evaluate_alone(request, action, (P::now(), deadline), &mut None).await;
+            return self.evaluate_alone(request, action, (P::now(), deadline), &mut None, to_verdict).await;
         }
-        let matched = self.matched(&rules, request);
-        if let Some(outcome) = self.outcome_here(action, &rules, request, &matched) {
-            return Ok(Evaluated { rules, matched, outcome, is_local: true });
+        let mut matched = self.matched(&rules, request);
+        if let Some(outcome) = &mut self.outcome_here(action, &rules, request, &matched) {
+            return to_verdict(Evaluated { rules: &rules, matched: &mut matched, outcome, is_local: true });
         }
         let (began, mut commands) = (P::now(), EncodedCommands::default());
         encode(&mut commands, action, &matched).map_err(UnavailableReason::TooLarge)?;
-        let outcomes = self.send(action, std::slice::from_ref(&matched), commands, began + deadline).await;
-        let outcome = outcomes.and_then(|mut outcomes| outcomes.pop().ok_or(UnavailableReason::Internal));
-        if let Some(evaluation) = self.conclude(action, &rules, matched, outcome, began + deadline / 2) {
-            return evaluation;
+        {
+            let mut outcomes = self.send(action, std::slice::from_ref(&matched), commands, began + deadline).await;
+            let outcome = outcome_at(&mut outcomes, 0, UnavailableReason::Internal);
+            if let Some(evaluation) = self.conclude(action, &rules, &mut matched, outcome, began + deadline / 2) {
+                return to_verdict(evaluation?);
+            }
         }
         // Nothing was charged.
-        self.evaluate_alone(request, action, (began, deadline), &mut None).await
+        self.evaluate_alone(request, action, (began, deadline), &mut None, to_verdict).await
     }
 
-    /// [`evaluate`](Self::evaluate) for one request.
-    pub(super) async fn evaluate_alone(
+    /// [`evaluate`](Self::evaluate) for one request. Returns what `read` makes of its evaluation.
+    pub(super) async fn evaluate_alone<T: Send>(
         &self,
         request: &Request,
         action: Action<'_>,
         times: (Instant<P>, Duration),
         client: &mut Option<WaitingClient<P>>,
-    ) -> Evaluation {
-        let mut result = Err(UnavailableReason::Internal.into());
-        let done = |_, evaluation| result = evaluation;
+        read: impl Fn(Evaluated<'_>) -> Result<T, Unavailable> + Send + Sync,
+    ) -> Result<T, Unavailable> {
         // Boxed, because it is large, and the futures of all single requests contain this one.
-        Box::pin(self.evaluate(std::slice::from_ref(request), action, times, client, done)).await;
-        result
+        Box::pin(async {
+            let mut result = Err(UnavailableReason::Internal.into());
+            let done = |_, evaluation: Evaluation<'_>| result = evaluation.and_then(&read);
+            self.evaluate(std::slice::from_ref(request), action, times, client, done).await;
+            result
+        })
+        .await
     }
 
     /// Calls `done` once for each request, with its position, as soon as its evaluation stands. A `client` that may wait sends
@@ -101,7 +113,7 @@ impl<P: Platform> Limiter<P> {
         action: Action<'_>,
         (began, deadline): (Instant<P>, Duration),
         client: &mut Option<WaitingClient<P>>,
-        mut done: impl FnMut(usize, Evaluation) + Send,
+        mut done: impl FnMut(usize, Evaluation<'_>) + Send,
     ) {
         let mut open: Vec<_> = (0..requests.len()).collect();
         if let Err(reason) = self.check_joined(&self.consensus.state().rules()) {
@@ -122,14 +134,14 @@ impl<P: Platform> Limiter<P> {
         }
         let (until, mut corrections, mut recall_pause) = (began + deadline, Corrections::default(), RECALL_PAUSE);
         loop {
-            let (matched, commands) =
+            let (mut matched, commands) =
                 match self.prepare(action, (&rules, &corrections), requests, &mut open, &mut done).await {
                     Ok(prepared) if !open.is_empty() => prepared,
                     Ok(_) => return,
                     Err(too_large) => return refuse_all(&open, UnavailableReason::TooLarge(too_large), &mut done),
                 };
             let mut missing = UnavailableReason::Internal;
-            let outcomes = match client.take() {
+            let mut outcomes = match client.take() {
                 None if matched.len() > 1 && commands.bytes() > TURN_BYTES_MIN => {
                     let mut outcomes = Outcomes::new();
                     let sent = Box::pin(self.send_in_turns(action, (&matched, commands), until, &mut outcomes)).await;
@@ -142,15 +154,13 @@ impl<P: Platform> Limiter<P> {
                     outcomes
                 }),
             };
-            let mut outcomes = outcomes.map(IntoIterator::into_iter);
             (corrections.awaits, corrections.is_outdated) = (None, false);
             let mut slice = TimeSlice::<P>::begin();
-            for (at, matched) in std::mem::take(&mut open).into_iter().zip(matched) {
+            for (sent, (at, matched)) in std::mem::take(&mut open).into_iter().zip(&mut matched).enumerate() {
                 if slice.is_due_after(matched.charges.iter().map(|charge| charge.counters.len()).sum()) {
                     slice.yield_if_over().await;
                 }
-                let outcomes = outcomes.as_mut().map_err(|reason| *reason);
-                let outcome = outcomes.and_then(|outcomes| outcomes.next().ok_or(missing));
+                let outcome = outcome_at(&mut outcomes, sent, missing);
                 if let Ok(outcome) = &outcome {
                     corrections.note(outcome);
                 }
@@ -183,11 +193,12 @@ impl<P: Platform> Limiter<P> {
         rules: &Rules,
         (requests, open): (&[Request], &[usize]),
         reason: UnavailableReason,
-        done: &mut (impl FnMut(usize, Evaluation) + Send),
+        done: &mut (impl FnMut(usize, Evaluation<'_>) + Send),
     ) {
         let mut slice = TimeSlice::<P>::begin();
         for at in open {
-            let matched = match_yielding(rules, &requests[*at], &mut slice).await;
+            let mut matched = Matched::default();
+            match_yielding(rules, &requests[*at], &mut matched, &mut slice).await;
             done(*at, Err(unavailable(reason, rules, &matched.charges)));
         }
     }
@@ -212,13 +223,14 @@ impl<P: Platform> Limiter<P> {
         (rules, corrections): (&Arc<Rules>, &Corrections),
         requests: &[Request],
         open: &mut Vec<usize>,
-        done: &mut (impl FnMut(usize, Evaluation) + Send),
+        done: &mut (impl FnMut(usize, Evaluation<'_>) + Send),
     ) -> Result<(Vec<Matched>, EncodedCommands), TooLarge> {
-        let (mut all, mut commands) = (VecDeque::with_capacity(open.len()), EncodedCommands::default());
+        let (mut all, mut commands) =
+            (Vec::with_capacity(open.len()), EncodedCommands::with_capacity(open.len() * COMMAND_BYTES_USUAL));
         let mut slice = TimeSlice::<P>::begin();
         for at in open.iter() {
-            let matched = match_yielding(rules, &requests[*at], &mut slice).await;
-            let matched = all.push_back_mut(matched);
+            let matched = all.push_mut(Matched::default());
+            match_yielding(rules, &requests[*at], matched, &mut slice).await;
             self.resolve(rules, matched, corrections);
             // Nothing of a batch that is too large is decided, not even here.
             if open.len() > 1 {
@@ -229,22 +241,25 @@ impl<P: Platform> Limiter<P> {
             }
         }
         // Earlier requests of a batch come first, so this ends at the first that needs the cluster.
-        for at in open.iter() {
-            let outcome = all.front().and_then(|first| self.outcome_here(action, rules, &requests[*at], first));
-            let Some(outcome) = outcome else { break };
-            let Some(matched) = all.pop_front() else { break };
+        let mut decided = 0;
+        for (at, matched) in open.iter().zip(&mut all) {
             let steps = matched.charges.len();
-            done(*at, Ok(Evaluated { rules: Arc::clone(rules), matched, outcome, is_local: true }));
+            match &mut self.outcome_here(action, rules, &requests[*at], matched) {
+                Some(outcome) => done(*at, Ok(Evaluated { rules, matched, outcome, is_local: true })),
+                None => break,
+            }
+            decided += 1;
             if slice.is_due_after(steps) {
                 slice.yield_if_over().await;
             }
         }
-        open.drain(..open.len() - all.len());
+        open.drain(..decided);
+        all.drain(..decided);
         if commands.count() != all.len() {
             commands = EncodedCommands::default();
             all.iter().try_for_each(|matched| encode(&mut commands, action, matched))?;
         }
-        Ok((all.into(), commands))
+        Ok((all, commands))
     }
 
     pub(super) fn outcome_here(
@@ -322,14 +337,14 @@ impl<P: Platform> Limiter<P> {
     /// `None` if the request must be sent again. Leases are returned within milliseconds, unless their node has failed, so
     /// after `recalled_until` a denial stands.
     #[inline]
-    pub(super) fn conclude(
+    pub(super) fn conclude<'a>(
         &self,
         action: Action<'_>,
-        rules: &Arc<Rules>,
-        matched: Matched,
-        outcome: Result<Outcome, UnavailableReason>,
+        rules: &'a Arc<Rules>,
+        matched: &'a mut Matched,
+        outcome: Result<&'a mut Outcome, UnavailableReason>,
         recalled_until: Instant<P>,
-    ) -> Option<Evaluation> {
+    ) -> Option<Evaluation<'a>> {
         let gives_back = matches!(action, Action::Reset) || matched.charges.iter().any(|charge| charge.hits < 0);
         let reason = match outcome {
             Ok(Outcome::Rematch | Outcome::OverridesChanged { .. } | Outcome::OtherDate(_)) => return None,
@@ -343,7 +358,7 @@ impl<P: Platform> Limiter<P> {
                 if gives_back {
                     self.freshness.forget();
                 }
-                return Some(Ok(Evaluated { rules: Arc::clone(rules), matched, outcome, is_local: false }));
+                return Some(Ok(Evaluated { rules, matched, outcome, is_local: false }));
             }
             Err(reason) => reason,
         };
@@ -351,8 +366,18 @@ impl<P: Platform> Limiter<P> {
     }
 }
 
+/// The outcome of the command at this position among those that were sent, or else why it is `missing`.
+#[inline]
+pub(super) fn outcome_at(
+    outcomes: &mut Result<Outcomes, UnavailableReason>,
+    at: usize,
+    missing: UnavailableReason,
+) -> Result<&mut Outcome, UnavailableReason> {
+    outcomes.as_mut().map_err(|reason| *reason)?.get_mut(at).ok_or(missing)
+}
+
 /// Ends the open requests without a decision, whatever their policies say.
-fn refuse_all(open: &[usize], reason: UnavailableReason, done: &mut impl FnMut(usize, Evaluation)) {
+fn refuse_all(open: &[usize], reason: UnavailableReason, done: &mut impl FnMut(usize, Evaluation<'_>)) {
     for at in open {
         done(*at, Err(reason.into()));
     }

@@ -7,6 +7,8 @@ mod evaluation;
 mod local;
 mod rematch;
 
+use std::mem;
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_limits::{Decision, Outcome, Request, SmallVec};
@@ -18,6 +20,7 @@ pub use self::combined::CombinedCheck;
 use self::evaluation::{Action, Evaluated, Evaluation};
 use self::local::lease_id;
 use super::known_denials::FORGOTTEN;
+use super::usage::LastPolicy;
 use super::{Consistency, Limiter, Unavailable, Verdict};
 
 impl<P: Platform> Limiter<P> {
@@ -27,7 +30,7 @@ impl<P: Platform> Limiter<P> {
     /// # Errors
     /// When there is no decision within `deadline`. The request may still have been charged.
     pub async fn decide(&self, request: &Request, deadline: Duration) -> Result<Verdict, Unavailable> {
-        self.evaluate_one(request, Action::Decide, deadline).await
+        self.evaluate_single(request, Action::Decide, deadline).await
     }
 
     /// Decides requests one by one, in order. Each sees the charges of those before it. Only those that must wait until
@@ -41,8 +44,9 @@ impl<P: Platform> Limiter<P> {
         deadline: Duration,
         mut done: impl FnMut(usize, &Result<Verdict, Unavailable>) + Send,
     ) {
-        let evaluated = |at: usize, evaluation: Evaluation| {
-            done(at, &evaluation.and_then(|evaluated| self.to_verdict(Action::Decide, &requests[at], evaluated)));
+        let mut last = LastPolicy::default();
+        let evaluated = |at: usize, evaluation: Evaluation<'_>| {
+            done(at, &evaluation.and_then(|it| self.to_verdict(Action::Decide, &requests[at], it, &mut last)));
         };
         self.evaluate(requests, Action::Decide, (P::now(), deadline), &mut None, evaluated).await;
     }
@@ -57,7 +61,7 @@ impl<P: Platform> Limiter<P> {
         consistency: Consistency,
         deadline: Duration,
     ) -> Result<Verdict, Unavailable> {
-        self.evaluate_one(request, Action::Check(consistency), deadline).await
+        self.evaluate_single(request, Action::Check(consistency), deadline).await
     }
 
     /// Resets the counters that a request matches, as if they had never been used. Accounts are skipped; the verdict then has all
@@ -66,38 +70,36 @@ impl<P: Platform> Limiter<P> {
     /// # Errors
     /// When it is not known within `deadline` whether it took effect.
     pub async fn reset(&self, request: &Request, deadline: Duration) -> Result<Verdict, Unavailable> {
-        let verdict = self.evaluate_one(request, Action::Reset, deadline).await?;
+        let verdict = self.evaluate_single(request, Action::Reset, deadline).await?;
         self.others_forget(FORGOTTEN).await;
         Ok(verdict)
     }
 
-    async fn evaluate_one(
-        &self,
-        request: &Request,
-        action: Action<'_>,
-        deadline: Duration,
-    ) -> Result<Verdict, Unavailable> {
-        self.to_verdict(action, request, self.evaluate_single(request, action, deadline).await?)
-    }
-
     /// Also notes the decision for usage, leases and known denials.
     #[inline]
-    fn to_verdict(&self, action: Action<'_>, request: &Request, evaluated: Evaluated) -> Result<Verdict, Unavailable> {
+    fn to_verdict(
+        &self,
+        action: Action<'_>,
+        request: &Request,
+        evaluated: Evaluated<'_>,
+        last: &mut LastPolicy<P>,
+    ) -> Result<Verdict, Unavailable> {
         let Evaluated { rules, matched, outcome, is_local } = evaluated;
-        let decision = match outcome {
-            Outcome::Decided(decision) | Outcome::Recalled(decision) => decision,
-            Outcome::Reset => Decision { admitted: true, limits: SmallVec::new() },
-            other => return Err(self.courier.unexpected.note("for a decision", &other).into()),
+        if matches!(outcome, Outcome::Reset) {
+            *outcome = Outcome::Decided(Decision { admitted: true, limits: SmallVec::new() });
+        }
+        let (Outcome::Decided(decision) | Outcome::Recalled(decision)) = outcome else {
+            return Err(self.courier.unexpected.note("for a decision", outcome).into());
         };
         if matches!(action, Action::Decide) {
-            self.usage.note(&rules, request, &matched, &decision);
+            self.usage.note_next(last, rules, request, (matched, decision));
             if matched.is_leased && decision.admitted && !is_local {
-                self.leases.note_admitted(&rules, &matched, || lease_id::<P>(&rules, request));
+                self.leases.note_admitted(rules, matched, || lease_id::<P>(rules, request));
             }
         }
         if !decision.admitted && !is_local {
-            self.recent_denials.note(&matched);
+            self.recent_denials.note(matched);
         }
-        Ok(Verdict::new(rules, matched, decision))
+        Ok(Verdict::new(Arc::clone(rules), mem::take(matched), mem::take(decision)))
     }
 }

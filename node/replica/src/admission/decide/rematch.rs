@@ -80,20 +80,24 @@ impl<P: Platform> Limiter<P> {
     }
 }
 
-/// Like [`Rules::match_request`], but yields whenever the slice is over.
-pub(super) async fn match_yielding<P: Platform>(rules: &Rules, request: &Request, slice: &mut TimeSlice<P>) -> Matched {
+/// Like [`Rules::match_into`], but yields whenever the slice is over.
+pub(super) async fn match_yielding<P: Platform>(
+    rules: &Rules,
+    request: &Request,
+    matched: &mut Matched,
+    slice: &mut TimeSlice<P>,
+) {
     if request.descriptors.len() <= DESCRIPTORS_AT_ONCE {
         if slice.is_due_after(request.descriptors.len() * MATCH_STEPS) {
             slice.yield_if_over().await;
         }
-        return rules.match_request(request);
+        return rules.match_into(request, matched);
     }
     slice.yield_if_over().await;
     for step in rules.match_in_steps(request) {
         match step {
-            Some(matched) => return matched,
+            Some(all) => *matched = all,
             None => slice.yield_if_over().await,
         }
     }
-    rules.match_request(request)
 }

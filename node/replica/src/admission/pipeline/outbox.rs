@@ -8,7 +8,7 @@ use openraft_rt::Instant as _;
 use parking_lot::{Mutex, MutexGuard};
 use quorate_limits::encoded::{BATCH_BYTES_TARGET, PART_COMMANDS_MAX};
 use quorate_limits::{EncodedCommands, EncodedOutcomes, Outcome, SmallVec};
-use quorate_node_platform::{Instant, Platform, others_first};
+use quorate_node_platform::{Instant, Platform, long_work, others_first};
 use tokio::sync::oneshot;
 
 use super::Courier;
@@ -168,30 +168,45 @@ impl<P: Platform> Outbox<P> {
         match self.purpose {
             Purpose::Commit => {
                 let outcomes = in_span(span, self.courier.commit(&commands, until)).await;
-                self.reply(&commands, replies, outcomes.as_ref().map(EncodedOutcomes::iter).map_err(|reason| *reason));
+                let decoder = outcomes.as_ref().map(EncodedOutcomes::iter).map_err(|reason| *reason);
+                self.reply(
+                    &commands,
+                    replies,
+                    decoder.map(|mut it| move |count, own: &mut _| it.take_into(count, own)),
+                );
             }
             Purpose::Read => {
                 let answer = in_span(span, self.courier.read(&commands, until)).await;
-                self.reply(&commands, replies, answer.map(|(outcomes, _)| outcomes.into_iter()));
+                let outcomes = answer.map(|(outcomes, _)| outcomes.into_iter());
+                let take = outcomes.map(|mut it| move |count, own: &mut Outcomes| own.extend(it.by_ref().take(count)));
+                self.reply(&commands, replies, take);
             }
         }
     }
 
-    /// Gives each caller as many outcomes as it had commands.
+    /// Gives each caller as many outcomes as it had commands. `take` appends the next ones to a list.
     fn reply(
         &self,
         commands: &EncodedCommands,
         replies: Vec<(usize, Reply)>,
-        mut outcomes: Result<impl Iterator<Item = Outcome>, UnavailableReason>,
+        mut take: Result<impl FnMut(usize, &mut Outcomes), UnavailableReason>,
     ) {
         self.waiting.lock().leave(commands);
-        for (count, reply) in replies {
-            let _ = reply.send(outcomes.as_mut().map_err(|reason| *reason).and_then(|outcomes| {
-                let mut own = Outcomes::with_capacity(count);
-                own.extend(outcomes.take(count));
-                if own.len() == count { Ok(own) } else { Err(self.courier.unexpected.note("for valid outcomes", &own)) }
-            }));
-        }
+        let reply_to_all = || {
+            for (count, reply) in replies {
+                let _ = reply.send(take.as_mut().map_err(|reason| *reason).and_then(|take| {
+                    let mut own = Outcomes::new();
+                    take(count, &mut own);
+                    if own.len() == count {
+                        Ok(own)
+                    } else {
+                        Err(self.courier.unexpected.note("for valid outcomes", &own))
+                    }
+                }));
+            }
+        };
+        // Only a single request with thousands of counters makes a part this large, and decoding their states takes milliseconds.
+        if commands.bytes() > BATCH_BYTES_TARGET { long_work(reply_to_all) } else { reply_to_all() }
     }
 }
 

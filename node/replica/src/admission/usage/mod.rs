@@ -67,6 +67,15 @@ struct Periods<P: Platform> {
     free_bytes: usize,
 }
 
+/// Where the last request was counted. The checks of a batch share one, because most have the same policy.
+pub struct LastPolicy<P: Platform>(Option<(PolicyId, Arc<Mutex<Counted<P>>>)>);
+
+impl<P: Platform> Default for LastPolicy<P> {
+    fn default() -> Self {
+        Self(None)
+    }
+}
+
 pub struct Usage<P: Platform> {
     periods: RwLock<Periods<P>>,
     reassigned: Mutex<Option<Instant<P>>>,
@@ -88,29 +97,40 @@ impl<P: Platform> Usage<P> {
 
     /// Counts a decided request for its client, under each policy that admitted it, or that denied it.
     pub fn note(&self, rules: &Rules, request: &Request, matched: &Matched, decision: &Decision) {
+        self.note_next(&mut LastPolicy::default(), rules, request, (matched, decision));
+    }
+
+    /// The same for one of several requests.
+    pub fn note_next(
+        &self,
+        LastPolicy(last): &mut LastPolicy<P>,
+        rules: &Rules,
+        request: &Request,
+        (matched, decision): (&Matched, &Decision),
+    ) {
         let mut limits = &decision.limits[..];
         for (charge, descriptor) in matched.charges.iter().zip(&matched.descriptors) {
             let (own_limits, others) = limits.split_at(charge.counters.len().min(limits.len()));
             limits = others;
+            let (Ok(hits @ 1..), Some(id)) = (u64::try_from(charge.hits), charge.counters.first()) else { continue };
+            let Some((policy, stated)) = rules.policy_and_limits(charge) else { continue };
+            let Some(descriptor) = request.descriptors.get(*descriptor) else { continue };
             let is_near = |(limit, state): (&Limit, &LimitState)| {
                 is_nearly_used(state.remaining, charge.effective_limit(limit).capacity())
             };
             let ending = if own_limits.iter().any(|limit| limit.exceeded) {
                 Ending::Denied
-            } else if rules.limits(charge).iter().zip(own_limits).any(is_near) {
+            } else if stated.iter().zip(own_limits).any(is_near) {
                 Ending::NearLimit
             } else {
                 Ending::Admitted
             };
-            let (Ok(hits @ 1..), Some(id)) = (u64::try_from(charge.hits), charge.counters.first()) else { continue };
-            let (Some(policy), Some(descriptor)) = (rules.policy(charge.policy), request.descriptors.get(*descriptor))
-            else {
-                continue;
-            };
             if !decision.admitted && ending != Ending::Denied {
                 continue;
             }
-            let counted = self.policy(rules, charge.policy, &policy.count_by);
+            last.take_if(|(id, _)| *id != charge.policy);
+            let (_, counted) =
+                last.get_or_insert_with(|| (charge.policy, self.policy(rules, charge.policy, &policy.count_by)));
             let values = policy
                 .count_by
                 .iter()

@@ -86,7 +86,7 @@ pub(super) async fn decide(
     let level = doors.gateways.feature_level();
     match check_support(&binding).and_then(|()| template::descriptor(&binding.keys, &head, level)) {
         Ok(descriptor) => {
-            let request = Request { domain: binding.domain.clone(), descriptors: vec![descriptor], hits: 1 };
+            let request = Request::of(&binding.domain, descriptor);
             charge(doors, &request, binding.timeout.saturating_sub(since.elapsed()), deny_status).await
         }
         Err(error) => {

@@ -134,7 +134,7 @@ impl<'a> GatewayParameters<'a> {
     ) -> Result<Request, String> {
         check_domain(&self.domain)?;
         let descriptor = template.fill(head, level)?;
-        Ok(Request { domain: self.domain.clone(), descriptors: vec![descriptor], hits: 1 })
+        Ok(Request::of(&self.domain, descriptor))
     }
 }
 

@@ -7,7 +7,7 @@ use quorate_api::bindings::{ExplainedBinding, ExplainedKey};
 use quorate_api::http::{CheckBody, CostsBody, Entry, policy_ref};
 use quorate_api::{BindingDocument, binding_warnings};
 use quorate_limits::binding::{Binding, BindingKey, BindingLookup, BindingRef, KeySource};
-use quorate_limits::{Level, Policy, PolicyName, Rules};
+use quorate_limits::{KeyValue, Level, Policy, PolicyName, Rules};
 
 use super::{Question, explain_request};
 use crate::access::Sender;
@@ -90,11 +90,11 @@ async fn explain_found(
     values.check(binding).map_err(bad_request)?;
     let entries = values.entries(binding, doors.node.feature_level()).map_err(bad_request)?;
     // The values are bounded already, and the stand-in for a long one is longer than a check may send.
-    let keys = entries.iter().map(|(key, _)| Entry { key: key.clone(), value: String::new() }).collect();
+    let keys = entries.iter().map(|(key, _)| Entry { key: key.to_string(), value: String::new() }).collect();
     let (hits, costs) = (question.hits, with_reserves(binding, &question.costs));
     let check = CheckBody { domain, descriptors: vec![keys], hits, costs, limit: None, partial: false, id: None };
     let mut request = bounded(check).map_err(bad_request)?;
-    request.descriptors.iter_mut().for_each(|descriptor| descriptor.entries.clone_from(&entries));
+    request.descriptors.iter_mut().for_each(|descriptor| descriptor.entries = entries.as_slice().into());
     explain_request(doors, sender, request, |answer, rules| {
         answer.summary.extend(about_empty_values(&entries));
         answer.binding = Some(describe(binding, &entries, rules));
@@ -108,19 +108,19 @@ fn with_reserves(binding: &Binding, CostsBody(given): &CostsBody) -> CostsBody {
     CostsBody(given.iter().chain(reserves.filter(|(unit, _)| given.get(unit).is_none())).collect())
 }
 
-fn about_empty_values(entries: &[(String, String)]) -> Option<String> {
+fn about_empty_values(entries: &[KeyValue]) -> Option<String> {
     let keys: Vec<_> = entries.iter().filter(|(_, value)| value.is_empty()).map(|(key, _)| key.as_str()).collect();
     let first = keys.first()?;
     Some(format!(" This request has no value for {}; give a client's, as in {first}=VALUE.", keys.join(", ")))
 }
 
-fn describe(binding: &Binding, entries: &[(String, String)], rules: &Rules) -> ExplainedBinding {
+fn describe(binding: &Binding, entries: &[KeyValue], rules: &Rules) -> ExplainedBinding {
     let spec = BindingDocument::from(binding).spec;
     let keys = spec.keys.into_iter().zip(entries).map(|(key, (_, value))| ExplainedKey {
         key: key.key,
         from: key.from,
         name: key.name,
-        value: value.clone(),
+        value: value.to_string(),
     });
     let warnings = binding_warnings(binding, rules.policies().map(|(.., policy)| policy));
     ExplainedBinding {
@@ -167,13 +167,14 @@ impl GivenValues<'_> {
     }
 
     /// The descriptor, by the rules that hold for a gateway's requests.
-    fn entries(&self, binding: &Binding, level: Level) -> Result<Vec<(String, String)>, String> {
+    fn entries(&self, binding: &Binding, level: Level) -> Result<Vec<KeyValue>, String> {
         let only_route = binding.route_names().next().filter(|_| binding.routes.len() == 1).map(|it| policy_ref(&it));
         let route = self.route.or(only_route.as_deref());
         let entries = |key: &BindingKey| {
             let given = self.given.iter().find(|entry| Self::key(entry) == key.key).map(|entry| entry.value.as_str());
             let value = given.or(route.filter(|_| key.source == KeySource::Route)).unwrap_or_default();
-            template::descriptor(slice::from_ref(key), &OneValue(value), level).map(|descriptor| descriptor.entries)
+            template::descriptor(slice::from_ref(key), &OneValue(value), level)
+                .map(|descriptor| descriptor.entries.into_vec())
         };
         Ok(binding.keys.iter().map(entries).collect::<Result<Vec<_>, _>>()?.concat())
     }

@@ -21,7 +21,7 @@ pub(super) fn other_domains(rules: &Rules, request: &Request, sender: &Sender) -
     let others = domains.into_iter().filter(|domain| **domain != request.domain && sender.check_domain(domain).is_ok());
     let mut elsewhere = request.clone();
     let matching = others.filter(|domain| {
-        elsewhere.domain.clone_from(domain);
+        elsewhere.domain = domain.as_str().into();
         !rules.match_request(&elsewhere).charges.is_empty()
     });
     matching.take(OTHER_DOMAINS_MAX).cloned().collect()
@@ -41,7 +41,7 @@ pub(super) fn about_id_with_equals_sign(rules: &Rules, request: &Request) -> Opt
     let id = format!("{key}={}", shown_value(&request.domain, key, value));
     let as_id = Request { domain: request.domain.clone(), ..Request::of_client(&id) };
     // A key that a policy counts by was meant as a key.
-    let is_key = rules.policies().any(|(.., policy)| policy.count_by.contains(key));
+    let is_key = rules.policies().any(|(.., policy)| policy.count_by.iter().any(|counted| counted == key));
     (!is_key && !rules.match_request(&as_id).charges.is_empty())
         .then(|| format!(" No policy counts by {key:?}; if {id:?} is the client's id, write client_id= before it."))
 }

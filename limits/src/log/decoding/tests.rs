@@ -5,30 +5,40 @@ use std::sync::Arc;
 use proptest::prelude::*;
 
 use super::*;
+use crate::base::codec::{CodecError, VERSION, append_number, behind_version, decode, encode};
+use crate::base::settings::Settings;
+use crate::base::time::ClusterTime;
 use crate::client_names::{ClientNameCommand, ClientNameId, ClientNameOutcome};
 use crate::log::command::{Batch, Charge, Command, CounterId, Part, PolicyChange, Run, SessionId};
-use crate::log::outcome::{Decision, LimitState, Outcome, PolicyConflict, PolicyOutcome};
-use crate::log::part_outcome::PartOutcome;
 use crate::log::encoded::{decode_outcomes, encode_outcomes};
+use crate::log::outcome::{Decision, LimitState, Outcome, PolicyConflict, PolicyOutcome, Total};
+use crate::log::part_outcome::{OutcomeEncoder, PartOutcome};
 use crate::members::DecommissionOutcome::{Intended, Last, Left, Unknown};
-use crate::policy::{Owner, PolicyId};
+use crate::policy::quota_override::Overridden;
 use crate::policy::request::GivenLimit;
-use crate::base::settings::Settings;
 use crate::policy::staging::{SetId, StagedOutcome, StagingCommand};
+use crate::policy::{Owner, PolicyId};
 use crate::testing::{policy, policy_name};
-use crate::base::time::ClusterTime;
 
 fn charges() -> impl Strategy<Value = Vec<Charge>> {
     let counters = prop::collection::vec(any::<[u8; 16]>().prop_map(CounterId), 0..4);
-    let charge = (any::<u32>(), any::<Option<u16>>(), any::<i64>(), counters, any::<Option<(u64, u64)>>()).prop_map(
-        |(policy, overridden, hits, counters, given)| Charge {
+    let charge = (
+        prop_oneof![0..300_u32, any::<u32>()],
+        any::<Option<u16>>(),
+        any::<i64>(),
+        counters,
+        any::<Option<(u64, u64)>>(),
+    )
+        .prop_map(|(policy, overridden, hits, counters, given)| Charge {
             policy: PolicyId(policy),
-            overridden,
+            resolved: Resolved {
+                overridden: overridden.map_or(Overridden::None, Overridden::Inline),
+                ..Resolved::default()
+            },
             hits,
             counters: counters.into(),
             given: given.map(|(hits, window_ns)| GivenLimit { hits, window_ns }),
-        },
-    );
+        });
     prop::collection::vec(charge, 0..4)
 }
 
@@ -41,7 +51,7 @@ fn client_names() -> impl Strategy<Value = ClientNameCommand> {
 }
 
 fn commands() -> impl Strategy<Value = Command> {
-    let revision = any::<u64>;
+    let revision = || prop_oneof![0..300_u64, any::<u64>()];
     let name = "[a-z]{0,9}";
     let put = name.prop_map(|name| PolicyChange::Put(Owner::Files, vec![policy(&name)]));
     let delete = name.prop_map(|name| PolicyChange::Delete(Owner::Api, vec![policy_name(&name)]));
@@ -88,17 +98,22 @@ fn batches() -> impl Strategy<Value = Batch> {
         .prop_map(|(stamp, parts)| Batch { stamp: ClusterTime(stamp), parts })
 }
 
+fn decisions() -> impl Strategy<Value = Decision> {
+    let total =
+        prop::option::of(any::<u64>()).prop_map(|used| used.map_or(Total::Unknown, |used| Total::OfWindow { used }));
+    let limit = (any::<[u64; 3]>(), 0..64, any::<bool>(), 0..2_u32, total).prop_map(
+        |(numbers, bits, exceeded, end_minute, total)| {
+            let [remaining, reset_ns, retry_ns] = numbers.map(|number| number >> bits);
+            LimitState { remaining, reset_ns, retry_ns, exceeded, end_minute, total }
+        },
+    );
+    (any::<bool>(), prop::collection::vec(limit, 0..4))
+        .prop_map(|(admitted, limits)| Decision { admitted, limits: limits.into() })
+}
+
 fn outcomes() -> impl Strategy<Value = Vec<PartOutcome>> {
-    let limit = (any::<[u64; 3]>(), any::<bool>()).prop_map(|([remaining, reset_ns, retry_ns], exceeded)| LimitState {
-        remaining,
-        reset_ns,
-        retry_ns,
-        exceeded,
-    });
-    let decision = (any::<bool>(), prop::collection::vec(limit, 0..4))
-        .prop_map(|(admitted, limits)| Outcome::Decided(Decision { admitted, limits: limits.into() }));
     let outcome = prop_oneof![
-        4 => decision,
+        4 => decisions().prop_map(Outcome::Decided),
         1 => Just(Outcome::Rematch),
         1 => Just(Outcome::Reset),
         1 => any::<[u64; 2]>().prop_map(|[waiting, max]| Outcome::Staged(StagedOutcome::NoRoom { waiting, max })),
@@ -125,6 +140,36 @@ proptest! {
         let bytes = batch.encode();
         prop_assert_eq!(Batch::peek_stamp(&bytes), Some(batch.stamp));
         prop_assert_eq!(Batch::decode(&bytes), Ok(batch));
+    }
+
+    #[test]
+    fn decoded_commands_keep_nothing_of_those_that_they_replace(
+        mut decoded in prop::collection::vec(commands(), 0..5),
+        next in prop::collection::vec(commands(), 0..5),
+    ) {
+        let bytes: Vec<u8> = next.iter().flat_map(encode).collect();
+        take_commands(&mut bytes.as_slice(), next.len(), &mut decoded).unwrap();
+        prop_assert_eq!(decoded, next);
+    }
+
+    #[test]
+    fn numbers_have_the_bytes_of_postcard(number in any::<u64>()) {
+        for number in (0..64).flat_map(|bits| [number >> bits, 1 << bits, (1 << bits) - 1]) {
+            let mut bytes = vec![7];
+            append_number(&mut bytes, number);
+            prop_assert_eq!(bytes, encode(&(7_u8, number)));
+        }
+    }
+
+    #[test]
+    fn decisions_have_the_bytes_of_their_outcomes(decisions in prop::collection::vec(decisions(), 0..4)) {
+        let mut encoder = OutcomeEncoder::default();
+        for decision in &decisions {
+            encoder.push_decision(decision);
+        }
+        let (encoded, outcomes) = (encoder.finish(), decisions.into_iter().map(Outcome::Decided).collect::<Vec<_>>());
+        prop_assert_eq!(encoded.as_bytes(), outcomes.iter().flat_map(encode).collect::<Vec<_>>());
+        prop_assert_eq!(encoded.to_vec(), outcomes);
     }
 
     #[test]
@@ -209,7 +254,7 @@ fn enormous_counts_allocate_nothing() {
 fn layout_of_version_1() {
     let charge = Charge {
         policy: PolicyId(3),
-        overridden: Some(2),
+        resolved: Resolved { overridden: Overridden::Inline(2), ..Resolved::default() },
         hits: -1,
         counters: [CounterId([0xab; 16])].into_iter().collect(),
         given: Some(GivenLimit { hits: 7, window_ns: 8 }),
