@@ -5,3 +5,4 @@ mod architecture;
 mod documentation;
 mod installation;
 mod layers;
+mod modules;
