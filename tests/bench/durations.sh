@@ -30,6 +30,7 @@ run_tests() {
       failover::idle_leader_killed \
       failover::leader_killed_under_load \
       gateway_apis::leader_killed_under_load \
+      largest_requests::largest_batches_are_decided \
       locks::client_that_disconnects_or_whose_node_is_killed \
       locks::commands_run_one_after_the_other \
       lost_quorum::last_running_node_reports \

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures::future::join_all;
 use hyper::Method;
 use quorate_harness::client::Client;
-use quorate_harness::cluster::{Cluster, ClusterBuilder, eventually, figure, runs};
+use quorate_harness::cluster::{Cluster, ClusterBuilder, checks_durations, eventually, figure, runs};
 use quorate_harness::grpc::{self, RateLimitRequest};
 use serde_json::{Value, json};
 
@@ -127,7 +127,11 @@ async fn largest_batches_are_decided_or_refused_with_a_reason() {
     let cluster = with_many_counters(ClusterBuilder::new(3).exclusive()).await;
     // Just below one mebibyte: 1000 checks that match 36 counters each, and one check that matches all.
     let (largest, all) = (batch(1000, 1, 1), batch(1, 9, 1));
-    for (times, body, decided_min) in [(1, &largest, 1), (CONCURRENT, &largest, 1), (CONCURRENT, &all, CONCURRENT)] {
+    // Concurrent large batches take turns. Whether one has all its turns before the deadline depends on the speed of the host.
+    let in_time = usize::from(checks_durations());
+    for (times, body, decided_min) in
+        [(1, &largest, 1), (CONCURRENT, &largest, in_time), (CONCURRENT, &all, CONCURRENT)]
+    {
         let (started, term) = (Instant::now(), cluster.terms().await);
         let clients = (0..times).map(|index| cluster.node(index % 3).client()).collect();
         let responses = statuses(clients, &Method::POST, "/v1/check", body).await;
