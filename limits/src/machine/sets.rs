@@ -38,7 +38,7 @@ impl StateMachine {
                 self.change_policies(&policies, touched);
                 Outcome::Policies(PolicyOutcome::Applied { revision: self.write_bindings(bindings) })
             }
-            refused => Outcome::Overrides(refused),
+            refused @ OverrideOutcome::Refused(_) => Outcome::Overrides(refused),
         }
     }
 }
