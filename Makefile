@@ -127,7 +127,7 @@ smoke-kubernetes: build ## Test the test cluster itself: start it, cause every n
 chaos-operator: ## On the running test cluster, stop the operator before and after each of its writes
 	STOP_AT=all tests/kubernetes/scenarios stops::
 
-bench: ## Measure the performance in about 40 minutes; an estimate: RUNS=1 SECONDS=1; parts, as in docs/benchmarks.md: ONLY="peers times"
+bench: ## Measure the performance in about an hour; an estimate: RUNS=1 SECONDS=1; parts, as in docs/benchmarks.md: ONLY="peers times"
 	@for program in wrk:wrk $(if $(filter locks operator restart,$(or $(ONLY),locks)),etcd:etcd-server) \
 	$(if $(filter peers features times redis,$(or $(ONLY),peers)),h2load:nghttp2-client redis-server:redis-server protoc:protobuf-compiler); do \
 	command -v "$${program%:*}" >/dev/null || { echo "== installing $${program#*:}"; \

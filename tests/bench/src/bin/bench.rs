@@ -14,7 +14,7 @@ static ALLOCATOR: MiMalloc = MiMalloc;
 
 /// Measures three nodes of the built program, next to other servers.
 ///
-/// The full benchmark takes about 40 minutes and needs an otherwise idle host. Each part writes its figures to
+/// The benchmark needs an otherwise idle host; tests/bench/README.md says for how long. Each part writes its figures to
 /// target/bench/results.json when it ends. With at least 3 runs of 2 s and the default sizes, an optimized build also
 /// writes the part's table to docs/benchmarks.md. The variables `RATELIMITER_BIN`, `PREVIOUS_RATELIMITER_BIN` and
 /// `OPERATOR_BIN` name the programs; `make bench` builds them and sets the variables. Data is stored below `TMPDIR`, which
