@@ -16,9 +16,9 @@ pub(crate) trait Record: Clone {
     fn id(&self) -> CounterId;
 }
 
-/// Number of records in a segment. With counters, a segment and its two reference counts take 511 bytes, which nearly
-/// fill an allocator's block of 512.
-const SEGMENT: usize = 11;
+/// Number of records in a segment. With counters, a segment and its two reference counts nearly fill an allocator's block of
+/// 640 bytes.
+pub(super) const SEGMENT: usize = 13;
 
 /// So many records are [warmed](warm) together.
 pub(crate) const WARMED_MAX: usize = 64;

@@ -176,8 +176,17 @@ proptest! {
 }
 
 #[test]
-fn counter_takes_45_bytes_and_a_free_place_no_more() {
+fn counter_takes_46_bytes_and_a_free_place_no_more() {
     assert_eq!((size_of::<Counter>(), size_of::<Option<Counter>>()), (46, 46));
+}
+
+/// The rest of a block is memory that no counter can use.
+#[test]
+fn segment_fills_the_block_that_the_allocator_gives_it() {
+    let bytes = size_of::<([usize; 2], [Option<Counter>; sorted_table::SEGMENT])>();
+    // mimalloc has four sizes of blocks from one power of two to the next.
+    let block = bytes.next_multiple_of(bytes.next_power_of_two() / 8);
+    assert!(block - bytes < size_of::<Counter>(), "a segment of {bytes} bytes takes {block}");
 }
 
 #[test]
