@@ -123,7 +123,9 @@ impl<P: Platform> Node<P> {
         let others = status.members.iter().map(|member| member.id).filter(|id| *id != status.id);
         let asked = others.map(|id| async move {
             let answer = self.consensus.link().status_of(id, SURVEY_TIMEOUT).await?;
-            Some((id, answer))
+            // Compared at once, because the log grows while this node waits for a silent member.
+            let ahead = i128::from(answer.last) - i128::from(self.consensus.view().last.unwrap_or(0));
+            Some((id, (answer, ahead)))
         });
         // Only members of a cluster that has a date know this message.
         let clocks = status.members.iter().map(|member| async {
@@ -131,15 +133,16 @@ impl<P: Platform> Node<P> {
             self.skew_of(self.consensus.link().clock_of(member.id, SURVEY_TIMEOUT).await?)
         });
         let (answers, skews) = join(join_all(asked), join_all(clocks)).await;
-        let mut answers: BTreeMap<u64, StatusAnswer> = answers.into_iter().flatten().collect();
-        answers.insert(status.id, self.own_status());
-        let last = answers.values().map(|answer| answer.last).max().unwrap_or(0);
-        status.autopilot = status.leader.and_then(|leader| answers.get(&leader)?.autopilot.clone());
+        let mut answers: BTreeMap<u64, (StatusAnswer, i128)> = answers.into_iter().flatten().collect();
+        answers.insert(status.id, (self.own_status(), 0));
+        let most_ahead = answers.values().map(|(_, ahead)| *ahead).max().unwrap_or(0);
+        status.autopilot = status.leader.and_then(|leader| answers.get(&leader)?.0.autopilot.clone());
         for (member, skew_ns) in status.members.iter_mut().zip(skews) {
             member.clock_skew_ns = skew_ns;
-            member.answer = answers.remove(&member.id);
-            member.reachable = member.answer.is_some();
-            member.lag = member.answer.as_ref().map(|answer| last - answer.last);
+            let (answer, ahead) = answers.remove(&member.id).unzip();
+            member.reachable = answer.is_some();
+            member.answer = answer;
+            member.lag = ahead.and_then(|ahead| u64::try_from(most_ahead - ahead).ok());
         }
         status
     }

@@ -19,6 +19,7 @@ pub mod restores;
 pub mod shares;
 pub mod slots;
 pub mod snapshots;
+pub mod status;
 pub mod under_load;
 
 use quorate_node_replica::bugs::Bug;

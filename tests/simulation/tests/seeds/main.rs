@@ -92,6 +92,13 @@ fn follower_catches_up_although_a_snapshot_takes_longer_than_the_next_one() {
 }
 
 #[test]
+fn silent_member_does_not_make_the_others_seem_to_lag() {
+    for report in load_seeds().map(scenarios::status::log_grows_while_a_member_is_silent) {
+        assert!(report.violation.is_none(), "{report}");
+    }
+}
+
+#[test]
 fn single_command_passes_long_pipelines_that_wait() {
     let report = scenarios::keys::single_command_behind_long_pipelines(0);
     assert!(report.violation.is_none(), "{report}");
