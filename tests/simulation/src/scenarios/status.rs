@@ -20,11 +20,11 @@ pub fn log_grows_while_a_member_is_silent(seed: u64) -> Report {
                 cluster.admit(LEADER, COUNTER, 1).await;
             }
         };
-        let (seen, ()) = join(lags(cluster, LEADER), charge).await;
+        let (reported, ()) = join(lags(cluster, LEADER), charge).await;
         // The leader writes entries of its own, and one may be on its way.
-        assert!(matches!(seen, [Some(0..=1), Some(0..=1), None]), "the leader reports {seen:?}");
-        let seen = lags(cluster, FOLLOWER).await;
-        assert!(matches!(seen, [Some(0..=1), Some(0..=1), Some(ENTRIES..)]), "the follower reports {seen:?}");
+        assert!(matches!(reported, [Some(0..=1), Some(0..=1), None]), "the leader reports {reported:?}");
+        let reported = lags(cluster, FOLLOWER).await;
+        assert!(matches!(reported, [Some(0..=1), Some(0..=1), Some(ENTRIES..)]), "the follower reports {reported:?}");
     })
 }
 
