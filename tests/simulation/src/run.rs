@@ -39,6 +39,10 @@ const RECOVERY_TIMEOUT: Duration = Duration::from_secs(8);
 const REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a node waits for the response to the largest append: about 5 MiB, at 128 KiB a second.
 const LARGE_APPEND_TIMEOUT: Duration = Duration::from_secs(40);
+/// A node may have to receive snapshots of this size together: the one that was on its way, and the newest.
+const RECOVERY_SNAPSHOT_BYTES: usize = 64 << 10;
+/// How long a piece of a snapshot takes to be sent to a slow disk.
+const SNAPSHOT_PIECE_TIME: Duration = Duration::from_millis(25);
 /// The number of events in the report of a failure.
 const TAIL_LEN: usize = 120;
 /// How many of a thousand worlds have requests and policy sets near the largest legal size.
@@ -394,8 +398,12 @@ impl Run {
     }
 
     /// A host that crashed may have lost an append or a piece of a snapshot, whose sender waits for as long as so many bytes take.
+    /// In worlds with tiny pieces, even a small snapshot takes seconds.
     fn recovery_timeout(&self) -> Duration {
-        RECOVERY_TIMEOUT + if self.world.config().is_large { LARGE_APPEND_TIMEOUT } else { Duration::ZERO }
+        let config = self.world.config();
+        let pieces = u32::try_from(RECOVERY_SNAPSHOT_BYTES / config.tuning.snapshot_piece_bytes).unwrap();
+        let lost = if config.is_large { LARGE_APPEND_TIMEOUT } else { Duration::ZERO };
+        RECOVERY_TIMEOUT + lost + SNAPSHOT_PIECE_TIME * pieces
     }
 
     async fn decides(&self, host: usize) -> bool {
@@ -498,7 +506,7 @@ fn random_config(is_large: bool) -> WorldConfig {
     let tuning = Tuning {
         snapshot_every: 30 + chance::below(200),
         keep_behind_snapshot: 5 + chance::below(40),
-        // A snapshot has a few kilobytes, or a few megabytes in a large world. So it usually has many pieces, and
+        // A snapshot has tens of kilobytes, or a few megabytes in a large world. So it usually has many pieces, and
         // sometimes one.
         snapshot_piece_bytes: 1 << (if is_large { 16 } else { 6 } + chance::below(9)),
         ..Tuning::default()
