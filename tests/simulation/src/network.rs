@@ -60,6 +60,8 @@ pub struct Network {
     state: Mutex<NetworkState>,
     /// Notified when connections may have ended.
     closed: Notify,
+    /// Notified when responses no longer wait.
+    released: Notify,
 }
 
 #[derive(Default)]
@@ -73,6 +75,8 @@ struct NetworkState {
     rejected: BTreeMap<(usize, usize), io::ErrorKind>,
     /// The longest extra delay of each link.
     slow: BTreeMap<(usize, usize), Duration>,
+    /// The links whose responses wait.
+    held: BTreeSet<(usize, usize)>,
     loss_permille: u64,
     /// A host whose forwarded parts are recorded, and these parts.
     recorded: Option<(usize, Vec<(Destination, Bytes)>)>,
@@ -207,6 +211,16 @@ impl Network {
         self.state().slow.insert((from, to), extra);
     }
 
+    /// Lets the responses on a link wait. They arrive when they are released, even if the link has been cut since.
+    pub fn hold_responses(&self, from: usize, to: usize) {
+        self.state().held.insert((from, to));
+    }
+
+    pub fn release_responses(&self, from: usize, to: usize) {
+        self.state().held.remove(&(from, to));
+        self.released.notify_waiters();
+    }
+
     /// Loses `permille` of a thousand frames on every link.
     pub fn lose(&self, permille: u64) {
         self.state().loss_permille = permille;
@@ -323,6 +337,7 @@ impl Network {
             return None;
         }
         Sim::sleep(self.delay(to.host, from.host)?).await;
+        wait_until(&self.released, || (!self.state().held.contains(&(to.host, from.host))).then_some(())).await;
         self.is_alive(from).then(|| response.ok_or_else(|| io::Error::from(io::ErrorKind::ConnectionReset)))
     }
 }

@@ -7,6 +7,7 @@ mod acknowledged;
 mod append_pipeline;
 mod clock;
 mod commit_notices;
+mod confirmations;
 mod convert;
 mod first_snapshot;
 mod image;
@@ -62,6 +63,7 @@ pub mod openraft_side {
 use quorate_node_platform::{Platform, long_work};
 use quorate_node_storage::{Disk, LogId, invalid};
 
+use self::confirmations::Confirmations;
 use self::leader_contact::LeaderContact;
 use self::log_adapter::LogAdapter;
 use self::log_bounds::keep_bounds;
@@ -169,6 +171,7 @@ pub struct Consensus<P: Platform> {
     link: Arc<Link<P>>,
     receiver: Arc<Receiver<P>>,
     leader_contact: Arc<LeaderContact<P>>,
+    confirmations: Arc<Confirmations>,
     early_elections: Arc<AtomicU64>,
     /// Whether the leader's queue has had no request for a long time, and has little to drop.
     is_quiet: Arc<AtomicBool>,
@@ -200,7 +203,8 @@ impl<P: Platform> Consensus<P> {
         });
         let log = LogAdapter::<P>::new(Arc::clone(&disk.log), observe);
         let config = Arc::new(tuning.config()?);
-        let network = Network::new(Arc::clone(&link), Arc::clone(&state), piece_bytes);
+        let confirmations = Arc::default();
+        let network = Network::new(Arc::clone(&link), Arc::clone(&state), Arc::clone(&confirmations), piece_bytes);
         let raft = Raft::new(link.me(), config, network, log, machine)
             .await
             .map_err(|fatal| io::Error::other(fatal.to_string()))?;
@@ -211,7 +215,18 @@ impl<P: Platform> Consensus<P> {
         let (leader_contact, is_quiet) = (Arc::default(), Arc::default());
         P::spawn(ticks::keep_time(raft.clone(), Arc::clone(&leader_contact), Arc::clone(&is_quiet), tuning.clone()));
         let early_elections = Arc::default();
-        let this = Self { raft, state, clock, link, receiver, leader_contact, early_elections, is_quiet, silence_max };
+        let this = Self {
+            raft,
+            state,
+            clock,
+            link,
+            receiver,
+            leader_contact,
+            confirmations,
+            early_elections,
+            is_quiet,
+            silence_max,
+        };
         P::spawn(this.clone().watch_leaders());
         Ok(this)
     }
@@ -352,8 +367,18 @@ impl<P: Platform> Consensus<P> {
         if crate::bugs::active(crate::bugs::Bug::ReadWithoutBarrier) && self.leadership().is_some() {
             return Ok(self.raft.metrics().borrow_watched().last_applied.map_or(0, |id| id.index()));
         }
-        let barrier = self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await;
-        barrier.map(|at| at.index()).map_err(|_| self.not_leader())
+        let began = self.confirmations.next_number();
+        let at = self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await.map_err(|_| self.not_leader())?;
+        #[cfg(feature = "testing")]
+        if crate::bugs::active(crate::bugs::Bug::ReadConfirmedByOldAnswers) {
+            return Ok(at.index());
+        }
+        // openraft has sent a heartbeat for this read, and its answers have usually arrived by now.
+        let confirmed = self.confirmations.wait(at.committed_leader_id().term, began, |mut ids| {
+            ids.insert(self.link.me());
+            Membership::from(&*self.raft.server_metrics().borrow_watched().membership_config).is_majority(&ids)
+        });
+        P::timeout(self.silence_max, confirmed).await.map(|()| at.index()).ok_or_else(|| self.not_leader())
     }
 
     /// The refusal of a request for the leader, with the node that may lead instead.

@@ -24,6 +24,7 @@ use serde::de::DeserializeOwned;
 use super::acknowledged::Acknowledged;
 use super::append_pipeline::{self, Ahead};
 use super::commit_notices;
+use super::confirmations::Confirmations;
 use super::convert::Convert;
 use super::image::{read_piece, verify};
 use super::state::State;
@@ -46,6 +47,7 @@ pub struct Network<P: Platform> {
     link: Arc<Link<P>>,
     state: Arc<State>,
     acknowledged: Arc<Acknowledged>,
+    confirmations: Arc<Confirmations>,
     piece_bytes: usize,
 }
 
@@ -57,8 +59,13 @@ pub struct RaftConnection<P: Platform> {
 }
 
 impl<P: Platform> Network<P> {
-    pub fn new(link: Arc<Link<P>>, state: Arc<State>, piece_bytes: usize) -> Self {
-        Self { link, state, acknowledged: Arc::default(), piece_bytes }
+    pub(super) fn new(
+        link: Arc<Link<P>>,
+        state: Arc<State>,
+        confirmations: Arc<Confirmations>,
+        piece_bytes: usize,
+    ) -> Self {
+        Self { link, state, acknowledged: Arc::default(), confirmations, piece_bytes }
     }
 
     fn connection(&self, target: u64, node: &Member, lane: Lane) -> RaftConnection<P> {
@@ -137,8 +144,12 @@ impl<P: Platform> RaftConnection<P> {
         // The appends ahead of it use the link first, and their flush may have begun without it.
         let limit = if ahead.appends == 0 { limit } else { 2 * limit + travel_time(ahead.bytes) };
         let before = self.network.acknowledged.so_far(self.target, append.vote);
+        let sent = self.network.confirmations.next_number();
         let answer = self.call(Kind::Append, self.lane, append.encode(), limit).await?;
         self.watch(&append, &answer, before)?;
+        if !matches!(answer, AppendAnswer::HigherVote(_)) {
+            self.network.confirmations.note(self.target, append.vote.term, sent);
+        }
         Ok(answer)
     }
 

@@ -1,5 +1,6 @@
 //! Requests that are repeated, late, or sent to a former leader: each counts once, in its own window, and reads see it.
 
+use std::io::ErrorKind;
 use std::time::Duration;
 
 use quorate_limits::{ReservationCommand, ReservationOutcome};
@@ -25,6 +26,41 @@ pub fn read_from_a_former_leader(seed: u64, bug: Option<Bug>) -> Report {
         let former = cluster.node(LEADER);
         let read = SentRequest::new(&cluster.run, &former, vec![COUNTER], 0).with_deadline(COMMIT_TIME);
         clients::send_check(&cluster.run, &former, &read, Consistency::Linearizable).await;
+    })
+}
+
+/// The followers' answers to an append are delayed, and meanwhile a successor admits a request. Then a client reads the counter from
+/// the former leader. The first answer commits the entry, and the second arrives after the leader has created its commit notice.
+pub fn old_answers_reach_a_former_leader(seed: u64, bug: Option<Bug>) -> Report {
+    const OTHER_COUNTER: Key = Key { kind: Kind::Long, client: "b" };
+    script(seed, bug, config, async |cluster| {
+        let (network, followers) = (cluster.world().network(), [FOLLOWER, OTHER_FOLLOWER]);
+        for host in [LEADER, FOLLOWER] {
+            cluster.admit(host, OTHER_COUNTER, 1).await;
+        }
+        Sim::sleep(COMMIT_TIME).await;
+
+        for follower in followers {
+            network.hold_responses(follower, LEADER);
+        }
+        futures::join!(cluster.decide(LEADER, OTHER_COUNTER, 1, Duration::from_secs(1)), async {
+            sleep_ms(15).await;
+            cluster.world().cut_off(LEADER);
+            // An early election, because the append times out before the followers' election timers do.
+            for follower in followers {
+                network.reject(follower, LEADER, ErrorKind::ConnectionRefused);
+            }
+            cluster.admit(FOLLOWER, COUNTER, 1).await;
+
+            let former = cluster.node(LEADER);
+            let read = SentRequest::new(&cluster.run, &former, vec![COUNTER], 0).with_deadline(COMMIT_TIME);
+            futures::join!(clients::send_check(&cluster.run, &former, &read, Consistency::Linearizable), async {
+                for follower in followers {
+                    sleep_ms(10).await;
+                    network.release_responses(follower, LEADER);
+                }
+            });
+        });
     })
 }
 

@@ -139,6 +139,11 @@ fn read_without_confirmed_leadership_is_caught() {
 }
 
 #[test]
+fn read_confirmed_by_answers_from_before_it_is_caught() {
+    assert_caught(Bug::ReadConfirmedByOldAnswers);
+}
+
+#[test]
 fn cluster_clock_that_is_too_fast_is_caught() {
     assert_caught(Bug::ClockTooFast);
 }
