@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -53,6 +54,7 @@ impl FlushTime {
 pub struct SimDisk {
     flush_time: FlushTime,
     state: Arc<Mutex<DiskState>>,
+    snapshot_pieces: Arc<AtomicUsize>,
 }
 
 /// The disk as one incarnation of a node sees it.
@@ -111,7 +113,7 @@ struct Log {
 
 impl SimDisk {
     pub fn new(flush_time: FlushTime) -> Self {
-        Self { flush_time, state: Arc::default() }
+        Self { flush_time, ..Self::default() }
     }
 
     /// Opens the disk for a node that starts now.
@@ -127,6 +129,11 @@ impl SimDisk {
     /// The number of writes that a crash could lose now.
     pub fn unflushed(&self) -> usize {
         self.state().queued.len()
+    }
+
+    /// How many pieces of snapshots were ever written. A wipe does not reset the count.
+    pub fn snapshot_pieces(&self) -> usize {
+        self.snapshot_pieces.load(Ordering::Relaxed)
     }
 
     /// Simulates a power loss. The first `kept` unflushed writes survive, the others are lost. Flushes in progress are
@@ -365,6 +372,7 @@ impl Image for SimImage {
     fn append(self: Arc<Self>, piece: Bytes) -> BoxFuture<'static, io::Result<()>> {
         async move {
             self.handle.write_image().await?;
+            self.handle.disk.snapshot_pieces.fetch_add(1, Ordering::Relaxed);
             self.bytes.lock().extend_from_slice(&piece);
             Ok(())
         }

@@ -38,6 +38,7 @@ pub mod oracles;
 mod override_clients;
 mod panics;
 mod platform;
+mod recovery;
 pub mod run;
 pub mod scenarios;
 #[cfg(test)]

@@ -18,31 +18,24 @@ use quorate_node_replica::probe;
 
 use super::history::History;
 use super::hold_clients::nanos;
-use super::host::{HostInstant, TRUE_RATE};
+use super::host::TRUE_RATE;
 use super::nemesis::{self, FaultCounts};
 use super::network::NetworkCounts;
 use super::oracles::accounts::AccountCounts;
 use super::oracles::date;
 use super::oracles::ledger::Ledger;
 use super::oracles::witness::Witness;
+use super::recovery::{RECOVERY_TIMEOUT, Recovery};
 use super::totals::Totals;
 use super::wall_clock::{MIDNIGHT, SECOND};
 use super::workload::{self, Key, Kind};
-use super::world::{World, WorldConfig};
+use super::world::{POLL_INTERVAL, World, WorldConfig};
 use super::{Sim, account_clients, account_readers, binding_clients, chance, clients, panics, without_traffic};
 
 /// How long faults are injected.
 const FAULTS_DURATION: Duration = Duration::from_secs(8);
-/// How long a node may take to decide again after all faults are repaired, while every host is a member.
-const RECOVERY_TIMEOUT: Duration = Duration::from_secs(8);
-/// The same if a member is being replaced. Gossip takes seconds to be sure that the old one is gone.
+/// How long a recovery may take if a member is being replaced. Gossip takes seconds to be sure that the old one is gone.
 const REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long a node waits for the response to the largest append: about 5 MiB, at 128 KiB a second.
-const LARGE_APPEND_TIMEOUT: Duration = Duration::from_secs(40);
-/// A node may have to receive snapshots of this size together: the one that was on its way, and the newest.
-const RECOVERY_SNAPSHOT_BYTES: usize = 64 << 10;
-/// How long a piece of a snapshot takes to be sent to a slow disk.
-const SNAPSHOT_PIECE_TIME: Duration = Duration::from_millis(25);
 /// The number of events in the report of a failure.
 const TAIL_LEN: usize = 120;
 /// How many of a thousand worlds have requests and policy sets near the largest legal size.
@@ -350,7 +343,7 @@ impl Run {
             self.world.crash(host);
             self.world.upgrade(host);
             self.world.start(host).await;
-            self.must_decide_in_time(host, Sim::now()).await;
+            self.must_decide_in_time(host, Recovery::begin(&self.world)).await;
         }
         let upgraded = self.world.eventually(REPLACEMENT_TIMEOUT, |_| self.is_upgraded().then_some(())).await;
         if upgraded.is_err() && self.is_passing() {
@@ -372,38 +365,29 @@ impl Run {
             for host in hosts.clone() {
                 self.world.start(host).await;
             }
-            let started = Sim::now();
+            let recovery = Recovery::begin(&self.world);
             for host in hosts {
-                self.must_decide_in_time(host, started).await;
+                self.must_decide_in_time(host, recovery).await;
             }
         }
     }
 
     /// Records a violation if the node takes too long to decide a request.
-    async fn must_decide_in_time(&self, host: usize, started: HostInstant) {
+    async fn must_decide_in_time(&self, host: usize, mut recovery: Recovery) {
         // A new member first installs a snapshot while the log keeps growing, so its time begins when every host is a
         // member.
-        let mut complete_since = started;
+        let started = recovery.started;
         while self.is_passing() && !self.decides(host).await {
             let waited = Sim::now() - started;
             if !self.has_all_members() {
-                complete_since = Sim::now();
+                recovery = Recovery::begin(&self.world);
             }
-            if waited > REPLACEMENT_TIMEOUT || Sim::now() - complete_since > self.recovery_timeout() {
+            if waited > REPLACEMENT_TIMEOUT || recovery.is_overdue(&self.world) {
                 let status = self.world.running(host).map(|running| running.status());
                 let what = format_args!("node {host} decides no request {waited:?} after the repair: {status:?}");
                 self.world.history().record_violation(what);
             }
         }
-    }
-
-    /// A host that crashed may have lost an append or a piece of a snapshot, whose sender waits for as long as so many bytes take.
-    /// In worlds with tiny pieces, even a small snapshot takes seconds.
-    fn recovery_timeout(&self) -> Duration {
-        let config = self.world.config();
-        let pieces = u32::try_from(RECOVERY_SNAPSHOT_BYTES / config.tuning.snapshot_piece_bytes).unwrap();
-        let lost = if config.is_large { LARGE_APPEND_TIMEOUT } else { Duration::ZERO };
-        RECOVERY_TIMEOUT + lost + SNAPSHOT_PIECE_TIME * pieces
     }
 
     async fn decides(&self, host: usize) -> bool {
@@ -436,9 +420,11 @@ impl Run {
             };
             (0..world.config().hosts()).find(behind)
         };
-        let timeout = self.recovery_timeout();
-        let equal = self.world.eventually(timeout, |world| behind(world).is_none().then_some(())).await;
-        if equal.is_err() && self.is_passing() {
+        let recovery = Recovery::begin(&self.world);
+        while behind(&self.world).is_some() && !recovery.is_overdue(&self.world) {
+            Sim::sleep(POLL_INTERVAL).await;
+        }
+        if behind(&self.world).is_some() && self.is_passing() {
             let host = behind(&self.world);
             let status = host.and_then(|host| self.world.running(host)).map(|running| running.status());
             let what = format_args!("{host:?} never applied entry {target}: {status:?}");

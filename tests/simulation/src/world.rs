@@ -26,7 +26,7 @@ pub const DISK_RESERVE: u64 = 64 << 20;
 /// How long a decommissioned member continues to respond.
 const DRAIN: Duration = Duration::from_secs(2);
 /// The interval between two checks of something that sends no notification.
-const POLL_INTERVAL: Duration = Duration::from_millis(10);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The parameters of a world.
 #[derive(Clone, Debug)]
