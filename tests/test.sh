@@ -3,6 +3,8 @@
 # compiled meanwhile.
 # shellcheck source=common.sh
 source "$(dirname "$0")/common.sh"
+# A developer's own wrapper, such as sccache, stays in use.
+export RUSTC_WRAPPER=${RUSTC_WRAPPER:-$PWD/tests/rustc-wrapper.sh}
 
 echo "== building the programs and the tests of clusters"
 clusters=$(test_program cluster)
