@@ -23,4 +23,4 @@ jobs:
     - uses: mamba-org/setup-micromamba@v3
       with: {micromamba-binary-path: /usr/local/bin/micromamba}
     # The tests of faults, gateways and Kubernetes need root.
-    - run: sudo --preserve-env=PATH,HOME .ci/run all
+    - run: sudo --preserve-env=PATH,HOME,CI .ci/run all
