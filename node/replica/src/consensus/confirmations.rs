@@ -1,6 +1,6 @@
 //! Which followers have confirmed this node's leadership since a linearizable read began.
 //!
-//! openraft's ReadIndex does not prove that. It matches answers to appends by log id, and a commit notice has the same last log id
+//! openraft's `ReadIndex` does not prove that. It matches answers to appends by log id, and a commit notice has the same last log id
 //! as the append before it. So an old answer counts for a notice that was created after the read began, and a leader that was
 //! paused or cut off would read its state although it has a successor. Here each answer counts only for its own append.
 

@@ -30,6 +30,7 @@ mod view;
 
 use std::collections::BTreeMap;
 use std::io;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -63,7 +64,7 @@ pub mod openraft_side {
 use quorate_node_platform::{Platform, long_work};
 use quorate_node_storage::{Disk, LogId, invalid};
 
-use self::confirmations::Confirmations;
+use self::confirmations::{Confirmations, SequenceNumber};
 use self::leader_contact::LeaderContact;
 use self::log_adapter::LogAdapter;
 use self::log_bounds::keep_bounds;
@@ -374,11 +375,34 @@ impl<P: Platform> Consensus<P> {
             return Ok(at.index());
         }
         // openraft has sent a heartbeat for this read, and its answers have usually arrived by now.
-        let confirmed = self.confirmations.wait(at.committed_leader_id().term, began, |mut ids| {
-            ids.insert(self.link.me());
-            Membership::from(&*self.raft.server_metrics().borrow_watched().membership_config).is_majority(&ids)
-        });
-        P::timeout(self.silence_max, confirmed).await.map(|()| at.index()).ok_or_else(|| self.not_leader())
+        match P::timeout(self.silence_max, self.is_confirmed(at.committed_leader_id().term, began)).await {
+            Some(true) => Ok(at.index()),
+            _ => Err(self.not_leader()),
+        }
+    }
+
+    /// Waits until a majority has confirmed the leadership of `term` since `began`. False if this node learns of a later term first.
+    async fn is_confirmed(&self, term: u64, began: SequenceNumber) -> bool {
+        let mut server = self.raft.server_metrics();
+        loop {
+            let membership = {
+                let server = server.borrow_and_update();
+                // The members of a later term say nothing about this one.
+                if server.vote.leader_id.term > term {
+                    return false;
+                }
+                Membership::from(&*server.membership_config)
+            };
+            let confirmed = pin!(self.confirmations.wait(term, began, |mut ids| {
+                ids.insert(self.link.me());
+                membership.is_majority(&ids)
+            }));
+            match P::Rt::select2(confirmed, pin!(server.changed())).await {
+                Select2::First(()) => return true,
+                Select2::Second(Ok(())) => {}
+                Select2::Second(Err(_)) => return false,
+            }
+        }
     }
 
     /// The refusal of a request for the leader, with the node that may lead instead.
