@@ -1,7 +1,5 @@
 //! Costs in checks and reservations.
 
-use std::time::Duration;
-
 use quorate_client::{Check, Client};
 
 use crate::accounts::start;
@@ -47,7 +45,7 @@ async fn counted_costs_add_up_and_are_charged_when_settled_or_dropped() {
 async fn reservation_whose_answer_was_lost_gives_back_hits_and_costs() {
     let nodes = start(&[]).await;
     let proxy = Proxy::new(&nodes).await;
-    let client = Client::builder().endpoint(&proxy.url).deadline(Duration::from_millis(300)).build().unwrap();
+    let client = Client::new(&proxy.url).unwrap();
     proxy.set(Network::LosesAnswers);
     assert!(client.reserve(team("a").cost("usd", 40)).await.is_err());
     eventually("it is reserved", async || (used(&nodes, "a").await == [1, 0, 40]).then_some(())).await;

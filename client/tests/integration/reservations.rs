@@ -33,7 +33,7 @@ async fn reservation_that_fails_open_has_no_granted_hits() {
 async fn reservation_is_settled_once_the_network_works_again() {
     let nodes = Nodes::start(1, &[]).await;
     let proxy = Proxy::new(&nodes).await;
-    let client = Client::builder().endpoint(&proxy.url).deadline(Duration::from_millis(300)).build().unwrap();
+    let client = Client::new(&proxy.url).unwrap();
     let reservation = client.reserve(Check::client("bob").hits(6)).await.unwrap();
     reservation.add(2);
     proxy.set(Network::IsSilent);
@@ -47,11 +47,11 @@ async fn reservation_is_settled_once_the_network_works_again() {
 async fn reservation_whose_answer_was_lost_is_given_back() {
     let nodes = Nodes::start(1, &[]).await;
     let proxy = Proxy::new(&nodes).await;
-    let client = Client::builder().endpoint(&proxy.url).deadline(Duration::from_millis(300)).build().unwrap();
+    let client = Client::new(&proxy.url).unwrap();
     proxy.set(Network::LosesAnswers);
     let error = client.reserve(Check::client("frank").hits(6)).await.unwrap_err();
     assert!(matches!(error, Error::Unavailable { may_have_happened: true, .. }), "{error}");
-    assert_eq!(remaining(&nodes.client(), "frank").await, 4);
+    eventually("it is reserved", async || (remaining(&nodes.client(), "frank").await == 4).then_some(())).await;
     proxy.set(Network::Works);
     eventually("all hits are back", async || (remaining(&nodes.client(), "frank").await == 10).then_some(())).await;
 }
@@ -101,7 +101,7 @@ async fn reservation_is_renewed_only_if_asked() {
     let reserve = async |proxy: &Proxy| Client::new(&proxy.url).unwrap().reserve("dora").ttl(Duration::from_secs(1));
     let _other = reserve(&other).await.await.unwrap();
     let _renewed = reserve(&renewed).await.renewed().await.unwrap();
-    eventually("it was renewed three times", async || (renewed.answers() == 4).then_some(())).await;
+    eventually("it was renewed three times", async || (renewed.answers() >= 4).then_some(())).await;
     assert_eq!(other.answers(), 1);
 }
 

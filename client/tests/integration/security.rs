@@ -35,7 +35,7 @@ async fn client_needs_the_authority_the_name_and_the_token() {
     client.lock("job").await.unwrap().release().await.unwrap();
     assert!(client.check("alice").await.unwrap().admitted);
 
-    let other_name = builder.clone().server_name("other.example").deadline(Duration::from_millis(500));
+    let other_name = builder.clone().server_name("other.example");
     let error = other_name.build().unwrap().check("alice").await.unwrap_err();
     assert!(matches!(&error, Error::Unavailable { may_have_happened: false, .. }), "{error}");
     assert!(error.to_string().contains("certificate"), "{error}");
