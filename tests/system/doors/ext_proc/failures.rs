@@ -12,7 +12,7 @@ use serde_json::json;
 use tokio::net::TcpStream;
 
 use super::backend::USED;
-use super::scene::{Events, FAIL_OPEN, RESERVE, Scene, binding, json_costs, monthly, request, with_files};
+use super::scene::{DECISIONS, Events, FAIL_OPEN, RESERVE, Scene, binding, json_costs, monthly, request, with_files};
 use crate::decision;
 
 /// A pod is killed this long after `DRAIN_DELAY`.
@@ -39,7 +39,7 @@ async fn rolling_restart_under_load_fails_no_request_and_loses_no_cost() {
             node.start();
             node.wait_until_ready().await;
             eventually(TIMEOUT, "Envoy uses the node again", async || {
-                let decisions = node.client().metric(r#"quorate_decision_seconds_count{door="ext_proc"}"#).await?;
+                let decisions = node.client().metric(DECISIONS).await?;
                 if decisions >= 20 { Ok(()) } else { Err(decisions.to_string()) }
             })
             .await;
@@ -99,6 +99,8 @@ async fn killed_leader_cuts_only_its_own_streams_and_none_passes_over_the_limit(
     const LIMIT: u64 = 100;
     let policy = account_policy(&monthly(LIMIT, 1_000_000).into(), &[]);
     let scene = Scene::of(ClusterBuilder::new(3).under_load(), &policy, &json_costs(), &[]).await;
+    scene.wait_until_envoy_uses_all_nodes().await;
+    let earlier_requests = scene.model.requests();
     let opened = join_all((0..OPEN).map(async |_| scene.events("acme", "a").await.unwrap())).await;
     let leader = scene.cluster.node(scene.cluster.leader().await);
     let on_leader = leader.client().metric("quorate_ext_proc_streams").await.unwrap();
@@ -110,7 +112,7 @@ async fn killed_leader_cuts_only_its_own_streams_and_none_passes_over_the_limit(
     let responses = join_all((0..LIMIT).map(|_| scene.get("acme", "/"))).await;
     let count = |expected| responses.iter().filter(|response| decision(response) == expected).count() as u64;
     assert_eq!((count((200, "admit")), count((429, "deny"))), (LIMIT - OPEN, OPEN));
-    assert_eq!(scene.model.requests(), LIMIT);
+    assert_eq!(scene.model.requests() - earlier_requests, LIMIT);
     let completed = join_all(opened.into_iter().map(Events::completes)).await;
     assert_eq!(completed.into_iter().filter(|is_whole| !is_whole).count() as u64, on_leader);
     eventually(TIMEOUT, "the other streams are settled", async || match scene.account("acme").await[1] {

@@ -22,6 +22,8 @@ use tokio::time::timeout;
 use super::backend::{FIRST_EVENT, LAST_EVENTS, Model};
 
 pub const RESERVE: u64 = 400;
+/// The metric that counts a node's decisions for Envoy's external processing.
+pub const DECISIONS: &str = r#"quorate_decision_seconds_count{door="ext_proc"}"#;
 const SECRET: &[u8] = b"the key of the issuer in these tests";
 
 /// Changes to the recipe.
@@ -146,14 +148,35 @@ impl Scene {
         })
     }
 
+    /// Sends requests of the client `probe` until each node has decided one, and waits for the end of their streams. Envoy
+    /// listens after its first health check, and may begin to use the other nodes a second later.
+    pub async fn wait_until_envoy_uses_all_nodes(&self) {
+        let mut probe = self.client("probe");
+        for node in self.cluster.nodes() {
+            eventually(TIMEOUT, "Envoy uses the node", async || {
+                probe.get("/").await.unwrap();
+                let decisions = node.client().metric(DECISIONS).await?;
+                if decisions > 0 { Ok(()) } else { Err("it has decided nothing".to_owned()) }
+            })
+            .await;
+        }
+        for node in self.cluster.nodes() {
+            expect_metric(node, "quorate_ext_proc_streams", 0).await;
+        }
+    }
+
     /// Waits until the first running node has a metric with this value.
     pub async fn expect_metric(&self, name: &str, expected: u64) {
-        eventually(TIMEOUT, name, async || match Client::new(self.node().health()).metric(name).await? {
-            value if value == expected => Ok(()),
-            value => Err(format!("{value}, not {expected}")),
-        })
-        .await;
+        expect_metric(self.node(), name, expected).await;
     }
+}
+
+async fn expect_metric(node: &Node, name: &str, expected: u64) {
+    eventually(TIMEOUT, name, async || match Client::new(node.health()).metric(name).await? {
+        value if value == expected => Ok(()),
+        value => Err(format!("{value}, not {expected}")),
+    })
+    .await;
 }
 
 /// A cluster that reads these documents from files when it is started.
