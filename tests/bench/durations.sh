@@ -36,6 +36,7 @@ run_tests() {
       lost_quorum::last_running_node_reports \
       paused_node::node_paused_for_ten_seconds \
       redis::availability::no_leader \
+      security::tokens_decide_who_may_do_what \
       windows::window_under_load
     ;;
   doors) tests/doors.sh failover:: shared_quota::leader_killed ;;

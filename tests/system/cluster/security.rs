@@ -3,14 +3,14 @@
 use std::fs;
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use hyper::Method;
 use quorate_certificates::LEAF_VALID;
 use quorate_harness::certificates::{accept_plain, build_encrypted, create_certificates, new_token, ratelimiter};
 use quorate_harness::client::{Client, Outcome};
-use quorate_harness::cluster::{Cluster, ClusterBuilder, Node, TIMEOUT, binary, eventually};
+use quorate_harness::cluster::{Cluster, ClusterBuilder, Node, TIMEOUT, binary, documented_duration, eventually};
 use quorate_harness::load::Load;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -215,13 +215,15 @@ async fn tokens_decide_who_may_do_what_and_a_revoked_one_ends_within_seconds() {
     assert_eq!(metric(node, r#"quorate_client_refusals_total{reason="token"}"#).await, 3, "each 401");
     assert_eq!(metric(node, r#"quorate_client_refusals_total{reason="role"}"#).await, 4, "each 403");
     replace(&tokens, &boss_line);
-    eventually(Duration::from_secs(5), "the token is revoked", async || {
+    let revoked = Instant::now();
+    eventually(TIMEOUT, "the token is revoked", async || {
         match ask(node.data(), Method::GET, "/rate/check?client_id=a", Some(&shop)).await {
             401 => Ok(()),
             status => Err(status.to_string()),
         }
     })
     .await;
+    documented_duration("a revoked token still works for", revoked.elapsed(), Duration::from_secs(3));
     let log = node.log();
     assert!(log.contains("DELETE /v1/policies/a/b") && log.contains("boss"), "{log}");
     assert!([&shop, &boss].iter().all(|token| !log.contains(token.as_str())), "no token is in the log");
