@@ -9,13 +9,13 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use quorate_harness::client::Client;
-use quorate_harness::cluster::{HEALTH_PORT, Signal, eventually, figure};
+use quorate_harness::cluster::{HEALTH_PORT, Signal, figure, poll_every};
 use quorate_harness::files::repository_path;
 use quorate_harness::readme::{PROTOCOLS, TRY_IT, send_requests};
 use rustix::process::{Pid, kill_process_group};
 
 /// The gate builds with the CPU time that other tests leave.
-const BUILD_TIMEOUT: Duration = Duration::from_hours(1);
+const BUILD_TIMEOUT: Duration = Duration::from_mins(90);
 
 /// A process with all processes that it started. Dropping this terminates them.
 struct ProcessGroup(Child);
@@ -41,7 +41,7 @@ async fn make_run_starts_the_cluster_of_the_readme() {
 
     let local = |port: u16| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
     for port in HEALTH_PORT..HEALTH_PORT + 3 {
-        eventually(BUILD_TIMEOUT, "the node is ready", async || {
+        poll_every(Duration::from_secs(1), BUILD_TIMEOUT, "the node is ready", async || {
             assert_eq!(make.0.try_wait().unwrap(), None, "`make run` has exited");
             match Client::new(local(port)).get("/ready").await {
                 Ok(response) if response.status == 200 => Ok(()),
