@@ -208,11 +208,14 @@ fn short_turns_of_a_failed_nodes_clients_do_not_add_up() {
     }
 }
 
+/// 100,000 clients, and a million with `NIGHTLY=1`.
 #[test]
-fn million_clients_that_stop_waiting_leave_nothing_behind() {
+#[expect(clippy::disallowed_methods, reason = "the variable sets only the length of this test")]
+fn many_clients_that_stop_waiting_leave_nothing_behind() {
     const LOCKS: u64 = 250;
+    let rounds = if std::env::var("NIGHTLY").is_ok_and(|value| value == "1") { 100 } else { 10 };
     let mut world = world();
-    for round in 0..100 {
+    for round in 0..rounds {
         let reader = |ask: u64| Acquire { permits: 2, ..acquire(&(ask % LOCKS).to_string(), &ask.to_string()) };
         let asks = round * 10_500..(round + 1) * 10_500;
         let acquires = asks.clone().map(|ask| LockCommand::Acquire(waiting(reader(ask), ask)));
