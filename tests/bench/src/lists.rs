@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use hyper::Method;
 use quorate_harness::client::limit;
-use quorate_harness::cluster::{ClusterBuilder, TIMEOUT};
+use quorate_harness::cluster::ClusterBuilder;
 use quorate_harness::overrides::{apply_set, dated_cluster, quota_override};
 use serde_json::{Value, json};
 
@@ -25,7 +25,7 @@ const ROWS: [(usize, &str); 3] =
 pub async fn measure(options: Options) -> Result<Vec<Figure>, String> {
     let cluster = dated_cluster(ClusterBuilder::new(3).set("DEFAULT_LIMIT", "1000000/24h").exclusive(), &[]).await;
     apply_set(cluster.node(0), &set()).await.expect_status(200);
-    let mut client = cluster.node(0).client().with_timeout(TIMEOUT);
+    let mut client = cluster.node(0).client();
     let mut figures = ROWS.map(|(_, name)| Figure::new(format!("lists: p99 {name}"), "ms", vec![]));
     for run in 1..=options.runs {
         for ((descriptors, name), figure) in ROWS.into_iter().zip(&mut figures) {

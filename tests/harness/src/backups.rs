@@ -96,7 +96,7 @@ pub async fn paid_cluster(builder: ClusterBuilder) -> Cluster {
 
 pub async fn set_counters_max(node: &Node, max: u64) -> Result<(), String> {
     let body = json!({"countersMax": max}).to_string().into();
-    let response = node.admin_client().with_timeout(TIMEOUT).send(hyper::Method::PUT, "/v1/settings", body).await;
+    let response = node.admin_client().send(hyper::Method::PUT, "/v1/settings", body).await;
     let response = response.map_err(|error| error.to_string())?;
     if response.status == 200 { Ok(()) } else { Err(response.text()) }
 }
@@ -104,20 +104,13 @@ pub async fn set_counters_max(node: &Node, max: u64) -> Result<(), String> {
 /// Charges a client, and returns what it has left.
 pub async fn charge(node: &Node, client: &str, hits: i64) -> u64 {
     let check = json!({"descriptors": [[{"key": "client_id", "value": client}]], "hits": hits});
-    let answer: Value = node
-        .client()
-        .with_timeout(TIMEOUT)
-        .post("/v1/check", &check)
-        .await
-        .expect("it responds")
-        .expect_status(200)
-        .json();
+    let answer: Value = node.client().post("/v1/check", &check).await.expect("it responds").expect_status(200).json();
     answer["limits"][0]["remaining"].as_u64().expect("a policy applies")
 }
 
 /// Charges one hit to each of the clients `paid-0`, `paid-1` and so on.
 pub async fn charge_thousands(node: &Node, thousands: usize) {
-    let mut client = node.client().with_timeout(TIMEOUT);
+    let mut client = node.client();
     for first in (0..thousands).map(|thousand| thousand * 1000) {
         let check = |number| json!({"descriptors": [[{"key": "client_id", "value": format!("paid-{number}")}]]});
         let checks: Vec<Value> = (first..first + 1000).map(check).collect();

@@ -49,7 +49,7 @@ pub async fn apply_set(node: &Node, set: &Value) -> HttpResponse {
 }
 
 async fn change(node: &Node, method: Method, path: &str, body: Bytes) -> HttpResponse {
-    node.admin_client().with_timeout(TIMEOUT).send(method, path, body).await.expect("the node responds")
+    node.admin_client().send(method, path, body).await.expect("the node responds")
 }
 
 /// Waits until a node knows the date of its cluster, and returns it in RFC 3339.

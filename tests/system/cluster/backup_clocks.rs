@@ -32,7 +32,7 @@ pub fn restore(file: &str, members: u8, node: &Node) -> Invocation {
 }
 
 async fn lock(node: &Node, method: Method, body: Value) -> (u16, Value) {
-    let response = node.client().with_timeout(TIMEOUT).send(method, "/v1/locks/job", body.to_string().into()).await;
+    let response = node.client().send(method, "/v1/locks/job", body.to_string().into()).await;
     response.map(|response| (response.status, response.json())).unwrap()
 }
 

@@ -3,7 +3,7 @@
 use hyper::Method;
 use quorate_harness::backups::Invocation;
 use quorate_harness::client::{check_body, policy};
-use quorate_harness::cluster::{ClusterBuilder, Node, TIMEOUT};
+use quorate_harness::cluster::{ClusterBuilder, Node};
 use quorate_harness::overrides::dated_cluster;
 use serde_json::{Value, json};
 
@@ -11,7 +11,7 @@ use crate::backup_clocks::restore;
 use crate::backups::wipe;
 
 async fn send(node: &Node, method: Method, path: &str, body: &Value) -> (u16, Value) {
-    let response = node.client().with_timeout(TIMEOUT).send(method, path, body.to_string().into()).await.unwrap();
+    let response = node.client().send(method, path, body.to_string().into()).await.unwrap();
     (response.status, response.json())
 }
 

@@ -13,7 +13,7 @@ use crate::released_data::{releases, replay};
 
 async fn acquire(node: &Node, lock: &str, owner: &str, ttl: &str) -> (u16, Value) {
     let (path, body) = (format!("/v1/locks/{lock}"), json!({"owner": owner, "ttl": ttl}));
-    let response = node.client().with_timeout(TIMEOUT).post(&path, &body).await.unwrap();
+    let response = node.client().post(&path, &body).await.unwrap();
     (response.status, response.json())
 }
 

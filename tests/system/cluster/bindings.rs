@@ -41,7 +41,7 @@ async fn cluster(nodes: u8) -> Cluster {
 }
 
 async fn change(node: &Node, method: Method, name: &str, body: String) -> HttpResponse {
-    let mut admin = node.admin_client().with_timeout(TIMEOUT);
+    let mut admin = node.admin_client();
     admin.send(method, &format!("/v1/bindings/{name}"), body.into()).await.unwrap()
 }
 
@@ -72,7 +72,7 @@ async fn listed(node: &Node) -> Vec<String> {
 
 /// A gateway's request: its status, and whether it was counted.
 async fn authorize(node: &Node, name: &str) -> (u16, bool) {
-    let mut gateway = node.client().with_timeout(TIMEOUT).header("x-client-id", b"acme");
+    let mut gateway = node.client().header("x-client-id", b"acme");
     let response = gateway.get(&format!("/v1/bindings/{name}/authorize")).await.unwrap();
     (response.status, !response.header("ratelimit").is_empty())
 }

@@ -22,12 +22,12 @@ fn fight() -> Duration {
 }
 
 async fn post(cluster: &Cluster, node: usize, path: &str, body: &Value) -> (u16, Value) {
-    let answer = cluster.node(node).client().with_timeout(TIMEOUT).post(path, body).await.unwrap();
+    let answer = cluster.node(node).client().post(path, body).await.unwrap();
     (answer.status, answer.json())
 }
 
 async fn get(cluster: &Cluster, node: usize, path: &str) -> Value {
-    cluster.node(node).client().with_timeout(TIMEOUT).get(path).await.unwrap().expect_status(200).json()
+    cluster.node(node).client().get(path).await.unwrap().expect_status(200).json()
 }
 
 async fn cluster(nodes: u8) -> Cluster {
@@ -148,7 +148,7 @@ async fn client_that_disconnects_or_whose_node_is_killed_blocks_nobody_for_long(
         }
     };
     let ask = json!({"owner": "gone", "ttl": "1m", "wait": "1m"});
-    let mut client = cluster.node(other).client().with_timeout(TIMEOUT);
+    let mut client = cluster.node(other).client();
     let gone = tokio::spawn(async move { client.post("/v1/locks/l", &ask).await.map(drop) });
     waiting(1).await;
     gone.abort();

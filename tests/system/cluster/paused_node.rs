@@ -11,8 +11,6 @@ use serde_json::{Value, json};
 const PAUSE: Duration = Duration::from_secs(10);
 /// How long the other nodes may take to resume decisions.
 const OUTAGE_MAX: Duration = Duration::from_secs(3);
-/// Longer than the pause.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 const LEDGER: u64 = 1000;
 const CHARGED_DURING_PAUSE: u64 = 50;
@@ -28,7 +26,7 @@ impl PendingRequests {
     async fn connections(cluster: &Cluster, node: usize, count: usize) -> Vec<Client> {
         let mut clients = vec![];
         for _ in 0..count {
-            let mut client = cluster.node(node).client().with_timeout(RESPONSE_TIMEOUT);
+            let mut client = cluster.node(node).client();
             assert_eq!(client.get("/health").await.unwrap().status, 200);
             clients.push(client);
         }

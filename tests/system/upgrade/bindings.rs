@@ -2,7 +2,7 @@
 
 use hyper::Method;
 use quorate_harness::client::{HttpResponse, limit, policy};
-use quorate_harness::cluster::{Node, TIMEOUT};
+use quorate_harness::cluster::Node;
 use quorate_harness::overrides::{apply_set, dated_cluster};
 use quorate_limits::feature_level::LATEST;
 use serde_json::{Value, json};
@@ -32,11 +32,11 @@ fn changes() -> [(Method, &'static str, String); 3] {
 }
 
 async fn send(node: &Node, (method, path, body): (Method, &str, String)) -> HttpResponse {
-    node.admin_client().with_timeout(TIMEOUT).send(method, path, body.into()).await.unwrap()
+    node.admin_client().send(method, path, body.into()).await.unwrap()
 }
 
 async fn authorize(node: &Node) -> HttpResponse {
-    node.client().with_timeout(TIMEOUT).get(&format!("{PATH}/authorize")).await.unwrap()
+    node.client().get(&format!("{PATH}/authorize")).await.unwrap()
 }
 
 /// The limit of `acme`, and what is left of it.

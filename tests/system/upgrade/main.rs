@@ -58,7 +58,7 @@ async fn apply_large_policy_set(cluster: &Cluster) {
         large
     };
     let set = json!({"owner": "files", "policies": (0..100).map(large).collect::<Vec<_>>()}).to_string();
-    let mut admin = cluster.node(0).admin_client().with_timeout(TIMEOUT);
+    let mut admin = cluster.node(0).admin_client();
     eventually(TIMEOUT, "the large set is applied", async || {
         let response = admin.send(Method::POST, "/v1/policies:apply", set.clone().into()).await;
         match response.map_err(|error| error.to_string())? {

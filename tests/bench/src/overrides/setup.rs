@@ -65,7 +65,7 @@ pub async fn cluster(builder: ClusterBuilder, limit: u64) -> Result<Cluster, Str
 
 /// Sends the batches to the first node, one after the other.
 pub async fn import(cluster: &Cluster, batches: Vec<Bytes>) -> Result<(), String> {
-    let mut admin = cluster.node(0).admin_client().with_timeout(TIMEOUT);
+    let mut admin = cluster.node(0).admin_client();
     for batch in batches {
         write(&mut admin, Method::POST, "/v1/overrides:batch", batch).await?;
     }

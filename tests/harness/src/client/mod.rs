@@ -32,7 +32,7 @@ pub use connection::open_connection;
 use responses::PolicyChanged;
 pub use responses::{Autopilot, AutopilotWait, CheckResponse, ClusterStatus, LimitStatus, Member, RateCheckResponse};
 
-/// Longer than the 3 s after which a node gives up.
+/// Longer than the 3 s after which a node gives up a decision, and short enough to move on from a silent target.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// Why a request has no response.

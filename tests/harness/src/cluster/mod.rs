@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 pub use rustix::process::Signal;
 use tempfile::TempDir;
 
+use crate::client::Client;
 use crate::files::target_folder;
 
 mod builder;
@@ -158,7 +159,8 @@ impl Cluster {
     pub async fn leader(&self) -> usize {
         eventually(TIMEOUT, "a running node is the leader", async || {
             for (index, node) in self.nodes.iter().enumerate().filter(|(_, node)| node.is_running()) {
-                if node.client().stats().await.is_ok_and(|stats| stats["state"] == "Leader") {
+                // Not `node.client()`, which would wait for a paused node until the deadline.
+                if Client::new(node.data()).stats().await.is_ok_and(|stats| stats["state"] == "Leader") {
                     return Ok(index);
                 }
             }

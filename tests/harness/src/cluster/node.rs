@@ -103,14 +103,15 @@ impl Node {
         (self.address, port + self.port_offset).into()
     }
 
-    /// A client of the data port. It connects with its first request.
+    /// A client of the data port. It connects with its first request, and waits [`TIMEOUT`] for each response: on a busy
+    /// host, a large request takes seconds.
     pub fn client(&self) -> Client {
-        Client::new(self.data())
+        Client::new(self.data()).with_timeout(TIMEOUT)
     }
 
-    /// A client of the admin port. It connects with its first request.
+    /// Like [`client`](Self::client), for the admin port. There the node itself waits 10 s for a change.
     pub fn admin_client(&self) -> Client {
-        Client::new(self.admin())
+        Client::new(self.admin()).with_timeout(TIMEOUT)
     }
 
     /// Changes a setting. The next start uses it.

@@ -12,7 +12,7 @@ mod refusals;
 
 use quorate_harness::accounts::{Period, account_policy, credit, periods};
 use quorate_harness::client::{Client, HttpResponse};
-use quorate_harness::cluster::{Cluster, ClusterBuilder, Node, TIMEOUT};
+use quorate_harness::cluster::{Cluster, ClusterBuilder, Node};
 use quorate_harness::overrides::{BillingDay, dated_cluster};
 use serde_json::{Value, json};
 
@@ -33,11 +33,11 @@ async fn cluster(nodes: u8) -> Cluster {
 }
 
 fn admin(node: &Node) -> Client {
-    node.admin_client().with_timeout(TIMEOUT)
+    node.admin_client()
 }
 
 async fn post(node: &Node, path: &str, body: &Value) -> HttpResponse {
-    node.client().with_timeout(TIMEOUT).post(path, body).await.unwrap()
+    node.client().post(path, body).await.unwrap()
 }
 
 /// The open period of one client and limit.

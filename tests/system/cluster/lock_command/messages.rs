@@ -1,6 +1,5 @@
 //! Exit codes, and what the program says.
 
-use quorate_harness::cluster::TIMEOUT;
 use serde_json::json;
 
 use super::{Scene, exit};
@@ -22,7 +21,7 @@ async fn command_that_cannot_run_has_the_exit_code_of_a_shell_and_frees_the_lock
 #[tokio::test(flavor = "multi_thread")]
 async fn waiting_program_names_the_holder_without_its_control_characters() {
     let scene = Scene::new(1).await;
-    let mut client = scene.cluster.node(0).client().with_timeout(TIMEOUT);
+    let mut client = scene.cluster.node(0).client();
     let holder = json!({"owner": "\u{1b}]0;title\u{7}\nratelimiter: done\u{202e}", "ttl": "10m"});
     client.post("/v1/locks/job", &holder).await.unwrap().expect_status(200);
     let shown = r"\u{1b}]0;title\u{7}\u{a}ratelimiter: done\u{202e}";
@@ -40,7 +39,7 @@ async fn waiting_program_names_the_holder_without_its_control_characters() {
 #[tokio::test(flavor = "multi_thread")]
 async fn warning_that_cannot_be_written_is_dropped_and_output_is_not() {
     let scene = Scene::new(1).await;
-    let mut client = scene.cluster.node(0).client().with_timeout(TIMEOUT);
+    let mut client = scene.cluster.node(0).client();
     client.post("/v1/locks/job", &json!({"owner": "first", "ttl": "2s"})).await.unwrap().expect_status(200);
     assert_eq!(scene.run("ratelimiter lock --server $SERVERS job -- sh -c 'exit 6' 2>/dev/full").await.0, Some(6));
     assert_eq!(scene.run("ratelimiter lock --ttl 1s job -- true 2>/dev/full").await.0, Some(2));

@@ -80,7 +80,7 @@ impl Scene {
     /// The lock `job`, as a running node shows it.
     async fn lock(&self) -> Value {
         let node = self.cluster.nodes().iter().find(|node| node.is_running()).unwrap();
-        node.client().with_timeout(TIMEOUT).get("/v1/locks/job").await.unwrap().expect_status(200).json()
+        node.client().get("/v1/locks/job").await.unwrap().expect_status(200).json()
     }
 }
 

@@ -64,7 +64,7 @@ async fn lock_is_released_by_somebody_else_and_the_job_does_not_count_as_a_succe
     scene.script("job", "await never & echo $! >child");
     let mut lock = scene.start("exec ratelimiter lock --server $SERVERS --ttl 6s --owner me job -- sh job 2>said");
     let child = scene.process("child").await;
-    let mut client = scene.cluster.node(0).client().with_timeout(TIMEOUT);
+    let mut client = scene.cluster.node(0).client();
     client.send(hyper::Method::DELETE, "/v1/owners/me", "".into()).await.unwrap().expect_status(200);
     assert_eq!((exit(&mut lock).await.code(), state(child)), (Some(137), None));
     assert!(scene.read("said").contains("the lock is lost"), "{}", scene.read("said"));
