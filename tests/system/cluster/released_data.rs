@@ -89,7 +89,7 @@ pub async fn replay(node: &Node, release: &Path, phase: &str, when: &str, has_pa
         }
         let (method, path) = (step["method"].as_str().unwrap(), step["path"].as_str().unwrap());
         let body = step.get("body").map_or_else(Bytes::new, |body| body.to_string().into());
-        let response = client.with_timeout(TIMEOUT).send(method.parse().unwrap(), path, body).await.unwrap();
+        let response = client.send(method.parse().unwrap(), path, body).await.unwrap();
         assert!(
             step["status"] == response.status && agrees(&step["answer"], &response.json()),
             "{}:{line}: {method} {path} has another answer {when}\nrecorded: {} {}\n     now: {} {}",

@@ -3,7 +3,7 @@
 use hyper::Method;
 use quorate_harness::accounts::{ACCOUNTS, ADJUST, EVENTS, account_policy, credit, periods, spending};
 use quorate_harness::client::{HttpResponse, check_body, policy};
-use quorate_harness::cluster::{Node, TIMEOUT};
+use quorate_harness::cluster::Node;
 use quorate_harness::grpc::{Descriptor, GrpcConnection, OK, RateLimitRequest};
 use quorate_harness::overrides::{BillingDay, date, dated_cluster, quota_override};
 use quorate_limits::feature_level::LATEST;
@@ -61,9 +61,9 @@ fn new_requests(hold: &str) -> Vec<(Method, String, Value)> {
 
 async fn send(node: &Node, (method, path, body): &(Method, String, Value)) -> HttpResponse {
     let is_decision = ["/v1/holds", "/v1/check", "/v1/report"].iter().any(|route| path.starts_with(route));
-    let client = if is_decision { node.client() } else { node.admin_client() };
+    let mut client = if is_decision { node.client() } else { node.admin_client() };
     let body = if body.is_null() { String::new() } else { body.to_string() };
-    client.with_timeout(TIMEOUT).send(method.clone(), path, body.into()).await.unwrap()
+    client.send(method.clone(), path, body.into()).await.unwrap()
 }
 
 async fn report_from_envoy(node: &Node) -> Result<i32, String> {

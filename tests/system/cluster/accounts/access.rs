@@ -11,7 +11,7 @@ use quorate_harness::cluster::{Cluster, ClusterBuilder, TIMEOUT, eventually};
 use quorate_harness::overrides::dated_cluster;
 use serde_json::{Value, json};
 
-use super::{admin, assert_refused, post, tokens_and_credit};
+use super::{assert_refused, post, tokens_and_credit};
 
 const CLIENT: &str = "secret-customer";
 const ALL_ROLES: &str = "decide,read,hold,reset,policy,member,adjust";
@@ -168,7 +168,7 @@ async fn open_data_port_changes_no_account_and_shows_them_only_with_the_ui() {
         let cluster = dated_cluster(ClusterBuilder::new(1).set("UI", ui), &[tokens_and_credit()]).await;
         let node = cluster.node(0);
         post(node, "/v1/report", &report().2).await.expect_status(200);
-        let before = periods(&mut admin(node), "").await;
+        let before = periods(&mut node.admin_client(), "").await;
         for request in [reads().remove(0), read_events()] {
             let response = send(&mut node.client(), &request).await.expect_status(read_status);
             assert_eq!(response.text().contains(CLIENT), read_status == 200, "{}", response.text());
@@ -176,7 +176,7 @@ async fn open_data_port_changes_no_account_and_shows_them_only_with_the_ui() {
         for request in changes() {
             assert_refused(&send(&mut node.client(), &request).await, 404, "admin port");
         }
-        assert_refused(&send(&mut admin(node), &report()).await, 404, "data port");
-        assert_eq!(periods(&mut admin(node), "").await, before);
+        assert_refused(&send(&mut node.admin_client(), &report()).await, 404, "data port");
+        assert_eq!(periods(&mut node.admin_client(), "").await, before);
     }
 }

@@ -6,7 +6,7 @@ use quorate_harness::grpc::{Descriptor, GrpcConnection, OK, OVER_LIMIT, RateLimi
 use quorate_harness::overrides::dated_cluster;
 use serde_json::json;
 
-use super::{admin, monthly, open_period};
+use super::{monthly, open_period};
 
 /// The short limit on tokens is 2000. Its window stands for a minute, but does not end during a test.
 async fn cluster(nodes: u8) -> Cluster {
@@ -54,7 +54,7 @@ async fn asking_with_0_and_reporting_afterwards_stops_a_client() {
     assert!(denied.headers().contains_key("retry-after"), "{denied:?}");
 
     assert_eq!(send(node, &[report("b", 0)]).await.overall_code, OK);
-    assert_eq!(periods(&mut admin(node), "").await.len(), 1, "asking creates no account");
+    assert_eq!(periods(&mut node.admin_client(), "").await.len(), 1, "asking creates no account");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -13,7 +13,6 @@ use quorate_harness::overrides::date;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
-use super::admin;
 use super::dates::{ENDED, FIRST_DAY_ENDS, SECOND_DAY_ENDS, ShiftedCluster};
 use super::ledger::{self, Counts, Customer, Gateway, event_key, total};
 
@@ -109,7 +108,7 @@ impl Run {
     /// Reads the ended periods from each node. Each reading must contain all that were final in an earlier one, unchanged.
     async fn read_final_periods(&self, known: &mut BTreeSet<Period>) {
         for node in self.cluster().nodes() {
-            let ended = periods(&mut admin(node), ENDED).await;
+            let ended = periods(&mut node.admin_client(), ENDED).await;
             let now: BTreeSet<_> = ended.into_iter().filter(|period| period.is_final).collect();
             let changed: Vec<_> = known.difference(&now).take(5).collect();
             assert!(changed.is_empty(), "{} has lost or changed the final {changed:?}", node.name());
@@ -138,7 +137,7 @@ impl Run {
 
         let of_late = format!("{ENDED}&key.client_id=late");
         let read_late = async || {
-            let ended = periods(&mut admin(self.cluster().node(1)), &of_late).await;
+            let ended = periods(&mut self.cluster().node(1).admin_client(), &of_late).await;
             ended.iter().map(|it| (it.used, it.reserved, it.overage, it.is_final)).collect::<Vec<_>>()
         };
         assert_eq!(read_late().await, [(0, 5, 0, false)], "an open reservation keeps its day from being final");
@@ -183,13 +182,14 @@ async fn nodes_fail_while_a_day_ends_periods_and_events_are_exact() {
 
     run.shifted.restart_all().await;
     run.read_final_periods(&mut finals).await;
-    let rest = events(&mut admin(run.cluster().node(0)), &cursor).await;
+    let rest = events(&mut run.cluster().node(0).admin_client(), &cursor).await;
     for node in run.cluster().nodes() {
-        let (ended, open) = (periods(&mut admin(node), ENDED).await, periods(&mut admin(node), "").await);
+        let (ended, open) =
+            (periods(&mut node.admin_client(), ENDED).await, periods(&mut node.admin_client(), "").await);
         assert!(ended.iter().all(|period| period.is_final) && open.iter().all(|it| !it.is_final && it.reserved == 0));
         let charged = ended.iter().chain(&open).filter(|period| (period.granted, period.used) != (0, 0));
         assert_same(&format!("periods on {}", node.name()), charged.map(total), &totals);
-        assert_eq!(events(&mut admin(node), &cursor).await, rest, "on {}", node.name());
+        assert_eq!(events(&mut node.admin_client(), &cursor).await, rest, "on {}", node.name());
     }
     all_events.extend(rest.events);
     assert_same("events", all_events.iter().map(event_key), &reached);

@@ -7,12 +7,12 @@ use quorate_harness::accounts::{ACCOUNTS, Period, PeriodPage, periods, spending}
 use quorate_harness::cluster::Node;
 use serde_json::{Value, json};
 
-use super::{admin, cluster, post};
+use super::{cluster, post};
 
 const CSV_HEAD: &str = "client.client_id,name,unit,start,end,limit,granted,used,reserved,overage,final";
 
 async fn csv(node: &Node, query: &str) -> Vec<String> {
-    let response = admin(node).get(&format!("{ACCOUNTS}?format=csv&{query}")).await.unwrap().expect_status(200);
+    let response = node.admin_client().get(&format!("{ACCOUNTS}?format=csv&{query}")).await.unwrap().expect_status(200);
     assert_eq!(response.header("content-type"), "text/csv; charset=utf-8");
     let mut lines: Vec<_> = response.text().split_terminator("\r\n").map(ToOwned::to_owned).collect();
     assert_eq!(lines.remove(0), CSV_HEAD);
@@ -49,7 +49,7 @@ async fn hostile_names_stay_text_in_csv_and_are_exact_in_json() {
     for (amount, (name, _)) in (1..).zip(cells) {
         post(node, "/v1/report", &spending(name, &json!({"usd": amount}))).await.expect_status(200);
     }
-    let mut listed = periods(&mut admin(node), "name=credit").await;
+    let mut listed = periods(&mut node.admin_client(), "name=credit").await;
     listed.sort_by_key(|period| period.used);
     assert_eq!(listed.iter().map(Period::client_id).collect::<Vec<_>>(), cells.map(|(name, _)| name));
     let mut lines: Vec<_> =
@@ -76,12 +76,12 @@ async fn accounts_come_and_go_between_pages_each_lasting_one_is_listed_once() {
     let (mut listed, mut after) = (Vec::new(), String::new());
     for (number, node) in cluster.nodes().iter().cycle().enumerate() {
         let path = format!("{ACCOUNTS}?limit=97{after}");
-        let page: PeriodPage = admin(node).get(&path).await.unwrap().expect_status(200).json();
+        let page: PeriodPage = node.admin_client().get(&path).await.unwrap().expect_status(200).json();
         assert!(page.periods.len() <= 97);
         let passing = page.periods.iter().rev().map(Period::client_id).filter(|name| name.starts_with("new-"));
         for name in passing.take(3) {
             let forget = format!("{ACCOUNTS}?key.client_id={name}");
-            admin(node).send(Method::DELETE, &forget, "".into()).await.unwrap().expect_status(200);
+            node.admin_client().send(Method::DELETE, &forget, "".into()).await.unwrap().expect_status(200);
         }
         charge(node, (0..30).map(|at| (format!("new-{number}-{at}"), 1))).await;
         listed.extend(page.periods);
@@ -93,12 +93,13 @@ async fn accounts_come_and_go_between_pages_each_lasting_one_is_listed_once() {
     assert_eq!(distinct.iter().filter(|(name, _)| name.starts_with("lasting-")).count() as u64, 2 * LASTING);
 
     // The file is sent in several pieces.
-    let all = periods(&mut admin(first), "").await;
+    let all = periods(&mut first.admin_client(), "").await;
     let mut lines: Vec<_> =
         all.iter().map(|period| format!("{},{}", period.client_id(), other_cells(period))).collect();
     lines.sort();
     assert_eq!(csv(cluster.node(1), "").await, lines);
 
-    let top: PeriodPage = admin(first).get(&format!("{ACCOUNTS}?top=3")).await.unwrap().expect_status(200).json();
+    let top: PeriodPage =
+        first.admin_client().get(&format!("{ACCOUNTS}?top=3")).await.unwrap().expect_status(200).json();
     assert_eq!(top.periods.iter().map(|period| period.used).collect::<Vec<_>>(), [900, 899, 898]);
 }

@@ -11,7 +11,7 @@ mod recovery;
 mod refusals;
 
 use quorate_harness::accounts::{Period, account_policy, credit, periods};
-use quorate_harness::client::{Client, HttpResponse};
+use quorate_harness::client::HttpResponse;
 use quorate_harness::cluster::{Cluster, ClusterBuilder, Node};
 use quorate_harness::overrides::{BillingDay, dated_cluster};
 use serde_json::{Value, json};
@@ -32,17 +32,13 @@ async fn cluster(nodes: u8) -> Cluster {
     dated_cluster(ClusterBuilder::new(nodes), &[tokens_and_credit()]).await
 }
 
-fn admin(node: &Node) -> Client {
-    node.admin_client()
-}
-
 async fn post(node: &Node, path: &str, body: &Value) -> HttpResponse {
     node.client().post(path, body).await.unwrap()
 }
 
 /// The open period of one client and limit.
 async fn open_period(node: &Node, client: &str, name: &str) -> Period {
-    let mut found = periods(&mut admin(node), &format!("key.client_id={client}&name={name}")).await;
+    let mut found = periods(&mut node.admin_client(), &format!("key.client_id={client}&name={name}")).await;
     assert_eq!(found.len(), 1, "{client} {name}: {found:?}");
     found.remove(0)
 }

@@ -5,7 +5,7 @@ use quorate_harness::cluster::Node;
 use quorate_harness::overrides::{delete_override, put_override, quota_override};
 use serde_json::{Value, json};
 
-use super::{admin, cluster, open_period, post, tokens_and_credit};
+use super::{cluster, open_period, post, tokens_and_credit};
 
 /// A check of the client `acme`, which has the plan `pro` in the region `eu`.
 fn check(tokens: u64) -> Value {
@@ -41,7 +41,7 @@ async fn higher_priority_beats_a_more_specific_override_of_either_kind() {
             "limits": [{"name": "monthly", "limit": 2000}],
             "priority": priority,
         }]);
-        admin(node).put_policy(&policy).await.unwrap();
+        node.admin_client().put_policy(&policy).await.unwrap();
     };
     put_plan(0).await;
     put_override(node, &deal("deal", 3000, 0)).await;

@@ -8,7 +8,7 @@ use quorate_harness::cluster::{Cluster, ClusterBuilder, Node};
 use serde_json::{Value, json};
 
 use super::dates::{ENDED, FIRST_DAY_ENDS, SECOND_DAY_ENDS, ShiftedCluster, daily};
-use super::{admin, assert_refused, open_period, post};
+use super::{assert_refused, open_period, post};
 use crate::backup_clocks::restore;
 use crate::backups::wipe;
 
@@ -26,7 +26,7 @@ async fn report(node: &Node, id: &str, customer: u64, amount: u64) {
 
 async fn top_up(node: &Node, customer: u64) -> Value {
     let body = grant(&format!("pay-{customer}"), &format!("c{customer:02}"), 1000 + customer.cast_signed());
-    until_answered(&mut admin(node), ADJUST, &body).await.0.expect_status(200).json()
+    until_answered(&mut node.admin_client(), ADJUST, &body).await.0.expect_status(200).json()
 }
 
 /// Customer `n` has a grant of `1000 + n`, and has used `n` on the first day and `2n` on the second. `c07` has also reserved 30.
@@ -61,13 +61,13 @@ async fn assert_whole(cluster: &Cluster) -> Vec<Period> {
     });
     let (expected, mut all): (Vec<_>, _) = (expected.collect(), Vec::new());
     for node in cluster.nodes() {
-        all = [periods(&mut admin(node), "").await, periods(&mut admin(node), ENDED).await].concat();
+        all = [periods(&mut node.admin_client(), "").await, periods(&mut node.admin_client(), ENDED).await].concat();
         all.sort();
         let found = all
             .iter()
             .map(|it| (it.client_id().to_owned(), it.end.as_deref(), it.granted, it.used, it.reserved, it.is_final));
         assert_eq!(found.collect::<Vec<_>>(), expected, "on {}", node.name());
-        let page: Value = admin(node).get(&format!("{ACCOUNTS}?key.client_id=c07")).await.unwrap().json();
+        let page: Value = node.admin_client().get(&format!("{ACCOUNTS}?key.client_id=c07")).await.unwrap().json();
         assert_eq!(page["adjustments"][0]["id"], "pay-7", "{page}");
     }
     all
@@ -87,12 +87,12 @@ async fn assert_continues(node: &Node, settle: &str) {
 async fn restored_cluster_has_all_accounts_and_refuses_old_event_cursors() {
     let (shifted, settle) = two_days().await;
     let (cluster, node) = (&shifted.cluster, shifted.cluster.node(0));
-    let (before, saved) = (assert_whole(cluster).await, events(&mut admin(node), "").await);
+    let (before, saved) = (assert_whole(cluster).await, events(&mut node.admin_client(), "").await);
     // Customers from 40 on have reached the limit of the first day, and those from 20 on that of the second.
     assert_eq!(saved.events.len(), 11 + 31);
     let file = Invocation::of(&format!("backup - --server {}", node.admin())).bytes().await;
     report(node, "lost", 1, 40).await;
-    let lost = events(&mut admin(node), &saved.next).await;
+    let lost = events(&mut node.admin_client(), &saved.next).await;
     assert_eq!(lost.events.len(), 1);
 
     wipe(cluster);
@@ -103,9 +103,9 @@ async fn restored_cluster_has_all_accounts_and_refuses_old_event_cursors() {
     // This event takes the place of the lost one, so a cursor that is only a number would skip it.
     report(node, "new", 2, 40).await;
     for (cursor, node) in [&saved.next, &lost.next].into_iter().zip(cluster.nodes()) {
-        let refusal = admin(node).get(&format!("{EVENTS}?after={cursor}")).await.unwrap();
+        let refusal = node.admin_client().get(&format!("{EVENTS}?after={cursor}")).await.unwrap();
         assert_refused(&refusal, 410, "before a restore");
-        let mut kept = events(&mut admin(node), refusal.json::<Value>()["next"].as_str().unwrap()).await.events;
+        let mut kept = events(&mut node.admin_client(), refusal.json::<Value>()["next"].as_str().unwrap()).await.events;
         let new = kept.pop().unwrap();
         assert_eq!(kept, saved.events);
         assert!(new.data.period.client_id() == "c02" && new.id != lost.events[0].id, "{new:?}");
@@ -117,19 +117,23 @@ async fn restored_cluster_has_all_accounts_and_refuses_old_event_cursors() {
 async fn policy_is_deleted_and_created_again_its_accounts_continue() {
     let (shifted, settle) = two_days().await;
     let (cluster, node) = (&shifted.cluster, shifted.cluster.node(0));
-    let (before, earlier) = (assert_whole(cluster).await, events(&mut admin(node), "").await);
+    let (before, earlier) = (assert_whole(cluster).await, events(&mut node.admin_client(), "").await);
 
-    admin(node).delete_policy("default", "p").await.unwrap();
+    node.admin_client().delete_policy("default", "p").await.unwrap();
     report(node, "unmatched", 1, 500).await;
-    assert_refused(&admin(node).post(ADJUST, &grant("new", "c01", 5)).await.unwrap(), 404, "nothing was changed");
+    assert_refused(
+        &node.admin_client().post(ADJUST, &grant("new", "c01", 5)).await.unwrap(),
+        404,
+        "nothing was changed",
+    );
     shifted.restart_from_snapshot(cluster.node(1)).await;
     shifted.restart_all().await;
     assert_eq!(assert_whole(cluster).await, before, "without the policy");
 
     // The new limit of the balance is only for new clients.
-    admin(node).put_policy(&account_policy(&json!([daily(40), credit(5)]), &[100])).await.unwrap();
+    node.admin_client().put_policy(&account_policy(&json!([daily(40), credit(5)]), &[100])).await.unwrap();
     assert_eq!(assert_whole(cluster).await, before, "with the new policy");
     report(node, "again", 50, 1).await;
-    assert_eq!(events(&mut admin(node), &earlier.next).await.events, [], "no threshold is announced again");
+    assert_eq!(events(&mut node.admin_client(), &earlier.next).await.events, [], "no threshold is announced again");
     assert_continues(node, &settle).await;
 }

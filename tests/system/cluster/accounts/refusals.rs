@@ -8,7 +8,7 @@ use quorate_harness::cluster::ClusterBuilder;
 use quorate_harness::overrides::dated_cluster;
 use serde_json::{Value, json};
 
-use super::{admin, assert_refused, cluster, monthly, open_period, post};
+use super::{assert_refused, cluster, monthly, open_period, post};
 
 const COST_MAX: u64 = 1_000_000_000_000_000;
 
@@ -28,7 +28,7 @@ async fn invalid_costs_are_refused_on_every_route_and_charge_nothing() {
     };
     let reserved: Value = post(node, "/v1/holds", &hold("a", &json!({"tokens": 7}))).await.expect_status(200).json();
     let settle = format!("/v1/holds/{}/settle", reserved["hold"]["id"].as_str().unwrap());
-    let before = periods(&mut admin(node), "").await;
+    let before = periods(&mut node.admin_client(), "").await;
     for (costs, message) in [
         (units(9), "give at most 8"),
         (json!({"tokens": 1, "usd": COST_MAX + 1}), "1000000000000001 is no cost; give a whole number from 0 to"),
@@ -50,7 +50,7 @@ async fn invalid_costs_are_refused_on_every_route_and_charge_nothing() {
         body[field] = value;
         assert_refused(&post(node, "/v1/check", &body).await, 400, "costs");
     }
-    assert_eq!(periods(&mut admin(node), "").await, before);
+    assert_eq!(periods(&mut node.admin_client(), "").await, before);
 
     // The bounds themselves are valid.
     let answer: Value = post(node, "/v1/check", &spending("a", &units(8))).await.expect_status(200).json();
@@ -73,21 +73,21 @@ async fn share_is_full_only_new_clients_and_adjustments_are_refused() {
     // Adjustments take what is too small for another client.
     let mut grants = 0;
     let refusal = loop {
-        match admin(node).post(ADJUST, &grant(&format!("pay-{grants}"), "c0", 1)).await.unwrap() {
+        match node.admin_client().post(ADJUST, &grant(&format!("pay-{grants}"), "c0", 1)).await.unwrap() {
             response if response.status == 200 && grants < 100 => grants += 1,
             response => break response,
         }
     };
     assert_refused(&refusal, 507, "share of counters; nothing was changed");
-    let before = periods(&mut admin(node), "").await;
+    let before = periods(&mut node.admin_client(), "").await;
     assert_eq!((before.len(), open_period(node, "c0", "credit").await.granted), (2 * clients, grants));
 
     for path in ["/v1/check", "/v1/report"] {
         assert_refused(&spend(path, "new").await, 503, "share of counters");
     }
-    let top_up = async || admin(node).post(ADJUST, &grant("first", "new", 5)).await.unwrap();
+    let top_up = async || node.admin_client().post(ADJUST, &grant("first", "new", 5)).await.unwrap();
     assert_refused(&top_up().await, 507, "share of counters");
-    assert_eq!(periods(&mut admin(node), "").await, before);
+    assert_eq!(periods(&mut node.admin_client(), "").await, before);
 
     // Even far beyond the share, a client with an account is decided.
     set_counters_max(node, 4).await.unwrap();
@@ -97,7 +97,7 @@ async fn share_is_full_only_new_clients_and_adjustments_are_refused() {
     spend("/v1/check", "c1").await.expect_status(429);
     spend("/v1/report", "c1").await.expect_status(200);
     assert_eq!(open_period(node, "c1", "credit").await.used, 110);
-    assert_eq!(periods(&mut admin(node), "").await.len(), before.len(), "nothing is evicted");
+    assert_eq!(periods(&mut node.admin_client(), "").await.len(), before.len(), "nothing is evicted");
 
     set_counters_max(node, 1000).await.unwrap();
     let accepted: Value = top_up().await.expect_status(200).json();
@@ -107,7 +107,7 @@ async fn share_is_full_only_new_clients_and_adjustments_are_refused() {
 #[tokio::test(flavor = "multi_thread")]
 async fn id_of_an_adjustment_counts_once_and_for_one_body() {
     let cluster = cluster(3).await;
-    let adjust = async |node, body: &Value| admin(cluster.node(node)).post(ADJUST, body).await.unwrap();
+    let adjust = async |node, body: &Value| cluster.node(node).admin_client().post(ADJUST, body).await.unwrap();
     for (node, is_repeated) in [(0, false), (1, true)] {
         assert_eq!(adjust(node, &grant("pay", "a", 5)).await.json::<Value>()["repeated"], is_repeated);
     }
@@ -116,10 +116,10 @@ async fn id_of_an_adjustment_counts_once_and_for_one_body() {
     }
     let forget = format!("{ACCOUNTS}?key.client_id=a");
     assert_eq!(open_period(cluster.node(2), "a", "credit").await.granted, 5);
-    let deleted = admin(cluster.node(0)).send(Method::DELETE, &forget, "".into()).await.unwrap();
+    let deleted = cluster.node(0).admin_client().send(Method::DELETE, &forget, "".into()).await.unwrap();
     assert_eq!(deleted.json::<Value>(), json!({"deleted": true}));
     assert_eq!(adjust(1, &grant("pay", "a", 5)).await.json::<Value>(), json!({"repeated": true}));
-    assert_eq!(periods(&mut admin(cluster.node(2)), "").await, []);
+    assert_eq!(periods(&mut cluster.node(2).admin_client(), "").await, []);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -137,9 +137,9 @@ async fn events_have_overtaken_a_cursor_it_gets_410_and_the_oldest_one() {
     let charge = async |client: usize| {
         post(node, "/v1/check", &check_body(&[("client_id", &format!("{client:0256}"))], 1)).await.expect_status(200);
     };
-    let read = async |cursor: &str| admin(node).get(&format!("{EVENTS}?limit=1&after={cursor}")).await.unwrap();
+    let read = async |cursor: &str| node.admin_client().get(&format!("{EVENTS}?limit=1&after={cursor}")).await.unwrap();
     charge(0).await;
-    let stale = events(&mut admin(node), "").await.next;
+    let stale = events(&mut node.admin_client(), "").await.next;
     let mut clients = 1;
     while read(&stale).await.status == 200 {
         assert!(clients * 128 * 256 < 17 << 20, "the names alone take more than the 16 MiB of a namespace");
@@ -152,7 +152,7 @@ async fn events_have_overtaken_a_cursor_it_gets_410_and_the_oldest_one() {
     let oldest = read(refusal.json::<Value>()["next"].as_str().unwrap()).await.expect_status(200);
     assert_eq!(oldest.text(), read("").await.text());
 
-    let of_other_namespace = admin(node).get(&format!("/v1/events/other?after={stale}")).await.unwrap();
+    let of_other_namespace = node.admin_client().get(&format!("/v1/events/other?after={stale}")).await.unwrap();
     assert_refused(&of_other_namespace, 410, "another namespace");
     assert_refused(&read("12").await, 400, "is no cursor");
 }

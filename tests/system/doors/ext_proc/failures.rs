@@ -12,7 +12,7 @@ use serde_json::json;
 use tokio::net::TcpStream;
 
 use super::backend::USED;
-use super::scene::{DECISIONS, Events, FAIL_OPEN, RESERVE, Scene, binding, json_costs, monthly, request, with_files};
+use super::scene::{Events, FAIL_OPEN, RESERVE, Scene, binding, has_decided, json_costs, monthly, request, with_files};
 use crate::decision;
 
 /// A pod is killed this long after `DRAIN_DELAY`.
@@ -38,11 +38,7 @@ async fn rolling_restart_under_load_fails_no_request_and_loses_no_cost() {
             node.stop().await;
             node.start();
             node.wait_until_ready().await;
-            eventually(TIMEOUT, "Envoy uses the node again", async || {
-                let decisions = node.client().metric(DECISIONS).await?;
-                if decisions >= 20 { Ok(()) } else { Err(decisions.to_string()) }
-            })
-            .await;
+            eventually(TIMEOUT, "Envoy uses the node again", async || has_decided(node, 20).await).await;
         }
         is_done.store(true, Ordering::SeqCst);
     };

@@ -22,8 +22,6 @@ use tokio::time::timeout;
 use super::backend::{FIRST_EVENT, LAST_EVENTS, Model};
 
 pub const RESERVE: u64 = 400;
-/// The metric that counts a node's decisions for Envoy's external processing.
-pub const DECISIONS: &str = r#"quorate_decision_seconds_count{door="ext_proc"}"#;
 const SECRET: &[u8] = b"the key of the issuer in these tests";
 
 /// Changes to the recipe.
@@ -155,8 +153,7 @@ impl Scene {
         for node in self.cluster.nodes() {
             eventually(TIMEOUT, "Envoy uses the node", async || {
                 probe.get("/").await.unwrap();
-                let decisions = node.client().metric(DECISIONS).await?;
-                if decisions > 0 { Ok(()) } else { Err("it has decided nothing".to_owned()) }
+                has_decided(node, 1).await
             })
             .await;
         }
@@ -169,6 +166,12 @@ impl Scene {
     pub async fn expect_metric(&self, name: &str, expected: u64) {
         expect_metric(self.node(), name, expected).await;
     }
+}
+
+/// Succeeds if the node has made at least `min` decisions for Envoy's external processing.
+pub async fn has_decided(node: &Node, min: u64) -> Result<(), String> {
+    let decisions = node.client().metric(r#"quorate_decision_seconds_count{door="ext_proc"}"#).await?;
+    if decisions >= min { Ok(()) } else { Err(format!("{decisions} decisions")) }
 }
 
 async fn expect_metric(node: &Node, name: &str, expected: u64) {
