@@ -17,6 +17,7 @@ mod costs;
 pub mod document;
 pub mod duration;
 pub mod error;
+mod error_body;
 pub mod files;
 mod hex_id;
 mod hidden;
