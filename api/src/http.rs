@@ -18,6 +18,7 @@ pub use crate::body::parse_body;
 pub use crate::costs::CostsBody;
 use crate::duration::Duration;
 pub use crate::error_body::{ErrorBody, Fault};
+pub use crate::error_code::ErrorCode;
 pub use crate::hex_id::{HexId, InvalidHexId};
 pub use crate::spec::ENTRIES_MAX;
 use crate::spec::{PolicyDocument, default_domain};

@@ -18,6 +18,7 @@ pub mod document;
 pub mod duration;
 pub mod error;
 mod error_body;
+mod error_code;
 pub mod files;
 mod hex_id;
 mod hidden;
