@@ -1,0 +1,170 @@
+tag:
+  name: check
+  x-title: Checks and reports
+  x-summary: Domains, descriptors, hits and costs
+  description: |
+    A check asks whether a request may pass, and charges it if so. A report charges what was already spent. If you know the
+    cost only afterwards but need a hard limit, use a [reservation](reservations.md).
+
+paths:
+  /v1/check:
+    post:
+      operationId: check
+      summary: Charges any number of hits and costs, for any domain and descriptors.
+      security: &decide [{token: [decide]}, {}]
+      description: |
+        ```console
+        $ curl 127.0.0.1:20001/v1/check -d '{"descriptors":[[{"key":"client_id","value":"bob"}]]}'
+        {"admitted":true,"limits":[{"policy":"quorate/default","name":"default","limit":10,"remaining":9,"resetSeconds":60}],"revision":1}
+        ```
+
+        The hits are charged to each descriptor for each policy that matches it, [all or nothing](../policies.md#all-or-nothing).
+        If the client is exempt from a policy, `limits` omits that policy. If no policy matches, the request is admitted and
+        `limits` is empty.
+
+        A denial has status 429. Here 20 hits can never fit into a limit of 10, so there is no `Retry-After`:
+
+        ```console
+        $ curl -i 127.0.0.1:20001/v1/check -d '{"descriptors":[[{"key":"client_id","value":"bob"}]],"hits":20}'
+        HTTP/1.1 429 Too Many Requests
+        x-ratelimit-decision: deny
+        ratelimit-policy: "quorate/default/default";q=10;w=60
+        ratelimit: "quorate/default/default";r=9
+        quorate-role: leader
+
+        {"admitted":false,"limits":[{"policy":"quorate/default","name":"default","limit":10,"remaining":9,"resetSeconds":60}],"deniedBy":{"policy":"quorate/default","name":"default"},"revision":1}
+        ```
+
+        ### Refunds
+
+        Negative `hits` return used hits, but not those of an open [reservation](reservations.md). A reservation from the
+        previous window can also reduce a refund by its hits, if it was made in the last 3 % of that window. Nodes that have just
+        denied the client see a refund within 80 ms.
+
+        ### Batch requests
+
+        A body can contain up to 1000 `checks` of one caller, without `id` or `partial`. The header `Idempotency-Key` is ignored.
+        The checks are decided separately and in order, and the results have the same order.
+
+        ```console
+        $ curl 127.0.0.1:20001/v1/check -d '{"checks":[{"descriptors":[[{"key":"client_id","value":"carol"}]]},{"domain":"nobody","descriptors":[[{"key":"client_id","value":"carol"}]]}]}'
+        {"results":[{"admitted":true,"limits":[{"policy":"quorate/default","name":"default","limit":10,"remaining":9,"resetSeconds":60}],"revision":1},{"admitted":true,"limits":[],"revision":1}]}
+        ```
+
+        The status is 200 even if checks are denied, and there are no rate limit headers. The result of a check without a
+        decision is an error; the other checks are not affected. If one check is malformed or forbidden, the whole batch is
+        rejected and nothing is charged.
+
+        Some checks may be decided later than others if policies change at that moment, or if a check waits for
+        [leases](../policies.md#consistency). A batch with more than about 1,700 counters takes up to 8 round trips to the leader,
+        and other requests are decided in between.
+
+        ### Combined checks
+
+        A client can send the checks of unrelated callers as `requests`: up to 1000 bodies of single checks, also with `id` or
+        `partial`. All client libraries do that for concurrent checks. Each check gets the status, headers and body that it would
+        get alone, so an invalid or forbidden one fails no other. The responses have the order of the requests, but the checks are
+        decided in any order.
+
+        ```console
+        $ curl 127.0.0.1:20001/v1/check -d '{"requests":[{"descriptors":[[{"key":"client_id","value":"dan"}]],"id":"a1"}]}'
+        {"responses":[{"status":200,"headers":{"x-ratelimit-decision":"admit","ratelimit-policy":"\"quorate/default/default\";q=10;w=60","ratelimit":"\"quorate/default/default\";r=9;t=60"},"body":{"admitted":true,"limits":[{"policy":"quorate/default","name":"default","limit":10,"remaining":9,"resetSeconds":60}],"revision":1}}]}
+        ```
+
+        All checks share one round trip to the leader. A check that would keep the others waiting gets `{"resend":true}` instead
+        of a response: nothing was charged, so send it in a request of its own. That happens to a check that
+
+        * meets a change of policies, overrides or period, or needs quota that other nodes have [leased](../policies.md#consistency);
+        * has more than about 400 counters, or follows checks that have about 13,000 together;
+        * arrives while the node cannot decide it yet, or the leader's disk is full.
+
+        If the request as a whole gets a 4xx status, nothing was charged. The header `Idempotency-Key` gets 400.
+      parameters:
+      - $ref: '#/components/parameters/IdempotencyKey'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              oneOf:
+              - $ref: '#/components/schemas/Check'
+              - $ref: '#/components/schemas/Batch'
+              - $ref: '#/components/schemas/Combined'
+            examples:
+              one:
+                value: {descriptors: [[{key: client_id, value: a}]], hits: 1}
+              batch:
+                value: {checks: [{descriptors: [[{key: client_id, value: a}]]}]}
+              combined:
+                value: {requests: [{descriptors: [[{key: client_id, value: a}]]}]}
+      responses:
+        '200':
+          description: Admitted; or the results of a batch or of combined checks.
+          headers: &admitted-headers
+            RateLimit-Policy: {$ref: '#/components/headers/RateLimitPolicy'}
+            RateLimit: {$ref: '#/components/headers/RateLimit'}
+            Quorate-Role: {$ref: '#/components/headers/Role'}
+            X-RateLimit-Decision: {$ref: '#/components/headers/Decision'}
+          content:
+            application/json:
+              schema:
+                oneOf:
+                - $ref: '#/components/schemas/CheckAnswer'
+                - $ref: '#/components/schemas/BatchAnswer'
+                - $ref: '#/components/schemas/CombinedAnswer'
+        '400': &invalid
+          description: The body is invalid. Nothing was charged.
+          content: &error
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
+        '409':
+          description: The `id` was used for a different request (`id_reused`). Nothing was charged.
+          content: *error
+        '413':
+          description: The body is longer than 3,968,000 bytes, or the request touches [too many counters](../size-limits.md#requests).
+          content: *error
+        '429':
+          description: Denied. Nothing was charged.
+          headers:
+            RateLimit-Policy: {$ref: '#/components/headers/RateLimitPolicy'}
+            RateLimit: {$ref: '#/components/headers/RateLimit'}
+            Retry-After: {$ref: '#/components/headers/RetryAfter'}
+            Quorate-Role: {$ref: '#/components/headers/Role'}
+            X-RateLimit-Decision: {$ref: '#/components/headers/Decision'}
+          content: &answer
+            application/json:
+              schema: {$ref: '#/components/schemas/CheckAnswer'}
+        '503':
+          description: >-
+            [No decision in time](../http.md#timeouts-and-unavailability), and the request may have been charged. Or the
+            [memory for idempotency keys](../size-limits.md#stored-state) is full (`memory_full`).
+          content: *error
+
+  /v1/report:
+    post:
+      operationId: report
+      summary: Charges hits and costs that were already spent.
+      security: *decide
+      description: |
+        [No limit denies a report](../accounts.md#reports). Reports have their own idempotency keys, so a report can reuse the `id`
+        of the check before it. [Token budgets](../../guides/token-budgets.md#check-first-and-report-later) has an example.
+      parameters:
+      - $ref: '#/components/parameters/IdempotencyKey'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/Report'}
+            example: {descriptors: [[{key: client_id, value: a}]], costs: {tokens: 1730}, id: call-81}
+      responses:
+        '200':
+          description: Every matching limit was charged in full.
+          headers: *admitted-headers
+          content: *answer
+        '400': *invalid
+        '409':
+          description: The `id` was used for a different report (`id_reused`). Nothing was charged.
+          content: *error
+        '503':
+          description: The report was not recorded, or that is unknown, even if the policies fail open. Retry with the same `id`.
+          content: *error

@@ -1,0 +1,222 @@
+tag:
+  name: holds
+  x-title: Reservations
+  x-summary: Reservations, for costs that are known later
+  description: |
+    A reservation charges estimated hits and costs, and you settle it when the actual numbers are known. It also holds the slots
+    of a [concurrency limit](../policies.md#concurrency). [Token budgets](../../guides/token-budgets.md) has an example with an LLM.
+
+    The [routes for owners](locks.md#post-v1ownersownerrenew) renew or release all reservations of an owner at once.
+
+paths:
+  /v1/holds:
+    post:
+      operationId: reserve
+      summary: Reserves hits, costs or slots.
+      security: &hold [{token: [hold]}, {}]
+      description: |
+        The request is decided like a [check](checks.md#post-v1check). If it is admitted, the response has a `hold`.
+
+        ```console
+        $ curl 127.0.0.1:20001/v1/holds -d '{"descriptors":[[{"key":"client_id","value":"eve"}]],"hits":5,"ttl":"30s"}'
+        {"admitted":true,"hold":{"id":"09ab5c4ea5c8dd4b6a0a7e5b7f1d2c3e","expiresInSeconds":29.7},"limits":[{"policy":"quorate/default","name":"default","limit":10,"remaining":5,"resetSeconds":60}],"revision":1}
+        ```
+
+        `expiresInSeconds` is measured from when the client sent the request, so it includes any time spent waiting. It is
+        reduced by 1 % to allow for clock drift. The hits of an expired reservation count as used. Set an
+        [idempotency key](../http.md#idempotency-keys) so that you can retry safely after a lost response.
+
+        ### Waiting for quota
+
+        With `wait`, slots are granted in FIFO order. For other limits, each node has its own FIFO queue, and admits the first
+        request when enough quota is available for it. A request whose `wait` ends while it is still behind others is denied. A
+        request is denied immediately if the quota that it needs would not be available within `wait`, even with an empty queue.
+        Requests without `wait` do not queue.
+      parameters:
+      - $ref: '#/components/parameters/IdempotencyKey'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/Hold'}
+            example: {descriptors: [[{key: client_id, value: a}]], hits: 1000, ttl: 30s}
+      responses:
+        '200':
+          description: Reserved.
+          headers:
+            RateLimit-Policy: {$ref: '#/components/headers/RateLimitPolicy'}
+            RateLimit: {$ref: '#/components/headers/RateLimit'}
+            Quorate-Role: {$ref: '#/components/headers/Role'}
+            X-RateLimit-Decision: {$ref: '#/components/headers/Decision'}
+          content: &answer
+            application/json:
+              schema: {$ref: '#/components/schemas/CheckAnswer'}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '408':
+          description: >-
+            The body was too slow, or the client [half-closed its connection](../http.md#requests) while the request waited.
+            Retry with the same `id`.
+          content: &error
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
+        '409':
+          description: >-
+            The `id` was used for a different request (`id_reused`), or its reservation has ended or was made before a restore
+            (`reservation_ended`).
+          content: *error
+        '429':
+          description: Denied. Nothing was charged.
+          headers:
+            RateLimit-Policy: {$ref: '#/components/headers/RateLimitPolicy'}
+            RateLimit: {$ref: '#/components/headers/RateLimit'}
+            Retry-After: {$ref: '#/components/headers/RetryAfter'}
+            Quorate-Role: {$ref: '#/components/headers/Role'}
+            X-RateLimit-Decision: {$ref: '#/components/headers/Decision'}
+          content: *answer
+        '503':
+          description: >-
+            No decision in time, even if the policies fail open; retry with the same `id`. Or the
+            [memory for reservations](../size-limits.md#stored-state) is full (`memory_full`).
+          content: *error
+        '507':
+          description: The owner has 1000 active reservations, or fewer if many limits apply to them.
+          content: *error
+    get:
+      operationId: listHolds
+      summary: Lists active reservations from this node's local state.
+      servers:
+      - {url: 'http://127.0.0.1:20001', description: Data port}
+      - {url: 'http://127.0.0.1:20101', description: Admin port}
+      security: [{token: [read]}, {}]
+      description: |
+        ```console
+        $ curl 127.0.0.1:20001/v1/holds
+        {"holds":[{"owner":null,"expiresInSeconds":28.1,"charges":[{"policy":"quorate/default","limit":"default","hits":5}]}]}
+        ```
+
+        Ids are omitted, because anyone who knows an id can settle the reservation. The data port has this route only if the
+        node requires tokens or serves the web UI.
+      responses:
+        '200':
+          description: Up to 100 reservations, earliest expiry first, with up to 10 limits each.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Holds'}
+
+  /v1/holds/{id}/settle:
+    parameters:
+    - $ref: '#/components/parameters/HoldId'
+    post:
+      operationId: settleHold
+      summary: Replaces the reserved hits, costs or both with the numbers actually used.
+      security: *hold
+      description: |
+        ```console
+        $ curl 127.0.0.1:20001/v1/holds/09ab5c4ea5c8dd4b6a0a7e5b7f1d2c3e/settle -d '{"hits":2}'
+        {"charged":2,"refunded":3,"overdrawn":0}
+        ```
+
+        * What the body does not name stays as it was reserved.
+        * Unused hits are refunded if they still count: the window has not ended, or the token bucket has not refilled them yet.
+          [Policy changes](../policies.md#how-changes-affect-counters) rarely cost a refund.
+        * Additional hits are charged now, even beyond the limit. `overdrawn` counts those beyond the limit that applied when the
+          reservation was made. The debt of a [token bucket](../policies.md#tokenbucket) is capped at its burst.
+        * In an [account](../accounts.md#periods), both change the period in which the reservation was made, even if it has ended.
+          `overdrawn` then counts what is beyond that period's `limit + granted`.
+        * A limit that was deleted or renamed, or whose algorithm changed, counts from zero and is not charged.
+
+        `refunded` and `overdrawn` can differ between limits. The response has the largest value of each, leaving out `Shadow`
+        policies.
+
+        Settling is idempotent: a retry gets the same response. An expired reservation can still be settled for one minute.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/Settle'}
+            example: {hits: 730}
+      responses:
+        '200':
+          description: Settled.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Settled'}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '404': &unknown
+          description: The reservation does not exist, ended more than a minute ago, or is in a domain that the client may not use.
+          content: *error
+        '409':
+          description: The reservation was settled with different numbers (`already_settled`), or was released (`reservation_ended`).
+          content: *error
+        '503': {$ref: '#/components/responses/OutcomeUnknown'}
+
+  /v1/holds/{id}/renew:
+    parameters:
+    - $ref: '#/components/parameters/HoldId'
+    post:
+      operationId: renewHold
+      summary: Renews a reservation.
+      security: *hold
+      description: |
+        The `ttl` is capped at the `holdTimeout` that applied when the reservation was made. A renewal never shortens a reservation.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/RenewHold'}
+            example: {ttl: 30s}
+      responses:
+        '200':
+          description: Renewed.
+          content: &time
+            application/json:
+              schema: {$ref: '#/components/schemas/LockTime'}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '404': *unknown
+        '409':
+          description: The reservation has ended.
+          content: *error
+        '503': {$ref: '#/components/responses/OutcomeUnknown'}
+
+  /v1/holds/{id}:
+    parameters:
+    - $ref: '#/components/parameters/HoldId'
+    get:
+      operationId: findHold
+      summary: Returns how long a reservation lasts.
+      security: *hold
+      responses:
+        '200':
+          description: The reservation is active.
+          content: *time
+        '400': {$ref: '#/components/responses/Invalid'}
+        '404':
+          description: The reservation is not active, or is in a domain that the client may not use.
+          content: *error
+        '503': {$ref: '#/components/responses/ReadTimedOut'}
+    delete:
+      operationId: releaseHold
+      summary: Releases a reservation without settling it.
+      security: *hold
+      description: |
+        Its hits stay charged, even with `onExpiry: Refund`. To refund all of them, settle it with 0 hits and 0 for each cost instead.
+      responses:
+        '200':
+          description: The reservation has ended.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Released'}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '404':
+          description: The reservation is in a domain that the client may not use.
+          content: *error
+        '503': {$ref: '#/components/responses/OutcomeUnknown'}
+
+components:
+  parameters:
+    HoldId:
+      name: id
+      in: path
+      required: true
+      description: '`hold.id` from the response to `POST /v1/holds`.'
+      schema: {type: string, pattern: '^[0-9a-f]{32}$'}
