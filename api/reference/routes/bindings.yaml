@@ -43,6 +43,7 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/BindingView'}
+        '400': {$ref: '#/components/responses/InvalidPath'}
         '404':
           description: There is no such binding.
           content: &error
@@ -91,6 +92,7 @@ paths:
         '200':
           description: The binding was deleted, or did not exist.
           content: *written
+        '400': {$ref: '#/components/responses/InvalidPath'}
         '409':
           description: The binding belongs to another owner. Nothing was changed.
           content: *error

@@ -44,7 +44,9 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/Error'}
         '503':
-          description: The name may have been registered. A retry then gets 400; look up the id with [`GET /v1/buckets`](#get-v1buckets).
+          description: >-
+            The name may have been registered, as when no response arrives. A retry then reports that it exists; look up its id with
+            [`GET /v1/buckets`](#get-v1buckets).
           content: *error
         '507':
           description: The maximum number of names is reached.
@@ -137,4 +139,5 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/NewBucket'}
+        '400': {$ref: '#/components/responses/InvalidPath'}
         '503': {$ref: '#/components/responses/OutcomeUnknown'}

@@ -101,9 +101,12 @@ components:
     Invalid:
       description: The request is invalid. The error names the parameter or field.
       content: *error
+    InvalidPath:
+      description: The path is not percent-encoded UTF-8.
+      content: *error
     ReadTimedOut:
       description: The read timed out, for example because the cluster has no leader.
       content: *error
     OutcomeUnknown:
-      description: The request may or may not have taken effect; its [`code`](../errors.md) may say more. Send it again.
+      description: The request may have taken effect, unless its [`code`](../errors.md) rules that out. Send it again.
       content: *error

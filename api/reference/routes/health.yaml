@@ -41,7 +41,7 @@ paths:
 
         ```console
         $ curl 127.0.0.1:20301/ready
-        {"status":"not ready","reason":"this node has not joined a cluster yet: it sees 1 of the 3 nodes that bootstrap the cluster","code":"not_joined"}
+        {"reason":"this node has not joined a cluster yet: it sees 1 of the 3 nodes that bootstrap the cluster","status":"not ready","code":"not_joined"}
         ```
 
         Once ready, a node stays ready until it drains or leaves the cluster. Losing the leader does **not** make it unready: the

@@ -79,6 +79,7 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/OverrideView'}
+        '400': {$ref: '#/components/responses/InvalidPath'}
         '404':
           description: There is no such override.
           content: &error
@@ -141,6 +142,7 @@ paths:
         '200':
           description: The override was deleted, or did not exist.
           content: *written
+        '400': {$ref: '#/components/responses/InvalidPath'}
         '409':
           description: The override belongs to another owner. Nothing was changed.
           content: *error

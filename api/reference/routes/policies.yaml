@@ -42,6 +42,7 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/PolicyView'}
+        '400': {$ref: '#/components/responses/InvalidPath'}
         '404':
           description: There is no such policy.
           content: &error
@@ -102,6 +103,7 @@ paths:
         '200':
           description: The policy was deleted, or did not exist.
           content: *written
+        '400': {$ref: '#/components/responses/InvalidPath'}
         '409':
           description: The policy belongs to another owner. Nothing was changed.
           content: *error

@@ -202,7 +202,7 @@ paths:
         Its hits stay charged, even with `onExpiry: Refund`. To refund all of them, settle it with 0 hits and 0 for each cost instead.
       responses:
         '200':
-          description: The reservation has ended.
+          description: The reservation was released, had already ended, or does not exist.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Released'}

@@ -1,4 +1,4 @@
-//! Tests the responses of `/v1/authorize`. `docs/reference/http.md` describes them.
+//! Tests the responses of `/v1/authorize`. `docs/reference/routes/gateways.md` describes them.
 
 use bytes::Bytes;
 use hyper::Method;
@@ -49,12 +49,12 @@ async fn quota_is_shared_by_all_nodes_http_methods_and_path_suffixes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn denied_request_charges_nothing_on_any_limit() {
-    let cluster = ClusterBuilder::new(3).start().await;
-    put_policies(&cluster, &[hourly_policy("small", "", 1), hourly_policy("large", "", 9)]).await;
+    let cluster = ClusterBuilder::new(3).shared().await;
+    put_policies(&cluster, &[hourly_policy("small", "both-", 1), hourly_policy("large", "both-", 9)]).await;
     for turn in 0..4 {
-        authorize(cluster.node(turn % 3), "a", AUTHORIZE).await;
+        authorize(cluster.node(turn % 3), "both-a", AUTHORIZE).await;
     }
-    let after = cluster.node(0).client().v1_check(&[("client_id", "a")], 0).await.unwrap();
+    let after = cluster.node(0).client().v1_check(&[("client_id", "both-a")], 0).await.unwrap();
     assert_eq!(after.limit("default/large", "only").remaining, 8);
 }
 
@@ -155,6 +155,7 @@ async fn cluster_without_a_leader_answers_by_each_policys_on_unavailable() {
         if response.status != 200 {
             let body: Value = response.json();
             assert_eq!(body["type"], "https://iana.org/assignments/http-problem-types#temporary-reduced-capacity");
+            assert_eq!(body["code"], "deadline_exceeded");
             assert_eq!(response.header("retry-after"), "1");
         }
     }

@@ -1,4 +1,4 @@
-//! Checks reservations, leases and repeated requests, by docs/reference/http.md.
+//! Checks reservations, leases and repeated requests, by docs/reference/routes/reservations.md.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
