@@ -70,8 +70,8 @@ fn decision(response: &HttpResponse) -> (u16, &str) {
     (response.status, response.header("x-ratelimit-decision"))
 }
 
-/// The first code block with this word in the guide about security.
+/// The first code block with this word in the guide about gateways and secured clusters.
 fn from_guide(word: &str) -> String {
-    let page = repository_text("docs/guides/security.md");
+    let page = repository_text("docs/guides/security-gateways.md");
     page.split("```").find(|block| block.contains(word)).unwrap().split_once('\n').unwrap().1.to_owned()
 }

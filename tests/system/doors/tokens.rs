@@ -1,4 +1,4 @@
-//! Gateways in front of nodes that require a token or TLS. docs/guides/security.md shows the same settings.
+//! Gateways in front of nodes that require a token or TLS. docs/guides/security-gateways.md shows the same settings.
 
 use quorate_harness::certificates::{create_certificates, new_token};
 use quorate_harness::client::Client;
