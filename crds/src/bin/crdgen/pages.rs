@@ -114,7 +114,7 @@ pub fn conditions() -> Result<String, Box<dyn Error>> {
     }
     page.push_str(
         "\nWhile an object does not match its spec, it also has `Reconciling=True`, or `Stalled=True` if somebody must \
-         act. Flux, Argo CD and `kubectl` plugins [wait by these](../guides/kubernetes.md#use-argo-cd-or-flux). Each repeats the reason of \
+         act. Flux, Argo CD and `kubectl` plugins [wait by these](../guides/gitops.md). Each repeats the reason of \
          another condition.\n\n\
          A QuotaBinding also has `Accepted` and `Enforced` for each entry of `status.ancestors`, like other policies of \
          Gateway API. It shares most reasons with QuotaPolicy.\n",

@@ -56,9 +56,9 @@ async fn wait_for_health(
     namespace.wait_for(TIMEOUT, object, &format!("{kstatus:?}, {start}"), probe).await
 }
 
-/// Runs the script of docs/guides/kubernetes.md in Lua 5.1, the version in Argo CD. Returns `status: message`.
+/// Runs the script of docs/guides/gitops.md in Lua 5.1, the version in Argo CD. Returns `status: message`.
 fn argo_cd_health(object: &Value) -> String {
-    let page = repository_text("docs/guides/kubernetes.md");
+    let page = repository_text("docs/guides/gitops.md");
     let block = page.split("```").find(|block| block.contains("resource.customizations.health"));
     let settings: Value = serde_yaml::from_str(block.expect("the page has it").trim_start_matches("yaml")).unwrap();
     let key = format!("resource.customizations.health.quorate.dev_{}", object["kind"].as_str().unwrap());
