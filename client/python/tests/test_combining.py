@@ -37,7 +37,7 @@ class Callers:
     def __init__(self, kind: str, gate: Gate, stack: ExitStack) -> None:
         self._gate = gate
         self.client: Any
-        self._start: Callable[[Callable[[], Any]], Future[Decision]]
+        self._start: Callable[..., Future[Decision]]
         if kind == "threads":
             self.client = stack.enter_context(Client(gate.url, timeout=TIMEOUT, on_unavailable="raise"))
             self.combiner = self.client._transport.get()._combiner
