@@ -4,7 +4,7 @@ use k8s_openapi::jiff::Timestamp;
 use quorate_crds::Reason;
 use serde_json::Value;
 
-use super::rules::{Finding, name};
+use super::finding::{Finding, name};
 use crate::kubectl::printable;
 
 const KIND: &str = "RateLimitCluster";

@@ -2,6 +2,7 @@
 //! each mistake is a test.
 
 mod backups;
+mod finding;
 mod rules;
 
 use std::process::ExitCode;
@@ -9,8 +10,9 @@ use std::process::ExitCode;
 use quorate_crds::cluster::ANY_CLUSTER;
 
 use crate::kubectl::{Kubectl, OPERATORS};
+pub use finding::Finding;
 use rules::InstallationSnapshot;
-pub use rules::{Finding, binding_problems};
+pub use rules::binding_problems;
 
 /// Prints all findings. It succeeds only if everything was checked and there is no problem.
 pub fn run(kubectl: &Kubectl, is_before_installation: bool) -> ExitCode {
@@ -18,7 +20,7 @@ pub fn run(kubectl: &Kubectl, is_before_installation: bool) -> ExitCode {
     for finding in &findings {
         println!("{finding}");
     }
-    let failures = rules::failures(&findings);
+    let failures = finding::failures(&findings);
     println!("\n{}", failures.as_deref().unwrap_or("no problems"));
     if failures.is_none() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

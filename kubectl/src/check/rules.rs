@@ -1,12 +1,13 @@
 //! What can be wrong, found in the objects of a Kubernetes cluster. Pure.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use kube::CustomResourceExt as _;
 use quorate_crds::{QuotaBinding, Reason};
 use serde_json::Value;
 
+use super::backups::backups;
+use super::finding::{Finding, Level, name};
 use crate::kubectl::{condition, has_condition, is_undefined_kind, printable};
 
 /// The first minor version whose API server evaluates all rules of the resource definitions.
@@ -37,61 +38,6 @@ pub struct InstallationSnapshot {
     pub unreadable: Vec<(&'static str, String)>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Level {
-    Fine,
-    /// It works, but not as well as it could.
-    Advice,
-    /// It could not be checked.
-    Unknown,
-    Problem,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Finding {
-    pub level: Level,
-    what: String,
-    /// What to do. Empty if it is fine.
-    remedy: String,
-}
-
-impl fmt::Display for Finding {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mark = match self.level {
-            Level::Fine => "ok     ",
-            Level::Advice => "advice ",
-            Level::Unknown => "UNKNOWN",
-            Level::Problem => "PROBLEM",
-        };
-        write!(f, "{mark}  {}", self.what)?;
-        if self.remedy.is_empty() { Ok(()) } else { write!(f, "\n         {}", self.remedy) }
-    }
-}
-
-impl Finding {
-    pub fn fine(what: impl Into<String>) -> Self {
-        Self { level: Level::Fine, what: what.into(), remedy: String::new() }
-    }
-
-    pub fn advice(what: impl Into<String>, remedy: impl Into<String>) -> Self {
-        Self { level: Level::Advice, what: what.into(), remedy: remedy.into() }
-    }
-
-    pub fn problem(what: impl Into<String>, remedy: impl Into<String>) -> Self {
-        Self { level: Level::Problem, what: what.into(), remedy: remedy.into() }
-    }
-}
-
-/// Counts the findings that make the check fail; `None` if there are none.
-pub fn failures(findings: &[Finding]) -> Option<String> {
-    let count = |level| findings.iter().filter(|finding| finding.level == level).count();
-    match (count(Level::Problem), count(Level::Unknown)) {
-        (0, 0) => None,
-        (problems, 0) => Some(format!("problems: {problems}")),
-        (problems, unknown) => Some(format!("the check is incomplete; not checked: {unknown}, problems: {problems}")),
-    }
-}
-
 /// Whether Quorate can be installed.
 pub fn before_installation(snapshot: &InstallationSnapshot) -> Vec<Finding> {
     let mut findings = vec![version(&snapshot.version)];
@@ -118,7 +64,7 @@ pub fn installation(snapshot: &InstallationSnapshot) -> Vec<Finding> {
     findings.extend(snapshot.operators.as_deref().map(operators).into_iter().flatten());
     for cluster in snapshot.clusters.iter().flatten() {
         findings.extend(self::cluster(cluster));
-        findings.extend(super::backups::backups(cluster, k8s_openapi::jiff::Timestamp::now()));
+        findings.extend(backups(cluster, k8s_openapi::jiff::Timestamp::now()));
     }
     let pods = snapshot.pods.as_deref().unwrap_or_default();
     findings.extend(pods.iter().filter_map(pod));
@@ -153,11 +99,6 @@ fn unreadable(snapshot: &InstallationSnapshot) -> impl Iterator<Item = Finding> 
         };
         Finding { level: Level::Unknown, what: format!("{kind} were not checked: {error}"), remedy }
     })
-}
-
-pub fn name(object: &Value) -> String {
-    let [namespace, name] = ["namespace", "name"].map(|field| object["metadata"][field].as_str().unwrap_or_default());
-    if namespace.is_empty() { name.to_owned() } else { format!("{namespace}/{name}") }
 }
 
 /// An object as the arguments of a `kubectl` command.

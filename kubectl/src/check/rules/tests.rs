@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use super::*;
+use crate::check::finding::failures;
 
 fn condition_of(type_: &str, status: &str, reason: &str) -> Value {
     json!({"type": type_, "status": status, "reason": reason, "message": format!("because of {reason}")})
