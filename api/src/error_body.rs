@@ -1,27 +1,84 @@
-//! The body of an error response.
+//! The bodies of error responses, as a node writes them. Each has a code. They cannot be parsed, because other releases
+//! send no code or further codes: see [`ReceivedError`](crate::http::ReceivedError).
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+use crate::error_code::ErrorCode;
+
+/// An error.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(rename = "Error")]
 pub struct ErrorBody {
-    /// What happened, to which object, and what to do.
+    /// What happened, to which object, and what to do. The text may change between releases.
     pub error: String,
-    /// The invalid fields of the body, for programs; empty for any other error.
+    /// The cause, for programs. Nodes before 0.5 do not send it.
+    pub code: ErrorCode,
+    /// The invalid fields of the body, for programs. Absent for any other error.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<Fault>,
 }
 
-impl From<String> for ErrorBody {
-    fn from(error: String) -> Self {
-        Self { error, faults: Vec::new() }
+impl ErrorBody {
+    pub fn new(code: ErrorCode, error: impl Into<String>) -> Self {
+        Self { error: error.into(), code, faults: Vec::new() }
     }
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// An invalid field of a request's body.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Fault {
     /// Its path from the body's root, as in `policies[3].spec.limits[0].window`; empty for the body as a whole.
     pub path: String,
+    /// What is wrong with it, and what to do.
     pub message: String,
+}
+
+/// An error of a route below `/rate`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct RateError {
+    /// What happened, and what to do. The text may change between releases.
+    error: String,
+    /// Always `false`.
+    #[schemars(extend("const" = false))]
+    result: bool,
+    /// The cause, for programs. Nodes before 0.5 do not send it.
+    code: ErrorCode,
+}
+
+impl RateError {
+    pub fn new(code: ErrorCode, error: impl Into<String>) -> Self {
+        Self { error: error.into(), result: false, code }
+    }
+}
+
+/// The response of `GET /ready` with status 503.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct NotReadyAnswer {
+    /// Why the node is not ready. The text may change between releases.
+    reason: String,
+    /// Always `not ready`.
+    #[schemars(extend("const" = "not ready"))]
+    status: &'static str,
+    /// The cause, for programs. Nodes before 0.5 do not send it.
+    code: ErrorCode,
+}
+
+impl NotReadyAnswer {
+    pub fn new(code: ErrorCode, reason: String) -> Self {
+        Self { reason, status: "not ready", code }
+    }
+}
+
+/// The response with status 410: events after the cursor may be missing.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct MissedEvents {
+    /// What happened, and what to do. The text may change between releases.
+    pub error: String,
+    /// The cursor before the oldest event that is kept.
+    pub next: String,
+    /// Always `missed_events`. Nodes before 0.5 do not send it.
+    pub code: ErrorCode,
 }

@@ -72,7 +72,8 @@ pub enum ErrorCode {
     OtherOwner,
     /// Another binding already targets the route. Nothing was changed. Remove the route from one of the two.
     RouteTaken,
-    /// The request names another cluster than this node's. Nothing was changed. Check the node's address.
+    /// The request names another cluster than this node's, or the nodes at `CLUSTERS` belong to another. Nothing was
+    /// changed. Check the addresses.
     OtherCluster,
     /// The policies of the set are in force, but some of its overrides may not be. The text says why. Correct that if
     /// necessary, and send the set again.
@@ -119,13 +120,13 @@ pub enum ErrorCode {
 
     /// Only the leader can transfer the leadership, and this node is not the leader. `GET /v1/cluster` names the leader.
     NotLeader,
-    /// No other voter took over the leadership in time, although one still may. Read `GET /v1/cluster`, and try again if
-    /// the leader is unchanged.
+    /// No other voter can take over the leadership, or none did in time. The transfer may still happen. Read
+    /// `GET /v1/cluster` before you try again.
     TransferFailed,
     /// This is the last member that is not leaving. Nothing was changed. Add another member first.
     LastMember,
-    /// This node already belongs to a cluster, so it accepts no bootstrap and no restore. Nothing was changed. Use a node
-    /// with an empty `DATA_DIR`.
+    /// This node already belongs to a cluster, or is restoring one, so it accepts no bootstrap and no restore. Nothing was
+    /// changed. Use a node with an empty `DATA_DIR`.
     AlreadyInCluster,
     /// The bootstrap did not finish, for example because a member cannot be reached. It may have begun. Correct what the
     /// text names, and send the same members again.

@@ -20,6 +20,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::service::TowerToHyperService;
 use prometheus::IntCounter;
+use quorate_api::http::ErrorCode;
 use quorate_node_network::security::{ConnectionLimiter, Refused};
 use quorate_node_replica::span::{Span, in_span};
 use tokio::sync::{Notify, Semaphore, watch};
@@ -136,8 +137,9 @@ const HEADERS_MAX: usize = 64;
 const HEAD_BYTES_MAX: u32 = 24 * 1024;
 const PING_INTERVAL: Duration = Duration::from_secs(30);
 const PING_TIMEOUT: Duration = Duration::from_secs(20);
-const REFUSAL: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\ncontent-type: application/json\r\ncontent-length: 54\r\n\
-    connection: close\r\nretry-after: 1\r\n\r\n{\"error\":\"this node has reached its connection limit\"}";
+const REFUSAL: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\ncontent-type: application/json\r\ncontent-length: 74\r\n\
+    connection: close\r\nretry-after: 1\r\n\r\n\
+    {\"error\":\"this node has reached its connection limit\",\"code\":\"overloaded\"}";
 /// How long a connection stays open after the certificates have changed, unless a request comes first.
 const EXPIRED_GRACE: Duration = Duration::from_secs(10);
 
@@ -388,7 +390,8 @@ impl ObservedService {
             // hyper closes the connection, because it would parse the unread body as the next request.
             too_long(self.bounds.body_bytes_max)
         } else if self.activity.expired.load(Ordering::Relaxed) && self.origin.certificate.is_some() {
-            http::error(StatusCode::UNAUTHORIZED, "the certificate is no longer valid; open another connection")
+            let text = "the certificate is no longer valid; open another connection";
+            http::error(StatusCode::UNAUTHORIZED, ErrorCode::Unauthenticated, text)
         } else if let Some(answer) = self.shortcut.answer(&request, &self.origin) {
             answer.await
         } else if let Some(processor) = self.processor.as_ref().filter(|_| ExternalProcessor::is_for(&request)) {

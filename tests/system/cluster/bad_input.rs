@@ -244,9 +244,10 @@ async fn assert_refused(cluster: &Cluster, admin: bool, cases: &[Case<'_>]) {
             failures.push(format!("{what}: {} {text:.300}; expected {status} with {words:?}", response.status));
         }
         if (400..500).contains(&response.status) && response.status != 404 {
-            let is_error = serde_json::from_slice::<Value>(&response.body).is_ok_and(|body| body["error"].is_string());
+            let is_error = serde_json::from_slice::<Value>(&response.body)
+                .is_ok_and(|body| body["error"].is_string() && body["code"].is_string());
             if !is_error {
-                failures.push(format!("{what}: the body is not {{\"error\":…}}: {text:.300}"));
+                failures.push(format!("{what}: the body is not {{\"error\":…,\"code\":…}}: {text:.300}"));
             }
         }
     }

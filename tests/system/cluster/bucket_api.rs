@@ -58,7 +58,7 @@ async fn name_requested_by_many_clients_is_created_once() {
                 let name = format!("name-{name}");
                 let response = post_bucket(&mut client, &name).await;
                 if response.status != 201 {
-                    let taken = json!({ "error": format!("bucket already exists: {name}") });
+                    let taken = json!({ "error": format!("bucket already exists: {name}"), "code": "name_taken" });
                     assert_eq!((response.status, response.json::<Value>()), (400, taken));
                 }
                 responses.push(
@@ -140,7 +140,10 @@ async fn example_without_a_quorum_answers_by_each_policys_on_unavailable() {
     assert_eq!((allowed.status, allowed.header("x-ratelimit-decision")), (200, "allow-unavailable"));
     assert_eq!(allowed.text(), r#"{"message":"Hello World"}"#);
     assert_eq!((denied.status, denied.header("x-ratelimit-decision")), (503, "unavailable"));
-    assert_eq!(denied.text(), r#"{"error":"no decision in time; the cluster may be without a leader"}"#);
+    assert_eq!(
+        denied.text(),
+        r#"{"error":"no decision in time; the cluster may be without a leader","code":"deadline_exceeded"}"#
+    );
     let metrics = node.client().get("/metrics").await.unwrap().text();
     for response in ["allowed", "denied"] {
         let line = format!(r#"quorate_unavailable_total{{answer="{response}",door="bucket"}} 1"#);
@@ -253,8 +256,8 @@ async fn bucket_limit_reached_returns_507_until_a_name_is_deleted() {
     clients.join_all().await;
     let mut client = node.client();
     let refused = post_bucket(&mut client, "late").await;
-    let documented = format!("| 507 | `{}` |", refused.text());
-    let page = include_str!("../../../docs/reference/bucket.md");
+    let documented = format!("| 507 | `{}` |", refused.json::<Value>()["error"].as_str().unwrap());
+    let page = include_str!("../../../api/reference/routes/buckets.yaml");
     assert!(refused.status == 507 && page.contains(&documented), "{} {documented}", refused.status);
     assert_eq!(
         post_bucket(&mut client, "client-7").await.status,

@@ -31,9 +31,9 @@ async fn rate_api_returns_the_documented_statuses_and_fields() {
         ("POST", "/rate/reset?client_id=a", 200, json!({"result": true})),
         ("POST", "/rate/reset?client_id=never-seen", 200, json!({"result": true})),
         ("GET", "/rate/check?client_id=a", 200, json!({"remaining_quota": 2, "result": true})),
-        ("POST", "/rate/increment", 400, json!({"error": "Missing client_id.", "result": false})),
-        ("GET", "/rate/check", 400, json!({"error": "Missing client_id.", "result": false})),
-        ("POST", "/rate/reset", 400, json!({"error": "Missing client_id.", "result": false})),
+        ("POST", "/rate/increment", 400, json!({"error": "Missing client_id.", "result": false, "code": "invalid"})),
+        ("GET", "/rate/check", 400, json!({"error": "Missing client_id.", "result": false, "code": "invalid"})),
+        ("POST", "/rate/reset", 400, json!({"error": "Missing client_id.", "result": false, "code": "invalid"})),
     ];
     for (method, path, status, body) in cases {
         assert_eq!(json_of(method, path).await, (status, true, body), "{method} {path}");
@@ -53,7 +53,7 @@ async fn rate_api_returns_the_documented_statuses_and_fields() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn follower_decides_requests_like_the_leader() {
-    let cluster = ClusterBuilder::new(3).set("DEFAULT_LIMIT", "100/24h").start().await;
+    let cluster = ClusterBuilder::new(3).set("DEFAULT_LIMIT", "100/24h").shared().await;
     let leader = cluster.leader().await;
     for (index, node) in cluster.nodes().iter().enumerate().filter(|(index, _)| *index != leader) {
         let mut client = node.client();
@@ -217,7 +217,7 @@ async fn check_creates_no_counter() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn check_on_a_follower_sees_all_acknowledged_requests() {
-    let cluster = ClusterBuilder::new(3).set("DEFAULT_LIMIT", "100/24h").start().await;
+    let cluster = ClusterBuilder::new(3).set("DEFAULT_LIMIT", "100/24h").shared().await;
     let mut clients: Vec<_> = cluster.nodes().iter().map(Node::client).collect();
     for turn in 0..60 {
         assert_eq!(clients[turn % 3].increment("read").await, Outcome::Admitted);

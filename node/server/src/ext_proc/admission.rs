@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use axum::body::Body;
 use axum::http::header::RETRY_AFTER;
 use axum::http::{HeaderMap, HeaderValue, Response, StatusCode};
+use quorate_api::http::ErrorCode;
 use quorate_limits::binding::{Binding, BindingLookup, BindingRef, KeySource};
 use quorate_limits::{Algorithm, Descriptor, Enforcement, Request, Rules};
 use quorate_node_network::security::Role;
@@ -61,7 +62,12 @@ impl ExternalProcessor {
             Ok(BindingLookup::Found(binding)) => binding,
             Ok(BindingLookup::Deleted) => return Ok(Admitted::default()),
             Ok(BindingLookup::Unknown) => {
-                return Err(refused(StatusCode::SERVICE_UNAVAILABLE, unknown_binding(&wanted)).into());
+                return Err(refused(
+                    StatusCode::SERVICE_UNAVAILABLE,
+                    ErrorCode::UnknownBinding,
+                    unknown_binding(&wanted),
+                )
+                .into());
             }
             Err(unavailable) => return self.conclude(&Err(unavailable), None),
         };
@@ -155,7 +161,14 @@ impl ExternalProcessor {
     pub(super) fn refusal(&self, reason: Uncounted, why: String) -> Response<Body> {
         self.callers.note_uncounted(reason, &why);
         let status = if reason == Uncounted::Invalid { DENY_STATUS } else { StatusCode::SERVICE_UNAVAILABLE };
-        let mut response = refused(status, why);
+        let code = match reason {
+            Uncounted::UnknownBinding => ErrorCode::UnknownBinding,
+            Uncounted::DeletedBinding => ErrorCode::DeletedBinding,
+            Uncounted::Invalid => ErrorCode::Invalid,
+            Uncounted::Forbidden => ErrorCode::Forbidden,
+            Uncounted::Overloaded => ErrorCode::Overloaded,
+        };
+        let mut response = refused(status, code, why);
         if reason == Uncounted::Overloaded {
             response.headers_mut().insert(RETRY_AFTER, HeaderValue::from_static("1"));
         }

@@ -6,8 +6,8 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, Response, StatusCode};
 use quorate_api::http::{
-    BootstrapAnswer, BootstrapBody, DecommissionAnswer, DecommissionState, HexId, TransferAnswer, TransferBody,
-    Warning, Written, parse_body, policy_ref,
+    BootstrapAnswer, BootstrapBody, DecommissionAnswer, DecommissionState, ErrorCode, HexId, TransferAnswer,
+    TransferBody, Warning, Written, parse_body, policy_ref,
 };
 use quorate_api::{ParsedSet, SET_BYTES_MAX, SetError, parse_policy, parse_policy_set};
 use quorate_limits::binding::BindingChange;
@@ -19,6 +19,7 @@ use quorate_node_replica::membership::bootstrap::NODES_MAX;
 
 use super::admin_requests::{check_same_name, in_turn, is_yaml, other_cluster, unknown, warnings};
 use super::answer::{BoundedBody, HandlerResult, PathParts, bad_body, bad_request};
+use super::error_codes::HasCode as _;
 use super::overrides::changes::{apply_set, plan_set, refuse_set};
 use super::{CHANGE_DEADLINE, Doors, SharedDoors, answer, bindings};
 
@@ -123,12 +124,14 @@ pub(super) async fn decommission(State(doors): SharedDoors, PathParts(id): PathP
     Ok(match doors.node.limiter().decommission(id.0, CHANGE_DEADLINE).await {
         Ok(DecommissionOutcome::Intended) => answered(StatusCode::ACCEPTED, DecommissionState::Leaving),
         Ok(DecommissionOutcome::Left) => answered(StatusCode::OK, DecommissionState::Left),
-        Ok(DecommissionOutcome::Unknown) => {
-            answer::error(StatusCode::NOT_FOUND, format!("there is no member {id}; GET /v1/cluster lists all"))
-        }
+        Ok(DecommissionOutcome::Unknown) => answer::error(
+            StatusCode::NOT_FOUND,
+            ErrorCode::UnknownMember,
+            format!("there is no member {id}; GET /v1/cluster lists all"),
+        ),
         Ok(DecommissionOutcome::Last) => {
             let text = format!("{id} is the last member that is not leaving; add another first, nothing was changed");
-            answer::error(StatusCode::CONFLICT, text)
+            answer::error(StatusCode::CONFLICT, ErrorCode::LastMember, text)
         }
         Err(unavailable) => unknown(unavailable.reason),
     })
@@ -143,7 +146,7 @@ pub(super) async fn transfer_leader(
     let TransferBody { to } = parse_body(body).map_err(bad_request)?;
     Ok(match doors.node.transfer_leader(to.map(|id| id.0)).await {
         Ok(leader) => answer::json(StatusCode::OK, &TransferAnswer { leader: HexId(leader) }),
-        Err(reason) => answer::error(StatusCode::CONFLICT, reason.to_string()),
+        Err(reason) => answer::error(StatusCode::CONFLICT, reason.code(), reason.to_string()),
     })
 }
 
@@ -164,11 +167,15 @@ pub(super) async fn bootstrap(
         return Err(bad_request(text));
     }
     if let Some(cluster) = me.cluster.filter(|_| me.promise.is_none_or(|promise| promise.members != members)) {
-        return Ok(answer::error(StatusCode::CONFLICT, format!("this node already belongs to cluster {cluster}")));
+        return Ok(answer::error(
+            StatusCode::CONFLICT,
+            ErrorCode::AlreadyInCluster,
+            format!("this node already belongs to cluster {cluster}"),
+        ));
     }
     Ok(match doors.node.bootstrap(members).await {
         Ok(()) => answer::json(StatusCode::OK, &BootstrapAnswer { cluster_id: doors.cluster_id() }),
-        Err(reason) => answer::error(StatusCode::CONFLICT, reason.to_string()),
+        Err(reason) => answer::error(StatusCode::CONFLICT, ErrorCode::BootstrapFailed, reason.to_string()),
     })
 }
 
@@ -185,7 +192,7 @@ fn to_response(outcome: &PolicyOutcome, warnings: Vec<Warning>) -> Response<Body
         PolicyOutcome::Conflict(conflict) => {
             let is_large = matches!(conflict, PolicyConflict::TooLarge { .. });
             let status = if is_large { StatusCode::PAYLOAD_TOO_LARGE } else { StatusCode::CONFLICT };
-            answer::error(status, conflict_text(conflict))
+            answer::error(status, conflict.code(), conflict_text(conflict))
         }
     }
 }

@@ -4,12 +4,13 @@ use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, Response, StatusCode};
 use quorate_api::files::write_warnings;
-use quorate_api::http::{Warning, policy_ref};
+use quorate_api::http::{ErrorCode, Warning, policy_ref};
 use quorate_limits::{Owner, Policy, PolicyName, QuotaOverride};
 use quorate_node_platform::long_work;
 use quorate_node_replica::admission::UnavailableReason;
 
 use super::answer::{BadRequest, bad_request};
+use super::error_codes::HasCode as _;
 use super::{CHANGE_DEADLINE, Doors, answer};
 
 pub(super) fn check_same_name(in_body: &PolicyName, in_path: &PolicyName) -> Result<(), BadRequest> {
@@ -25,7 +26,7 @@ pub(super) fn other_cluster(doors: &Doors, body: &str, named: Option<&str>) -> O
     let own = doors.cluster_id();
     let named: String = named.filter(|named| *named != own)?.chars().take(64).collect();
     let text = format!("the {body} is for cluster {named:?}, but this node belongs to {own:?}; nothing was changed");
-    Some(answer::error(StatusCode::CONFLICT, text))
+    Some(answer::error(StatusCode::CONFLICT, ErrorCode::OtherCluster, text))
 }
 
 /// Parses policies, one body at a time: the largest take a core for a second, and many times their size in memory.
@@ -50,7 +51,7 @@ pub(super) fn warnings(
 
 /// The response when it is unknown whether a change was made, or when it can never be made.
 pub(super) fn unknown(reason: UnavailableReason) -> Response<Body> {
-    answer::error(answer::status_without_decision(reason), unknown_text(reason))
+    answer::error(answer::status_without_decision(reason), reason.code(), unknown_text(reason))
 }
 
 pub(super) fn unknown_text(reason: UnavailableReason) -> String {

@@ -12,13 +12,14 @@ use axum::http::{HeaderValue, Response, StatusCode};
 use axum::response::IntoResponse;
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
 use quorate_api::FieldError;
-use quorate_api::http::{ErrorBody, Fault};
+use quorate_api::http::{ErrorBody, ErrorCode, Fault};
 use quorate_limits::OnUnavailable;
 use quorate_node_replica::admission::{Unavailable, UnavailableReason};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
+use super::error_codes::HasCode as _;
 use crate::half_close::Closed;
 use crate::headers;
 use crate::request_body::given_up;
@@ -34,13 +35,16 @@ pub(super) fn json(status: StatusCode, value: &impl Serialize) -> Response<Body>
     match serde_json::to_vec(value) {
         Ok(body) => raw(status, body),
         // Cannot happen: every type that is returned here can be serialized.
-        Err(error) => raw(StatusCode::INTERNAL_SERVER_ERROR, json!({ "error": error.to_string() }).to_string()),
+        Err(error) => {
+            let body = json!(ErrorBody::new(ErrorCode::Internal, error.to_string()));
+            raw(StatusCode::INTERNAL_SERVER_ERROR, body.to_string())
+        }
     }
 }
 
-/// `{"error":…}`.
-pub(crate) fn error(status: StatusCode, error: impl Into<String>) -> Response<Body> {
-    json(status, &ErrorBody::from(error.into()))
+/// `{"error":…,"code":…}`.
+pub(crate) fn error(status: StatusCode, code: ErrorCode, error: impl Into<String>) -> Response<Body> {
+    json(status, &ErrorBody::new(code, error))
 }
 
 /// The status of a response without a decision, unless the policies determine it.
@@ -54,7 +58,7 @@ pub(super) fn status_without_decision(reason: UnavailableReason) -> StatusCode {
 
 /// The response without a decision, unless the policies determine it.
 pub(super) fn unavailable(reason: UnavailableReason) -> Response<Body> {
-    error(status_without_decision(reason), reason.to_string())
+    error(status_without_decision(reason), reason.code(), reason.to_string())
 }
 
 /// The response without a decision: `allowed` if the policies admit the request then.
@@ -84,33 +88,37 @@ impl IntoResponse for Closed {
     fn into_response(self) -> Response<Body> {
         let text = "the request stopped waiting, because its client closed the connection; send it again with the same id, \
                     and keep it open until the response";
-        error(StatusCode::REQUEST_TIMEOUT, text)
+        error(StatusCode::REQUEST_TIMEOUT, ErrorCode::OutcomeUnknown, text)
     }
 }
 
 pub(super) fn bad_request(error: impl Display) -> BadRequest {
-    BadRequest(error.to_string().into())
+    BadRequest(ErrorBody::new(ErrorCode::Invalid, error.to_string()))
 }
 
 /// The errors of a body by field: as one human-readable message, and as a list for programs.
 pub(super) fn bad_body(errors: Vec<FieldError>) -> BadRequest {
     let texts: Vec<_> = errors.iter().map(ToString::to_string).collect();
     let faults = errors.into_iter().map(|FieldError { path, message }| Fault { path, message });
-    BadRequest(ErrorBody { error: texts.join("; "), faults: faults.collect() })
+    BadRequest(ErrorBody { error: texts.join("; "), code: ErrorCode::Invalid, faults: faults.collect() })
 }
 
 pub(crate) fn too_long(bytes_max: usize) -> Response<Body> {
     if bytes_max == 0 {
         let text = "this is the health port, which takes no request bodies; send decisions to the data port";
-        return error(StatusCode::PAYLOAD_TOO_LARGE, text);
+        return error(StatusCode::PAYLOAD_TOO_LARGE, ErrorCode::UnknownRoute, text);
     }
-    error(StatusCode::PAYLOAD_TOO_LARGE, format!("the body is too long; send at most {bytes_max} bytes at a time"))
+    error(
+        StatusCode::PAYLOAD_TOO_LARGE,
+        ErrorCode::TooLarge,
+        format!("the body is too long; send at most {bytes_max} bytes at a time"),
+    )
 }
 
 /// The response when other responses, which their clients do not read, have used up the port's memory for responses.
 pub(crate) fn too_many_unread() -> Response<Body> {
     let text = "too many responses on this port wait for clients that do not read them; send the request again";
-    ([(RETRY_AFTER, "1")], error(StatusCode::SERVICE_UNAVAILABLE, text)).into_response()
+    ([(RETRY_AFTER, "1")], error(StatusCode::SERVICE_UNAVAILABLE, ErrorCode::Overloaded, text)).into_response()
 }
 
 /// The variable parts of a path. If they are not UTF-8, the response is JSON like all others.
@@ -121,7 +129,8 @@ impl<T: DeserializeOwned + Send, S: Send + Sync> FromRequestParts<S> for PathPar
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Response<Body>> {
         let path = Path::from_request_parts(parts, state).await;
-        path.map(|Path(value)| Self(value)).map_err(|rejection| error(rejection.status(), rejection.body_text()))
+        path.map(|Path(value)| Self(value))
+            .map_err(|rejection| error(rejection.status(), ErrorCode::Invalid, rejection.body_text()))
     }
 }
 
@@ -150,13 +159,13 @@ where
         Err(why) if why.is::<LengthLimitError>() => return Err(too_long(BYTES_MAX)),
         Err(why) => why,
     };
-    let status = match given_up(&*why) {
-        Some(io::ErrorKind::TimedOut) => StatusCode::REQUEST_TIMEOUT,
-        Some(_) => StatusCode::SERVICE_UNAVAILABLE,
-        None => StatusCode::BAD_REQUEST,
+    let (status, code) = match given_up(&*why) {
+        Some(io::ErrorKind::TimedOut) => (StatusCode::REQUEST_TIMEOUT, ErrorCode::Incomplete),
+        Some(_) => (StatusCode::SERVICE_UNAVAILABLE, ErrorCode::Overloaded),
+        None => (StatusCode::BAD_REQUEST, ErrorCode::Incomplete),
     };
     let retry_after = (status == StatusCode::SERVICE_UNAVAILABLE).then_some([(RETRY_AFTER, "1")]);
-    Err((retry_after, error(status, format!("the body cannot be read: {why}"))).into_response())
+    Err((retry_after, error(status, code, format!("the body cannot be read: {why}"))).into_response())
 }
 
 #[cfg(test)]

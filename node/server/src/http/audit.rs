@@ -9,6 +9,7 @@ use axum::http::header::ORIGIN;
 use axum::http::{Response, StatusCode};
 use axum::middleware::Next;
 use quorate_api::PolicyDocument;
+use quorate_api::http::ErrorCode;
 use quorate_api::spec::{BindingDocument, OverrideDocument};
 use quorate_limits::PolicyName;
 
@@ -25,7 +26,7 @@ pub(super) struct Audited(pub String);
 pub(super) async fn audit(State(doors): SharedDoors, sender: Sender, request: Request, next: Next) -> Response<Body> {
     if request.headers().contains_key(ORIGIN) {
         // Only browsers send it. Any page could otherwise change a cluster on its reader's machine.
-        return answer::error(StatusCode::FORBIDDEN, "changes from web pages are refused");
+        return answer::error(StatusCode::FORBIDDEN, ErrorCode::Forbidden, "changes from web pages are refused");
     }
     // Also logged if the client does not wait for the response.
     let audited = tokio::spawn(async move {
@@ -55,7 +56,11 @@ pub(super) async fn audit(State(doors): SharedDoors, sender: Sender, request: Re
         response
     });
     audited.await.unwrap_or_else(|error| {
-        answer::error(StatusCode::INTERNAL_SERVER_ERROR, format!("the change ended unexpectedly: {error}"))
+        answer::error(
+            StatusCode::INTERNAL_SERVER_ERROR,
+            ErrorCode::Internal,
+            format!("the change ended unexpectedly: {error}"),
+        )
     })
 }
 

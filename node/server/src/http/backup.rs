@@ -9,23 +9,26 @@ use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::http::{Response, StatusCode};
 use axum::response::IntoResponse as _;
 use futures::stream;
+use quorate_api::http::ErrorCode;
 use quorate_node_platform::long_work;
 use quorate_node_replica::backup_file;
 use quorate_node_replica::node::Backup;
 
 use super::answer::{BadRequest, HandlerResult, bad_request};
+use super::error_codes::HasCode as _;
 use super::{SharedDoors, answer, query};
 
 pub(super) async fn backup(State(doors): SharedDoors, RawQuery(query): RawQuery) -> HandlerResult {
     let (stale, is_dry_run) = (flag(query.as_deref(), "stale")?, flag(query.as_deref(), "dryRun")?);
-    let unavailable = |reason: &str| Ok(answer::error(StatusCode::SERVICE_UNAVAILABLE, reason));
+    let unavailable = |code, reason: &str| Ok(answer::error(StatusCode::SERVICE_UNAVAILABLE, code, reason));
     // Each copy of the state may come to take as much memory as the state itself.
     let Ok(turn) = Arc::clone(&doors.backing_up).try_lock_owned() else {
-        return unavailable("this node is sending another backup; try again when that has ended, or ask another node");
+        let text = "this node is sending another backup; try again when that has ended, or ask another node";
+        return unavailable(ErrorCode::Overloaded, text);
     };
     let Backup { header, state } = match if stale { doors.node.stale_backup() } else { doors.node.backup().await } {
         Ok(backup) => backup,
-        Err(reason) => return unavailable(&reason.to_string()),
+        Err(reason) => return unavailable(reason.code(), &reason.to_string()),
     };
     if is_dry_run {
         return Ok(answer::json(StatusCode::OK, &header));

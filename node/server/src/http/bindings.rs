@@ -5,7 +5,7 @@ use axum::extract::State;
 use axum::http::{HeaderMap, Response, StatusCode};
 use quorate_api::bindings::{BindingList, BindingView};
 use quorate_api::files::binding_write_warnings;
-use quorate_api::http::{Warning, Written, policy_ref};
+use quorate_api::http::{ErrorCode, Warning, Written, policy_ref};
 use quorate_api::spec::BindingDocument;
 use quorate_api::{SET_BYTES_MAX, parse_binding};
 use quorate_limits::binding::{Binding, BindingChange, BindingOutcome, BindingRefusal, StoredBinding};
@@ -15,6 +15,7 @@ use quorate_node_replica::admission::UnavailableReason;
 
 use super::admin_requests::{check_same_name, in_turn, is_yaml, unknown};
 use super::answer::{BoundedBody, HandlerResult, PathParts, bad_body};
+use super::error_codes::HasCode as _;
 use super::{CHANGE_DEADLINE, Doors, SharedDoors, answer};
 
 /// `GET /v1/bindings`, ordered by name.
@@ -39,7 +40,7 @@ pub(super) async fn get(
         return answer::json(StatusCode::OK, &view(stored));
     }
     let text = format!("there is no binding {}; GET /v1/bindings lists all", policy_ref(&name));
-    answer::error(StatusCode::NOT_FOUND, text)
+    answer::error(StatusCode::NOT_FOUND, ErrorCode::UnknownBinding, text)
 }
 
 fn view(stored: &StoredBinding) -> BindingView {
@@ -106,5 +107,5 @@ pub(super) fn warnings(
 pub(super) fn refuse(refusal: &BindingRefusal) -> Response<Body> {
     let status =
         if *refusal == BindingRefusal::NotYet { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::CONFLICT };
-    answer::error(status, format!("{refusal}; nothing was changed"))
+    answer::error(status, refusal.code(), format!("{refusal}; nothing was changed"))
 }

@@ -9,6 +9,7 @@ use std::time::Instant;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, Response, StatusCode};
+use quorate_api::http::ErrorCode;
 use quorate_limits::{CLIENT_NAME_BYTES_MAX, CLIENT_NAMES_MAX, ClientNameId, ClientNameOutcome, Descriptor, Request};
 use quorate_node_replica::admission::{Unavailable, Verdict};
 use quorate_node_replica::built_in_policies::{BUCKET_DOMAIN, BUCKET_KEY};
@@ -16,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::answer::{BoundedBody, HandlerResult, PathParts, bad_request};
+use super::error_codes::HasCode as _;
 use super::{BODY_BYTES_MAX, CHANGE_DEADLINE, DECISION_DEADLINE, SharedDoors, admin_requests, answer};
 use crate::headers;
 
@@ -58,35 +60,35 @@ pub fn parse_body(body: &[u8]) -> Result<String, String> {
 pub(super) async fn create(State(doors): SharedDoors, BoundedBody(body): BoundedBody<BODY_BYTES_MAX>) -> HandlerResult {
     let name = parse_body(&body).map_err(bad_request)?;
     Ok(match doors.node.limiter().create_bucket(&name, DECISION_DEADLINE).await {
-        Ok(outcome) => return created(&name, &outcome),
+        Ok(outcome) => created(&name, &outcome),
         Err(Unavailable { reason, .. }) if reason.may_have_taken_effect() => {
             let hint = "the bucket may have been created: GET /v1/buckets on the admin port lists all";
-            answer::error(StatusCode::SERVICE_UNAVAILABLE, format!("{reason}; {hint}"))
+            answer::error(StatusCode::SERVICE_UNAVAILABLE, reason.code(), format!("{reason}; {hint}"))
         }
         Err(unavailable) => answer::unavailable(unavailable.reason),
     })
 }
 
-fn created(name: &str, outcome: &ClientNameOutcome) -> HandlerResult {
-    Ok(match outcome {
+fn created(name: &str, outcome: &ClientNameOutcome) -> Response<Body> {
+    match outcome {
         ClientNameOutcome::Created(id) => answer::json(StatusCode::CREATED, &Bucket { name, id: id.to_string() }),
         ClientNameOutcome::Full => {
             let text = format!(
                 "there are {CLIENT_NAMES_MAX} buckets already; delete one with DELETE /v1/buckets/{{name}} on the \
                  admin port"
             );
-            answer::error(StatusCode::INSUFFICIENT_STORAGE, text)
+            answer::error(StatusCode::INSUFFICIENT_STORAGE, ErrorCode::TooMany, text)
         }
         // `NameTaken`: the command has no other outcome.
-        _ => return Err(bad_request(format!("bucket already exists: {name}"))),
-    })
+        _ => answer::error(StatusCode::BAD_REQUEST, ErrorCode::NameTaken, format!("bucket already exists: {name}")),
+    }
 }
 
 pub(super) async fn example(State(doors): SharedDoors, headers: HeaderMap) -> Response<Body> {
     let since = Instant::now();
     let text = headers.get(API_ID).map(HeaderValue::as_bytes).unwrap_or_default();
     if text.is_empty() {
-        return answer::error(StatusCode::UNAUTHORIZED, "Api ID is required");
+        return answer::error(StatusCode::UNAUTHORIZED, ErrorCode::Unauthenticated, "Api ID is required");
     }
     let text = String::from_utf8_lossy(text);
     // An invalid id cannot be registered, so the cluster need not be asked.
@@ -115,12 +117,19 @@ fn request(id: ClientNameId) -> Request {
 fn not_found(id: &str) -> Response<Body> {
     let (id, rest) = id.split_at(id.char_indices().nth(SHOWN_CHARACTERS_MAX).map_or(id.len(), |(end, _)| end));
     let more = if rest.is_empty() { "" } else { "…" };
-    answer::error(StatusCode::NOT_FOUND, format!("bucket not found: bucket not found for=[bucket_{id}{more}]"))
+    answer::error(
+        StatusCode::NOT_FOUND,
+        ErrorCode::UnknownBucket,
+        format!("bucket not found: bucket not found for=[bucket_{id}{more}]"),
+    )
 }
 
 fn decided(verdict: &Verdict) -> Response<Body> {
-    let mut response =
-        if verdict.admitted { hello() } else { answer::error(StatusCode::TOO_MANY_REQUESTS, "Rate limit exceeded") };
+    let mut response = if verdict.admitted {
+        hello()
+    } else {
+        answer::error(StatusCode::TOO_MANY_REQUESTS, ErrorCode::RateLimited, "Rate limit exceeded")
+    };
     headers::add_verdict(response.headers_mut(), verdict);
     response
 }

@@ -10,6 +10,7 @@ use quorate_node_replica::admission::{Unavailable, UnavailableReason, Verdict};
 use super::answer::{BoundedBody, HandlerResult, bad_request};
 use super::batch_results::BatchResults;
 use super::check_json::{Granted, allowed, bounded, is_valid, respond, status_of, undecided, write_answer};
+use super::error_codes::HasCode as _;
 use super::guard::{Callers, refuse};
 use super::idempotency_key::IdempotencyKey;
 use super::{CHECK_BODY_BYTES_MAX, DECISION_DEADLINE, Doors, SharedDoors, answer, combined, holds};
@@ -94,7 +95,7 @@ async fn decide_batch(doors: &Doors, requests: &[Request]) -> Response<Body> {
             Err(Unavailable { on_unavailable: OnUnavailable::Allow, .. }) => {
                 json.value("", &allowed(doors.node.rules().revision()));
             }
-            Err(Unavailable { reason, .. }) => json.value("", &ErrorBody::from(reason.to_string())),
+            Err(Unavailable { reason, .. }) => json.value("", &ErrorBody::new(reason.code(), reason.to_string())),
         });
         if let Err(Unavailable { reason: reason @ UnavailableReason::TooLarge(_), .. }) = decision {
             too_large.push(*reason);

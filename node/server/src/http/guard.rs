@@ -11,6 +11,7 @@ use http_body_util::BodyExt as _;
 use quorate_node_network::security::Role;
 
 use super::answer::error;
+use super::error_codes::HasCode as _;
 use crate::access::{Access, Denied, Origin, Sender};
 
 /// The only header in which gateways send a token: they forward `Authorization` of their own clients.
@@ -85,14 +86,16 @@ async fn drain(mut body: Body) {
 
 /// The response to a client that may not do something.
 pub(super) fn refuse(denied: &Denied, callers: Callers) -> Response<Body> {
-    let text = denied.to_string();
+    let (code, text) = (denied.code(), denied.to_string());
     match denied {
         _ if callers == Callers::Gateways => {
             let error_text = format!("the gateway is not authorized by its header X-Quorate-Token: {text}");
-            error(StatusCode::INTERNAL_SERVER_ERROR, error_text)
+            error(StatusCode::INTERNAL_SERVER_ERROR, code, error_text)
         }
-        Denied::Unknown(_) => ([(WWW_AUTHENTICATE, "Bearer")], error(StatusCode::UNAUTHORIZED, text)).into_response(),
-        Denied::Forbidden(_) => error(StatusCode::FORBIDDEN, text),
+        Denied::Unknown(_) => {
+            ([(WWW_AUTHENTICATE, "Bearer")], error(StatusCode::UNAUTHORIZED, code, text)).into_response()
+        }
+        Denied::Forbidden(_) => error(StatusCode::FORBIDDEN, code, text),
     }
 }
 

@@ -3,8 +3,10 @@
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Response, StatusCode};
+use quorate_api::http::NotReadyAnswer;
 use serde_json::json;
 
+use super::error_codes::HasCode as _;
 use super::{SharedDoors, answer};
 
 /// `GET /health`: succeeds if the process responds. It also reports low disk space, but still succeeds, because a
@@ -22,9 +24,8 @@ pub(super) async fn health(State(doors): SharedDoors) -> Response<Body> {
 pub(super) async fn ready(State(doors): SharedDoors) -> Response<Body> {
     match doors.node.ready() {
         Ok(()) => answer::raw(StatusCode::OK, r#"{"status":"ready"}"#),
-        Err(reason) => answer::json(
-            StatusCode::SERVICE_UNAVAILABLE,
-            &json!({ "status": "not ready", "reason": reason.to_string() }),
-        ),
+        Err(reason) => {
+            answer::json(StatusCode::SERVICE_UNAVAILABLE, &NotReadyAnswer::new(reason.code(), reason.to_string()))
+        }
     }
 }

@@ -10,7 +10,8 @@ use axum::http::{Response, StatusCode};
 use axum::response::IntoResponse as _;
 use axum::routing::{get, post};
 use quorate_api::http::{
-    CheckBody, HoldAnswer, HoldBody, HoldOptions, RenewHoldBody, SettleBody, SettledAnswer, parse_body, policy_ref,
+    CheckBody, ErrorCode, HoldAnswer, HoldBody, HoldOptions, RenewHoldBody, SettleBody, SettledAnswer, parse_body,
+    policy_ref,
 };
 use quorate_api::locks::RenewedAnswer;
 use quorate_api::usage::{HeldCharge, HoldList, LiveHold};
@@ -157,7 +158,7 @@ pub(super) fn respond_to_attempt(doors: &Doors, asked: &Asked<'_>, outcome: Atte
         Ok(Ok(AttemptVerdict { verdict, hits, reservation, .. })) => (verdict, hits, reservation),
         Ok(Err(ReservationOutcome::Ended)) => {
             let text = "this reservation has ended, or was made before a restore; make a new one, with a new id";
-            return answer::error(StatusCode::CONFLICT, text);
+            return answer::error(StatusCode::CONFLICT, ErrorCode::ReservationEnded, text);
         }
         Ok(Err(outcome)) => return respond(&outcome),
         Err(unavailable) => {
@@ -199,11 +200,14 @@ async fn send(
     Ok(match doors.node.limiter().change_reservation(command, DECISION_DEADLINE).await {
         Ok(ReservationOutcome::OtherRequest) => answer::error(
             StatusCode::CONFLICT,
+            ErrorCode::AlreadySettled,
             "this reservation was settled with other hits or costs; nothing was changed",
         ),
-        Ok(ReservationOutcome::Ended) if is_settlement => {
-            answer::error(StatusCode::CONFLICT, "this reservation has ended by its release, so it cannot be settled")
-        }
+        Ok(ReservationOutcome::Ended) if is_settlement => answer::error(
+            StatusCode::CONFLICT,
+            ErrorCode::ReservationEnded,
+            "this reservation has ended by its release, so it cannot be settled",
+        ),
         Ok(ReservationOutcome::SettledCosts(settled)) => {
             let mut shown = SettledAnswer::from(&*settled);
             shown.unused_costs.retain(|unit| !may_be_exempt(&rules, hold, unit));
@@ -272,31 +276,35 @@ pub(super) fn respond(outcome: &ReservationOutcome) -> Response<Body> {
             answer::json(StatusCode::OK, &RenewedAnswer { expires_in_seconds: own_seconds(left_ns) })
         }
         ReservationOutcome::Released(released) => answer::json(StatusCode::OK, &json!({ "released": released })),
-        ReservationOutcome::OtherRequest => {
-            answer::error(StatusCode::CONFLICT, "this id was used for another request; nothing was changed")
-        }
-        ReservationOutcome::Ended => {
-            answer::error(StatusCode::CONFLICT, "this reservation has ended; make a new one, with a new id")
-        }
+        ReservationOutcome::OtherRequest => answer::error(
+            StatusCode::CONFLICT,
+            ErrorCode::IdReused,
+            "this id was used for another request; nothing was changed",
+        ),
+        ReservationOutcome::Ended => answer::error(
+            StatusCode::CONFLICT,
+            ErrorCode::ReservationEnded,
+            "this reservation has ended; make a new one, with a new id",
+        ),
         ReservationOutcome::Unknown => {
             let text = "there is no such reservation, or it has ended; it can be settled for a minute after its end";
-            answer::error(StatusCode::NOT_FOUND, text)
+            answer::error(StatusCode::NOT_FOUND, ErrorCode::UnknownReservation, text)
         }
         ReservationOutcome::TooManyOfOwner { max } => {
             let text = format!("this owner has {max} reservations already, or fewer with many limits; release some");
-            answer::error(StatusCode::INSUFFICIENT_STORAGE, text)
+            answer::error(StatusCode::INSUFFICIENT_STORAGE, ErrorCode::TooMany, text)
         }
         ReservationOutcome::Full { bytes, max } => {
             let text = format!("reservations and kept answers take {bytes} bytes of memory, of {max}; settle some");
-            answer::error(StatusCode::SERVICE_UNAVAILABLE, text)
+            answer::error(StatusCode::SERVICE_UNAVAILABLE, ErrorCode::MemoryFull, text)
         }
         ReservationOutcome::NotYet => {
             let text = "not all members support reservations and ids yet; upgrade all of them";
-            answer::error(StatusCode::SERVICE_UNAVAILABLE, text)
+            answer::error(StatusCode::SERVICE_UNAVAILABLE, ErrorCode::OlderMembers, text)
         }
         // Only `attempt` gets it.
         ReservationOutcome::Attempted(_) | ReservationOutcome::Repeated(_) | ReservationOutcome::Leased(_) => {
-            answer::error(StatusCode::INTERNAL_SERVER_ERROR, "unexpected outcome")
+            answer::error(StatusCode::INTERNAL_SERVER_ERROR, ErrorCode::Internal, "unexpected outcome")
         }
     }
 }

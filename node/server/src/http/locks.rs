@@ -10,7 +10,7 @@ use axum::http::{Response, StatusCode};
 use axum::response::IntoResponse;
 use axum::routing::{get, post};
 use quorate_api::Duration;
-use quorate_api::http::parse_body;
+use quorate_api::http::{ErrorCode, parse_body};
 use quorate_api::locks::{
     AcquireBody, AcquiredAnswer, HeldAnswer, HolderAnswer, LockAnswer, LocksAnswer, OwnerAnswer, RenewBody,
     RenewOwnerBody, RenewedAnswer, RenewedOwnerAnswer,
@@ -366,26 +366,28 @@ fn respond(outcome: Result<LockOutcome, Unavailable>) -> Response<Body> {
                 .map_or("nobody".to_owned(), |holder| format!("{} with token {}", holder.owner, holder.token));
             let text =
                 format!("lock {:?} does not belong to this owner with this token; its holder is {holder}", status.name);
-            answer::error(StatusCode::CONFLICT, text)
+            answer::error(StatusCode::CONFLICT, ErrorCode::NotHolder, text)
         }
         Ok(LockOutcome::Full { bytes, max }) => {
             let text = format!("the locks take {bytes} bytes of memory, of {max} that they may have; release some");
-            answer::error(StatusCode::INSUFFICIENT_STORAGE, text)
+            answer::error(StatusCode::INSUFFICIENT_STORAGE, ErrorCode::MemoryFull, text)
         }
         Ok(LockOutcome::TooManyLocks { max }) => {
             let text = format!("this owner holds or waits for {max} locks already; release some, or use another owner");
-            answer::error(StatusCode::INSUFFICIENT_STORAGE, text)
+            answer::error(StatusCode::INSUFFICIENT_STORAGE, ErrorCode::TooMany, text)
         }
-        Ok(LockOutcome::TooManyWaiters { max }) => {
-            answer::error(StatusCode::SERVICE_UNAVAILABLE, format!("{max} clients wait for this lock already"))
-        }
+        Ok(LockOutcome::TooManyWaiters { max }) => answer::error(
+            StatusCode::SERVICE_UNAVAILABLE,
+            ErrorCode::TooManyWaiters,
+            format!("{max} clients wait for this lock already"),
+        ),
         Ok(LockOutcome::NotYet) => {
             let text = "not all members support locks yet; upgrade all of them";
-            answer::error(StatusCode::SERVICE_UNAVAILABLE, text)
+            answer::error(StatusCode::SERVICE_UNAVAILABLE, ErrorCode::OlderMembers, text)
         }
         // No command has these outcomes here.
         Ok(LockOutcome::Queued | LockOutcome::Locks(_) | LockOutcome::Owner(_) | LockOutcome::Noted) => {
-            answer::error(StatusCode::INTERNAL_SERVER_ERROR, "unexpected outcome")
+            answer::error(StatusCode::INTERNAL_SERVER_ERROR, ErrorCode::Internal, "unexpected outcome")
         }
     }
 }

@@ -40,6 +40,7 @@ mod check_json;
 mod cluster;
 mod combined;
 mod csv_cell;
+mod error_codes;
 mod explain;
 mod guard;
 mod health;

@@ -5,6 +5,7 @@ use axum::body::Body;
 use axum::http::header::{ACCEPT, ALLOW};
 use axum::http::{HeaderMap, Method, Response, StatusCode, Uri};
 use axum::response::{IntoResponse as _, Redirect};
+use quorate_api::http::ErrorCode;
 
 use super::answer::error;
 
@@ -37,8 +38,11 @@ pub(super) async fn not_found(method: Method, uri: Uri) -> Response<Body> {
         _ => "Policies and members are changed on the admin port",
     };
     let missing = missing(&method, &uri);
-    let mut response =
-        error(StatusCode::NOT_FOUND, format!("{missing}. {hint}; GET /openapi.json on the data port lists all paths"));
+    let mut response = error(
+        StatusCode::NOT_FOUND,
+        ErrorCode::UnknownRoute,
+        format!("{missing}. {hint}; GET /openapi.json on the data port lists all paths"),
+    );
     // The data port only reads policies, overrides and bindings, and without tokens accounts.
     if method.is_safe()
         || !["/v1/policies", "/v1/overrides", "/v1/bindings", "/v1/accounts"]
@@ -58,6 +62,7 @@ pub(super) async fn top(method: Method, uri: Uri, headers: HeaderMap) -> Respons
     }
     error(
         StatusCode::NOT_FOUND,
+        ErrorCode::UnknownRoute,
         format!("{}. The page is at /ui, and GET /openapi.json lists all paths", missing(&method, &uri)),
     )
 }
@@ -77,7 +82,8 @@ pub fn with_methods(mut response: Response<Body>) -> Response<Body> {
         return response;
     };
     let methods: Vec<_> = allow.to_str().unwrap_or_default().split(',').filter(|method| *method != "HEAD").collect();
-    let mut named = error(StatusCode::NOT_FOUND, format!("{missing}; use {}", methods.join(" or ")));
+    let mut named =
+        error(StatusCode::NOT_FOUND, ErrorCode::UnknownRoute, format!("{missing}; use {}", methods.join(" or ")));
     named.headers_mut().insert(ALLOW, allow.clone());
     named
 }

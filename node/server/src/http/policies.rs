@@ -4,7 +4,7 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Response, StatusCode};
 use quorate_api::PolicyDocument;
-use quorate_api::http::{PolicyList, PolicyView, policy_ref};
+use quorate_api::http::{ErrorCode, PolicyList, PolicyView, policy_ref};
 use quorate_limits::{Owner, Policy, PolicyName, Rules};
 
 use super::answer::PathParts;
@@ -36,7 +36,7 @@ pub(super) async fn get(
 /// The response when there is no such policy.
 pub(super) fn unknown(name: &PolicyName) -> Response<Body> {
     let text = format!("there is no policy {}; GET /v1/policies lists all", policy_ref(name));
-    answer::error(StatusCode::NOT_FOUND, text)
+    answer::error(StatusCode::NOT_FOUND, ErrorCode::UnknownPolicy, text)
 }
 
 fn view(owner: Owner, revision: u64, policy: &Policy) -> PolicyView {

@@ -3,13 +3,14 @@
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Response, StatusCode, Uri};
-use quorate_api::http::{LimitRef, policy_ref};
+use quorate_api::http::{ErrorCode, LimitRef, RateError, policy_ref};
 use quorate_api::spec::DEFAULT_DOMAIN;
 use quorate_limits::{OnUnavailable, Request, Rules};
 use quorate_node_replica::admission::{Consistency, LimitReport, Unavailable, Verdict};
 use serde_json::json;
 
 use super::answer;
+use super::error_codes::HasCode as _;
 use super::guard::{Callers, refuse};
 use super::query::{BadEncoding, parameter};
 use super::{DECISION_DEADLINE, Doors, SharedDoors};
@@ -132,7 +133,7 @@ pub fn parse_query(query: &str) {
 }
 
 fn refused(error: &str) -> Response<Body> {
-    answer::json(StatusCode::BAD_REQUEST, &json!({ "error": error, "result": false }))
+    answer::json(StatusCode::BAD_REQUEST, &RateError::new(ErrorCode::Invalid, error))
 }
 
 fn decided(verdict: &Verdict, deny_status: StatusCode) -> Response<Body> {
@@ -175,7 +176,7 @@ fn undecided(unavailable: &Unavailable, admitted: &'static str) -> Response<Body
 }
 
 fn unavailable_answer(unavailable: &Unavailable) -> Response<Body> {
-    let body = json!({ "error": unavailable.reason.to_string(), "result": false });
+    let body = RateError::new(unavailable.reason.code(), unavailable.reason.to_string());
     answer::json(answer::status_without_decision(unavailable.reason), &body)
 }
 

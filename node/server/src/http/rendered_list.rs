@@ -4,6 +4,7 @@ use std::sync::{Arc, Weak};
 
 use axum::body::{Body, Bytes};
 use axum::http::{Response, StatusCode};
+use quorate_api::http::ErrorCode;
 use quorate_limits::Rules;
 use serde::ser::Error as _;
 use tokio::sync::Mutex;
@@ -59,7 +60,11 @@ impl RenderedList {
         };
         match list {
             Ok(list) => answer::raw(StatusCode::OK, Bytes::from_owner(SharedList(list))),
-            Err(error) => answer::error(StatusCode::INTERNAL_SERVER_ERROR, format!("cannot list the {what}: {error}")),
+            Err(error) => answer::error(
+                StatusCode::INTERNAL_SERVER_ERROR,
+                ErrorCode::Internal,
+                format!("cannot list the {what}: {error}"),
+            ),
         }
     }
 }

@@ -8,6 +8,7 @@ use axum::body::Body;
 use axum::extract::{RawQuery, State};
 use axum::http::{Response, StatusCode};
 use quorate_api::SET_BYTES_MAX;
+use quorate_api::http::ErrorCode;
 use quorate_limits::Date;
 use quorate_node_platform::{ClusterId, Platform as _, Tokio, long_work};
 use quorate_node_replica::backup_file::{self, BackupError, Header, Reader, Restored};
@@ -17,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 
 use super::answer::{BadRequest, BoundedBody, HandlerResult, bad_request};
+use super::error_codes::HasCode as _;
 use super::{Doors, SharedDoors, answer, query};
 
 /// After this long without a piece, the memory of an unfinished upload is freed.
@@ -63,14 +65,14 @@ pub(super) async fn restore(
     let continued = upload.reader.take().filter(|reader| reader.bytes() == offset);
     let Some(mut reader) = continued.or_else(|| (offset == 0).then(Reader::with_state)) else {
         let text = format!("this node has not received the {offset} bytes before this piece; repeat the restore");
-        return Ok(answer::error(StatusCode::CONFLICT, text));
+        return Ok(answer::error(StatusCode::CONFLICT, ErrorCode::Incomplete, text));
     };
     long_work(|| reader.push(&piece)).map_err(invalid)?;
     if let Some(cluster) = reader.header().map(Header::id).and_then(|backup| doors.node.restored_from(backup)) {
         return Ok(restored(cluster, None));
     }
     if let Err(reason) = doors.node.identity().check_unused() {
-        return Ok(answer::error(StatusCode::CONFLICT, reason.to_string()));
+        return Ok(answer::error(StatusCode::CONFLICT, ErrorCode::AlreadyInCluster, reason.to_string()));
     }
     if has_more {
         *upload = Pieces { reader: Some(reader), count: upload.count + 1 };
@@ -82,11 +84,11 @@ pub(super) async fn restore(
     let Restored { state, pause_seconds } = long_work(restore).map_err(bad_request)?;
     Ok(match doors.node.restore(state).await {
         Ok(cluster) => restored(cluster, Some(pause_seconds)),
-        Err(error @ RestoreError::Refused(_)) => answer::error(StatusCode::CONFLICT, error.to_string()),
+        Err(error @ RestoreError::Refused(_)) => answer::error(StatusCode::CONFLICT, error.code(), error.to_string()),
         Err(error @ RestoreError::NotWritten { is_full: true, .. }) => {
-            answer::error(StatusCode::INSUFFICIENT_STORAGE, error.to_string())
+            answer::error(StatusCode::INSUFFICIENT_STORAGE, error.code(), error.to_string())
         }
-        Err(error) => answer::error(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()),
+        Err(error) => answer::error(StatusCode::INTERNAL_SERVER_ERROR, error.code(), error.to_string()),
     })
 }
 

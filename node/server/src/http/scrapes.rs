@@ -11,6 +11,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::http::{Response, StatusCode};
 use axum::response::IntoResponse as _;
 use prometheus::TEXT_FORMAT;
+use quorate_api::http::ErrorCode;
 use tokio::sync::Mutex;
 
 use super::{Doors, SharedDoors, answer};
@@ -69,7 +70,7 @@ pub(super) async fn denied(State(doors): SharedDoors) -> Response<Body> {
 }
 
 fn failed(error: &str) -> Response<Body> {
-    answer::error(StatusCode::INTERNAL_SERVER_ERROR, format!("cannot encode the metrics: {error}"))
+    answer::error(StatusCode::INTERNAL_SERVER_ERROR, ErrorCode::Internal, format!("cannot encode the metrics: {error}"))
 }
 
 #[cfg(test)]

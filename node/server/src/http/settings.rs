@@ -3,7 +3,7 @@
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Response, StatusCode};
-use quorate_api::http::parse_body;
+use quorate_api::http::{ErrorCode, parse_body};
 use quorate_limits::Settings;
 use quorate_node_replica::admission::UnavailableReason;
 use serde::{Deserialize, Serialize};
@@ -36,6 +36,7 @@ pub(super) async fn put(State(doors): SharedDoors, BoundedBody(body): BoundedBod
         Ok(counters_max) => answer::json(StatusCode::OK, &SettingsBody { counters_max }),
         Err(UnavailableReason::OlderMembers) => answer::error(
             StatusCode::SERVICE_UNAVAILABLE,
+            ErrorCode::OlderMembers,
             "countersMax was not changed, because a member runs a release before 0.3 or has just joined; upgrade all members first",
         ),
         Err(reason) => admin_requests::unknown(reason),

@@ -141,7 +141,10 @@ async fn ready_node_reports_its_status() {
     alone.node.drain().await;
     let draining = get(&alone.data, "/ready").await;
     assert_eq!(draining.status.as_u16(), 503);
-    assert_eq!(draining.json(), json!({ "status": "not ready", "reason": "this node is draining" }));
+    assert_eq!(
+        draining.json(),
+        json!({ "status": "not ready", "reason": "this node is draining", "code": "not_ready" })
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -149,7 +152,10 @@ async fn node_without_a_cluster_is_unavailable_until_it_is_bootstrapped() {
     let alone = &SingleNode::before_bootstrap().await;
     let increment = post(&alone.data, "/rate/increment?client_id=a", "").await;
     assert_eq!(increment.status.as_u16(), 503);
-    assert_eq!(increment.json(), json!({ "error": "this node has not joined a cluster yet", "result": false }));
+    assert_eq!(
+        increment.json(),
+        json!({ "error": "this node has not joined a cluster yet", "result": false, "code": "not_joined" })
+    );
     assert_eq!(get(&alone.data, "/rate/check?client_id=a").await.status.as_u16(), 503);
     assert_eq!(post(&alone.data, "/rate/reset?client_id=a", "").await.status.as_u16(), 503);
     let check = post(&alone.data, "/v1/check", r#"{"descriptors":[[{"key":"k","value":"v"}]]}"#).await;
@@ -175,7 +181,7 @@ async fn invalid_changes_of_members_are_refused() {
     let alone = post(admin, "/v1/cluster/transfer-leader", "").await;
     assert_eq!(
         (alone.status.as_u16(), alone.json()),
-        (409, json!({ "error": "there is no other voter that can take over" }))
+        (409, json!({ "error": "there is no other voter that can take over", "code": "transfer_failed" }))
     );
     let unknown = post(admin, "/v1/cluster/transfer-leader", r#"{"whom":"1"}"#).await;
     assert!(
@@ -301,9 +307,12 @@ fn every_route_is_documented() {
         let methods = item.as_object().unwrap().keys().filter(|key| !matches!(key.as_str(), "parameters" | "servers"));
         routes.extend(methods.map(|method| format!("{} {path}", method.to_ascii_uppercase())));
     }
-    let heading = |line: &'static str| Some(line.strip_prefix("### `")?.strip_suffix('`')?.to_owned());
-    let page = include_str!("../../../../docs/reference/http.md");
-    assert_eq!(page.lines().filter_map(heading).collect::<BTreeSet<_>>(), routes, "docs/reference/http.md");
+    let heading = |line: &str| Some(line.strip_prefix("## `")?.strip_suffix('`')?.to_owned());
+    let mut headings = BTreeSet::new();
+    for page in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/routes")).unwrap() {
+        headings.extend(std::fs::read_to_string(page.unwrap().path()).unwrap().lines().filter_map(heading));
+    }
+    assert_eq!(headings, routes, "docs/reference/routes");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -4,7 +4,7 @@ use axum::body::Body;
 use axum::extract::{RawQuery, State};
 use axum::http::{Response, StatusCode};
 use quorate_api::accounts::{AdjustAnswer, AdjustBody, DeletedAnswer};
-use quorate_api::http::{ENTRIES_MAX, parse_body, policy_ref};
+use quorate_api::http::{ENTRIES_MAX, ErrorCode, parse_body, policy_ref};
 use quorate_limits::long_value::COUNTED_BYTES_MAX;
 use quorate_limits::{AccountChange, AccountOutcome, Limit, Policy, PolicyName, TOTAL_MAX};
 use quorate_node_replica::admission::{AdjustRequest, UnavailableReason};
@@ -23,7 +23,11 @@ pub(super) async fn adjust(
     BoundedBody(body): BoundedBody<BODY_BYTES_MAX>,
 ) -> Result<Response<Body>, Refusal> {
     let Some(name) = name.strip_suffix(":adjust") else {
-        return Ok(answer::error(StatusCode::NOT_FOUND, "accounts take no POST; add :adjust to the path"));
+        return Ok(answer::error(
+            StatusCode::NOT_FOUND,
+            ErrorCode::UnknownRoute,
+            "accounts take no POST; add :adjust to the path",
+        ));
     };
     let policy = PolicyName { namespace, name: name.to_owned() };
     let body: AdjustBody = parse_body(&body).map_err(|error| error.to_string())?;
@@ -103,20 +107,22 @@ fn respond(
             &AdjustAnswer { period: period.as_deref().map(Into::into), repeated: is_repeated },
         ),
         Ok(AccountOutcome::Forgotten(deleted)) => answer::json(StatusCode::OK, &DeletedAnswer { deleted }),
-        Ok(AccountOutcome::OtherRequest) => {
-            answer::error(StatusCode::CONFLICT, "this id was used for another adjustment; nothing was changed")
-        }
+        Ok(AccountOutcome::OtherRequest) => answer::error(
+            StatusCode::CONFLICT,
+            ErrorCode::IdReused,
+            "this id was used for another adjustment; nothing was changed",
+        ),
         Ok(AccountOutcome::Full) => {
             let text = format!(
                 "{policy} has used up its share of counters; nothing was changed. Raise countersMax; an adjustment takes its room for 35 days"
             );
-            answer::error(StatusCode::INSUFFICIENT_STORAGE, text)
+            answer::error(StatusCode::INSUFFICIENT_STORAGE, ErrorCode::CountersFull, text)
         }
         Ok(AccountOutcome::NoAccounts) => {
             let text = format!(
                 "{policy} was deleted, or no longer has the field accounts; nothing was changed. Apply it again first"
             );
-            answer::error(StatusCode::NOT_FOUND, text)
+            answer::error(StatusCode::NOT_FOUND, ErrorCode::NoAccounts, text)
         }
         Ok(AccountOutcome::NotYet) => answer::unavailable(UnavailableReason::OlderMembers),
         Ok(AccountOutcome::Advanced) => answer::unavailable(UnavailableReason::Internal),

@@ -7,6 +7,7 @@ use axum::extract::{RawQuery, State};
 use axum::http::{Response, StatusCode};
 use axum::response::IntoResponse as _;
 use quorate_api::accounts::{EventAnswer, EventList, MissedEvents, PAGE_MAX};
+use quorate_api::http::ErrorCode;
 use quorate_limits::{Event, EventCursor};
 
 use super::Refusal;
@@ -61,7 +62,8 @@ pub(super) async fn list(
         Ok(Err(oldest)) => {
             let error = "events behind this cursor may be missing: it is too old, from before a restore, or from another \
                          namespace. Read the accounts to catch up, and go on with `next`";
-            answer::json(StatusCode::GONE, &MissedEvents { error: error.to_owned(), next: cursor(oldest) })
+            let missed = MissedEvents { error: error.to_owned(), next: cursor(oldest), code: ErrorCode::MissedEvents };
+            answer::json(StatusCode::GONE, &missed)
         }
         Err(closed) => closed.into_response(),
     })

@@ -14,7 +14,7 @@ use axum::body::Body;
 use axum::http::{Response, StatusCode};
 use axum::response::IntoResponse;
 use axum::routing::{get, post};
-use quorate_api::http::policy_ref;
+use quorate_api::http::{ErrorCode, policy_ref};
 use quorate_limits::{AccountPage, PolicyName};
 use quorate_node_replica::admission::UnavailableReason;
 
@@ -62,7 +62,7 @@ impl IntoResponse for Refusal {
                 let text = format!(
                     "there is no policy {name:?} with accounts; check its name, or add the field accounts to it"
                 );
-                answer::error(StatusCode::NOT_FOUND, text)
+                answer::error(StatusCode::NOT_FOUND, ErrorCode::NoAccounts, text)
             }
             Self::Unavailable(reason) => answer::unavailable(reason),
         }

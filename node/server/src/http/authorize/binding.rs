@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use axum::body::Body;
 use axum::http::{HeaderMap, Response, StatusCode, Uri};
-use quorate_api::http::policy_ref;
+use quorate_api::http::{ErrorCode, policy_ref};
 use quorate_limits::binding::{Binding, BindingKey, BindingLookup, BindingRef, KeySource};
 use quorate_limits::{PolicyName, Request};
 
@@ -67,13 +67,13 @@ pub(super) async fn decide(
     let since = Instant::now();
     let (deny_status, original) = match path.parameters(uri.query()) {
         Ok(parameters) => parameters,
-        Err(error) => return answer::error(StatusCode::BAD_REQUEST, error),
+        Err(error) => return answer::error(StatusCode::BAD_REQUEST, ErrorCode::Invalid, error),
     };
     let wanted = BindingRef::Name(PolicyName { namespace: path.namespace.to_owned(), name: path.name.to_owned() });
     let binding = match doors.gateways.binding(&wanted, LOOKUP_DEADLINE).await {
         Ok(BindingLookup::Found(binding)) => binding,
         Ok(BindingLookup::Deleted) => return Response::new(Body::empty()),
-        Ok(BindingLookup::Unknown) => return refused(deny_status, unknown_binding(&wanted)),
+        Ok(BindingLookup::Unknown) => return refused(deny_status, ErrorCode::UnknownBinding, unknown_binding(&wanted)),
         Err(unavailable) => return undecided(&unavailable, deny_status),
     };
     if let Err(denied) = sender.check_domain(&binding.domain) {
@@ -91,7 +91,7 @@ pub(super) async fn decide(
         }
         Err(error) => {
             doors.gateways.note_uncounted(Uncounted::Invalid, &error);
-            refused(deny_status, error)
+            refused(deny_status, ErrorCode::Invalid, error)
         }
     }
 }

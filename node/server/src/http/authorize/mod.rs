@@ -15,13 +15,14 @@ use axum::http::header::{CONTENT_TYPE, RETRY_AFTER};
 use axum::http::{HeaderMap, HeaderValue, Response, StatusCode, Uri};
 use axum::response::IntoResponse as _;
 use axum::routing::any;
-use quorate_api::http::policy_ref;
+use quorate_api::http::{ErrorCode, policy_ref};
 use quorate_limits::{Level, OnUnavailable, Request};
 use quorate_node_replica::admission::{Unavailable, UnavailableReason, Verdict};
 use serde_json::json;
 
 use self::binding::BindingPath;
 use self::head::ForwardedHead;
+use super::error_codes::HasCode as _;
 use super::guard::{Callers, refuse};
 use super::query::{BadEncoding, parameter};
 use super::{DECISION_DEADLINE, Doors, SharedDoors, answer};
@@ -71,7 +72,7 @@ pub(super) async fn decide(doors: &Doors, sender: &Sender, uri: &Uri, headers: &
     }
     let parameters = match GatewayParameters::read(uri) {
         Ok(parameters) => parameters,
-        Err(error) => return answer::error(StatusCode::BAD_REQUEST, error),
+        Err(error) => return answer::error(StatusCode::BAD_REQUEST, ErrorCode::Invalid, error),
     };
     if let Err(denied) = sender.check_domain(&parameters.domain) {
         return refuse(&denied, Callers::Gateways);
@@ -82,7 +83,7 @@ pub(super) async fn decide(doors: &Doors, sender: &Sender, uri: &Uri, headers: &
     }
     match parameters.request(&doors.settings.authorize, &head, doors.gateways.feature_level()) {
         Ok(request) => charge(doors, &request, parameters.deadline, parameters.deny_status).await,
-        Err(error) => refused(parameters.deny_status, error),
+        Err(error) => refused(parameters.deny_status, ErrorCode::Invalid, error),
     }
 }
 
@@ -90,7 +91,7 @@ async fn charge(doors: &Doors, request: &Request, deadline: Duration, deny_statu
     match doors.gateways.decide(request, deadline).await {
         Ok(verdict) => decided(&verdict, deny_status),
         Err(Unavailable { reason: reason @ UnavailableReason::TooLarge(_), .. }) => {
-            refused(deny_status, reason.to_string())
+            refused(deny_status, reason.code(), reason.to_string())
         }
         Err(unavailable) => undecided(&unavailable, deny_status),
     }
@@ -194,10 +195,11 @@ pub(crate) fn undecided(unavailable: &Unavailable, deny_status: StatusCode) -> R
         OnUnavailable::Allow => Response::new(Body::empty()),
         // A node without state knows no policies, so the gateway's own rule for failures applies.
         OnUnavailable::Deny if unavailable.reason == UnavailableReason::NotJoined => {
-            answer::error(StatusCode::SERVICE_UNAVAILABLE, reason)
+            answer::error(StatusCode::SERVICE_UNAVAILABLE, ErrorCode::NotJoined, reason)
         }
         OnUnavailable::Deny => {
-            let body = json!({ "type": REDUCED_CAPACITY, "title": "There is no decision in time", "detail": reason });
+            let (title, code) = ("There is no decision in time", unavailable.reason.code());
+            let body = json!({ "type": REDUCED_CAPACITY, "title": title, "detail": reason, "code": code });
             ([(RETRY_AFTER, "1")], problem(deny_status, &body)).into_response()
         }
     };
@@ -206,8 +208,8 @@ pub(crate) fn undecided(unavailable: &Unavailable, deny_status: StatusCode) -> R
 }
 
 /// Denies a request that cannot be counted.
-pub(crate) fn refused(deny_status: StatusCode, error: String) -> Response<Body> {
-    let mut response = answer::error(deny_status, error);
+pub(crate) fn refused(deny_status: StatusCode, code: ErrorCode, error: String) -> Response<Body> {
+    let mut response = answer::error(deny_status, code, error);
     headers::mark(response.headers_mut(), headers::REFUSED);
     response
 }

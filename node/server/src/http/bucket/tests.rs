@@ -1,4 +1,4 @@
-//! Tests each row of the table of responses in docs/reference/bucket.md.
+//! Tests each response that docs/reference/routes/buckets.md lists.
 
 use axum::Router;
 use axum::http::{Method, Request as HttpRequest};
@@ -57,7 +57,8 @@ async fn post_bucket_returns_the_documented_responses() {
         (&json!({ "name": longest + "x" }).to_string(), 400, "Bucket name has 257 bytes; give at most 256"),
     ] {
         let answer = post(data, body).await;
-        assert_eq!(said(&answer), (status, json!({ "error": error }).to_string().as_str()), "{body}");
+        let code = if body == r#"{"name":"x"}"# { "name_taken" } else { "invalid" };
+        assert_eq!(said(&answer), (status, format!(r#"{{"error":"{error}","code":"{code}"}}"#).as_str()), "{body}");
     }
     let huge = json!({ "name": "x".repeat(super::super::BODY_BYTES_MAX) });
     assert_eq!(post(data, &huge.to_string()).await.status.as_u16(), 413);
@@ -67,7 +68,10 @@ async fn post_bucket_returns_the_documented_responses() {
 async fn get_example_returns_the_documented_responses() {
     let SingleNode { data, health, .. } = &SingleNode::ready().await;
     for none in [None, Some(&b""[..])] {
-        assert_eq!(said(&example(data, none).await), (401, r#"{"error":"Api ID is required"}"#));
+        assert_eq!(
+            said(&example(data, none).await),
+            (401, r#"{"error":"Api ID is required","code":"unauthenticated"}"#)
+        );
     }
     let id = id_of(data, "x").await;
     let shouted = id.to_ascii_uppercase();
@@ -75,7 +79,7 @@ async fn get_example_returns_the_documented_responses() {
     for unknown in ["x", shouted.as_str(), nobody, "\"}", "é"] {
         let error = format!("bucket not found: bucket not found for=[bucket_{unknown}]");
         let answer = example(data, Some(unknown.as_bytes())).await;
-        assert_eq!(said(&answer), (404, json!({ "error": error }).to_string().as_str()));
+        assert_eq!(said(&answer), (404, format!(r#"{{"error":{},"code":"unknown_bucket"}}"#, json!(error)).as_str()));
     }
     let long = example(data, Some("é".repeat(2000).as_bytes())).await.json();
     let shown = format!("[bucket_{}…]", "é".repeat(SHOWN_CHARACTERS_MAX));
@@ -91,7 +95,7 @@ async fn get_example_returns_the_documented_responses() {
     }
     for _ in 0..3 {
         let denied = example(data, Some(id.as_bytes())).await;
-        assert_eq!(said(&denied), (429, r#"{"error":"Rate limit exceeded"}"#));
+        assert_eq!(said(&denied), (429, r#"{"error":"Rate limit exceeded","code":"rate_limited"}"#));
         assert_eq!(denied.header("x-ratelimit-decision"), "deny");
         assert!((1..=60).contains(&denied.header("retry-after").parse().unwrap()));
     }
@@ -114,7 +118,7 @@ async fn get_example_returns_the_documented_responses() {
 #[tokio::test(flavor = "multi_thread")]
 async fn node_without_a_cluster_returns_503_with_the_reason() {
     let SingleNode { data, admin, .. } = &SingleNode::before_bootstrap().await;
-    let why = r#"{"error":"this node has not joined a cluster yet"}"#;
+    let why = r#"{"error":"this node has not joined a cluster yet","code":"not_joined"}"#;
     assert_eq!(said(&post(data, r#"{"name":"x"}"#).await), (503, why));
     let undecided = example(data, Some(b"00000000-0000-4000-8000-000000000000")).await;
     assert_eq!((said(&undecided), undecided.header("x-ratelimit-decision")), ((503, why), "unavailable"));

@@ -1,7 +1,7 @@
 use quorate_limits::{LimitState, OnUnavailable, Total};
 use quorate_node_replica::admission::{Unavailable, UnavailableReason};
 use quorate_node_replica::testing::{admits, exceeded, policy, shadow, verdict};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::*;
 use crate::http::testing::whole;
@@ -17,6 +17,13 @@ fn answer_with(request: &Request, verdict: &Verdict, granted: &Granted) -> Check
 
 fn to_answer(request: &Request, verdict: &Verdict) -> CheckAnswer {
     answer_with(request, verdict, &Granted::default())
+}
+
+/// The fields of a schema in `openapi.json` that an object lacks.
+fn fields_missing_in(object: &Value, schema: &str) -> Vec<String> {
+    let document: Value = serde_json::from_str(include_str!("../openapi.json")).unwrap();
+    let described = document["components"]["schemas"][schema]["properties"].as_object().unwrap();
+    described.keys().filter(|name| object.get(name).is_none()).cloned().collect()
 }
 
 #[test]
@@ -37,6 +44,9 @@ fn answer_has_every_optional_field_in_its_place() {
         "unusedCosts": ["usd"], "revision": 1,
     });
     assert_eq!(serde_json::to_value(answer_with(&request, &verdict, &granted)).unwrap(), expected);
+    // The next tests have these two. Any other is a field that was added to the type, but not to the writer.
+    assert_eq!(fields_missing_in(&expected, "CheckAnswer"), ["deniedBy", "unavailable"]);
+    assert_eq!(fields_missing_in(&expected["limits"][0], "LimitState"), [""; 0]);
 }
 
 #[test]
@@ -72,7 +82,7 @@ async fn missing_decision_is_503_unless_the_policies_allow_the_request() {
     let allow = || answer::json(StatusCode::OK, &allowed(7));
     let denied = whole(answer::undecided(&unavailable(OnUnavailable::Deny), allow)).await;
     assert_eq!(denied.status, StatusCode::SERVICE_UNAVAILABLE);
-    assert_eq!(denied.json(), json!({ "error": "this node has not joined a cluster yet" }));
+    assert_eq!(denied.json(), json!({ "error": "this node has not joined a cluster yet", "code": "not_joined" }));
     let allowed = whole(answer::undecided(&unavailable(OnUnavailable::Allow), allow)).await;
     assert_eq!(allowed.status, StatusCode::OK);
     assert_eq!(allowed.json(), json!({ "admitted": true, "limits": [], "revision": 7, "unavailable": true }));

@@ -4,7 +4,7 @@ use std::slice;
 
 use axum::http::StatusCode;
 use quorate_api::bindings::{ExplainedBinding, ExplainedKey};
-use quorate_api::http::{CheckBody, CostsBody, Entry, policy_ref};
+use quorate_api::http::{CheckBody, CostsBody, Entry, ErrorCode, policy_ref};
 use quorate_api::{BindingDocument, binding_warnings};
 use quorate_limits::binding::{Binding, BindingKey, BindingLookup, BindingRef, KeySource};
 use quorate_limits::{KeyValue, Level, Policy, PolicyName, Rules};
@@ -37,7 +37,7 @@ pub(super) async fn explain(doors: &Doors, sender: &Sender, question: &Question)
     };
     let wanted = if key == "route" { BindingRef::Route(name) } else { BindingRef::Name(name) };
     let subject = if key == "route" { format!("binding for the route {value}") } else { format!("binding {value}") };
-    let not_found = |text| Some(Ok(answer::error(StatusCode::NOT_FOUND, text)));
+    let not_found = |code, text| Some(Ok(answer::error(StatusCode::NOT_FOUND, code, text)));
     match doors.node.limiter().binding(&wanted, DECISION_DEADLINE).await {
         Ok(BindingLookup::Found(binding)) => {
             let given = question.entries[..at].iter().chain(&question.entries[at + 1..]).collect();
@@ -45,14 +45,20 @@ pub(super) async fn explain(doors: &Doors, sender: &Sender, question: &Question)
             Some(explain_found(doors, sender, question, &binding, &GivenValues { given, route }).await)
         }
         Ok(_) if is_key => None,
-        Ok(BindingLookup::Deleted) => not_found(format!(
-            "the {subject} was removed, so its requests are not limited. If a gateway still sends them here, they are \
+        Ok(BindingLookup::Deleted) => not_found(
+            ErrorCode::DeletedBinding,
+            format!(
+                "the {subject} was removed, so its requests are not limited. If a gateway still sends them here, they are \
              refused after a day; apply the binding again, or remove Quorate from the gateway's route"
-        )),
-        Ok(BindingLookup::Unknown) => not_found(format!(
-            "there is no {subject}, so nodes refuse the requests that a gateway sends for it; `kubectl get \
+            ),
+        ),
+        Ok(BindingLookup::Unknown) => not_found(
+            ErrorCode::UnknownBinding,
+            format!(
+                "there is no {subject}, so nodes refuse the requests that a gateway sends for it; `kubectl get \
              quotabindings` or GET /v1/bindings lists all"
-        )),
+            ),
+        ),
         Err(unavailable) => Some(Ok(answer::unavailable(unavailable.reason))),
     }
 }

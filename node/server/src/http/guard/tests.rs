@@ -62,6 +62,8 @@ async fn route_is_open_only_for_clients_with_its_role_and_domain() {
         let origin = Origin { place: TCP, certificate: part.clone().map(certificate) };
         let (answered, body) = ask(role, callers, header, origin).await;
         assert!(answered == status && body.contains(text), "{role} {header:?} {part:?}: {answered} {body}");
+        assert_eq!(body.contains(r#""code":"unauthenticated""#), status == 401, "{body}");
+        assert_eq!(body.contains(r#""code":"forbidden""#), status == 403, "{body}");
     }
 }
 

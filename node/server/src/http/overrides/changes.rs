@@ -5,13 +5,14 @@ use std::collections::BTreeSet;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, Response, StatusCode};
-use quorate_api::http::{ErrorBody, Fault, Warning, Written};
+use quorate_api::http::{ErrorBody, ErrorCode, Fault, Warning, Written};
 use quorate_api::{ParsedBatch, SET_BYTES_MAX, parse_override, parse_override_batch};
 use quorate_limits::{OverrideChange, OverrideOutcome, OverrideRefusal, Owner, PolicyName, QuotaOverride};
 use quorate_node_replica::admission::{Unavailable, UnavailableReason};
 
 use crate::http::admin_requests::{check_same_name, in_turn, is_yaml, other_cluster, unknown, unknown_text, warnings};
 use crate::http::answer::{self, BoundedBody, HandlerResult, PathParts, bad_body};
+use crate::http::error_codes::HasCode as _;
 use crate::http::{CHANGE_DEADLINE, Doors, SharedDoors};
 
 /// `PUT /v1/overrides/{ns}/{name}`: creates or replaces one override of owner `direct`.
@@ -74,7 +75,9 @@ pub(in crate::http) async fn plan_set(
     let is_empty = overrides.is_empty();
     match doors.node.limiter().plan_overrides(owner, overrides, prune, CHANGE_DEADLINE).await {
         Ok(Ok(change)) => Ok(Some(change).filter(|change| !change.is_empty())),
-        Ok(Err(refusal)) => Err(answer::error(status_of(&refusal), format!("{refusal}; nothing was changed")).into()),
+        Ok(Err(refusal)) => {
+            Err(answer::error(status_of(&refusal), refusal.code(), format!("{refusal}; nothing was changed")).into())
+        }
         // Such a cluster has no overrides to delete.
         Err(Unavailable { reason: UnavailableReason::OlderMembers, .. }) if is_empty => Ok(None),
         Err(unavailable) => Err(unknown(unavailable.reason).into()),
@@ -83,7 +86,7 @@ pub(in crate::http) async fn plan_set(
 
 /// The response to a set whose overrides were refused although their plan was not: another write came in between.
 pub(in crate::http) fn refuse_set(refusal: &OverrideRefusal) -> Response<Body> {
-    answer::error(status_of(refusal), refusal.to_string())
+    answer::error(status_of(refusal), refusal.code(), refusal.to_string())
 }
 
 /// The second half of `POST /v1/policies:apply`, whose policies are `written`.
@@ -94,7 +97,7 @@ pub(in crate::http) async fn apply_set(doors: &Doors, change: OverrideChange, wr
         Err(Unavailable { reason, .. }) => (answer::status_without_decision(reason), unknown_text(reason)),
     };
     let first_half = format!("the policies of the set are in force at revision {}", written.revision);
-    answer::error(status, format!("{first_half}, but not all of its overrides: {why}"))
+    answer::error(status, ErrorCode::PartlyApplied, format!("{first_half}, but not all of its overrides: {why}"))
 }
 
 async fn send(doors: &Doors, change: OverrideChange) -> Result<OverrideOutcome, Unavailable> {
@@ -112,7 +115,10 @@ fn respond(
         Ok(OverrideOutcome::Refused(refusal)) => {
             let error = refusal.to_string();
             let fault = refusal.culprit().and_then(path_of).map(|path| Fault { path, message: error.clone() });
-            answer::json(status_of(&refusal), &ErrorBody { error, faults: fault.into_iter().collect() })
+            answer::json(
+                status_of(&refusal),
+                &ErrorBody { error, code: refusal.code(), faults: fault.into_iter().collect() },
+            )
         }
         Err(unavailable) => unknown(unavailable.reason),
     }

@@ -5,7 +5,7 @@ pub(super) mod changes;
 use axum::body::Body;
 use axum::extract::{RawQuery, State};
 use axum::http::{Response, StatusCode};
-use quorate_api::http::policy_ref;
+use quorate_api::http::{ErrorCode, policy_ref};
 use quorate_api::overrides::{NamespaceDigest, OverrideDigests, OverrideList, OverrideView};
 use quorate_limits::{OverrideFilter, Owner, PolicyName, Rules, StoredOverride};
 use quorate_node_platform::long_work;
@@ -29,7 +29,7 @@ pub(super) async fn get(
         return answer::json(StatusCode::OK, &view(&rules, &stored));
     }
     let text = format!("there is no override {}; GET /v1/overrides lists all", policy_ref(&name));
-    answer::error(StatusCode::NOT_FOUND, text)
+    answer::error(StatusCode::NOT_FOUND, ErrorCode::UnknownOverride, text)
 }
 
 /// `GET /v1/overrides`: one page, ordered by name.

@@ -62,7 +62,7 @@ async fn refusal_is_400_with_error_and_result() {
     let answer = whole(refused("Missing client_id.")).await;
     assert_eq!(
         (answer.status.as_u16(), &answer.body[..]),
-        (400, &br#"{"error":"Missing client_id.","result":false}"#[..])
+        (400, &br#"{"error":"Missing client_id.","result":false,"code":"invalid"}"#[..])
     );
     assert_eq!(answer.header("content-type"), "application/json");
 }
@@ -99,7 +99,7 @@ async fn missing_decision_is_503_unless_the_policies_allow_the_request() {
     assert_eq!(denied.status, StatusCode::SERVICE_UNAVAILABLE);
     assert_eq!(
         denied.json(),
-        json!({ "error": "no decision in time; the cluster may be without a leader", "result": false })
+        json!({ "error": "no decision in time; the cluster may be without a leader", "result": false, "code": "deadline_exceeded" })
     );
     assert_eq!(denied.header("x-ratelimit-decision"), "unavailable");
     let allowed = whole(undecided(&unavailable(OnUnavailable::Allow), TRUE)).await;
