@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use quorate_api::http::{ErrorCode, ReceivedError};
 use serde_json::Value;
 
 use crate::kubectl::Kubectl;
@@ -27,10 +28,13 @@ pub enum NoPosition {
 impl NoPosition {
     fn of(error: &str) -> Self {
         let line = error.lines().find(|line| !line.starts_with("waiting for")).unwrap_or_default().to_owned();
+        // Before 0.5 the command prints only the text of its node's error.
+        let received = error.lines().find_map(|line| ReceivedError::parse(line.as_bytes()));
+        let code = received.unwrap_or_else(|| ReceivedError::new(error, None)).code();
         if error.contains("unrecognized subcommand") {
             let remedy = "raise spec.version, and delete the pod if it is not replaced";
             Self::Failed(format!("it runs a version before 0.3; {remedy}"))
-        } else if error.contains("this node has no state") {
+        } else if code == Some(ErrorCode::NoState) {
             Self::Empty
         } else if error.contains("command terminated with exit code") || error.contains("(Forbidden)") {
             Self::Failed(line)
@@ -139,6 +143,19 @@ mod tests {
                 "  pod: no data\n  pod: unreachable, its volume may have data: {dead}\n  pod: ratelimiter: it is busy"
             )
         );
+    }
+
+    #[test]
+    fn code_of_the_node_decides_over_its_text() {
+        let exited = |text: &str, code: &str| {
+            let json = serde_json::json!({"error": text, "code": code});
+            NoPosition::of(&format!("ratelimiter: {text}\n{json}\ncommand terminated with exit code 1"))
+        };
+        assert_eq!(exited("any text", "no_state"), NoPosition::Empty);
+        for code in ["not_ready", "of_a_later_release"] {
+            let failed = NoPosition::Failed("ratelimiter: this node has no state".to_owned());
+            assert_eq!(exited("this node has no state", code), failed);
+        }
     }
 
     #[test]

@@ -22,8 +22,8 @@ use hyper_util::rt::{TokioExecutor, TokioTimer};
 use k8s_openapi::api::core::v1::Pod;
 use quorate_api::error::with_causes;
 use quorate_api::http::{
-    BootstrapAnswer, BootstrapBody, ClusterAnswer, DecommissionAnswer, ErrorBody, Fault, HexId, InitialMember,
-    PolicyChanged, PolicySet,
+    BootstrapAnswer, BootstrapBody, ClusterAnswer, DecommissionAnswer, ErrorCode, Fault, HexId, InitialMember,
+    PolicyChanged, PolicySet, ReceivedError,
 };
 use quorate_api::spec::PolicyMetadata;
 use quorate_api::usage::DeniedAnswer;
@@ -238,8 +238,7 @@ impl Limiters {
             Err(error) => return Err(Failure::BrokeOff(with_causes(&*error))),
         };
         if !status.is_success() {
-            let ErrorBody { error, faults } = error_body(&body);
-            return Err(Failure::Refused { status, message: error, faults });
+            return Err(refusal(status, &body));
         }
         serde_json::from_slice(&body).map_err(|error| Failure::Unreadable(error.to_string()))
     }
@@ -310,6 +309,8 @@ pub enum Failure {
     #[error("answered {status}: {message}")]
     Refused {
         status: StatusCode,
+        /// `None` if this operator does not know the cause.
+        code: Option<ErrorCode>,
         message: String,
         /// The invalid fields of the body, if that was the cause.
         faults: Vec<Fault>,
@@ -319,14 +320,15 @@ pub enum Failure {
 }
 
 /// Parses the body of a rejection, and truncates its message to a length that fits a condition.
-fn error_body(body: &[u8]) -> ErrorBody {
-    let text = || ErrorBody::from(String::from_utf8_lossy(body).into_owned());
-    let ErrorBody { mut error, faults } = serde_json::from_slice(body).unwrap_or_else(|_| text());
-    if let Some((end, _)) = error.char_indices().find(|(at, _)| *at >= MESSAGE_BYTES_MAX) {
-        error.truncate(end);
-        error.push('…');
+fn refusal(status: StatusCode, body: &[u8]) -> Failure {
+    let received =
+        ReceivedError::parse(body).unwrap_or_else(|| ReceivedError::new(String::from_utf8_lossy(body), None));
+    let (code, mut message) = (received.code(), received.error);
+    if let Some((end, _)) = message.char_indices().find(|(at, _)| *at >= MESSAGE_BYTES_MAX) {
+        message.truncate(end);
+        message.push('…');
     }
-    ErrorBody { error, faults }
+    Failure::Refused { status, code, message, faults: received.faults }
 }
 
 #[cfg(test)]

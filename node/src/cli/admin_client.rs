@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use axum::body::Bytes;
 use axum::http::{Method, StatusCode};
-use quorate_api::http::ErrorBody;
-use quorate_client::{Call, Client, ClientBuilder, Download, Error};
+use quorate_api::http::ReceivedError;
+use quorate_client::{Call, Client, ClientBuilder, CodedError, Download, Error};
 use quorate_node_replica::peers::travel_time;
 use serde::de::DeserializeOwned;
 
@@ -33,28 +33,35 @@ pub(super) const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The variable that sets `--server`.
 const VARIABLE: &str = "QUORATE_SERVER";
 
+/// The heading of these flags in `--help`.
+const HEADING: &str = "Connection flags";
+
 /// How to reach a node.
 #[derive(clap::Args, Clone, Debug, Default)]
 pub struct ServerArgs {
-    /// A node: HOST[:PORT], https://HOST[:PORT] or unix:PATH. Of several, separated by commas, the next one is used when
-    /// one does not respond or cannot decide. Without PORT, `apply`, `adjust`, `call`, `backup` and `restore` use the admin
-    /// port 20101, and other commands the data port 20001 [default: the socket in DATA_DIR, or else 127.0.0.1]
-    #[arg(long, value_name = "SERVER", env = VARIABLE)]
+    /// A node: `HOST[:PORT]`, `https://HOST[:PORT]` or `unix:PATH`; or several, separated by commas [default: the
+    /// socket in DATA_DIR, or else 127.0.0.1]
+    ///
+    /// Without a port, `apply`, `adjust`, `call`, `backup` and `restore` use the admin port 20101, and the other
+    /// commands use the data port 20001. So set the variable without a port, and each command picks its own.
+    ///
+    /// A request fails over to the next node if one does not respond or cannot decide.
+    #[arg(long, value_name = "SERVER", env = VARIABLE, help_heading = HEADING)]
     pub server: Option<String>,
     /// The certificate of the authority that issued the node's certificate, for https
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = HEADING)]
     pub ca: Option<PathBuf>,
     /// The name that the node's certificate must have, for https [default: HOST]
-    #[arg(long, value_name = "NAME", requires = "ca")]
+    #[arg(long, value_name = "NAME", requires = "ca", help_heading = HEADING)]
     pub server_name: Option<String>,
     /// A certificate for this command, for https
-    #[arg(long, value_name = "FILE", requires = "key")]
+    #[arg(long, value_name = "FILE", requires = "key", help_heading = HEADING)]
     pub cert: Option<PathBuf>,
     /// The private key of --cert
-    #[arg(long, value_name = "FILE", requires = "cert")]
+    #[arg(long, value_name = "FILE", requires = "cert", help_heading = HEADING)]
     pub key: Option<PathBuf>,
     /// A file that contains a token. It and the certificates are read again for each request
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = HEADING)]
     pub token_file: Option<PathBuf>,
 }
 
@@ -245,9 +252,9 @@ impl Server {
     }
 
     /// Begins to read a long response, from the first server that has one within `timeout`.
-    pub(super) async fn download(&self, path: &str, timeout: Duration) -> Result<Download, Error> {
+    pub(super) async fn download(&self, path: &str, timeout: Duration) -> Result<Download, CodedError> {
         let call = Call::new(Method::GET, path).repeatable(true).deadline(timeout);
-        self.client.as_ref().map_err(Error::clone)?.download(&call).await
+        self.client.as_ref().map_err(Error::clone)?.with_error_codes().download(&call).await
     }
 
     async fn send(&self, call: Call) -> Result<(StatusCode, Bytes), String> {
@@ -285,10 +292,15 @@ pub(super) fn parse<T: DeserializeOwned>(server: &Server, body: &[u8]) -> Result
     serde_json::from_slice(body).map_err(|error| format!("{server} is not a Quorate node of this version: {error}"))
 }
 
+/// Whether this body of a response says that the node is too old for a field of the request.
+pub(super) fn is_too_old_for(body: &[u8], field: &str) -> bool {
+    ReceivedError::parse(body).is_some_and(|received| received.is_too_old_for(field))
+}
+
 pub(super) fn error_text(status: StatusCode, body: &[u8]) -> String {
-    match serde_json::from_slice::<ErrorBody>(body) {
-        Ok(ErrorBody { error, .. }) => format!("{status}: {}", escaped(&error)),
-        Err(_) => format!("{status}: {}", escaped(String::from_utf8_lossy(&body[..body.len().min(500)]).trim())),
+    match ReceivedError::parse(body) {
+        Some(received) => format!("{status}: {}", escaped(&received.error)),
+        None => format!("{status}: {}", escaped(String::from_utf8_lossy(&body[..body.len().min(500)]).trim())),
     }
 }
 

@@ -10,7 +10,7 @@ use std::io;
 use std::process::ExitCode;
 
 use quorate_api::PolicyMetadata;
-use quorate_api::http::Entry;
+use quorate_api::http::{Entry, ErrorCode};
 use quorate_api::spec::DEFAULT_NAMESPACE;
 use quorate_limits::PolicyName;
 
@@ -59,32 +59,50 @@ pub struct Cli {
 /// What to do instead of serving a node.
 #[derive(clap::Subcommand, Clone, Debug)]
 pub enum Command {
-    /// Run a cluster of processes on this machine, on ports 20001…, with data under ./data; they ignore the settings of
-    /// a single node
+    /// Run a cluster of processes on this machine
+    ///
+    /// A node that was killed is restarted after 5 s. The nodes ignore the settings in the environment. See
+    /// docs/guides/local.md#three-nodes.
     Dev(dev::DevArgs),
     /// Check files of policies, overrides and bindings, without a cluster
+    ///
+    /// See docs/reference/policies.md#policy-files.
     Validate(validate::ValidateArgs),
     /// Replace the policies, overrides and bindings of the admin API with those of files; --prune=false only adds and
     /// changes. Needs an admin port
+    ///
+    /// This replaces all policies of the owner `api`. See docs/guides/policies.md#through-the-http-api.
     Apply(apply::ApplyArgs),
     /// Show the members of the cluster
+    ///
+    /// See docs/guides/nodes.md#check-a-cluster.
     Status(status::StatusArgs),
     /// Show the heaviest clients and the members, every two seconds
+    ///
+    /// See docs/guides/top.md.
     Top(top::TopArgs),
     /// Show what would be decided about a request of a client or to a route, and why
     Explain(explain::ExplainArgs),
     /// Show what the clients of a policy have used, or export that as CSV or JSON
+    ///
+    /// See docs/guides/accounts.md#read-accounts.
     #[command(after_help = accounts::HELP)]
     Accounts(accounts::AccountsArgs),
     /// Grant an amount to a client, set what it has used, or delete its account. Needs an admin port, or a token
+    ///
+    /// See docs/guides/accounts.md#adjust-an-account.
     #[command(after_help = accounts::adjust::HELP)]
     Adjust(accounts::adjust::AdjustArgs),
     /// Show which accounts have reached a threshold; --follow waits for more
+    ///
+    /// See docs/guides/accounts.md#follow-events.
     #[command(after_help = accounts::events::HELP)]
     Events(accounts::events::EventsArgs),
     /// Send a request to the admin API of a node, and print the response
     Call(call::CallArgs),
-    /// Run a command while holding a lock: ratelimiter lock NAME -- COMMAND
+    /// Run a command while holding a lock: `ratelimiter lock NAME -- COMMAND`
+    ///
+    /// See docs/guides/locks.md#run-a-command-under-a-lock and docs/guides/locks.md#exit-codes.
     #[command(after_help = lock::HELP)]
     Lock(lock::LockArgs),
     #[command(name = lock::SUPERVISE, hide = true)]
@@ -100,16 +118,27 @@ pub enum Command {
         command: Vec<OsString>,
     },
     /// Create certificates and keys for a cluster without Kubernetes, or renew them
+    ///
+    /// See docs/guides/tls.md#certificates-and-keys.
     Certs(certs::CertsArgs),
     /// Create a token for a client
+    ///
+    /// See docs/guides/security.md#tokens.
     Token(token::TokenArgs),
     /// Save the state of a cluster to a file or to S3
+    ///
+    /// See docs/guides/backup.md#back-up-without-kubernetes.
     #[command(after_help = backup::HELP)]
     Backup(backup::BackupArgs),
     /// Start a new cluster from a backup
+    ///
+    /// See docs/guides/restore-nodes.md#restore-a-backup.
     #[command(after_help = backup::HELP)]
     Restore(backup::RestoreArgs),
     /// Verify and describe a backup, or the data directory of a stopped node
+    ///
+    /// For a data directory, it prints the identity, the snapshot and the log. See
+    /// docs/debugging.md#inspect-a-data-directory.
     Inspect(inspect::InspectArgs),
 }
 
@@ -171,6 +200,8 @@ enum Failure {
     Invalid(Vec<String>),
     /// The command could not be completed.
     Failed(String),
+    /// Like `Failed`, for a caller that adds a hint for some codes of the node.
+    Refused(String, Option<ErrorCode>),
     /// An exit code whose cause was printed already, such as that of another program that this one ran.
     Exited(u8),
 }
@@ -249,7 +280,7 @@ fn first_lines(items: &[String]) -> String {
 fn fail(failure: Failure) -> ExitCode {
     let (lines, code) = match failure {
         Failure::Invalid(lines) => (lines, 2),
-        Failure::Failed(text) => (vec![text], 1),
+        Failure::Failed(text) | Failure::Refused(text, _) => (vec![text], 1),
         Failure::Exited(code) => (vec![], code),
     };
     for line in lines {

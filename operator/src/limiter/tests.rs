@@ -139,9 +139,10 @@ async fn response_with_an_unexpected_format_is_reported() {
 
 #[test]
 fn long_error_of_a_node_is_truncated() {
-    let cut = error_body(&vec![b'x'; 3 * MESSAGE_BYTES_MAX]).error;
-    assert_eq!(cut.chars().count(), MESSAGE_BYTES_MAX + 1);
-    assert_eq!(error_body(b"plain").error, "plain");
+    let shown = |body: &[u8]| refusal(StatusCode::CONFLICT, body).to_string();
+    let cut = "x".repeat(MESSAGE_BYTES_MAX);
+    assert_eq!(shown(&vec![b'x'; 3 * MESSAGE_BYTES_MAX]), format!("answered 409 Conflict: {cut}…"));
+    assert_eq!(shown(b"plain"), "answered 409 Conflict: plain");
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use axum::body::Bytes;
 use axum::http::StatusCode;
-use quorate_api::accounts::{EventList, MissedEvents};
+use quorate_api::accounts::EventList;
 use quorate_api::spec::DEFAULT_NAMESPACE;
 
 use super::request::{self, ApiPath, RETRY_PAUSE, accepted};
@@ -132,7 +132,12 @@ async fn follow(server: &Server, path: &ApiPath) -> (StatusCode, Bytes) {
 
 /// Reports that events were missed. The page leads to the oldest one that is kept.
 fn after_gap(server: &Server, body: &[u8]) -> Result<EventList, Failure> {
-    let MissedEvents { next, .. } = parse(server, body).map_err(Failure::Failed)?;
+    /// The part of `MissedEvents` that all releases send.
+    #[derive(serde::Deserialize)]
+    struct Gap {
+        next: String,
+    }
+    let Gap { next } = parse(server, body).map_err(Failure::Failed)?;
     eprintln!(
         "warning: events may have been missed: the cursor is too old, from before a restore, or from another namespace. \
          Continuing with the oldest event that is kept; `accounts` shows what clients have used"

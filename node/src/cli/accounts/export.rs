@@ -3,7 +3,8 @@
 use std::time::{Duration, Instant};
 
 use quorate_api::accounts::PeriodList;
-use quorate_client::{Download, Error};
+use quorate_api::http::ReceivedError;
+use quorate_client::{CodedError, Download, Error};
 
 use super::request::{self, ApiPath, RETRY_PAUSE, SCAN_TIMEOUT};
 use crate::cli::admin_client::{Server, reason, value};
@@ -30,8 +31,8 @@ pub(super) async fn csv(
     has_end_mark: bool,
 ) -> Result<(), Failure> {
     let download = server.download(path.with("format", "csv").as_str(), SCAN_TIMEOUT).await;
-    let download = download.map_err(|error| match error {
-        Error::Refused { status, reason } => request::refusal(status, &reason),
+    let download = download.map_err(|CodedError { error, code, .. }| match error {
+        Error::Refused { status, reason } => request::refusal(status, &ReceivedError::new(reason, code.as_deref())),
         other => Failure::Failed(reason(&other)),
     })?;
     let copied = copy(download, progress).await;

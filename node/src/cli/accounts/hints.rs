@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::SystemTime;
 
-use quorate_api::http::{ClusterAnswer, PolicyList};
+use quorate_api::http::{ClusterAnswer, ErrorCode, PolicyList};
 use quorate_limits::Date;
 use serde::de::DeserializeOwned;
 
@@ -12,9 +12,6 @@ use crate::cli::admin_client::{Server, value};
 use crate::cli::output::escaped;
 use crate::cli::validate::warn;
 use crate::cli::{Failure, LISTED_MAX, object_name};
-
-/// How a node's refusal begins if the policy is unknown or has no accounts.
-const NO_POLICY: &str = "there is no policy ";
 
 async fn read<T: DeserializeOwned>(server: &Server, path: &str) -> Option<T> {
     let (status, body) = server.get(path).await.ok()?;
@@ -41,7 +38,7 @@ fn those_with_accounts(kind: &str, names: &[String]) -> String {
 /// Adds the policies that have accounts to the refusal of one that has none.
 pub(super) async fn naming_policies<T>(server: &Server, result: Result<T, Failure>) -> Result<T, Failure> {
     match result {
-        Err(Failure::Failed(why)) if why.starts_with(NO_POLICY) => {
+        Err(Failure::Refused(why, Some(ErrorCode::NoAccounts))) => {
             Err(Failure::Failed(match policies_with_accounts(server).await {
                 Some(names) => format!("{why}. {}", escaped(&those_with_accounts("Policies", &names))),
                 None => why,

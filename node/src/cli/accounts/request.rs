@@ -7,7 +7,7 @@ use axum::body::Bytes;
 use axum::http::{Method, StatusCode};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use quorate_api::accounts::PeriodList;
-use quorate_api::http::{Entry, ErrorBody};
+use quorate_api::http::{Entry, ReceivedError};
 use quorate_limits::PolicyName;
 use serde::de::DeserializeOwned;
 
@@ -90,16 +90,16 @@ pub(super) fn accepted<T: DeserializeOwned>(
     if status.is_success() {
         return parse(server, &body).map_err(Failure::Failed);
     }
-    Err(match serde_json::from_slice::<ErrorBody>(&body) {
-        Ok(ErrorBody { error, .. }) => refusal(status.as_u16(), &error),
-        Err(_) => Failure::Failed(error_text(status, &body)),
+    Err(match ReceivedError::parse(&body) {
+        Some(received) => refusal(status.as_u16(), &received),
+        None => Failure::Failed(error_text(status, &body)),
     })
 }
 
-pub(super) fn refusal(status: u16, reason: &str) -> Failure {
-    let reason = escaped(reason);
+pub(super) fn refusal(status: u16, received: &ReceivedError) -> Failure {
+    let reason = escaped(&received.error);
     if status != StatusCode::BAD_REQUEST {
-        return Failure::Failed(reason);
+        return Failure::Refused(reason, received.code());
     }
     // The parameter `key.team` is the argument `team=VALUE`.
     let argument = |word: &str| word.strip_prefix("key.").map_or_else(|| word.to_owned(), |key| format!("{key}=VALUE"));

@@ -14,7 +14,7 @@ use serde::Serialize;
 
 use self::diff::{Changes, Document};
 use self::overrides::BATCH_MAX;
-use super::admin_client::{ADMIN_PORT, Server, ServerArgs, read};
+use super::admin_client::{ADMIN_PORT, Server, ServerArgs, is_too_old_for, read};
 use super::validate::{read_files, warn, warnings};
 use super::{Failure, count, first_lines, object_name, texts};
 
@@ -240,21 +240,17 @@ impl Set<'_> {
 
     /// Returns the revision of the policies.
     async fn send(&self, server: &Server) -> Result<u64, Failure> {
-        let answer = server.post("/v1/policies:apply", self.json()?.into()).await;
-        let changed = read::<PolicyChanged>(server, answer.map_err(Failure::Failed)?);
-        changed.map(|changed| changed.revision).map_err(|failure| {
-            let lacks = |field| matches!(&failure, Failure::Failed(why) if why.contains(&format!("{field}: is not a known field")));
-            let newer = [
-                ("prune", "--prune=false", "0.3"),
-                ("overrides", "a QuotaOverride", "0.3"),
-                ("bindings", "a QuotaBinding", "0.4"),
-            ];
-            match newer.into_iter().find(|(field, ..)| lacks(*field)) {
-                Some((_, what, version)) => Failure::Failed(format!(
-                    "nothing was applied: {what} needs a node of version {version}, and {server} is older"
-                )),
-                None => failure,
-            }
-        })
+        let (status, body) = server.post("/v1/policies:apply", self.json()?.into()).await.map_err(Failure::Failed)?;
+        let newer = [
+            ("prune", "--prune=false", "0.3"),
+            ("overrides", "a QuotaOverride", "0.3"),
+            ("bindings", "a QuotaBinding", "0.4"),
+        ];
+        if let Some((_, what, version)) = newer.into_iter().find(|(field, ..)| is_too_old_for(&body, field)) {
+            return Err(Failure::Failed(format!(
+                "nothing was applied: {what} needs a node of version {version}, and {server} is older"
+            )));
+        }
+        read::<PolicyChanged>(server, (status, body)).map(|changed| changed.revision)
     }
 }

@@ -7,7 +7,7 @@ use quorate_api::{OverrideDocument, SET_BYTES_MAX};
 
 use super::diff::Changes;
 use crate::cli::Failure;
-use crate::cli::admin_client::{Server, read, value};
+use crate::cli::admin_client::{Server, is_too_old_for, read, value};
 use crate::cli::progress::Progress;
 
 /// Maximum number of overrides in one request: what a node returns as one page.
@@ -43,12 +43,11 @@ pub(super) async fn send_as_set(server: &Server, all: &[&OverrideDocument], prun
         prune: bool,
     }
     let json = serde_json::to_vec(&Set { overrides: all, prune }).map_err(Failure::of)?;
-    let answer = server.post("/v1/policies:apply", json.into()).await;
-    match answer.and_then(|(status, body)| value::<PolicyChanged>(server, status, &body)) {
-        Ok(_) => Ok(()),
-        Err(why) if why.contains("overrides: is not a known field") => Err(Failure::Failed(too_old(server))),
-        Err(why) => Err(Failure::Failed(why)),
+    let (status, body) = server.post("/v1/policies:apply", json.into()).await.map_err(Failure::Failed)?;
+    if is_too_old_for(&body, "overrides") {
+        return Err(Failure::Failed(too_old(server)));
     }
+    read::<PolicyChanged>(server, (status, body)).map(drop)
 }
 
 /// Deletes last, so that a client whose override was renamed always has one.

@@ -3,8 +3,10 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use axum::http::StatusCode;
+use axum::body::Bytes;
+use axum::http::{Method, StatusCode};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use quorate_api::http::{ErrorBody, ReceivedError};
 use quorate_client::Error;
 use quorate_limits::{Date, Frozen};
 use quorate_node_platform::{Platform as _, Tokio};
@@ -17,7 +19,7 @@ use super::location::{Location, Pieces, Target, Writer, unless_silent};
 use super::read_ahead::ReadAhead;
 use super::series;
 use super::stop_signals::{STOPPED, StopSignals};
-use crate::cli::admin_client::{ADMIN_PORT, ServerArgs, parse, reason};
+use crate::cli::admin_client::{ADMIN_PORT, Server, ServerArgs, parse, reason};
 use crate::cli::output::{escaped, print_body};
 use crate::cli::progress::Progress;
 use crate::cli::{Failure, stopped_node};
@@ -69,7 +71,7 @@ pub async fn create(args: &BackupArgs) -> Result<(), Failure> {
         Some(dir) => read_directory(dir)
             .await
             .map(|(header, state)| stream::iter(backup_file::encode(&header, state)).map(Ok).boxed())?,
-        None => download(args, "").await?,
+        None => download(args).await?,
     };
     let (header, pieces) = peek_header(pieces).await.map_err(Failure::Failed)?;
     let name = series::name_of(&header);
@@ -93,12 +95,7 @@ pub async fn create(args: &BackupArgs) -> Result<(), Failure> {
 
 async fn dry_run(args: &BackupArgs) -> Result<(), Failure> {
     let _progress = Progress::of("reading the state".to_owned());
-    let header = if let Some(dir) = &args.from {
-        read_directory(dir).await?.0
-    } else {
-        let body: Vec<_> = download(args, "&dryRun=true").await?.try_collect().await.map_err(Failure::Failed)?;
-        parse(&args.server.server(ADMIN_PORT)?, &body.concat()).map_err(Failure::Failed)?
-    };
+    let header = if let Some(dir) = &args.from { read_directory(dir).await?.0 } else { header_of_node(args).await? };
     if args.json {
         print_body(json!(header).to_string().as_bytes());
     } else {
@@ -137,16 +134,37 @@ async fn copy(pieces: Pieces, writer: &mut Writer, progress: &Progress) -> Resul
     writer.finish().await.map(|()| summary)
 }
 
-async fn download(args: &BackupArgs, options: &str) -> Result<Pieces, Failure> {
+/// With `--json`, a refusal ends with a line of JSON, from which `kubectl quorate` reads the code.
+async fn header_of_node(args: &BackupArgs) -> Result<Header, Failure> {
+    let (server, path) = (args.server.server(ADMIN_PORT)?, format!("/v1/backup?stale={}&dryRun=true", args.stale));
+    let (status, body) = server.call(Method::GET, &path, Bytes::new(), BEGIN_TIMEOUT).await.map_err(Failure::Failed)?;
+    if status.is_success() {
+        return parse(&server, &body).map_err(Failure::Failed);
+    }
+    let received = ReceivedError::parse(&body).unwrap_or_else(|| ReceivedError::new(format!("status {status}"), None));
+    let text = no_backup(&server, status.as_u16(), &received.error);
+    Err(Failure::Failed(match received.code().filter(|_| args.json) {
+        Some(code) => format!("{text}\n{}", json!(ErrorBody::new(code, escaped(&received.error)))),
+        None => text,
+    }))
+}
+
+fn no_backup(server: &Server, status: u16, reason: &str) -> String {
+    if status == StatusCode::NOT_FOUND {
+        return format!(
+            "{server} offers no backups: the one that answered is not an admin port, or runs a release before 0.3. Use the admin port, or \
+             stop the node and use --from"
+        );
+    }
+    format!("there is no backup from {server}: {}", escaped(reason))
+}
+
+async fn download(args: &BackupArgs) -> Result<Pieces, Failure> {
     let server = args.server.server(ADMIN_PORT)?;
-    let download = server.download(&format!("/v1/backup?stale={}{options}", args.stale), BEGIN_TIMEOUT).await;
-    let download = download.map_err(|error| {
-        Failure::Failed(match error {
-            Error::Refused { status, .. } if status == StatusCode::NOT_FOUND => format!(
-                "{server} offers no backups: the one that answered is not an admin port, or runs a release before 0.3. Use the admin port, or \
-                 stop the node and use --from"
-            ),
-            Error::Refused { reason, .. } => format!("there is no backup from {server}: {}", escaped(&reason)),
+    let download = server.download(&format!("/v1/backup?stale={}", args.stale), BEGIN_TIMEOUT).await;
+    let download = download.map_err(|failure| {
+        Failure::Failed(match failure.error {
+            Error::Refused { status, reason } => no_backup(&server, status, &reason),
             other => reason(&other),
         })
     })?;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use k8s_openapi::jiff::Timestamp;
+use quorate_api::http::ErrorCode;
 use quorate_crds::cluster_status::OverridesStatus;
 use quorate_crds::{RateLimitCluster, Reason};
 use quorate_limits::PolicyName;
@@ -354,11 +355,11 @@ impl OverrideReconciler {
     }
 }
 
-/// A member that is down reports no version, so only the text of a refusal says that it is too old. Other errors are returned.
+/// A member that is down reports no version, so only a refusal says that it is too old. Other errors are returned.
 fn is_refused_for_level(result: Result<(), CallError>) -> Result<bool, String> {
     let Err(error) = result else { return Ok(false) };
     match &error.failure {
-        Failure::Refused { message, .. } if message.contains("upgrade all members first") => Ok(true),
+        Failure::Refused { code: Some(ErrorCode::OlderMembers), .. } => Ok(true),
         _ => Err(error.to_string()),
     }
 }

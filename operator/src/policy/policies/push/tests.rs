@@ -81,7 +81,7 @@ fn rejection_of_a_set_applies_to_the_policies_that_it_names() {
         pod: "edge-0".to_owned(),
         address: ([127, 0, 0, 1], 1).into(),
         route: "POST /v1/policies:apply".to_owned(),
-        failure: Failure::Refused { status, message: "no".to_owned(), faults },
+        failure: Failure::Refused { status, code: None, message: "no".to_owned(), faults },
     };
     let faults = vec![
         fault("policies[1].spec.limits[0].algorithm", "is unknown"),

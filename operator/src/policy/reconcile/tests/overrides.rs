@@ -335,6 +335,7 @@ async fn older_members_refuse_overrides_with_the_reason_until_the_upgrade() {
     assert!(scene.kubernetes.reads().iter().all(|read| !read.contains("overrides")));
     scene.kubernetes.set_versions(["0.3.0"; 3]);
     for ordinal in 0..3 {
+        // As a node before 0.5 says it.
         let error = json!({ "error": "a member runs an older release; upgrade all members first" });
         scene.kubernetes.respond_once(&format!("POST node {ordinal} /v1/overrides:batch"), 503, error);
     }
@@ -360,7 +361,7 @@ async fn override_with_a_priority_waits_alone_for_the_upgrade() {
     // The older member is down, or the level has not risen yet.
     scene.kubernetes.set_versions(["0.4.0"; 3]);
     for ordinal in 0..3 {
-        let error = json!({ "error": "a member runs an older release; upgrade all members first" });
+        let error = json!({ "error": "any text", "code": "older_members" });
         scene.kubernetes.respond_once(&format!("POST node {ordinal} /v1/overrides:batch"), 503, error);
     }
     assert!(!scene.reconcile_overrides().await);
