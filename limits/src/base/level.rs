@@ -50,8 +50,8 @@ pub const ACCOUNTS: u32 = 4;
 /// Bindings ([`crate::Command::ChangeBindings`]).
 pub const BINDINGS: u32 = 4;
 
-/// The highest level that this release can apply.
-pub const LATEST: u32 = ISOLATION;
+/// The highest level that this release can apply. Level 5 has the rules and the snapshots of level 4.
+pub const LATEST: u32 = 5;
 
 /// The feature level of a cluster; 0 at the bootstrap. Each method says whether one rule is in force. Where an older rule
 /// needs more than a line, its code is in a module named `legacy`.
