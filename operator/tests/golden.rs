@@ -173,6 +173,7 @@ fn cluster_with_all_options_matches_its_golden_file() {
 /// these never change. A release adds the templates that it is the first to build.
 #[test]
 fn pod_templates_of_each_release_keep_their_names() {
+    let from_right = json!({"key": "ip", "header": "X-Forwarded-For", "fromRight": 2});
     for (release, cluster, name) in [
         ("0.1.0", shortest(), "48d2d0a9543b7723"),
         ("0.2.0", full(1), "7acefb05619d5f6e"),
@@ -180,6 +181,12 @@ fn pod_templates_of_each_release_keep_their_names() {
         ("0.2.0", secured(), "68500962b1ee37c4"),
         ("0.3.0", with_options(), "5c1eaf7e36cc448e"),
         ("0.3.0", desired(&json!({"version": "0.3.0"})), "57d65f7e516f1020"),
+        ("0.4.0", desired(&json!({"version": "0.4.0"})), "9b776545bb6e5079"),
+        (
+            "0.4.0",
+            desired(&json!({"version": "0.4.0", "authorize": {"descriptors": [from_right]}})),
+            "cbcdbb5ce45fc7aa",
+        ),
     ] {
         assert_eq!(template_name(&cluster), name, "a template of {release} has changed; add a generation instead");
     }
