@@ -22,11 +22,10 @@ paths:
       - {url: 'http://127.0.0.1:20101', description: Admin port}
       security: &read [{token: [read]}, {}]
       description: |
-        The list reflects everything that was acknowledged before the request, so it needs a leader. It has no particular order.
-        Its pages contain each account that existed throughout exactly once.
+        The list reflects everything that was acknowledged before the request, so it needs a leader. Its pages contain each
+        account that existed throughout exactly once.
 
-        With `endedAfter`, `endedBy` or both, it lists the ended periods with `endedAfter < end <= endedBy` instead. If the query
-        has all keys of `countBy`, the response also has that client's `adjustments`, the newest first.
+        With `endedAfter`, `endedBy` or both, it lists the ended periods with `endedAfter < end <= endedBy` instead.
 
         CSV is streamed, with a column `client.KEY` for each key, and then
         `name,unit,start,end,limit,granted,used,reserved,overage,final`. Names are [escaped](../http.md#csv), so use JSON if you
@@ -124,9 +123,7 @@ paths:
             example: {id: pay-81, client: {team: search}, name: credit, grant: 5000}
       responses:
         '200':
-          description: >-
-            Every node decides by the change. The body is the open period. If the `id` had already counted and the client was
-            deleted since, it has only `repeated`.
+          description: Every node decides by the change. The body is the open period.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Adjusted'}

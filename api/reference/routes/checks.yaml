@@ -18,7 +18,6 @@ paths:
         {"admitted":true,"limits":[{"policy":"quorate/default","name":"default","limit":10,"remaining":9,"resetSeconds":60}],"revision":1}
         ```
 
-        The hits are charged to each descriptor for each policy that matches it, [all or nothing](../policies.md#all-or-nothing).
         If the client is exempt from a policy, `limits` omits that policy. If no policy matches, the request is admitted and
         `limits` is empty.
 

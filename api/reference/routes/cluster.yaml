@@ -71,8 +71,7 @@ paths:
       servers: *admin
       security: *member
       description: |
-        Send it to the leader. The body is empty, or names the new leader. Without a name, the leader chooses a voter that has
-        caught up.
+        Send it to the leader. The body may be empty.
 
         ```console
         $ curl -X POST 127.0.0.1:20101/v1/cluster/transfer-leader
@@ -86,7 +85,7 @@ paths:
             example: {to: a894afbd2b25bef5}
       responses:
         '200':
-          description: Leadership was transferred. The new leader can be another voter if the requested one fails during the transfer.
+          description: Leadership was transferred.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/TransferAnswer'}
@@ -160,8 +159,6 @@ paths:
       servers: *admin
       security: *member
       description: |
-        Lowering the [maximum](../../guides/capacity.md) evicts no counters.
-
         ```console
         $ curl -X PUT 127.0.0.1:20101/v1/settings -d '{"countersMax":8000000}'
         {"countersMax":8000000}
@@ -268,7 +265,7 @@ paths:
       summary: Returns this node's Raft statistics, under the names that hashicorp/raft uses.
       security: *read
       description: |
-        All values are strings. New programs should use [`GET /v1/cluster`](#get-v1cluster) and the [metrics](../metrics.md).
+        New programs should use [`GET /v1/cluster`](#get-v1cluster) and the [metrics](../metrics.md).
 
         ```console
         $ curl 127.0.0.1:20001/raft/stats

@@ -62,11 +62,13 @@ components:
       name: namespace
       in: path
       required: true
+      description: The namespace.
       schema: {type: string}
     Name:
       name: name
       in: path
       required: true
+      description: The name within that namespace.
       schema: {type: string}
     IdempotencyKey:
       name: Idempotency-Key

@@ -136,8 +136,7 @@ paths:
         {"name":"nightly-report","held":true,"owner":"worker-1","token":1,"expiresInSeconds":29.985,"holders":1,"waiting":0,"domain":"default"}
         ```
 
-        The read is linearizable. A free lock is `{"name":"nightly-report","held":false,"domain":"default"}`. For a semaphore,
-        `owner` and `token` belong to the first holder.
+        The read is linearizable. A free lock is `{"name":"nightly-report","held":false,"domain":"default"}`.
 
         To watch a lock, long-poll with `?token=7&wait=30s`. The response is sent as soon as token 7 no longer holds the lock, or
         after `wait`.
@@ -264,7 +263,7 @@ components:
       name: name
       in: path
       required: true
-      description: The name of the lock, as 1 to 256 bytes.
+      description: The name of the lock.
       schema: {type: string, minLength: 1, maxLength: 256}
     LockOwner:
       name: owner

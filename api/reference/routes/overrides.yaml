@@ -7,17 +7,8 @@ tag:
     are listed with their [policy](policies.md) instead. Reads return the state that **this node** has applied, and never wait for
     a leader. Overrides have their own `revision`, separate from the policy revision.
 
-    Only its owner can change an override:
-
-    | owner | writes overrides with |
-    |---|---|
-    | `direct` | the routes on this page |
-    | `api` | [`POST /v1/policies:apply`](policies.md#post-v1policiesapply) |
-    | `files` | policy files |
-    | `operator` | Kubernetes resources |
-
-    `policies:apply` and policy files never replace or delete an override of `direct`. So a billing system can write overrides
-    for a policy that is managed in Git.
+    An override that is written with these routes has the [owner](../policies.md#owners) `direct`. `policies:apply` and policy files
+    never replace or delete it, so a billing system can write overrides for a policy that is managed in Git.
 
 paths:
   /v1/overrides:
@@ -33,8 +24,6 @@ paths:
         $ curl '127.0.0.1:20001/v1/overrides?policy=shop/search&limit=1'
         {"revision":2,"overrides":[{"apiVersion":"quorate.dev/v1alpha1","kind":"QuotaOverride","metadata":{"name":"acme","namespace":"shop"},"spec":{"policyRef":{"name":"search"},"match":[{"key":"client_id","exact":"acme"}],"limits":[{"name":"daily","limit":1000000}]},"revision":1,"owner":"direct","status":{"state":"Enforced"}}],"next":"shop/acme"}
         ```
-
-        Only an override whose `status.state` is `Enforced` has an effect. For the others, `status.message` says why.
       parameters:
       - name: policy
         in: query

@@ -124,8 +124,7 @@ paths:
         {"revision":6}
         ```
 
-        `"policies":null` is an empty list too, because Go encodes a nil slice that way. `ratelimiter apply -f PATH` makes this
-        call with the policies of a file or directory.
+        `ratelimiter apply -f PATH` makes this call with the policies of a file or directory.
 
         A set of any size up to the [maximum](../policies.md#size-limits) takes effect at one revision. The whole call fails, and
         nothing changes, if any object is invalid, any policy belongs to another owner, or any override or binding would be

@@ -98,8 +98,7 @@ paths:
         {"remaining_quota":8,"result":true}
         ```
 
-        Shadow policies are ignored, and so is a limit with a `unit` until nothing of it is left. If no limit applies, for
-        example to an exempt client, the response is `{"remaining_quota":null,"result":true}`.
+        A limit with a `unit` is ignored until nothing of it is left, because an increment has no costs.
 
         * A `linearizable` read reflects every decision that was acknowledged before the request. The leader answers it after
           confirming that it is still the leader.
@@ -172,7 +171,7 @@ components:
       name: client_id
       in: query
       required: true
-      description: The client, as 1 to 256 bytes.
+      description: The client, URL-encoded.
       schema: {type: string, minLength: 1, maxLength: 256}
     RateDomain:
       name: domain

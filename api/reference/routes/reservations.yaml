@@ -22,9 +22,8 @@ paths:
         {"admitted":true,"hold":{"id":"09ab5c4ea5c8dd4b6a0a7e5b7f1d2c3e","expiresInSeconds":29.7},"limits":[{"policy":"quorate/default","name":"default","limit":10,"remaining":5,"resetSeconds":60}],"revision":1}
         ```
 
-        `expiresInSeconds` is measured from when the client sent the request, so it includes any time spent waiting. It is
-        reduced by 1 % to allow for clock drift. The hits of an expired reservation count as used. Set an
-        [idempotency key](../http.md#idempotency-keys) so that you can retry safely after a lost response.
+        The hits of an expired reservation count as used. Set an [idempotency key](../http.md#idempotency-keys) so that you can
+        retry safely after a lost response.
 
         ### Waiting for quota
 
@@ -98,7 +97,7 @@ paths:
         node requires tokens or serves the web UI.
       responses:
         '200':
-          description: Up to 100 reservations, earliest expiry first, with up to 10 limits each.
+          description: The reservations.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Holds'}
@@ -116,7 +115,6 @@ paths:
         {"charged":2,"refunded":3,"overdrawn":0}
         ```
 
-        * What the body does not name stays as it was reserved.
         * Unused hits are refunded if they still count: the window has not ended, or the token bucket has not refilled them yet.
           [Policy changes](../policies.md#how-changes-affect-counters) rarely cost a refund.
         * Additional hits are charged now, even beyond the limit. `overdrawn` counts those beyond the limit that applied when the
@@ -124,9 +122,6 @@ paths:
         * In an [account](../accounts.md#periods), both change the period in which the reservation was made, even if it has ended.
           `overdrawn` then counts what is beyond that period's `limit + granted`.
         * A limit that was deleted or renamed, or whose algorithm changed, counts from zero and is not charged.
-
-        `refunded` and `overdrawn` can differ between limits. The response has the largest value of each, leaving out `Shadow`
-        policies.
 
         Settling is idempotent: a retry gets the same response. An expired reservation can still be settled for one minute.
       requestBody:
@@ -157,8 +152,7 @@ paths:
       operationId: renewHold
       summary: Renews a reservation.
       security: *hold
-      description: |
-        The `ttl` is capped at the `holdTimeout` that applied when the reservation was made. A renewal never shortens a reservation.
+      description: A renewal never shortens a reservation.
       requestBody:
         required: true
         content:

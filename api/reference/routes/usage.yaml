@@ -158,9 +158,6 @@ paths:
         {"policies":{"shop/search":12},"nearLimit":{"shop/search":40},"isComplete":true}
         ```
 
-        A `Shadow` policy counts the requests that it would have denied. Policies without denials are omitted. A node tracks
-        [up to 1000 policies](../metrics.md#cardinality).
-
         To log denied requests, set [`LOG`](../settings.md#log) to `info,denials=debug` (with `dev`: `--log`). A node then logs at
         most one denial per policy every 10 seconds, with the client and the number of denials since the previous line.
       responses:
