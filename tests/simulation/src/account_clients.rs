@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_limits::feature_level::ACCOUNTS;
 use quorate_limits::{
     AccountChange, AccountOptions, AccountOutcome, Algorithm, Calendar, Consistency, Costs, Descriptor, Limit, Period,
     Policy, PolicyName, Request, ReservationCommand, ReservationId, ReservationOutcome,
@@ -93,7 +94,7 @@ pub async fn client(run: Arc<Run>) {
     let run = &*run;
     while run.clients_should_run() {
         Sim::sleep(chance::millis(1, 80)).await;
-        let Some(running) = any_running(run).filter(|_| run.is_upgraded()) else { continue };
+        let Some(running) = any_running(run).filter(|_| run.ledger().level() >= ACCOUNTS) else { continue };
         if !ensure_policies(run, &running, vec![policy()]).await {
             continue;
         }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_limits::feature_level::ACCOUNTS;
 use quorate_limits::{AccountPage, AccountPeriod, AccountPosition, Adjustment, Date, Event, EventCursor, PeriodSpan};
 use quorate_node_platform::Platform as _;
 use quorate_node_replica::admission::{Limiter, Unavailable};
@@ -32,7 +33,7 @@ pub async fn client(run: Arc<Run>) {
     let mut reader = Reader::default();
     while run.clients_should_run() {
         Sim::sleep(chance::millis(1, 400)).await;
-        let Some(running) = any_running(run).filter(|_| run.is_upgraded()) else { continue };
+        let Some(running) = any_running(run).filter(|_| run.ledger().level() >= ACCOUNTS) else { continue };
         let customer = chance::happens(300).then(|| CUSTOMERS[chance::index(CUSTOMERS.len())]);
         let listed = list(run, &running, customer, any_deadline()).await.unwrap_or_default();
         if let Some(running) = any_running(run) {

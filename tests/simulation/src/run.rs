@@ -498,7 +498,7 @@ fn random_config(is_large: bool) -> WorldConfig {
         ..Tuning::default()
     };
     let first_feature_level =
-        if chance::happens(OLD_BUILDS_PERMILLE) { [1, 2, 3][chance::index(3)] } else { FEATURE_LEVEL };
+        if chance::happens(OLD_BUILDS_PERMILLE) { [1, 2, 3, 4][chance::index(4)] } else { FEATURE_LEVEL };
     let slow_disks_permille = if chance::happens(500) { 0 } else { 500 };
     let are_accurate = chance::happens(500);
     // Real clocks drift by a ten-thousandth at most. Guarantees that hold with a drift of a tenth hold for them too.
