@@ -19,8 +19,18 @@ pub(crate) async fn run(client: &Client) -> Result<(), Error> {
     Ok(())
 }
 
+pub(crate) async fn pay(client: &Client, check: Check) -> Result<(), Error> {
+    match client.with_error_codes().check(check).await {
+        Ok(decision) => println!("admitted: {}", decision.admitted),
+        Err(error) if error.code.as_deref() == Some("id_reused") => println!("another request had this id"),
+        Err(error) => return Err(error.into()),
+    }
+    Ok(())
+}
+
 #[tokio::main]
 async fn main() -> Result<(), Error> {
     let client = Client::new("http://localhost:20001")?;
-    run(&client).await
+    run(&client).await?;
+    pay(&client, Check::client("alice").hits(2).id("request-81723")).await
 }

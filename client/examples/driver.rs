@@ -5,13 +5,15 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use quorate_client::{
-    Check, Client, Decision, Error, Events, LimitState, OnUnavailable, Period, Report, Reservation, Settlement,
+    Check, CodedError, Decision, Error, Events, LimitState, OnUnavailable, Period, Report, Settlement,
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
 
+type Client = quorate_client::Client<CodedError>;
+type Reservation = quorate_client::Reservation<CodedError>;
 type Entries = BTreeMap<String, String>;
 type Costs = BTreeMap<String, u64>;
 
@@ -70,7 +72,7 @@ struct Driver {
     clients: HashMap<u64, Client>,
     reservations: HashMap<u64, Reservation>,
     running: HashMap<u64, AbortHandle>,
-    tasks: JoinSet<(u64, Result<Done, Error>)>,
+    tasks: JoinSet<(u64, Result<Done, CodedError>)>,
 }
 
 #[tokio::main]
@@ -102,7 +104,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
 }
 
 impl Driver {
-    fn start(&mut self, number: u64, call: Value) -> Result<(), Error> {
+    fn start(&mut self, number: u64, call: Value) -> Result<(), CodedError> {
         // What does not fit the library's types, such as a negative cost, does not compile in a user's program.
         match serde_json::from_value(call).map_err(invalid)? {
             Operation::Client(settings) => {
@@ -141,11 +143,11 @@ impl Driver {
         Ok(())
     }
 
-    fn client(&self, number: u64) -> Result<Client, Error> {
+    fn client(&self, number: u64) -> Result<Client, CodedError> {
         self.clients.get(&number).cloned().ok_or_else(|| invalid("no client"))
     }
 
-    fn spawn(&mut self, number: u64, call: impl Future<Output = Result<Done, Error>> + Send + 'static) {
+    fn spawn(&mut self, number: u64, call: impl Future<Output = Result<Done, CodedError>> + Send + 'static) {
         self.running.insert(number, self.tasks.spawn(async move { (number, call.await) }));
     }
 
@@ -157,7 +159,7 @@ impl Driver {
         self.finish(number, Ok(json!({}).into()));
     }
 
-    fn finish(&mut self, number: u64, result: Result<Done, Error>) {
+    fn finish(&mut self, number: u64, result: Result<Done, CodedError>) {
         let line = match result {
             Ok(Done(ok, reservation)) => {
                 self.reservations.extend(reservation.map(|reservation| (number, reservation)));
@@ -176,13 +178,13 @@ impl From<Value> for Done {
 }
 
 impl Settings {
-    fn client(self) -> Result<Client, Error> {
+    fn client(self) -> Result<Client, CodedError> {
         let on_unavailable = match self.on_unavailable.as_str() {
             "allow" => OnUnavailable::Allow,
             "deny" => OnUnavailable::Deny,
             _ => OnUnavailable::Error,
         };
-        let mut builder = Client::builder()
+        let mut builder = quorate_client::Client::builder()
             .endpoints(self.urls)
             .deadline(Duration::from_millis(self.timeout_ms))
             .combine(self.combine)
@@ -193,12 +195,12 @@ impl Settings {
         if let Some(token) = self.token {
             builder = builder.token(token);
         }
-        builder.build()
+        Ok(builder.build()?.with_error_codes())
     }
 }
 
 impl Request {
-    fn check(self) -> Result<Check, Error> {
+    fn check(self) -> Result<Check, CodedError> {
         let mut descriptors = self.descriptors.into_iter();
         let check = Check::by(descriptors.next().ok_or_else(|| invalid("no descriptor"))?);
         let check = descriptors.fold(check, Check::and_by).domain(self.domain).hits(self.hits);
@@ -218,7 +220,7 @@ impl Request {
         Ok(check)
     }
 
-    fn report(self) -> Result<Report, Error> {
+    fn report(self) -> Result<Report, CodedError> {
         let mut descriptors = self.descriptors.into_iter();
         let report = Report::by(descriptors.next().ok_or_else(|| invalid("no descriptor"))?);
         let report = descriptors.fold(report, Report::and_by).domain(self.domain);
@@ -228,7 +230,7 @@ impl Request {
     }
 }
 
-async fn settle(reservation: Reservation, hits: Option<u64>, costs: Costs) -> Result<Done, Error> {
+async fn settle(reservation: Reservation, hits: Option<u64>, costs: Costs) -> Result<Done, CodedError> {
     if let Some(hits) = hits {
         reservation.add(hits);
     }
@@ -242,7 +244,7 @@ async fn settle(reservation: Reservation, hits: Option<u64>, costs: Costs) -> Re
     Ok(ok.into())
 }
 
-async fn first_events(mut events: Events) -> Result<Done, Error> {
+async fn first_events(mut events: Events<CodedError>) -> Result<Done, CodedError> {
     let mut batch = events.next().await?;
     while batch.events.is_empty() {
         batch = events.next().await?;
@@ -253,8 +255,8 @@ async fn first_events(mut events: Events) -> Result<Done, Error> {
     Ok(json!({ "events": events.collect::<Value>(), "cursor": batch.cursor }).into())
 }
 
-fn invalid(reason: impl std::fmt::Display) -> Error {
-    Error::Invalid(reason.to_string())
+fn invalid(reason: impl std::fmt::Display) -> CodedError {
+    Error::Invalid(reason.to_string()).into()
 }
 
 fn unix_seconds(time: SystemTime) -> u64 {
@@ -312,7 +314,7 @@ fn period(period: &Period) -> Value {
     })
 }
 
-fn error(error: &Error) -> Value {
+fn error(CodedError { error, code, .. }: &CodedError) -> Value {
     let mut fields = match error {
         Error::Invalid(_) => json!({ "kind": "invalid" }),
         Error::Refused { status, .. } => json!({ "kind": "refused", "status": status }),
@@ -324,5 +326,6 @@ fn error(error: &Error) -> Value {
         _ => json!({ "kind": "other" }),
     };
     fields["message"] = error.to_string().into();
+    fields["code"] = json!(code);
     fields
 }

@@ -1,28 +1,33 @@
 //! Reads and corrects the accounts of a policy.
 
 use std::collections::BTreeMap;
+use std::marker::PhantomData;
+use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use chrono::{DateTime, SecondsFormat};
 use http::Method;
 use serde::{Deserialize, Serialize};
 
-use crate::lock::encoded;
-use crate::{Call, Client, Error, Period};
+use crate::calls::Caller;
+use crate::encoding::encoded;
+use crate::error::FailsWith;
+use crate::{Call, CodedError, Error, ErrorType, Period};
 
 /// The end of the year 9999, the last time in RFC 3339.
 const SECONDS_MAX: u64 = 253_402_300_799;
 
-/// The accounts of one policy; see [`Client::accounts`]. A client is named by the policy's `countBy` keys with their
-/// values, such as `[("team", "search")]`.
+/// The accounts of one policy; see [`Client::accounts`](crate::Client::accounts). A client is named by the
+/// policy's `countBy` keys with their values, such as `[("team", "search")]`.
 ///
 /// The admin port serves all methods. The data port serves them if it requires tokens, and with `UI=true` those that
 /// read. Each returns [`Error::Unavailable`] whatever [`OnUnavailable`](crate::OnUnavailable) says, and
 /// [`Error::Refused`] with status 404 if the port does not serve it or the policy has no accounts.
 #[derive(Clone, Debug)]
-pub struct Accounts {
-    client: Client,
+pub struct Accounts<E = Error> {
+    caller: Arc<Caller>,
     path: String,
+    fails_with: FailsWith<E>,
 }
 
 /// The current state of one client. Both lists are empty if it was never charged or adjusted.
@@ -93,10 +98,11 @@ struct Page {
 
 type Query = BTreeMap<String, String>;
 
-impl Accounts {
-    pub(crate) fn new(client: Client, policy: &str) -> Self {
+impl<E: ErrorType> Accounts<E> {
+    pub(crate) fn new(caller: Arc<Caller>, policy: &str) -> Self {
         let (namespace, name) = policy.split_once('/').unwrap_or(("default", policy));
-        Self { client, path: format!("/v1/accounts/{}/{}", encoded(namespace), encoded(name)) }
+        let path = format!("/v1/accounts/{}/{}", encoded(namespace), encoded(name));
+        Self { caller, path, fails_with: PhantomData }
     }
 
     /// Reads the account of one client.
@@ -106,14 +112,14 @@ impl Accounts {
     pub async fn get<K: Into<String>, V: Into<String>>(
         &self,
         client: impl IntoIterator<Item = (K, V)>,
-    ) -> Result<Account, Error> {
+    ) -> Result<Account, E> {
         let Page { periods, adjustments, .. } = self.page(&keys(client)).await?;
         let several = || Error::Invalid("these keys do not name one client; give each countBy key".to_owned());
         Ok(Account { periods, adjustments: adjustments.ok_or_else(several)? })
     }
 
     /// Lists the open periods of all clients. The methods of [`Periods`] select others.
-    pub fn periods(&self) -> Periods {
+    pub fn periods(&self) -> Periods<E> {
         Periods { accounts: self.clone(), query: Query::new(), page: Vec::new().into_iter(), is_last: false }
     }
 
@@ -132,7 +138,7 @@ impl Accounts {
         client: impl IntoIterator<Item = (K, V)>,
         name: &str,
         change: Change,
-    ) -> Result<Adjusted, Error> {
+    ) -> Result<Adjusted, E> {
         #[derive(Serialize)]
         struct Body<'a> {
             id: &'a str,
@@ -143,7 +149,7 @@ impl Accounts {
         }
         let client = client.into_iter().map(|(key, value)| (key.into(), value.into())).collect();
         let call = Call::new(Method::POST, format!("{}:adjust", self.path)).json(&Body { id, client, name, change })?;
-        self.client.call(&call.repeatable(true)).await?.parse_ok()
+        Ok(self.caller.call(&call.repeatable(true)).await?.parse_ok()?)
     }
 
     /// Deletes the account of one client with all its periods, and returns whether it had one. It is not repeated after
@@ -154,17 +160,17 @@ impl Accounts {
     pub async fn delete<K: Into<String>, V: Into<String>>(
         &self,
         client: impl IntoIterator<Item = (K, V)>,
-    ) -> Result<bool, Error> {
+    ) -> Result<bool, E> {
         #[derive(Deserialize)]
         struct Body {
             deleted: bool,
         }
-        let answer = self.client.call(&Call::new(Method::DELETE, self.path_with(&keys(client)))).await?;
+        let answer = self.caller.call(&Call::new(Method::DELETE, self.path_with(&keys(client)))).await?;
         Ok(answer.parse_ok::<Body>()?.deleted)
     }
 
-    async fn page(&self, query: &Query) -> Result<Page, Error> {
-        self.client.call(&Call::new(Method::GET, self.path_with(query)).repeatable(true)).await?.parse_ok()
+    async fn page(&self, query: &Query) -> Result<Page, CodedError> {
+        self.caller.call(&Call::new(Method::GET, self.path_with(query)).repeatable(true)).await?.parse_ok()
     }
 
     fn path_with(&self, query: &Query) -> String {
@@ -181,15 +187,15 @@ fn keys<K: Into<String>, V: Into<String>>(client: impl IntoIterator<Item = (K, V
 /// [`next`](Self::next).
 #[derive(Debug)]
 #[must_use = "it is read by `next`"]
-pub struct Periods {
-    accounts: Accounts,
+pub struct Periods<E = Error> {
+    accounts: Accounts<E>,
     /// Of the next page.
     query: Query,
     page: std::vec::IntoIter<Period>,
     is_last: bool,
 }
 
-impl Periods {
+impl<E: ErrorType> Periods<E> {
     /// Lists the periods that ended after this time, instead of the open ones.
     pub fn ended_after(self, time: SystemTime) -> Self {
         self.with("endedAfter", rfc_3339(time))
@@ -220,7 +226,7 @@ impl Periods {
     ///
     /// # Errors
     /// See [`Accounts`]. After an error, or if the call is cancelled, the next call continues at the same place.
-    pub async fn next(&mut self) -> Result<Option<Period>, Error> {
+    pub async fn next(&mut self) -> Result<Option<Period>, E> {
         while self.page.as_slice().is_empty() && !self.is_last {
             let Page { periods, next, .. } = self.accounts.page(&self.query).await?;
             (self.page, self.is_last) = (periods.into_iter(), next.is_none());

@@ -7,17 +7,19 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::{Method, StatusCode};
 use serde::Serialize;
-use serde::de::DeserializeOwned;
 use tokio::time::{Instant, timeout_at};
 
-use crate::check::{CHECK_PATH, duration};
-use crate::combined::{Destination, Reply};
+use crate::answer::{Answer, Failure};
+use crate::check::CHECK_PATH;
+use crate::combined::Destination;
 use crate::combiner::{Entry, Expired};
-use crate::connection::{Answer, Connections, Failure};
+use crate::connection::Connections;
 use crate::credentials::{Identity, Source};
+use crate::encoding::duration;
 use crate::nodes::{Node, Nodes};
 use crate::pool::Queue;
-use crate::{Check, Error};
+use crate::reply::Reply;
+use crate::{Check, CodedError, Error, OnUnavailable};
 
 /// The pause after a failure. It doubles with each further one.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
@@ -149,19 +151,17 @@ impl Call {
         self.is_streamed = true;
         self
     }
-
-    pub(crate) fn has_path(&self) -> bool {
-        self.path.starts_with('/')
-    }
 }
 
 /// What is known about a call that no node has answered.
 #[derive(Debug, Default)]
-pub(crate) struct Unanswered {
+struct Unanswered {
     reasons: Vec<String>,
     may_have_happened: bool,
+    /// The last one that a node sent.
+    code: Option<String>,
     /// The last response with a server error.
-    pub server_error: Option<Box<Answer>>,
+    server_error: Option<Box<Answer>>,
 }
 
 impl Unanswered {
@@ -170,6 +170,7 @@ impl Unanswered {
         self.reasons.push(match failure {
             Failure::NotSent(reason) | Failure::Unknown(reason) => reason,
             Failure::Undecided(reason, answer) => {
+                self.code = answer.error_code().or(self.code.take());
                 self.server_error = Some(answer);
                 reason
             }
@@ -177,10 +178,10 @@ impl Unanswered {
     }
 }
 
-impl From<Unanswered> for Error {
-    fn from(Unanswered { reasons, may_have_happened, .. }: Unanswered) -> Self {
+impl From<Unanswered> for CodedError {
+    fn from(Unanswered { reasons, may_have_happened, code, .. }: Unanswered) -> Self {
         let reason = if reasons.is_empty() { "the deadline is too short".to_owned() } else { reasons.join("; ") };
-        Self::Unavailable { reason, may_have_happened }
+        Self { error: Error::Unavailable { reason, may_have_happened }, code }
     }
 }
 
@@ -221,12 +222,45 @@ pub(crate) struct Caller {
     pub order: Order,
     /// See [`ClientBuilder::combine`](crate::ClientBuilder::combine).
     pub combines: bool,
+    pub on_unavailable: OnUnavailable,
+}
+
+impl std::fmt::Debug for Caller {
+    /// Without the token.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Caller").field("deadline", &self.deadline).finish_non_exhaustive()
+    }
 }
 
 impl Caller {
     /// Sends a request until a node answers. A request that is not repeatable is sent again only if it certainly did
     /// not arrive. All statuses but server errors, such as 409, are answers.
-    pub async fn call(&self, call: &Call) -> Result<Answer, Unanswered> {
+    pub async fn call(&self, call: &Call) -> Result<Answer, CodedError> {
+        Ok(self.ask_nodes(call).await?)
+    }
+
+    /// Like [`call`](Self::call), but if no node answers, the last server error counts as the answer.
+    pub async fn last_response(&self, call: &Call) -> Result<Answer, CodedError> {
+        // Anything else would become a part of the address.
+        if !call.path.starts_with('/') {
+            return Err(Error::Invalid("the path of a call must begin with /".to_owned()).into());
+        }
+        match self.ask_nodes(call).await {
+            Ok(answer) => Ok(answer),
+            Err(mut unanswered) => Ok(*unanswered.server_error.take().ok_or(unanswered)?),
+        }
+    }
+
+    pub fn is_in_order(&self) -> bool {
+        self.order == Order::Endpoints
+    }
+
+    /// The deadline of a call that should have reached a second node after half of this time.
+    pub fn deadline_for(&self, time: Duration) -> Duration {
+        if self.is_in_order() { (time / 2).min(self.deadline) } else { time }
+    }
+
+    async fn ask_nodes(&self, call: &Call) -> Result<Answer, Unanswered> {
         let within = call.deadline.unwrap_or(self.deadline);
         match self.order {
             Order::Turns | Order::LeaderFirst => self.in_turns(call, within).await,
@@ -371,7 +405,7 @@ impl Caller {
     ) -> Result<Answer, Failure> {
         let result = match result {
             Ok(answer) if is_failure(answer.status) && !call.accepts_server_errors => {
-                let reason = format!("{}: {}", connections.name(node), error_text(&answer));
+                let reason = format!("{}: {}", connections.name(node), answer.error_text());
                 Err(Failure::Undecided(reason, Box::new(answer)))
             }
             result => result,
@@ -387,32 +421,4 @@ impl Caller {
 /// Whether another node, or the same one later, may give an answer. A 507 means that a caller has too many locks.
 fn is_failure(status: StatusCode) -> bool {
     status.is_server_error() && status != StatusCode::INSUFFICIENT_STORAGE
-}
-
-/// The explanation in the body of an error.
-fn error_text(answer: &Answer) -> String {
-    #[derive(serde::Deserialize)]
-    struct ErrorBody {
-        error: String,
-    }
-    let parsed = serde_json::from_slice::<ErrorBody>(&answer.body);
-    parsed.map_or_else(|_| format!("status {}", answer.status), |body| body.error)
-}
-
-impl Answer {
-    /// Parses the body.
-    pub fn parse<T: DeserializeOwned>(&self) -> Result<T, Error> {
-        let unexpected = |error| Error::unknown(format!("an answer that this client does not understand: {error}"));
-        serde_json::from_slice(&self.body).map_err(unexpected)
-    }
-
-    /// Parses the body if the status is 200. Any other status is a refusal.
-    pub fn parse_ok<T: DeserializeOwned>(&self) -> Result<T, Error> {
-        if self.status == StatusCode::OK { self.parse() } else { Err(self.refused()) }
-    }
-
-    /// The error that this answer is.
-    pub fn refused(&self) -> Error {
-        Error::Refused { status: self.status.as_u16(), reason: error_text(self) }
-    }
 }

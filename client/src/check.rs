@@ -1,21 +1,13 @@
-//! What to ask the limiter, and what it decides.
+//! What to ask the limiter.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
-use chrono::{DateTime, Utc};
-use http::header::RETRY_AFTER;
-use http::{HeaderMap, HeaderName, StatusCode};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
-use crate::Error;
-use crate::connection::Answer;
+use crate::encoding::duration;
 
 pub(crate) const CHECK_PATH: &str = "/v1/check";
-
-/// The headers that report the state of a quota.
-pub(crate) const QUOTA_HEADERS: [HeaderName; 3] =
-    [HeaderName::from_static("ratelimit-policy"), HeaderName::from_static("ratelimit"), RETRY_AFTER];
 
 /// Hits to count, and by what. `"alice".into()` is one hit of the client `alice`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -98,7 +90,7 @@ impl Check {
         self
     }
 
-    /// Charges as many hits as are left, if not all are. [`Decision::granted`] is their number.
+    /// Charges as many hits as are left, if not all are. [`granted`](crate::Decision::granted) is their number.
     pub fn partial(mut self) -> Self {
         self.partial = true;
         self
@@ -136,6 +128,10 @@ impl Check {
         self.id.is_some() || (self.hits == 0 && self.costs.values().all(|cost| *cost == 0))
     }
 
+    pub(crate) fn requested_hits(&self) -> i64 {
+        self.hits
+    }
+
     pub(crate) fn units(&self) -> impl Iterator<Item = &str> {
         self.costs.keys().map(String::as_str)
     }
@@ -157,183 +153,9 @@ pub(crate) fn random_id() -> String {
     format!("{:032x}", rand::random::<u128>())
 }
 
-/// A duration as nodes read it, such as `1h30m` or `500ms`, rounded up to a millisecond.
-pub(crate) fn duration(span: Duration) -> String {
-    let millis = span.as_nanos().div_ceil(1_000_000);
-    let parts =
-        [(millis / 3_600_000, "h"), (millis / 60_000 % 60, "m"), (millis / 1000 % 60, "s"), (millis % 1000, "ms")];
-    let parts = parts.iter().filter(|(number, _)| *number > 0);
-    let text = parts.fold(String::new(), |text, (number, unit)| format!("{text}{number}{unit}"));
-    if text.is_empty() { "0s".to_owned() } else { text }
-}
-
-/// What the limiter decided.
-#[derive(Clone, Debug, Default)]
-#[non_exhaustive]
-pub struct Decision {
-    /// Whether the request may proceed.
-    pub admitted: bool,
-    /// The hits that were charged: fewer than requested only if the check was [partial](Check::partial).
-    pub granted: u64,
-    /// The state of each limit that applies, after this decision.
-    pub limits: Vec<LimitState>,
-    /// The limit that denies the request for the longest time, as `namespace/policy/limit`.
-    pub denied_by: Option<String>,
-    /// When the same request would be admitted. `None` in a denial means that no wait is long enough.
-    pub retry_after: Option<Duration>,
-    /// Whether nobody decided in time, so that [`OnUnavailable`](crate::OnUnavailable) or the policies decided. The
-    /// request may have been charged.
-    pub is_unavailable: bool,
-    /// `RateLimit-Policy`, `RateLimit` and `Retry-After`, for your own clients.
-    pub headers: HeaderMap,
-    /// The units of the request that no matching limit has, such as misspelled ones. Their costs were not charged.
-    pub unused_costs: Vec<String>,
-}
-
-/// What is left of a limit.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct LimitState {
-    /// The policy, as `namespace/name`.
-    pub policy: String,
-    /// The name of the limit in its policy.
-    pub name: String,
-    /// Hits in a window, or costs if it has a `unit`. For an account it includes the grants.
-    pub limit: u64,
-    /// What is left of it.
-    pub remaining: u64,
-    /// When the whole limit is available again, rounded up to a second.
-    pub reset: Duration,
-    /// When the window of a calendar limit ends, by the date of the cluster. `None` for other limits.
-    pub reset_at: Option<SystemTime>,
-    /// What is used or reserved, also beyond the limit. Only a `CalendarWindow` and a `Balance` have it.
-    pub used: Option<u64>,
-    /// What its numbers count. `None` for hits.
-    pub unit: Option<String>,
-    /// Whether it only counts, and denies nothing.
-    pub is_soft: bool,
-    /// Whether the check's negative hits or own limit had no effect here, because only
-    /// [`adjust`](crate::Accounts::adjust) corrects an account.
-    pub is_skipped: bool,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct DecisionBody {
-    admitted: bool,
-    granted: Option<u64>,
-    limits: Vec<LimitBody>,
-    denied_by: Option<DeniedBy>,
-    #[serde(default)]
-    unavailable: bool,
-    #[serde(default)]
-    unused_costs: Vec<String>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct LimitBody {
-    policy: String,
-    name: String,
-    limit: u64,
-    remaining: u64,
-    reset_seconds: u64,
-    reset_at: Option<DateTime<Utc>>,
-    used: Option<u64>,
-    unit: Option<String>,
-    #[serde(default)]
-    soft: bool,
-    #[serde(default)]
-    skipped: bool,
-}
-
-#[derive(Deserialize)]
-struct DeniedBy {
-    policy: String,
-    name: String,
-}
-
-/// Those of `all` that are [`QUOTA_HEADERS`].
-fn quota_headers(mut all: HeaderMap) -> HeaderMap {
-    // The answer to a combined check has no others, and needs no second map.
-    if all.keys().all(|name| QUOTA_HEADERS.contains(name)) {
-        return all;
-    }
-    QUOTA_HEADERS.into_iter().filter_map(|name| all.remove(&name).map(|value| (name, value))).collect()
-}
-
-impl Decision {
-    /// The decision of a client that got none.
-    pub(crate) fn unavailable(admitted: bool) -> Self {
-        Self { admitted, is_unavailable: true, ..Self::default() }
-    }
-
-    /// Reads the answer to a check, and takes its headers.
-    pub(crate) fn read(answer: &mut Answer, check: &Check) -> Result<Self, Error> {
-        if !matches!(answer.status, StatusCode::OK | StatusCode::TOO_MANY_REQUESTS) {
-            return Err(answer.refused());
-        }
-        let body: DecisionBody = answer.parse()?;
-        let requested = if body.admitted { check.hits.max(0).unsigned_abs() } else { 0 };
-        let headers = quota_headers(std::mem::take(&mut answer.headers));
-        let seconds = headers.get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
-        let limits = body.limits.into_iter().map(|limit| LimitState {
-            policy: limit.policy,
-            name: limit.name,
-            limit: limit.limit,
-            remaining: limit.remaining,
-            reset: Duration::from_secs(limit.reset_seconds),
-            reset_at: limit.reset_at.map(SystemTime::from),
-            used: limit.used,
-            unit: limit.unit,
-            is_soft: limit.soft,
-            is_skipped: limit.skipped,
-        });
-        let decision = Self {
-            admitted: body.admitted,
-            granted: body.granted.unwrap_or(requested),
-            limits: limits.collect(),
-            denied_by: body.denied_by.map(|limit| format!("{}/{}", limit.policy, limit.name)),
-            retry_after: seconds.map(Duration::from_secs),
-            is_unavailable: body.unavailable,
-            headers,
-            unused_costs: body.unused_costs,
-        };
-        crate::mistakes::warn_of_unused_costs(&decision.unused_costs);
-        // One hit is the default, and stands for the request itself.
-        if check.hits > 1 {
-            crate::mistakes::warn_of_unused_hits(&decision);
-        }
-        Ok(decision)
-    }
-
-    /// The fewest hits that are left under any limit that is not soft and has no unit. `None` if no such limit applies,
-    /// as for an exempt client.
-    pub fn remaining(&self) -> Option<u64> {
-        self.least_remaining(None)
-    }
-
-    /// Like [`remaining`](Self::remaining), for the limits with this unit.
-    pub fn remaining_in(&self, unit: &str) -> Option<u64> {
-        self.least_remaining(Some(unit))
-    }
-
-    fn least_remaining(&self, unit: Option<&str>) -> Option<u64> {
-        let limits = self.limits.iter().filter(|limit| !limit.is_soft && limit.unit.as_deref() == unit);
-        limits.map(|limit| limit.remaining).min()
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn duration_has_the_form_that_nodes_read() {
-        let text = |millis| duration(Duration::from_millis(millis));
-        assert_eq!([text(0), text(90_000), text(5_400_500)], ["0s", "1m30s", "1h30m500ms"]);
-        assert_eq!(duration(Duration::from_micros(1)), "1ms");
-    }
 
     #[test]
     fn check_is_sent_with_the_fields_that_it_sets() {

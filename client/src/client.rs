@@ -1,5 +1,6 @@
 //! The client and its settings.
 
+use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -7,12 +8,15 @@ use bytes::Bytes;
 use http::{Method, Response, StatusCode};
 
 use crate::calls::{Call, Caller, Order};
-use crate::connection::{Answer, Connections};
+use crate::connection::Connections;
 use crate::credentials::{Identity, Source, authorization};
+use crate::decision_body::read_decision;
+use crate::error::FailsWith;
 use crate::nodes::Nodes;
 use crate::origin::Origin;
 use crate::{
-    Accounts, Check, Credentials, Decision, Download, Error, Events, LockRequest, Report, ReservationRequest, tls,
+    Accounts, Check, CodedError, Credentials, Decision, Download, Error, ErrorType, Events, LockRequest, OnUnavailable,
+    Report, ReservationRequest, tls,
 };
 
 /// A second longer than nodes wait for a decision, which is longer than the election of a leader takes.
@@ -26,32 +30,20 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The same for a client that asks it only once. Linux repeats a lost packet after a second.
 const CONNECT_ONCE_TIMEOUT: Duration = Duration::from_millis(2500);
 
-/// What becomes of a check or a reservation if no node decides it before the deadline.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum OnUnavailable {
-    /// It is denied.
-    Deny,
-    /// It is admitted, and not counted.
-    Allow,
-    /// The caller gets [`Error::Unavailable`].
-    #[default]
-    Error,
-}
-
 /// Sends requests to the nodes of a cluster. Clones share their connections.
 ///
 /// Its methods must be called within a Tokio runtime with timers and I/O. Several runtimes may share a client.
+///
+/// Its calls fail with `E`, which is [`Error`] unless you ask for [error codes](Client::with_error_codes).
 #[derive(Clone)]
-pub struct Client(Arc<Inner>);
-
-struct Inner {
-    caller: Caller,
-    on_unavailable: OnUnavailable,
+pub struct Client<E = Error> {
+    caller: Arc<Caller>,
+    fails_with: FailsWith<E>,
 }
 
-impl std::fmt::Debug for Client {
+impl<E> std::fmt::Debug for Client<E> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Client").field("deadline", &self.0.caller.deadline).finish_non_exhaustive()
+        f.debug_struct("Client").field("deadline", &self.caller.deadline).finish_non_exhaustive()
     }
 }
 
@@ -70,6 +62,14 @@ impl Client {
         ClientBuilder::default()
     }
 
+    /// A clone whose calls fail with a [`CodedError`], which has the node's code in addition to the [`Error`]. So do
+    /// the calls of its reservations, locks, accounts and events.
+    pub fn with_error_codes(&self) -> Client<CodedError> {
+        Client { caller: Arc::clone(&self.caller), fails_with: PhantomData }
+    }
+}
+
+impl<E: ErrorType> Client<E> {
     /// Counts hits, if all limits admit them. A client's id is enough for one hit: `client.check("alice")`.
     ///
     /// A check that may have arrived is repeated only if it has an [`id`](Check::id) or is to be counted
@@ -79,21 +79,21 @@ impl Client {
     ///
     /// # Errors
     /// [`Error::Refused`], and [`Error::Unavailable`] unless [`OnUnavailable`] says otherwise.
-    pub async fn check(&self, check: impl Into<Check>) -> Result<Decision, Error> {
+    pub async fn check(&self, check: impl Into<Check>) -> Result<Decision, E> {
         let check = check.into().with_id(false);
         let call = Call::check(&check)?;
-        let decision = self.call(&call).await.and_then(|mut answer| Decision::read(&mut answer, &check));
-        match (decision, self.0.on_unavailable) {
-            (Err(Error::Unavailable { .. }), OnUnavailable::Deny) => Ok(Decision::unavailable(false)),
-            (Err(Error::Unavailable { .. }), OnUnavailable::Allow) => Ok(Decision::unavailable(true)),
-            (decision, _) => decision,
+        let decision = self.caller.call(&call).await.and_then(|mut answer| read_decision(&mut answer, &check));
+        match (decision, self.caller.on_unavailable) {
+            (Err(coded), OnUnavailable::Deny) if coded.error.is_unavailable() => Ok(Decision::unavailable(false)),
+            (Err(coded), OnUnavailable::Allow) if coded.error.is_unavailable() => Ok(Decision::unavailable(true)),
+            (decision, _) => Ok(decision?),
         }
     }
 
     /// Charges an estimate now, and what was really used later. Await the request to get a
     /// [`Reservation`](crate::Reservation).
-    pub fn reserve(&self, check: impl Into<Check>) -> ReservationRequest {
-        ReservationRequest::new(self.clone(), check.into())
+    pub fn reserve(&self, check: impl Into<Check>) -> ReservationRequest<E> {
+        ReservationRequest::new(Arc::clone(&self.caller), check.into())
     }
 
     /// Charges what was already spent to every limit, whatever is left of it. The report gets an id if it has none, so
@@ -102,26 +102,30 @@ impl Client {
     /// # Errors
     /// [`Error::Refused`], and [`Error::Unavailable`] whatever [`OnUnavailable`] says. To send the report again
     /// yourself, give it an [`id`](Report::id).
-    pub async fn report(&self, report: Report) -> Result<Decision, Error> {
+    pub async fn report(&self, report: Report) -> Result<Decision, E> {
         let check = report.0.with_id(true);
         let call = Call::new(Method::POST, "/v1/report").json(&check)?.repeatable(true);
-        let mut answer = self.call(&call).await?;
-        if answer.status == StatusCode::OK { Decision::read(&mut answer, &check) } else { Err(answer.refused()) }
+        let mut answer = self.caller.call(&call).await?;
+        if answer.status == StatusCode::OK {
+            Ok(read_decision(&mut answer, &check)?)
+        } else {
+            Err(answer.refused().into())
+        }
     }
 
     /// The accounts of a policy, which is `namespace/name`, or a name in the namespace `default`.
-    pub fn accounts(&self, policy: &str) -> Accounts {
-        Accounts::new(self.clone(), policy)
+    pub fn accounts(&self, policy: &str) -> Accounts<E> {
+        Accounts::new(Arc::clone(&self.caller), policy)
     }
 
     /// Follows the events of the policies in a namespace, from the oldest one or [after a cursor](Events::after).
-    pub fn events(&self, namespace: &str) -> Events {
-        Events::new(self.clone(), namespace)
+    pub fn events(&self, namespace: &str) -> Events<E> {
+        Events::new(Arc::clone(&self.caller), namespace)
     }
 
     /// Acquires a lock, or one of several permits. Await the request to get a [`Lock`](crate::Lock).
-    pub fn lock(&self, name: impl Into<String>) -> LockRequest {
-        LockRequest::new(self.clone(), name.into())
+    pub fn lock(&self, name: impl Into<String>) -> LockRequest<E> {
+        LockRequest::new(Arc::clone(&self.caller), name.into())
     }
 
     /// Sends a request to any route of the HTTP API, and returns the response whatever its status is. If all nodes that
@@ -129,8 +133,8 @@ impl Client {
     ///
     /// # Errors
     /// [`Error::Unavailable`] if no node responds, and [`Error::Invalid`] if the path does not begin with `/`.
-    pub async fn send(&self, call: &Call) -> Result<Response<Bytes>, Error> {
-        let answer = self.answer(call).await?;
+    pub async fn send(&self, call: &Call) -> Result<Response<Bytes>, E> {
+        let answer = self.caller.last_response(call).await?;
         let mut response = Response::new(answer.body);
         (*response.status_mut(), *response.headers_mut()) = (answer.status, answer.headers);
         Ok(response)
@@ -140,41 +144,13 @@ impl Client {
     ///
     /// # Errors
     /// As for `send`, and [`Error::Refused`] if the status is not a success.
-    pub async fn download(&self, call: &Call) -> Result<Download, Error> {
-        let mut answer = self.answer(&call.clone().streamed()).await?;
-        answer.stream.take().map(Download).ok_or_else(|| answer.refused())
-    }
-
-    async fn answer(&self, call: &Call) -> Result<Answer, Error> {
-        // Anything else would become a part of the address.
-        if !call.has_path() {
-            return Err(Error::Invalid("the path of a call must begin with /".to_owned()));
-        }
-        match self.0.caller.call(call).await {
-            Ok(answer) => Ok(answer),
-            Err(mut unanswered) => Ok(*unanswered.server_error.take().ok_or(unanswered)?),
-        }
-    }
-
-    pub(crate) async fn call(&self, call: &Call) -> Result<Answer, Error> {
-        Ok(self.0.caller.call(call).await?)
-    }
-
-    pub(crate) fn is_in_order(&self) -> bool {
-        self.0.caller.order == Order::Endpoints
-    }
-
-    pub(crate) fn deadline(&self) -> Duration {
-        self.0.caller.deadline
-    }
-
-    /// The deadline of a call that should have reached a second node after half of this time.
-    pub(crate) fn deadline_for(&self, time: Duration) -> Duration {
-        if self.is_in_order() { (time / 2).min(self.0.caller.deadline) } else { time }
+    pub async fn download(&self, call: &Call) -> Result<Download, E> {
+        let mut answer = self.caller.last_response(&call.clone().streamed()).await?;
+        answer.stream.take().map(Download).ok_or_else(|| answer.refused().into())
     }
 
     pub(crate) fn on_unavailable(&self) -> OnUnavailable {
-        self.0.on_unavailable
+        self.caller.on_unavailable
     }
 }
 
@@ -333,7 +309,7 @@ impl ClientBuilder {
             (false, true) => Order::LeaderFirst,
             (false, false) => Order::Turns,
         };
-        let caller = Caller { nodes, connections, identity, credentials, deadline, order, combines };
-        Ok(Client(Arc::new(Inner { caller, on_unavailable })))
+        let caller = Caller { nodes, connections, identity, credentials, deadline, order, combines, on_unavailable };
+        Ok(Client { caller: Arc::new(caller), fails_with: PhantomData })
     }
 }

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::combined::Reply;
+use crate::reply::Reply;
 
 /// A group is sent when it has this many checks, or no room for the bytes of the next one.
 const CHECKS_MAX: usize = 256;

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
-use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode};
+use http::{HeaderName, HeaderValue, Method, Request};
 use http_body_util::{BodyExt as _, Full, Limited};
-use hyper::body::Incoming;
 use parking_lot::Mutex;
 use rustls::ClientConfig;
 use tokio::runtime::Handle;
 
+use crate::answer::{Answer, Failure};
 use crate::clock::Deadline;
 use crate::credentials::Identity;
 use crate::nodes::{Node, Role};
@@ -23,50 +23,6 @@ use crate::{Error, tls};
 /// Longer than any response of a node. The longest is the list of its policies.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 static ROLE_HEADER: HeaderName = HeaderName::from_static("quorate-role");
-
-/// A complete response.
-#[derive(Debug)]
-pub(crate) struct Answer {
-    pub status: StatusCode,
-    pub headers: HeaderMap,
-    pub body: Bytes,
-    /// The body instead, if it is streamed.
-    pub stream: Option<Incoming>,
-    /// What the node says that it is. Only responses with decisions say it, and none of release 0.3.0.
-    pub role: Option<Role>,
-    /// When the request was sent.
-    pub sent: Deadline,
-    /// Whether an earlier request without an answer may have had the same effect.
-    pub is_repeated: bool,
-}
-
-/// Why a node gave no answer that counts. The texts name the node.
-#[derive(Debug)]
-pub(crate) enum Failure {
-    /// No byte of the request reached the node.
-    NotSent(String),
-    Unknown(String),
-    /// The node answered with an error of its own.
-    Undecided(String, Box<Answer>),
-}
-
-impl Answer {
-    /// A copy without the stream.
-    pub fn copy(&self) -> Self {
-        Self { headers: self.headers.clone(), body: self.body.clone(), stream: None, ..*self }
-    }
-}
-
-impl Failure {
-    /// A copy without the stream of its answer.
-    pub fn copy(&self) -> Self {
-        match self {
-            Self::NotSent(reason) => Self::NotSent(reason.clone()),
-            Self::Unknown(reason) => Self::Unknown(reason.clone()),
-            Self::Undecided(reason, answer) => Self::Undecided(reason.clone(), Box::new(answer.copy())),
-        }
-    }
-}
 
 /// The connections to the nodes of one endpoint.
 pub(crate) struct Connections {

@@ -1,6 +1,9 @@
 //! Why a request has no result.
 
+use std::marker::PhantomData;
 use std::time::Duration;
+
+use tokio::task::JoinHandle;
 
 use crate::Decision;
 
@@ -61,4 +64,46 @@ impl Error {
     pub(crate) fn is_unavailable(&self) -> bool {
         matches!(self, Self::Unavailable { .. })
     }
+}
+
+/// An [`Error`] with the code that a node gave for it; see [`Client::with_error_codes`](crate::Client::with_error_codes).
+/// It has the same text, and `?` converts it to the `Error`.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{error}")]
+#[non_exhaustive]
+pub struct CodedError {
+    /// What a client without codes returns. Its variants cannot have the code, because released patterns name all
+    /// their fields.
+    pub error: Error,
+    /// A stable name for the cause, such as `forbidden`. Newer nodes may send codes that you do not know. With
+    /// [`Error::Unavailable`] it is the last code that a node sent.
+    ///
+    /// `None` if no node sent one: none responded, it is older than 0.5, or the client found the error itself.
+    pub code: Option<String>,
+}
+
+impl From<Error> for CodedError {
+    fn from(error: Error) -> Self {
+        Self { error, code: None }
+    }
+}
+
+impl From<CodedError> for Error {
+    fn from(coded: CodedError) -> Self {
+        coded.error
+    }
+}
+
+/// What the calls of a [`Client`](crate::Client) fail with: [`Error`] or [`CodedError`].
+pub trait ErrorType: From<Error> + From<CodedError> + Clone + Send + 'static {}
+
+impl ErrorType for Error {}
+impl ErrorType for CodedError {}
+
+/// Marks a type whose calls fail with `E`.
+pub(crate) type FailsWith<E> = PhantomData<fn() -> E>;
+
+/// The result of a call that runs in a task of its own.
+pub(crate) async fn joined<T, E: ErrorType>(task: JoinHandle<Result<T, CodedError>>) -> Result<T, E> {
+    Ok(task.await.map_err(|error| Error::unknown(error.to_string()))??)
 }

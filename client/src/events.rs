@@ -1,27 +1,33 @@
 //! Follows the events of a namespace with a cursor.
 
+use std::marker::PhantomData;
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use http::{Method, StatusCode};
 use serde::Deserialize;
 
-use crate::connection::Answer;
-use crate::lock::encoded;
-use crate::{Call, Client, Error, Period};
+use crate::answer::Answer;
+use crate::calls::Caller;
+use crate::encoding::encoded;
+use crate::error::FailsWith;
+use crate::{Call, CodedError, Error, ErrorType, Period};
 
 const WAIT: Duration = Duration::from_secs(30);
 /// Nodes refuse a longer wait.
 const WAIT_MAX: Duration = Duration::from_mins(1);
 
-/// A reader of events; see [`Client::events`]. It needs a port that reads [`Accounts`](crate::Accounts).
+/// A reader of events; see [`Client::events`](crate::Client::events). It needs a port that reads
+/// [`Accounts`](crate::Accounts).
 #[derive(Clone, Debug)]
 #[must_use = "it is read by `next`"]
-pub struct Events {
-    client: Client,
+pub struct Events<E = Error> {
+    caller: Arc<Caller>,
     namespace: String,
     /// Empty for the oldest event.
     cursor: String,
     wait: Duration,
+    fails_with: FailsWith<E>,
 }
 
 /// The events that one request has read.
@@ -89,9 +95,9 @@ impl CloudEvent {
     }
 }
 
-impl Events {
-    pub(crate) fn new(client: Client, namespace: &str) -> Self {
-        Self { client, namespace: namespace.to_owned(), cursor: String::new(), wait: WAIT }
+impl<E: ErrorType> Events<E> {
+    pub(crate) fn new(caller: Arc<Caller>, namespace: &str) -> Self {
+        Self { caller, namespace: namespace.to_owned(), cursor: String::new(), wait: WAIT, fails_with: PhantomData }
     }
 
     /// Continues after the [cursor](EventBatch::cursor) of a batch. An empty one begins with the oldest event.
@@ -113,32 +119,35 @@ impl Events {
     /// # Errors
     /// [`Error::MissedEvents`] until you continue [after](Self::after) its cursor, [`Error::Refused`] and
     /// [`Error::Unavailable`]. [`Error::Invalid`] if the namespace is empty, or names a policy.
-    pub async fn next(&mut self) -> Result<EventBatch, Error> {
+    pub async fn next(&mut self) -> Result<EventBatch, E> {
         if self.namespace.is_empty() || self.namespace.contains('/') {
             return Err(Error::Invalid(format!(
                 "{:?} is not a valid namespace; give only a namespace, whose events are those of all its policies",
                 self.namespace
-            )));
+            ))
+            .into());
         }
         let answer = match self.read(self.wait).await {
             // A client that asks in order tries no other node if one fails during the wait. That is no outage.
-            Err(Error::Unavailable { may_have_happened: true, .. }) if !self.wait.is_zero() => {
+            Err(CodedError { error: Error::Unavailable { may_have_happened: true, .. }, .. })
+                if !self.wait.is_zero() =>
+            {
                 self.read(Duration::ZERO).await
             }
             answer => answer,
         }?;
         if answer.status == StatusCode::GONE {
-            return Err(Error::MissedEvents { oldest: answer.parse::<Page>()?.next });
+            return Err(answer.coded(Error::MissedEvents { oldest: answer.parse::<Page>()?.next }).into());
         }
         let Page { events, next } = answer.parse_ok()?;
         self.cursor.clone_from(&next);
         Ok(EventBatch { events: events.into_iter().filter_map(CloudEvent::known).collect(), cursor: next })
     }
 
-    async fn read(&self, wait: Duration) -> Result<Answer, Error> {
+    async fn read(&self, wait: Duration) -> Result<Answer, CodedError> {
         let (namespace, cursor) = (encoded(&self.namespace), encoded(&self.cursor));
         let path = format!("/v1/events/{namespace}?after={cursor}");
-        self.client.call(&Call::new(Method::GET, path).repeatable(true).waits(wait)).await
+        self.caller.call(&Call::new(Method::GET, path).repeatable(true).waits(wait)).await
     }
 }
 

@@ -8,7 +8,7 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Request, Response, StatusCode};
 use tower::{Layer, Service};
 
-use crate::check::QUOTA_HEADERS;
+use crate::decision::QUOTA_HEADERS;
 use crate::{Check, Client, Decision, Error, OnUnavailable};
 
 /// gRPC's `RESOURCE_EXHAUSTED`.

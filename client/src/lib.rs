@@ -28,6 +28,7 @@
 //! are.
 
 mod accounts;
+mod answer;
 mod calls;
 mod check;
 mod client;
@@ -36,7 +37,10 @@ mod combined;
 mod combiner;
 mod connection;
 mod credentials;
+mod decision;
+mod decision_body;
 mod download;
+mod encoding;
 mod error;
 mod events;
 mod key;
@@ -48,6 +52,7 @@ mod notice;
 mod origin;
 mod period;
 mod pool;
+mod reply;
 mod report;
 mod reservation;
 mod settlement;
@@ -55,12 +60,13 @@ mod tls;
 
 pub use accounts::{Account, Accounts, Adjusted, Adjustment, Change, Periods};
 pub use calls::Call;
-pub use check::{Check, Decision, LimitState};
-pub use client::{Client, ClientBuilder, OnUnavailable};
+pub use check::Check;
+pub use client::{Client, ClientBuilder};
 pub use clock::Deadline;
 pub use credentials::Credentials;
+pub use decision::{Decision, LimitState, OnUnavailable};
 pub use download::Download;
-pub use error::Error;
+pub use error::{CodedError, Error, ErrorType};
 pub use events::{Event, EventBatch, Events};
 pub use key::hashed_key;
 pub use layer::{RateLimit, RateLimitLayer, header, header_bytes};

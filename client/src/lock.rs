@@ -1,22 +1,23 @@
 //! Locks and semaphores, which are renewed while their guards live.
 
+use std::marker::PhantomData;
 use std::pin::Pin;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use http::{Method, StatusCode};
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
-use crate::calls::Call;
-use crate::check::{duration, random_id};
+use crate::calls::{Call, Caller};
+use crate::check::random_id;
 use crate::clock::Deadline;
+use crate::encoding::{duration, encoded, seconds};
+use crate::error::{FailsWith, joined};
 use crate::notice::Observer;
-use crate::reservation::seconds;
-use crate::{Client, Error, LockNotice};
+use crate::{CodedError, Error, ErrorType, LockNotice};
 
 const TTL: Duration = Duration::from_secs(30);
 /// How long one request waits in the queue. The next one keeps its place.
@@ -34,8 +35,8 @@ const CHECK_EVERY: Duration = Duration::from_millis(200);
 /// A request for a [`Lock`]: await it.
 #[derive(Debug)]
 #[must_use = "it is sent when it is awaited"]
-pub struct LockRequest {
-    client: Client,
+pub struct LockRequest<E = Error> {
+    caller: Arc<Caller>,
     name: String,
     domain: String,
     owner: Option<String>,
@@ -44,12 +45,24 @@ pub struct LockRequest {
     delay: Duration,
     permits: u32,
     observer: Observer,
+    fails_with: FailsWith<E>,
 }
 
-impl LockRequest {
-    pub(crate) fn new(client: Client, name: String) -> Self {
+impl<E: ErrorType> LockRequest<E> {
+    pub(crate) fn new(caller: Arc<Caller>, name: String) -> Self {
         let (owner, wait, delay, observer) = Default::default();
-        Self { client, name, domain: "default".to_owned(), owner, ttl: TTL, wait, delay, permits: 1, observer }
+        Self {
+            caller,
+            name,
+            domain: "default".to_owned(),
+            owner,
+            ttl: TTL,
+            wait,
+            delay,
+            permits: 1,
+            observer,
+            fails_with: PhantomData,
+        }
     }
 
     /// How long the lock is kept after this process fails: 1 s to 24 h. The default is 30 s. It is renewed after every
@@ -98,7 +111,7 @@ impl LockRequest {
     }
 
     /// Requests the lock until `wait` has passed, or until nobody is interested any more.
-    async fn acquire(mut self, interest: Weak<()>) -> Result<Lock, Error> {
+    async fn acquire(mut self, interest: Weak<()>) -> Result<Lock<E>, CodedError> {
         let since = Instant::now();
         let owner = self.owner.take().unwrap_or_else(|| format!("client-{}", random_id()));
         let path = format!("/v1/locks/{}", encoded(&self.name));
@@ -118,16 +131,16 @@ impl LockRequest {
                 permits: self.permits,
             };
             let call = Call::new(Method::POST, &path).json(&body)?.repeatable(true).waits(wait);
-            let answer = match self.client.call(&call).await {
-                Err(error) if !error.is_unavailable() => return Err(error),
-                Err(error) => {
+            let answer = match self.caller.call(&call).await {
+                Err(coded) if !coded.error.is_unavailable() => return Err(coded),
+                Err(coded) => {
                     // Such a request goes to one node only.
-                    let has_other_nodes = self.client.is_in_order() && !wait.is_zero();
+                    let has_other_nodes = self.caller.is_in_order() && !wait.is_zero();
                     if is_last() && (!has_other_nodes || interest.strong_count() == 0) {
-                        return Err(error);
+                        return Err(coded);
                     }
                     if reported.is_none_or(|at| at.elapsed() >= REPORT_EVERY) {
-                        self.observer.tell(&self.name, &LockNotice::Unavailable(error));
+                        self.observer.tell(&self.name, &LockNotice::Unavailable(coded.error));
                         reported = Some(Instant::now());
                     }
                     tokio::time::sleep(PAUSE_UNAVAILABLE).await;
@@ -153,7 +166,7 @@ impl LockRequest {
                     let HeldBody { owner, expires_in_seconds } = answer.parse()?;
                     if is_last() {
                         let remaining = expires_in_seconds.map(seconds);
-                        return Err(Error::Held { name: self.name, owner, remaining });
+                        return Err(answer.coded(Error::Held { name: self.name, owner, remaining }));
                     }
                     if !std::mem::replace(&mut knows_holder, true) {
                         self.observer.tell(&self.name, &LockNotice::Waiting { owner });
@@ -168,7 +181,7 @@ impl LockRequest {
 
     fn held(&self, path: &str, owner: &str, token: u64) -> Held {
         Held {
-            client: self.client.clone(),
+            caller: Arc::clone(&self.caller),
             name: self.name.clone(),
             path: path.to_owned(),
             domain: self.domain.clone(),
@@ -180,16 +193,15 @@ impl LockRequest {
     }
 }
 
-impl IntoFuture for LockRequest {
-    type Output = Result<Lock, Error>;
+impl<E: ErrorType> IntoFuture for LockRequest<E> {
+    type Output = Result<Lock<E>, E>;
     type IntoFuture = Pin<Box<dyn Future<Output = Self::Output> + Send>>;
 
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(async {
             let interest = Arc::new(());
             // In a task of its own it ends even if the caller gives up. The lock is dropped then, and so released.
-            let task = tokio::spawn(self.acquire(Arc::downgrade(&interest)));
-            task.await.map_err(|error| Error::unknown(error.to_string()))?
+            joined(tokio::spawn(self.acquire(Arc::downgrade(&interest)))).await
         })
     }
 }
@@ -219,20 +231,17 @@ struct HeldBody {
     expires_in_seconds: Option<f64>,
 }
 
-pub(crate) fn encoded(text: &str) -> String {
-    utf8_percent_encode(text, NON_ALPHANUMERIC).to_string()
-}
-
 /// A lock that this process holds. It is renewed in the background, and released when it is dropped.
 #[derive(Debug)]
 #[must_use = "it is released when it is dropped"]
-pub struct Lock {
+pub struct Lock<E = Error> {
     held: Option<Held>,
     token: u64,
     ttl: Duration,
     state: watch::Sender<State>,
     keeper: AbortHandle,
     runtime: Handle,
+    fails_with: FailsWith<E>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -265,7 +274,7 @@ async fn nearly_ended(state: watch::Receiver<State>, ttl: Duration) {
 /// What identifies a lock on the nodes.
 #[derive(Clone, Debug)]
 struct Held {
-    client: Client,
+    caller: Arc<Caller>,
     name: String,
     path: String,
     domain: String,
@@ -275,10 +284,18 @@ struct Held {
     observer: Observer,
 }
 
-impl Lock {
+impl<E: ErrorType> Lock<E> {
     fn new(held: Held, state: watch::Sender<State>) -> Self {
         let keeper = tokio::spawn(held.clone().keep(Renewer(state.clone()))).abort_handle();
-        Self { token: held.token, ttl: held.ttl, held: Some(held), state, keeper, runtime: Handle::current() }
+        Self {
+            token: held.token,
+            ttl: held.ttl,
+            held: Some(held),
+            state,
+            keeper,
+            runtime: Handle::current(),
+            fails_with: PhantomData,
+        }
     }
 
     /// The fencing token: higher than that of every earlier holder. Send it with each write, and let the storage refuse
@@ -297,7 +314,7 @@ impl Lock {
     /// then, unless the process was suspended: stop the work that needs the lock.
     ///
     /// The future does not borrow the lock. It also completes when the lock is released.
-    pub fn lost(&self) -> impl Future<Output = ()> + Send + use<> {
+    pub fn lost(&self) -> impl Future<Output = ()> + Send + use<E> {
         let mut state = self.state.subscribe();
         let ended = nearly_ended(state.clone(), self.ttl);
         async move {
@@ -322,28 +339,28 @@ impl Lock {
     /// # Errors
     /// [`Error::Ended`] if the lock was lost before. After [`Error::Unavailable`] the client continues in the
     /// background until the lock ends by itself.
-    pub async fn release(mut self) -> Result<(), Error> {
+    pub async fn release(mut self) -> Result<(), E> {
         let Some(held) = self.held.take() else { return Ok(()) };
         self.keeper.abort();
         let end = self.deadline();
         let release = async move {
             let result = held.release(Deadline::now()).await;
-            if result.as_ref().is_err_and(Error::is_unavailable) {
+            if result.as_ref().is_err_and(|coded| coded.error.is_unavailable()) {
                 tokio::spawn(async move { held.release(end).await });
             }
             result
         };
         // In a task of its own it ends even if the caller gives up.
-        tokio::spawn(release).await.map_err(|error| Error::unknown(error.to_string()))?
+        joined(tokio::spawn(release)).await
     }
 }
 
-impl Drop for Lock {
+impl<E> Drop for Lock<E> {
     fn drop(&mut self) {
         self.keeper.abort();
         self.state.send_modify(|state| state.is_lost = true);
         if let Some(held) = self.held.take() {
-            let end = self.deadline();
+            let end = self.state.borrow().end;
             self.runtime.spawn(async move {
                 if let Err(error) = held.release(end).await {
                     tracing::debug!(%error, "a lock was not released, and ends by itself");
@@ -361,7 +378,7 @@ impl Held {
             let mut has_failed = false;
             loop {
                 tokio::time::sleep(if has_failed { PAUSE } else { self.ttl / 3 }).await;
-                match self.renew(state).await {
+                match self.renew(state).await.map_err(Error::from) {
                     Ok(()) => has_failed = false,
                     Err(error @ Error::Refused { status: 409, .. }) => return error,
                     // The lock is still held after other refusals. A token may be replaced in this moment.
@@ -384,7 +401,7 @@ impl Held {
         tracing::warn!(lock = self.path, token = self.token, reason, "a lock is lost");
     }
 
-    async fn renew(&self, state: &watch::Sender<State>) -> Result<(), Error> {
+    async fn renew(&self, state: &watch::Sender<State>) -> Result<(), CodedError> {
         #[derive(Deserialize)]
         #[serde(rename_all = "camelCase")]
         struct RenewedBody {
@@ -393,7 +410,7 @@ impl Held {
         let Self { domain, owner, token, ttl, .. } = self;
         let body = serde_json::json!({ "domain": domain, "owner": owner, "token": token, "ttl": duration(*ttl) });
         let call = Call::new(Method::PUT, &self.path).json(&body)?.repeatable(true).urgent();
-        let answer = self.client.call(&call.deadline(self.client.deadline_for(*ttl / 3))).await?;
+        let answer = self.caller.call(&call.deadline(self.caller.deadline_for(*ttl / 3))).await?;
         if answer.status != StatusCode::OK {
             return Err(answer.refused());
         }
@@ -404,19 +421,21 @@ impl Held {
     }
 
     /// Tries once, or until `end`.
-    async fn release(&self, end: Deadline) -> Result<(), Error> {
+    async fn release(&self, end: Deadline) -> Result<(), CodedError> {
         let (owner, domain) = (encoded(&self.owner), encoded(&self.domain));
         let path = format!("{}?owner={owner}&token={}&domain={domain}", self.path, self.token);
         let call = Call::new(Method::DELETE, path).repeatable(true);
         let mut is_repeated = false;
         loop {
-            match self.client.call(&call).await {
+            match self.caller.call(&call).await {
                 Ok(answer) if answer.status == StatusCode::OK => return Ok(()),
                 // An earlier request without an answer may have released it.
                 Ok(answer) if answer.status == StatusCode::CONFLICT && (is_repeated || answer.is_repeated) => {
                     return Ok(());
                 }
-                Ok(answer) if answer.status == StatusCode::CONFLICT => return Err(Error::Ended("the lock".to_owned())),
+                Ok(answer) if answer.status == StatusCode::CONFLICT => {
+                    return Err(answer.coded(Error::Ended("the lock".to_owned())));
+                }
                 Ok(answer) => return Err(answer.refused()),
                 Err(error) if end.has_passed() => return Err(error),
                 Err(_) => {

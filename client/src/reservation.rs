@@ -1,6 +1,8 @@
 //! Reservations: hits and costs that are charged first, and settled when their real number is known.
 
+use std::marker::PhantomData;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use http::{Method, StatusCode};
@@ -10,12 +12,14 @@ use serde_json::json;
 use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 
-use crate::calls::Call;
-use crate::check::duration;
+use crate::answer::Answer;
+use crate::calls::{Call, Caller};
 use crate::clock::Deadline;
-use crate::connection::Answer;
+use crate::decision_body::read_decision;
+use crate::encoding::{duration, seconds};
+use crate::error::{FailsWith, joined};
 use crate::settlement::Usage;
-use crate::{Check, Client, Decision, Error, OnUnavailable, Settlement, SettlementByUnit, mistakes};
+use crate::{Check, CodedError, Decision, Error, ErrorType, OnUnavailable, Settlement, SettlementByUnit, mistakes};
 
 const TTL: Duration = Duration::from_mins(1);
 /// How long after its end a reservation can be settled.
@@ -30,18 +34,19 @@ const TTL_MIN: Duration = Duration::from_secs(1);
 /// A request for a [`Reservation`]: await it.
 #[derive(Debug)]
 #[must_use = "it is sent when it is awaited"]
-pub struct ReservationRequest {
-    client: Client,
+pub struct ReservationRequest<E = Error> {
+    caller: Arc<Caller>,
     check: Check,
     ttl: Duration,
     slots: u64,
     wait: Duration,
     is_renewed: bool,
+    fails_with: FailsWith<E>,
 }
 
-impl ReservationRequest {
-    pub(crate) fn new(client: Client, check: Check) -> Self {
-        Self { client, check, ttl: TTL, slots: 1, wait: Duration::ZERO, is_renewed: false }
+impl<E: ErrorType> ReservationRequest<E> {
+    pub(crate) fn new(caller: Arc<Caller>, check: Check) -> Self {
+        Self { caller, check, ttl: TTL, slots: 1, wait: Duration::ZERO, is_renewed: false, fails_with: PhantomData }
     }
 
     /// When the reservation ends, so that all its hits stay charged if this process fails: 1 s to 24 h. The default is
@@ -69,7 +74,7 @@ impl ReservationRequest {
         self
     }
 
-    async fn send(self) -> Result<Reservation, Error> {
+    async fn send(self) -> Result<Reservation<E>, CodedError> {
         #[derive(Serialize)]
         struct Body<'a> {
             #[serde(flatten)]
@@ -80,46 +85,46 @@ impl ReservationRequest {
         let check = self.check.with_id(true);
         let body = Body { check: &check, ttl: duration(self.ttl), slots: self.slots };
         let call = Call::new(Method::POST, "/v1/holds").json(&body)?.repeatable(true).waits(self.wait);
-        let result = self.client.call(&call).await;
-        if matches!(result, Err(Error::Unavailable { may_have_happened: true, .. })) {
-            tokio::spawn(cancel(self.client.clone(), call, self.ttl, Usage::cancelled(&check)));
+        let result = self.caller.call(&call).await;
+        if matches!(result, Err(CodedError { error: Error::Unavailable { may_have_happened: true, .. }, .. })) {
+            tokio::spawn(cancel(Arc::clone(&self.caller), call, self.ttl, Usage::cancelled(&check)));
         }
-        let mut answer = match (result, self.client.on_unavailable()) {
-            (Err(Error::Unavailable { .. }), OnUnavailable::Allow) => {
+        let mut answer = match (result, self.caller.on_unavailable) {
+            (Err(coded), OnUnavailable::Allow) if coded.error.is_unavailable() => {
                 return Ok(Reservation::new(None, &check, Decision::unavailable(true)));
             }
-            (Err(Error::Unavailable { .. }), OnUnavailable::Deny) => {
-                return Err(Error::Denied(Box::new(Decision::unavailable(false))));
+            (Err(coded), OnUnavailable::Deny) if coded.error.is_unavailable() => {
+                return Err(Error::Denied(Box::new(Decision::unavailable(false))).into());
             }
             (answer, _) => answer?,
         };
-        let decision = Decision::read(&mut answer, &check)?;
+        let decision = read_decision(&mut answer, &check)?;
         if !decision.admitted {
-            return Err(Error::Denied(Box::new(decision)));
+            return Err(Error::Denied(Box::new(decision)).into());
         }
-        let hold = Hold::read(self.client, &answer)?;
+        let hold = Hold::read(self.caller, &answer)?;
         let keeper = self.is_renewed.then(|| tokio::spawn(hold.clone().keep(self.ttl)).abort_handle());
         Ok(Reservation::new(Some((hold, keeper)), &check, decision))
     }
 }
 
-impl IntoFuture for ReservationRequest {
-    type Output = Result<Reservation, Error>;
+impl<E: ErrorType> IntoFuture for ReservationRequest<E> {
+    type Output = Result<Reservation<E>, E>;
     type IntoFuture = Pin<Box<dyn Future<Output = Self::Output> + Send>>;
 
     fn into_future(self) -> Self::IntoFuture {
         // In a task of its own it ends even if the caller gives up. The reservation is dropped then, and so settled.
-        Box::pin(async { tokio::spawn(self.send()).await.map_err(|error| Error::unknown(error.to_string()))? })
+        Box::pin(async { joined(tokio::spawn(self.send())).await })
     }
 }
 
 /// Gives back what a request without an answer may have reserved: the same request returns that reservation.
-async fn cancel(client: Client, call: Call, ttl: Duration, nothing: Usage) {
+async fn cancel(caller: Arc<Caller>, call: Call, ttl: Duration, nothing: Usage) {
     let give_up = Deadline::now().after(ttl);
     while !give_up.has_passed() {
-        if let Ok(answer) = client.call(&call).await {
+        if let Ok(answer) = caller.call(&call).await {
             // A denial has no reservation.
-            if let Ok(hold) = Hold::read(client, &answer) {
+            if let Ok(hold) = Hold::read(caller, &answer) {
                 hold.settle_in_background(nothing, None).await;
             }
             return;
@@ -146,11 +151,6 @@ struct Renewed {
     expires_in_seconds: f64,
 }
 
-/// Seconds as nodes report them.
-pub(crate) fn seconds(value: f64) -> Duration {
-    Duration::try_from_secs_f64(value).unwrap_or_default()
-}
-
 /// Hits and costs that are charged until their real number is known.
 ///
 /// Count what is used with [`add`](Self::add). [`settle`](Self::settle) charges that number instead of the reserved
@@ -162,25 +162,26 @@ pub(crate) fn seconds(value: f64) -> Duration {
 /// count anything, a reserved unit that you did not count stays charged, so count 0 to refund it.
 #[derive(Debug)]
 #[must_use = "it is settled when it is dropped"]
-pub struct Reservation {
+pub struct Reservation<E = Error> {
     hold: Option<(Hold, Option<AbortHandle>)>,
     used: Mutex<Usage>,
     decision: Decision,
     runtime: Handle,
+    fails_with: FailsWith<E>,
 }
 
 /// A reservation on the nodes.
 #[derive(Clone, Debug)]
 struct Hold {
-    client: Client,
+    caller: Arc<Caller>,
     path: String,
     /// Without renewals.
     end: Deadline,
 }
 
-impl Reservation {
+impl<E: ErrorType> Reservation<E> {
     fn new(hold: Option<(Hold, Option<AbortHandle>)>, check: &Check, decision: Decision) -> Self {
-        Self { hold, used: Mutex::new(Usage::of(check)), decision, runtime: Handle::current() }
+        Self { hold, used: Mutex::new(Usage::of(check)), decision, runtime: Handle::current(), fails_with: PhantomData }
     }
 
     /// Counts hits that were used, in addition to those counted before. They may exceed the reserved ones.
@@ -220,7 +221,7 @@ impl Reservation {
     /// # Errors
     /// After [`Error::Unavailable`] the client continues in the background. [`Error::Ended`] if the reservation ended
     /// more than a minute ago: then the reserved hits stay charged.
-    pub async fn settle(self) -> Result<Settlement, Error> {
+    pub async fn settle(self) -> Result<Settlement, E> {
         Ok(self.settle_by_unit().await?.hits)
     }
 
@@ -228,22 +229,24 @@ impl Reservation {
     ///
     /// # Errors
     /// As for `settle`.
-    pub async fn settle_by_unit(mut self) -> Result<SettlementByUnit, Error> {
+    pub async fn settle_by_unit(mut self) -> Result<SettlementByUnit, E> {
         let Some((hold, keeper)) = self.hold.take() else { return Ok(SettlementByUnit::default()) };
         let used = self.take_usage();
         // In a task of its own it ends even if the caller gives up.
         let settle = async move {
             let result = hold.settle(&used).await;
-            if result.as_ref().is_err_and(Error::is_unavailable) {
+            if result.as_ref().is_err_and(|coded| coded.error.is_unavailable()) {
                 tokio::spawn(hold.settle_in_background(used, keeper));
             } else if let Some(keeper) = keeper {
                 keeper.abort();
             }
             result
         };
-        tokio::spawn(settle).await.map_err(|error| Error::unknown(error.to_string()))?
+        joined(tokio::spawn(settle)).await
     }
+}
 
+impl<E> Reservation<E> {
     /// What is to be settled.
     fn take_usage(&mut self) -> Usage {
         let used = std::mem::take(self.used.get_mut());
@@ -255,7 +258,7 @@ impl Reservation {
     }
 }
 
-impl Drop for Reservation {
+impl<E> Drop for Reservation<E> {
     fn drop(&mut self) {
         if let Some((hold, keeper)) = self.hold.take() {
             let used = self.take_usage();
@@ -265,20 +268,20 @@ impl Drop for Reservation {
 }
 
 impl Hold {
-    fn read(client: Client, answer: &Answer) -> Result<Self, Error> {
+    fn read(caller: Arc<Caller>, answer: &Answer) -> Result<Self, Error> {
         let HoldBody { hold } = answer.parse()?;
         let end = answer.sent.after(seconds(hold.expires_in_seconds));
-        Ok(Self { client, path: format!("/v1/holds/{}", hold.id), end })
+        Ok(Self { caller, path: format!("/v1/holds/{}", hold.id), end })
     }
 
-    async fn settle(&self, used: &Usage) -> Result<SettlementByUnit, Error> {
+    async fn settle(&self, used: &Usage) -> Result<SettlementByUnit, CodedError> {
         let call = Call::new(Method::POST, format!("{}/settle", self.path)).json(&used.body())?;
-        let answer = self.client.call(&call.repeatable(true).settles()).await?;
+        let answer = self.caller.call(&call.repeatable(true).settles()).await?;
         match answer.status {
             StatusCode::OK => {
-                answer.parse().inspect(|it: &SettlementByUnit| mistakes::warn_of_unused_costs(&it.unused_costs))
+                Ok(answer.parse().inspect(|it: &SettlementByUnit| mistakes::warn_of_unused_costs(&it.unused_costs))?)
             }
-            StatusCode::NOT_FOUND => Err(Error::Ended("the reservation".to_owned())),
+            StatusCode::NOT_FOUND => Err(answer.coded(Error::Ended("the reservation".to_owned()))),
             _ => Err(answer.refused()),
         }
     }
@@ -292,7 +295,7 @@ impl Hold {
         loop {
             match self.settle(&used).await {
                 Ok(_) => return,
-                Err(error) if !error.is_unavailable() || give_up.has_passed() => {
+                Err(CodedError { error, .. }) if !error.is_unavailable() || give_up.has_passed() => {
                     tracing::warn!(%error, hits = used.hits(), "a reservation was not settled, so all of it stays charged");
                     return;
                 }
@@ -308,10 +311,10 @@ impl Hold {
             let left = ttl.min(self.end.remaining());
             tokio::time::sleep((left / 3).max(KEPT_EVERY_MIN)).await;
             // A node that hangs must leave time for another one before the reservation expires.
-            let deadline = self.client.deadline_for(left.max(TTL_MIN) / 3).min(self.client.deadline());
+            let deadline = self.caller.deadline_for(left.max(TTL_MIN) / 3).min(self.caller.deadline);
             let call = Call::new(Method::POST, format!("{}/renew", self.path)).json(&json!({ "ttl": duration(ttl) }));
             let Ok(call) = call else { return };
-            match self.client.call(&call.repeatable(true).urgent().deadline(deadline)).await {
+            match self.caller.call(&call.repeatable(true).urgent().deadline(deadline)).await {
                 Ok(answer) if answer.status == StatusCode::OK => {
                     if let Ok(Renewed { expires_in_seconds }) = answer.parse() {
                         self.end = answer.sent.after(seconds(expires_in_seconds));

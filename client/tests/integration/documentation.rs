@@ -69,7 +69,7 @@ fn pages_show_only_code_that_is_tested() {
     let sources = ["accounts", "check", "layer", "lock", "tokens"].map(|name| format!("examples/{name}.rs"));
     let sources = sources.iter().map(String::as_str).chain(["tests/integration/documentation.rs"]);
     let tested: String = sources.map(|source| without_spaces(&read(source))).collect();
-    for (page, count) in [("README.md", 2), (GUIDE, 16)] {
+    for (page, count) in [("README.md", 2), (GUIDE, 17)] {
         let shown = blocks(page, "rust");
         assert_eq!(shown.len(), count, "{page}");
         for block in shown {
@@ -88,6 +88,9 @@ async fn examples_work() {
 
     check::run(&client).await.unwrap();
     assert_eq!(remaining(&client, "alice").await, 7);
+    check::pay(&client, Check::client("alice").hits(2).id("request-81723")).await.unwrap();
+    let invalid = check::pay(&client, Check::client("alice").hits(i64::MAX)).await;
+    assert!(matches!(invalid, Err(Error::Refused { status: 400, .. })), "{invalid:?}");
 
     let service = layer::service(client.clone());
     for status in [vec![200; 10], vec![429]].concat() {

@@ -8,6 +8,7 @@ mod combining;
 mod concurrency;
 mod costs;
 mod documentation;
+mod error_codes;
 mod fake_node;
 mod layer;
 mod locks;

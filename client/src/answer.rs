@@ -1,0 +1,94 @@
+//! What one node responded, or why it did not.
+
+use bytes::Bytes;
+use http::{HeaderMap, StatusCode};
+use hyper::body::Incoming;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+
+use crate::clock::Deadline;
+use crate::nodes::Role;
+use crate::{CodedError, Error};
+
+/// A complete response.
+#[derive(Debug)]
+pub(crate) struct Answer {
+    pub status: StatusCode,
+    pub headers: HeaderMap,
+    pub body: Bytes,
+    /// The body instead, if it is streamed.
+    pub stream: Option<Incoming>,
+    /// What the node says that it is. Only responses with decisions say it, and none of release 0.3.0.
+    pub role: Option<Role>,
+    /// When the request was sent.
+    pub sent: Deadline,
+    /// Whether an earlier request without an answer may have had the same effect.
+    pub is_repeated: bool,
+}
+
+/// Why a node gave no answer that counts. The texts name the node.
+#[derive(Debug)]
+pub(crate) enum Failure {
+    /// No byte of the request reached the node.
+    NotSent(String),
+    Unknown(String),
+    /// The node answered with an error of its own.
+    Undecided(String, Box<Answer>),
+}
+
+impl Answer {
+    /// A copy without the stream.
+    pub fn copy(&self) -> Self {
+        Self { headers: self.headers.clone(), body: self.body.clone(), stream: None, ..*self }
+    }
+
+    /// Parses the body.
+    pub fn parse<T: DeserializeOwned>(&self) -> Result<T, Error> {
+        let unexpected = |error| Error::unknown(format!("an answer that this client does not understand: {error}"));
+        serde_json::from_slice(&self.body).map_err(unexpected)
+    }
+
+    /// Parses the body if the status is 200. Any other status is a refusal.
+    pub fn parse_ok<T: DeserializeOwned>(&self) -> Result<T, CodedError> {
+        if self.status == StatusCode::OK { Ok(self.parse()?) } else { Err(self.refused()) }
+    }
+
+    /// The error that this answer is.
+    pub fn refused(&self) -> CodedError {
+        self.coded(Error::Refused { status: self.status.as_u16(), reason: self.error_text() })
+    }
+
+    /// An error that this answer has caused, with its code.
+    pub fn coded(&self, error: Error) -> CodedError {
+        CodedError { error, code: self.error_code() }
+    }
+
+    /// The explanation in the body of an error.
+    pub fn error_text(&self) -> String {
+        #[derive(Deserialize)]
+        struct Body {
+            error: String,
+        }
+        self.parse::<Body>().map_or_else(|_| format!("status {}", self.status), |body| body.error)
+    }
+
+    /// It is read apart from the text, because the `code` of a proxy may be a number.
+    pub fn error_code(&self) -> Option<String> {
+        #[derive(Deserialize)]
+        struct Body {
+            code: String,
+        }
+        self.parse::<Body>().ok().map(|body| body.code)
+    }
+}
+
+impl Failure {
+    /// A copy without the stream of its answer.
+    pub fn copy(&self) -> Self {
+        match self {
+            Self::NotSent(reason) => Self::NotSent(reason.clone()),
+            Self::Unknown(reason) => Self::Unknown(reason.clone()),
+            Self::Undecided(reason, answer) => Self::Undecided(reason.clone(), Box::new(answer.copy())),
+        }
+    }
+}

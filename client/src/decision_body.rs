@@ -1,0 +1,96 @@
+//! Reads a decision from the answer of a node.
+
+use std::time::{Duration, SystemTime};
+
+use chrono::{DateTime, Utc};
+use http::header::RETRY_AFTER;
+use http::{HeaderMap, StatusCode};
+use serde::Deserialize;
+
+use crate::answer::Answer;
+use crate::decision::QUOTA_HEADERS;
+use crate::{Check, CodedError, Decision, LimitState, mistakes};
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct DecisionBody {
+    admitted: bool,
+    granted: Option<u64>,
+    limits: Vec<LimitBody>,
+    denied_by: Option<DeniedBy>,
+    #[serde(default)]
+    unavailable: bool,
+    #[serde(default)]
+    unused_costs: Vec<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct LimitBody {
+    policy: String,
+    name: String,
+    limit: u64,
+    remaining: u64,
+    reset_seconds: u64,
+    reset_at: Option<DateTime<Utc>>,
+    used: Option<u64>,
+    unit: Option<String>,
+    #[serde(default)]
+    soft: bool,
+    #[serde(default)]
+    skipped: bool,
+}
+
+#[derive(Deserialize)]
+struct DeniedBy {
+    policy: String,
+    name: String,
+}
+
+/// Those of `all` that are [`QUOTA_HEADERS`].
+fn quota_headers(mut all: HeaderMap) -> HeaderMap {
+    // The answer to a combined check has no others, and needs no second map.
+    if all.keys().all(|name| QUOTA_HEADERS.contains(name)) {
+        return all;
+    }
+    QUOTA_HEADERS.into_iter().filter_map(|name| all.remove(&name).map(|value| (name, value))).collect()
+}
+
+/// Reads the answer to a check, and takes its headers.
+pub(crate) fn read_decision(answer: &mut Answer, check: &Check) -> Result<Decision, CodedError> {
+    if !matches!(answer.status, StatusCode::OK | StatusCode::TOO_MANY_REQUESTS) {
+        return Err(answer.refused());
+    }
+    let body: DecisionBody = answer.parse()?;
+    let requested = if body.admitted { check.requested_hits().max(0).unsigned_abs() } else { 0 };
+    let headers = quota_headers(std::mem::take(&mut answer.headers));
+    let seconds = headers.get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
+    let limits = body.limits.into_iter().map(|limit| LimitState {
+        policy: limit.policy,
+        name: limit.name,
+        limit: limit.limit,
+        remaining: limit.remaining,
+        reset: Duration::from_secs(limit.reset_seconds),
+        reset_at: limit.reset_at.map(SystemTime::from),
+        used: limit.used,
+        unit: limit.unit,
+        is_soft: limit.soft,
+        is_skipped: limit.skipped,
+    });
+    let decision = Decision {
+        admitted: body.admitted,
+        granted: body.granted.unwrap_or(requested),
+        limits: limits.collect(),
+        denied_by: body.denied_by.map(|limit| format!("{}/{}", limit.policy, limit.name)),
+        retry_after: seconds.map(Duration::from_secs),
+        is_unavailable: body.unavailable,
+        headers,
+        unused_costs: body.unused_costs,
+    };
+    mistakes::warn_of_unused_costs(&decision.unused_costs);
+    // One hit is the default, and stands for the request itself.
+    if check.requested_hits() > 1 {
+        mistakes::warn_of_unused_hits(&decision);
+    }
+    Ok(decision)
+}
