@@ -1,7 +1,7 @@
 import type { Caller } from "./caller.js";
 import { CALL_OPTIONS, descriptorEntries, duration, invalid, known, text } from "./encoding.js";
 import { MissedEventsError } from "./errors.js";
-import { get, read } from "./messages.js";
+import { codeOf, get, read } from "./messages.js";
 import type { CallOptions, Descriptor } from "./options.js";
 
 const WAIT_MS = 30_000;
@@ -72,7 +72,8 @@ export async function* readEvents(caller: Caller, namespace: string, options: Ev
     const path = `/v1/events/${encodeURIComponent(namespace)}?after=${encodeURIComponent(cursor)}`;
     const message = (waitMs: number) => get(`${path}&wait=${duration(waitMs)}`, "waiting");
     const reply = await caller.call({ message, isRepeatable: true, waitMs: WAIT_MS }, options);
-    if (reply.status === 410 && typeof reply.body?.next === "string") throw new MissedEventsError(reply.body.next);
+    if (reply.status === 410 && typeof reply.body?.next === "string")
+      throw new MissedEventsError(reply.body.next, codeOf(reply));
     const batch = read(reply, (body: { events: EventBody[]; next: string }) => ({
       // A type of newer nodes must not stop the reader.
       events: body.events.filter(({ type }) => type === THRESHOLD_REACHED).map(toEvent),

@@ -2,7 +2,7 @@
 
 import { DAY_MS, invalid, whole } from "./encoding.js";
 import { AbortError, UnavailableError } from "./errors.js";
-import { type Cancel, type Done, type Message, type Outcome, type Reply, reasonOf } from "./messages.js";
+import { type Cancel, codeOf, type Done, type Message, type Outcome, type Reply, reasonOf } from "./messages.js";
 import { type Node, Nodes } from "./nodes.js";
 import type { CallOptions, ClientOptions } from "./options.js";
 import { poolSettings } from "./pool.js";
@@ -45,13 +45,15 @@ export class Caller {
     let deadline = waitEnd + whole("timeoutMs", timeoutMs ?? this.#options.timeoutMs, 1, DAY_MS);
     let tried: Node[] = [];
     let reason = "the timeout is too short";
+    let code: string | undefined;
     let mayHaveHappened = false;
     for (let pauseMs = PAUSE_MIN_MS; ; ) {
       if (this.#isClosed || signal?.aborted)
         throw new AbortError(signal?.reason ?? "the client is closed", mayHaveHappened);
       const now = performance.now();
       const leftMs = deadline - now;
-      if (leftMs <= 0 || (mayHaveHappened && !call.isRepeatable)) throw new UnavailableError(reason, mayHaveHappened);
+      if (leftMs <= 0 || (mayHaveHappened && !call.isRepeatable))
+        throw new UnavailableError(reason, mayHaveHappened, code);
       const node = this.#nodes.next(tried);
       if (!node) {
         await this.#within(Math.min(pauseMs, leftMs), signal, () => () => false);
@@ -74,6 +76,7 @@ export class Caller {
       if (!signal?.aborted || performance.now() - now >= waitMs + PATIENCE_MIN_MS) this.#nodes.avoid(node);
       tried.push(node);
       reason = `${node.name}: ${"failure" in outcome ? outcome.failure : `status ${outcome.status}: ${reasonOf(outcome)}`}`;
+      if ("status" in outcome) code = codeOf(outcome) ?? code;
       mayHaveHappened ||= "status" in outcome || outcome.mayHaveArrived;
       if (mayHaveHappened) deadline = Math.min(deadline, now + waitMs + REPEAT_MAX_MS);
     }

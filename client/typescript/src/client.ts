@@ -1,9 +1,9 @@
 import { randomUUID } from "node:crypto";
 import { type Account, type EventBatch, type EventsOptions, readAccount, readEvents } from "./accounts.js";
 import { Caller } from "./caller.js";
-import { type Decision, readDecision } from "./decision.js";
+import { type Decision, DeniedError, readDecision } from "./decision.js";
 import { checkBody, choice, DAY_MS, duration, known, whole } from "./encoding.js";
-import { AbortError, DeniedError, UnavailableError } from "./errors.js";
+import { AbortError, UnavailableError } from "./errors.js";
 import { post } from "./messages.js";
 import type * as Options from "./options.js";
 import { Reservation, zeros } from "./reservation.js";

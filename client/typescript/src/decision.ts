@@ -1,4 +1,4 @@
-import type { UnavailableError } from "./errors.js";
+import { QuorateError, type UnavailableError } from "./errors.js";
 import { type Reply, read } from "./messages.js";
 
 const FORWARDED_HEADERS = ["ratelimit-policy", "ratelimit", "retry-after"];
@@ -39,6 +39,16 @@ export interface Decision {
   unavailable: boolean;
   /** Why the client's `onUnavailable` applied. */
   error?: UnavailableError;
+}
+
+export class DeniedError extends QuorateError {
+  override name = "DeniedError";
+  constructor(readonly decision: Decision) {
+    const { error, deniedBy, retryAfterSeconds: seconds } = decision;
+    const advice = seconds === undefined ? "reserve less, or raise the limit" : `try again in ${seconds} s`;
+    const reason = error?.message ?? `${deniedBy ?? "a limit"} has too little left; ${advice}`;
+    super(`the reservation was denied: ${reason}`);
+  }
 }
 
 type LimitBody = Omit<Limit, "resetAt"> & { resetAt?: string };

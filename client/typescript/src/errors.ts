@@ -1,8 +1,11 @@
-import type { Decision } from "./decision.js";
-
 /** The base of all errors of this package. */
 export class QuorateError extends Error {
   override name = "QuorateError";
+  /**
+   * The stable name that a node gave for the error, such as `"forbidden"`. For an `UnavailableError` it is the last
+   * code that a node sent. Nodes before 0.5 send none, and newer ones may send codes that you do not know.
+   */
+  code?: string | undefined;
 }
 
 /** An argument is not valid. Nothing was sent. */
@@ -14,17 +17,21 @@ export class InvalidArgumentError extends QuorateError {
 export class RefusedError extends QuorateError {
   override name = "RefusedError";
   readonly status: number;
-  constructor(status: number, reason: string) {
+  constructor(status: number, reason: string, code?: string) {
     super(`the node refused the request with status ${status}: ${reason}`);
     this.status = status;
+    this.code = code;
   }
 }
 
 /** The cursor is too old, from before a restore, or from another namespace. Continue after `oldest`. */
 export class MissedEventsError extends RefusedError {
   override name = "MissedEventsError";
-  constructor(readonly oldest: string) {
-    super(410, `events may be missing; read the accounts to catch up, and continue after ${oldest}`);
+  constructor(
+    readonly oldest: string,
+    code?: string,
+  ) {
+    super(410, `events may be missing; read the accounts to catch up, and continue after ${oldest}`, code);
   }
 }
 
@@ -32,9 +39,10 @@ export class MissedEventsError extends RefusedError {
 export class UnavailableError extends QuorateError {
   override name = "UnavailableError";
   readonly mayHaveHappened: boolean;
-  constructor(reason: string, mayHaveHappened: boolean) {
+  constructor(reason: string, mayHaveHappened: boolean, code?: string) {
     super(`no node decided, and ${effect(mayHaveHappened)}: ${reason}`);
     this.mayHaveHappened = mayHaveHappened;
+    this.code = code;
   }
 }
 
@@ -45,16 +53,6 @@ export class AbortError extends QuorateError {
   constructor(cause: unknown, mayHaveHappened: boolean) {
     super(`the call was cancelled, and ${effect(mayHaveHappened)}: ${String(cause)}`, { cause });
     this.mayHaveHappened = mayHaveHappened;
-  }
-}
-
-export class DeniedError extends QuorateError {
-  override name = "DeniedError";
-  constructor(readonly decision: Decision) {
-    const { error, deniedBy, retryAfterSeconds: seconds } = decision;
-    const advice = seconds === undefined ? "reserve less, or raise the limit" : `try again in ${seconds} s`;
-    const reason = error?.message ?? `${deniedBy ?? "a limit"} has too little left; ${advice}`;
-    super(`the reservation was denied: ${reason}`);
   }
 }
 

@@ -2,7 +2,7 @@
 
 export type { Account, EventBatch, EventsOptions, Period, ThresholdEvent } from "./accounts.js";
 export { Client } from "./client.js";
-export type { Decision, Limit } from "./decision.js";
+export { type Decision, DeniedError, type Limit } from "./decision.js";
 export * from "./errors.js";
 export * from "./middleware.js";
 export type * from "./options.js";

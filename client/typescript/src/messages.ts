@@ -47,9 +47,11 @@ export const asObject = (value: unknown) =>
 export const reasonOf = ({ body }: Reply) =>
   typeof body?.error === "string" ? body.error : "the response gives no reason; check the URL";
 
+export const codeOf = ({ body }: Reply) => (typeof body?.code === "string" ? body.code : undefined);
+
 /** Converts the body of a reply with one of `statuses`. If `convert` throws, the reply is not from a node. */
 export function read<Body, Result>(reply: Reply, convert: (body: Body) => Result, statuses = [200]): Result {
-  if (!statuses.includes(reply.status)) throw new RefusedError(reply.status, reasonOf(reply));
+  if (!statuses.includes(reply.status)) throw new RefusedError(reply.status, reasonOf(reply), codeOf(reply));
   try {
     return convert(reply.body as Body);
   } catch {

@@ -1,7 +1,7 @@
 import type { Caller } from "./caller.js";
-import type { Decision } from "./decision.js";
+import { type Decision, DeniedError } from "./decision.js";
 import { CALL_OPTIONS, duration, entries, known, text, whole } from "./encoding.js";
-import { DeniedError, InvalidArgumentError, RefusedError, UnavailableError } from "./errors.js";
+import { InvalidArgumentError, RefusedError, UnavailableError } from "./errors.js";
 import { post, type Reply, read } from "./messages.js";
 import type { CallOptions, Usage } from "./options.js";
 import { warn } from "./warnings.js";

@@ -10,8 +10,9 @@ const controllers = new Map();
 
 const seconds = (date) => date && date.getTime() / 1000;
 const period = (it) => ({ ...it, start: seconds(it.start), end: seconds(it.end) });
-const decision = ({ limits, retryAfterSeconds, error: _, ...rest }) => ({
+const decision = ({ limits, retryAfterSeconds, error, ...rest }) => ({
   ...rest,
+  errorCode: error?.code,
   limits: limits.map((limit) => ({ ...limit, resetAt: seconds(limit.resetAt) })),
   retryAfter: retryAfterSeconds,
 });
@@ -69,7 +70,7 @@ async function run({ n, op, ...fields }) {
   try {
     result = { ok: await operations[op](fields, n) };
   } catch (error) {
-    result = { error: { ...describe(error), message: error.message.toWellFormed() } };
+    result = { error: { ...describe(error), code: error.code, message: error.message.toWellFormed() } };
   }
   process.stdout.write(`${JSON.stringify({ n, ...result })}\n`);
 }
