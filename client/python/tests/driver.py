@@ -68,6 +68,7 @@ def of_decision(decision: quorate.Decision) -> Json:
         "deniedBy": decision.denied_by,
         "retryAfter": decision.retry_after,
         "unavailable": decision.is_unavailable,
+        "errorCode": decision.error_code,
         "unusedCosts": decision.unused_costs,
         "headers": decision.headers,
         "remaining": decision.remaining,
@@ -117,7 +118,8 @@ def of_error(error: BaseException) -> Json:
 
 def answer(call: Json, result: Json | BaseException) -> None:
     if isinstance(result, BaseException):
-        line = {"n": call["n"], "error": {**of_error(result), "message": str(result) or repr(result)}}
+        code = result.code if isinstance(result, quorate.QuorateError) else None
+        line = {"n": call["n"], "error": {**of_error(result), "code": code, "message": str(result) or repr(result)}}
     else:
         line = {"n": call["n"], "ok": result}
     with OUTPUT:

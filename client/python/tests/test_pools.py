@@ -18,6 +18,7 @@ ERRORS = [
     Unavailable("no node answered"),
     RequestRejected(403, "the token lacks a role"),
     Denied(Decision(False, (Limit("shop/search", "hour", 9, 2, 70),), retry_after=7, denied_by="shop/search/hour")),
+    RequestRejected(403, "the token lacks a role", code="forbidden"),
     NotAcquired("backup", "worker-3"),
     LockLost("backup"),
     quorate.MissedEvents("0001-17"),
@@ -30,6 +31,12 @@ def test_every_error_survives_pickle() -> None:
     for error in ERRORS:
         copy = pickle.loads(pickle.dumps(error))
         assert (type(copy), str(copy), vars(copy)) == (type(error), str(error), vars(error))
+
+
+def test_error_that_was_pickled_without_a_code_has_none() -> None:
+    error = RequestRejected(403, "the token lacks a role")
+    del error.code
+    assert pickle.loads(pickle.dumps(error)).code is None
 
 
 def reserve(urls: list[str], name: str, hits: int) -> Decision:

@@ -92,7 +92,7 @@ class AccountCalls:
             reply = yield from self._insist(Request("GET", path))
         with _body(reply, 410) as body:
             if reply.status == 410:
-                raise MissedEvents(str(body["next"]))
+                raise MissedEvents(str(body["next"]), code=reply.error_code())
             # A type of newer nodes must not stop the reader.
             events = tuple(_event(event) for event in body["events"] if event["type"] == THRESHOLD_REACHED)
             return EventBatch(events=events, cursor=str(body["next"]))

@@ -43,7 +43,8 @@ class Undecided:
             self._reported_at = time.monotonic()
             log.warning("requests are %s without a decision: %s", "admitted" if choice == "allow" else "denied", error)
         admitted = choice == "allow"
-        return Decision(admitted, granted=hits if admitted else 0, is_unavailable=True, error=str(error))
+        granted = hits if admitted else 0
+        return Decision(admitted, granted=granted, is_unavailable=True, error=str(error), error_code=error.code)
 
 
 def check_choice(choice: OnUnavailable) -> OnUnavailable:

@@ -53,6 +53,9 @@ class Decision:
     """The limit that denies the request for the longest time, as `namespace/policy/limit`."""
     unused_costs: tuple[str, ...] = ()
     """The units of the request that no matching limit has, such as misspelled ones. Their costs were not charged."""
+    # Not compared, so that a `Decision` that is written without it still equals one that has it.
+    error_code: str | None = field(default=None, compare=False)
+    """The `code` of the `Unavailable` that `error` describes."""
 
     def __bool__(self) -> bool:
         return self.admitted

@@ -103,13 +103,15 @@ class Lock(Holding):
         give_up = time.monotonic() + self._wait
         yield from line_up(f"lock {self._domain} {self._path}", self._wait)
         failures, is_granted, reported_at = 0, False, -math.inf
+        code: str | None = None
         while True:
             outcome, wait = yield from self._ask(give_up, is_granted)
             if isinstance(outcome, Failure):
                 failures += 1
+                code = outcome.code or code
                 if failures >= len(self._nodes.in_order()):
                     if time.monotonic() >= give_up:
-                        raise Unavailable(f"lock {self.name} was not acquired: {outcome.reason}")
+                        raise Unavailable(f"lock {self.name} was not acquired: {outcome.reason}", code=code)
                     if time.monotonic() - reported_at >= REPORT_EVERY:
                         reported_at = time.monotonic()
                         log.warning(

@@ -128,6 +128,14 @@ class Reply:
     """Their names are in lower case."""
     body: bytes
 
+    def error_code(self) -> str | None:
+        """Returns the `code` in the body of an error, if it has one."""
+        try:
+            code = json.loads(self.body)["code"]
+        except (KeyError, RecursionError, TypeError, ValueError):
+            return None
+        return code if isinstance(code, str) else None
+
 
 @dataclass(frozen=True)
 class Failure:
@@ -135,6 +143,8 @@ class Failure:
 
     reason: str
     may_have_arrived: bool
+    code: str | None = None
+    """Of the error that the node responded with."""
 
 
 Event = Reply | Failure | Served | None
@@ -204,7 +214,7 @@ def attempt(
             return event
         nodes.avoid(node)
         text = event.body[:300].decode(errors="replace")
-        return Failure(f"{url}: status {event.status}: {text}", may_have_arrived=True)
+        return Failure(f"{url}: status {event.status}: {text}", may_have_arrived=True, code=event.error_code())
     nodes.avoid(node)
     return event if isinstance(event, Failure) else Failure(f"{url}: nothing was sent", may_have_arrived=False)
 
@@ -218,6 +228,7 @@ def call(nodes: Nodes, request: Request, timeout: float, wait: float = 0.0) -> S
     order = nodes.in_order()
     reasons: dict[str, None] = {}
     may_have_arrived = False
+    code: str | None = None
     for i, node in enumerate(order):
         left = deadline - time.monotonic()
         if left <= 0:
@@ -233,11 +244,12 @@ def call(nodes: Nodes, request: Request, timeout: float, wait: float = 0.0) -> S
             return outcome
         reasons[outcome.reason] = None
         may_have_arrived |= outcome.may_have_arrived
+        code = outcome.code or code
         if may_have_arrived and not request.is_repeatable:
             effect = "taken effect" if request.method == "DELETE" else "been charged"
-            raise Unavailable(f"{outcome.reason}. The request may have {effect}, so it was not repeated")
+            raise Unavailable(f"{outcome.reason}. The request may have {effect}, so it was not repeated", code=code)
     reason = "; ".join(reasons) or f"the timeout of {timeout} s is over"
-    raise Unavailable(f"no node answered: {reason}", may_have_happened=may_have_arrived)
+    raise Unavailable(f"no node answered: {reason}", may_have_happened=may_have_arrived, code=code)
 
 
 def insist(nodes: Nodes, request: Request, timeout: float, purpose: Purpose = "end") -> Steps[Reply]:
@@ -245,19 +257,21 @@ def insist(nodes: Nodes, request: Request, timeout: float, purpose: Purpose = "e
     left = yield from turn(purpose, timeout)
     deadline = time.monotonic() + left
     may_have_happened = False
+    code: str | None = None
     try:
         while True:
             try:
                 return (yield from call(nodes, request, deadline - time.monotonic()))
             except Unavailable as error:
                 may_have_happened |= error.may_have_happened
+                code = error.code or code
                 if deadline - time.monotonic() <= RETRY_PAUSE:
                     raise
             yield Pause(RETRY_PAUSE)
             yield from turn(purpose, deadline - time.monotonic())
     except Unavailable as error:
         # The last round does not know of the earlier ones.
-        error.may_have_happened = may_have_happened
+        error.may_have_happened, error.code = may_have_happened, code
         raise
 
 

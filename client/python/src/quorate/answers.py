@@ -39,7 +39,7 @@ def read(reply: Reply, *statuses: int) -> dict[str, Any]:
         body = None
     if reply.status not in statuses:
         error = body.get("error") if isinstance(body, dict) else None
-        raise RequestRejected(reply.status, str(error or f"{reply.send.url} gave no reason"))
+        raise RequestRejected(reply.status, str(error or f"{reply.send.url} gave no reason"), code=reply.error_code())
     if not isinstance(body, dict):
         raise not_from_a_node(reply)
     return body

@@ -10,6 +10,10 @@ from ._decision import Decision, Limit
 class QuorateError(Exception):
     """The base of all errors of this package. They can be pickled, so a process pool passes them on."""
 
+    code: str | None = None
+    """The stable name that a node gave for the error, such as `forbidden`. For `Unavailable` it is the last code that a
+    node sent. Nodes before 0.5 send none, and newer ones may send codes that you do not know."""
+
     def __reduce__(self) -> tuple[Any, ...]:
         # By default the constructor would get the message, but those of the subclasses take other arguments.
         return _restore, (type(self), self.args), self.__dict__
@@ -24,8 +28,9 @@ def _restore(kind: type[QuorateError], args: tuple[object, ...]) -> QuorateError
 class Unavailable(QuorateError):
     """No node gave an answer in time. The request may have taken effect."""
 
-    def __init__(self, *args: object, may_have_happened: bool = True) -> None:
+    def __init__(self, *args: object, may_have_happened: bool = True, code: str | None = None) -> None:
         super().__init__(*args)
+        self.code = code
         self.may_have_happened = may_have_happened
         """False if no node has received the request, so that it is safe to send it again."""
 
@@ -33,8 +38,9 @@ class Unavailable(QuorateError):
 class RequestRejected(QuorateError):
     """A node rejected the request, and so would every other node."""
 
-    def __init__(self, status: int, reason: str) -> None:
+    def __init__(self, status: int, reason: str, *, code: str | None = None) -> None:
         super().__init__(f"the node rejected the request with status {status}: {reason}")
+        self.code = code
         self.status = status
         """The HTTP status, such as 400 for an invalid field, or 401 and 403 for a token."""
 
@@ -50,9 +56,9 @@ class Unencodable(RequestRejected):
 class MissedEvents(RequestRejected):
     """Events after the cursor may be missing: it is too old, from before a restore, or from another namespace."""
 
-    def __init__(self, oldest: str) -> None:
+    def __init__(self, oldest: str, *, code: str | None = None) -> None:
         reason = f"events after this cursor may be missing; read the accounts to catch up, and continue after {oldest}"
-        super().__init__(410, reason)
+        super().__init__(410, reason, code=code)
         self.oldest = oldest
         """The cursor before the oldest event that the nodes still have."""
 
