@@ -94,8 +94,8 @@ func (c *Client) readEvents(ctx context.Context, namespace, cursor string, wait 
 	path := "/v1/events/" + url.PathEscape(namespace) + "?after=" + url.QueryEscape(cursor)
 	withWait := func(left time.Duration) (string, []byte) { return path + "&wait=" + duration(left), nil }
 	err := c.fetch(ctx, call{wait: wait, withWait: withWait}, &page)
-	if refused, ok := err.(*RefusedError); ok && refused.Status == http.StatusGone {
-		return EventBatch{}, &MissedEventsError{page.Next}
+	if refused := asRefused(err); refused != nil && refused.Status == http.StatusGone {
+		return EventBatch{}, c.withCode(&MissedEventsError{page.Next}, ErrorCode(err))
 	}
 	batch := EventBatch{Cursor: page.Next}
 	for _, e := range page.Events {

@@ -55,7 +55,7 @@ func (c *Client) do(ctx context.Context, call call) (*answer, error) {
 	if deadline, ok := ctx.Deadline(); ok && deadline.Before(end) {
 		end = deadline
 	}
-	last, mayHaveHappened, pause := errNotSent, false, pauseMin
+	last, lastCode, mayHaveHappened, pause := errNotSent, "", false, pauseMin
 	for attempts := 1; ctx.Err() == nil && now.Before(end); attempts, now = attempts+1, time.Now() {
 		if call.withWait != nil {
 			call.wait = max(waitEnd.Sub(now), 0)
@@ -74,9 +74,12 @@ func (c *Client) do(ctx context.Context, call call) (*answer, error) {
 		if last == errNotSent || time.Now().Before(end) { // An attempt that was cut short explains little.
 			last = failure.Err
 		}
+		if answer != nil {
+			lastCode = cmp.Or(answer.code(), lastCode)
+		}
 		mayHaveHappened = mayHaveHappened || failure.MayHaveHappened
 		if mayHaveHappened && !call.repeatable {
-			return nil, err
+			return nil, &UnavailableError{true, c.withCode(failure.Err, lastCode)}
 		}
 		if attempts%count == 0 {
 			sleep(ctx, min(pause, time.Until(end)))
@@ -86,10 +89,10 @@ func (c *Client) do(ctx context.Context, call call) (*answer, error) {
 	if cause := cmp.Or(ctx.Err(), context.DeadlineExceeded); !errors.Is(last, cause) {
 		last = fmt.Errorf("%w; %w", last, cause)
 	}
-	return nil, &UnavailableError{mayHaveHappened, last}
+	return nil, &UnavailableError{mayHaveHappened, c.withCode(last, lastCode)}
 }
 
-// attempt sends a call to one node.
+// attempt sends a call to one node. For a server error it returns both the answer and an error.
 func (c *Client) attempt(ctx context.Context, n *node, call call, start, end time.Time) (a *answer, err error) {
 	ctx, cancel := context.WithDeadline(ctx, end)
 	defer cancel()
@@ -116,7 +119,7 @@ func (c *Client) fetch(ctx context.Context, call call, result any) error {
 	if err != nil {
 		return err
 	} else if err = json.Unmarshal(a.raw, result); a.Status != http.StatusOK {
-		return a.refusal()
+		return c.withCode(a.refusal(), a.code())
 	} else if err != nil {
 		return &UnavailableError{true, errUnreadable}
 	}

@@ -46,8 +46,10 @@ type Client struct {
 	nodes     *nodes
 	open      context.Context // ends with Close, and bounds all work in the background
 	close     context.CancelFunc
-	insisting atomic.Int64 // goroutines in insist
-	warnedAt  atomic.Int64 // in Unix seconds
+	insisting *atomic.Int64 // goroutines in insist
+	warnedAt  *atomic.Int64 // in Unix seconds
+
+	hasErrorCodes bool // all other fields are shared with the result of WithErrorCodes
 }
 
 // New returns a client without contacting a node. Its errors match [ErrInvalid].
@@ -61,7 +63,18 @@ func New(config Config) (*Client, error) {
 		return nil, err
 	}
 	open, cancel := context.WithCancel(context.Background())
-	return &Client{config: config, nodes: nodes, open: open, close: cancel}, nil
+	return &Client{
+		config: config, nodes: nodes, open: open, close: cancel, insisting: new(atomic.Int64), warnedAt: new(atomic.Int64),
+	}, nil
+}
+
+// WithErrorCodes returns a client whose errors carry the node's code for [ErrorCode]. They may be
+// wrapped, so inspect them with errors.As, not with a type assertion. Both clients share their
+// connections, and closing one closes both.
+func (c *Client) WithErrorCodes() *Client {
+	coded := *c
+	coded.hasErrorCodes = true
+	return &coded
 }
 
 // Close closes idle connections, and stops renewing and settling reservations in the background.
@@ -93,7 +106,7 @@ func (c *Client) charge(ctx context.Context, path string, r *Request, defaultHit
 		return Decision{}, err
 	}
 	answer, err := c.do(ctx, call{path: path, body: body, repeatable: r.isRepeatable()})
-	return readDecision(answer, err, r.hits(defaultHits))
+	return c.readDecision(answer, err, r.hits(defaultHits))
 }
 
 // orOnUnavailable applies OnUnavailable if no node has decided. A cancellation stays an error,

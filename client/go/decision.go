@@ -79,17 +79,18 @@ type answer struct {
 		Hold                  hold
 		Responses             []answer
 		Error                 string
+		Code                  any // a string, except from a proxy
 	}
 	role string // from the header Quorate-Role
 	raw  []byte // the whole body, for the calls that are not decisions
 }
 
 // readDecision returns the decision in the result of a call for this many hits.
-func readDecision(a *answer, err error, hits int64) (Decision, error) {
+func (c *Client) readDecision(a *answer, err error, hits int64) (Decision, error) {
 	if err != nil {
 		return Decision{}, err
 	} else if a.Status >= http.StatusMultipleChoices && a.Status != http.StatusTooManyRequests {
-		return Decision{}, a.refusal()
+		return Decision{}, c.withCode(a.refusal(), a.code())
 	} else if a.Body.Limits == nil {
 		return Decision{}, &UnavailableError{true, errUnreadable}
 	}
@@ -107,4 +108,9 @@ func readDecision(a *answer, err error, hits int64) (Decision, error) {
 
 func (a *answer) refusal() *RefusedError {
 	return &RefusedError{a.Status, cmp.Or(a.Body.Error, http.StatusText(a.Status))}
+}
+
+func (a *answer) code() string {
+	code, _ := a.Body.Code.(string)
+	return code
 }

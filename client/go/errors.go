@@ -16,6 +16,39 @@ func invalid(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrInvalid, fmt.Sprintf(format, args...))
 }
 
+// ErrorCode returns the stable name that a node gave for an error of [Client.WithErrorCodes], such
+// as "forbidden". For an [*UnavailableError] it is the last code that a node sent. It is "" if no
+// node sent one, as those before 0.5 never do. Newer nodes may send codes that you do not know.
+func ErrorCode(err error) string {
+	var coded *codedError
+	if errors.As(err, &coded) {
+		return coded.code
+	}
+	return ""
+}
+
+// A codedError adds a code to an error. A field in the exported errors would break unkeyed literals.
+type codedError struct {
+	error
+	code string
+}
+
+func (e *codedError) Unwrap() error { return e.error }
+
+// withCode wraps an error only for [Client.WithErrorCodes], because a wrapper breaks type assertions.
+func (c *Client) withCode(err error, code string) error {
+	if !c.hasErrorCodes || code == "" {
+		return err
+	}
+	return &codedError{err, code}
+}
+
+// asRefused returns the [*RefusedError] in err, or nil.
+func asRefused(err error) (refused *RefusedError) {
+	errors.As(err, &refused)
+	return refused
+}
+
 // An UnavailableError means that no node answered before the timeout or the end of the context.
 // If one of these ended the call, it matches context.DeadlineExceeded or context.Canceled.
 type UnavailableError struct {

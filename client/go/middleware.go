@@ -15,15 +15,15 @@ func (c *Client) Middleware(countBy func(*http.Request) Request) func(http.Handl
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			decision, err := c.Check(r.Context(), countBy(r))
 			decision.SetHeaders(w.Header())
-			refused, isRefused := err.(*RefusedError)
+			refused := asRefused(err)
 			switch {
 			case decision.Admitted:
 				next.ServeHTTP(w, r)
 			case err == nil && !decision.Unavailable:
 				writeProblem(w, http.StatusTooManyRequests, "The quota is used up")
-			case errors.Is(err, ErrInvalid) || isRefused && refused.Status == http.StatusBadRequest:
+			case errors.Is(err, ErrInvalid) || refused != nil && refused.Status == http.StatusBadRequest:
 				writeProblem(w, http.StatusBadRequest, "The request cannot be counted")
-			case isRefused:
+			case refused != nil:
 				c.warn("quorate: requests get status 500, because the nodes refuse this client", err)
 				writeProblem(w, http.StatusInternalServerError, "The quota cannot be checked")
 			default:

@@ -70,7 +70,7 @@ func (c *Client) Reserve(ctx context.Context, estimate Request, options ReserveO
 	if failure, ok := err.(*UnavailableError); ok && failure.MayHaveHappened && estimate.ID == "" {
 		go c.insist(reserve, ttl, func(h hold) { _, _ = c.settle(h, ttl, usage{new(int64), nothing.Costs}) })
 	}
-	decision, err := c.orOnUnavailable(readDecision(answer, err, estimate.hits(1)))
+	decision, err := c.orOnUnavailable(c.readDecision(answer, err, estimate.hits(1)))
 	if err != nil {
 		return nil, err
 	} else if !decision.Admitted {
@@ -150,7 +150,7 @@ func (c *Client) renew(ctx context.Context, h hold, ttl time.Duration, sent time
 		renew.timeout = max(left, time.Second) / 3
 		if err := c.fetch(ctx, renew, &h); err == nil {
 			sent = now
-		} else if _, ok := err.(*RefusedError); ok && ctx.Err() == nil {
+		} else if asRefused(err) != nil && ctx.Err() == nil {
 			c.warn("quorate: a reservation was not renewed, and has ended", err)
 			return
 		}

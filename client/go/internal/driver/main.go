@@ -92,7 +92,9 @@ func run(ctx context.Context, c call) (object, error) {
 	switch c.Op {
 	case "client":
 		client, err := quorate.New(c.config())
-		clients.Store(c.N, client)
+		if err == nil {
+			clients.Store(c.N, client.WithErrorCodes())
+		}
 		return object{}, err
 	case "check":
 		decision, err := client.Check(ctx, c.request())
@@ -223,7 +225,7 @@ func errorJSON(err error) object {
 		denied      *quorate.DeniedError
 		missed      *quorate.MissedEventsError
 	)
-	result := object{"kind": "other", "message": err.Error()}
+	result := object{"kind": "other", "message": err.Error(), "code": quorate.ErrorCode(err)}
 	switch {
 	case errors.Is(err, context.Canceled):
 		result["kind"] = "cancelled"

@@ -1,0 +1,45 @@
+package quorate
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+)
+
+func TestOnlyAClientWithErrorCodesWrapsARefusal(t *testing.T) {
+	node := startFakeNode(t)
+	plain := newClient(t, Config{}, node.url)
+	refuse := func(c *Client) error {
+		result := startCheck(context.Background(), c, "alice")
+		receive(t, node.requests).reply(403, `{"error":"no role","code":"forbidden"}`)
+		return receive(t, result)
+	}
+	coded, released, want := refuse(plain.WithErrorCodes()), refuse(plain), RefusedError{403, "no role"}
+
+	if refused, ok := released.(*RefusedError); !ok || *refused != want {
+		t.Errorf("got %#v, want %#v", released, &want)
+	}
+	var refused *RefusedError
+	if !errors.As(coded, &refused) || *refused != want || coded.Error() != released.Error() || ErrorCode(coded) != "forbidden" {
+		t.Errorf("got %#v (%v), want %#v with the code forbidden", coded, coded, &want)
+	}
+}
+
+func TestMiddlewareWithErrorCodesRecognizesRefusals(t *testing.T) {
+	node := startFakeNode(t)
+	handler := newClient(t, Config{}, node.url).WithErrorCodes().Middleware(ByHeader("X-User"))(http.NotFoundHandler())
+	for fromNode, want := range map[int]int{400: 400, 403: 500} {
+		status := make(chan int, 1)
+		go func() {
+			w := httptest.NewRecorder()
+			handler.ServeHTTP(w, httptest.NewRequest("GET", "/", nil))
+			status <- w.Code
+		}()
+		receive(t, node.requests).reply(fromNode, `{"error":"no","code":"any"}`)
+		if got := receive(t, status); got != want {
+			t.Errorf("got status %d after the node's %d, want %d", got, fromNode, want)
+		}
+	}
+}
