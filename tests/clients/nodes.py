@@ -1,6 +1,5 @@
 """The clusters that topics ask for, and their faults."""
 
-import os
 import socket
 import subprocess
 from collections.abc import Iterator
@@ -13,7 +12,6 @@ import yaml
 from drivers import TARGET
 
 POLICIES = yaml.safe_load(Path(__file__).with_name("policies.yaml").read_text())
-PREVIOUS_PROGRAM = os.environ.get("PREVIOUS_RATELIMITER_BIN", str(TARGET / "releases/0.3.0/ratelimiter"))
 NAMES = ["leader", "follower-1", "follower-2"]
 """What cases call the nodes, by their roles before any fault."""
 
@@ -54,9 +52,10 @@ class Nodes:
 @contextmanager
 def start_nodes(kind: str, directory: Path) -> Iterator[Nodes]:
     """Runs a cluster of a kind that README.md lists."""
-    count = {"one node": 1, "three nodes": 3, "tokens": 1, "release 0.3.0": 1}[kind]
-    is_previous = kind == "release 0.3.0"
-    policies = POLICIES["every release"] + ([] if is_previous else POLICIES["since 0.4"])
+    count = {"one node": 1, "three nodes": 3, "tokens": 1, "release 0.3.0": 1, "release 0.4.0": 1}[kind]
+    release = kind.partition("release ")[2]
+    program = str(TARGET / "releases" / release / "ratelimiter") if release else cluster.PROGRAM
+    policies = POLICIES["every release"] + ([] if release == "0.3.0" else POLICIES["since 0.4"])
     documents = [{"apiVersion": "quorate.dev/v1alpha1", "kind": "QuotaPolicy", **policy} for policy in policies]
     # Without the web UI, an open data port serves no accounts.
     settings, token = {"UI": "false"}, ""
@@ -66,7 +65,7 @@ def start_nodes(kind: str, directory: Path) -> Iterator[Nodes]:
         (directory / "tokens").write_text(created.stdout)
         settings["TOKENS_FILE"], token = str(directory / "tokens"), max(created.stderr.split(), key=len)
     with (
-        patch.object(cluster, "PROGRAM", PREVIOUS_PROGRAM if is_previous else cluster.PROGRAM),
+        patch.object(cluster, "PROGRAM", program),
         cluster.Cluster(directory, yaml.safe_dump_all(documents), count, settings) as running,
         socket.socket() as closed,
     ):

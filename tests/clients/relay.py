@@ -3,9 +3,11 @@
 import asyncio
 import json
 import math
+import re
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
+from typing import Any
 from urllib.parse import urlsplit
 
 from cluster import free_port
@@ -33,6 +35,11 @@ class Message:
         assert "transfer-encoding" not in headers, f"the relay needs a content-length: {head!r}"
         return Message(head, headers, await stream.readexactly(int(headers.get("content-length", 0))))
 
+    def with_code(self, code: Any) -> "Message":
+        """Returns this message with another `code` in each of its errors."""
+        body = re.sub(rb'"code":"\w+"', lambda _: b'"code":' + json.dumps(code).encode(), self.body)
+        return Message(re.sub(rb"(?i)(?<=content-length: )\d+", b"%d" % len(body), self.head), self.headers, body)
+
 
 @dataclass
 class Exchange:
@@ -59,6 +66,8 @@ class Relay:
         self.hold_after: float = math.inf
         """How many more calls are answered. The next answer is held back, and later requests wait before the node."""
         self.is_holding = False
+        self.code: Any = None
+        """Replaces the codes of the nodes' errors."""
         self._changed = asyncio.Event()
         self._servers: dict[str, asyncio.Server] = {}
         self._connections: dict[asyncio.Task[None], str] = {}
@@ -132,4 +141,4 @@ class Relay:
                 return None
         exchange.role = response.headers.get("quorate-role")
         exchange.resends = response.body.count(b'{"resend":true}')
-        return response
+        return response if self.code is None else response.with_code(self.code)

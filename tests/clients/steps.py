@@ -116,10 +116,12 @@ class Run:
                 self._relay.hold_after = calls
             case {"stop": node}:
                 await self._relay.stop(node)
+            case {"code": code}:
+                self._relay.code = code
             case "release":
                 self._relay.release()
             case unknown:
-                raise ValueError(f"relay: {unknown} is not valid; use lose, holdAfter, stop or release")
+                raise ValueError(f"relay: {unknown} is not valid; use lose, holdAfter, stop, code or release")
 
     async def _step_until(self, step: Json) -> None:
         if step["until"] == "held":

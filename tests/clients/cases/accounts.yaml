@@ -62,5 +62,5 @@ cases:
   - client: {nodes: [admin]}
   - events: {namespace: $key, after: "00000000000000010000000000000001"}
     as: missed
-    expect: {error: {kind: missedEvents, oldest: /./}}
+    expect: {error: {kind: missedEvents, oldest: /./, code: missed_events}}
   - {events: {namespace: $key, after: $missed.oldest}, expect: {events: [{threshold: 80}, {threshold: 100}]}}

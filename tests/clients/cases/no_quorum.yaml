@@ -8,7 +8,7 @@ cases:
   othersMayFail: true
   steps:
   - fault:
-  - {check: {}, expect: &unknown {error: {kind: unavailable, mayHaveHappened: true}}}
+  - {check: {}, expect: &unknown {error: {kind: unavailable, mayHaveHappened: true, code: deadline_exceeded}}}
   - sent: {calls: 1}
 
 - name: a client that fails closed denies
@@ -25,6 +25,14 @@ cases:
   - fault:
   - {check: {}, expect: {admitted: true, unavailable: true, limits: []}}
 
+- name: a decision that says why it failed open has the code
+  except: [go, rust]
+  client: {nodes: [follower-2], onUnavailable: allow}
+  othersMayFail: true
+  steps:
+  - fault:
+  - {check: {}, expect: {admitted: true, unavailable: true, errorCode: deadline_exceeded}}
+
 - name: a policy that fails open admits only its own checks
   client: {nodes: [follower-2], onUnavailable: deny}
   othersMayFail: true
@@ -40,4 +48,15 @@ cases:
   how: [plainly]
   steps:
   - fault:
-  - {report: {domain: open, hits: 1}, expect: *unknown}
+  - {report: {domain: open, hits: 1}, expect: {error: {kind: unavailable, mayHaveHappened: true}}}
+
+- name: the last code outlasts attempts that get no response
+  client: {nodes: [follower-2, closed], timeoutMs: 20000}
+  how: [plainly]
+  steps:
+  - fault:
+  - {report: {hits: 1}, as: report, background: true}
+  # The client repeats the report after the node's first error.
+  - until: {requests: 2}
+  - relay: {stop: follower-2}
+  - {await: report, expect: *unknown}

@@ -17,17 +17,17 @@ cases:
   client: {token: $token}
   steps:
   - together:
-    - {check: {domain: thousand}, expect: {error: {kind: refused, status: 403}}}
+    - {check: {domain: thousand}, expect: {error: {kind: refused, status: 403, code: forbidden}}}
     - {check: {}, expect: {admitted: true, remaining: 9}}
 
 - name: a missing token is rejected even if the client fails open
   client: {onUnavailable: allow}
   othersMayFail: true
   steps:
-  - {check: {}, expect: {error: {kind: refused, status: 401}}}
+  - {check: {}, expect: {error: {kind: refused, status: 401, code: unauthenticated}}}
 
 - name: an unknown token is rejected
   client: {token: unknown}
   othersMayFail: true
   steps:
-  - {check: {}, expect: {error: {kind: refused, status: 401}}}
+  - {check: {}, expect: {error: {kind: refused, status: 401, code: unauthenticated}}}

@@ -11,7 +11,7 @@ cases:
   client: {nodes: [closed], timeoutMs: 2000}
   steps:
   - together:
-    - {check: {}, expect: &unsent {error: {kind: unavailable, mayHaveHappened: false}}}
+    - {check: {}, expect: &unsent {error: {kind: unavailable, mayHaveHappened: false, code: null}}}
     - {check: {id: $key}, expect: *unsent}
     - {check: {hits: 0}, expect: *unsent}
     - {reserve: {}, expect: *unsent}
