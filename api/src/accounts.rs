@@ -2,8 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use quorate_limits::{AccountChange, AccountPeriod, Adjustment, Event};
+use quorate_limits::{AccountChange, AccountOptions, AccountPeriod, Adjustment, Event, Limit, TOTAL_MAX};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+
+use crate::spec::ENTRIES_MAX;
+
+pub use crate::error_body::MissedEvents;
 
 /// The most periods or events in one page, and the largest `top`.
 pub const PAGE_MAX: usize = 1000;
@@ -11,28 +16,34 @@ pub const PAGE_MAX: usize = 1000;
 pub const THRESHOLD_REACHED: &str = "dev.quorate.threshold.reached";
 
 /// What one client has used of one limit in one period.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(rename = "Period")]
 pub struct PeriodAnswer {
-    /// The `countBy` keys with their values.
+    /// The `countBy` keys, with their values.
     pub client: BTreeMap<String, String>,
     /// The name of the limit.
     pub name: String,
-    /// `null` for a limit on hits.
+    /// What the numbers count. `null` for hits.
     pub unit: Option<String>,
-    /// In RFC 3339. For a `Balance`, when it was created.
+    /// When the period starts, in UTC. A balance starts when it is created.
+    #[schemars(extend("format" = "date-time"))]
     pub start: String,
-    /// `null` for a `Balance`.
+    /// When it ends. `null` for a balance.
+    #[schemars(extend("format" = "date-time"))]
     pub end: Option<String>,
+    /// For a calendar limit, the one that applied at the client's last charge, or that an
+    /// [adjustment](../accounts.md#adjustments) has set since.
     pub limit: u64,
+    /// The sum of the period's grants.
     pub granted: i64,
-    /// What is settled.
+    /// What was charged or settled.
     pub used: u64,
-    /// What reservations have that can still be settled.
+    /// What reservations hold that can still be settled. `limit + granted - used - reserved` is left.
     pub reserved: u64,
-    /// What is used beyond `limit + granted`.
+    /// What is used beyond `limit + granted`. Reports, settlements and a lower limit cause it on hard limits too.
     pub overage: u64,
-    /// Whether it has ended and nothing of it can be settled. It never changes then.
+    /// Whether the period has ended and nothing of it can be settled, so that it no longer changes.
     #[serde(rename = "final")]
     pub is_final: bool,
 }
@@ -55,32 +66,39 @@ impl From<&AccountPeriod> for PeriodAnswer {
     }
 }
 
-/// The answer of `GET /v1/accounts/{ns}/{policy}`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A page of periods.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PeriodList {
+    /// The periods, in no particular order unless the request has `top`.
     pub periods: Vec<PeriodAnswer>,
-    /// The `after` of the next page; `null` in the last.
+    /// The parameter `after` for the next page. `null` on the last.
     pub next: Option<String>,
-    /// Only if the request names one client: its latest adjustments, the newest first.
+    /// Only if the request names all `countBy` keys: the latest adjustments of that client, the newest first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 100))]
     pub adjustments: Option<Vec<AdjustmentAnswer>>,
 }
 
 /// An adjustment that has taken effect. It has either `grant` or `used`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(rename = "Adjustment")]
 pub struct AdjustmentAnswer {
+    /// Its idempotency key.
     pub id: String,
     /// The name of the limit.
     pub name: String,
+    /// The amount that it added to the limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grant: Option<i64>,
+    /// The usage that it set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub used: Option<u64>,
-    /// In RFC 3339.
+    /// When it took effect.
+    #[schemars(extend("format" = "date-time"))]
     pub time: String,
-    /// The name of its sender's token or certificate.
+    /// The name of the sender's token or certificate, or else `anyone`.
     pub by: String,
 }
 
@@ -94,83 +112,98 @@ impl From<&Adjustment> for AdjustmentAnswer {
     }
 }
 
-/// The body of `POST /v1/accounts/{ns}/{policy}:adjust`. It has either `grant` or `used`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A change of an account. It has either `grant` or `used`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object with `id`, `client` and `name`")]
+#[schemars(rename = "Adjust", extend("oneOf" = [{"required": ["grant"]}, {"required": ["used"]}]))]
 pub struct AdjustBody {
-    /// Identifies it among its repetitions, of which one counts.
+    /// An idempotency key, such as the id of a payment. Of a policy's adjustments with the same `id`, one counts in 35
+    /// days.
+    #[schemars(length(min = 1, max = 64))]
     pub id: String,
-    /// The `countBy` keys with their values, and any further keys that choose an override.
+    /// The values of all `countBy` keys. Add the keys that select the client's override, such as `plan`.
+    #[schemars(extend("maxProperties" = ENTRIES_MAX))]
     pub client: BTreeMap<String, String>,
-    /// The name of the limit.
+    /// The name of a `CalendarWindow` or `Balance` limit.
     pub name: String,
+    /// The amount to add to the limit; for a calendar limit, until the period ends. Give either this or `used`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = -Limit::LIMIT_MAX.cast_signed(), max = Limit::LIMIT_MAX))]
     pub grant: Option<i64>,
+    /// The new usage of the open period.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(max = TOTAL_MAX))]
     pub used: Option<u64>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The open period after an adjustment.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(rename = "Adjusted")]
 pub struct AdjustAnswer {
     /// The open period now. Absent only for a repetition whose client was deleted since.
     #[serde(flatten)]
     pub period: Option<PeriodAnswer>,
-    /// Whether the id had counted before, so that this request changed nothing.
+    /// Whether the `id` had already counted, so that nothing was changed. If the client was deleted since, this is the
+    /// only field.
     pub repeated: bool,
 }
 
-/// The answer of `DELETE /v1/accounts/{ns}/{policy}`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The result of deleting an account.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(rename = "AccountDeleted")]
 pub struct DeletedAnswer {
     /// Whether the client had an account.
     pub deleted: bool,
 }
 
-/// The answer of `GET /v1/events/{ns}`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The events after a cursor.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct EventList {
-    /// The oldest first.
+    /// The events, the oldest first. There may be none.
     pub events: Vec<EventAnswer>,
-    /// The `after` of the next request, also if there are no events yet.
-    pub next: String,
-}
-
-/// The answer with status 410: events behind the cursor may be missing.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct MissedEvents {
-    pub error: String,
-    /// The cursor before the oldest event that is kept.
+    /// The parameter `after` for the next request. It is present even without events.
     pub next: String,
 }
 
 /// An event in the JSON format of `CloudEvents` 1.0.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Event")]
 pub struct EventAnswer {
+    /// The version of `CloudEvents`.
+    #[schemars(extend("const" = "1.0"))]
     pub specversion: String,
+    /// Identifies the event.
     pub id: String,
     /// The path of the policy's accounts.
     pub source: String,
+    /// The kind of event.
     #[serde(rename = "type")]
+    #[schemars(extend("const" = THRESHOLD_REACHED))]
     pub kind: String,
-    /// In RFC 3339.
+    /// When it was written.
+    #[schemars(extend("format" = "date-time"))]
     pub time: String,
+    /// The format of `data`.
+    #[schemars(extend("const" = "application/json"))]
     pub datacontenttype: String,
+    /// The threshold, and the period as it was when the event was written.
     pub data: ThresholdReached,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A period that has reached a threshold.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ThresholdReached {
-    /// `namespace/name`.
+    /// The policy, as `namespace/name`.
     pub policy: String,
     /// As it was when the event was written.
     #[serde(flatten)]
     pub period: PeriodAnswer,
-    /// A percentage.
+    /// The percentage of the limit that was reached.
+    #[schemars(range(min = 1, max = AccountOptions::THRESHOLD_MAX))]
     pub threshold: u16,
 }
 

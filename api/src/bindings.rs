@@ -1,28 +1,32 @@
 //! The types of the HTTP API under `/v1/bindings`, and what `/v1/explain` says about a binding.
 
 use quorate_limits::Owner;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::spec::{BindingDocument, CostSpec, KeyFrom};
+use crate::owners::policy_owner;
+use crate::spec::{BindingDocument, CostSpec, KeyFrom, key_from};
 
-/// A binding as `GET /v1/bindings/{ns}/{name}` returns it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A binding as a node has applied it. Nodes do not store `clusterRef` and `failOpen`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BindingView {
     #[serde(flatten)]
     pub document: BindingDocument,
-    /// The revision at which it took effect.
+    /// The policy revision at which it last changed.
     pub revision: u64,
-    /// Only the owner may change it.
+    /// Its [owner](../policies.md#owners). Only the owner may change it.
+    #[schemars(schema_with = "policy_owner")]
     pub owner: Owner,
 }
 
-/// The answer of `GET /v1/bindings`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// All bindings.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BindingList {
+    /// The policy revision that this node has applied.
     pub revision: u64,
-    /// Sorted by name.
+    /// The bindings, sorted by name.
     pub bindings: Vec<BindingView>,
 }
 
@@ -44,29 +48,34 @@ pub struct BindingSet<B = BindingDocument> {
 }
 
 /// The binding by which `/v1/explain` has made its request.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ExplainedBinding {
-    /// `namespace/name`.
+    /// The binding, as `namespace/name`.
     pub name: String,
     /// All its routes, each as `namespace/name`.
     pub routes: Vec<String>,
     /// The entries of the descriptor.
     pub keys: Vec<ExplainedKey>,
+    /// Its costs, as in its spec.
     pub costs: Vec<CostSpec>,
-    /// Its likely mistakes, as human-readable text.
+    /// Only if there are any: its likely mistakes, as text.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// An entry that a binding has made.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ExplainedKey {
+    /// The key of the entry.
     pub key: String,
+    /// Where the binding takes the value from.
+    #[schemars(schema_with = "key_from")]
     pub from: KeyFrom,
     /// The name of the claim or header.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// Empty if the caller gave none, as for a request that lacks the claim or header.
+    /// The value that was used. Empty if the caller gave none, as for a request that lacks the claim or header.
     pub value: String,
 }

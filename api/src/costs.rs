@@ -1,8 +1,10 @@
 //! The field `costs` of checks, reservations, settlements and reports: `{"tokens": 4000, "usd-micro": 63600}`.
 
+use std::borrow::Cow;
 use std::fmt;
 
 use quorate_limits::{Costs, Limit};
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -25,6 +27,23 @@ impl Serialize for CostsBody {
 impl<'de> Deserialize<'de> for CostsBody {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         deserializer.deserialize_any(CostsVisitor)
+    }
+}
+
+impl JsonSchema for CostsBody {
+    fn schema_name() -> Cow<'static, str> {
+        "Costs".into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        json_schema!({
+            "type": "object",
+            "description": "A cost for each unit. A limit with a unit takes it instead of the hits.",
+            "maxProperties": Costs::UNITS_MAX,
+            "propertyNames": { "minLength": 1, "maxLength": Costs::UNIT_BYTES_MAX },
+            "additionalProperties": { "type": "integer", "format": "int64", "minimum": 0, "maximum": Limit::LIMIT_MAX },
+            "examples": [{ "tokens": 4000, "usd-micro": 63600 }],
+        })
     }
 }
 

@@ -161,10 +161,6 @@ impl Visitor<'_> for DurationVisitor {
 }
 
 impl JsonSchema for Duration {
-    fn inline_schema() -> bool {
-        true
-    }
-
     fn schema_name() -> Cow<'static, str> {
         "Duration".into()
     }

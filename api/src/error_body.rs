@@ -54,24 +54,6 @@ impl RateError {
     }
 }
 
-/// The response of `GET /ready` with status 503.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
-pub struct NotReadyAnswer {
-    /// Why the node is not ready. The text may change between releases.
-    reason: String,
-    /// Always `not ready`.
-    #[schemars(extend("const" = "not ready"))]
-    status: &'static str,
-    /// The cause, for programs. Nodes before 0.5 do not send it.
-    code: ErrorCode,
-}
-
-impl NotReadyAnswer {
-    pub fn new(code: ErrorCode, reason: String) -> Self {
-        Self { reason, status: "not ready", code }
-    }
-}
-
 /// The response with status 410: events after the cursor may be missing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct MissedEvents {

@@ -1,8 +1,10 @@
 //! Ids of nodes and clusters as text.
 
+use std::borrow::Cow;
 use std::fmt;
 use std::str::FromStr;
 
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 /// A 64-bit id as 16 hex digits, because many JSON parsers keep only 53 bits of a number.
@@ -41,5 +43,19 @@ impl Serialize for HexId {
 impl<'de> Deserialize<'de> for HexId {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         String::deserialize(deserializer)?.parse().map_err(de::Error::custom)
+    }
+}
+
+impl JsonSchema for HexId {
+    fn schema_name() -> Cow<'static, str> {
+        "Id".into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        json_schema!({
+            "type": "string",
+            "pattern": "^[0-9a-fA-F]{1,16}$",
+            "description": "16 hex digits, because many JSON parsers cannot represent 64-bit numbers.",
+        })
     }
 }

@@ -5,6 +5,10 @@
 //! Parsing a policy returns a valid [`quorate_limits::Policy`], so later code need not validate it again. Errors name
 //! the field and say what to do. The crate does no network I/O; only [`files`] and [`text`] read a disk. It does not
 //! depend on Kubernetes, and does not know how requests are decided or how state is stored.
+//!
+//! The comments on a type that derives `JsonSchema`, and on its fields, are published in `openapi.json` and the
+//! reference (`api/reference`). Write them for users, with links relative to `docs/reference/routes`. Notes for
+//! developers go into plain comments.
 #![allow(missing_docs, reason = "nobody outside this repository imports it; docs state what a name does not")]
 
 pub mod accounts;
@@ -25,6 +29,8 @@ mod hidden;
 pub mod http;
 pub mod locks;
 pub mod overrides;
+mod owners;
+mod received_error;
 mod sets;
 pub mod spec;
 pub mod text;
@@ -40,7 +46,7 @@ pub use duration::Duration;
 pub use error::{FieldError, InvalidPolicy};
 pub use files::{FileError, PolicyFiles, ReadError, read_policies};
 pub use hidden::{Hidden, TWINS_MAX};
-pub use sets::{ParsedBatch, ParsedSet, SetError, parse_override_batch, parse_policy_set};
+pub use sets::{OverrideBatchBody, ParsedBatch, ParsedSet, SetBody, SetError, parse_override_batch, parse_policy_set};
 pub use spec::{
     BindingDocument, OverrideDocument, PolicyDocument, PolicyMetadata, QuotaBindingSpec, QuotaOverrideSpec,
     QuotaPolicySpec,

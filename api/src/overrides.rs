@@ -3,22 +3,26 @@
 use std::collections::BTreeMap;
 
 use quorate_limits::{Misfit, Owner, Policy, StoredOverride};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::hidden::Hidden;
+use crate::owners::override_owner;
 use crate::spec::OverrideDocument;
 use crate::warnings::override_warnings;
 
-/// An override as `GET /v1/overrides/{ns}/{name}` returns it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// An override as a node has applied it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct OverrideView {
     #[serde(flatten)]
     pub document: OverrideDocument,
     /// The revision of the overrides at which it was written.
     pub revision: u64,
-    /// Only the owner may change it.
+    /// Its [owner](../policies.md#owners). Only the owner may change it.
+    #[schemars(schema_with = "override_owner")]
     pub owner: Owner,
+    /// Whether it has an effect.
     pub status: OverrideStatus,
 }
 
@@ -47,28 +51,36 @@ impl OverrideView {
     }
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// Whether an override has an effect.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct OverrideStatus {
+    /// Only an `Enforced` override has an effect.
     pub state: OverrideState,
-    /// Why it has no effect and what to do, as human-readable text.
+    /// Unless it is `Enforced`: why it has no effect, and what to do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
-    /// Why it may not apply, as human-readable text.
+    /// Only if there are any: likely mistakes in its conditions, such as an invisible character, and what hides it for
+    /// some requests.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }
 
 /// Only an override that is `Enforced` has an effect.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum OverrideState {
+    /// It applies to the requests that it matches, unless a more specific override does.
     Enforced,
+    /// The cluster's date has reached `expiresAt`. The override remains stored until its owner changes or deletes it.
     Expired,
+    /// Its policy does not exist. It takes effect once the policy does.
     PolicyNotFound,
+    /// A limit that it names does not exist. It takes effect once the limit does.
     LimitNotFound,
-    /// It sets a value that the algorithm or period of the limit does not have.
+    /// It sets a field that the limit does not have, such as `burst` for a `FixedWindow`.
     FieldNotValid,
-    /// Another override takes precedence for all its requests.
+    /// Another override [takes precedence](../policies.md#precedence) for all its requests, or its policy matches none
+    /// of them.
     Hidden,
 }
 
@@ -82,14 +94,15 @@ impl From<&Misfit> for OverrideState {
     }
 }
 
-/// The answer of `GET /v1/overrides`: one page.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A page of overrides.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct OverrideList {
+    /// The revision of the overrides that this node has applied. It is separate from the policy revision.
     pub revision: u64,
-    /// Sorted by name.
+    /// The overrides, sorted by namespace and name.
     pub overrides: Vec<OverrideView>,
-    /// The parameter `after` of the next page; absent on the last one.
+    /// The parameter `after` for the next page. Absent on the last.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
 }
@@ -111,21 +124,28 @@ pub struct OverrideBatch<D = OverrideDocument> {
     pub delete: Vec<String>,
 }
 
-/// The answer of `GET /v1/overrides:digests`, by which an owner finds the namespaces that differ from its own state.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// Digests by which an owner finds the namespaces that differ from its own state.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct OverrideDigests {
+    /// The id of the cluster.
     pub cluster_id: String,
+    /// The revision of the overrides that this node has applied. It is separate from the policy revision.
     pub revision: u64,
+    /// For each namespace, a digest of the owner's overrides in it.
     pub namespaces: BTreeMap<String, NamespaceDigest>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A digest of an owner's overrides in one namespace.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct NamespaceDigest {
+    /// The number of overrides.
     pub count: u64,
     /// How many of them have expired.
     pub expired: u64,
-    /// The wrapping sum of [`quorate_limits::QuotaOverride::digest`], as 16 hex digits.
+    /// A hash of all of them, as 16 hex digits.
+    // The wrapping sum of `quorate_limits::QuotaOverride::digest`.
+    #[schemars(extend("pattern" = "^[0-9a-f]{16}$"))]
     pub digest: String,
 }

@@ -4,46 +4,58 @@
 use std::collections::BTreeMap;
 
 use quorate_limits::{Algorithm, Enforcement};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::bindings::ExplainedBinding;
+use crate::spec::algorithm;
 
-/// The answer of `GET /v1/denied`: what one node has counted since it started.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// What one node has counted since it started.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(rename = "Denied")]
 pub struct DeniedAnswer {
-    /// By `namespace/name`: how often a limit of the policy denied a request, or would have denied it if the policy
-    /// were not a shadow policy. Policies without denials are omitted, and so are those beyond the number that a node
-    /// counts separately.
+    /// By `namespace/name`, how many requests each policy has denied. A `Shadow` policy counts those that it would have
+    /// denied. Policies without denials are omitted.
     pub policies: BTreeMap<String, u64>,
-    /// The same for admitted requests after which less than a fifth of a limit was left. Older nodes do not report them.
+    /// The same for admitted requests that left less than 20 % of a limit. Absent if there are none.
+    // Older nodes do not report them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub near_limit: BTreeMap<String, u64>,
-    /// Whether every policy that decided a request is counted separately.
+    /// `false` if some policies are missing, because a node tracks only [up to 1000](../metrics.md#cardinality).
     pub is_complete: bool,
 }
 
-/// The answer of `/v1/explain`: what would be decided about a request, and why.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// How a request would be decided, and why.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(rename = "Explanation")]
 pub struct ExplainAnswer {
+    /// Whether the request would be admitted.
     pub admitted: bool,
-    /// The result and its cause, as human-readable text.
+    /// The result and the deciding limit, as text. With `consistency: Leased` it also says what prevents leases, and by
+    /// how much leases reduce a token bucket. It warns about a value that [should be an IP
+    /// address](../policies.md#ip-addresses).
     pub summary: String,
-    /// The policies that apply. A policy occurs once for each descriptor that it matches.
+    /// The policies that apply, once for each descriptor that they match.
     pub policies: Vec<AppliedPolicy>,
-    /// Policies of the same domain that do not apply, at most [`OTHER_POLICIES_MAX`].
+    /// Policies of the domain that do not apply.
+    #[schemars(length(max = OTHER_POLICIES_MAX))]
     pub others: Vec<OtherPolicy>,
-    /// How many more there are.
+    /// The number of further policies that do not apply.
     pub others_omitted: usize,
+    /// The policy revision used for the decision.
     pub revision: u64,
-    /// The domain of the request. Empty from nodes before 0.3.
+    /// The domain of the request.
+    // Empty from nodes before 0.3.
     #[serde(default)]
     pub domain: String,
-    /// Other domains in which a policy would apply to the same descriptors, at most [`OTHER_DOMAINS_MAX`].
+    /// Other domains in which a policy would match the same entries. If the request is admitted, `summary` names them
+    /// too.
     #[serde(default)]
+    #[schemars(length(max = OTHER_DOMAINS_MAX))]
     pub other_domains: Vec<String>,
-    /// Only if the caller has named a binding or a route.
+    /// Only with the parameter `binding` or `route`: the binding that made the request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub binding: Option<ExplainedBinding>,
 }
@@ -53,143 +65,176 @@ pub const OTHER_POLICIES_MAX: usize = 50;
 /// Maximum number of other domains that it names.
 pub const OTHER_DOMAINS_MAX: usize = 10;
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A policy that applies to a request.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AppliedPolicy {
-    /// `namespace/name`.
+    /// The policy, as `namespace/name`.
     pub policy: String,
-    /// The entries by which it counts: whoever has the same ones shares the limits.
+    /// The entries that it counts by. An IP address is shown as the network that it is counted by.
     pub client: BTreeMap<String, String>,
+    /// A `Shadow` policy denies nothing.
+    #[schemars(with = "String", extend("enum" = [Enforcement::Enforce, Enforcement::Shadow]))]
     pub enforcement: Enforcement,
-    /// The conditions of the override that replaces some of its limits, as human-readable text.
+    /// The conditions of the override that applies, as text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overridden_for: Option<String>,
-    /// `namespace/name` of that override if it is a `QuotaOverride`; absent for an inline override.
+    /// That override as `namespace/name`, unless it is an inline override.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quota_override: Option<String>,
-    /// Whether the override exempts the request from the policy. `limits` is then empty.
+    /// Present only if that override exempts the client. `limits` is then empty.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub exempt: bool,
+    /// Its limits. If the request is admitted, they show the state after the charge.
     pub limits: Vec<ExplainedLimit>,
-    /// Its limits that this client cannot reach because of another policy, as human-readable text.
+    /// Limits that the client can never reach because another matching policy is stricter, and how to fix that. For an
+    /// exceeded limit, also the `overrideKeys` that the request lacks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
-    /// The keys that decide which of its overrides applies, without those that it counts by.
+    /// Up to 16 keys that decide which override applies, without those in `client`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub override_keys: Vec<String>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A limit that applies to a request.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ExplainedLimit {
+    /// The name of the limit.
     pub name: String,
+    /// How it counts.
+    #[schemars(schema_with = "algorithm")]
     pub algorithm: Algorithm,
+    /// The hits per window. For a token bucket it is the capacity, and for an [account](../accounts.md#accounts) it
+    /// includes the grants.
     pub limit: u64,
-    /// What is left after the request, if it is admitted.
+    /// What is left of the limit.
     pub remaining: u64,
-    /// These three as in [`LimitAnswer`](crate::http::LimitAnswer).
+    /// Only for a calendar limit or a balance: what is used or reserved. It can exceed `limit`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub used: Option<u64>,
+    /// What the numbers count. Absent for hits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unit: Option<String>,
+    /// Present only if the limit counts, but [denies nothing](../accounts.md#soft-limits).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[schemars(extend("const" = true))]
     pub soft: bool,
-    /// Whether it denies the request, or would if it were enforced.
+    /// Whether this limit denies the request, or would if it were enforced.
     pub exceeded: bool,
-    /// Seconds until all of the limit is available again, rounded up.
+    /// Seconds until the whole limit is available again, rounded up. For a calendar limit, until its window ends.
     pub reset_seconds: u64,
-    /// The end of the window of a `CalendarWindow`, in RFC 3339.
+    /// Only for a calendar limit: when its window ends, in UTC, as in `2027-02-01T00:00:00Z`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("format" = "date-time"))]
     pub reset_at: Option<String>,
-    /// Seconds until it would admit the request; `null` if it admits it now, or never will.
+    /// Seconds until this limit would admit the request. `null` if it does now, or never will. For a concurrency limit
+    /// it is only a retry interval, because slots can be released at any time.
     pub retry_seconds: Option<u64>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A policy that does not apply to a request.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct OtherPolicy {
-    /// `namespace/name`.
+    /// The policy, as `namespace/name`.
     pub policy: String,
-    /// Why it does not apply, as human-readable text.
+    /// Why it does not apply, as text.
     pub reason: String,
 }
 
-/// The answer of `GET /v1/holds`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+/// Active reservations.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Holds")]
 pub struct HoldList {
-    /// Reservations in force, from the next one that ends.
+    /// Up to 100 active reservations, the earliest expiry first.
     pub holds: Vec<LiveHold>,
 }
 
 /// A reservation without its id, with which others could settle it.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(rename = "ListedReservation")]
 pub struct LiveHold {
+    /// Its owner, or `null`.
     pub owner: Option<String>,
+    /// Seconds until it expires.
     pub expires_in_seconds: f64,
-    /// The first ten.
+    /// Up to 10 limits that it has charged.
     pub charges: Vec<HeldCharge>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// What a reservation has charged to one limit.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct HeldCharge {
-    /// `namespace/name`.
+    /// The policy, as `namespace/name`.
     pub policy: String,
     /// The name of the limit.
     pub limit: String,
-    /// Hits, or slots.
+    /// The reserved hits. For a `Concurrency` limit, the number of slots.
     pub hits: u64,
 }
 
-/// The answer of `GET /v1/usage`: what clients have asked for in the last 10 to 20 minutes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// What clients have requested in the last 10 to 20 minutes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(rename = "Usage")]
 pub struct UsageAnswer {
     /// The time that it covers.
     pub seconds: u64,
-    /// The number of members, and of those that reported what they have counted.
+    /// The number of members.
     pub members: usize,
+    /// How many of them are included. Each member counts the requests that it received.
     pub reporting: usize,
-    /// Of those, the number that have counted for less than half of the time, because they have started since.
+    /// How many members have lost their earlier counts in a restart, and cover less than half of the time.
     pub restarted: usize,
-    /// Those with the most hits first.
+    /// The policies, those with the most hits first.
     pub policies: Vec<PolicyUsage>,
-    /// How many more were used. None of them has more hits than the last of `policies`.
+    /// The number of other policies that were used. None of them has more hits than the last one in the list.
     pub policies_omitted: usize,
-    /// The sums of `hits` and `denied` over all enforced policies, including omitted ones. 0 from nodes before 0.3.
+    /// The total over all enforced policies, including omitted ones. A request counts once for each policy that counts
+    /// it.
+    // 0 from nodes before 0.3, like `denied`.
     #[serde(default)]
     pub hits: u64,
+    /// How many of those hits were denied.
     #[serde(default)]
     pub denied: u64,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// What the clients of one policy have requested.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PolicyUsage {
-    /// `namespace/name`.
+    /// The policy, as `namespace/name`.
     pub policy: String,
-    /// Hits of all clients, without those that another policy has denied.
+    /// The requested hits, including the `denied` ones. Requests that another policy denied, or that got no decision,
+    /// are not counted.
     pub hits: u64,
-    /// How many of them this policy has denied, or would have in shadow mode.
+    /// How many of them this policy denied. A `Shadow` policy counts those that it would have denied.
     pub denied: u64,
-    /// The hits of a client may differ from the real ones by this number.
+    /// The maximum error of a client's `hits`: at least `hits - error - denied` were admitted. It is 0 if, on every
+    /// node, the policy has at most 50 clients and is one of the 200 busiest policies.
     pub error: u64,
-    /// Those with the most hits first.
+    /// Its clients, those with the most hits first.
     pub clients: Vec<ClientUsage>,
-    /// The domain of the policy. Empty from nodes before 0.3.
+    /// The domain of the policy.
+    // Empty from nodes before 0.3.
     #[serde(default)]
     pub domain: String,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// What one client has requested of a policy.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ClientUsage {
     /// The entries by which the policy counts. Ids of the bucket API are masked.
     pub client: BTreeMap<String, String>,
+    /// The requested hits, including the `denied` ones.
     pub hits: u64,
-    /// At least so many of them were denied.
+    /// At least this many of them were denied.
     pub denied: u64,
-    /// At least so many were admitted while less than a fifth of a limit was left.
+    /// At least this many were admitted while less than 20 % of a limit remained.
     pub near_limit: u64,
 }
 

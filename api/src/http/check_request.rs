@@ -2,11 +2,13 @@
 
 use std::marker::PhantomData;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
 
-use super::{CHECKS_MAX, CheckBody, CostsBody, Entry, GivenLimitBody, descriptors, one_hit};
+use super::checks::{CHECKS_MAX, CheckBody, Entry, GivenLimitBody, descriptors, one_hit};
 use crate::body::{BoundedList, parse_body};
+use crate::costs::CostsBody;
 use crate::error::FieldError;
 use crate::spec::default_domain;
 
@@ -33,6 +35,26 @@ impl CheckRequest {
     pub fn parse(body: &[u8]) -> Result<Self, FieldError> {
         parse_body(body)
     }
+}
+
+/// Several checks of one caller.
+// The schema of `CheckRequest::Batch`.
+#[derive(JsonSchema)]
+#[schemars(rename = "Batch", deny_unknown_fields)]
+pub struct BatchBody {
+    /// The checks, without `id` or `partial`. They are decided separately and in order.
+    #[schemars(length(max = CHECKS_MAX))]
+    pub checks: Vec<CheckBody>,
+}
+
+/// The checks of unrelated callers.
+// The schema of `CheckRequest::Combined`.
+#[derive(JsonSchema)]
+#[schemars(rename = "Combined", deny_unknown_fields)]
+pub struct CombinedBody {
+    /// The checks, also with `id` or `partial`. Each gets the response that it would get alone.
+    #[schemars(length(max = CHECKS_MAX))]
+    pub requests: Vec<CheckBody>,
 }
 
 /// All forms in one struct, because an untagged enum cannot report which field is wrong.

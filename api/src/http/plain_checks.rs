@@ -6,8 +6,8 @@
 
 use quorate_limits::{CompactString, Descriptor, Request, SmallVec};
 
-use super::{CHECKS_MAX, DESCRIPTORS_MAX, ENTRIES_MAX, one_hit};
-use crate::spec::DEFAULT_DOMAIN;
+use super::checks::{CHECKS_MAX, DESCRIPTORS_MAX, one_hit};
+use crate::spec::{DEFAULT_DOMAIN, ENTRIES_MAX};
 
 /// The size of a short check, from which the length of a batch is estimated.
 const CHECK_BYTES_USUAL: usize = 60;

@@ -1,8 +1,8 @@
-use quorate_limits::Policy;
+use quorate_limits::{Policy, Request};
 use serde_json::json;
 
 use super::*;
-use crate::{ParsedSet, parse_policy};
+use crate::{ParsedSet, PolicyDocument, parse_policy};
 
 #[test]
 fn check_body_without_optional_fields_gets_defaults() {
@@ -113,7 +113,8 @@ fn answers_are_converted_to_the_documented_json_and_back() {
     assert_eq!(serde_json::to_value(&denied).unwrap(), value);
     assert_eq!(serde_json::from_value::<CheckAnswer>(value).unwrap(), denied);
     assert_eq!(serde_json::from_value::<CheckAnswer>(admitted).unwrap(), answer);
-    assert_eq!(serde_json::to_value(ErrorBody::from("no leader".to_owned())).unwrap(), json!({"error":"no leader"}));
+    let error = ErrorBody::new(ErrorCode::NotLeader, "no leader");
+    assert_eq!(serde_json::to_value(error).unwrap(), json!({"error":"no leader","code":"not_leader"}));
 }
 
 #[test]

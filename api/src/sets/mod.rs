@@ -1,17 +1,19 @@
 //! Parses request bodies with many objects: sets and batches. Objects are parsed one at a time, so that no tree of the
 //! whole body is built.
 
+mod bodies;
+
 use std::collections::BTreeSet;
-use std::marker::PhantomData;
 
 use quorate_limits::binding::Binding;
 use quorate_limits::{OverrideChange, Owner, Policy, PolicyName, QuotaOverride, TooLarge};
 use serde::Deserialize;
-use serde::de::{Deserializer, IgnoredAny};
+use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
 use serde_yaml::Value;
 
-use crate::body::BoundedList;
+pub use self::bodies::{OverrideBatchBody, SetBody};
+use self::bodies::{TOO_MANY_POLICIES, override_list};
 use crate::convert::override_name;
 use crate::document::{
     ERRORS_MAX, binding_from_value, is_binding, is_override, override_from_value, policy_from_value,
@@ -20,8 +22,6 @@ use crate::error::FieldError;
 use crate::http::policy_ref;
 use crate::spec::PolicyMetadata;
 use crate::tree::{SET_BYTES_MAX, invalid_json, json_text, json_value};
-
-const TOO_MANY_POLICIES: &str = "has too many entries";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ParsedSet {
@@ -55,33 +55,13 @@ pub enum SetError {
 /// # Errors
 /// Every error, with its field. Two objects of one kind with the same name are an error.
 pub fn parse_policy_set(body: &[u8]) -> Result<ParsedSet, SetError> {
-    #[derive(Deserialize)]
-    #[serde(
-        rename_all = "camelCase",
-        deny_unknown_fields,
-        expecting = "an object with `owner`, `clusterId` and `policies`"
-    )]
-    struct Set<'a> {
-        owner: Option<Owner>,
-        cluster_id: Option<String>,
-        #[serde(borrow, default, deserialize_with = "given_policy_list")]
-        policies: Option<Vec<&'a RawValue>>,
-        #[serde(borrow, default, deserialize_with = "override_list")]
-        overrides: Option<Vec<&'a RawValue>>,
-        #[serde(borrow, default, deserialize_with = "binding_list")]
-        bindings: Option<Vec<&'a RawValue>>,
-        prune: Option<bool>,
-        /// Of `GET /v1/policies`.
-        _revision: Option<IgnoredAny>,
-    }
-
     let text = json_text(body, SET_BYTES_MAX).map_err(|error| SetError::Invalid(vec![error]))?;
     // What is missing from a set is deleted, so the sender must say what the list stands for.
     if is_array(&text) {
         let message = r#"is a list; send it as {"policies": […]} or {"overrides": […]}, which replaces all others"#;
         return Err(SetError::Invalid(vec![FieldError::new("", message)]));
     }
-    let set: Set<'_> = envelope(&text).map_err(|error| {
+    let set: SetBody<'_> = envelope(&text).map_err(|error| {
         if error.message.starts_with(TOO_MANY_POLICIES) { SetError::TooMany } else { SetError::Invalid(vec![error]) }
     })?;
     if set.policies.is_none() && set.overrides.is_none() && set.bindings.is_none() {
@@ -142,23 +122,12 @@ pub struct ParsedBatch {
 /// Every error, with its field. A name may occur only once in a batch.
 pub fn parse_override_batch(body: &[u8]) -> Result<ParsedBatch, Vec<FieldError>> {
     #[derive(Deserialize)]
-    #[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object with `put` and `delete`")]
-    struct Batch<'a> {
-        owner: Option<Owner>,
-        cluster_id: Option<String>,
-        #[serde(borrow, default, deserialize_with = "override_list")]
-        put: Option<Vec<&'a RawValue>>,
-        #[serde(borrow, default, deserialize_with = "override_list")]
-        delete: Option<Vec<&'a RawValue>>,
-    }
-
-    #[derive(Deserialize)]
     #[serde(transparent)]
     struct Array<'a>(#[serde(borrow, deserialize_with = "override_list")] Option<Vec<&'a RawValue>>);
 
     let text = json_text(body, SET_BYTES_MAX).map_err(|error| vec![error])?;
-    let batch: Result<Batch<'_>, _> = if is_array(&text) {
-        envelope(&text).map(|Array(put)| Batch { owner: None, cluster_id: None, put, delete: None })
+    let batch: Result<OverrideBatchBody<'_>, _> = if is_array(&text) {
+        envelope(&text).map(|Array(put)| OverrideBatchBody { owner: None, cluster_id: None, put, delete: None })
     } else {
         envelope(&text)
     };
@@ -205,39 +174,6 @@ fn envelope<'a, T: Deserialize<'a>>(text: &'a str) -> Result<T, FieldError> {
     serde_json::from_str::<IgnoredAny>(text).map_err(|error| invalid_json(&error))?;
     serde_path_to_error::deserialize(&mut serde_json::Deserializer::from_str(text))
         .map_err(|error| FieldError::from_serde(&error))
-}
-
-/// `null` is how Go writes an empty list.
-fn policy_list<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<&'de RawValue>, D::Error> {
-    list(deserializer, Policy::COUNT_MAX as usize, |_| TOO_MANY_POLICIES.to_owned()).map(Option::unwrap_or_default)
-}
-
-fn override_list<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<&'de RawValue>>, D::Error> {
-    let too_long =
-        |count| format!("has {count} entries; a cluster takes at most {} overrides", QuotaOverride::COUNT_MAX);
-    list(deserializer, usize::try_from(QuotaOverride::COUNT_MAX).unwrap_or(usize::MAX), too_long)
-}
-
-fn binding_list<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<&'de RawValue>>, D::Error> {
-    let too_long = |count| format!("has {count} entries; a cluster takes at most {} bindings", Binding::COUNT_MAX);
-    list(deserializer, usize::try_from(Binding::COUNT_MAX).unwrap_or(usize::MAX), too_long)
-}
-
-fn list<'de, D: Deserializer<'de>>(
-    deserializer: D,
-    max: usize,
-    too_long: fn(usize) -> String,
-) -> Result<Option<Vec<&'de RawValue>>, D::Error> {
-    let json = <&RawValue>::deserialize(deserializer)?.get();
-    if json == "null" {
-        return Ok(None);
-    }
-    let bounded = BoundedList { max, expected: "a list", too_long, item: PhantomData };
-    serde_json::Deserializer::from_str(json).deserialize_seq(bounded).map(Some).map_err(serde::de::Error::custom)
-}
-
-fn given_policy_list<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<&'de RawValue>>, D::Error> {
-    policy_list(deserializer).map(Some)
 }
 
 type ParsedEntry = Result<Value, FieldError>;

@@ -147,7 +147,7 @@ pub(super) fn window_bounds() -> Value {
     })
 }
 
-fn algorithm(_: &mut SchemaGenerator) -> Schema {
+pub(crate) fn algorithm(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "string",
         "enum": ["FixedWindow", "SlidingWindow", "TokenBucket", "Concurrency", "CalendarWindow", "Balance"],

@@ -34,6 +34,7 @@ const VALUES: &str = "(has(self.exact) ? 1 : 0) + (has(self.__in__) ? 1 : 0) + (
         "fieldPath": ".suffix",
     },
 ]))]
+#[schemars(rename = "KeyMatch")]
 pub struct Match {
     /// The entry's key.
     #[schemars(length(min = 1, max = 256))]

@@ -14,13 +14,14 @@ pub use self::accounts::AccountsSpec;
 pub use self::inline_overrides::{OverrideLimit, OverrideSpec};
 use self::inline_overrides::{for_each_override, no_override_with};
 pub use self::limits::LimitSpec;
+pub(crate) use self::limits::algorithm;
 pub use self::matches::{AddressSpec, Match};
 use self::matches::{distinct_matches, valid_networks};
 pub use self::quota_binding::{
     BINDING_KIND, BindingDocument, CostFrom, CostSpec, KeyFrom, KeySpec, QuotaBindingSpec, ROUTE_GROUP, ROUTE_KIND,
     TargetRef,
 };
-pub(crate) use self::quota_binding::{NO_NAMESPACE, NO_SECTION, TIMEOUT_BOUNDS};
+pub(crate) use self::quota_binding::{NO_NAMESPACE, NO_SECTION, TIMEOUT_BOUNDS, key_from};
 pub(crate) use self::quota_override::{NO_WINDOW, ONLY_NEGATED};
 pub use self::quota_override::{OVERRIDE_KIND, ObjectLimit, OverrideDocument, PolicyRef, QuotaOverrideSpec};
 use crate::duration::Duration;
@@ -39,14 +40,23 @@ pub const KIND: &str = "QuotaPolicy";
 pub const DEFAULT_NAMESPACE: &str = "default";
 /// Maximum number of entries in a descriptor, and so of keys in a binding.
 pub const ENTRIES_MAX: usize = 16;
+/// Maximum length of a domain.
+pub const DOMAIN_BYTES_MAX: usize = 128;
 
 /// A `QuotaPolicy` as the HTTP API shows it: the resource without what only Kubernetes knows.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(rename = "QuotaPolicy")]
 pub struct PolicyDocument {
+    /// The group and version of the resource.
+    #[schemars(extend("const" = API_VERSION))]
     api_version: String,
+    /// The kind of the resource.
+    #[schemars(extend("const" = KIND))]
     kind: String,
+    /// Its name and namespace.
     pub metadata: PolicyMetadata,
+    /// The same fields as on Kubernetes.
     pub spec: QuotaPolicySpec,
 }
 
@@ -56,12 +66,17 @@ impl PolicyDocument {
     }
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The name and namespace of an object.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Metadata")]
 pub struct PolicyMetadata {
+    /// The name of the object.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(required)]
     pub name: Option<String>,
-    /// Defaults to [`DEFAULT_NAMESPACE`].
+    /// Its namespace.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("default" = DEFAULT_NAMESPACE))]
     pub namespace: Option<String>,
 }
 

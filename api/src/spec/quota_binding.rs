@@ -21,12 +21,19 @@ pub(crate) const NO_SECTION: &str = "is not supported: a binding targets whole r
 const HEADER_NAME: &str = "^[-!#$%&'*+.^_`|~0-9A-Za-z]+$";
 
 /// A `QuotaBinding` as the HTTP API shows it: the resource without what only Kubernetes knows.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(rename = "QuotaBinding")]
 pub struct BindingDocument {
+    /// The group and version of the resource.
+    #[schemars(extend("const" = API_VERSION))]
     api_version: String,
+    /// The kind of the resource.
+    #[schemars(extend("const" = BINDING_KIND))]
     kind: String,
+    /// Its name and namespace.
     pub metadata: PolicyMetadata,
+    /// The same fields as on Kubernetes.
     pub spec: QuotaBindingSpec,
 }
 
@@ -207,6 +214,7 @@ pub enum KeyFrom {
         "fieldPath": ".name",
     },
 ]))]
+#[schemars(rename = "BindingCost")]
 pub struct CostSpec {
     /// The `unit` of the limits that count this cost, such as `tokens`. Unique within the binding.
     #[schemars(length(min = 1, max = Costs::UNIT_BYTES_MAX), regex(pattern = r"^[-._A-Za-z0-9]+$"))]
@@ -241,7 +249,7 @@ fn route_kind() -> String {
     ROUTE_KIND.to_owned()
 }
 
-fn key_from(_: &mut SchemaGenerator) -> Schema {
+pub(crate) fn key_from(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "string",
         "enum": ["Claim", "Header", "Address", "Path", "Method", "Host", "Route", "Constant"],

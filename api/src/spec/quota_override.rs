@@ -16,12 +16,19 @@ pub(crate) const NO_WINDOW: &str = "cannot be changed by a QuotaOverride, becaus
 pub(crate) const ONLY_NEGATED: &str = "has only conditions with not: true; add one that selects the clients";
 
 /// A `QuotaOverride` as the HTTP API shows it: the resource without what only Kubernetes knows.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(rename = "QuotaOverride")]
 pub struct OverrideDocument {
+    /// The group and version of the resource.
+    #[schemars(extend("const" = API_VERSION))]
     api_version: String,
+    /// The kind of the resource.
+    #[schemars(extend("const" = OVERRIDE_KIND))]
     kind: String,
+    /// Its name and namespace.
     pub metadata: PolicyMetadata,
+    /// The same fields as on Kubernetes.
     pub spec: QuotaOverrideSpec,
 }
 

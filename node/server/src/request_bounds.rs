@@ -2,13 +2,8 @@
 
 use std::fmt::Arguments;
 
-pub use quorate_api::http::{DESCRIPTORS_MAX, ENTRIES_MAX};
+pub use quorate_api::http::{DESCRIPTORS_MAX, DOMAIN_BYTES_MAX, ENTRIES_MAX, ENTRY_BYTES_MAX, HITS_MAX};
 use quorate_limits::{Descriptor, Request};
-
-pub const DOMAIN_BYTES_MAX: usize = 128;
-/// For an entry's key, and for its value.
-pub const ENTRY_BYTES_MAX: usize = 256;
-pub const HITS_MAX: i64 = 1_000_000_000;
 
 /// Checks the part of Envoy's request that only its configuration can get wrong.
 ///

@@ -9,12 +9,10 @@ use std::time::Instant;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, Response, StatusCode};
-use quorate_api::http::ErrorCode;
+use quorate_api::http::{Bucket, BucketList, ErrorCode, NewBucket};
 use quorate_limits::{CLIENT_NAME_BYTES_MAX, CLIENT_NAMES_MAX, ClientNameId, ClientNameOutcome, Descriptor, Request};
 use quorate_node_replica::admission::{Unavailable, Verdict};
 use quorate_node_replica::built_in_policies::{BUCKET_DOMAIN, BUCKET_KEY};
-use serde::{Deserialize, Serialize};
-use serde_json::json;
 
 use super::answer::{BoundedBody, HandlerResult, PathParts, bad_request};
 use super::error_codes::HasCode as _;
@@ -26,18 +24,6 @@ const HELLO: &str = r#"{"message":"Hello World"}"#;
 const API_ID: &str = "x-api-id";
 /// The maximum length of an invalid id that is repeated in the response, in characters.
 const SHOWN_CHARACTERS_MAX: usize = 256;
-
-/// A client, with the fields in the order of the older program.
-#[derive(Serialize)]
-struct Bucket<'a> {
-    name: &'a str,
-    id: String,
-}
-
-#[derive(Deserialize)]
-struct NewBucket {
-    name: Option<String>,
-}
 
 /// The name in the body of `POST /bucket`. Unknown fields are ignored, as in the older program.
 ///
@@ -142,13 +128,13 @@ fn hello() -> Response<Body> {
 pub(super) async fn list(State(doors): SharedDoors) -> Response<Body> {
     let buckets = doors.node.limiter().buckets();
     let buckets: Vec<_> = buckets.iter().map(|(name, id)| Bucket { name, id: id.to_string() }).collect();
-    answer::json(StatusCode::OK, &json!({ "buckets": buckets }))
+    answer::json(StatusCode::OK, &BucketList { buckets })
 }
 
 /// `DELETE /v1/buckets/{name}` of the admin port: succeeds too if the name does not exist.
 pub(super) async fn delete(State(doors): SharedDoors, PathParts(name): PathParts<String>) -> Response<Body> {
     match doors.node.limiter().delete_bucket(name.clone(), CHANGE_DEADLINE).await {
-        Ok(()) => answer::json(StatusCode::OK, &json!({ "name": name })),
+        Ok(()) => answer::json(StatusCode::OK, &NewBucket { name: Some(name) }),
         Err(unavailable) => admin_requests::unknown(unavailable.reason),
     }
 }

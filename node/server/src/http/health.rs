@@ -3,8 +3,7 @@
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Response, StatusCode};
-use quorate_api::http::NotReadyAnswer;
-use serde_json::json;
+use quorate_api::http::{HealthAnswer, ReadinessAnswer};
 
 use super::error_codes::HasCode as _;
 use super::{SharedDoors, answer};
@@ -16,7 +15,7 @@ pub(super) async fn health(State(doors): SharedDoors) -> Response<Body> {
     if disk.is_low() {
         let (free, reserve) = (disk.free().unwrap_or(0), disk.reserve());
         let warning = format!("low disk space: {free} bytes are free, DISK_RESERVE is {reserve}");
-        return answer::json(StatusCode::OK, &json!({ "status": "ok", "warning": warning }));
+        return answer::json(StatusCode::OK, &HealthAnswer { status: "ok", warning: Some(warning) });
     }
     answer::raw(StatusCode::OK, r#"{"status":"ok"}"#)
 }
@@ -25,7 +24,9 @@ pub(super) async fn ready(State(doors): SharedDoors) -> Response<Body> {
     match doors.node.ready() {
         Ok(()) => answer::raw(StatusCode::OK, r#"{"status":"ready"}"#),
         Err(reason) => {
-            answer::json(StatusCode::SERVICE_UNAVAILABLE, &NotReadyAnswer::new(reason.code(), reason.to_string()))
+            let body =
+                ReadinessAnswer { reason: Some(reason.to_string()), status: "not ready", code: Some(reason.code()) };
+            answer::json(StatusCode::SERVICE_UNAVAILABLE, &body)
         }
     }
 }

@@ -13,13 +13,12 @@ use quorate_api::http::{
     CheckBody, ErrorCode, HoldAnswer, HoldBody, HoldOptions, RenewHoldBody, SettleBody, SettledAnswer, parse_body,
     policy_ref,
 };
-use quorate_api::locks::RenewedAnswer;
+use quorate_api::locks::{ReleasedAnswer, RenewedAnswer};
 use quorate_api::usage::{HeldCharge, HoldList, LiveHold};
 use quorate_limits::{
     Override, Request, RequestKey, ReservationCommand, ReservationId, ReservationOutcome, Rules, SLOTS_MAX,
 };
 use quorate_node_replica::admission::{AttemptOptions, AttemptResult, AttemptVerdict, Reservation, Unavailable};
-use serde_json::json;
 
 use super::answer::{BoundedBody, HandlerResult, PathParts, bad_request};
 use super::check_json::{self, Granted, bounded, status_of};
@@ -275,7 +274,7 @@ pub(super) fn respond(outcome: &ReservationOutcome) -> Response<Body> {
         ReservationOutcome::Live { left_ns } => {
             answer::json(StatusCode::OK, &RenewedAnswer { expires_in_seconds: own_seconds(left_ns) })
         }
-        ReservationOutcome::Released(released) => answer::json(StatusCode::OK, &json!({ "released": released })),
+        ReservationOutcome::Released(released) => answer::json(StatusCode::OK, &ReleasedAnswer { released }),
         ReservationOutcome::OtherRequest => answer::error(
             StatusCode::CONFLICT,
             ErrorCode::IdReused,

@@ -12,8 +12,8 @@ use axum::routing::{get, post};
 use quorate_api::Duration;
 use quorate_api::http::{ErrorCode, parse_body};
 use quorate_api::locks::{
-    AcquireBody, AcquiredAnswer, HeldAnswer, HolderAnswer, LockAnswer, LocksAnswer, OwnerAnswer, RenewBody,
-    RenewOwnerBody, RenewedAnswer, RenewedOwnerAnswer,
+    AcquireBody, AcquiredAnswer, HeldAnswer, HolderAnswer, LockAnswer, LocksAnswer, OwnerAnswer, ReleasedAnswer,
+    ReleasedOwnerAnswer, RenewBody, RenewOwnerBody, RenewedAnswer, RenewedOwnerAnswer,
 };
 use quorate_api::spec::DEFAULT_DOMAIN;
 use quorate_limits::{
@@ -21,7 +21,6 @@ use quorate_limits::{
 };
 use quorate_node_replica::admission::Unavailable;
 use serde::Serialize;
-use serde_json::json;
 
 use super::answer::{BoundedBody, HandlerResult, PathParts, bad_request};
 use super::guard::{Callers, refuse};
@@ -316,7 +315,7 @@ async fn release_owner(
     let domain = domain!(&query(raw.as_deref(), "domain", DEFAULT_DOMAIN).map_err(bad_request)?, sender).0;
     let owner = text("owner", &owner, NAME_BYTES_MAX).map_err(bad_request)?;
     Ok(match doors.node.limiter().change_lock(LockCommand::ReleaseOwner { domain, owner }).await {
-        Ok(LockOutcome::Owner(status)) => ok(&json!({ "released": status.held })),
+        Ok(LockOutcome::Owner(status)) => ok(&ReleasedOwnerAnswer { released: status.held }),
         outcome => respond(outcome),
     })
 }
@@ -359,7 +358,7 @@ fn respond(outcome: Result<LockOutcome, Unavailable>) -> Response<Body> {
         }),
         Ok(LockOutcome::Held(status)) => answer::json(StatusCode::CONFLICT, &held(&status)),
         Ok(LockOutcome::Renewed { left_ns }) => ok(&RenewedAnswer { expires_in_seconds: own_seconds(left_ns) }),
-        Ok(LockOutcome::Released) => ok(&json!({ "released": true })),
+        Ok(LockOutcome::Released) => ok(&ReleasedAnswer { released: true }),
         Ok(LockOutcome::NotHolder(status)) => {
             let holder = status
                 .holder

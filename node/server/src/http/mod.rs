@@ -78,7 +78,6 @@ pub use cluster::LoadedKeys;
 pub use not_found::with_methods;
 #[cfg(feature = "testing")]
 pub use rate::parse_query;
-pub use restore::RestoreAnswer;
 pub use shortcut::Shortcut;
 pub(super) use shortcut::answer_check;
 

@@ -3,11 +3,10 @@
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Response, StatusCode, Uri};
-use quorate_api::http::{ErrorCode, LimitRef, RateError, policy_ref};
+use quorate_api::http::{ErrorCode, LimitRef, RateError, RateReset, policy_ref};
 use quorate_api::spec::DEFAULT_DOMAIN;
 use quorate_limits::{OnUnavailable, Request, Rules};
 use quorate_node_replica::admission::{Consistency, LimitReport, Unavailable, Verdict};
-use serde_json::json;
 
 use super::answer;
 use super::error_codes::HasCode as _;
@@ -151,7 +150,7 @@ fn was_reset(verdict: &Verdict) -> Response<Body> {
     if skipped.is_empty() {
         return answer::raw(StatusCode::OK, TRUE);
     }
-    answer::json(StatusCode::OK, &json!({ "result": true, "skipped": skipped }))
+    answer::json(StatusCode::OK, &RateReset { result: true, skipped })
 }
 
 fn checked(verdict: &Verdict) -> Response<Body> {

@@ -8,13 +8,12 @@ use axum::body::Body;
 use axum::extract::{RawQuery, State};
 use axum::http::{Response, StatusCode};
 use quorate_api::SET_BYTES_MAX;
-use quorate_api::http::ErrorCode;
+use quorate_api::http::{ErrorCode, RestoreAnswer};
 use quorate_limits::Date;
 use quorate_node_platform::{ClusterId, Platform as _, Tokio, long_work};
 use quorate_node_replica::backup_file::{self, BackupError, Header, Reader, Restored};
 use quorate_node_replica::membership::bootstrap::NODES_MAX;
 use quorate_node_replica::node::RestoreError;
-use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 
 use super::answer::{BadRequest, BoundedBody, HandlerResult, bad_request};
@@ -23,17 +22,6 @@ use super::{Doors, SharedDoors, answer, query};
 
 /// After this long without a piece, the memory of an unfinished upload is freed.
 const SILENCE_MAX: Duration = Duration::from_mins(2);
-
-#[derive(Debug, Default, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct RestoreAnswer {
-    /// The id of the new cluster; absent while pieces are missing.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub cluster_id: Option<String>,
-    /// For how long no lock or slot is granted; absent unless this request has completed the restore.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub lock_pause_seconds: Option<u64>,
-}
 
 /// The one backup that is arriving.
 #[derive(Default)]

@@ -3,19 +3,12 @@
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Response, StatusCode};
-use quorate_api::http::{ErrorCode, parse_body};
+use quorate_api::http::{ErrorCode, SettingsBody, parse_body};
 use quorate_limits::Settings;
 use quorate_node_replica::admission::UnavailableReason;
-use serde::{Deserialize, Serialize};
 
 use super::answer::{BoundedBody, HandlerResult, bad_request};
 use super::{BODY_BYTES_MAX, CHANGE_DEADLINE, SharedDoors, admin_requests, answer};
-
-#[derive(Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct SettingsBody {
-    counters_max: u64,
-}
 
 /// `GET /v1/settings`: as this node has applied them.
 pub(super) async fn get(State(doors): SharedDoors) -> Response<Body> {

@@ -5,14 +5,13 @@ use std::collections::BTreeMap;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Response, StatusCode};
-use quorate_api::http::HexId;
+use quorate_api::http::{HexId, RaftStats};
 use quorate_node_replica::node::{ClusterStatus, MemberStatus};
-use serde_json::json;
 
 use super::{SharedDoors, answer};
 
 pub(super) async fn stats(State(doors): SharedDoors) -> Response<Body> {
-    answer::json(StatusCode::OK, &json!({ "result": true, "stats": to_stats(&doors.node.status()) }))
+    answer::json(StatusCode::OK, &RaftStats { result: true, stats: to_stats(&doors.node.status()) })
 }
 
 fn to_stats(status: &ClusterStatus) -> BTreeMap<&'static str, String> {

@@ -7,11 +7,11 @@ use axum::http::{Method, StatusCode};
 use bytes::BytesMut;
 use futures::TryStreamExt as _;
 use quorate_api::Duration as Span;
+use quorate_api::http::RestoreAnswer;
 use quorate_limits::Date;
 use quorate_limits::feature_level::Level;
 use quorate_node_platform::{Platform as _, Tokio};
 use quorate_node_replica::backup_file::{self, Header, Reader, Restored};
-use quorate_node_server::http::RestoreAnswer;
 
 use super::data_directory;
 use super::describe::{load, what_it_lacks};

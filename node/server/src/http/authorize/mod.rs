@@ -15,10 +15,9 @@ use axum::http::header::{CONTENT_TYPE, RETRY_AFTER};
 use axum::http::{HeaderMap, HeaderValue, Response, StatusCode, Uri};
 use axum::response::IntoResponse as _;
 use axum::routing::any;
-use quorate_api::http::{ErrorCode, policy_ref};
+use quorate_api::http::{ErrorCode, Problem, policy_ref};
 use quorate_limits::{Level, OnUnavailable, Request};
 use quorate_node_replica::admission::{Unavailable, UnavailableReason, Verdict};
-use serde_json::json;
 
 use self::binding::BindingPath;
 use self::head::ForwardedHead;
@@ -180,10 +179,8 @@ pub(crate) fn decided(verdict: &Verdict, deny_status: StatusCode) -> Response<Bo
     } else {
         let against = verdict.limits().filter(|limit| limit.exceeded && !limit.shadow);
         let violated: Vec<_> = against.map(|limit| format!("{}/{}", policy_ref(limit.policy), limit.name)).collect();
-        problem(
-            deny_status,
-            &json!({ "type": QUOTA_EXCEEDED, "title": "The quota is used up", "violated-policies": violated }),
-        )
+        let (kind, title) = (QUOTA_EXCEEDED, "The quota is used up");
+        problem(deny_status, &Problem { kind, title, violated_policies: Some(violated), code: None, detail: None })
     };
     headers::add_verdict(response.headers_mut(), verdict);
     response
@@ -199,7 +196,13 @@ pub(crate) fn undecided(unavailable: &Unavailable, deny_status: StatusCode) -> R
         }
         OnUnavailable::Deny => {
             let (title, code) = ("There is no decision in time", unavailable.reason.code());
-            let body = json!({ "type": REDUCED_CAPACITY, "title": title, "detail": reason, "code": code });
+            let body = Problem {
+                kind: REDUCED_CAPACITY,
+                title,
+                violated_policies: None,
+                code: Some(code),
+                detail: Some(reason),
+            };
             ([(RETRY_AFTER, "1")], problem(deny_status, &body)).into_response()
         }
     };
@@ -214,7 +217,7 @@ pub(crate) fn refused(deny_status: StatusCode, code: ErrorCode, error: String) -
     response
 }
 
-fn problem(status: StatusCode, body: &serde_json::Value) -> Response<Body> {
+fn problem(status: StatusCode, body: &Problem) -> Response<Body> {
     ([(CONTENT_TYPE, PROBLEM)], answer::json(status, body)).into_response()
 }
 

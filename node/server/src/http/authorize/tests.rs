@@ -1,6 +1,7 @@
 use axum::http::HeaderName;
 use quorate_limits::feature_level::ISOLATION;
 use quorate_node_replica::testing::{admits, exceeded, policy, verdict};
+use serde_json::json;
 
 use super::*;
 use crate::http::testing::whole;

@@ -4,6 +4,7 @@ use axum::Router;
 use axum::http::{Method, Request as HttpRequest};
 use hyper::service::Service as _;
 use hyper_util::service::TowerToHyperService;
+use serde_json::json;
 
 use super::super::testing::{Answer, SingleNode, ask, whole};
 use super::*;

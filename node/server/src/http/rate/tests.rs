@@ -2,6 +2,7 @@ use axum::http::Uri;
 use quorate_limits::OnUnavailable;
 use quorate_node_replica::admission::UnavailableReason;
 use quorate_node_replica::testing::{admits, exceeded, policy, shadow, verdict};
+use serde_json::json;
 
 use super::*;
 use crate::http::testing::whole;
