@@ -37,6 +37,7 @@ struct Arguments {
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
 async fn main() -> ExitCode {
     let Arguments { runs, seconds, only, sizes } = Arguments::parse();
+    quorate_harness::client::disable_response_checks();
     let has_default_sizes = sizes == Arguments::parse_from(["bench"]).sizes;
     let mut failed = vec![];
     for part in if only.is_empty() { Part::value_variants() } else { &only } {

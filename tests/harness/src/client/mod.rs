@@ -1,5 +1,5 @@
 //! A keep-alive HTTP/1.1 client with typed helpers for the node's API. It shares no type with the product, so that a
-//! changed name on the wire fails a test.
+//! changed name on the wire fails a test. Responses from the nodes of a cluster are also compared with `openapi.json`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -25,10 +25,14 @@ use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
 mod bodies;
 mod connection;
+mod openapi;
+mod response_check;
 mod responses;
 
 pub use bodies::{check_body, limit, policy};
 pub use connection::open_connection;
+pub(crate) use response_check::ResponseCheck;
+pub use response_check::disable_response_checks;
 use responses::PolicyChanged;
 pub use responses::{Autopilot, AutopilotWait, CheckResponse, ClusterStatus, LimitStatus, Member, RateCheckResponse};
 
@@ -193,7 +197,10 @@ impl Client {
         for _ in 0..tries {
             match tokio::time::timeout(self.timeout, self.try_send(&method, path, &body)).await {
                 Ok(Err(RequestError::NotSent(why))) => reason = why,
-                Ok(result) => return result,
+                Ok(result) => {
+                    let target = self.targets[self.last];
+                    return result.inspect(|response| response_check::check(target, &method, path, response));
+                }
                 Err(_) => {
                     self.use_next_target();
                     return Err(RequestError::Unknown(format!("no response within {:?}", self.timeout)));

@@ -1,5 +1,6 @@
 //! One node: its process, and the settings, data and log that outlive it.
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::{Path, PathBuf};
@@ -13,7 +14,7 @@ use super::{
     ADMIN_PORT, DATA_PORT, GOSSIP_PORT, GRPC_PORT, HEALTH_PORT, LOG_TAIL_LINES, NodeLocation, RAFT_PORT, REDIS_PORT,
     TIMEOUT, binary, eventually, pause,
 };
-use crate::client::Client;
+use crate::client::{Client, ResponseCheck};
 
 /// A node whose process can be started and stopped repeatedly. Settings, data and log remain.
 pub struct Node {
@@ -27,14 +28,15 @@ pub struct Node {
     /// The program to run instead of the [built one](binary).
     program: Mutex<Option<PathBuf>>,
     child: Mutex<Option<Child>>,
+    responses: ResponseCheck,
 }
 
 impl Node {
     pub(super) fn new(name: String, location: NodeLocation, dir: &Path) -> Self {
         let NodeLocation { address, port_offset, launcher } = location;
         let (data_dir, log) = (dir.join(&name), dir.join(format!("{name}.log")));
-        let (settings, program, child) = Default::default();
-        let node = Self { name, address, port_offset, launcher, data_dir, log, settings, program, child };
+        let (settings, program, child, responses) = Default::default();
+        let node = Self { name, address, port_offset, launcher, data_dir, log, settings, program, child, responses };
         node.set("NODE_ID", &*node.name);
         node.set("DATA_DIR", node.data_dir.display().to_string());
         for name in ["BIND_HOST", "ADMIN_HOST", "ADVERTISE_HOST"] {
@@ -114,6 +116,11 @@ impl Node {
         Client::new(self.admin()).with_timeout(TIMEOUT)
     }
 
+    /// The ids of the operations in `openapi.json` of which no successful response from this node was checked.
+    pub fn unchecked_operations(&self) -> BTreeSet<&'static str> {
+        self.responses.unchecked_operations()
+    }
+
     /// Changes a setting. The next start uses it.
     pub fn set(&self, name: &str, value: impl Into<String>) {
         let mut settings = self.settings.lock();
@@ -134,7 +141,11 @@ impl Node {
     pub fn start(&self) {
         assert!(!self.is_running(), "{} is already running", self.name);
         let log = std::fs::OpenOptions::new().create(true).append(true).open(&self.log).expect("the log opens");
-        let program = self.program.lock().clone().unwrap_or_else(binary);
+        let program = self.program.lock().clone();
+        // `openapi.json` describes only this version.
+        let ports = [self.data(), self.admin(), self.health()];
+        self.responses.watch(if program.is_none() { &ports } else { &[] });
+        let program = program.unwrap_or_else(binary);
         let mut command = self.launcher.iter().map(Into::into).chain([program.into_os_string()]);
         let child = Command::new(command.next().expect("the command contains the program"))
             .args(command)
