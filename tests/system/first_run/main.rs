@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use quorate_harness::client::Client;
 use quorate_harness::cluster::{HEALTH_PORT, Signal, figure, poll_every};
 use quorate_harness::files::repository_path;
-use quorate_harness::readme::{PROTOCOLS, TRY_IT, send_requests};
+use quorate_harness::readme::{PROTOCOLS, TRY_IT, Terminal};
 use rustix::process::{Pid, kill_process_group};
 
 /// The gate builds with the CPU time that other tests leave.
@@ -51,8 +51,9 @@ async fn make_run_starts_the_cluster_of_the_readme() {
         .await;
     }
     figure(&format!("make run: three nodes are ready after {:.0?}", started.elapsed()));
-    assert!(checkout.join("ratelimiter").is_file(), "the tutorial calls ./ratelimiter");
+    let mut terminal = Terminal::new(checkout.join("ratelimiter"), checkout, local);
+    terminal.expect_current_month().await;
     for heading in [TRY_IT, PROTOCOLS] {
-        send_requests(&repository_path("README.md"), heading, local).await;
+        terminal.run_section(&repository_path("README.md"), heading).await;
     }
 }

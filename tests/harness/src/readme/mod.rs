@@ -3,8 +3,10 @@
 use std::path::Path;
 
 mod requests;
+mod terminal;
 
-pub use requests::{run_curl, send_requests};
+pub use requests::run_curl;
+pub use terminal::Terminal;
 
 /// The heading of the section in which users start a cluster and send their first requests.
 pub const TRY_IT: &str = "## Try it";

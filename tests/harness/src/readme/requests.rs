@@ -1,75 +1,46 @@
-//! Sends the requests of the README's `curl` and `grpcurl` commands, and compares the responses with those in the
-//! README.
+//! Sends the requests of the README's `curl` and `grpcurl` commands, so that tests need neither program.
 
 use std::net::SocketAddr;
-use std::path::Path;
+use std::ops::RangeInclusive;
 
 use bytes::Bytes;
 use hyper::Method;
 use serde_json::Value;
 
-use super::{ReadmeCommand, commands_with_output, split_words};
 use crate::client::{Client, HttpResponse};
-use crate::grpc::{Descriptor, Entry, GrpcConnection, OK, RateLimitRequest};
-
-/// Sends all requests below a heading, in order, and returns their paths, with `grpc` for a gRPC request. `address_of`
-/// maps the README's ports to the addresses of nodes.
-pub async fn send_requests(page: &Path, heading: &str, address_of: impl Fn(u16) -> SocketAddr) -> Vec<String> {
-    let mut paths = vec![];
-    // The value of the shell variable `id`, which one command takes from its response and a later one sends.
-    let mut id = String::new();
-    for ReadmeCommand { command, output } in commands_with_output(page, heading) {
-        let assignment = command.strip_prefix("id=$(").and_then(|rest| rest.split_once(" | "));
-        let request = match assignment {
-            Some((request, _)) => request.to_owned(),
-            None => command.replace(r#""X-Api-Id: $id""#, &format!("'X-Api-Id: {id}'")),
-        };
-        let words = split_words(&request);
-        let shown = output.join("\n");
-        if words[0] == "grpcurl" {
-            assert_eq!(overall_code(&address_of, &words).await, OK, "{command}");
-            assert!(shown.contains(r#""overallCode": "OK""#), "{shown}");
-            paths.push("grpc".to_owned());
-            continue;
-        }
-        let request = CurlRequest::parse(&words);
-        let response = request.send(address_of(request.port)).await;
-        if assignment.is_some() {
-            response.json::<Value>()["id"].as_str().expect("an id").clone_into(&mut id);
-        } else {
-            assert_eq!(normalize_times(&request.curl_output(&response)), normalize_times(&shown), "{command}");
-        }
-        paths.push(request.path.split('?').next().unwrap_or_default().to_owned());
-    }
-    paths
-}
+use crate::grpc::{Descriptor, Entry, GrpcConnection, RateLimitRequest};
 
 /// Sends the request of a `curl` command, and returns what `curl` would print.
 pub async fn run_curl(words: &[String], address_of: impl Fn(u16) -> SocketAddr) -> String {
-    let request = CurlRequest::parse(words);
-    request.curl_output(&request.send(address_of(request.port)).await)
+    CurlRequest::parse(words).run(address_of).await
 }
 
 /// A request that a `curl` command of the README sends.
-struct CurlRequest {
+pub(super) struct CurlRequest {
     method: Method,
-    port: u16,
+    /// The request is sent to each of these in turn.
+    ports: RangeInclusive<u16>,
     path: String,
     header: Option<String>,
     body: String,
     include_headers: bool,
+    discard_body: bool,
+    /// The format of `-w`, which is printed after each response.
+    write_out: String,
 }
 
 impl CurlRequest {
-    fn parse(words: &[String]) -> Self {
+    pub(super) fn parse(words: &[String]) -> Self {
         assert_eq!(words[0], "curl", "{words:?}");
         let mut request = Self {
             method: Method::GET,
-            port: 0,
+            ports: 0..=0,
             path: String::new(),
             header: None,
             body: String::new(),
             include_headers: false,
+            discard_body: false,
+            write_out: String::new(),
         };
         let mut words = words[1..].iter();
         while let Some(word) = words.next() {
@@ -80,14 +51,37 @@ impl CurlRequest {
                 "-X" => request.method = value().parse().unwrap(),
                 "-H" => request.header = Some(value()),
                 "-d" => request.body = value(),
+                "-w" => request.write_out = value(),
+                "-o" => {
+                    assert_eq!(value(), "/dev/null");
+                    request.discard_body = true;
+                }
                 url => {
                     let (target, path) = url.split_at(url.find('/').expect("a path"));
-                    request.port = target.strip_prefix("localhost:").expect(url).parse().unwrap();
+                    request.ports = ports(target.strip_prefix("localhost:").expect(url));
                     path.clone_into(&mut request.path);
                 }
             }
         }
         request
+    }
+
+    /// The path without its query.
+    pub(super) fn route(&self) -> &str {
+        self.path.split('?').next().unwrap_or_default()
+    }
+
+    /// Returns what `curl` would print.
+    pub(super) async fn run(&self, address_of: impl Fn(u16) -> SocketAddr) -> String {
+        let mut printed = String::new();
+        for port in self.ports.clone() {
+            let response = self.send(address_of(port)).await;
+            if !self.discard_body {
+                printed += &self.curl_output(&response);
+            }
+            printed += &self.write_out.replace("%{http_code}", &response.status.to_string()).replace(r"\n", "\n");
+        }
+        printed
     }
 
     async fn send(&self, address: SocketAddr) -> HttpResponse {
@@ -111,16 +105,15 @@ impl CurlRequest {
     }
 }
 
-/// Replaces the times that may differ by one second.
-fn normalize_times(text: &str) -> String {
-    [";t=60", ";t=59", r#""resetSeconds":60"#, r#""resetSeconds":59"#]
-        .iter()
-        .fold(text.trim_end().to_owned(), |text, time| {
-            text.replace(time, &format!("{}60", time.trim_end_matches(|c: char| c.is_ascii_digit())))
-        })
+/// A port, or one of curl's ranges, such as `[20001-20003]`.
+fn ports(text: &str) -> RangeInclusive<u16> {
+    let range = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')?.split_once('-'));
+    let (first, last) = range.unwrap_or((text, text));
+    first.parse().unwrap()..=last.parse().unwrap()
 }
 
-async fn overall_code(address_of: impl Fn(u16) -> SocketAddr, words: &[String]) -> i32 {
+/// Sends the request of a `grpcurl` command.
+pub(super) async fn overall_code(address_of: impl Fn(u16) -> SocketAddr, words: &[String]) -> i32 {
     let [program, plain, data, json, target, method] = words else { panic!("{words:?}") };
     assert_eq!([program, plain, data].map(String::as_str), ["grpcurl", "-plaintext", "-d"]);
     assert_eq!(method, "envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit");
