@@ -5,4 +5,6 @@ mod architecture;
 mod documentation;
 mod installation;
 mod layers;
+mod links;
+mod markdown;
 mod modules;
