@@ -58,7 +58,7 @@ run_tests() {
     tests=$(test_program kubernetes) || return
     # The suite accepts only one word to select scenarios, but any number to skip them.
     mapfile -t others < <("$tests" --list | sed -n 's/: test$//p' | grep -vFf <(printf '%s\n' "${wanted[@]}"))
-    tests/kubernetes/test --exact "${others[@]/#/--skip=}"
+    NIGHTLY=1 tests/kubernetes/test --exact "${others[@]/#/--skip=}"
     ;;
   esac
 }

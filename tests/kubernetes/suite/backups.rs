@@ -1,4 +1,5 @@
-//! Backups, restores, and the recovery from a lost quorum, with the commands of docs/guides/backup.md.
+//! Backups, restores, and the recovery from a lost quorum, with the commands of docs/guides/backup.md and
+//! docs/guides/restore.md.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::time::{Duration, Instant};
@@ -33,6 +34,10 @@ esac
 
 fn guide<const BLOCKS: usize>(heading: &str) -> [String; BLOCKS] {
     commands_in("docs/guides/backup.md", &format!("## {heading}"))
+}
+
+fn restore_guide<const BLOCKS: usize>(heading: &str) -> [String; BLOCKS] {
+    commands_in("docs/guides/restore.md", &format!("## {heading}"))
 }
 
 async fn use_quota(namespace: &TestNamespace<'_>, hits: u64) {
@@ -79,7 +84,7 @@ async fn lose_quorum(lab: &Lab, namespace: &TestNamespace<'_>, survivors: usize,
 pub async fn two_of_three_claims_deleted_one_command_recovers_the_counters(lab: &Lab) {
     let (namespace, old_id) = used_cluster(lab, "recover", 3).await;
     let shell = Shell::new(&namespace);
-    let [preview, recover] = guide("Recover from a lost quorum");
+    let [preview, recover] = restore_guide("Recover from a lost quorum");
     assert!(shell.run(&recover).contains("nothing to recover"));
     lose_quorum(lab, &namespace, 1, 3).await;
     let volume = || namespace.kubectl("get persistentvolumeclaim data-edge-0 --output jsonpath={.spec.volumeName}");
@@ -131,7 +136,7 @@ pub async fn deleted_namespace_is_restored_from_the_last_scheduled_backup(lab: &
     assert_eq!(namespace.status("edge").await["clusterId"], Value::Null, "it was bootstrapped");
 
     let started = Instant::now();
-    let [restore] = guide("Start a new cluster from a scheduled backup");
+    let [restore] = restore_guide("Start a new cluster from a scheduled backup");
     shell.run(&restore);
     figure(&format!("cluster restored from S3 in {:.1} s", started.elapsed().as_secs_f64()));
     // Once this one is enforced, the operator has sent a set of policies without the restored one.
@@ -173,7 +178,7 @@ fn create_backup_claim(namespace: &TestNamespace<'_>) {
     apply(&claim.to_string());
 }
 
-pub async fn nightly_optional_restore_starts_empty_and_later_restores_lost_claims(lab: &Lab) {
+pub async fn optional_restore_starts_empty_and_later_restores_lost_claims(lab: &Lab) {
     lab.install_operator().await;
     let namespace = lab.create_namespace("from-git").await;
     create_backup_claim(&namespace);
@@ -200,7 +205,7 @@ pub async fn nightly_optional_restore_starts_empty_and_later_restores_lost_claim
     assert!(shell.run(&status).contains("restored from edge/"));
 }
 
-pub async fn nightly_failing_backups_are_named_and_a_correction_takes_effect(lab: &Lab) {
+pub async fn failing_backups_are_named_and_a_correction_takes_effect(lab: &Lab) {
     let _s3 = start_s3(lab, "backups").await;
     let (namespace, _) = used_cluster(lab, "failing-backups", 1).await;
     let shell = Shell::new(&namespace);
@@ -233,7 +238,7 @@ pub async fn nightly_failing_backups_are_named_and_a_correction_takes_effect(lab
     assert_fails("403").await;
 }
 
-pub async fn nightly_copy_in_another_namespace_keeps_overrides_and_names_its_policies(lab: &Lab) {
+pub async fn copy_in_another_namespace_keeps_overrides_and_names_its_policies(lab: &Lab) {
     let (live, _) = used_cluster(lab, "live", 1).await;
     live.apply(&quota_override("counted-gold", "counted", 50)).await;
     live.wait_for_condition(TIMEOUT, ("QuotaOverride", "counted-gold"), "Enforced", "True").await;
@@ -277,7 +282,7 @@ pub async fn file_is_restored_and_objects_without_owners_are_adopted(lab: &Lab) 
     let damaged = shell.try_run("head --bytes=-1 edge.backup >short\nkubectl quorate restore edge -f short --yes");
     assert!(damaged.expect_err("it is incomplete").contains("cannot verify short"));
     assert_eq!(namespace.pod_uids("edge").await, pods);
-    let [restore] = guide("Restore a file");
+    let [restore] = restore_guide("Restore a file");
     shell.run(&restore);
     assert_restored(&namespace, &old_id, 1).await;
 
@@ -285,20 +290,20 @@ pub async fn file_is_restored_and_objects_without_owners_are_adopted(lab: &Lab) 
     namespace.kubectl("delete ratelimitcluster edge --cascade=orphan");
     namespace.apply(&cluster("edge", 1)).await;
     namespace.wait_for_reason(TIMEOUT, EDGE, "Degraded", ("True", "NotOurs")).await;
-    let [adopt] = guide("Adopt a cluster that Velero has restored");
+    let [adopt] = restore_guide("Adopt a cluster that Velero has restored");
     assert!(shell.run(&adopt).contains("adopted StatefulSet edge"));
     assert_restored(&namespace, &old_id, 1).await;
     assert_eq!(namespace.pod_uids("edge").await, pods, "no pod is restarted");
 }
 
-pub async fn nightly_three_of_five_claims_deleted_and_recovered(lab: &Lab) {
+pub async fn three_of_five_claims_deleted_and_recovered(lab: &Lab) {
     let (namespace, old_id) = used_cluster(lab, "recover-five", 5).await;
     lose_quorum(lab, &namespace, 2, 5).await;
     Shell::new(&namespace).run("kubectl quorate recover edge --yes");
     assert_restored(&namespace, &old_id, 5).await;
 }
 
-pub async fn nightly_recovery_killed_after_each_step_is_run_again(lab: &Lab) {
+pub async fn recovery_killed_after_each_step_is_run_again(lab: &Lab) {
     let (namespace, old_id) = used_cluster(lab, "interrupted", 3).await;
     lose_quorum(lab, &namespace, 1, 3).await;
     let shell = Shell::new(&namespace);
@@ -321,7 +326,7 @@ pub async fn nightly_recovery_killed_after_each_step_is_run_again(lab: &Lab) {
     assert_restored(&namespace, &old_id, 3).await;
 }
 
-pub async fn nightly_backups_to_a_claim_are_pruned_and_restored(lab: &Lab) {
+pub async fn backups_to_a_claim_are_pruned_and_restored(lab: &Lab) {
     let (namespace, old_id) = used_cluster(lab, "claim", 1).await;
     let shell = Shell::new(&namespace);
     let backup = json!({"schedule": "* * * * *", "keep": 1, "claimName": "backups"});

@@ -125,7 +125,7 @@ async fn assert_account_is_charged(namespace: &TestNamespace<'_>, client: &mut C
     assert_eq!(figures("credit"), json!(["metered-acme", 0, 7, 7]));
 }
 
-pub async fn nightly_twenty_thousand_overrides_fit_the_default_memory_limit(lab: &Lab) {
+pub async fn twenty_thousand_overrides_fit_the_default_memory_limit(lab: &Lab) {
     let namespace = lab.create_cluster("overrides-many", "api", 2, TIMEOUT).await;
     let enforced = r#"quorate_operator_objects{condition="Enforced",kind="QuotaOverride",status="True"}"#;
     let all_are_enforced = async |count: u64| {

@@ -18,7 +18,7 @@ use tokio::net::TcpStream;
 const TIMEOUT: Duration = Duration::from_mins(4);
 const QUOTA: u64 = 1_000_000_000;
 
-pub async fn nightly_port_is_opened_and_closed_under_load_no_request_fails(lab: &Lab) {
+pub async fn port_is_opened_and_closed_under_load_no_request_fails(lab: &Lab) {
     let namespace = lab.create_cluster_from("redis", &cluster_for_clients("edge", 3), "load", QUOTA, TIMEOUT).await;
     let service = namespace.service("edge").await;
     let clients = ServiceClients::increments(service, "load").start();

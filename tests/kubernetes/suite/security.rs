@@ -30,7 +30,7 @@ const QUOTA: u64 = 1_000_000_000;
 const PHASES_MAX: Duration = Duration::from_mins(5);
 const EDGE: (&str, &str) = ("RateLimitCluster", "edge");
 
-pub async fn nightly_billing_system_writes_an_override_as_the_guide_says(lab: &Lab) {
+pub async fn billing_system_writes_an_override_as_the_guide_says(lab: &Lab) {
     lab.install_operator().await;
     let namespace = lab.create_namespace("billing").await;
     let shell = Shell::new(&namespace);
@@ -43,7 +43,7 @@ pub async fn nightly_billing_system_writes_an_override_as_the_guide_says(lab: &L
     let mut globex = quota_override("globex", "orgs", 5);
     globex["metadata"]["namespace"] = "shop".into();
     std::fs::write(shell.0.path().join("globex.json"), globex.to_string()).unwrap();
-    let [prepare, write] = commands_in("docs/guides/security.md", "### Let a billing system write overrides");
+    let [prepare, write] = commands_in("docs/guides/security-kubernetes.md", "## Let a billing system write overrides");
     shell.run(&prepare);
     assert_eq!(namespace.kubectl("get service edge-peers --output jsonpath={.spec.ports[2].port}"), "8180");
     // This shell does not use the cluster's DNS.

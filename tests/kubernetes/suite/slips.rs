@@ -79,7 +79,7 @@ pub async fn misspelt_cluster_and_replaced_policy_keep_the_use(lab: &Lab) {
     .await;
 }
 
-pub async fn nightly_deleted_installation_comes_back_with_the_use(lab: &Lab) {
+pub async fn deleted_installation_comes_back_with_the_use(lab: &Lab) {
     lab.install_operator().await;
     let namespace = lab.create_namespace("reinstalled").await;
     let mut edge = cluster("edge", 3);

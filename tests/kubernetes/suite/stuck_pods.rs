@@ -42,7 +42,7 @@ pub async fn misspelt_storage_class_is_named_and_can_be_corrected(lab: &Lab) {
     assert!(namespace.try_apply(&edge).await.unwrap_err().contains("class of existing volumes cannot change"));
 }
 
-pub async fn nightly_quota_volume_size_and_secret_are_named(lab: &Lab) {
+pub async fn quota_volume_size_and_secret_are_named(lab: &Lab) {
     lab.install_operator().await;
     let namespace = lab.create_namespace("stuck").await;
     apply_quota(&namespace, "limits.cpu", "10");
