@@ -10,6 +10,7 @@ use crate::kubectl::{Kubectl, name};
 
 #[derive(clap::Args, Clone, Debug)]
 pub struct ExplainArgs {
+    /// The name of the RateLimitCluster
     cluster: String,
     /// The client's client_id, or the entries of its descriptor, as in client_id=alice path=/search
     #[arg(required_unless_present_any = ["route", "binding"], value_name = "CLIENT|KEY=VALUE")]

@@ -26,20 +26,23 @@ pub enum Direction {
     Upload,
 }
 
+/// The heading of these flags in `--help`.
+const HEADING: &str = "Global flags";
+
 /// The flags of `kubectl` that select a cluster, a user and a namespace.
 #[derive(clap::Args, Clone, Debug, Default, PartialEq, Eq)]
 pub struct KubectlArgs {
     /// The namespace of the cluster
-    #[arg(short, long, global = true, value_name = "NAMESPACE")]
+    #[arg(short, long, global = true, value_name = "NAMESPACE", help_heading = HEADING)]
     namespace: Option<String>,
     /// The context in the kubeconfig file
-    #[arg(long, global = true, value_name = "NAME")]
+    #[arg(long, global = true, value_name = "NAME", help_heading = HEADING)]
     context: Option<String>,
     /// The kubeconfig file
-    #[arg(long, global = true, value_name = "FILE")]
+    #[arg(long, global = true, value_name = "FILE", help_heading = HEADING)]
     kubeconfig: Option<String>,
     /// The user to impersonate
-    #[arg(long = "as", global = true, value_name = "USER")]
+    #[arg(long = "as", global = true, value_name = "USER", help_heading = HEADING)]
     as_user: Option<String>,
 }
 

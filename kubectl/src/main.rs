@@ -47,9 +47,15 @@ enum Command {
         pre: bool,
     },
     /// Show the members of a cluster, and what the operator does with it
-    Status { cluster: String },
+    Status {
+        /// The name of the RateLimitCluster
+        cluster: String,
+    },
     /// Show which policies are used, and by which clients
-    Policies { cluster: String },
+    Policies {
+        /// The name of the RateLimitCluster
+        cluster: String,
+    },
     /// Show what would be decided about a request of a client or to a route, and why
     Explain(explain::ExplainArgs),
     /// Show what the clients of a policy have used, or export that as CSV or JSON
@@ -66,15 +72,23 @@ enum Command {
     },
     /// Let another pod lead
     Transfer {
+        /// The name of the RateLimitCluster
         cluster: String,
         /// The new leader; any voter that has caught up if not given
         pod: Option<String>,
     },
     /// Replace all pods of a cluster, one at a time
-    Restart { cluster: String },
-    /// Save the state of a cluster in a file, and verify it. The file is a secret
-    Backup {
+    Restart {
+        /// The name of the RateLimitCluster
         cluster: String,
+    },
+    /// Save the state of a cluster in a file, and verify it. The file is a secret
+    ///
+    /// See docs/guides/backup.md#save-a-backup-in-a-file.
+    Backup {
+        /// The name of the RateLimitCluster
+        cluster: String,
+        /// Where to save the backup
         #[arg(short, long, value_name = "FILE")]
         output: PathBuf,
         /// Without a quorum, use the pod with the most recent log. Acknowledged hits may be missing
@@ -82,7 +96,10 @@ enum Command {
         stale: bool,
     },
     /// Replace the state of a cluster with a backup. Run it again after an interruption
+    ///
+    /// See docs/guides/restore.md#restore-a-file.
     Restore {
+        /// The name of the RateLimitCluster
         cluster: String,
         /// The backup
         #[arg(short, long = "filename", value_name = "FILE")]
@@ -91,7 +108,10 @@ enum Command {
         args: RestoreArgs,
     },
     /// Rebuild a cluster that has lost its quorum for good from its most recent survivor. Run it again after an interruption
+    ///
+    /// See docs/guides/restore.md#recover-from-a-lost-quorum.
     Recover {
+        /// The name of the RateLimitCluster
         cluster: String,
         /// Where to save the survivor's state [default: CLUSTER-ID-INDEX.backup]
         #[arg(short, long, value_name = "FILE")]
@@ -100,9 +120,15 @@ enum Command {
         args: RestoreArgs,
     },
     /// Assign objects without an owner to their cluster, as after a restore by Velero. Restarts no pod
-    Adopt { cluster: String },
+    ///
+    /// See docs/guides/restore.md#adopt-a-cluster-that-velero-has-restored.
+    Adopt {
+        /// The name of the RateLimitCluster
+        cluster: String,
+    },
     /// Print the logs of a cluster's pods
     Logs {
+        /// The name of the RateLimitCluster
         cluster: String,
         /// Continue with new lines
         #[arg(short, long)]
@@ -113,6 +139,7 @@ enum Command {
     },
     /// Write a file for a bug report: resources, pods, Events and logs, without secrets
     Report {
+        /// Where to save the report
         #[arg(short, long, value_name = "FILE", default_value = "quorate-report.txt")]
         output: PathBuf,
     },

@@ -19,7 +19,7 @@ mod error;
 mod events;
 mod heartbeat;
 pub mod keys;
-mod metrics;
+pub mod metrics;
 mod policy;
 mod ports;
 #[cfg(test)]

@@ -1,4 +1,5 @@
-//! The operator's Prometheus metrics. Names never change once released; docs/reference/operator.md lists them.
+//! The operator's Prometheus metrics. Names never change once released. `make generate` writes
+//! docs/reference/metrics.md from their help texts.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
@@ -23,7 +24,7 @@ type Group = (&'static str, String);
 type ConditionCounts = BTreeMap<(String, String), usize>;
 
 pub struct Metrics {
-    registry: Registry,
+    registered: Registered,
     reconciles: HistogramVec,
     errors: IntCounterVec,
     pub leading: IntGauge,
@@ -45,90 +46,88 @@ pub struct Metrics {
 
 impl Metrics {
     pub fn new() -> prometheus::Result<Self> {
-        let registry = Registry::new();
-        let counter = |name: &str, help: &str, labels: &[&str]| {
-            register(&registry, IntCounterVec::new(Opts::new(name, help), labels)?)
-        };
-        let gauge = |name: &str, help: &str, labels: &[&str]| {
-            register(&registry, IntGaugeVec::new(Opts::new(name, help), labels)?)
-        };
-        let reconciles = HistogramOpts::new("quorate_operator_reconcile_seconds", "Time to reconcile one object.")
-            .buckets(RECONCILE_BUCKETS.to_vec());
+        let mut all = Registered::default();
+        let reconciles = HistogramOpts::new(
+            "quorate_operator_reconcile_seconds",
+            "Time to reconcile one object. `controller` is `cluster`, `policy` or `gateway`. `policy` also sends \
+             overrides and bindings to the nodes. `gateway` handles the routes of all bindings at once.",
+        )
+        .buckets(RECONCILE_BUCKETS.to_vec());
         let spread = HistogramOpts::new(
             "quorate_operator_policy_spread_seconds",
-            "Time from sending a set of policies until every live member enforced it.",
+            "Propagation time: from sending a set of policies until every live member has applied it.",
         )
         .buckets(SPREAD_BUCKETS.to_vec());
         let build =
-            gauge("quorate_operator_build_info", "Always 1. The label is the operator's version.", &["version"])?;
+            all.gauges("quorate_operator_build_info", "Always 1. `version` is that of the operator.", &["version"])?;
         build.with_label_values(&[env!("CARGO_PKG_VERSION")]).set(1);
         Ok(Self {
-            reconciles: register(&registry, HistogramVec::new(reconciles, &["controller"])?)?,
-            errors: counter(
+            reconciles: all.add(HistogramVec::new(reconciles, &["controller"])?)?,
+            errors: all.counters(
                 "quorate_operator_errors_total",
                 "Reads and writes that failed and were retried.",
                 &["controller", "reason"],
             )?,
-            leading: register(
-                &registry,
-                IntGauge::new("quorate_operator_leading", "1 while this operator holds the lease.")?,
-            )?,
-            objects: gauge(
+            leading: all.add(IntGauge::new("quorate_operator_leading", "1 while this operator holds the Lease.")?)?,
+            objects: all.gauges(
                 "quorate_operator_objects",
-                "Objects by the status of their conditions.",
+                "Objects by condition and status. `Enforced` is not counted for disabled or expired objects.",
                 &["kind", "condition", "status"],
             )?,
-            clusters: gauge(
+            clusters: all.gauges(
                 "quorate_operator_cluster_condition",
-                "1 if the RateLimitCluster has this condition, 0 if not or if it is unknown.",
+                "1 if the RateLimitCluster (`namespace/name`) has this condition; 0 if it does not, or if that is \
+                 unknown. See docs/reference/conditions.md.",
                 &["cluster", "condition"],
             )?,
-            backup_success: gauge(
+            backup_success: all.gauges(
                 "quorate_operator_backup_last_success_timestamp_seconds",
-                "When the last successful backup ended; 0 before the first one.",
+                "When the last successful scheduled backup ended; 0 before the first one. See \
+                 docs/guides/backup.md#schedule-backups.",
                 &["cluster"],
             )?,
-            backup_failing: gauge(
+            backup_failing: all.gauges(
                 "quorate_operator_backup_failing",
-                "1 if the last backup has failed, backups are overdue, or none can be scheduled.",
+                "1 while the condition `BackedUp` is `False`: the last backup has failed, backups are overdue, or none \
+                 can be scheduled.",
                 &["cluster"],
             )?,
-            policy_pushes: counter(
+            policy_pushes: all.counters(
                 "quorate_operator_policy_pushes_total",
-                "Sets of policies sent to clusters, by result.",
+                "Sets of policies sent to clusters. `result` is `taken` (accepted), `again` (retried, because the \
+                 cluster rejected some of the policies, or its policies changed concurrently) or `failed`.",
                 &["result"],
             )?,
-            policy_spread: register(&registry, Histogram::with_opts(spread)?)?,
-            policy_status_writes: register(
-                &registry,
-                IntCounter::new("quorate_operator_policy_status_writes_total", "Status updates of QuotaPolicies.")?,
-            )?,
-            override_batches: counter(
+            policy_spread: all.add(Histogram::with_opts(spread)?)?,
+            policy_status_writes: all
+                .counter("quorate_operator_policy_status_writes_total", "Status updates of QuotaPolicies.")?,
+            override_batches: all.counters(
                 "quorate_operator_override_batches_total",
-                "Batches of overrides sent to clusters, by result.",
+                "Batches of overrides sent to clusters. `result` is `taken`, `refused` or `failed`.",
                 &["result"],
             )?,
-            override_status_writes: register(
-                &registry,
-                IntCounter::new("quorate_operator_override_status_writes_total", "Status updates of QuotaOverrides.")?,
-            )?,
-            binding_pushes: counter(
+            override_status_writes: all
+                .counter("quorate_operator_override_status_writes_total", "Status updates of QuotaOverrides.")?,
+            binding_pushes: all.counters(
                 "quorate_operator_binding_pushes_total",
-                "Sets of bindings sent to clusters, by result.",
+                "Sets of bindings sent to clusters. `result` is `taken`, `refused` or `failed`.",
                 &["result"],
             )?,
-            binding_status_writes: register(
-                &registry,
-                IntCounter::new("quorate_operator_binding_status_writes_total", "Status updates of QuotaBindings.")?,
-            )?,
-            gateway_writes: counter(
+            binding_status_writes: all
+                .counter("quorate_operator_binding_status_writes_total", "Status updates of QuotaBindings.")?,
+            gateway_writes: all.counters(
                 "quorate_operator_gateway_writes_total",
-                "Objects for gateways that were created, updated or deleted.",
+                "Writes of the objects that configure Envoy Gateway. `verb` is `create`, `update` or `delete`.",
                 &["kind", "verb"],
             )?,
             conditions: Mutex::default(),
-            registry,
+            registered: all,
         })
+    }
+
+    /// Every metric, including those that a scrape omits because they have no sample.
+    pub fn collectors(&self) -> &[Box<dyn Collector>] {
+        &self.registered.collectors
     }
 
     /// Records that a set of policies was sent; `result` is `taken`, `again` or `failed`.
@@ -210,14 +209,36 @@ impl Metrics {
             self.objects.with_label_values(&[kind, condition, status]).set(count);
         }
         let mut text = Vec::new();
-        TextEncoder::new().encode(&self.registry.gather(), &mut text)?;
+        TextEncoder::new().encode(&self.registered.registry.gather(), &mut text)?;
         Ok(text)
     }
 }
 
-fn register<C: Collector + Clone + 'static>(registry: &Registry, metric: C) -> prometheus::Result<C> {
-    registry.register(Box::new(metric.clone()))?;
-    Ok(metric)
+/// A registry and its metrics, which the registry itself does not list.
+#[derive(Default)]
+struct Registered {
+    registry: Registry,
+    collectors: Vec<Box<dyn Collector>>,
+}
+
+impl Registered {
+    fn add<C: Collector + Clone + 'static>(&mut self, metric: C) -> prometheus::Result<C> {
+        self.registry.register(Box::new(metric.clone()))?;
+        self.collectors.push(Box::new(metric.clone()));
+        Ok(metric)
+    }
+
+    fn counter(&mut self, name: &str, help: &str) -> prometheus::Result<IntCounter> {
+        self.add(IntCounter::new(name, help)?)
+    }
+
+    fn counters(&mut self, name: &str, help: &str, labels: &[&str]) -> prometheus::Result<IntCounterVec> {
+        self.add(IntCounterVec::new(Opts::new(name, help), labels)?)
+    }
+
+    fn gauges(&mut self, name: &str, help: &str, labels: &[&str]) -> prometheus::Result<IntGaugeVec> {
+        self.add(IntGaugeVec::new(Opts::new(name, help), labels)?)
+    }
 }
 
 #[cfg(test)]
@@ -266,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn every_metric_is_documented() {
+    fn scrape_has_exactly_the_listed_metrics() {
         let metrics = Metrics::new().unwrap();
         // Metrics with labels appear only once a label value was used.
         metrics.reconciled("cluster", Duration::ZERO);
@@ -279,10 +300,7 @@ mod tests {
         metrics.set_conditions("RateLimitCluster", "a/b".to_owned(), &ready(ConditionStatus::True, Reason::Serving));
         let text = text(&metrics);
         let names: BTreeSet<_> = text.lines().filter_map(|l| l.strip_prefix("# TYPE ")?.split(' ').next()).collect();
-        let row = |line: &'static str| {
-            line.strip_prefix("| `").filter(|l| l.starts_with("quorate_"))?.split(['`', '{']).next()
-        };
-        let page = include_str!("../../docs/reference/operator.md");
-        assert_eq!(page.lines().filter_map(row).collect::<BTreeSet<_>>(), names, "docs/reference/operator.md");
+        let listed = metrics.collectors().iter().flat_map(|collector| collector.desc());
+        assert_eq!(names, listed.map(|metric| metric.fq_name.as_str()).collect());
     }
 }

@@ -23,6 +23,7 @@ const CURSOR_BYTES_MAX: u64 = 256;
 
 #[derive(clap::Args, Clone, Debug)]
 pub struct EventsArgs {
+    /// The name of the RateLimitCluster
     cluster: String,
     /// The namespace of the policies [default: that of the cluster]
     policy_namespace: Option<String>,

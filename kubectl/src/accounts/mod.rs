@@ -19,6 +19,7 @@ const INCOMPLETE: &str = "\r\n\"INCOMPLETE: this export broke off\r\n";
 
 #[derive(clap::Args, Clone, Debug)]
 pub struct AccountsArgs {
+    /// The name of the RateLimitCluster
     cluster: String,
     /// NAMESPACE/NAME, or the NAME of a QuotaPolicy in the cluster's namespace
     policy: String,
@@ -51,6 +52,7 @@ pub struct AccountsArgs {
 #[derive(clap::Args, Clone, Debug)]
 #[command(group = clap::ArgGroup::new("change").required(true).args(["grant", "used", "delete"]))]
 pub struct AdjustArgs {
+    /// The name of the RateLimitCluster
     cluster: String,
     /// NAMESPACE/NAME, or the NAME of a QuotaPolicy in the cluster's namespace
     policy: String,

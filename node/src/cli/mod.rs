@@ -71,7 +71,7 @@ pub enum Command {
     /// Replace the policies, overrides and bindings of the admin API with those of files; --prune=false only adds and
     /// changes. Needs an admin port
     ///
-    /// This replaces all policies of the owner `api`. See docs/guides/policies.md#through-the-http-api.
+    /// By default, this replaces all policies of the owner `api`. See docs/guides/policies.md#through-the-http-api.
     Apply(apply::ApplyArgs),
     /// Show the members of the cluster
     ///

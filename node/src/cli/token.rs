@@ -12,9 +12,9 @@ use super::Failure;
 pub struct TokenArgs {
     /// The client's name, which appears in logs
     pub name: String,
-    /// What it may do: decide, count, read, hold, reset, adjust, policy, member; separated by commas
+    /// What it may do: `decide`, `count`, `read`, `hold`, `reset`, `adjust`, `policy`, `member`; separated by commas
     pub roles: String,
-    /// The domains that it may use [default: all]. The role count allows only one [default: redis]
+    /// The domains that it may use. The role `count` allows only one [default: all domains, or `redis` for `count`]
     pub domains: Vec<String>,
 }
 

@@ -1,137 +1,429 @@
 //! The settings as flags and environment variables, before they are parsed.
+//!
+//! `-h` shows the first paragraph of each setting's comment. `--help` shows all paragraphs, and `make generate` writes
+//! docs/reference/settings.md from that.
 
 #![allow(clippy::doc_markdown, reason = "these docs are the texts of --help")]
+
+const IDENTITY: &str = "Identity and data";
+const CLUSTER: &str = "Cluster";
+const PORTS: &str = "Ports";
+const SECURITY: &str = "Security";
+const POLICIES: &str = "Policies";
+const CAPACITY: &str = "Capacity";
+const LOGGING: &str = "Logging";
+const TRACES: &str = "Traces";
+const CHILD: &str = "Running as a child process";
 
 /// The settings of a node. Each is a flag and an environment variable; an empty value counts as unset.
 // All values are strings here, so that one place validates them and reports all invalid ones together.
 #[derive(clap::Args, Clone, Debug, Default)]
 pub struct ServeArgs {
-    /// The name of this node, unique in the cluster; on Kubernetes the pod's name [default: the host name]
-    #[arg(long, env = "NODE_ID", value_name = "NAME", hide_env_values = true)]
+    /// The name of this node, unique in the cluster [default: the host name]
+    ///
+    /// Use 1 to 63 letters, digits, `.`, `_` and `-`. On Kubernetes it is the pod's name. The node whose name sorts
+    /// first bootstraps the cluster.
+    ///
+    /// Example: NODE_ID=node-1
+    #[arg(long, env = "NODE_ID", value_name = "NAME", hide_env_values = true, help_heading = IDENTITY)]
     pub node_id: Option<String>,
-    /// TCP port of the HTTP API [default: 20001]
-    #[arg(long, env = "SERVER_PORT", value_name = "PORT", hide_env_values = true)]
-    pub server_port: Option<String>,
-    /// TCP port for the other nodes [default: 50001]
-    #[arg(long, env = "RAFT_PORT", value_name = "PORT", hide_env_values = true)]
-    pub raft_port: Option<String>,
-    /// UDP port for gossip, by which the nodes find each other [default: 50011]
-    #[arg(long, env = "DISCOVERY_PORT", value_name = "PORT", hide_env_values = true)]
-    pub discovery_port: Option<String>,
-    /// TCP port of the admin API, which changes policies and members [default: SERVER_PORT + 100]
-    #[arg(long, env = "ADMIN_PORT", value_name = "PORT", hide_env_values = true)]
-    pub admin_port: Option<String>,
-    /// TCP port of Envoy's rate limit service, gRPC [default: SERVER_PORT + 200]
-    #[arg(long, env = "GRPC_PORT", value_name = "PORT", hide_env_values = true)]
-    pub grpc_port: Option<String>,
-    /// TCP port of /health, /ready and /metrics, with its own connection limit [default: SERVER_PORT + 300]
-    #[arg(long, env = "HEALTH_PORT", value_name = "PORT", hide_env_values = true)]
-    pub health_port: Option<String>,
-    /// TCP port of the Redis protocol, for programs that count with INCR and EXPIRE; Redis uses 6379 [default: off]
-    #[arg(long, env = "RESP_PORT", value_name = "PORT", hide_env_values = true)]
-    pub resp_port: Option<String>,
-    /// The address on which all ports except the admin port listen [default: all addresses, IPv4 and IPv6]
-    #[arg(long, env = "BIND_HOST", value_name = "ADDRESS", hide_env_values = true)]
-    pub bind_host: Option<String>,
-    /// The address on which the admin port listens [default: 127.0.0.1, or ::1 if this machine has only
-    /// IPv6]
-    #[arg(long, env = "ADMIN_HOST", value_name = "ADDRESS", hide_env_values = true)]
-    pub admin_host: Option<String>,
-    /// Allows an ADMIN_HOST that other machines can reach without TLS or tokens [default: false]
-    #[arg(long, env = "ADMIN_OPEN", value_name = "BOOL", hide_env_values = true)]
-    pub admin_open: Option<String>,
-    /// The address or DNS name at which the other nodes reach this one [default: detected]
-    #[arg(long, env = "ADVERTISE_HOST", value_name = "HOST", hide_env_values = true)]
-    pub advertise_host: Option<String>,
-    /// Where to find the nodes of the cluster, including this one; a DNS name may resolve to several addresses
-    /// [default: a cluster of one]
-    #[arg(long, env = "CLUSTERS", value_name = "HOST:DISCOVERY_PORT,...", hide_env_values = true)]
-    pub clusters: Option<String>,
-    /// How many nodes bootstrap the cluster; 0 waits for POST /v1/cluster/bootstrap [default: the number of entries in
-    /// CLUSTERS; required if CLUSTERS is one DNS name]
-    #[arg(long, env = "BOOTSTRAP_EXPECT", value_name = "NODES", hide_env_values = true)]
-    pub bootstrap_expect: Option<String>,
-    /// The data folder of this node; RAFT_VOL_DIR is an alias [default: ./data/NODE_ID]
-    #[arg(long, env = "DATA_DIR", value_name = "DIR", alias = "raft-vol-dir", hide_env_values = true)]
+
+    /// The data directory of this node [default: ./data/$NODE_ID]
+    ///
+    /// The node creates it if needed. Two processes cannot share a directory: the second refuses to start. RAFT_VOL_DIR
+    /// and --raft-vol-dir are aliases. If both variables are set, they must be equal.
+    ///
+    /// Example: DATA_DIR=/var/lib/quorate
+    #[arg(
+        long,
+        env = "DATA_DIR",
+        value_name = "DIR",
+        alias = "raft-vol-dir",
+        hide_env_values = true,
+        help_heading = IDENTITY
+    )]
     pub data_dir: Option<String>,
-    /// Disk space of DATA_DIR that stays free; a node with less does not lead. 0 disables the reserve
-    /// [default: 64MiB]
-    #[arg(long, env = "DISK_RESERVE", value_name = "SIZE", hide_env_values = true)]
+
+    /// The disk space to keep free on the volume of DATA_DIR [default: 64MiB]
+    ///
+    /// Give a number with `KiB`, `MiB` or `GiB`, or `Ki`, `Mi` or `Gi`. `0` disables the reserve. A node with less free
+    /// space does not act as leader. If all voters are below the reserve, the cluster makes no decisions until space is
+    /// freed. See docs/guides/runbook.md#disk-space-is-low.
+    ///
+    /// Example: DISK_RESERVE=256MiB
+    #[arg(long, env = "DISK_RESERVE", value_name = "SIZE", hide_env_values = true, help_heading = IDENTITY)]
     pub disk_reserve: Option<String>,
-    /// A folder of QuotaPolicy and QuotaOverride YAML, read at start and on SIGHUP
-    #[arg(long, env = "POLICIES", value_name = "DIR", hide_env_values = true)]
-    pub policies: Option<String>,
-    /// The limit for clients that no policy matches, set when the cluster is bootstrapped: hits/window, or none
-    /// [default: 10/60s]
-    #[arg(long, env = "DEFAULT_LIMIT", value_name = "HITS/WINDOW", hide_env_values = true)]
-    pub default_limit: Option<String>,
-    /// Whether POST /rate/reset is enabled [default: true]
-    #[arg(long, env = "RATE_RESET", value_name = "BOOL", hide_env_values = true)]
-    pub rate_reset: Option<String>,
-    /// Whether the data port serves a page about the cluster at /ui [default: true, but false in a pod]
-    #[arg(long, env = "UI", value_name = "BOOL", hide_env_values = true)]
-    pub ui: Option<String>,
-    /// What /v1/authorize counts requests by: key=header:NAME or key=uri, separated by commas. key=header:NAME:-2 takes the
-    /// second entry from the right of a list such as X-Forwarded-For
-    /// [default: client_id=header:X-Client-Id]
-    #[arg(long, env = "AUTHORIZE_DESCRIPTORS", value_name = "KEY=SOURCE,...", hide_env_values = true)]
-    pub authorize_descriptors: Option<String>,
-    /// The maximum number of connections to the data port and RESP_PORT together; further ones are refused [default: 20000]
-    #[arg(long, env = "CONNECTIONS_MAX", value_name = "NUMBER", hide_env_values = true)]
-    pub connections_max: Option<String>,
-    /// The number of threads that serve clients; consensus has one more [default: the available CPUs minus one; at
-    /// least 1, and at most 4 without a CPU quota]
-    #[arg(long, env = "CLIENT_THREADS", value_name = "NUMBER", hide_env_values = true)]
-    pub client_threads: Option<String>,
-    /// The maximum number of counters, set when the cluster is bootstrapped; PUT /v1/settings changes it later
-    /// [default: 4000000]
-    #[arg(long, env = "COUNTERS_MAX", value_name = "NUMBER", hide_env_values = true)]
-    pub counters_max: Option<String>,
-    /// A folder with tls.crt, tls.key, ca.crt and mode (accept, send or require), for connections between nodes
-    /// [default: not encrypted]
-    #[arg(long, env = "PEER_TLS_DIR", value_name = "DIR", hide_env_values = true)]
-    pub peer_tls_dir: Option<String>,
-    /// The same for clients: HTTP, gRPC and the Redis protocol; ca.crt is only needed for certificates of clients
-    /// [default: not encrypted]
-    #[arg(long, env = "SERVER_TLS_DIR", value_name = "DIR", hide_env_values = true)]
-    pub server_tls_dir: Option<String>,
-    /// The same for the admin port, which then needs a certificate or a token [default: not encrypted]
-    #[arg(long, env = "ADMIN_TLS_DIR", value_name = "DIR", hide_env_values = true)]
-    pub admin_tls_dir: Option<String>,
-    /// A file with keys for gossip, one a line: a node encrypts with the first and decrypts with any
-    /// [default: not encrypted]
-    #[arg(long, env = "GOSSIP_KEYS_FILE", value_name = "FILE", hide_env_values = true)]
-    pub gossip_keys_file: Option<String>,
-    /// A file with the clients and what each may do, as `ratelimiter token` prints them [default: no authentication]
-    #[arg(long, env = "TOKENS_FILE", value_name = "FILE", hide_env_values = true)]
-    pub tokens_file: Option<String>,
-    /// The log filter: a level, or target=level, separated by commas; openraft=info shows each step of consensus
-    /// [default: info]
-    #[arg(long, env = "LOG", value_name = "FILTER", hide_env_values = true)]
-    pub log: Option<String>,
-    /// The log format: text or json [default: text]
-    #[arg(long, env = "LOG_FORMAT", value_name = "FORMAT", hide_env_values = true)]
-    pub log_format: Option<String>,
-    /// The collector that gets traces, over OTLP: http://HOST:PORT or https://HOST:PORT [default: no traces]
-    #[arg(long, env = "OTEL_EXPORTER_OTLP_ENDPOINT", value_name = "URL", hide_env_values = true)]
-    pub otel_exporter_otlp_endpoint: Option<String>,
-    /// One of how many requests is traced, apart from those whose sender asks for it [default: 100]
-    #[arg(long, env = "TRACE_ONE_IN", value_name = "NUMBER", hide_env_values = true)]
-    pub trace_one_in: Option<String>,
-    /// The DNS server that resolves the names in CLUSTERS [default: the system's]
-    #[arg(long, env = "DNS_SERVER", value_name = "IP:PORT", hide_env_values = true)]
+
+    /// The seed addresses for peer discovery, including this node [default: a single-node cluster]
+    ///
+    /// Give a comma-separated list of HOST:DISCOVERY_PORT. A host is an IPv4 address, an IPv6 address in brackets, or a
+    /// DNS name, which may resolve to several addresses that change over time. The list need not name all members,
+    /// because nodes learn about each other through gossip.
+    ///
+    /// Example: `CLUSTERS=10.0.0.1:50011,[fd00::2]:50011,node-3.example:50011`
+    #[arg(
+        long,
+        env = "CLUSTERS",
+        value_name = "HOST:DISCOVERY_PORT,...",
+        hide_env_values = true,
+        help_heading = CLUSTER
+    )]
+    pub clusters: Option<String>,
+
+    /// How many nodes bootstrap the cluster [default: the number of entries in `CLUSTERS`]
+    ///
+    /// This many nodes with an empty data directory must discover each other first. The maximum is 64. The setting is
+    /// required if `CLUSTERS` is one DNS name. A node that already belongs to a cluster ignores it. See
+    /// docs/internals/membership.md#bootstrap.
+    ///
+    /// Give every node the same number, and start exactly that many nodes the first time. Additional nodes join
+    /// automatically later. If you start four new nodes that each expect two, they may bootstrap two separate clusters.
+    ///
+    /// With 0 the nodes wait for `POST /v1/cluster/bootstrap` or a restore. See
+    /// docs/guides/restore-nodes.md#restore-a-backup.
+    ///
+    /// Example: BOOTSTRAP_EXPECT=3
+    #[arg(long, env = "BOOTSTRAP_EXPECT", value_name = "NODES", hide_env_values = true, help_heading = CLUSTER)]
+    pub bootstrap_expect: Option<String>,
+
+    /// The DNS server that resolves the names in `CLUSTERS` [default: the system's servers]
+    ///
+    /// Give `IP:PORT`; the default port is 53. /etc/hosts always comes first. Answers are not cached.
+    ///
+    /// Example: DNS_SERVER=10.96.0.10:53
+    #[arg(long, env = "DNS_SERVER", value_name = "IP:PORT", hide_env_values = true, help_heading = CLUSTER)]
     pub dns_server: Option<String>,
-    /// How long a member must be silent before a node with the same name and an empty disk may replace it
-    /// [default: 10s]
-    #[arg(long, env = "REPLACE_LOST_DISK_AFTER", value_name = "DURATION", hide_env_values = true)]
+
+    /// The address or DNS name at which other nodes reach this one, without a port [default: the detected address]
+    ///
+    /// The node uses BIND_HOST if that is a specific address. Otherwise it uses the source IP address with which it
+    /// reaches the first seed in `CLUSTERS`. A node without seeds uses 127.0.0.1. Set this behind NAT, or if the
+    /// machine has several addresses.
+    ///
+    /// Example: ADVERTISE_HOST=10.0.0.7
+    #[arg(long, env = "ADVERTISE_HOST", value_name = "HOST", hide_env_values = true, help_heading = CLUSTER)]
+    pub advertise_host: Option<String>,
+
+    /// The delay before a member with a lost disk is replaced [default: 10s]
+    ///
+    /// A member must be unreachable this long before a node with the same name and an empty disk may replace it. The
+    /// leader's setting applies, and the timer restarts when the leader changes. See
+    /// docs/internals/membership.md#lost-disks.
+    ///
+    /// Example: REPLACE_LOST_DISK_AFTER=1m
+    #[arg(
+        long,
+        env = "REPLACE_LOST_DISK_AFTER",
+        value_name = "DURATION",
+        hide_env_values = true,
+        help_heading = CLUSTER
+    )]
     pub replace_lost_disk_after: Option<String>,
-    /// Minimum time between two replacements of lost disks; does not apply to decommissioned members [default: 1h]
-    #[arg(long, env = "REPLACE_LOST_DISK_INTERVAL", value_name = "DURATION", hide_env_values = true)]
+
+    /// The minimum time between two replacements of voters with lost disks [default: 1h]
+    ///
+    /// If a failure wipes one disk after another, this interval keeps the cluster from losing all its data. The
+    /// leader's setting applies. It does not apply to a member that you remove; see
+    /// docs/guides/nodes.md#remove-a-member.
+    ///
+    /// Example: REPLACE_LOST_DISK_INTERVAL=10m
+    #[arg(
+        long,
+        env = "REPLACE_LOST_DISK_INTERVAL",
+        value_name = "DURATION",
+        hide_env_values = true,
+        help_heading = CLUSTER
+    )]
     pub replace_lost_disk_interval: Option<String>,
+
     /// How long a node accepts connections after SIGTERM, or before it is removed [default: 10s]
-    #[arg(long, env = "DRAIN_DELAY", value_name = "DURATION", hide_env_values = true)]
+    ///
+    /// The delay gives load balancers time to remove the node. For a member that is being removed, the leader's setting
+    /// applies. See docs/guides/nodes.md#stop-a-node.
+    ///
+    /// Streams of external processing get 12 s more. See docs/reference/grpc.md#when-a-node-stops.
+    ///
+    /// Example: DRAIN_DELAY=30s
+    #[arg(long, env = "DRAIN_DELAY", value_name = "DURATION", hide_env_values = true, help_heading = CLUSTER)]
     pub drain_delay: Option<String>,
-    /// Drain as on SIGINT when standard input closes, so that the node does not outlive its parent [default: false]
-    #[arg(long, env = "STOP_WITH_STDIN", value_name = "BOOL", hide = true, hide_env_values = true)]
+
+    /// The data port: TCP, for the HTTP API [default: 20001]
+    ///
+    /// It serves decisions and status. See docs/reference/http.md.
+    ///
+    /// Example: SERVER_PORT=8080
+    #[arg(long, env = "SERVER_PORT", value_name = "PORT", hide_env_values = true, help_heading = PORTS)]
+    pub server_port: Option<String>,
+
+    /// The admin port: TCP, for the HTTP routes that change policies and members [default: SERVER_PORT + 100]
+    ///
+    /// Example: ADMIN_PORT=8180
+    #[arg(long, env = "ADMIN_PORT", value_name = "PORT", hide_env_values = true, help_heading = PORTS)]
+    pub admin_port: Option<String>,
+
+    /// The gRPC port: TCP, for Envoy's rate limit service and external processing [default: SERVER_PORT + 200]
+    ///
+    /// See docs/reference/grpc.md.
+    ///
+    /// Example: GRPC_PORT=8081
+    #[arg(long, env = "GRPC_PORT", value_name = "PORT", hide_env_values = true, help_heading = PORTS)]
+    pub grpc_port: Option<String>,
+
+    /// The health port: TCP, for /health, /ready and /metrics [default: SERVER_PORT + 300]
+    ///
+    /// It has a separate limit of 256 connections. Point probes and scrapers at this port. The data port serves the
+    /// same endpoints, but probes there can fail on a healthy node when clients use up its connections.
+    ///
+    /// Example: HEALTH_PORT=8380
+    #[arg(long, env = "HEALTH_PORT", value_name = "PORT", hide_env_values = true, help_heading = PORTS)]
+    pub health_port: Option<String>,
+
+    /// The TCP port of the Redis protocol [default: no Redis protocol]
+    ///
+    /// It serves programs that count with `INCR` and `EXPIRE`. See docs/reference/redis.md.
+    ///
+    /// The setting is not called REDIS_PORT, because Kubernetes injects that variable into every pod in a namespace
+    /// with a Service named `redis`.
+    ///
+    /// Example: RESP_PORT=6379
+    #[arg(long, env = "RESP_PORT", value_name = "PORT", hide_env_values = true, help_heading = PORTS)]
+    pub resp_port: Option<String>,
+
+    /// The TCP port for Raft replication and request forwarding between nodes [default: 50001]
+    ///
+    /// The default is in Linux's ephemeral port range, so reserve it on a host. See docs/guides/nodes.md#network.
+    ///
+    /// Example: RAFT_PORT=50001
+    #[arg(long, env = "RAFT_PORT", value_name = "PORT", hide_env_values = true, help_heading = PORTS)]
+    pub raft_port: Option<String>,
+
+    /// The UDP port for gossip, by which nodes find each other [default: 50011]
+    ///
+    /// This is the port that other nodes list in `CLUSTERS`. On a host, reserve it like RAFT_PORT.
+    ///
+    /// Example: DISCOVERY_PORT=50011
+    #[arg(long, env = "DISCOVERY_PORT", value_name = "PORT", hide_env_values = true, help_heading = PORTS)]
+    pub discovery_port: Option<String>,
+
+    /// The address on which all ports except the admin port listen [default: all addresses, IPv4 and IPv6]
+    ///
+    /// The default is `::`, which includes IPv4, or `0.0.0.0` on a machine without IPv6. BIND_HOST=0.0.0.0 is IPv4
+    /// only.
+    ///
+    /// If neither `CLUSTERS` nor BIND_HOST is set, the node expects no peers, and RAFT_PORT and DISCOVERY_PORT listen
+    /// on loopback.
+    ///
+    /// Examples: BIND_HOST=10.0.0.7, BIND_HOST=fd00::7
+    #[arg(long, env = "BIND_HOST", value_name = "ADDRESS", hide_env_values = true, help_heading = PORTS)]
+    pub bind_host: Option<String>,
+
+    /// The address on which the admin port listens [default: 127.0.0.1]
+    ///
+    /// On an IPv6-only machine the default is `::1`. An address other than loopback requires ADMIN_TLS_DIR or
+    /// TOKENS_FILE.
+    ///
+    /// Example: ADMIN_HOST=10.0.0.7
+    #[arg(long, env = "ADMIN_HOST", value_name = "ADDRESS", hide_env_values = true, help_heading = PORTS)]
+    pub admin_host: Option<String>,
+
+    /// Whether to allow a non-loopback ADMIN_HOST without authentication [default: false]
+    ///
+    /// Anyone who can reach the port can then change policies and members. A pod does not need this setting, because
+    /// the operator's NetworkPolicy protects the port.
+    ///
+    /// Example: ADMIN_OPEN=true
+    #[arg(long, env = "ADMIN_OPEN", value_name = "BOOL", hide_env_values = true, help_heading = PORTS)]
+    pub admin_open: Option<String>,
+
+    /// The directory with the certificates for mutual TLS (mTLS) between nodes [default: not encrypted]
+    ///
+    /// It contains `tls.crt`, `tls.key`, the CA certificate `ca.crt`, and optionally `mode`. Both sides present a
+    /// certificate for a node of the same cluster.
+    ///
+    /// The file `mode` lets you enable TLS in a running cluster, in three steps. With `accept`, a node connects in
+    /// plaintext, and accepts plaintext and TLS. With `send`, it connects with TLS, and accepts both. With `require`,
+    /// the default, it allows only TLS.
+    ///
+    /// Example: PEER_TLS_DIR=/etc/quorate/node
+    #[arg(long, env = "PEER_TLS_DIR", value_name = "DIR", hide_env_values = true, help_heading = SECURITY)]
+    pub peer_tls_dir: Option<String>,
+
+    /// The directory with the certificates for SERVER_PORT, GRPC_PORT and RESP_PORT [default: not encrypted]
+    ///
+    /// It has the same files as PEER_TLS_DIR. `ca.crt` is only needed for client certificates; an empty one is ignored.
+    ///
+    /// Example: SERVER_TLS_DIR=/etc/quorate/node
+    #[arg(long, env = "SERVER_TLS_DIR", value_name = "DIR", hide_env_values = true, help_heading = SECURITY)]
+    pub server_tls_dir: Option<String>,
+
+    /// The directory with the certificates for ADMIN_PORT [default: not encrypted]
+    ///
+    /// It has the same files as PEER_TLS_DIR. Requests then need the administrator's certificate or a token, even on
+    /// loopback.
+    ///
+    /// Example: ADMIN_TLS_DIR=/etc/quorate/node
+    #[arg(long, env = "ADMIN_TLS_DIR", value_name = "DIR", hide_env_values = true, help_heading = SECURITY)]
+    pub admin_tls_dir: Option<String>,
+
+    /// The file with the keys for gossip [default: not encrypted]
+    ///
+    /// It has up to four base64-encoded 32-byte keys, one per line. A node encrypts gossip with the first key, and
+    /// decrypts it with any of them. The line `plain` in place of a key means unencrypted packets, and `#` begins a
+    /// comment.
+    ///
+    /// Example: GOSSIP_KEYS_FILE=/etc/quorate/gossip.keys
+    #[arg(long, env = "GOSSIP_KEYS_FILE", value_name = "FILE", hide_env_values = true, help_heading = SECURITY)]
+    pub gossip_keys_file: Option<String>,
+
+    /// The file with the clients' tokens and roles [default: no authentication]
+    ///
+    /// It enables authentication on all ports except HEALTH_PORT. The file has one line per client, as printed by
+    /// `ratelimiter token`. A line contains the client's name, its roles, the SHA-256 hash of its token, and optionally
+    /// the domains that it may use. See docs/guides/security.md#roles.
+    ///
+    /// Write domains without quotes or wildcards. With `cert` in place of the hash, the client authenticates with a
+    /// certificate of that name. A word that begins with `#` starts a comment.
+    ///
+    /// Example: TOKENS_FILE=/etc/quorate/tokens
+    #[arg(long, env = "TOKENS_FILE", value_name = "FILE", hide_env_values = true, help_heading = SECURITY)]
+    pub tokens_file: Option<String>,
+
+    /// A file or directory with QuotaPolicy, QuotaOverride and QuotaBinding YAML
+    ///
+    /// The node reads it at startup and on SIGHUP. See docs/reference/policies.md#policy-files.
+    ///
+    /// Example: POLICIES=/etc/quorate/policies
+    #[arg(long, env = "POLICIES", value_name = "PATH", hide_env_values = true, help_heading = POLICIES)]
+    pub policies: Option<String>,
+
+    /// The limit for clients that no policy matches, or `none` [default: 10/60s]
+    ///
+    /// The limit is a fixed window, counted by client_id in the domain `default`. The setting is only read when the
+    /// cluster is bootstrapped; afterwards, change the policy `quorate/default` instead. See
+    /// docs/reference/policies.md#built-in-policies.
+    ///
+    /// Example: DEFAULT_LIMIT=1000/1h
+    #[arg(long, env = "DEFAULT_LIMIT", value_name = "HITS/WINDOW", hide_env_values = true, help_heading = POLICIES)]
+    pub default_limit: Option<String>,
+
+    /// Whether `POST /rate/reset` is enabled [default: true]
+    ///
+    /// Set it to `false` if clients can reach the data port.
+    ///
+    /// Example: RATE_RESET=false
+    #[arg(long, env = "RATE_RESET", value_name = "BOOL", hide_env_values = true, help_heading = POLICIES)]
+    pub rate_reset: Option<String>,
+
+    /// Whether the data port serves the web UI at /ui [default: true, but false in a pod]
+    ///
+    /// With `false` and without TOKENS_FILE, usage, accounts and events can be read only on the admin port. See
+    /// docs/guides/web-ui.md.
+    ///
+    /// Example: UI=false
+    #[arg(long, env = "UI", value_name = "BOOL", hide_env_values = true, help_heading = POLICIES)]
+    pub ui: Option<String>,
+
+    /// What /v1/authorize counts requests by [default: client_id=header:X-Client-Id]
+    ///
+    /// The node builds a descriptor from each request. Give a comma-separated list of up to 16 entries, each
+    /// key=header:NAME or key=uri. key=header:NAME:-2 takes the second entry from the right of a list such as
+    /// `X-Forwarded-For`. See docs/reference/routes/gateways.md#descriptors-from-headers-and-path.
+    ///
+    /// Example: AUTHORIZE_DESCRIPTORS=client_id=header:X-Client-Id,path=uri
+    #[arg(
+        long,
+        env = "AUTHORIZE_DESCRIPTORS",
+        value_name = "KEY=SOURCE,...",
+        hide_env_values = true,
+        help_heading = POLICIES
+    )]
+    pub authorize_descriptors: Option<String>,
+
+    /// The maximum number of connections to the data port and RESP_PORT together [default: 20000]
+    ///
+    /// Further connections get an error (503 over HTTP) and are closed. Each connection needs a file descriptor. The
+    /// node raises its open file limit (`ulimit -n`) as far as permitted, and reserves 4096 descriptors for its log,
+    /// its peers and the other ports. It logs a warning if fewer than CONNECTIONS_MAX descriptors remain.
+    ///
+    /// Example: CONNECTIONS_MAX=5000
+    #[arg(long, env = "CONNECTIONS_MAX", value_name = "NUMBER", hide_env_values = true, help_heading = CAPACITY)]
+    pub connections_max: Option<String>,
+
+    /// The number of threads that serve clients [default: the available CPUs minus one; at least 1, and at most 4
+    /// without a CPU quota]
+    ///
+    /// Use 1 to 1024. Raft runs on one additional thread. If this is unset, the node uses TOKIO_WORKER_THREADS if that
+    /// is a positive number, and otherwise derives the number from its CPUs. See
+    /// docs/guides/capacity.md#cpu-and-threads.
+    ///
+    /// Example: CLIENT_THREADS=8
+    #[arg(long, env = "CLIENT_THREADS", value_name = "NUMBER", hide_env_values = true, help_heading = CAPACITY)]
+    pub client_threads: Option<String>,
+
+    /// The maximum number of counters in the cluster [default: 4000000]
+    ///
+    /// It caps the memory that counters use on each node. Each policy can use a share of the maximum. See
+    /// docs/guides/capacity.md#memory-and-disk-space.
+    ///
+    /// A sliding window that stores many hits counts as several counters, and so does an account. See
+    /// docs/reference/policies.md#size-limits.
+    ///
+    /// The cluster takes the value from the node that bootstraps it; afterwards only `PUT /v1/settings` changes it.
+    ///
+    /// Example: COUNTERS_MAX=1000000
+    #[arg(long, env = "COUNTERS_MAX", value_name = "NUMBER", hide_env_values = true, help_heading = CAPACITY)]
+    pub counters_max: Option<String>,
+
+    /// The log filter: levels or target=level pairs, separated by commas [default: info]
+    ///
+    /// The levels are `error`, `warn`, `info`, `debug`, `trace` and `off`. Libraries that log every retry are limited
+    /// to `error` unless the filter names them. openraft=info shows each step of Raft.
+    ///
+    /// A target is the path of the module that logs, and each log line shows it. It begins with quorate_node_server,
+    /// quorate_node_replica, quorate_node_network or quorate_node_storage, or with quorate_node::cli for the commands.
+    /// quorate_node=debug selects all of them. Filters also accept the targets of earlier versions; see
+    /// docs/reference/versions.md#log-targets.
+    ///
+    /// Example: LOG=info,quorate_node_network::gossip=debug
+    #[arg(long, env = "LOG", value_name = "FILTER", hide_env_values = true, help_heading = LOGGING)]
+    pub log: Option<String>,
+
+    /// The log format: `text`, or `json` with one object per line [default: text]
+    ///
+    /// Example: LOG_FORMAT=json
+    #[arg(long, env = "LOG_FORMAT", value_name = "FORMAT", hide_env_values = true, help_heading = LOGGING)]
+    pub log_format: Option<String>,
+
+    /// The OpenTelemetry collector that receives traces with OTLP over HTTP [default: no traces]
+    ///
+    /// Give `http://HOST:PORT` or `https://HOST:PORT`. The node appends /v1/traces. With an invalid address, the node
+    /// logs a warning and disables tracing. Other OpenTelemetry variables apply too; see
+    /// docs/guides/traces.md#environment-variables.
+    ///
+    /// Example: `OTEL_EXPORTER_OTLP_ENDPOINT=http://otel-collector:4318`
+    #[arg(long, env = "OTEL_EXPORTER_OTLP_ENDPOINT", value_name = "URL", hide_env_values = true, help_heading = TRACES)]
+    pub otel_exporter_otlp_endpoint: Option<String>,
+
+    /// The sampling rate: the node traces 1 in N requests [default: 100]
+    ///
+    /// A request with a `traceparent` header is traced if the caller sampled it.
+    ///
+    /// Example: TRACE_ONE_IN=1 traces all requests.
+    #[arg(long, env = "TRACE_ONE_IN", value_name = "NUMBER", hide_env_values = true, help_heading = TRACES)]
+    pub trace_one_in: Option<String>,
+
+    /// Whether the node stops when its standard input closes [default: false]
+    ///
+    /// It then drains as on SIGINT, so that it cannot outlive its parent process. `ratelimiter dev` uses this.
+    ///
+    /// Example: STOP_WITH_STDIN=true
+    #[arg(
+        long,
+        env = "STOP_WITH_STDIN",
+        value_name = "BOOL",
+        hide_short_help = true,
+        hide_env_values = true,
+        help_heading = CHILD
+    )]
     pub stop_with_stdin: Option<String>,
 }

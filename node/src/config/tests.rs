@@ -1,5 +1,3 @@
-use std::collections::BTreeSet;
-
 use clap::{Args as _, CommandFactory as _};
 
 use super::*;
@@ -435,13 +433,4 @@ fn no_address_of_a_collector_stops_the_node() {
     for endpoint in ["http://collector:4318", "https://collector:4318", "collector:4317"] {
         assert_eq!(traces(endpoint), Ok(text(endpoint)));
     }
-}
-
-#[test]
-fn every_setting_is_documented() {
-    let command = ServeArgs::augment_args(clap::Command::new("ratelimiter"));
-    let settings: BTreeSet<_> = command.get_arguments().map(|arg| arg.get_env().unwrap().to_str().unwrap()).collect();
-    let heading = |line: &'static str| line.strip_prefix("#### `")?.strip_suffix('`');
-    let page = include_str!("../../../docs/reference/settings.md");
-    assert_eq!(page.lines().filter_map(heading).collect::<BTreeSet<_>>(), settings, "docs/reference/settings.md");
 }

@@ -1,4 +1,5 @@
-//! The operator's settings, each a flag and an environment variable.
+//! The operator's settings, each a flag and an environment variable. `make generate` writes docs/reference/settings.md
+//! from `--help`.
 
 #![allow(clippy::doc_markdown, reason = "these docs are the texts of --help")]
 
@@ -15,39 +16,50 @@ pub struct Cli {
     /// Without a command, the program runs the operator.
     #[command(subcommand)]
     pub command: Option<Command>,
-    /// The namespaces to manage, separated by commas; all if not set
+    /// The namespaces to manage, separated by commas [default: all namespaces]
+    ///
+    /// The operator needs RBAC permissions only in these.
     #[arg(long, env = "WATCH_NAMESPACES", value_name = "NAMESPACE,...", value_delimiter = ',', value_parser = namespace)]
     pub watch_namespaces: Vec<String>,
-    /// Namespaces that the operator no longer manages, separated by commas, or * for all others; it reports this in the
-    /// conditions of the objects there
+    /// Namespaces that the operator no longer manages, separated by commas, or `*` for all others
+    ///
+    /// It sets the conditions of the resources there to `Unknown`, with the reason `NotManaged`.
     #[arg(long, env = "FORMER_NAMESPACES", value_name = "NAMESPACE,...", value_delimiter = ',', value_parser = former)]
     pub former_namespaces: Vec<String>,
     /// Whether to configure Envoy Gateway for the routes of QuotaBindings
+    ///
+    /// With `false`, the operator only sends the bindings to the nodes.
     #[arg(long, env = "GATEWAY_API", value_name = "BOOL", default_value_t = true, action = clap::ArgAction::Set)]
     pub gateway_api: bool,
-    /// The namespace in which Envoy Gateway runs its proxies; a cluster with spec.network.clientsFrom lets them in
+    /// The namespace in which Envoy Gateway runs its proxies
+    ///
+    /// It matters only for clusters with `spec.network.clientsFrom`, which let these proxies in.
     #[arg(long, env = "ENVOY_GATEWAY_NAMESPACE", value_name = "NAMESPACE", value_parser = namespace)]
     #[arg(default_value = "envoy-gateway-system")]
     pub envoy_gateway_namespace: String,
     /// The log filter: a level, or target=level, separated by commas
     #[arg(long, env = "LOG", value_name = "FILTER", default_value = "info", value_parser = filter)]
     pub log: String,
-    /// The log format
-    #[arg(long, env = "LOG_FORMAT", value_name = "FORMAT", default_value = "text")]
+    /// The log format: `text`, or `json` with one object per line
+    #[arg(long, env = "LOG_FORMAT", value_name = "FORMAT", default_value = "text", hide_possible_values = true)]
     pub log_format: LogFormat,
-    /// The address of the HTTP port; :: means all IPv6 and IPv4 addresses
+    /// The address on which the HTTP port listens
+    ///
+    /// `::` means all IPv6 and IPv4 addresses, or all IPv4 addresses on a machine without IPv6.
     #[arg(long, env = "BIND_HOST", value_name = "ADDRESS", default_value = "::")]
     pub bind_host: IpAddr,
     /// The HTTP port of /health, /ready and /metrics; 0 chooses a free port and logs it
     #[arg(long, env = "METRICS_PORT", value_name = "PORT", default_value_t = 8080)]
     pub metrics_port: u16,
-    /// Whether to wait for the lease, so that only one of several operators is active
+    /// Whether to use leader election: the operator then reconciles only while it holds the Lease
     #[arg(long, env = "LEADER_ELECTION", value_name = "BOOL", default_value_t = true, action = clap::ArgAction::Set)]
     pub leader_election: bool,
-    /// The name of the lease
+    /// The name of the Lease
     #[arg(long, env = "LEASE_NAME", value_name = "NAME", default_value = "quorate-operator")]
     pub lease_name: String,
-    /// The namespace of the lease; defaults to the operator's own, or to the one in KUBECONFIG
+    /// The namespace of the Lease [default: the operator's namespace, or the one in KUBECONFIG]
+    ///
+    /// It also has the Secrets with the cryptographic keys of all clusters, named `NAMESPACE.CLUSTER.keys`.
     #[arg(long, env = "LEASE_NAMESPACE", value_name = "NAMESPACE")]
     pub lease_namespace: Option<String>,
 }
@@ -55,17 +67,19 @@ pub struct Cli {
 /// What to do instead of managing clusters.
 #[derive(clap::Subcommand, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Command {
-    /// Check that the resource definitions are installed, and that an operator is active; `helm test` runs this
+    /// Check that the resource definitions are installed, and that an operator is active
+    ///
+    /// `helm test` runs this command.
     Check,
     /// Print what the operator would do with the RateLimitCluster on standard input, without doing it
+    ///
+    /// `kubectl quorate plan` runs this command.
     Plan,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum LogFormat {
-    /// Plain text.
     Text,
-    /// One JSON object per line.
     Json,
 }
 
@@ -146,18 +160,5 @@ mod tests {
             };
             assert_eq!(flag.replace('-', "_").to_uppercase(), variable.to_str().unwrap());
         }
-    }
-
-    #[test]
-    fn every_setting_is_documented() {
-        let page = include_str!("../../../docs/reference/operator.md");
-        let row = |line: &'static str| {
-            line.strip_prefix("| `")?.split('`').next().filter(|name| name.to_uppercase() == *name)
-        };
-        let documented: Vec<_> = page.lines().filter_map(row).collect();
-        let command = Cli::command();
-        let settings: Vec<_> =
-            command.get_arguments().map(|argument| argument.get_env().unwrap().to_str().unwrap()).collect();
-        assert_eq!(documented, settings, "docs/reference/operator.md");
     }
 }

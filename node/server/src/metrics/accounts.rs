@@ -2,23 +2,21 @@
 
 use prometheus::core::Collector as _;
 use prometheus::proto::MetricFamily;
-use prometheus::{GaugeVec, IntGauge, IntGaugeVec, Opts};
+use prometheus::{GaugeVec, IntGauge};
 use quorate_api::http::policy_ref;
 use quorate_limits::AccountMemory;
 use quorate_node_replica::node::Figures;
 
 use super::by_policy::LABELLED_LIMITS_MAX;
-use super::number;
+use super::{described, number};
 
 /// What one of `countersMax` stands for.
 const COUNTER_BYTES: u64 = 80;
 
 pub(super) fn of(figures: &Figures) -> prometheus::Result<Vec<MetricFamily>> {
-    let help = "Memory that a policy with accounts counts for: its accounts, with all periods that they may keep, its \
-                adjustments and its other counters.";
-    let bytes = IntGaugeVec::new(Opts::new("quorate_accounts_bytes", help), &["policy"])?;
-    let help = "How much of its share of the counters a policy with accounts uses. At 1 it refuses new clients and adjustments.";
-    let share = GaugeVec::new(Opts::new("quorate_accounts_share_used_ratio", help), &["policy"])?;
+    let bytes = described::ACCOUNTS_BYTES.gauges()?;
+    let share =
+        GaugeVec::new(described::ACCOUNTS_SHARE_USED_RATIO.opts(), described::ACCOUNTS_SHARE_USED_RATIO.labels)?;
     let ppm =
         |memory: &AccountMemory| memory.counters.saturating_mul(1_000_000) / (memory.counters + memory.room).max(1);
     let mut fullest: Vec<_> = figures.accounts.iter().collect();
@@ -28,7 +26,7 @@ pub(super) fn of(figures: &Figures) -> prometheus::Result<Vec<MetricFamily>> {
         bytes.with_label_values(&[&policy]).set(number(memory.counters.saturating_mul(COUNTER_BYTES)));
         share.with_label_values(&[&policy]).set(f64::from(u32::try_from(ppm(memory)).unwrap_or(u32::MAX)) / 1e6);
     }
-    let events = IntGauge::new("quorate_events_bytes", "Memory of the events of all namespaces.")?;
+    let events = IntGauge::with_opts(described::EVENTS_BYTES.opts())?;
     events.set(number(figures.events_bytes));
     // The text format has no place for a metric without values.
     let families = [bytes.collect(), share.collect(), events.collect()].concat();

@@ -3,15 +3,12 @@
 use std::collections::HashMap;
 
 use parking_lot::Mutex;
-use prometheus::{IntCounter, IntCounterVec, Opts, Registry};
+use prometheus::{IntCounter, IntCounterVec, Registry};
 
 /// The maximum number of clients that are named in a label.
 pub const LABELLED_CLIENTS_MAX: usize = 1000;
 /// The label for all other clients. No client has this name.
 const OTHERS: &str = "";
-
-/// Existing dashboards use this name, so it has neither our prefix nor a suffix.
-pub(super) const NAME: &str = "requests_by_client";
 
 /// `requests_by_client{client=}`.
 pub struct RequestsByClient {
@@ -22,9 +19,7 @@ pub struct RequestsByClient {
 
 impl RequestsByClient {
     pub(super) fn new(registry: &Registry) -> prometheus::Result<Self> {
-        let help =
-            "Requests to GET /example by client name; the empty name counts all clients beyond the first thousand.";
-        let counters = IntCounterVec::new(Opts::new(NAME, help), &["client"])?;
+        let counters = super::described::REQUESTS_BY_CLIENT.counters()?;
         Ok(Self { counters: super::add(registry, counters)?, named: Mutex::default() })
     }
 

@@ -3,13 +3,13 @@
 use std::collections::HashSet;
 
 use parking_lot::Mutex;
-use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts};
+use prometheus::{IntCounter, IntGauge};
 use quorate_api::http::policy_ref;
 use quorate_limits::PolicyName;
 use quorate_node_platform::{Instant, Platform as _, Tokio};
 
 use super::uncounted::{LABELS, UNCOUNTED_LOG_INTERVAL};
-use super::{Metrics, add};
+use super::{Metrics, add, described};
 
 /// So many missing claims are logged in the life of a node. Each is remembered with less than 1 KiB.
 const MISSING_CLAIMS_MAX: usize = 4096;
@@ -41,12 +41,8 @@ impl ExtProcMetrics {
     /// # Errors
     /// They exist already.
     pub fn new(metrics: &Metrics) -> prometheus::Result<Self> {
-        let help = "Open streams of Envoy's external processing, including those that are being settled.";
-        let streams = add(&metrics.registry, IntGauge::new("quorate_ext_proc_streams", help)?)?;
-        let help = "Responses with costs, by what was charged: the cost that was read, nothing (refunded), or what was \
-                    reserved (unreadable, interrupted). Lost ones could not be settled.";
-        let total = IntCounterVec::new(Opts::new("quorate_ext_proc_settlements_total", help), &["cost"])?;
-        let total = add(&metrics.registry, total)?;
+        let streams = add(&metrics.registry, IntGauge::with_opts(described::EXT_PROC_STREAMS.opts())?)?;
+        let total = add(&metrics.registry, described::EXT_PROC_SETTLEMENTS_TOTAL.counters()?)?;
         let settlements =
             ["read", "refunded", "unreadable", "interrupted", "lost"].map(|cost| total.with_label_values(&[cost]));
         // An alert misses the first increase of a series that did not exist before.

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use prometheus::{Histogram, IntCounter, IntCounterVec, IntGauge, Opts};
+use prometheus::{Histogram, IntCounter, IntGauge};
 
-use super::{Metrics, add};
+use super::{Metrics, add, described};
 
 const DOOR: &str = "resp";
 /// The label of all commands that are not supported. Their names would be labels without a bound.
@@ -37,16 +37,11 @@ impl RespMetrics {
     /// # Errors
     /// They exist already.
     pub fn new(metrics: &Metrics, commands: &[&str], features: &[&str]) -> prometheus::Result<Self> {
-        let help =
-            "Commands of the Redis protocol by result: ok, error, or unavailable (no decision, or a full share).";
-        let total = IntCounterVec::new(Opts::new("quorate_resp_commands_total", help), &["command", "result"])?;
-        let total = add(&metrics.registry, total)?;
+        let total = add(&metrics.registry, described::RESP_COMMANDS_TOTAL.counters()?)?;
         let results =
             |command| ["ok", "error", "unavailable"].map(|result| total.with_label_values(&[command, result]));
-        let help = "Commands that Redis would execute and Quorate has refused, by the feature that they need.";
-        let unsupported = IntCounterVec::new(Opts::new("quorate_resp_unsupported_total", help), &["feature"])?;
-        let unsupported = add(&metrics.registry, unsupported)?;
-        let connections = IntGauge::new("quorate_resp_connections", "Open connections of the Redis protocol.")?;
+        let unsupported = add(&metrics.registry, described::RESP_UNSUPPORTED_TOTAL.counters()?)?;
+        let connections = IntGauge::with_opts(described::RESP_CONNECTIONS.opts())?;
         Ok(Self {
             commands: commands.iter().copied().map(results).collect(),
             unknown: total.with_label_values(&[UNKNOWN, "error"]),

@@ -219,7 +219,7 @@ fn clock_skew_is_absent_without_a_date() {
 }
 
 #[test]
-fn every_metric_is_documented() {
+fn scrape_has_exactly_the_described_metrics_and_types() {
     let metrics = Metrics::new().unwrap();
     // Metrics with labels appear once their labels are used.
     let _door = metrics.door("http");
@@ -239,9 +239,8 @@ fn every_metric_is_documented() {
     let text = metrics.text(&Figures { accounts, rules, ..figures() }, true).unwrap();
     assert!(text.contains("quorate_accounts_bytes{policy=\"test/billed\"} 2400\n"), "{text}");
     assert!(text.contains("quorate_accounts_share_used_ratio{policy=\"test/billed\"} 0.75\n"), "{text}");
-    let names: BTreeSet<_> = text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next()).collect();
-    let is_name = |word: &&str| word.starts_with("quorate_") || word.starts_with("requests_");
-    let row = |line: &'static str| line.strip_prefix("| `")?.split(['`', '{']).next().filter(is_name);
-    let page = include_str!("../../../../docs/reference/metrics.md");
-    assert_eq!(page.lines().filter_map(row).collect::<BTreeSet<_>>(), names, "docs/reference/metrics.md");
+    let scraped: BTreeSet<_> =
+        text.lines().filter_map(|line| line.strip_prefix("# TYPE ")).map(str::to_owned).collect();
+    let all = described::groups().into_iter().flat_map(|group| group.metrics);
+    assert_eq!(scraped, all.map(|metric| format!("{} {:?}", metric.name, metric.kind).to_lowercase()).collect());
 }

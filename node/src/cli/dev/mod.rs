@@ -36,7 +36,7 @@ const POLICIES_GRACE: Duration = Duration::from_secs(5);
 
 #[derive(clap::Args, Clone, Debug)]
 pub struct DevArgs {
-    /// The number of nodes
+    /// The number of nodes, 1 to 9
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=i64::from(NODES_MAX)))]
     pub nodes: u8,
     /// The HTTP port of the first node; each further node adds one. Their other ports are up to 600 higher
