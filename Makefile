@@ -24,7 +24,7 @@ TARGET = $(abspath $(or $(CARGO_TARGET_DIR),target))
 .PHONY: help build run dist images test test-faults test-doors test-python test-go test-typescript test-clients \
 	test-first-run test-dist fuzz simulate bench bench-durations generate kubernetes-up kubernetes-down test-alerts \
 	test-page test-upgrade test-kubernetes smoke-kubernetes chaos-operator test-periods test-redis test-envoy-gateway \
-	docs check verify advisories instructions fix
+	docs check lint verify advisories instructions fix
 
 help: ## List all targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
@@ -98,13 +98,17 @@ simulate: ## Run only the simulation: make simulate SEEDS=1000 FIRST=5000; LARGE
 	$(CARGO) build --locked --workspace --bin simulate
 	$(TARGET)/debug/simulate --seeds $(SEEDS) --first $(FIRST) $(if $(LARGE),--large)
 
-generate: ## Generate manifests and two pages of the documentation from the resources' types and the chart
+generate: ## Generate the manifests, OpenAPI and the reference pages from the code and the chart
 	$(CARGO) build --locked --workspace --bin crdgen
 	@mkdir -p manifests/crds
 	for what in ratelimitclusters quotapolicies quotaoverrides quotabindings; do \
 	$${CARGO_TARGET_DIR:-target}/debug/crdgen $$what >manifests/crds/$$what.yaml || exit 1; done
 	for what in resources conditions; do \
 	$${CARGO_TARGET_DIR:-target}/debug/crdgen $$what >docs/reference/$$what.md || exit 1; done
+	$(CARGO) build --locked --workspace --bin api-reference
+	$(TARGET)/debug/api-reference
+	$(CARGO) build --locked --workspace --bin refgen --bin ratelimiter --bin quorate-operator --bin kubectl-quorate
+	$(TARGET)/debug/refgen
 	cp manifests/crds/*.yaml helm/quorate/files/crds
 	helm/dashboards
 	helm/render
@@ -160,15 +164,19 @@ check: ## Run the fast checks: lints, units, layers and links
 	$(CARGO) clippy --locked --workspace --all-targets -- --deny warnings
 	$(CARGO) test --locked --workspace --exclude quorate-simulation --lib --test golden --quiet
 
-verify: ## Check formatting, lints of all languages, API documentation, and the licences of dependencies
+lint: ## Check formatting, lints of all languages, and the licences of dependencies
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy --locked --workspace --all-targets -- --deny warnings
-	@# `--all-targets` leaves out the tests that `cargo test` does not run, and the fuzzer.
+	@# `--all-targets` leaves out the tests that `cargo test` does not run, and the fuzzer. Clippy links nothing, so
+	@# any path keeps libFuzzer from being compiled.
+	CUSTOM_LIBFUZZER_PATH=unused/libfuzzer.a \
 	$(CARGO) clippy --locked --workspace --test '*' --bins --features quorate-fuzz/libfuzzer -- --deny warnings
-	RUSTDOCFLAGS="--deny warnings" $(CARGO) doc --locked --workspace --no-deps
 	tests/dependencies.sh
 	tests/lint/test
 	tests/lint/run
+
+verify: lint ## The same, and build the API documentation without warnings
+	RUSTDOCFLAGS="--deny warnings" $(CARGO) doc --locked --workspace --no-deps
 
 advisories: ## Check the dependencies for known vulnerabilities; needs the internet
 	tests/dependencies.sh advisories

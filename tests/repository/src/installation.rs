@@ -247,7 +247,7 @@ fn images_list_all_crates_of_their_programs() {
 
 #[test]
 fn dashboards_and_alerts_use_only_documented_metrics() {
-    let documented = repository_text("docs/reference/metrics.md") + &repository_text("docs/reference/operator.md");
+    let documented = repository_text("docs/reference/metrics.md");
     let dashboards = ["overview", "policy", "cluster", "operator"].map(|name| -> serde_json::Value {
         serde_json::from_str(&repository_text(&format!("helm/quorate/files/dashboards/{name}.json"))).unwrap()
     });
