@@ -26,7 +26,7 @@ pub fn releases() -> Vec<PathBuf> {
     let is_version = |entry: &fs::DirEntry| entry.file_name().as_encoded_bytes()[0].is_ascii_digit();
     let mut releases: Vec<_> = entries.filter(is_version).map(|entry| entry.path()).collect();
     releases.sort();
-    assert!(releases.len() >= 3, "0.1.0 to 0.3.0 are released, but tests/releases has only {releases:?}");
+    assert!(releases.len() >= 4, "0.1.0 to 0.4.0 are released, but tests/releases has only {releases:?}");
     releases
 }
 
@@ -75,7 +75,11 @@ pub async fn replay(node: &Node, release: &Path, phase: &str, when: &str, has_pa
     assert!(!steps.is_empty(), "{} has no phase {phase}", file.display());
     for (step, line) in steps {
         if let (Some(command), Some(recorded)) = (step["command"].as_str(), step["reply"].as_str()) {
-            let reply = Connection::open(node.redis_address()).await.call(command).await;
+            let mut connection = Connection::open(node.redis_address()).await;
+            if let Some(database) = step.get("database") {
+                assert_eq!(connection.call(&format!("SELECT {database}")).await, "+OK");
+            }
+            let reply = connection.call(command).await;
             assert!(
                 reply_agrees(command, recorded, &reply),
                 "{}:{line}: {command} has another reply {when}\nrecorded: {recorded}\n     now: {reply}",
@@ -90,8 +94,9 @@ pub async fn replay(node: &Node, release: &Path, phase: &str, when: &str, has_pa
         let (method, path) = (step["method"].as_str().unwrap(), step["path"].as_str().unwrap());
         let body = step.get("body").map_or_else(Bytes::new, |body| body.to_string().into());
         let response = client.send(method.parse().unwrap(), path, body).await.unwrap();
+        let answer = if response.text().is_empty() { Value::Null } else { response.json() };
         assert!(
-            step["status"] == response.status && agrees(&step["answer"], &response.json()),
+            step["status"] == response.status && agrees(&step["answer"], &answer),
             "{}:{line}: {method} {path} has another answer {when}\nrecorded: {} {}\n     now: {} {}",
             file.display(),
             step["status"],
