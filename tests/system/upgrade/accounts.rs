@@ -1,4 +1,4 @@
-//! Costs, reports, accounts and their fields need all members to run this release.
+//! Costs, reports, accounts and their fields need all members to run 0.4.0 or later.
 
 use hyper::Method;
 use quorate_harness::accounts::{ACCOUNTS, ADJUST, EVENTS, account_policy, credit, periods, spending};
@@ -79,7 +79,7 @@ async fn charge(node: &Node, id: &str, hits: i64) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn since_0_3_accounts_wait_for_all_members_and_keep_the_running_count() {
+async fn from_0_3_accounts_wait_for_all_members_and_keep_the_running_count() {
     let cluster = dated_cluster(old_nodes(), &[policy("p", "", &json!([monthly()]))]).await;
     let (new, old) = (&cluster.nodes()[..2], cluster.node(2));
     assert_eq!(charge(old, "first", 30).await, 70);

@@ -1,4 +1,4 @@
-//! Bindings need all members to run this release.
+//! Bindings need all members to run 0.4.0 or later.
 
 use hyper::Method;
 use quorate_harness::client::{HttpResponse, limit, policy};
@@ -46,7 +46,7 @@ async fn quota(node: &Node) -> (u64, u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn since_0_3_bindings_wait_for_all_members() {
+async fn from_0_3_bindings_wait_for_all_members() {
     let cluster = dated_cluster(old_nodes(), &[daily(10)]).await;
     let (new, old) = (&cluster.nodes()[..2], cluster.node(2));
     for node in new {

@@ -71,7 +71,7 @@ async fn since_0_3_long_value_from_envoy_keeps_its_counter() {
 
 /// An older member could not decode a date, and would give each database a share.
 #[tokio::test(flavor = "multi_thread")]
-async fn since_0_3_databases_and_dates_of_keys_wait_for_all_members() {
+async fn from_0_3_databases_and_dates_of_keys_wait_for_all_members() {
     let cluster = start_cluster(old_nodes()).await;
     let (new, old) = (cluster.node(0), cluster.node(2));
     let send = async |node: &Node| {

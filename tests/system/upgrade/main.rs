@@ -17,6 +17,7 @@ use serde_json::{Value, json};
 
 mod accounts;
 mod bindings;
+mod level_4_state;
 mod levels;
 mod under_load;
 
@@ -44,7 +45,8 @@ async fn write_snapshot(node: &Node) {
     node.start_and_write_snapshot().await;
 }
 
-/// Applies a policy set that needs feature level 2: it is larger than a log entry of version 0.1.0.
+/// Applies a policy set that needs feature level 2: it is larger than a log entry of version 0.1.0. That keeps the nodes busy
+/// for seconds, so the cluster must be [exclusive](ClusterBuilder::exclusive).
 async fn apply_large_policy_set(cluster: &Cluster) {
     let overrides: Vec<_> = (0..256)
         .map(|index| {
@@ -72,7 +74,7 @@ async fn apply_large_policy_set(cluster: &Cluster) {
 /// Three nodes of the release from which the test upgrades.
 fn old_nodes() -> ClusterBuilder {
     let program = std::env::var_os("RELEASE_BEFORE").expect("tests/upgrade.sh sets RELEASE_BEFORE");
-    ClusterBuilder::new(3).exclusive().program(Path::new(&program))
+    ClusterBuilder::new(3).under_load().program(Path::new(&program))
 }
 
 /// Creates a policy for each algorithm, and starts to send requests for each to all nodes.
@@ -84,7 +86,7 @@ async fn start_loads(cluster: &Cluster) -> Vec<(&'static str, RunningLoad)> {
     }
     let start = |algorithm| {
         let load = Load::increments(cluster.addresses(), algorithm);
-        (algorithm, Load { connections: 8, ..load }.start())
+        (algorithm, Load { connections: 8, ..load }.paced().start())
     };
     ALGORITHMS.map(start).into()
 }
@@ -211,7 +213,7 @@ async fn admit_from_leases(node: &Node) -> u64 {
 /// Locks, reservations, idempotency keys and leases work on old and new members at each step, and survive.
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_upgraded_one_by_one_under_load_count_every_hit_once() {
-    let cluster = old_nodes().start().await;
+    let cluster = old_nodes().exclusive().start().await;
     let mut admin = cluster.node(0).admin_client();
     admin.put_policy(&policy("claims", "claims", &json!([limit("FixedWindow", LIMIT, "24h")]))).await.unwrap();
     eventually(TIMEOUT, "the feature level allows leases", async || admin.put_policy(&leased_policy()).await).await;
@@ -352,7 +354,7 @@ async fn from_0_2_overrides_calendars_and_conditions_wait_for_all_members() {
 /// What needs feature level 2 is refused while a member has version 0.1.0, and works afterwards.
 #[tokio::test(flavor = "multi_thread")]
 async fn from_0_1_new_features_wait_for_all_members_and_hits_count_once() {
-    let cluster = old_nodes().start().await;
+    let cluster = old_nodes().exclusive().start().await;
     let loads = start_loads(&cluster).await;
     for node in cluster.nodes() {
         pause(Duration::from_secs(1)).await;

@@ -61,8 +61,11 @@ async fn since_0_3_no_request_fails_and_all_use_is_kept_up_to_the_latest_level()
     }
     put_override(first, &with_limit("object", "object", LIMIT)).await;
 
-    let start = |id| (id, Load { connections: 3, ..Load::increments(cluster.addresses(), id) }.start());
-    let loads = ["inline", "object", "leased"].map(start);
+    let loads = ["inline", "object", "leased"].map(|id| {
+        let load = Load { connections: 3, ..Load::increments(cluster.addresses(), id) };
+        // A node takes a lease only for a frequent client.
+        (id, if id == "leased" { load } else { load.paced() }.start())
+    });
     let clients =
         (0..3).map(|first| Client::with_targets(cluster.addresses(), first).with_timeout(Duration::from_secs(10)));
     let jobs = RunningLoad::start(Jobs, clients, Pace::Unlimited);
