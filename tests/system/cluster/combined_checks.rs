@@ -6,7 +6,7 @@ use serde_json::json;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn only_the_leader_says_that_it_leads_and_one_key_cannot_name_several_checks() {
-    let cluster = ClusterBuilder::new(3).start().await;
+    let cluster = ClusterBuilder::new(3).shared().await;
     let check = check_body(&[("client_id", "a")], 1);
     let mut hold = check.clone();
     hold["ttl"] = json!("1s");

@@ -9,13 +9,13 @@ use serde_json::json;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn leader_drained_under_load_transfers_leadership_no_request_fails() {
-    let cluster = ClusterBuilder::new(3).under_load().set("DRAIN_DELAY", "3s").start().await;
+    let cluster = ClusterBuilder::new(3).set("DRAIN_DELAY", "3s").start().await;
     let quota = policy("drained", "drain", &json!([limit("FixedWindow", 100_000_000, "24h")]));
     cluster.node(0).admin_client().put_policy(&quota).await.unwrap();
     let leader = cluster.leader().await;
     let draining = cluster.node(leader);
     let term = draining.client().cluster_status().await.unwrap().term;
-    let running = Load { connections: 12, ..Load::increments(cluster.addresses(), "drain") }.start();
+    let running = Load { connections: 12, ..Load::increments(cluster.addresses(), "drain") }.paced().start();
     running.wait_for_admitted(500).await;
 
     draining.signal(Signal::TERM);
@@ -54,13 +54,8 @@ async fn leader_drained_under_load_transfers_leadership_no_request_fails() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_restarted_one_by_one_under_load_no_request_fails() {
-    let cluster = ClusterBuilder::new(3)
-        .under_load()
-        .set("DRAIN_DELAY", "1s")
-        .set("DEFAULT_LIMIT", "100000000/24h")
-        .start()
-        .await;
-    let running = Load { connections: 6, ..Load::increments(cluster.addresses(), "rolled") }.start();
+    let cluster = ClusterBuilder::new(3).set("DRAIN_DELAY", "1s").set("DEFAULT_LIMIT", "100000000/24h").start().await;
+    let running = Load { connections: 6, ..Load::increments(cluster.addresses(), "rolled") }.paced().start();
     for node in cluster.nodes() {
         node.stop().await;
         node.start();
@@ -74,17 +69,12 @@ async fn nodes_restarted_one_by_one_under_load_no_request_fails() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn voter_decommissioned_under_load_drains_first_no_request_fails() {
-    let cluster = ClusterBuilder::new(2)
-        .under_load()
-        .set("DRAIN_DELAY", "2s")
-        .set("DEFAULT_LIMIT", "100000000/24h")
-        .start()
-        .await;
+    let cluster = ClusterBuilder::new(2).set("DRAIN_DELAY", "2s").set("DEFAULT_LIMIT", "100000000/24h").start().await;
     let leader = cluster.leader().await;
     let (decommissioned, remaining) = (cluster.node(leader), cluster.node(1 - leader));
     let members = remaining.client().cluster_status().await.unwrap().members;
     let id = members.iter().find(|member| member.name == decommissioned.name()).unwrap().id.clone();
-    let first = Load { connections: 6, ..Load::increments(cluster.addresses(), "leaves") }.start();
+    let first = Load { connections: 6, ..Load::increments(cluster.addresses(), "leaves") }.paced().start();
     first.wait_for_admitted(500).await;
 
     assert_eq!(remaining.admin_client().decommission(&id).await.unwrap().status, 202);
@@ -104,7 +94,7 @@ async fn voter_decommissioned_under_load_drains_first_no_request_fails() {
     let status = remaining.client().cluster_status().await.unwrap();
     assert_eq!(status.members.len(), 2, "the node must stay a member until it has drained");
     // A Service stops sending requests to a pod that is not ready.
-    let second = Load { connections: 6, ..Load::increments(vec![remaining.data()], "leaves") }.start();
+    let second = Load { connections: 6, ..Load::increments(vec![remaining.data()], "leaves") }.paced().start();
     let mut history = first.stop().await;
     eventually(TIMEOUT, "the member is removed", async || {
         let status = remaining.client().cluster_status().await?;

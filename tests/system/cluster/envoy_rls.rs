@@ -39,7 +39,7 @@ async fn remaining(node: &Node, id: &str) -> u64 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn response_has_one_status_per_descriptor_in_order() {
-    let cluster = ClusterBuilder::new(3).start().await;
+    let cluster = ClusterBuilder::new(3).shared().await;
     put_policies(&cluster, &[hourly_policy("few", "few-", 1), hourly_policy("many", "many-", 100)]).await;
     let request = request_of(&[client("few-a"), Descriptor::of(&[("other", "x")]), client("many-a"), client("nobody")]);
     for (turn, node) in cluster.nodes().iter().enumerate() {
@@ -54,55 +54,65 @@ async fn response_has_one_status_per_descriptor_in_order() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn denied_request_charges_none_of_its_descriptors() {
-    let cluster = ClusterBuilder::new(3).start().await;
-    put_policies(&cluster, &[hourly_policy("p", "", 3)]).await;
+    let cluster = ClusterBuilder::new(3).shared().await;
+    put_policies(&cluster, &[hourly_policy("none", "none-", 3)]).await;
     let mut envoy = connection(cluster.node(1)).await;
     for _ in 0..3 {
-        assert_eq!(envoy.should_rate_limit(&request_of(&[client("full")])).await.overall_code, OK);
+        assert_eq!(envoy.should_rate_limit(&request_of(&[client("none-full")])).await.overall_code, OK);
     }
-    for request in [request_of(&[client("free"), client("full")]), request_of(&[client("full"), client("free")])] {
+    for request in [
+        request_of(&[client("none-free"), client("none-full")]),
+        request_of(&[client("none-full"), client("none-free")]),
+    ] {
         let response = envoy.should_rate_limit(&request).await;
         assert_eq!(response.overall_code, OVER_LIMIT);
-        assert_eq!(remaining(cluster.node(2), "free").await, 3, "envoyproxy/ratelimit charges it (its issue 1060)");
+        assert_eq!(
+            remaining(cluster.node(2), "none-free").await,
+            3,
+            "envoyproxy/ratelimit charges it (its issue 1060)"
+        );
     }
     // A refund in the same request as a denied charge has no effect either.
-    let refund = Descriptor { is_negative_hits: true, ..client("other").hits(1) };
-    envoy.should_rate_limit(&request_of(&[client("other")])).await;
-    assert_eq!(envoy.should_rate_limit(&request_of(&[refund, client("full")])).await.codes(), [OK, OVER_LIMIT]);
-    assert_eq!(remaining(cluster.node(2), "other").await, 2);
+    let refund = Descriptor { is_negative_hits: true, ..client("none-other").hits(1) };
+    envoy.should_rate_limit(&request_of(&[client("none-other")])).await;
+    assert_eq!(envoy.should_rate_limit(&request_of(&[refund, client("none-full")])).await.codes(), [OK, OVER_LIMIT]);
+    assert_eq!(remaining(cluster.node(2), "none-other").await, 2);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn hits_come_from_the_descriptor_then_the_request_then_default_to_one() {
-    let cluster = ClusterBuilder::new(3).start().await;
-    let mut policy = hourly_policy("p", "", 100);
+    let cluster = ClusterBuilder::new(3).shared().await;
+    let mut policy = hourly_policy("h", "h-", 100);
     // It is accepted once the cluster has reached the feature level at which each status is that after the whole request.
     policy["spec"]["onExpiry"] = json!("Refund");
     put_policies(&cluster, &[policy]).await;
     let mut envoy = connection(cluster.node(0)).await;
     let with = |hits_addend, descriptors: &[Descriptor]| RateLimitRequest { hits_addend, ..request_of(descriptors) };
     for (request, remaining) in [
-        (with(0, &[client("a")]), [Some(99)].as_slice()),
-        (with(4, &[client("a")]), &[Some(95)]),
-        (with(4, &[client("a").hits(10), client("b")]), &[Some(85), Some(96)]),
-        (with(4, &[client("a").hits(0), client("b").hits(0)]), &[Some(85), Some(96)]),
-        (with(4, &[client("a").hits(0), client("b").hits(96)]), &[Some(85), Some(0)]),
+        (with(0, &[client("h-a")]), [Some(99)].as_slice()),
+        (with(4, &[client("h-a")]), &[Some(95)]),
+        (with(4, &[client("h-a").hits(10), client("h-b")]), &[Some(85), Some(96)]),
+        (with(4, &[client("h-a").hits(0), client("h-b").hits(0)]), &[Some(85), Some(96)]),
+        (with(4, &[client("h-a").hits(0), client("h-b").hits(96)]), &[Some(85), Some(0)]),
     ] {
         let response = envoy.should_rate_limit(&request).await;
         assert_eq!((response.overall_code, response.remaining().as_slice()), (OK, remaining), "{request:?}");
     }
     // Two descriptors with the same counter are both charged.
-    assert_eq!(envoy.should_rate_limit(&with(30, &[client("c"), client("c")])).await.remaining(), [Some(40), Some(40)]);
-    assert_eq!(envoy.should_rate_limit(&with(30, &[client("c"), client("c")])).await.overall_code, OVER_LIMIT);
-    assert_eq!(remaining(cluster.node(1), "c").await, 40);
+    assert_eq!(
+        envoy.should_rate_limit(&with(30, &[client("h-c"), client("h-c")])).await.remaining(),
+        [Some(40), Some(40)]
+    );
+    assert_eq!(envoy.should_rate_limit(&with(30, &[client("h-c"), client("h-c")])).await.overall_code, OVER_LIMIT);
+    assert_eq!(remaining(cluster.node(1), "h-c").await, 40);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn zero_hits_only_read_the_quota_and_are_never_denied() {
-    let cluster = ClusterBuilder::new(3).start().await;
-    put_policies(&cluster, &[hourly_policy("p", "", 1)]).await;
+    let cluster = ClusterBuilder::new(3).shared().await;
+    put_policies(&cluster, &[hourly_policy("zero", "zero-", 1)]).await;
     let mut envoy = connection(cluster.node(2)).await;
-    let read = request_of(&[client("a").hits(0)]);
+    let read = request_of(&[client("zero-a").hits(0)]);
     for _ in 0..3 {
         assert_eq!(
             envoy.should_rate_limit(&read).await.remaining(),
@@ -110,42 +120,44 @@ async fn zero_hits_only_read_the_quota_and_are_never_denied() {
             "envoyproxy/ratelimit counts it (its issue 730)"
         );
     }
-    envoy.should_rate_limit(&request_of(&[client("a")])).await;
+    envoy.should_rate_limit(&request_of(&[client("zero-a")])).await;
     let response = envoy.should_rate_limit(&read).await;
     assert_eq!((response.overall_code, response.remaining()), (OK, vec![Some(0)]));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn negative_hits_refund_at_most_what_was_used() {
-    let cluster = ClusterBuilder::new(3).start().await;
-    put_policies(&cluster, &[hourly_policy("p", "", 5)]).await;
+    let cluster = ClusterBuilder::new(3).shared().await;
+    put_policies(&cluster, &[hourly_policy("refund", "refund-", 5)]).await;
     let mut envoy = connection(cluster.node(0)).await;
     let refund = |id: &str, hits| request_of(&[Descriptor { is_negative_hits: true, ..client(id).hits(hits) }]);
-    envoy.should_rate_limit(&request_of(&[client("a").hits(5)])).await;
-    assert_eq!(envoy.should_rate_limit(&request_of(&[client("a")])).await.overall_code, OVER_LIMIT);
-    let response = envoy.should_rate_limit(&refund("a", 2)).await;
+    envoy.should_rate_limit(&request_of(&[client("refund-a").hits(5)])).await;
+    assert_eq!(envoy.should_rate_limit(&request_of(&[client("refund-a")])).await.overall_code, OVER_LIMIT);
+    let response = envoy.should_rate_limit(&refund("refund-a", 2)).await;
     assert_eq!(
         (response.overall_code, response.remaining()),
         (OK, vec![Some(2)]),
         "Gubernator ignores it (its issue 156)"
     );
-    assert_eq!(envoy.should_rate_limit(&refund("a", 100)).await.remaining(), [Some(5)]);
-    assert_eq!(envoy.should_rate_limit(&refund("never-seen", 1)).await.remaining(), [Some(5)]);
+    assert_eq!(envoy.should_rate_limit(&refund("refund-a", 100)).await.remaining(), [Some(5)]);
+    assert_eq!(envoy.should_rate_limit(&refund("refund-never-seen", 1)).await.remaining(), [Some(5)]);
     // A descriptor without its own number refunds the hits of the request.
-    envoy.should_rate_limit(&request_of(&[client("a").hits(5)])).await;
-    let request =
-        RateLimitRequest { hits_addend: 3, ..request_of(&[Descriptor { is_negative_hits: true, ..client("a") }]) };
+    envoy.should_rate_limit(&request_of(&[client("refund-a").hits(5)])).await;
+    let request = RateLimitRequest {
+        hits_addend: 3,
+        ..request_of(&[Descriptor { is_negative_hits: true, ..client("refund-a") }])
+    };
     assert_eq!(envoy.should_rate_limit(&request).await.remaining(), [Some(3)]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn limit_override_applies_to_its_request_and_the_same_window_only() {
-    let cluster = ClusterBuilder::new(3).start().await;
+    let cluster = ClusterBuilder::new(3).shared().await;
     let limits = json!([limit("FixedWindow", 2, "1m")]);
-    put_policies(&cluster, &[policy("p", "", &limits)]).await;
+    put_policies(&cluster, &[policy("envoy", "envoy-", &limits)]).await;
     let mut envoy = connection(cluster.node(1)).await;
     let with = |requests_per_unit, unit| {
-        request_of(&[Descriptor { limit: Some(RateLimitOverride { requests_per_unit, unit }), ..client("a") }])
+        request_of(&[Descriptor { limit: Some(RateLimitOverride { requests_per_unit, unit }), ..client("envoy-a") }])
     };
     let response = envoy.should_rate_limit(&with(10, MINUTE)).await;
     assert_eq!(response.remaining(), [Some(9)]);
@@ -156,7 +168,7 @@ async fn limit_override_applies_to_its_request_and_the_same_window_only() {
         [Some(0)],
         "no limit has a window of an hour, so none changes"
     );
-    assert_eq!(envoy.should_rate_limit(&request_of(&[client("a")])).await.overall_code, OVER_LIMIT);
+    assert_eq!(envoy.should_rate_limit(&request_of(&[client("envoy-a")])).await.overall_code, OVER_LIMIT);
     assert_eq!(envoy.should_rate_limit(&with(0, MINUTE)).await.overall_code, OVER_LIMIT);
     assert_eq!(envoy.should_rate_limit(&with(3, MINUTE)).await.remaining(), [Some(0)], "the used hits are kept");
     assert_eq!(envoy.should_rate_limit(&with(3, MINUTE)).await.overall_code, OVER_LIMIT);
@@ -241,7 +253,7 @@ async fn response_contains_limit_unit_remaining_reset_and_headers() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn domain_or_descriptor_without_a_policy_is_ok_without_a_limit() {
-    let cluster = ClusterBuilder::new(3).start().await;
+    let cluster = ClusterBuilder::new(3).shared().await;
     let mut envoy = connection(cluster.node(0)).await;
     for request in [
         RateLimitRequest { domain: "nobodys".to_owned(), ..request_of(&[client("a")]) },

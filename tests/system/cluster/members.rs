@@ -33,7 +33,7 @@ async fn start_load(targets: &[&Node]) -> RunningLoad {
         connections: 8,
         ..Load::increments(targets, "")
     };
-    let running = load.start();
+    let running = load.paced().start();
     running.wait_for_admitted(100).await;
     running
 }
@@ -114,7 +114,7 @@ impl VoterWatch {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn node_with_an_emptied_disk_is_replaced_under_load_without_data_loss() {
-    let cluster = quick_replacement(3).under_load().start().await;
+    let cluster = quick_replacement(3).start().await;
     put_ledger_policy(&cluster).await;
     let all: Vec<&Node> = cluster.nodes().iter().collect();
     let running = start_load(&all).await;
@@ -204,7 +204,7 @@ async fn node_removed_while_it_was_down_rejoins_as_a_new_node() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn leader_decommissioned_under_load_no_request_fails() {
-    let cluster = ClusterBuilder::new(3).under_load().start().await;
+    let cluster = ClusterBuilder::new(3).start().await;
     put_ledger_policy(&cluster).await;
     let leader = cluster.leader().await;
     let others = [cluster.node((leader + 1) % 3), cluster.node((leader + 2) % 3)];

@@ -61,7 +61,7 @@ async fn operator_encrypts_rotates_and_returns_to_plain_under_load_without_a_fai
     }
     cluster.start_nodes(..).await;
     let limiters = limiters(&keys);
-    let load = Load::increments(cluster.addresses(), "load").start();
+    let load = Load::increments(cluster.addresses(), "load").paced().start();
     load.wait_for_admitted(100).await;
     let mut phases = 0;
     for wanted in [wanted(true, "0"), wanted(true, "1"), wanted(false, "1")] {

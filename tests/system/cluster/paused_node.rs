@@ -63,7 +63,8 @@ async fn pause_and_resume(cluster: &Cluster, node: usize, role: &str) -> Duratio
     let others: Vec<usize> = (0..3).filter(|other| *other != node).collect();
     let (edge, ledger) = (format!("edge-{role}"), format!("ledger-{role}"));
     let mut connections = PendingRequests::connections(cluster, node, 12).await.into_iter();
-    let running = Load { connections: 16, ..Load::increments(cluster.addresses(), &format!("load-{role}")) }.start();
+    let running =
+        Load { connections: 16, ..Load::increments(cluster.addresses(), &format!("load-{role}")) }.paced().start();
     running.wait_for_admitted(200).await;
 
     let paused_at = Instant::now();
@@ -124,7 +125,7 @@ async fn pause_and_resume(cluster: &Cluster, node: usize, role: &str) -> Duratio
 
 #[tokio::test(flavor = "multi_thread")]
 async fn node_paused_for_ten_seconds_returns_no_stale_results() {
-    let cluster = ClusterBuilder::new(3).under_load().start().await;
+    let cluster = ClusterBuilder::new(3).start().await;
     let mut admin = cluster.node(0).admin_client();
     for (name, hits) in [("load", 1_000_000), ("ledger", LEDGER), ("edge", EDGE), ("changed", 100)] {
         let limits = json!([limit("FixedWindow", hits, "24h")]);

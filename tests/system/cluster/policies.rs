@@ -60,7 +60,7 @@ async fn policy_put_again_unchanged_keeps_its_revision() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn limit_raised_or_lowered_keeps_the_used_hits() {
-    let cluster = ClusterBuilder::new(3).start().await;
+    let cluster = ClusterBuilder::new(3).shared().await;
     let mut admin = cluster.node(0).admin_client();
     let mut client = cluster.node(1).client();
     for algorithm in ["FixedWindow", "SlidingWindow", "TokenBucket"] {
@@ -79,13 +79,13 @@ async fn limit_raised_or_lowered_keeps_the_used_hits() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn policy_deleted_and_created_again_starts_with_a_full_quota() {
-    let cluster = ClusterBuilder::new(1).start().await;
-    let policy = policy("again", "a", &json!([limit("FixedWindow", 1, "24h")]));
+    let cluster = ClusterBuilder::new(3).shared().await;
+    let policy = policy("again", "again", &json!([limit("FixedWindow", 1, "24h")]));
     let (mut admin, mut client) = (cluster.node(0).admin_client(), cluster.node(0).client());
     for _ in 0..3 {
         admin.put_policy(&policy).await.unwrap();
-        assert_eq!(client.increment("a").await, Outcome::Admitted);
-        assert_eq!(client.increment("a").await, Outcome::Denied);
+        assert_eq!(client.increment("again").await, Outcome::Admitted);
+        assert_eq!(client.increment("again").await, Outcome::Denied);
         admin.delete_policy("default", "again").await.unwrap();
     }
 }

@@ -71,7 +71,7 @@ async fn strangers_are_refused_by_a_secured_cluster_and_counted() {
 async fn five_thousand_unfinished_connections_keep_no_member_out() {
     let cluster = secured().await;
     let node = cluster.node(0);
-    let load = Load::increments(cluster.addresses(), "a").start();
+    let load = Load::increments(cluster.addresses(), "a").paced().start();
     let mut open = Vec::new();
     for number in 0..5000_u32 {
         let socket = TcpSocket::new_v4().unwrap();
@@ -141,9 +141,9 @@ async fn tls_is_introduced_and_everything_rotated_under_load_without_a_failed_re
     replace(&keys, "plain\n");
     cluster.start_nodes(..).await;
     cluster.wait_until_ready().await;
-    let load = Load::increments(cluster.addresses(), "load").start();
+    let load = Load::increments(cluster.addresses(), "load").paced().start();
     let secure_load = Load { connections: 16, ..Load::increments(cluster.addresses(), "secure") };
-    let secure_load = secure_load.start_as(|client| client.trusting(&both));
+    let secure_load = secure_load.paced().start_as(|client| client.trusting(&both));
     load.wait_for_admitted(100).await;
     secure_load.wait_for_admitted(100).await;
 

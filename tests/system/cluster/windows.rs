@@ -11,11 +11,11 @@ const WINDOW: Duration = Duration::from_secs(5);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn window_under_load_lasts_as_long_as_configured() {
-    let cluster = ClusterBuilder::new(3).under_load().start().await;
+    let cluster = ClusterBuilder::new(3).start().await;
     let mut admin = cluster.node(0).admin_client();
     admin.put_policy(&policy("load", "load-", &json!([limit("FixedWindow", 1_000_000_000, "24h")]))).await.unwrap();
     admin.put_policy(&policy("window", "window-", &json!([limit("FixedWindow", 1, "5s")]))).await.unwrap();
-    let running = Load { connections: 32, ..Load::increments(cluster.addresses(), "load-all") }.start();
+    let running = Load { connections: 32, ..Load::increments(cluster.addresses(), "load-all") }.paced().start();
     running.wait_for_admitted(200).await;
     let mut client = cluster.node(1).client();
     let started = Instant::now();

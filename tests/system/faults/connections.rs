@@ -108,7 +108,7 @@ async fn ten_thousand_idle_and_slow_connections_other_clients_are_served() {
             (kind, response)
         });
     }
-    let running = Load { connections: 32, ..Load::increments(vec![target], "door-others") }.start();
+    let running = Load { connections: 32, ..Load::increments(vec![target], "door-others") }.paced().start();
     let started = Instant::now();
     let mut responses = vec![];
     while let Ok(Some(response)) =
@@ -169,7 +169,7 @@ async fn million_http2_streams_opened_and_reset_other_clients_are_served() {
     const STREAMS: u32 = 1_000_000;
     let cluster = start(ClusterBuilder::new(1)).await;
     let (node, target) = (cluster.node(0), cluster.node(0).data());
-    let others = Load { connections: 8, ..Load::increments(vec![target], "door-others") }.start();
+    let others = Load { connections: 8, ..Load::increments(vec![target], "door-others") }.paced().start();
     others.wait_for_admitted(1000).await;
     let before = node.resident_bytes();
     let (mut opened, mut connections) = (0, 0);

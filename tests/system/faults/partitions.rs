@@ -100,7 +100,7 @@ async fn partition_and_heal(cluster: &Cluster, net: &TestNetwork, fault: &Fault<
     let client_id = format!("part-{}", fault.name.replace([' ', ',', ';'], "-"));
     let all: Vec<usize> = (0..cluster.nodes().len()).collect();
     let mut own = OwnRequests::default();
-    let running = new_load(cluster, &client_id).start();
+    let running = new_load(cluster, &client_id).paced().start();
     running.wait_for_admitted(200).await;
     for (from, to) in &fault.cuts {
         net.cut(*from, *to);

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};
 
-use quorate_harness::cluster::figure;
+use quorate_harness::cluster::{figure, is_nightly};
 use quorate_limits::{Calendar, Date, Period};
 
 const ZONES: [&str; 14] = [
@@ -79,8 +79,7 @@ fn period(name: &str) -> Period {
 
 #[test]
 fn periods_of_ten_years_equal_those_of_zoneinfo() {
-    let is_nightly = std::env::var_os("NIGHTLY").is_some_and(|value| value == "1");
-    compare(2024, if is_nightly { &[] } else { &ZONES });
+    compare(2024, if is_nightly() { &[] } else { &ZONES });
 }
 
 /// Samoa had no 30 December 2011.

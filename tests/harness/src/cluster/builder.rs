@@ -3,6 +3,9 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Weak};
+
+use tokio::sync::Mutex;
 
 use super::host_lock::{HostLock, Share};
 use super::{Cluster, Node};
@@ -73,7 +76,7 @@ impl Addresses {
 }
 
 /// Where a node runs, if not on an address of the cluster's subnet.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeLocation {
     pub address: IpAddr,
     /// The offset that is added to each default port.
@@ -82,7 +85,7 @@ pub struct NodeLocation {
     pub launcher: Vec<String>,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterBuilder {
     nodes: u8,
     locations: Vec<NodeLocation>,
@@ -211,6 +214,26 @@ impl ClusterBuilder {
     pub async fn start(self) -> Cluster {
         let cluster = self.build().await;
         cluster.start_nodes(..).await;
+        cluster
+    }
+
+    /// Like [`Self::start`], but tests with equal builders that run at the same time get the same cluster. Such a test
+    /// must not stop a node or read totals such as metrics, and its policies and clients need names of their own.
+    pub async fn shared(self) -> Arc<Cluster> {
+        type Slot = Arc<Mutex<Weak<Cluster>>>;
+        // Weak, so that the last test ends the nodes: a static is never dropped.
+        static SLOTS: parking_lot::Mutex<Vec<(ClusterBuilder, Slot)>> = parking_lot::Mutex::new(vec![]);
+        let slot = {
+            let mut slots = SLOTS.lock();
+            let known = slots.iter().find(|(builder, _)| *builder == self).map(|(_, slot)| Arc::clone(slot));
+            known.unwrap_or_else(|| Arc::clone(&slots.push_mut((self.clone(), Slot::default())).1))
+        };
+        let mut slot = slot.lock().await;
+        if let Some(cluster) = slot.upgrade() {
+            return cluster;
+        }
+        let cluster = Arc::new(self.start().await);
+        *slot = Arc::downgrade(&cluster);
         cluster
     }
 }

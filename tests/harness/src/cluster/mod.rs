@@ -191,6 +191,11 @@ pub fn runs() -> u64 {
     std::env::var("RUNS").map_or(1, |runs| runs.parse().expect("RUNS is a number"))
 }
 
+/// Whether `NIGHTLY` is 1, as in `.ci/run all`. Tests then use their full sizes and loads.
+pub fn is_nightly() -> bool {
+    std::env::var_os("NIGHTLY").is_some_and(|value| value == "1")
+}
+
 /// Prints a measured figure even if the test passes, when the test runner hides captured output.
 pub fn figure(line: &str) {
     use std::io::Write as _;

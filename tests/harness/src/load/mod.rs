@@ -11,12 +11,18 @@ use serde_json::Value;
 use tokio::task::JoinSet;
 
 use crate::client::{Client, Outcome};
+use crate::cluster::{checks_durations, is_nightly};
 
 mod gateway;
 mod generator;
 
 pub use gateway::{Exchange, GatewayRequests};
 pub use generator::{Pace, RunningLoad, Workload};
+
+/// The most connections of a [paced](Load::paced) load. With more, each would be idle for long.
+const PACED_CONNECTIONS_MAX: u32 = 16;
+/// The average time between two requests of a paced load: 400 requests a second.
+const PACED_INTERVAL: Duration = Duration::from_micros(2500);
 
 /// The requests to send and the number of connections.
 #[derive(Clone, Debug)]
@@ -113,6 +119,16 @@ impl Load {
     pub fn increments(targets: Vec<SocketAddr>, client_id: &str) -> Self {
         let path = format!("/rate/increment?client_id={client_id}");
         Self { targets, connections: 64, requests: u64::MAX, path, body: Value::Null, pace: Pace::Unlimited }
+    }
+
+    /// For a load that runs while its test waits for something else: at most 400 requests a second, so that other tests
+    /// get CPU time. The nightly run, and the run that asserts durations, leave it unchanged.
+    pub fn paced(self) -> Self {
+        if checks_durations() || is_nightly() {
+            return self;
+        }
+        let connections = u32::try_from(self.connections).unwrap_or(u32::MAX).min(PACED_CONNECTIONS_MAX);
+        Self { connections: connections as usize, pace: Pace::PerConnection(PACED_INTERVAL * connections), ..self }
     }
 
     pub fn start(self) -> RunningLoad {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use quorate_harness::accounts::{Event, Period, events, periods};
 use quorate_harness::client::Client;
-use quorate_harness::cluster::{Cluster, ClusterBuilder, Node, TIMEOUT, eventually, figure, pause};
+use quorate_harness::cluster::{Cluster, ClusterBuilder, Node, TIMEOUT, eventually, figure, is_nightly, pause};
 use quorate_harness::overrides::date;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
@@ -165,11 +165,10 @@ fn assert_same<T: Ord + Debug>(what: &str, found: impl Iterator<Item = T>, expec
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_fail_while_a_day_ends_periods_and_events_are_exact() {
-    let is_nightly = std::env::var_os("NIGHTLY").is_some_and(|value| value == "1");
-    let builder = if is_nightly { ClusterBuilder::new(3).exclusive() } else { ClusterBuilder::new(3).under_load() };
+    let builder = if is_nightly() { ClusterBuilder::new(3).exclusive() } else { ClusterBuilder::new(3).under_load() };
     let run = Run {
         shifted: ShiftedCluster::start(builder, &ledger::policy()).await,
-        customers: if is_nightly { 100_000 } else { 2000 },
+        customers: if is_nightly() { 100_000 } else { 2000 },
         counts: Counts::default(),
         is_over: Cell::new(false),
     };

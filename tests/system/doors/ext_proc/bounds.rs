@@ -6,7 +6,7 @@ use futures::future::join_all;
 use http_body_util::BodyExt as _;
 use hyper::Method;
 use quorate_harness::accounts::account_policy;
-use quorate_harness::cluster::{ClusterBuilder, Signal, figure, pause};
+use quorate_harness::cluster::{ClusterBuilder, Signal, figure, is_nightly, pause};
 use serde_json::json;
 
 use super::backend::USED;
@@ -25,7 +25,7 @@ async fn scene(changes: &[(&str, &str)]) -> Scene {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cost_at_the_end_of_a_large_response_is_read_in_bounded_memory() {
-    let mebibytes = if std::env::var_os("NIGHTLY").is_some_and(|value| value == "1") { 1024 } else { 64 };
+    let mebibytes = if is_nightly() { 1024 } else { 64 };
     let scene = scene(&[]).await;
     let (started, mut bytes) = (Instant::now(), 0);
     let download = async {
