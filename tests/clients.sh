@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Runs the cases in tests/clients through all client libraries. Arguments are passed to pytest: `-k 'rust and answers'`.
 # DRIVERS names the drivers to build, by default "go typescript rust". With RATELIMITER_BIN, the node is not built.
+# The topic old_nodes needs a build of that release, so it runs alone, with PREVIOUS=0.3.0.
 # shellcheck source=common.sh
 source "$(dirname "$0")/common.sh"
 folder=$target/clients
@@ -10,8 +11,9 @@ if [ -z "${RATELIMITER_BIN:-}" ]; then
   build --bin ratelimiter
   export RATELIMITER_BIN=$target/debug/ratelimiter
 fi
-PREVIOUS_RATELIMITER_BIN=$(PREVIOUS=0.3.0 tests/previous-release.sh)/ratelimiter
-export PREVIOUS_RATELIMITER_BIN
+tests/previous-release.sh >/dev/null
+topics='not old_nodes'
+[[ ${PREVIOUS:-} != 0.3.0 ]] || topics=old_nodes
 
 for driver in ${DRIVERS-go typescript rust}; do
   case $driver in
@@ -32,4 +34,4 @@ fi
 
 export CARGO_TARGET_DIR=$target PYTHONDONTWRITEBYTECODE=1
 cd tests/clients
-exec "$folder/venv/bin/pytest" --quiet -o "cache_dir=$folder/pytest" "$@"
+exec "$folder/venv/bin/pytest" --quiet -o "cache_dir=$folder/pytest" -k "$topics" "$@"

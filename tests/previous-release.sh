@@ -5,12 +5,13 @@
 # shellcheck source=common.sh
 source "$(dirname "$0")/common.sh"
 
-version=${PREVIOUS:-0.3.0}
+version=${PREVIOUS:-0.4.0}
 case $version in
 0.1.0) commit=f76de2e3172a5a518b114c58348744bc09105efb ;;
 0.2.0) commit=66ecf3f90ed46bdf9f18994290aa571964881231 ;;
 0.3.0) commit=c09aee456be746939a98837d2402dd9e00fc4942 ;;
-*) echo "PREVIOUS: $version is not a release; use 0.1.0, 0.2.0 or 0.3.0" >&2 && exit 1 ;;
+0.4.0) commit=0c8aef622b7480f3faf61de8b2af95069fa19c96 ;;
+*) echo "PREVIOUS: $version is not a release; use 0.1.0, 0.2.0, 0.3.0 or 0.4.0" >&2 && exit 1 ;;
 esac
 case ${1:-} in
 "") optimized= ;;
@@ -50,7 +51,8 @@ else
   # Cargo enables the features of all selected packages, so a package that is never built depends on all current crates.
   cp Cargo.lock "$source"
   sed -i '/^\[profile/,$d; s/^members = \[/&"current", /' "$source/Cargo.toml"
-  sed -n '/^\[profile/,$p' Cargo.toml >>"$source/Cargo.toml"
+  # The release's own crates are not optimized: that would take longer than its tests run.
+  sed -n '/^quorate-/d; /^\[profile/,$p' Cargo.toml >>"$source/Cargo.toml"
   install -D /dev/null "$source/current/src/lib.rs"
   {
     printf 'package = { name = "current", edition = "2024" }\n[dependencies]\n'

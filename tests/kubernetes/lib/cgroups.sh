@@ -67,6 +67,18 @@ cgroups_processes() {
   [[ ! -d $group ]] || find "$group" -name cgroup.procs -exec cat {} +
 }
 
+# The CPU time that all machines have used, in seconds. It includes processes that have exited.
+cgroups_cpu_seconds() {
+  local tree
+  for tree in $(cgroup_trees); do
+    if [[ -e $tree/$lab/cpuacct.usage ]]; then
+      echo $(($(<"$tree/$lab/cpuacct.usage") / 1000000000))
+      return
+    fi
+  done
+  awk '$1 == "usage_usec" { print int($2 / 1000000) }' "/sys/fs/cgroup/$lab/cpu.stat"
+}
+
 # Kills the processes. Succeeds once there are none.
 cgroups_kill() {
   local processes
