@@ -102,7 +102,7 @@ pub struct HeldAnswer {
     /// The first holder. Absent if there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
-    /// Seconds until that holder loses the lock, unless it renews it.
+    /// Seconds until `owner` loses the lock, unless it renews it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_in_seconds: Option<f64>,
     /// The number of clients in the queue.
@@ -143,11 +143,11 @@ pub struct LockAnswer {
 pub struct HolderAnswer {
     /// Only if it is held: its holder. For a semaphore, the first holder.
     pub owner: String,
-    /// The fencing token of that holder.
+    /// The fencing token of `owner`.
     pub token: u64,
-    /// Seconds until that holder loses the lock, unless it renews it.
+    /// Seconds until `owner` loses the lock, unless it renews it.
     pub expires_in_seconds: f64,
-    /// The number of holders, including that one.
+    /// The number of holders, including `owner`.
     pub holders: u32,
     /// The number of clients in the queue.
     pub waiting: u32,
