@@ -70,7 +70,7 @@ async fn decide(node: &Node) {
     send(&mut node.admin_client(), "POST /v1/explain", &check).await;
     let simple = ["POST /rate/increment?client_id=a", "GET /rate/check?client_id=a", "POST /rate/reset?client_id=a"];
     send_all(data, &simple).await;
-    send_all(data, &["GET /v1/authorize", "GET /v1/bindings/default/p/authorize"]).await;
+    send_all(data, &["GET /v1/authorize?timeout=3s", "GET /v1/bindings/default/p/authorize"]).await;
 
     check["ttl"] = "1h".into();
     let reserved: Value = send(data, "POST /v1/holds", &check).await.json();
