@@ -12,8 +12,8 @@ if [ -z "${RATELIMITER_BIN:-}" ]; then
   export RATELIMITER_BIN=$target/debug/ratelimiter
 fi
 tests/previous-release.sh >/dev/null
-topics='not old_nodes'
-[[ ${PREVIOUS:-} != 0.3.0 ]] || topics=old_nodes
+topics=(--deselect 'test_cases.py::test[old_nodes-')
+[[ ${PREVIOUS:-} != 0.3.0 ]] || topics=(-k old_nodes)
 
 for driver in ${DRIVERS-go typescript rust}; do
   case $driver in
@@ -34,4 +34,4 @@ fi
 
 export CARGO_TARGET_DIR=$target PYTHONDONTWRITEBYTECODE=1
 cd tests/clients
-exec "$folder/venv/bin/pytest" --quiet -o "cache_dir=$folder/pytest" -k "$topics" "$@"
+exec "$folder/venv/bin/pytest" --quiet -o "cache_dir=$folder/pytest" "${topics[@]}" "$@"
