@@ -139,7 +139,7 @@ const ALONE: &[Scenario] = &scenarios![
     [nightly] permissions::operator_has_no_unused_permissions needs "the audit log of the API server",
 ];
 
- of Envoy Gateway, and its proxies.
+/// These share one installation of Envoy Gateway, and its proxies.
 const WITH_ENVOY_GATEWAY: &[Scenario] = &scenarios![
     envoy_gateway::guide_limits_each_claim_exactly_and_changes_no_object_of_the_user needs "images of Envoy Gateway",
     envoy_gateway::cluster_of_another_namespace_gets_a_grant_and_admits_the_proxies needs "the firewall of its nodes",
