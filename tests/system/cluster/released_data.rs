@@ -41,6 +41,8 @@ fn agrees(recorded: &Value, actual: &Value) -> bool {
         (Value::Object(recorded), Value::Object(actual)) => recorded.iter().all(|(name, recorded)| {
             actual.get(name).is_some_and(|actual| match (recorded.as_f64(), actual.as_f64()) {
                 (Some(then), Some(now)) if name.ends_with("Seconds") => (then - now).abs() <= SECONDS_TOLERANCE,
+                // They are listed by date. Each start sets the wall clock back, so a slower run has another order.
+                _ if name == "adjustments" => agrees(&sorted_by_id(recorded), &sorted_by_id(actual)),
                 _ => agrees(recorded, actual),
             })
         }),
@@ -49,6 +51,14 @@ fn agrees(recorded: &Value, actual: &Value) -> bool {
         }
         _ => recorded == actual,
     }
+}
+
+fn sorted_by_id(list: &Value) -> Value {
+    let mut list = list.clone();
+    if let Some(items) = list.as_array_mut() {
+        items.sort_by_key(|item| item["id"].to_string());
+    }
+    list
 }
 
 /// Whether a reply of the Redis protocol is the recorded one. Only the seconds of `TTL` and `CL.THROTTLE` may differ;
