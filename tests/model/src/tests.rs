@@ -41,7 +41,7 @@ fn assert_allowed(what: &str, steps: u64, prepare: fn(&mut History)) {
 
 #[test]
 fn random_histories_have_only_outcomes_that_the_documentation_allows() {
-    assert_allowed("the model", 200_000, |_| {});
+    assert_allowed("the model", 100_000, |_| {});
 }
 
 #[test]

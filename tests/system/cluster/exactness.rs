@@ -3,12 +3,15 @@
 use std::time::Instant;
 
 use quorate_harness::client::{Outcome, limit, policy};
-use quorate_harness::cluster::{Cluster, ClusterBuilder, figure, runs};
+use quorate_harness::cluster::{Cluster, ClusterBuilder, figure, is_nightly, runs};
 use quorate_harness::load::Load;
 use serde_json::{Value, json};
 
 const LIMIT: u64 = 1000;
-const REQUESTS: u64 = 20_000;
+
+fn requests() -> u64 {
+    if is_nightly() { 20_000 } else { 5000 }
+}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn three_nodes_under_load_on_a_fixed_window_admit_exactly_the_limit() {
@@ -40,7 +43,11 @@ async fn two_policies_admit_exactly_the_smaller_limit_and_are_charged_equally() 
         assert_eq!(after.limit("default/small", "only").remaining, 0);
         assert_eq!(after.limit("default/large", "only").remaining, LIMIT, "a denied request must charge nothing");
     }
-    figure(&format!("two policies for one client: exactly {LIMIT} of {REQUESTS} admitted in {} of {0} runs", runs()));
+    figure(&format!(
+        "two policies for one client: exactly {LIMIT} of {} admitted in {} of {1} runs",
+        requests(),
+        runs()
+    ));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -114,18 +121,22 @@ async fn assert_exact_policy(name: &str, limit: &Value) {
     for run in 0..runs() {
         assert_exact(&cluster, &format!("run-{run}")).await;
     }
-    let rate = u128::from(runs() * REQUESTS) * 1000 / started.elapsed().as_millis();
-    figure(&format!("{name}: exactly {LIMIT} of {REQUESTS} admitted in {} of {0} runs, {rate} decisions/s", runs()));
+    let rate = u128::from(runs() * requests()) * 1000 / started.elapsed().as_millis();
+    figure(&format!(
+        "{name}: exactly {LIMIT} of {} admitted in {} of {1} runs, {rate} decisions/s",
+        requests(),
+        runs()
+    ));
 }
 
 /// Sends requests for one client over 64 connections to all nodes. Each run needs a new client, whose counters are
 /// unused.
 async fn assert_exact(cluster: &Cluster, client_id: &str) {
-    let load = Load { requests: REQUESTS, ..Load::increments(cluster.addresses(), client_id) };
+    let load = Load { requests: requests(), ..Load::increments(cluster.addresses(), client_id) };
     let history = load.run().await;
     assert_eq!(history.unknown(), 0, "a healthy cluster decides every request: {:?}", history.errors());
     assert_eq!(history.admitted(), LIMIT);
-    assert_eq!(history.count(Outcome::Denied), REQUESTS - LIMIT);
+    assert_eq!(history.count(Outcome::Denied), requests() - LIMIT);
     for node in cluster.nodes() {
         let check = node.client().check(client_id).await.unwrap();
         assert_eq!((check.remaining_quota, check.result), (Some(0), false), "on {}", node.name());

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use quorate_harness::client::{Client, Outcome, limit, policy};
-use quorate_harness::cluster::{Cluster, ClusterBuilder, Node, TIMEOUT, eventually, figure, pause, runs};
+use quorate_harness::cluster::{Cluster, ClusterBuilder, Node, TIMEOUT, eventually, figure, is_nightly, pause, runs};
 use quorate_harness::load::{Load, assert_charged};
 use serde_json::{Value, json};
 
@@ -83,19 +83,19 @@ async fn unused_hits_of_idle_and_stopped_nodes_are_returned() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn killed_node_costs_its_leases_and_nothing_more_is_admitted() {
-    const LIMIT: u64 = 100_000;
-    let cluster = cluster(&[leased("hot", &json!([limit("FixedWindow", LIMIT, "24h")]))]).await;
+    let quota = if is_nightly() { 100_000 } else { 10_000 };
+    let cluster = cluster(&[leased("hot", &json!([limit("FixedWindow", quota, "24h")]))]).await;
     let load = Load::increments(cluster.addresses(), "hot").start();
-    pause(Duration::from_millis(700)).await;
+    load.wait_for_admitted(quota / 5).await;
     cluster.node(2).kill();
     let others = vec![cluster.node(0).data(), cluster.node(1).data()];
-    let rest = Load { requests: 2 * LIMIT, ..Load::increments(others, "hot") }.run().await;
+    let rest = Load { requests: 2 * quota, ..Load::increments(others, "hot") }.run().await;
     let history = load.stop().await;
     let admitted = history.admitted() + rest.admitted();
-    figure(&format!("a node was killed: {admitted} of {LIMIT} admitted, {} without an answer", history.unknown()));
-    assert!(admitted <= LIMIT, "{admitted} admitted");
+    figure(&format!("a node was killed: {admitted} of {quota} admitted, {} without an answer", history.unknown()));
+    assert!(admitted <= quota, "{admitted} admitted");
     // A node takes at most a sixth of what is left.
-    assert!(admitted + history.unknown() >= LIMIT * 2 / 3, "{admitted} admitted");
+    assert!(admitted + history.unknown() >= quota * 2 / 3, "{admitted} admitted");
     assert!(rest.records.iter().any(|record| record.outcome == Outcome::Denied), "the limit was reached");
 }
 

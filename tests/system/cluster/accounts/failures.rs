@@ -168,7 +168,7 @@ async fn nodes_fail_while_a_day_ends_periods_and_events_are_exact() {
     let builder = if is_nightly() { ClusterBuilder::new(3).exclusive() } else { ClusterBuilder::new(3).under_load() };
     let run = Run {
         shifted: ShiftedCluster::start(builder, &ledger::policy()).await,
-        customers: if is_nightly() { 100_000 } else { 2000 },
+        customers: if is_nightly() { 100_000 } else { 1000 },
         counts: Counts::default(),
         is_over: Cell::new(false),
     };
