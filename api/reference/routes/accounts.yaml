@@ -193,7 +193,7 @@ components:
     AccountClient:
       name: client
       in: query
-      description: Selects clients by the keys of `countBy`. Write one parameter `key.KEY` for each, as in `key.team=search`.
+      description: Selects clients by the keys of `countBy`. Do not send `client` itself, but one parameter `key.KEY` for each key, as in `key.team=search`.
       style: form
       explode: true
       schema:

@@ -42,7 +42,7 @@ pub struct RestoreArgs {
     #[arg(long, value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
     /// For how long no lock or slot is granted, such as 0s. Shorten it only if no client of the old cluster still holds one
-    /// [default: the longest ttl and lockDelay that were ever granted, at least 1m]
+    /// [default: the longest ttl plus lockDelay ever granted, at least 1m]
     #[arg(long, value_name = "DURATION")]
     pub lock_pause: Option<Span>,
     /// Exit with 3 instead of 1 if FILE is a directory or a prefix without any backup, so that a script can start empty
