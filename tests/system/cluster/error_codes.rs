@@ -31,7 +31,7 @@ fn with(mut body: Value, field: &str, value: impl Into<Value>) -> Value {
 #[tokio::test(flavor = "multi_thread")]
 async fn refusals_of_the_data_port_have_the_code_of_their_cause() {
     let cluster = ClusterBuilder::new(1).set("DEFAULT_LIMIT", "100/24h").start().await;
-    let (node, none) = (cluster.node(0), || Value::Null);
+    let (node, empty) = (cluster.node(0), || Value::Null);
     let mut client = node.client();
     let check = |hits| check_body(&[("client_id", "a")], hits);
     client.post("/v1/check", &with(check(1), "id", "once")).await.unwrap().expect_status(200);
@@ -43,29 +43,29 @@ async fn refusals_of_the_data_port_have_the_code_of_their_cause() {
     let (settled, released) = (reserve().await, reserve().await);
     let settle = |path: &str| format!("POST {path}/settle");
     send(&mut client, &settle(&settled), &json!({"hits": 1})).await.expect_status(200);
-    send(&mut client, &format!("DELETE {released}"), &none()).await.expect_status(200);
+    send(&mut client, &format!("DELETE {released}"), &empty()).await.expect_status(200);
 
     let combined = client.post("/v1/check", &json!({"requests": [check(1), check(i64::MAX)]})).await.unwrap();
     let responses = combined.expect_status(200).json::<Value>()["responses"].take();
-    assert_eq!([&responses[0]["body"]["code"], &responses[1]["body"]["code"]], [&none(), &json!("invalid")]);
+    assert_eq!([&responses[0]["body"]["code"], &responses[1]["body"]["code"]], [&empty(), &json!("invalid")]);
 
     let cases = [
         ("POST /v1/check", json!({"hit": 1}), "400 invalid"),
-        ("POST /rate/increment", none(), "400 invalid"),
-        ("GET /v1/authorize?timeout=soon", none(), "400 invalid"),
-        ("GET /v1/nonsense", none(), "404 unknown_route"),
-        ("GET /v1/check", none(), "404 unknown_route"),
-        ("GET /v1/policies/shop/none", none(), "404 unknown_policy"),
-        ("GET /v1/overrides/shop/none", none(), "404 unknown_override"),
-        ("GET /v1/bindings/shop/none", none(), "404 unknown_binding"),
-        ("GET /v1/bindings/shop/none/authorize", none(), "429 unknown_binding"),
+        ("POST /rate/increment", empty(), "400 invalid"),
+        ("GET /v1/authorize?timeout=soon", empty(), "400 invalid"),
+        ("GET /v1/nonsense", empty(), "404 unknown_route"),
+        ("GET /v1/check", empty(), "404 unknown_route"),
+        ("GET /v1/policies/shop/none", empty(), "404 unknown_policy"),
+        ("GET /v1/overrides/shop/none", empty(), "404 unknown_override"),
+        ("GET /v1/bindings/shop/none", empty(), "404 unknown_binding"),
+        ("GET /v1/bindings/shop/none/authorize", empty(), "429 unknown_binding"),
         ("POST /v1/check", with(check(2), "id", "once"), "409 id_reused"),
         (&settle(&settled), json!({"hits": 2}), "409 already_settled"),
         (&settle(&released), json!({"hits": 1}), "409 reservation_ended"),
         (&settle(&format!("/v1/holds/{}", "1".repeat(32))), json!({"hits": 1}), "404 unknown_reservation"),
         ("PUT /v1/locks/free", json!({"owner": "a", "token": 1, "ttl": "1m"}), "409 not_holder"),
         ("POST /bucket", json!({"name": "taken"}), "400 name_taken"),
-        ("GET /example", none(), "401 unauthenticated"),
+        ("GET /example", empty(), "401 unauthenticated"),
     ];
     assert_errors(client, &cases).await;
 }
@@ -73,7 +73,7 @@ async fn refusals_of_the_data_port_have_the_code_of_their_cause() {
 #[tokio::test(flavor = "multi_thread")]
 async fn refusals_of_the_admin_port_have_the_code_of_their_cause() {
     let cluster = ClusterBuilder::new(1).start().await;
-    let (node, none) = (cluster.node(0), || Value::Null);
+    let (node, empty) = (cluster.node(0), || Value::Null);
     let mut admin = node.admin_client();
     let policy = policy("p", "", &json!([limit("FixedWindow", 1, "1h")]));
     admin
@@ -86,12 +86,12 @@ async fn refusals_of_the_admin_port_have_the_code_of_their_cause() {
         ("PUT /v1/policies/default/p", with(policy.clone(), "spec", 1), "400 invalid"),
         ("PUT /v1/policies/default/p", policy.clone(), "409 other_owner"),
         ("POST /v1/policies:apply", json!({"clusterId": "1", "policies": []}), "409 other_cluster"),
-        ("GET /v1/accounts/default/p", none(), "404 no_accounts"),
-        ("PUT /v1/cluster/members/0000000000000001/decommission", none(), "404 unknown_member"),
-        (&format!("PUT /v1/cluster/members/{id}/decommission"), none(), "409 last_member"),
-        ("POST /v1/cluster/transfer-leader", none(), "409 transfer_failed"),
+        ("GET /v1/accounts/default/p", empty(), "404 no_accounts"),
+        ("PUT /v1/cluster/members/0000000000000001/decommission", empty(), "404 unknown_member"),
+        (&format!("PUT /v1/cluster/members/{id}/decommission"), empty(), "409 last_member"),
+        ("POST /v1/cluster/transfer-leader", empty(), "409 transfer_failed"),
         ("POST /v1/cluster/bootstrap", json!({"members": [{"id": id, "name": "other"}]}), "409 already_in_cluster"),
-        ("POST /v1/restore?members=1&offset=5", none(), "409 incomplete"),
+        ("POST /v1/restore?members=1&offset=5", empty(), "409 incomplete"),
     ];
     assert_errors(admin, &cases).await;
 }
@@ -99,22 +99,22 @@ async fn refusals_of_the_admin_port_have_the_code_of_their_cause() {
 #[tokio::test(flavor = "multi_thread")]
 async fn node_without_a_cluster_says_so_in_every_shape_of_body() {
     let cluster = ClusterBuilder::new(1).set("BOOTSTRAP_EXPECT", "0").build().await;
-    let (node, none) = (cluster.node(0), || Value::Null);
+    let (node, empty) = (cluster.node(0), || Value::Null);
     node.start();
     let answers = async || node.admin_client().get("/ready").await.map_err(|error| error.to_string());
     eventually(TIMEOUT, "the node answers", answers).await;
     let check = check_body(&[("client_id", "a")], 1);
     let cases = [
-        ("GET /ready", none(), "503 not_joined"),
+        ("GET /ready", empty(), "503 not_joined"),
         ("POST /v1/check", check.clone(), "503 not_joined"),
-        ("POST /rate/increment?client_id=a", none(), "503 not_joined"),
-        ("GET /v1/authorize", none(), "503 not_joined"),
+        ("POST /rate/increment?client_id=a", empty(), "503 not_joined"),
+        ("GET /v1/authorize", empty(), "503 not_joined"),
         ("POST /v1/locks/a", json!({"owner": "a", "ttl": "1m"}), "503 not_joined"),
     ];
     assert_errors(node.client(), &cases).await;
     let batch = node.client().post("/v1/check", &json!({"checks": [check]})).await.unwrap().expect_status(200);
     assert_eq!(batch.json::<Value>()["results"][0]["code"], "not_joined");
-    assert_errors(node.admin_client(), &[("GET /v1/backup", none(), "503 no_state")]).await;
+    assert_errors(node.admin_client(), &[("GET /v1/backup", empty(), "503 no_state")]).await;
 
     // `kubectl quorate` reads the second line, and that of 0.4 the first.
     let arguments = ["backup", "--dry-run", "--json", "--server", &node.admin().to_string()];
