@@ -55,7 +55,7 @@ func (c *Client) do(ctx context.Context, call call) (*answer, error) {
 	if deadline, ok := ctx.Deadline(); ok && deadline.Before(end) {
 		end = deadline
 	}
-	last, lastCode, mayHaveHappened, pause := errNotSent, "", false, pauseMin
+	last, code, mayHaveHappened, pause := errNotSent, "", false, pauseMin
 	for attempts := 1; ctx.Err() == nil && now.Before(end); attempts, now = attempts+1, time.Now() {
 		if call.withWait != nil {
 			call.wait = max(waitEnd.Sub(now), 0)
@@ -74,12 +74,18 @@ func (c *Client) do(ctx context.Context, call call) (*answer, error) {
 		if last == errNotSent || time.Now().Before(end) { // An attempt that was cut short explains little.
 			last = failure.Err
 		}
-		if answer != nil {
-			lastCode = cmp.Or(answer.code(), lastCode)
+		if failure.MayHaveHappened {
+			next := ""
+			if answer != nil {
+				next = answer.code()
+			}
+			if mayHaveHappened {
+				next = commonCode(code, next)
+			}
+			code, mayHaveHappened = next, true
 		}
-		mayHaveHappened = mayHaveHappened || failure.MayHaveHappened
 		if mayHaveHappened && !call.repeatable {
-			return nil, &UnavailableError{true, c.withCode(failure.Err, lastCode)}
+			return nil, &UnavailableError{true, c.withCode(failure.Err, code)}
 		}
 		if attempts%count == 0 {
 			sleep(ctx, min(pause, time.Until(end)))
@@ -89,7 +95,7 @@ func (c *Client) do(ctx context.Context, call call) (*answer, error) {
 	if cause := cmp.Or(ctx.Err(), context.DeadlineExceeded); !errors.Is(last, cause) {
 		last = fmt.Errorf("%w; %w", last, cause)
 	}
-	return nil, &UnavailableError{mayHaveHappened, c.withCode(last, lastCode)}
+	return nil, &UnavailableError{mayHaveHappened, c.withCode(last, code)}
 }
 
 // attempt sends a call to one node. For a server error it returns both the answer and an error.

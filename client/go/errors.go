@@ -17,14 +17,32 @@ func invalid(format string, args ...any) error {
 }
 
 // ErrorCode returns the stable name that a node gave for an error of [Client.WithErrorCodes], such
-// as "forbidden". For an [*UnavailableError] it is the last code that a node sent. It is "" if no
-// node sent one, as those before 0.5 never do. Newer nodes may send codes that you do not know.
+// as "forbidden". For an [*UnavailableError] it holds for all attempts of the call. It is "" if no
+// code does, or no node sent one, as those before 0.5 never do. Newer nodes may send codes that you
+// do not know.
 func ErrorCode(err error) string {
 	var coded *codedError
 	if errors.As(err, &coded) {
 		return coded.code
 	}
 	return ""
+}
+
+// commonCode returns the code that holds for two attempts, or "". Most codes promise that nothing
+// was changed, which one attempt cannot promise for the other.
+func commonCode(earlier, later string) string {
+	switch {
+	case isUncertain(later):
+		return later
+	case isUncertain(earlier) || earlier == later:
+		return earlier
+	}
+	return ""
+}
+
+// isUncertain reports whether a code says that the request may have taken effect.
+func isUncertain(code string) bool {
+	return code == "deadline_exceeded" || code == "outcome_unknown" || code == "internal"
 }
 
 // A codedError adds a code to an error. A field in the exported errors would break unkeyed literals.

@@ -153,12 +153,15 @@ impl Call {
     }
 }
 
+/// The codes which say that a request may have taken effect.
+const UNCERTAIN_CODES: [&str; 3] = ["deadline_exceeded", "outcome_unknown", "internal"];
+
 /// What is known about a call that no node has answered.
 #[derive(Debug, Default)]
 struct Unanswered {
     reasons: Vec<String>,
     may_have_happened: bool,
-    /// The last one that a node sent.
+    /// It holds for all attempts that may have arrived.
     code: Option<String>,
     /// The last response with a server error.
     server_error: Option<Box<Answer>>,
@@ -166,15 +169,30 @@ struct Unanswered {
 
 impl Unanswered {
     fn note(&mut self, failure: Failure) {
-        self.may_have_happened |= !matches!(failure, Failure::NotSent(_));
-        self.reasons.push(match failure {
-            Failure::NotSent(reason) | Failure::Unknown(reason) => reason,
+        let reason = match failure {
+            Failure::NotSent(reason) => reason,
+            Failure::Unknown(reason) => {
+                self.note_arrival(None);
+                reason
+            }
             Failure::Undecided(reason, answer) => {
-                self.code = answer.error_code().or(self.code.take());
+                self.note_arrival(answer.error_code());
                 self.server_error = Some(answer);
                 reason
             }
-        });
+        };
+        self.reasons.push(reason);
+    }
+
+    /// Most codes promise that nothing was changed, which one attempt cannot promise for the others.
+    fn note_arrival(&mut self, code: Option<String>) {
+        let is_uncertain = |code: &Option<String>| code.as_deref().is_some_and(|code| UNCERTAIN_CODES.contains(&code));
+        if !self.may_have_happened || is_uncertain(&code) {
+            self.code = code;
+        } else if !is_uncertain(&self.code) && self.code != code {
+            self.code = None;
+        }
+        self.may_have_happened = true;
     }
 }
 

@@ -76,9 +76,10 @@ pub struct CodedError {
     /// their fields.
     pub error: Error,
     /// A stable name for the cause, such as `forbidden`. Newer nodes may send codes that you do not know. With
-    /// [`Error::Unavailable`] it is the last code that a node sent.
+    /// [`Error::Unavailable`] it holds for all attempts of the call.
     ///
-    /// `None` if no node sent one: none responded, it is older than 0.5, or the client found the error itself.
+    /// `None` if no node sent one: none responded, it is older than 0.5, or the client found the error itself. Also
+    /// if no code holds for all attempts.
     pub code: Option<String>,
 }
 

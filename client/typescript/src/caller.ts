@@ -76,8 +76,11 @@ export class Caller {
       if (!signal?.aborted || performance.now() - now >= waitMs + PATIENCE_MIN_MS) this.#nodes.avoid(node);
       tried.push(node);
       reason = `${node.name}: ${"failure" in outcome ? outcome.failure : `status ${outcome.status}: ${reasonOf(outcome)}`}`;
-      if ("status" in outcome) code = codeOf(outcome) ?? code;
-      mayHaveHappened ||= "status" in outcome || outcome.mayHaveArrived;
+      if ("status" in outcome || outcome.mayHaveArrived) {
+        const next = "status" in outcome ? codeOf(outcome) : undefined;
+        code = mayHaveHappened ? commonCode(code, next) : next;
+        mayHaveHappened = true;
+      }
       if (mayHaveHappened) deadline = Math.min(deadline, now + waitMs + REPEAT_MAX_MS);
     }
   }
@@ -108,6 +111,15 @@ export class Caller {
       this.#interruptions.set(signal, interruptions.add(interrupt));
     });
   }
+}
+
+/** The codes which say that a request may have taken effect. */
+const UNCERTAIN_CODES = new Set<string | undefined>(["deadline_exceeded", "outcome_unknown", "internal"]);
+
+/** The code that holds for two attempts. Most codes promise that nothing was changed, but only for their own attempt. */
+function commonCode(earlier: string | undefined, later: string | undefined): string | undefined {
+  if (UNCERTAIN_CODES.has(later)) return later;
+  return UNCERTAIN_CODES.has(earlier) || earlier === later ? earlier : undefined;
 }
 
 /** Whether every node would reply in this way. A 507 means that a share of the cluster's memory is full. */

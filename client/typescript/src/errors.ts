@@ -2,8 +2,8 @@
 export class QuorateError extends Error {
   override name = "QuorateError";
   /**
-   * The stable name that a node gave for the error, such as `"forbidden"`. For an `UnavailableError` it is the last
-   * code that a node sent. Nodes before 0.5 send none, and newer ones may send codes that you do not know.
+   * The stable name that a node gave for the error, such as `"forbidden"`. For an `UnavailableError` it holds for
+   * all attempts of the call. Nodes before 0.5 send none, and newer ones may send codes that you do not know.
    */
   code?: string | undefined;
 }

@@ -50,7 +50,7 @@ cases:
   - fault:
   - {report: {domain: open, hits: 1}, expect: {error: {kind: unavailable, mayHaveHappened: true}}}
 
-- name: the last code outlasts attempts that get no response
+- name: an uncertain code outlasts attempts that get no response
   client: {nodes: [follower-2, closed], timeoutMs: 20000}
   how: [plainly]
   steps:
@@ -60,3 +60,26 @@ cases:
   - until: {requests: 2}
   - relay: {stop: follower-2}
   - {await: report, expect: *unknown}
+
+- name: an uncertain code outlasts one that promises no change
+  client: {nodes: [follower-2, closed], timeoutMs: 20000}
+  how: [plainly]
+  steps:
+  - fault:
+  - {report: {hits: 1}, as: report, background: true}
+  - until: {requests: 2}
+  - relay: {code: not_joined}
+  - until: {requests: 3}
+  - relay: {stop: follower-2}
+  - {await: report, expect: *unknown}
+
+- name: a code that promises no change ends with an attempt that gets no response
+  client: {nodes: [follower-2, closed], timeoutMs: 20000}
+  how: [plainly]
+  steps:
+  - fault:
+  - relay: {code: overloaded}
+  - {report: {hits: 1}, as: report, background: true}
+  - until: {requests: 2}
+  - relay: {stop: follower-2}
+  - {await: report, expect: {error: {kind: unavailable, mayHaveHappened: true, code: null}}}

@@ -17,6 +17,7 @@ from ._nodes import ATTEMPTS_MIN, Nodes
 from ._process import SharedTime
 from ._steps import (
     RETRY_PAUSE,
+    Attempts,
     Failure,
     Pause,
     Reply,
@@ -103,15 +104,15 @@ class Lock(Holding):
         give_up = time.monotonic() + self._wait
         yield from line_up(f"lock {self._domain} {self._path}", self._wait)
         failures, is_granted, reported_at = 0, False, -math.inf
-        code: str | None = None
+        attempts = Attempts()
         while True:
             outcome, wait = yield from self._ask(give_up, is_granted)
             if isinstance(outcome, Failure):
                 failures += 1
-                code = outcome.code or code
+                attempts.add(outcome.may_have_arrived, outcome.code)
                 if failures >= len(self._nodes.in_order()):
                     if time.monotonic() >= give_up:
-                        raise Unavailable(f"lock {self.name} was not acquired: {outcome.reason}", code=code)
+                        raise Unavailable(f"lock {self.name} was not acquired: {outcome.reason}", code=attempts.code)
                     if time.monotonic() - reported_at >= REPORT_EVERY:
                         reported_at = time.monotonic()
                         log.warning(

@@ -147,6 +147,28 @@ class Failure:
     """Of the error that the node responded with."""
 
 
+UNCERTAIN_CODES = frozenset({"deadline_exceeded", "outcome_unknown", "internal"})
+"""The codes which say that a request may have taken effect."""
+
+
+@dataclass
+class Attempts:
+    """What is known about all failed attempts of a call."""
+
+    may_have_arrived: bool = False
+    code: str | None = None
+    """It holds for all of them. Most codes promise that nothing was changed, but only for their own attempt."""
+
+    def add(self, may_have_arrived: bool, code: str | None) -> None:
+        if not may_have_arrived:
+            return
+        if not self.may_have_arrived or code in UNCERTAIN_CODES:
+            self.code = code
+        elif self.code not in UNCERTAIN_CODES and self.code != code:
+            self.code = None
+        self.may_have_arrived = True
+
+
 Event = Reply | Failure | Served | None
 Steps = Generator[Send | Pause | Turn | Line, Event, T]
 
@@ -227,8 +249,7 @@ def call(nodes: Nodes, request: Request, timeout: float, wait: float = 0.0) -> S
     deadline = time.monotonic() + timeout + wait
     order = nodes.in_order()
     reasons: dict[str, None] = {}
-    may_have_arrived = False
-    code: str | None = None
+    attempts = Attempts()
     for i, node in enumerate(order):
         left = deadline - time.monotonic()
         if left <= 0:
@@ -243,35 +264,33 @@ def call(nodes: Nodes, request: Request, timeout: float, wait: float = 0.0) -> S
         if isinstance(outcome, Reply):
             return outcome
         reasons[outcome.reason] = None
-        may_have_arrived |= outcome.may_have_arrived
-        code = outcome.code or code
-        if may_have_arrived and not request.is_repeatable:
+        attempts.add(outcome.may_have_arrived, outcome.code)
+        if attempts.may_have_arrived and not request.is_repeatable:
             effect = "taken effect" if request.method == "DELETE" else "been charged"
-            raise Unavailable(f"{outcome.reason}. The request may have {effect}, so it was not repeated", code=code)
+            reason = f"{outcome.reason}. The request may have {effect}, so it was not repeated"
+            raise Unavailable(reason, code=attempts.code)
     reason = "; ".join(reasons) or f"the timeout of {timeout} s is over"
-    raise Unavailable(f"no node answered: {reason}", may_have_happened=may_have_arrived, code=code)
+    raise Unavailable(f"no node answered: {reason}", may_have_happened=attempts.may_have_arrived, code=attempts.code)
 
 
 def insist(nodes: Nodes, request: Request, timeout: float, purpose: Purpose = "end") -> Steps[Reply]:
     """Sends a request that must not be lost in rounds until a node answers. Raises `Unavailable` after `timeout` s."""
     left = yield from turn(purpose, timeout)
     deadline = time.monotonic() + left
-    may_have_happened = False
-    code: str | None = None
+    attempts = Attempts()
     try:
         while True:
             try:
                 return (yield from call(nodes, request, deadline - time.monotonic()))
             except Unavailable as error:
-                may_have_happened |= error.may_have_happened
-                code = error.code or code
+                attempts.add(error.may_have_happened, error.code)
                 if deadline - time.monotonic() <= RETRY_PAUSE:
                     raise
             yield Pause(RETRY_PAUSE)
             yield from turn(purpose, deadline - time.monotonic())
     except Unavailable as error:
         # The last round does not know of the earlier ones.
-        error.may_have_happened, error.code = may_have_happened, code
+        error.may_have_happened, error.code = attempts.may_have_arrived, attempts.code
         raise
 
 

@@ -11,8 +11,8 @@ class QuorateError(Exception):
     """The base of all errors of this package. They can be pickled, so a process pool passes them on."""
 
     code: str | None = None
-    """The stable name that a node gave for the error, such as `forbidden`. For `Unavailable` it is the last code that a
-    node sent. Nodes before 0.5 send none, and newer ones may send codes that you do not know."""
+    """The stable name that a node gave for the error, such as `forbidden`. For `Unavailable` it holds for all attempts
+    of the call. Nodes before 0.5 send none, and newer ones may send codes that you do not know."""
 
     def __reduce__(self) -> tuple[Any, ...]:
         # By default the constructor would get the message, but those of the subclasses take other arguments.
