@@ -42,6 +42,13 @@ pub(super) enum NotAdmitted {
     NoState,
 }
 
+/// Why no reservation can be made at all.
+struct NoReservation {
+    reason: Uncounted,
+    code: ErrorCode,
+    why: String,
+}
+
 impl From<Response<Body>> for NotAdmitted {
     fn from(response: Response<Body>) -> Self {
         Self::Denied(Box::new(response))
@@ -88,7 +95,9 @@ impl ExternalProcessor {
             let is_needed = !binding.costs.is_empty() || slots.is_some_and(|slots| slots.are_enforced);
             match Box::pin(self.reserve(call, &binding, &request, slots, since)).await {
                 Ok((decision, reserved)) => return self.conclude(&decision, reserved),
-                Err((reason, why)) if is_needed => return Err(self.refusal(reason, why).into()),
+                Err(NoReservation { reason, code, why }) if is_needed => {
+                    return Err(self.refusal_with_code(reason, code, why).into());
+                }
                 Err(_) => {}
             }
         }
@@ -106,7 +115,6 @@ impl ExternalProcessor {
         Ok(Request::of(&binding.domain, Descriptor { costs, ..descriptor }))
     }
 
-    /// The error is why no reservation can be made at all.
     async fn reserve(
         &self,
         call: &Call,
@@ -114,9 +122,13 @@ impl ExternalProcessor {
         request: &Request,
         slots: Option<Slots>,
         since: Instant,
-    ) -> Result<(Result<Verdict, Unavailable>, Option<Reserved>), (Uncounted, String)> {
+    ) -> Result<(Result<Verdict, Unavailable>, Option<Reserved>), NoReservation> {
         let may_hold = self.access.check(call.token.as_ref(), Some(&call.origin), Role::Hold);
-        may_hold.map_err(|denied| (Uncounted::Forbidden, forbidden(&denied)))?;
+        may_hold.map_err(|denied| NoReservation {
+            reason: Uncounted::Forbidden,
+            code: ErrorCode::Forbidden,
+            why: forbidden(&denied),
+        })?;
         let options = reserving(slots.map_or(TTL_MAX, |slots| slots.timeout.min(TTL_MAX)));
         let attempt = self.node.limiter().attempt(request, options, binding.timeout.saturating_sub(since.elapsed()));
         let (decision, reserved) = match in_span(Span::step("admission"), attempt).await {
@@ -130,7 +142,11 @@ impl ExternalProcessor {
             // A reservation without an id and an owner can only be refused for lack of memory.
             Ok(Err(_)) => {
                 let why = "reservations have used up their memory in this cluster; send the request again later";
-                return Err((Uncounted::Overloaded, why.to_owned()));
+                return Err(NoReservation {
+                    reason: Uncounted::Overloaded,
+                    code: ErrorCode::MemoryFull,
+                    why: why.to_owned(),
+                });
             }
             Err(unavailable) => (Err(unavailable), None),
         };
@@ -159,8 +175,6 @@ impl ExternalProcessor {
 
     /// Counts and logs a request that cannot be decided, and returns its response. Only an invalid one is the client's fault.
     pub(super) fn refusal(&self, reason: Uncounted, why: String) -> Response<Body> {
-        self.callers.note_uncounted(reason, &why);
-        let status = if reason == Uncounted::Invalid { DENY_STATUS } else { StatusCode::SERVICE_UNAVAILABLE };
         let code = match reason {
             Uncounted::UnknownBinding => ErrorCode::UnknownBinding,
             Uncounted::DeletedBinding => ErrorCode::DeletedBinding,
@@ -168,6 +182,12 @@ impl ExternalProcessor {
             Uncounted::Forbidden => ErrorCode::Forbidden,
             Uncounted::Overloaded => ErrorCode::Overloaded,
         };
+        self.refusal_with_code(reason, code, why)
+    }
+
+    fn refusal_with_code(&self, reason: Uncounted, code: ErrorCode, why: String) -> Response<Body> {
+        self.callers.note_uncounted(reason, &why);
+        let status = if reason == Uncounted::Invalid { DENY_STATUS } else { StatusCode::SERVICE_UNAVAILABLE };
         let mut response = refused(status, code, why);
         if reason == Uncounted::Overloaded {
             response.headers_mut().insert(RETRY_AFTER, HeaderValue::from_static("1"));
