@@ -13,7 +13,7 @@ pub(crate) use self::matches::condition;
 use self::matches::{address_keys, address_spec, key_matches, match_spec};
 use crate::duration::Duration;
 use crate::error::{InvalidPolicy, quoted};
-use crate::spec::{PolicyDocument, PolicyMetadata, QuotaPolicySpec};
+use crate::spec::{DOMAIN_BYTES_MAX, PolicyDocument, PolicyMetadata, QuotaPolicySpec};
 
 mod accounts;
 mod checks;
@@ -26,7 +26,6 @@ mod quota_override;
 /// Fallback policies, which the bootstrap creates. They apply only to requests that no other policy of their domain
 /// matches.
 const FALLBACKS: [(&str, &str); 2] = [("quorate", "default"), ("quorate", "bucket")];
-const DOMAIN_BYTES_MAX: usize = 128;
 const COUNT_BY_MAX: usize = 8;
 
 impl TryFrom<&PolicyDocument> for Policy {

@@ -7,14 +7,13 @@ use std::time::Duration as StdDuration;
 use quorate_limits::binding::{Binding, BindingCost, BindingKey, CostSource, KeySource};
 use quorate_limits::{Costs, Limit};
 
-use super::DOMAIN_BYTES_MAX;
 use super::checks::{Errors, TEXT_BYTES_MAX, check_dns_subdomain, check_unit, metadata, object_name};
 use super::limits::hits_spec;
 use crate::duration::Duration;
 use crate::error::{InvalidPolicy, quoted};
 use crate::spec::{
-    BindingDocument, CostFrom, CostSpec, ENTRIES_MAX, KeyFrom, KeySpec, NO_NAMESPACE, NO_SECTION, QuotaBindingSpec,
-    ROUTE_GROUP, ROUTE_KIND, TIMEOUT_BOUNDS, TargetRef,
+    BindingDocument, CostFrom, CostSpec, DOMAIN_BYTES_MAX, ENTRIES_MAX, KeyFrom, KeySpec, NO_NAMESPACE, NO_SECTION,
+    QuotaBindingSpec, ROUTE_GROUP, ROUTE_KIND, TIMEOUT_BOUNDS, TargetRef,
 };
 
 const TIMEOUTS: RangeInclusive<StdDuration> = StdDuration::from_millis(10)..=StdDuration::from_secs(10);
