@@ -5,6 +5,8 @@
 source "$(dirname "$0")/common.sh"
 # A developer's own wrapper, such as sccache, stays in use.
 export RUSTC_WRAPPER=${RUSTC_WRAPPER:-$PWD/tests/rustc-wrapper.sh}
+# A quarter of proptest's default. The nightly run tries more.
+export PROPTEST_CASES=${PROPTEST_CASES:-64}
 
 echo "== building the programs and the tests of clusters"
 clusters=$(test_program cluster)

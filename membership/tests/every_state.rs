@@ -439,9 +439,12 @@ fn explore(initial: usize, joining: usize, failures: u8) -> (usize, u64) {
     (seen.len(), longest)
 }
 
+/// Each failure multiplies the states, so only `NIGHTLY=1` explores the last one.
 fn explore_all(worlds: &[(usize, usize, u8)]) {
+    let is_nightly = std::env::var_os("NIGHTLY").is_some_and(|value| value == "1");
     for (initial, joining, failures) in worlds {
-        let (states, longest) = explore(*initial, *joining, *failures);
+        let failures = failures - u8::from(!is_nightly);
+        let (states, longest) = explore(*initial, *joining, failures);
         // Written directly, not through the capture of the test harness, so that it is visible when the test passes.
         let _ = writeln!(
             std::io::stderr().lock(),
