@@ -137,7 +137,7 @@ async fn list_has_each_period_once_and_continues_after_an_error() {
 /// It waits for the end of a minute.
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_ended_period_is_listed_in_the_span_of_its_end() {
-    if std::env::var_os("NIGHTLY").is_none_or(|value| value != "1") {
+    if !quorate_harness::cluster::is_nightly() {
         return;
     }
     let nodes = start(&[]).await;
