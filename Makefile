@@ -166,11 +166,7 @@ check: ## Run the fast checks: lints, units, layers and links
 
 lint: ## Check formatting, lints of all languages, and the licences of dependencies
 	$(CARGO) fmt --all --check
-	$(CARGO) clippy --locked --workspace --all-targets -- --deny warnings
-	@# `--all-targets` leaves out the tests that `cargo test` does not run, and the fuzzer. Clippy links nothing, so
-	@# any path keeps libFuzzer from being compiled.
-	CUSTOM_LIBFUZZER_PATH=unused/libfuzzer.a \
-	$(CARGO) clippy --locked --workspace --test '*' --bins --features quorate-fuzz/libfuzzer -- --deny warnings
+	CARGO="$(CARGO)" tests/lint/clippy
 	tests/dependencies.sh
 	tests/lint/test
 	tests/lint/run

@@ -36,6 +36,8 @@ source=$output/source
 mkdir -p "$source"
 git archive "$commit" | tar -x -C "$source"
 
+# A release is not linted again.
+unset RUSTC_WORKSPACE_WRAPPER
 # With a target directory of its own, it does not replace the programs that other tests are running.
 build_release() {
   CARGO_BUILD_BUILD_DIR=${CARGO_BUILD_BUILD_DIR:-$target} "$cargo" build --manifest-path "$source/Cargo.toml" \
