@@ -88,7 +88,7 @@ func write(tag, output, user, sbom, roots, entry string, labels map[string]strin
 	}
 	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) {
 		return io.NopCloser(bytes.NewReader(content)), nil
-	})
+	}, tarball.WithCompressedCaching)
 	if err != nil {
 		return err
 	}

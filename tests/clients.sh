@@ -17,7 +17,8 @@ topics=(--deselect 'test_cases.py::test[old_nodes-')
 
 for driver in ${DRIVERS-go typescript rust}; do
   case $driver in
-  go) go build -C client/go -o "$folder/go-driver" ./internal/driver ;;
+  # With the flags of images/tool, so that Go compiles its standard library once.
+  go) CGO_ENABLED=0 go build -C client/go -trimpath -o "$folder/go-driver" ./internal/driver ;;
   typescript) tests/tools.sh typescript-client ;;
   rust) build --example driver ;;
   *) echo "DRIVERS: $driver is not a driver that needs a build; use go, typescript or rust" >&2 && exit 1 ;;

@@ -171,7 +171,8 @@ redis_clients() {
     debian node=nodejs npm=npm
     npm install --silent --no-audit --no-fund --prefix "$tools/ioredis" "ioredis@$ioredis"
   fi
-  go build -C tests/system/redis/clients -buildvcs=false -o "$tools/bin/go-redis" .
+  # With the flags of images/tool, so that Go compiles its standard library once.
+  CGO_ENABLED=0 go build -C tests/system/redis/clients -trimpath -buildvcs=false -o "$tools/bin/go-redis" .
 }
 
 # The web frameworks for tests/system/redis/frameworks.rs. Those for PHP and Ruby are Debian's.
