@@ -23,7 +23,7 @@ fn new_cluster_reaches_its_spec_despite_failures() {
 
 #[test]
 fn rollout_of_a_broken_template_keeps_the_majority() {
-    walk("rollout", Model::steady(3), &[Change::BadTemplate, Change::GoodTemplate], 2);
+    walk("rollout", Model::steady(3), &[Change::BadTemplate, Change::GoodTemplate], one_fewer_in_the_gate(2));
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn drains_while_scaling_up_keep_the_majority() {
 #[test]
 fn drains_after_failures_keep_the_majority() {
     for replacement in [Replacement::ReadyLearner, Replacement::UnreadyLearner] {
-        for (pods, faults) in [(3, 2), (4, 1), (5, 1)] {
+        for (pods, faults) in [(3, one_fewer_in_the_gate(2)), (4, 1), (5, 1)] {
             let start = Model::steady(pods).with_drains(2).with_replacement(replacement);
             walk(&format!("drains of {pods} pods with failures, {replacement:?}"), start, &[], faults);
         }
@@ -112,8 +112,14 @@ fn every_loss_of_disks_has_a_documented_way_out() {
 #[test]
 fn restore_in_the_spec_never_replaces_data_and_never_hangs() {
     let start = || Model::steady(3).with_old_nodes();
-    walk("spec.restore and three failures", start(), &[Change::Restore], 3);
-    walk("recreated with spec.restore, and three failures", start(), &[Change::Restore, Change::Recreate], 3);
+    let faults = one_fewer_in_the_gate(3);
+    walk("spec.restore and failures", start(), &[Change::Restore], faults);
+    walk("recreated with spec.restore, and failures", start(), &[Change::Restore, Change::Recreate], faults);
+}
+
+/// Each failure multiplies the states, so only `NIGHTLY=1` explores the last one.
+fn one_fewer_in_the_gate(faults: u8) -> u8 {
+    if std::env::var_os("NIGHTLY").is_some_and(|value| value == "1") { faults } else { faults - 1 }
 }
 
 /// Kubernetes nodes are drained while the cluster is scaled.

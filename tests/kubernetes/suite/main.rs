@@ -69,7 +69,7 @@ const FIRST: &[Scenario] = &scenarios![install::readme_commands_start_a_cluster_
 
 /// These use only namespaces of their own, and need the same operator all the time. The longest come first.
 const SIDE_BY_SIDE: &[Scenario] = &scenarios![
-    plugin::kubectl_plugin_finds_mistakes_explains_and_operates needs "this repository's chart as release quorate",
+    [nightly] plugin::kubectl_plugin_finds_mistakes_explains_and_operates needs "this repository's chart as release quorate",
     backups::deleted_namespace_is_restored_from_the_last_scheduled_backup needs "an S3 server on one of its nodes",
     [nightly] redis_protocol::port_is_opened_and_closed_under_load_no_request_fails,
     [nightly] backups::backups_to_a_claim_are_pruned_and_restored needs "the disks of its nodes",
@@ -93,11 +93,11 @@ const SIDE_BY_SIDE: &[Scenario] = &scenarios![
     scale::upgrade_under_load_fails_no_request_and_replaces_the_leader_last,
     [nightly] scale::deleted_pod_serves_for_a_drain_delay_beyond_the_default_grace_period,
     [nightly] stuck_pods::misspelt_storage_class_is_named_and_can_be_corrected,
-    slips::misspelt_cluster_and_replaced_policy_keep_the_use,
+    [nightly] slips::misspelt_cluster_and_replaced_policy_keep_the_use,
     install::all_manifests_pass_the_server_side_dry_run,
     install::namespace_editors_may_write_policies_but_no_clusters,
     [nightly] install::same_program_results_in_the_same_image needs "the tool that builds images",
-    at_rest::cluster_at_rest_is_not_written_and_changes_are_reverted needs "the audit log of the API server",
+    [nightly] at_rest::cluster_at_rest_is_not_written_and_changes_are_reverted needs "the audit log of the API server",
     [nightly] scale::manually_scaled_statefulset_is_restored,
     policies::policy_created_changed_and_deleted_is_in_force_within_a_second,
     overrides::override_raises_a_limit_expires_and_follows_its_policy,
@@ -108,7 +108,7 @@ const SIDE_BY_SIDE: &[Scenario] = &scenarios![
     [nightly] losses::cluster_recreated_over_its_claims_keeps_its_counters,
     [nightly] security::network_policy_admits_only_the_operator_to_the_admin_port needs "the firewall of its nodes",
     [nightly] security::billing_system_writes_an_override_as_the_guide_says,
-    security::tenant_sets_quotas_only_for_its_domains,
+    [nightly] security::tenant_sets_quotas_only_for_its_domains,
     security::stranger_changes_neither_policies_nor_members,
     admission::specs_are_accepted_or_refused_as_the_tables_say,
     admission::invalid_specs_are_refused_by_kubectl_create_and_apply,

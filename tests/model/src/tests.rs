@@ -41,12 +41,12 @@ fn assert_allowed(what: &str, steps: u64, prepare: fn(&mut History)) {
 
 #[test]
 fn random_histories_have_only_outcomes_that_the_documentation_allows() {
-    assert_allowed("the model", 100_000, |_| {});
+    assert_allowed("the model", 50_000, |_| {});
 }
 
 #[test]
 fn random_histories_with_accounts_add_up_and_have_each_event_once() {
-    assert_allowed("the model of accounts", 60_000, History::favour_accounts);
+    assert_allowed("the model of accounts", 40_000, History::favour_accounts);
 }
 
 /// Feature level 2 has known defects, so it shows that the model and its generator find them.

@@ -159,7 +159,8 @@ async fn largest_batches_are_decided_or_refused_with_a_reason() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn largest_policy_set_takes_effect_at_one_revision_larger_ones_fail() {
+#[ignore = "takes long; `.ci/run largest` runs it"]
+async fn nightly_largest_policy_set_takes_effect_at_one_revision_larger_ones_fail() {
     let cluster = ClusterBuilder::new(3).exclusive().set("DEFAULT_LIMIT", "none").start().await;
     let policies: Vec<_> = (0..64).map(|index| large_policy(&format!("large-{index}"), 256)).collect();
     let largest = set(&policies);

@@ -1,11 +1,11 @@
-//! A million unknown clients: memory remains bounded, and existing clients still get exact decisions.
+//! A flood of unknown clients: memory remains bounded, and existing clients still get exact decisions.
 
 use quorate_harness::client::{Client, HttpResponse, Outcome, limit, policy};
-use quorate_harness::cluster::{Cluster, ClusterBuilder, figure};
+use quorate_harness::cluster::{Cluster, ClusterBuilder, figure, is_nightly};
 use rand::Rng as _;
 use serde_json::{Value, json};
 
-const FLOOD: usize = 1_000_000;
+const MILLION: usize = 1_000_000;
 const BATCH: usize = 1000;
 /// The limit of each client that exists before and after the flood.
 const LIMIT: u64 = 10;
@@ -43,12 +43,12 @@ async fn use_existing_clients(cluster: &Cluster, uses_rest: bool) {
     }
 }
 
-/// Sends requests for a million random clients to all nodes. Returns how many were admitted; there was no decision on
+/// Sends requests for `count` random clients to all nodes. Returns how many were admitted; there was no decision on
 /// the others.
-async fn flood(cluster: &Cluster) -> usize {
+async fn flood(cluster: &Cluster, count: usize) -> usize {
     let mut clients: Vec<Client> = cluster.nodes().iter().map(quorate_harness::cluster::Node::client).collect();
-    let batches_each = FLOOD / BATCH / clients.len();
-    let rest = FLOOD / BATCH % clients.len();
+    let batches_each = count / BATCH / clients.len();
+    let rest = count / BATCH % clients.len();
     let tasks = clients.drain(..).enumerate().map(|(index, mut client)| {
         let batches = batches_each + usize::from(index < rest);
         tokio::spawn(async move {
@@ -80,13 +80,13 @@ async fn batch(client: &mut Client) -> usize {
 }
 
 /// Runs the flood. Asserts that it gets only the policy's share of the counters, and that other clients are unaffected.
-async fn assert_flood_is_bounded(cluster: &Cluster, share: usize) {
+async fn assert_flood_is_bounded(cluster: &Cluster, count: usize, share: usize) {
     use_existing_clients(cluster, false).await;
     let before: Vec<u64> = cluster.nodes().iter().map(quorate_harness::cluster::Node::resident_bytes).collect();
     let started = std::time::Instant::now();
-    let admitted = flood(cluster).await;
+    let admitted = flood(cluster, count).await;
     let duration = started.elapsed();
-    assert_eq!(admitted, (share - EXISTING).min(FLOOD), "a policy can have {share} counters");
+    assert_eq!(admitted, (share - EXISTING).min(count), "a policy can have {share} counters");
     let after: Vec<u64> = cluster.nodes().iter().map(quorate_harness::cluster::Node::resident_bytes).collect();
 
     let mut client = cluster.node(2).client();
@@ -105,7 +105,7 @@ async fn assert_flood_is_bounded(cluster: &Cluster, share: usize) {
     let growth: Vec<u64> = before.iter().zip(&after).map(|(before, after)| after.saturating_sub(*before)).collect();
     let megabytes = |bytes: &[u64]| bytes.iter().map(|bytes| (bytes >> 20).to_string()).collect::<Vec<_>>().join(", ");
     figure(&format!(
-        "{FLOOD} random clients, a share of {share} counters: {admitted} admitted in {duration:.1?}, memory of the \
+        "{count} random clients, a share of {share} counters: {admitted} admitted in {duration:.1?}, memory of the \
          nodes from {} MiB to {} MiB",
         megabytes(&before),
         megabytes(&after)
@@ -115,13 +115,14 @@ async fn assert_flood_is_bounded(cluster: &Cluster, share: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn million_clients_exceed_the_counters_existing_clients_stay_exact() {
+async fn new_clients_exceed_the_counters_existing_clients_stay_exact() {
     let cluster = start(ClusterBuilder::new(3).set("COUNTERS_MAX", "4000")).await;
-    assert_flood_is_bounded(&cluster, 2000).await;
+    assert_flood_is_bounded(&cluster, if is_nightly() { MILLION } else { 50_000 }, 2000).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn million_clients_get_counters_memory_stays_bounded() {
+#[ignore = "takes long; `.ci/run largest` runs it"]
+async fn nightly_million_clients_get_counters_memory_stays_bounded() {
     let cluster = start(ClusterBuilder::new(3).set("COUNTERS_MAX", "2000000")).await;
-    assert_flood_is_bounded(&cluster, 1_000_000).await;
+    assert_flood_is_bounded(&cluster, MILLION, MILLION).await;
 }

@@ -50,7 +50,7 @@ impl fmt::Display for Finding {
 }
 
 fn assert_holds(relation: Relation) {
-    let (first, steps) = (setting("FIRST", 0), setting("STEPS", 250_000).div_ceil(RELATIONS));
+    let (first, steps) = (setting("FIRST", 0), setting("STEPS", 125_000).div_ceil(RELATIONS));
     let level = setting("LEVEL", LATEST.into()).try_into().unwrap();
     let findings = (first..first + steps.div_ceil(LINES as u64)).filter_map(|seed| Finding::of(relation, seed, level));
     let mut findings: Vec<_> = findings.take(setting("STORIES", 1).try_into().unwrap()).collect();

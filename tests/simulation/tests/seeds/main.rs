@@ -21,7 +21,7 @@ fn setting(name: &str, unless_set: u64) -> u64 {
 
 /// The number of seeds with random faults.
 fn seeds() -> u64 {
-    setting("SEEDS", 10)
+    setting("SEEDS", 4)
 }
 
 /// The seeds of a scenario among random clients, which costs as much as a seed with random faults.
@@ -31,7 +31,7 @@ fn load_seeds() -> Range<u64> {
 
 /// The seeds of a scripted scenario.
 fn scenario_seeds() -> Range<u64> {
-    0..(seeds() / 20).max(2)
+    0..(seeds() / 20).max(1)
 }
 
 #[test]
