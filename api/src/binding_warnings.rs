@@ -1,5 +1,7 @@
 //! Finds what is valid in a binding, but most likely counts nothing or denies everything.
 
+use std::fmt;
+
 use quorate_limits::binding::{Binding, BindingKey, CostSource, KeySource};
 use quorate_limits::{Algorithm, Enforcement, KeyMatch, Limit, Overdraft, Policy, ValueMatch};
 
@@ -7,12 +9,38 @@ use crate::error::{FieldError, quoted};
 use crate::http::policy_ref;
 use crate::warnings::{odd_key, odd_value};
 
+/// What a likely mistake does to the requests of a binding.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MistakeEffect {
+    CountsNothing,
+    /// Except for the clients of overrides.
+    DeniesEverything,
+    /// It affects only some requests or limits, or that is unknown.
+    Other,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BindingWarning {
+    pub effect: MistakeEffect,
+    pub mistake: FieldError,
+}
+
+impl From<FieldError> for BindingWarning {
+    fn from(mistake: FieldError) -> Self {
+        Self { effect: MistakeEffect::Other, mistake }
+    }
+}
+
+impl fmt::Display for BindingWarning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(&self.mistake, f)
+    }
+}
+
 /// The likely mistakes of a binding, alone and together with the `policies` of its cluster. Those of other domains are
 /// ignored. It returns at most one warning for each field, and its time is linear in the policies and their inline overrides.
-pub fn binding_warnings<'a>(binding: &Binding, policies: impl IntoIterator<Item = &'a Policy>) -> Vec<FieldError> {
-    let mut found = own_warnings(binding);
-    found.extend(policy_warnings(binding, policies));
-    found
+pub fn binding_warnings<'a>(binding: &Binding, policies: impl IntoIterator<Item = &'a Policy>) -> Vec<BindingWarning> {
+    own_warnings(binding).into_iter().map(BindingWarning::from).chain(policy_warnings(binding, policies)).collect()
 }
 
 /// The warnings that depend on no policy.
@@ -50,24 +78,30 @@ pub(crate) fn own_warnings(binding: &Binding) -> Vec<FieldError> {
 pub(crate) fn policy_warnings<'a>(
     binding: &Binding,
     policies: impl IntoIterator<Item = &'a Policy>,
-) -> Vec<FieldError> {
+) -> Vec<BindingWarning> {
     let mut in_domain: Vec<_> = policies.into_iter().filter(|policy| policy.domain == binding.domain).collect();
     // The same policies give the same text, in whichever order they come.
     in_domain.sort_by_key(|policy| &policy.name);
     let domain = quoted(&binding.domain);
     let Some(first) = in_domain.first() else {
         let message = format!("no policy has the domain {domain}, so nothing is counted; correct it, or add a policy");
-        return vec![FieldError::new("spec.domain", message)];
+        return vec![BindingWarning {
+            effect: MistakeEffect::CountsNothing,
+            mistake: FieldError::new("spec.domain", message),
+        }];
     };
     let matching: Vec<_> = in_domain.iter().copied().filter(|policy| obstacle(binding, policy).is_none()).collect();
     if let Some(obstacle) = obstacle(binding, first).filter(|_| matching.is_empty()) {
         let (name, why) = (policy_ref(&first.name), obstacle.text());
         let other = if first.name.namespace == binding.name.namespace { "" } else { ", or correct the domain" };
         let message = format!("no policy of the domain {domain} can match, so nothing is counted: {name} {why}{other}");
-        return vec![FieldError::new("spec.keys", message)];
+        return vec![BindingWarning {
+            effect: MistakeEffect::CountsNothing,
+            mistake: FieldError::new("spec.keys", message),
+        }];
     }
     let without_key = policy_without_key(binding, &in_domain).or_else(|| override_without_key(binding, &matching));
-    without_key.into_iter().chain(cost_warnings(binding, &matching)).collect()
+    without_key.into_iter().map(BindingWarning::from).chain(cost_warnings(binding, &matching)).collect()
 }
 
 /// Conditions, and the policies of other namespaces, may be meant for other callers.
@@ -97,7 +131,7 @@ fn override_without_key(binding: &Binding, matching: &[&Policy]) -> Option<Field
     })
 }
 
-fn cost_warnings(binding: &Binding, matching: &[&Policy]) -> Vec<FieldError> {
+fn cost_warnings(binding: &Binding, matching: &[&Policy]) -> Vec<BindingWarning> {
     let limits = || matching.iter().flat_map(|policy| policy.limits.iter().map(move |limit| (*policy, limit)));
     let overridden = || {
         matching
@@ -115,7 +149,7 @@ fn cost_warnings(binding: &Binding, matching: &[&Policy]) -> Vec<FieldError> {
             let message = format!(
                 "no matching limit has the unit {unit}, so the cost is not counted; correct it, or add a limit"
             );
-            found.push(FieldError::new(format!("spec.costs[{i}].unit"), message));
+            found.push(FieldError::new(format!("spec.costs[{i}].unit"), message).into());
         } else if let Some((policy, limit)) = limits().find(is_too_low) {
             let message = format!(
                 "{} is more than {} ever admits ({}), so it denies every request without an override; reserve less",
@@ -123,7 +157,8 @@ fn cost_warnings(binding: &Binding, matching: &[&Policy]) -> Vec<FieldError> {
                 name(policy, limit),
                 limit.capacity()
             );
-            found.push(FieldError::new(format!("spec.costs[{i}].reserve"), message));
+            let mistake = FieldError::new(format!("spec.costs[{i}].reserve"), message);
+            found.push(BindingWarning { effect: MistakeEffect::DeniesEverything, mistake });
         } else if let Some((policy, limit)) = overridden().find(is_too_low) {
             let message = format!(
                 "{} is more than an override of {} ever admits ({}), so it denies all its requests; reserve less",
@@ -131,7 +166,7 @@ fn cost_warnings(binding: &Binding, matching: &[&Policy]) -> Vec<FieldError> {
                 name(policy, limit),
                 limit.capacity()
             );
-            found.push(FieldError::new(format!("spec.costs[{i}].reserve"), message));
+            found.push(FieldError::new(format!("spec.costs[{i}].reserve"), message).into());
         }
     }
     let uncharged = limits().find_map(|(policy, limit)| {
@@ -142,7 +177,7 @@ fn cost_warnings(binding: &Binding, matching: &[&Policy]) -> Vec<FieldError> {
             name(policy, limit)
         ))
     });
-    found.extend(uncharged.map(|message| FieldError::new("spec.costs", message)));
+    found.extend(uncharged.map(|message| BindingWarning::from(FieldError::new("spec.costs", message))));
     found
 }
 

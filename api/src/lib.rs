@@ -39,7 +39,7 @@ mod unreachable;
 pub mod usage;
 mod warnings;
 
-pub use binding_warnings::binding_warnings;
+pub use binding_warnings::{BindingWarning, MistakeEffect, binding_warnings};
 pub use conditions::may_overlap;
 pub use document::{parse_binding, parse_override, parse_policy};
 pub use duration::Duration;

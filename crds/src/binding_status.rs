@@ -5,6 +5,7 @@ use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::conditions;
+use crate::warnings::{StatusWarning, WARNINGS_MAX};
 
 /// The operator's name in `status.ancestors`.
 pub const CONTROLLER_NAME: &str = "quorate.dev/operator";
@@ -35,6 +36,11 @@ pub struct QuotaBindingStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "conditions::schema")]
     pub conditions: Vec<Condition>,
+    /// The warnings in the messages of the conditions, for programs. Absent if there are none, or if the binding is not
+    /// accepted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = WARNINGS_MAX))]
+    pub warnings: Vec<StatusWarning>,
 }
 
 /// The state of a binding for one ancestor.

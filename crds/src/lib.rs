@@ -22,6 +22,7 @@ pub mod quota_binding;
 pub mod quota_override;
 pub mod quota_policy;
 pub mod reason;
+pub mod warnings;
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::CustomResourceExt as _;
@@ -36,6 +37,7 @@ pub use quota_binding::{BindingResourceSpec, QuotaBinding};
 pub use quota_override::{QuotaOverride, QuotaOverrideStatus};
 pub use quota_policy::{QuotaPolicy, ResourceSpec};
 pub use reason::{ConditionStatus, ConditionType, Reason};
+pub use warnings::{StatusWarning, WarningReason};
 
 /// The definitions (CRDs) of all resources.
 pub fn definitions() -> [CustomResourceDefinition; 4] {

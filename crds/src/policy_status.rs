@@ -6,6 +6,7 @@ use schemars::{Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
 use crate::conditions;
+use crate::warnings::{StatusWarning, WARNINGS_MAX};
 
 /// The state of a policy. Text fields are for `kubectl get`; programs should read `conditions`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
@@ -48,6 +49,11 @@ pub struct QuotaPolicyStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "conditions::schema")]
     pub conditions: Vec<Condition>,
+    /// The warnings in the messages of the conditions, for programs. Absent if there are none, or if the policy is not
+    /// accepted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = WARNINGS_MAX))]
+    pub warnings: Vec<StatusWarning>,
 }
 
 fn optional_time(_: &mut SchemaGenerator) -> Schema {

@@ -12,6 +12,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::conditions;
+use crate::warnings::{StatusWarning, WARNINGS_MAX};
 
 // kube derives a resource only from a type of this crate. A doc comment here would replace the spec's description.
 #[derive(CustomResource, Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -81,4 +82,9 @@ pub struct QuotaOverrideStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "conditions::schema")]
     pub conditions: Vec<Condition>,
+    /// The warnings in the messages of the conditions, for programs. Absent if there are none, or if the override is not
+    /// accepted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = WARNINGS_MAX))]
+    pub warnings: Vec<StatusWarning>,
 }

@@ -429,6 +429,32 @@ spec:
                 maxLength: 256
                 nullable: true
                 type: string
+              warnings:
+                description: |-
+                  The warnings in the messages of the conditions, for programs. Absent if there are none, or if the binding is not
+                  accepted.
+                items:
+                  description: Something in an accepted object that may not work as intended.
+                  properties:
+                    message:
+                      description: What is affected, and what to do. The wording may change.
+                      maxLength: 1024
+                      type: string
+                    reason:
+                      description: |-
+                        The kind of warning, in one stable word. `CountsNothing`: no policy counts the binding's requests.
+                        `DeniesEverything`: the binding reserves more than a limit ever admits. `PartlyHidden`: another override takes
+                        precedence for some requests, or for some time. `SlotsNeedReservations`: only reservations take slots of the
+                        policy's `Concurrency` limit. `LikelyMistake`: anything else. Later versions may add reasons.
+                      maxLength: 64
+                      minLength: 1
+                      type: string
+                  required:
+                  - message
+                  - reason
+                  type: object
+                maxItems: 8
+                type: array
             type: object
         required:
         - spec

@@ -92,7 +92,7 @@ pub fn misfits<'a>(
         compared += own.iter().map(|policy| 1 + policy.overrides.len()).sum::<usize>();
         (compared <= COMPARISONS_MAX).then(|| (binding, policy_warnings(binding, own.iter().copied())))
     });
-    of_each.flat_map(|(binding, warnings)| warnings.into_iter().map(move |warning| (binding, warning)))
+    of_each.flat_map(|(binding, warnings)| warnings.into_iter().map(move |warning| (binding, warning.mistake)))
 }
 
 /// The [`misfits`] that a change of the policies causes in bindings that stay as they are.

@@ -4,6 +4,7 @@
 mod backups;
 mod finding;
 mod rules;
+mod warnings;
 
 use std::process::ExitCode;
 

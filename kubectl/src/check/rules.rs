@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use kube::CustomResourceExt as _;
-use quorate_crds::{QuotaBinding, Reason};
+use quorate_crds::{QuotaBinding, Reason, WarningReason};
 use serde_json::Value;
 
 use super::backups::backups;
 use super::finding::{Finding, Level, name};
+use super::warnings::warnings;
 use crate::kubectl::{condition, has_condition, is_undefined_kind, printable};
 
 /// The first minor version whose API server evaluates all rules of the resource definitions.
@@ -312,10 +313,16 @@ fn cause(status: &Value) -> Option<&Value> {
 /// The first likely mistake that the operator has found in an accepted policy or binding, such as a limit that cannot be
 /// reached.
 fn warning(kind: &str, object: &Value) -> Option<Finding> {
-    let accepted = condition(object, "Accepted").filter(|_| is_current(object))?;
-    let warning = accepted["message"].as_str()?.split(". Warning: ").nth(1)?;
-    let (what, remedy) = warning.rsplit_once("; ").unwrap_or((warning, "correct its spec"));
-    Some(Finding::advice(printable(&format!("{kind} {}: {what}", name(object))), printable(remedy)))
+    // Every `Concurrency` limit has that warning, however it is used.
+    let warning = warnings(object).into_iter().find(|it| !it.is(WarningReason::SlotsNeedReservations));
+    let warning = warning.filter(|_| is_current(object))?;
+    let (what, remedy) = warning.message.rsplit_once("; ").unwrap_or((&warning.message, "correct its spec"));
+    let is_problem = warning.is(WarningReason::CountsNothing) || warning.is(WarningReason::DeniesEverything);
+    let level = if is_problem { Level::Problem } else { Level::Advice };
+    Some(Finding {
+        level,
+        ..Finding::advice(printable(&format!("{kind} {}: {what}", name(object))), printable(remedy))
+    })
 }
 
 fn bindings(bindings: &[Value]) -> Vec<Finding> {
@@ -325,12 +332,7 @@ fn bindings(bindings: &[Value]) -> Vec<Finding> {
     let mut findings = Vec::new();
     findings.extend((in_force > 0).then(|| Finding::fine(format!("QuotaBindings in force: {in_force}"))));
     findings.extend(bindings.iter().flat_map(binding_problems));
-    for mut finding in bindings.iter().filter_map(|binding| warning("QuotaBinding", binding)) {
-        if ["so nothing is counted", "so it denies every request"].iter().any(|effect| finding.what.contains(effect)) {
-            finding.level = Level::Problem;
-        }
-        findings.push(finding);
-    }
+    findings.extend(bindings.iter().filter_map(|binding| warning("QuotaBinding", binding)));
     findings
 }
 
@@ -361,10 +363,7 @@ fn overrides(overrides: &[Value]) -> Vec<Finding> {
     let see = "see: kubectl get quotaoverrides --all-namespaces";
     let mut findings = Vec::new();
     findings.extend((in_force > 0).then(|| Finding::fine(format!("QuotaOverrides in force: {in_force}"))));
-    let is_partly_hidden = |object: &&Value| {
-        let enforced = condition(object, "Enforced").filter(|it| it["status"] == "True");
-        enforced.and_then(|it| it["message"].as_str()).is_some_and(|message| message.contains("has no effect"))
-    };
+    let is_partly_hidden = |object: &&Value| warnings(object).iter().any(|it| it.is(WarningReason::PartlyHidden));
     let partly_hidden = overrides.iter().filter(is_partly_hidden).count();
     findings.extend((partly_hidden > 0).then(|| {
         let what = format!("QuotaOverrides that lose against another override for some requests: {partly_hidden}");

@@ -412,7 +412,7 @@ impl PolicyReconciler {
             since_start: self.denials.since_start(&policy),
         };
         let warned = self.unreachable.warning(name).map(|warning| PolicySummary {
-            warnings: [warning, &policy.warnings].concat(),
+            warnings: std::iter::once(warning).chain(&policy.warnings).cloned().collect(),
             ..PolicySummary::clone(&policy)
         });
         let mut update = policy_status(warned.as_ref().unwrap_or(&policy), &state?, denied, &Time(Timestamp::now()));

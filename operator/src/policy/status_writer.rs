@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::stream::{self, StreamExt as _};
 use quorate_crds::cluster_status::PoliciesStatus;
 use quorate_crds::conditions::Finding;
-use quorate_crds::{QuotaBindingStatus, QuotaOverrideStatus, RateLimitCluster};
+use quorate_crds::{QuotaBindingStatus, QuotaOverrideStatus, QuotaPolicyStatus, RateLimitCluster};
 use quorate_limits::PolicyName;
 use serde::Serialize;
 use serde_json::json;
@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::CONTROLLER;
 use super::cache::ObjectCache;
 use super::cache::binding_summary::BindingSummary;
-use super::cache::override_summary::OverrideSummary;
+use super::cache::override_summary::{OverrideSummary, ReportedStatus};
 use super::cache::policy_summary::PolicySummary;
 use super::cache::watched::{SummarizedResource, Summary, version_of};
 use super::fair_queue::FairQueue;
@@ -59,7 +59,8 @@ impl StatusWriter<'_> {
         let mut failed = Vec::new();
         while !queue.is_empty() {
             let names = std::iter::from_fn(|| queue.pop());
-            let writes: Vec<_> = names.filter_map(|name| prepare(&name)).take(WRITES_IN_A_ROW).collect();
+            let writes = names.filter_map(|name| prepare(&name)).filter(|write| !self.is_futile(write));
+            let writes: Vec<_> = writes.take(WRITES_IN_A_ROW).collect();
             let mut results = stream::iter(writes).map(|write| self.patch(write)).buffer_unordered(WRITES_MAX);
             while let Some(result) = results.next().await {
                 self.heartbeat.beat();
@@ -72,12 +73,35 @@ impl StatusWriter<'_> {
         queue.extend(failed);
     }
 
+    /// Whether the write would only add `status.warnings`, which an older CRD lacks. It would be repeated forever.
+    fn is_futile(&self, write: &StatusWrite) -> bool {
+        match write {
+            StatusWrite::Policy(policy, PolicyStatusUpdate { status, .. }) => {
+                self.cache.policies().crd_lacks_warnings
+                    && policy.status == Some(QuotaPolicyStatus { warnings: Vec::new(), ..status.clone() })
+            }
+            StatusWrite::Override(summary, status) => {
+                self.cache.overrides().crd_lacks_warnings
+                    && summary.status.digest
+                        == ReportedStatus::of(&QuotaOverrideStatus { warnings: Vec::new(), ..status.clone() }).digest
+            }
+            StatusWrite::Binding(binding, status, _) => {
+                self.cache.bindings().crd_lacks_warnings
+                    && binding.status == Some(QuotaBindingStatus { warnings: Vec::new(), ..status.clone() })
+            }
+        }
+    }
+
     async fn patch(&self, write: StatusWrite) -> Result<(), PolicyName> {
         let context = self.context;
         match write {
             StatusWrite::Policy(policy, update) => {
                 let Some(written) = self.patch_status(&*policy, &update.status).await? else { return Ok(()) };
                 context.metrics.policy_status_writes.inc();
+                if !update.status.warnings.is_empty() {
+                    self.cache.policies().crd_lacks_warnings =
+                        written.status.as_ref().is_none_or(|it| it.warnings.is_empty());
+                }
                 self.cache.policies().record_write(written);
                 let before = policy.status.as_ref().map_or(&[][..], |status| &status.conditions);
                 context.events.publish_changes(&policy.reference(), before, &update.findings).await;
@@ -86,11 +110,18 @@ impl StatusWriter<'_> {
             StatusWrite::Override(summary, status) => {
                 let Some(written) = self.patch_status(&*summary, &status).await? else { return Ok(()) };
                 context.metrics.override_status_writes.inc();
+                if !status.warnings.is_empty() {
+                    self.cache.overrides().crd_lacks_warnings = !written.status.has_warnings;
+                }
                 self.cache.overrides().record_write(written);
             }
             StatusWrite::Binding(binding, status, findings) => {
                 let Some(written) = self.patch_status(&*binding, &status).await? else { return Ok(()) };
                 context.metrics.binding_status_writes.inc();
+                if !status.warnings.is_empty() {
+                    self.cache.bindings().crd_lacks_warnings =
+                        written.status.as_ref().is_none_or(|it| it.warnings.is_empty());
+                }
                 self.cache.bindings().record_write(written);
                 let before = binding.status.as_ref().map_or(&[][..], |status| &status.conditions);
                 context.events.publish_changes(&binding.reference(), before, &findings).await;

@@ -138,14 +138,14 @@ fn unmanaged_cluster(cluster: &RateLimitCluster) -> Option<Value> {
 fn unmanaged_policy(policy: &QuotaPolicy) -> Option<Value> {
     let before = policy.status.clone()?;
     let conditions = unmanaged_conditions(before.conditions.clone(), policy.metadata.generation);
-    let next = QuotaPolicyStatus { enforced_on: None, conditions, ..before.clone() };
+    let next = QuotaPolicyStatus { enforced_on: None, conditions, warnings: Vec::new(), ..before.clone() };
     (next != before).then(|| json!(next))
 }
 
 fn unmanaged_override(resource: &QuotaOverride) -> Option<Value> {
     let before = resource.status.clone()?;
     let conditions = unmanaged_conditions(before.conditions.clone(), resource.metadata.generation);
-    let next = QuotaOverrideStatus { conditions, ..before.clone() };
+    let next = QuotaOverrideStatus { conditions, warnings: Vec::new(), ..before.clone() };
     (next != before).then(|| json!(next))
 }
 
@@ -153,6 +153,7 @@ fn unmanaged_binding(binding: &QuotaBinding) -> Option<Value> {
     let (before, generation) = (binding.status.as_ref()?, binding.metadata.generation);
     let mut next = before.clone();
     next.conditions = unmanaged_conditions(next.conditions, generation);
+    next.warnings.clear();
     for ancestor in &mut next.ancestors {
         ancestor.conditions = unmanaged_conditions(std::mem::take(&mut ancestor.conditions), generation);
         // Only the whole object has the conditions of kstatus.

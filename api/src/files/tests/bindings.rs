@@ -164,3 +164,19 @@ fn key_from_a_header_that_clients_extend_is_reported() {
     let keys = "keys: [{key: client_id, from: Header, name: X-Forwarded-For}]";
     assert_one(&warned(keys, &format!("limits: [{{{DAILY}}}]")), "spec.keys[0].name: X-Forwarded-For is a list");
 }
+
+#[test]
+fn warning_of_a_binding_has_its_effect() {
+    use crate::MistakeEffect::{CountsNothing, DeniesEverything, Other};
+    let policy = document("QuotaPolicy", "p", &format!("countBy: [client_id], limits: [{{{DAILY}, unit: tokens}}]"));
+    let policy = parse_policy(policy.as_bytes(), true).unwrap();
+    for (text, effect) in [
+        (binding("a", "domain: other"), CountsNothing),
+        (document("QuotaBinding", "a", "keys: [{key: path, from: Path}]"), CountsNothing),
+        (binding("a", "costs: [{unit: tokens, reserve: 11, from: ResponseJson, name: /total}]"), DeniesEverything),
+        (binding("a", ""), Other),
+    ] {
+        let found = binding_warnings(&parse_binding(text.as_bytes(), true).unwrap(), [&policy]);
+        assert_eq!(found.iter().map(|it| it.effect).collect::<Vec<_>>(), [effect], "{text}");
+    }
+}

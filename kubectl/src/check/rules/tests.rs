@@ -403,3 +403,42 @@ fn overrides_that_lose_for_some_requests_are_counted_in_an_advice() {
     let found = found(|s| s.overrides = Some(vec![losing, quota_override("True", "OnEveryMember")]));
     assert!(matches!(&found[..], [(Level::Advice, text)] if text.contains("for some requests: 1")), "{found:?}");
 }
+
+#[test]
+fn reason_of_a_warning_decides_whatever_its_message_says() {
+    type Objects = fn(&mut InstallationSnapshot) -> &mut Option<Vec<Value>>;
+    let [policies, overrides, bindings]: [Objects; 3] =
+        [|s| &mut s.policies, |s| &mut s.overrides, |s| &mut s.bindings];
+    for (objects, reason, message, expected) in [
+        (bindings, "CountsNothing", "a; b", Some((Level::Problem, "shop/api: a -> b"))),
+        (bindings, "DeniesEverything", "a", Some((Level::Problem, "a -> correct its spec"))),
+        (bindings, "LikelyMistake", "so nothing is counted; b", Some((Level::Advice, "counted -> b"))),
+        (bindings, "OfALaterVersion", "a; b", Some((Level::Advice, "a -> b"))),
+        (policies, "LikelyMistake", "a; b", Some((Level::Advice, "shop/search: a -> b"))),
+        (policies, "SlotsNeedReservations", "a; b", None),
+        (overrides, "PartlyHidden", "a", Some((Level::Advice, "for some requests: 1"))),
+        (overrides, "LikelyMistake", "has no effect", None),
+    ] {
+        let found = found(|s| {
+            let status = &mut first(objects(s))["status"];
+            status["warnings"] = json!([{"reason": reason, "message": message}]);
+            status["conditions"][0]["message"] = "ok. Warning: it has no effect, so nothing is counted".into();
+        });
+        assert_eq!(found.len(), usize::from(expected.is_some()), "{reason}: {found:?}");
+        if let Some((level, text)) = expected {
+            assert!(found[0].0 == level && found[0].1.contains(text), "{reason}: {found:?}");
+        }
+    }
+}
+
+#[test]
+fn status_without_the_list_is_judged_by_the_phrases_of_older_operators() {
+    for (message, level) in [
+        ("ok. Warning: no policy, so nothing is counted; add one", Level::Problem),
+        ("ok. Warning: too much, so it denies every request without an override; reserve less", Level::Problem),
+        ("ok. Warning: odd; correct it. Warning: another", Level::Advice),
+    ] {
+        let found = found(|s| first(&mut s.bindings)["status"]["conditions"][0]["message"] = message.into());
+        assert!(found.len() == 1 && found[0].0 == level, "{message}: {found:?}");
+    }
+}

@@ -20,7 +20,7 @@ use crate::limiter::{CallError, Failure};
 use crate::policy::admission::Rejection;
 use crate::policy::cache::binding_summary::BindingSummary;
 use crate::policy::cache::delivery::{ClusterDeliveries, Delivery};
-use crate::policy::cache::describe::mistakes_text;
+use crate::policy::cache::describe::binding_warnings;
 use crate::policy::cache::index::Lookup;
 use crate::policy::definitions::{OF_BINDINGS, are_being_removed};
 use crate::policy::overrides::reconcile::ClusterInputs;
@@ -292,7 +292,7 @@ impl BindingReconciler {
                     is_done &= is_on_every_member;
                     let warnings = warnings.filter(|_| !has_new_policies).or_else(|| {
                         let in_domain = domains.get(binding.domain.as_str()).into_iter().flatten().copied();
-                        is_known.then(|| mistakes_text(&quorate_api::binding_warnings(binding, in_domain)))
+                        is_known.then(|| binding_warnings(&quorate_api::binding_warnings(binding, in_domain)))
                     });
                     let warnings = warnings.unwrap_or_default();
                     Delivery::Stored { conflicts: conflicts.clone(), is_on_every_member, warnings }

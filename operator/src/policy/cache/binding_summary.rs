@@ -14,8 +14,9 @@ use crate::context::BindingObject;
 use crate::names::ClusterKey;
 use crate::policy::admission::Rejection;
 
-/// The memory of a cached binding without its content: the summary, its entries in maps, and a status with long messages.
-const FIXED_BYTES: usize = 6 << 10;
+/// The memory of a cached binding without its content: the summary, its entries in maps, and a status with long messages
+/// and warnings.
+const FIXED_BYTES: usize = 7 << 10;
 /// What a route may add to the status.
 const ROUTE_BYTES: usize = 3 << 10;
 

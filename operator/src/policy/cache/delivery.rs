@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use quorate_crds::RateLimitCluster;
+use quorate_crds::{RateLimitCluster, StatusWarning};
 use quorate_limits::PolicyName;
 
 use crate::names::ClusterKey;
@@ -23,8 +23,7 @@ pub enum Delivery {
         /// The target routes that the cluster's version lacks, each with the reason.
         conflicts: BTreeMap<String, String>,
         is_on_every_member: bool,
-        /// Sentences about likely mistakes, to follow another sentence.
-        warnings: String,
+        warnings: Vec<StatusWarning>,
     },
 }
 

@@ -1,32 +1,52 @@
-//! The texts about a policy's spec in its status. Pure.
+//! The texts about a spec in its status: warnings, and a policy's limits. Pure.
 
 use std::fmt::Write as _;
 
 use quorate_api::spec::{Algorithm, Enforcement, LimitSpec};
-use quorate_crds::{FieldError, QuotaPolicySpec};
+use quorate_api::{BindingWarning, MistakeEffect};
+use quorate_crds::{FieldError, QuotaPolicySpec, StatusWarning, WarningReason};
 
 /// Maximum length of the column LIMITS in characters, without the notes at its end.
 const LIMITS_CHARS_MAX: usize = 200;
-/// Maximum number of likely mistakes in the condition `Accepted`.
-const WARNINGS_MAX: usize = 3;
+/// Maximum number of likely mistakes of a spec in its status.
+const MISTAKES_MAX: usize = 3;
+// A policy may also have an unreachable limit, and slots.
+const _: () = assert!(MISTAKES_MAX + 2 <= quorate_crds::warnings::WARNINGS_MAX);
 /// Behind a gateway alone, a `Concurrency` limit would silently limit nothing.
-const SLOTS_WARNING: &str = ". Only reservations take slots of its Concurrency limit. Requests that cannot release a slot \
+const SLOTS_WARNING: &str = "Only reservations take slots of its Concurrency limit. Requests that cannot release a slot \
                              (increment, check, Envoy and other gateways) take none, and are denied while all are taken";
 
-/// Sentences about likely mistakes, to follow another sentence; empty if there are none.
-pub fn warnings_text(spec: &QuotaPolicySpec) -> String {
-    let mut text = mistakes_text(&quorate_api::warnings(spec));
-    if spec.limits.iter().any(|limit| limit.algorithm == Algorithm::Concurrency) {
-        text += SLOTS_WARNING;
-    }
-    text
+pub fn likely_mistake(mistake: &FieldError) -> StatusWarning {
+    StatusWarning::new(WarningReason::LikelyMistake, &mistake.to_string())
 }
 
-/// The first of these warnings, to follow another sentence.
-pub fn mistakes_text(mistakes: &[FieldError]) -> String {
+/// The warnings that depend on no other policy.
+pub fn policy_warnings(spec: &QuotaPolicySpec) -> Vec<StatusWarning> {
+    let has_slots = spec.limits.iter().any(|limit| limit.algorithm == Algorithm::Concurrency);
+    let slots = has_slots.then(|| StatusWarning::new(WarningReason::SlotsNeedReservations, SLOTS_WARNING));
+    quorate_api::warnings(spec).iter().take(MISTAKES_MAX).map(likely_mistake).chain(slots).collect()
+}
+
+/// The first of these warnings, as a status has them.
+pub fn binding_warnings(found: &[BindingWarning]) -> Vec<StatusWarning> {
+    let convert = |warning: &BindingWarning| {
+        let reason = match warning.effect {
+            MistakeEffect::CountsNothing => WarningReason::CountsNothing,
+            MistakeEffect::DeniesEverything => WarningReason::DeniesEverything,
+            MistakeEffect::Other => WarningReason::LikelyMistake,
+        };
+        StatusWarning::new(reason, &warning.to_string())
+    };
+    found.iter().take(MISTAKES_MAX).map(convert).collect()
+}
+
+/// The warnings as sentences that follow the message of the condition `Accepted`; empty if there are none.
+pub fn warnings_text(warnings: &[StatusWarning]) -> String {
     let mut text = String::new();
-    for mistake in mistakes.iter().take(WARNINGS_MAX) {
-        let _ = write!(text, ". Warning: {mistake}");
+    // The condition `Enforced` says what is hidden.
+    for warning in warnings.iter().filter(|warning| !warning.is(WarningReason::PartlyHidden)) {
+        let label = if warning.is(WarningReason::SlotsNeedReservations) { "" } else { "Warning: " };
+        let _ = write!(text, ". {label}{}", warning.message);
     }
     text
 }

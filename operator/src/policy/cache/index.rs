@@ -58,6 +58,8 @@ pub struct Index<S: Summary> {
     listed: BTreeSet<Option<String>>,
     /// The number of resources by the type and the status of their conditions.
     conditions: BTreeMap<(String, String), usize>,
+    /// Whether the last status that was written with `warnings` came back without them.
+    pub crd_lacks_warnings: bool,
 }
 
 #[derive(Debug)]
@@ -114,6 +116,7 @@ impl<S: Summary> Default for Index<S> {
             groups: HashMap::new(),
             listed: BTreeSet::new(),
             conditions: BTreeMap::new(),
+            crd_lacks_warnings: false,
         }
     }
 }

@@ -4,11 +4,11 @@
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 use quorate_api::spec::{Enforcement, PolicyDocument};
-use quorate_crds::{QuotaPolicyStatus, Reason};
+use quorate_crds::{QuotaPolicyStatus, Reason, StatusWarning};
 use quorate_limits::{Policy, PolicyName};
 use siphasher::sip128::SipHasher13;
 
-use super::describe::{limits_text, warnings_text};
+use super::describe::{limits_text, policy_warnings};
 use super::watched::{ObjectVersion, Summary, bounded, invalid_or_unsupported, name_of, version_of};
 use crate::context::PolicyObject;
 use crate::names::{ClusterKey, USE_EVENTS};
@@ -18,7 +18,7 @@ use crate::policy::shares::PolicySize;
 /// A larger document is not cached, but read from the API server when it has to be sent.
 const DOCUMENT_BYTES_MAX: usize = 1024;
 /// The memory of a cached policy without its texts: the summary, a status, and its entries in maps.
-const FIXED_BYTES: usize = 1200;
+const FIXED_BYTES: usize = 1224;
 
 /// A valid policy, reduced to what is needed to compare and to count it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,8 +67,8 @@ pub struct PolicySummary {
     pub enforcement: Enforcement,
     /// For `status.limits`.
     pub limits: String,
-    /// For the condition `Accepted`.
-    pub warnings: String,
+    /// For `status.warnings` and the condition `Accepted`.
+    pub warnings: Vec<StatusWarning>,
     pub wants_use_events: bool,
     pub status: Option<QuotaPolicyStatus>,
 }
@@ -91,7 +91,7 @@ impl PolicySummary {
             document: json.filter(|json| json.len() <= DOCUMENT_BYTES_MAX).map(|json| json.as_str().into()),
             enforcement: resource.spec.enforcement,
             limits: limits_text(&resource.spec),
-            warnings: bounded(&warnings_text(&resource.spec)),
+            warnings: policy_warnings(&resource.spec),
             wants_use_events: resource.annotations().get(USE_EVENTS).is_some_and(|value| value == "true"),
             status: resource.status.clone(),
         }
@@ -149,7 +149,11 @@ impl Summary for PolicySummary {
             + self.name.name.len()
             + self.domain.as_ref().map_or(0, String::len)
             + self.limits.len()
-            + self.warnings.len()
+            + self
+                .warnings
+                .iter()
+                .map(|it| size_of::<StatusWarning>() + it.reason.len() + it.message.len())
+                .sum::<usize>()
             + error;
         FIXED_BYTES + self.document.as_ref().map_or(0, |json| json.len()) + 4 * repeated
     }

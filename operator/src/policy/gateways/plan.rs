@@ -122,7 +122,7 @@ impl<'a> GatewayPlanner<'a> {
                 outcome.clone_from(&whole);
             }
         }
-        let warnings = if let Delivery::Stored { warnings, .. } = delivery { warnings.clone() } else { String::new() };
+        let warnings = if let Delivery::Stored { warnings, .. } = delivery { warnings.clone() } else { Vec::new() };
         self.plan
             .reports
             .insert(binding.name.clone(), (Arc::clone(binding), BindingReport { whole, routes, warnings }));

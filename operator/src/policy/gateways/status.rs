@@ -6,10 +6,11 @@ use std::collections::BTreeMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use quorate_crds::binding_status::{ANCESTORS_MAX, AncestorRef, AncestorStatus, CONTROLLER_NAME, ROUTES_CHARS_MAX};
 use quorate_crds::conditions::{Finding, MESSAGE_CHARS_MAX, set_condition, set_kstatus};
-use quorate_crds::{ConditionStatus, ConditionType, QuotaBindingStatus, Reason};
+use quorate_crds::{ConditionStatus, ConditionType, QuotaBindingStatus, Reason, StatusWarning};
 
 use crate::policy::cache::binding_summary::BindingSummary;
 use crate::policy::cache::delivery::Delivery;
+use crate::policy::cache::describe::warnings_text;
 use crate::policy::cache::foreign::kinds::Reference;
 
 use ConditionStatus::{False, True, Unknown};
@@ -27,8 +28,8 @@ pub struct BindingReport {
     pub whole: Outcome,
     /// For each route, under each of its parents.
     pub routes: Vec<(Reference, Outcome)>,
-    /// For the condition `Accepted`.
-    pub warnings: String,
+    /// For `status.warnings` and the condition `Accepted`.
+    pub warnings: Vec<StatusWarning>,
 }
 
 impl Outcome {
@@ -125,12 +126,13 @@ pub fn binding_status(
         AncestorStatus { ancestor_ref, controller_name: CONTROLLER_NAME.to_owned(), conditions }
     };
     let worst = report.routes.iter().fold(&report.whole, |worst, (_, outcome)| worst.worse(outcome));
-    let findings = worst.findings(binding, &report.warnings);
+    let findings = worst.findings(binding, &warnings_text(&report.warnings));
     let mut status = QuotaBindingStatus {
         observed_generation: binding.generation,
         routes: Some(routes_text(&binding.routes)).filter(|text| !text.is_empty()),
         ancestors: outcomes.into_iter().take(ANCESTORS_MAX).map(ancestor).collect(),
         conditions: updated(current.conditions.clone(), &findings),
+        warnings: if findings[0].status == True { report.warnings.clone() } else { Vec::new() },
     };
     set_kstatus(&mut status.conditions);
     (status, findings)

@@ -69,9 +69,24 @@ async fn binding_reaches_the_nodes_before_the_gateway_and_is_removed_from_both()
     assert_eq!((&owner["kind"], &owner["uid"]), (&json!("QuotaBinding"), &json!("uid-a")));
     let accepted = kubernetes.get(BINDING).unwrap()["status"]["conditions"][0]["message"].to_string();
     assert!(accepted.contains("Warning: spec.domain: no policy has the domain"), "{accepted}");
+    assert_eq!(kubernetes.get(BINDING).unwrap()["status"]["warnings"][0]["reason"], "CountsNothing");
     kubernetes.remove(BINDING);
     kubernetes.until("its removal", |it| (it.bindings().is_empty() && it.get(OURS).is_none()).then_some(())).await;
     assert_eq!(kubernetes.policies().1.len(), 1, "policies stay");
+}
+
+#[tokio::test]
+async fn binding_with_a_warning_is_not_written_again_if_the_crd_lacks_the_list() {
+    let (kubernetes, context) = prepared().await;
+    kubernetes.undeclare("warnings");
+    kubernetes.add(binding("shop/a", &["r"], 1));
+    let _running = start(&context);
+    until_enforced(&kubernetes).await;
+    kubernetes.writes();
+    // Its status shows that the operator has handled all bindings again.
+    let other = kubernetes.add(with(binding("shop/b", &[], 2), &json!({ "spec": { "keys": [] } })));
+    until_reason(&kubernetes, &other, "Invalid").await;
+    assert!(!kubernetes.writes().contains(&format!("PATCH {BINDING}/status")));
 }
 
 #[tokio::test]

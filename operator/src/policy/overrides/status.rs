@@ -5,9 +5,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use quorate_api::Hidden;
 use quorate_crds::conditions::{Finding, set_condition, set_kstatus};
-use quorate_crds::{ConditionStatus, ConditionType, QuotaOverrideStatus, Reason};
+use quorate_crds::{ConditionStatus, ConditionType, QuotaOverrideStatus, Reason, StatusWarning, WarningReason};
 
 use crate::policy::admission::Rejection;
+use crate::policy::cache::describe::warnings_text;
 use crate::policy::cache::override_summary::{OverrideContent, OverrideSummary, ReportedStatus};
 
 use ConditionStatus::{False, True, Unknown};
@@ -43,11 +44,15 @@ pub fn changed_override_status(
         observed_generation: summary.generation,
         client: texts.as_ref().map(|texts| texts.client.to_string()),
         limits: texts.as_ref().map(|texts| texts.limits.to_string()),
-        conditions: Vec::new(),
+        ..QuotaOverrideStatus::default()
     };
     let mut findings = findings(state);
-    if let Some(warning) = texts.and_then(|texts| texts.warning).filter(|_| findings[0].status == True) {
-        findings[0].message = format!("{}. Warning: {warning}", findings[0].message);
+    if findings[0].status == True {
+        status.warnings.extend(texts.and_then(|texts| texts.warning));
+        if let OverrideState::Hidden(Hidden { is_always: false, message }) = state {
+            status.warnings.push(StatusWarning::new(WarningReason::PartlyHidden, &format!("the override {message}")));
+        }
+        findings[0].message += &warnings_text(&status.warnings);
     }
     for (finding, before) in findings.iter().zip(summary.status.conditions) {
         let since = before.filter(|(status, ..)| *status == finding.status).map_or(now, |(_, _, since)| since);

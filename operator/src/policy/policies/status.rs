@@ -8,7 +8,9 @@ use quorate_crds::{ConditionStatus, ConditionType, QuotaPolicyStatus, Reason};
 
 use super::plan::DISABLED_FOR;
 use crate::policy::admission::Rejection;
+use crate::policy::cache::describe::warnings_text;
 use crate::policy::cache::policy_summary::PolicySummary;
+use crate::policy::cache::watched::bounded;
 
 use ConditionStatus::{False, True, Unknown};
 
@@ -91,6 +93,7 @@ pub fn policy_status(
     };
     if let PolicyState::Accepted { revision, members } = state {
         status.revision = i64::try_from(*revision).ok();
+        status.warnings.clone_from(&policy.warnings);
         let is_on = policy.enforcement != Enforcement::Disabled;
         status.enforced_on = members.filter(|_| is_on).map(|m| format!("{}/{}", m.enforcing(*revision), m.count()));
         status.denied = denied.since_start.map(denied_text);
@@ -157,7 +160,8 @@ fn findings(policy: &PolicySummary, state: &PolicyState<'_>) -> [Finding; 2] {
             ((Unknown, Reason::NotSent, message.clone()), (False, Reason::NotSent, message))
         }
         PolicyState::Accepted { revision, members } => {
-            let valid = format!("RateLimitCluster {cluster} accepts the policy{}", policy.warnings);
+            let valid =
+                format!("RateLimitCluster {cluster} accepts the policy{}", bounded(&warnings_text(&policy.warnings)));
             ((True, Reason::Valid, valid), enforcement(policy.enforcement, cluster, *revision, *members))
         }
     };

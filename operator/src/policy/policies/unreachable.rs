@@ -8,13 +8,14 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::time::Duration;
 
 use quorate_api::{PolicyIndex, unreachable_limits};
+use quorate_crds::StatusWarning;
 use quorate_limits::{KeyMatch, Policy, PolicyName, ValueMatch};
 use tokio::task::yield_now;
 use tokio::time::Instant;
 
 use super::stored::StoredPolicies;
 use crate::policy::cache::ObjectCache;
-use crate::policy::cache::watched::bounded;
+use crate::policy::cache::describe::likely_mistake;
 
 /// A cluster with more policies than this is checked at most every [`INTERVAL`].
 const FEW: usize = 1000;
@@ -24,8 +25,8 @@ const CHECKS_IN_A_ROW: usize = 128;
 
 #[derive(Debug, Default)]
 pub struct UnreachableLimits {
-    /// A sentence for the condition `Accepted` of each such policy.
-    warnings: HashMap<PolicyName, String>,
+    /// The first such limit of each policy.
+    warnings: HashMap<PolicyName, StatusWarning>,
     /// The id of the cluster and the revision of its policies at the last check, and its time.
     checked: Option<(String, u64, Instant)>,
     /// Whether the last check has read any overrides, and whether overrides have changed since.
@@ -34,8 +35,8 @@ pub struct UnreachableLimits {
 }
 
 impl UnreachableLimits {
-    pub fn warning(&self, name: &PolicyName) -> Option<&str> {
-        self.warnings.get(name).map(String::as_str)
+    pub fn warning(&self, name: &PolicyName) -> Option<&StatusWarning> {
+        self.warnings.get(name)
     }
 
     /// An override of the general policy may make a limit reachable.
@@ -65,7 +66,7 @@ impl UnreachableLimits {
                     of_other.or_insert_with(|| OverriddenClients::of(cache, &other.name)).may_include(&policy.matches)
                 };
                 if let Some(first) = unreachable_limits(policy, index.candidates(policy), raises).first() {
-                    warnings.insert(policy.name.clone(), bounded(&format!(". Warning: {first}")));
+                    warnings.insert(policy.name.clone(), likely_mistake(first));
                 }
             }
             yield_now().await;
@@ -154,7 +155,7 @@ mod tests {
         assert_eq!(unreachable.update(&stored, &cache).await, BTreeSet::new());
         tokio::time::advance(INTERVAL).await;
         assert_eq!(unreachable.update(&stored, &cache).await.len(), FEW);
-        assert!(unreachable.warning(&name("shop/p999")).unwrap().contains("policy shop/all"));
+        assert!(unreachable.warning(&name("shop/p999")).unwrap().message.contains("policy shop/all"));
         tokio::time::advance(INTERVAL).await;
         assert_eq!(unreachable.update(&stored, &cache).await, BTreeSet::new());
     }

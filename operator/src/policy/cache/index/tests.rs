@@ -74,7 +74,7 @@ fn namespace_with_too_many_policies_is_cut_off_until_they_fit_again() {
     let mut index = PolicyIndex::default();
     list(&mut index, Vec::new());
     let mut flood = watched(object("flood/p", "shop/edge", 1));
-    flood.summary.warnings = "x".repeat(1 << 20);
+    flood.summary.warnings = vec![quorate_crds::StatusWarning { reason: String::new(), message: "x".repeat(1 << 20) }];
     for number in 0..12 {
         flood.summary.name.name = format!("p{number}");
         index.apply(None, Event::Apply(flood.clone()));

@@ -5,11 +5,12 @@ mod columns;
 use std::hash::{Hash as _, Hasher as _};
 
 use k8s_openapi::jiff::Timestamp;
-use quorate_crds::{ConditionStatus, QuotaOverrideStatus, Reason};
+use quorate_crds::{ConditionStatus, QuotaOverrideStatus, Reason, StatusWarning};
 use quorate_limits::{PolicyName, QuotaOverride, ValueMatch};
 use siphasher::sip::SipHasher13;
 
 use self::columns::{client_text, values_text};
+use super::describe::likely_mistake;
 use super::watched::{ObjectVersion, Summary, bounded, invalid_or_unsupported, name_of, version_of};
 use crate::context::OverrideObject;
 use crate::policy::admission::Rejection;
@@ -60,14 +61,14 @@ pub struct OverrideTexts {
     pub client: Box<str>,
     /// For `status.limits`.
     pub limits: Box<str>,
-    /// Its first likely mistake, for the condition `Accepted`.
-    pub warning: Option<String>,
+    /// Its first likely mistake.
+    pub warning: Option<StatusWarning>,
 }
 
 impl OverrideTexts {
     fn of(definition: &QuotaOverride) -> Self {
         let warnings = quorate_api::override_warnings(&quorate_api::OverrideDocument::from(definition).spec);
-        let warning = warnings.first().map(ToString::to_string);
+        let warning = warnings.first().map(likely_mistake);
         Self { client: client_text(definition), limits: values_text(definition), warning }
     }
 }
@@ -126,6 +127,7 @@ pub fn convert(resource: &OverrideObject) -> Result<QuotaOverride, Rejection> {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReportedStatus {
     pub generation: Option<i64>,
+    pub has_warnings: bool,
     /// Of everything but times.
     pub digest: u64,
     /// The status, the reason and the last transition of each of [`CONDITIONS`].
@@ -135,7 +137,7 @@ pub struct ReportedStatus {
 impl ReportedStatus {
     pub fn of(status: &QuotaOverrideStatus) -> Self {
         let mut hasher = SipHasher13::new();
-        (status.observed_generation, &status.client, &status.limits).hash(&mut hasher);
+        (status.observed_generation, &status.client, &status.limits, &status.warnings).hash(&mut hasher);
         let mut all: Vec<_> = status
             .conditions
             .iter()
@@ -149,7 +151,12 @@ impl ReportedStatus {
             let reason = Reason::ALL.iter().find(|it| it.as_str() == condition.reason)?;
             Some((*status, *reason, condition.last_transition_time.0))
         });
-        Self { generation: status.observed_generation, digest: hasher.finish(), conditions }
+        Self {
+            generation: status.observed_generation,
+            has_warnings: !status.warnings.is_empty(),
+            digest: hasher.finish(),
+            conditions,
+        }
     }
 }
 

@@ -27,7 +27,7 @@ struct World {
 }
 
 fn stored(is_on_every_member: bool) -> Delivery {
-    Delivery::Stored { conflicts: BTreeMap::new(), is_on_every_member, warnings: String::new() }
+    Delivery::Stored { conflicts: BTreeMap::new(), is_on_every_member, warnings: Vec::new() }
 }
 
 fn rejected(reason: Reason) -> Delivery {

@@ -100,6 +100,20 @@ fn policy_that_never_matches_is_accepted_with_a_warning() {
 }
 
 #[test]
+fn warnings_of_a_policy_are_listed_while_it_is_accepted() {
+    let (mut policy, members) = (policy("shop/search", "edge", 100), LiveMembers(vec![7]));
+    assert!(update(&policy, None, &accepted(7, &members), 1).status.warnings.is_empty());
+    policy.spec.count_by = vec!["tenant, user".to_owned()];
+    policy.spec.limits[0].algorithm = quorate_api::spec::Algorithm::Concurrency;
+    let status = update(&policy, None, &accepted(7, &members), 1).status;
+    let [mistake, slots] = &status.warnings[..] else { panic!("{status:?}") };
+    assert_eq!([&mistake.reason, &slots.reason], ["LikelyMistake", "SlotsNeedReservations"]);
+    let ending = format!("accepts the policy. Warning: {}. {}", mistake.message, slots.message);
+    assert!(status.conditions[0].message.ends_with(&ending), "{status:?}");
+    assert!(update(&policy, Some(&status), &PolicyState::NotSent { why: "" }, 2).status.warnings.is_empty());
+}
+
+#[test]
 fn number_of_denied_requests_previous_while_nobody_counts() {
     let (policy, members) = (policy("shop/search", "edge", 100), LiveMembers(vec![7, 7, 7]));
     let denied = |current: Option<&QuotaPolicyStatus>, state: &PolicyState<'_>, denied| {

@@ -191,6 +191,33 @@ async fn invisible_character_is_a_warning_in_the_condition_accepted() {
     let object = scene.kubernetes.get(&override_path("shop/o0")).unwrap();
     let message = object["status"]["conditions"][0]["message"].as_str().unwrap();
     assert!(message.contains(r#"Warning: spec.match[0].exact: "acme\r" has an invisible character"#), "{message}");
+    assert_eq!(object["status"]["warnings"][0]["reason"], "LikelyMistake");
+    scene.assert_at_rest().await;
+}
+
+#[tokio::test]
+async fn override_with_a_warning_is_written_once_if_the_crd_lacks_the_list() {
+    let mut scene = PolicyScene::with_overrides(1).await;
+    scene.kubernetes.undeclare("warnings");
+    edit_override(&scene.kubernetes, "shop/o0", &json!({ "match": [{ "key": "client_id", "exact": "acme\r" }] }));
+    assert!(scene.reconcile_overrides().await);
+    let object = scene.kubernetes.get(&override_path("shop/o0")).unwrap();
+    assert!(object["status"]["conditions"][0]["message"].as_str().unwrap().contains("Warning: "), "{object}");
+    scene.kubernetes.change(&override_path("shop/o0"), &json!({ "metadata": { "labels": { "a": "b" } } }));
+    scene.assert_at_rest().await;
+}
+
+#[tokio::test]
+async fn override_that_loses_for_some_requests_has_the_warning_partly_hidden() {
+    let mut scene = PolicyScene::with_overrides(1).await;
+    let inline = json!([{ "match": [{ "key": "plan", "exact": "free" }], "exempt": true }]);
+    scene
+        .kubernetes
+        .change(&path("shop/p"), &json!({ "metadata": { "generation": 2 }, "spec": { "overrides": inline } }));
+    assert!(scene.reconcile_overrides().await);
+    let status = &scene.kubernetes.get(&override_path("shop/o0")).unwrap()["status"];
+    assert_eq!(status["warnings"][0]["reason"], "PartlyHidden", "{status}");
+    assert_eq!(status["conditions"][0]["message"], "the cluster accepts the override");
     scene.assert_at_rest().await;
 }
 

@@ -53,3 +53,22 @@ async fn only_an_override_for_the_same_client_ends_the_warning() {
     assert!(scene.reconcile_overrides().await);
     assert!(scene.message("shop/acme").contains(WARNING));
 }
+
+#[tokio::test]
+async fn status_without_the_list_gets_it_unless_the_crd_lacks_it() {
+    for (is_declared, reason) in [(true, json!("LikelyMistake")), (false, json!(null))] {
+        let mut scene = scene().await;
+        scene.kubernetes.change(&path("shop/acme"), &json!({ "status": { "warnings": [] } }));
+        if !is_declared {
+            scene.kubernetes.undeclare("warnings");
+        }
+        scene = scene.restarted();
+        assert!(scene.reconcile_overrides().await);
+        assert_eq!(scene.kubernetes.get(&path("shop/acme")).unwrap()["status"]["warnings"][0]["reason"], reason);
+        assert!(scene.message("shop/acme").contains(WARNING));
+        scene.writes();
+        // Any change of the resource has its status computed again.
+        scene.kubernetes.change(&path("shop/acme"), &json!({ "metadata": { "labels": { "a": "b" } } }));
+        scene.assert_at_rest().await;
+    }
+}

@@ -1,0 +1,55 @@
+//! `status.warnings` of policies, overrides and bindings.
+
+use kube::KubeSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::conditions::MESSAGE_CHARS_MAX;
+
+pub const WARNINGS_MAX: usize = 8;
+
+/// Something in an accepted object that may not work as intended.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, KubeSchema)]
+pub struct StatusWarning {
+    /// The kind of warning, in one stable word. `CountsNothing`: no policy counts the binding's requests.
+    /// `DeniesEverything`: the binding reserves more than a limit ever admits. `PartlyHidden`: another override takes
+    /// precedence for some requests, or for some time. `SlotsNeedReservations`: only reservations take slots of the
+    /// policy's `Concurrency` limit. `LikelyMistake`: anything else. Later versions may add reasons.
+    #[schemars(length(min = 1, max = 64))]
+    pub reason: String,
+    /// What is affected, and what to do. The wording may change.
+    #[schemars(length(max = MESSAGE_CHARS_MAX))]
+    pub message: String,
+}
+
+/// The reasons that this version knows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WarningReason {
+    LikelyMistake,
+    CountsNothing,
+    DeniesEverything,
+    PartlyHidden,
+    SlotsNeedReservations,
+}
+
+impl WarningReason {
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::LikelyMistake => "LikelyMistake",
+            Self::CountsNothing => "CountsNothing",
+            Self::DeniesEverything => "DeniesEverything",
+            Self::PartlyHidden => "PartlyHidden",
+            Self::SlotsNeedReservations => "SlotsNeedReservations",
+        }
+    }
+}
+
+impl StatusWarning {
+    /// Truncates a message that the schema would refuse.
+    pub fn new(reason: WarningReason, message: &str) -> Self {
+        Self { reason: reason.as_str().to_owned(), message: message.chars().take(MESSAGE_CHARS_MAX).collect() }
+    }
+
+    pub fn is(&self, reason: WarningReason) -> bool {
+        self.reason == reason.as_str()
+    }
+}
