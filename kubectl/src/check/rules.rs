@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use kube::CustomResourceExt as _;
-use quorate_crds::{QuotaBinding, Reason, WarningReason};
+use quorate_crds::{QuotaBinding, Reason, StatusWarning, WarningReason};
 use serde_json::Value;
 
 use super::backups::backups;
@@ -310,15 +310,15 @@ fn cause(status: &Value) -> Option<&Value> {
     not_true("Accepted").or(not_true("Enforced").filter(|condition| !is_intended(condition)))
 }
 
-/// The first likely mistake that the operator has found in an accepted policy or binding, such as a limit that cannot be
-/// reached.
+/// The worst likely mistake that the operator has found in an accepted policy or binding, such as a limit that cannot be
+/// reached. Among equals it is the first.
 fn warning(kind: &str, object: &Value) -> Option<Finding> {
+    let is_problem = |it: &StatusWarning| it.is(WarningReason::CountsNothing) || it.is(WarningReason::DeniesEverything);
     // Every `Concurrency` limit has that warning, however it is used.
-    let warning = warnings(object).into_iter().find(|it| !it.is(WarningReason::SlotsNeedReservations));
-    let warning = warning.filter(|_| is_current(object))?;
+    let mistakes = warnings(object).into_iter().filter(|it| !it.is(WarningReason::SlotsNeedReservations));
+    let warning = mistakes.min_by_key(|it| !is_problem(it)).filter(|_| is_current(object))?;
     let (what, remedy) = warning.message.rsplit_once("; ").unwrap_or((&warning.message, "correct its spec"));
-    let is_problem = warning.is(WarningReason::CountsNothing) || warning.is(WarningReason::DeniesEverything);
-    let level = if is_problem { Level::Problem } else { Level::Advice };
+    let level = if is_problem(&warning) { Level::Problem } else { Level::Advice };
     Some(Finding {
         level,
         ..Finding::advice(printable(&format!("{kind} {}: {what}", name(object))), printable(remedy))

@@ -437,6 +437,7 @@ fn status_without_the_list_is_judged_by_the_phrases_of_older_operators() {
         ("ok. Warning: no policy, so nothing is counted; add one", Level::Problem),
         ("ok. Warning: too much, so it denies every request without an override; reserve less", Level::Problem),
         ("ok. Warning: odd; correct it. Warning: another", Level::Advice),
+        ("ok. Warning: odd; correct it. Warning: no policy, so nothing is counted; add one", Level::Problem),
     ] {
         let found = found(|s| first(&mut s.bindings)["status"]["conditions"][0]["message"] = message.into());
         assert!(found.len() == 1 && found[0].0 == level, "{message}: {found:?}");
