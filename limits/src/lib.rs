@@ -38,7 +38,7 @@ pub mod binding {
     pub use crate::tables::binding_table::{BindingLookup, BindingTable, StoredBinding};
 }
 
-pub use accounts::{AccountPage, AccountPosition, EventPage, PeriodSpan};
+pub use accounts::{AccountPage, AccountPosition, AdjustmentPage, Completeness, EventPage, Lost, Pending, PeriodSpan};
 pub use base::codec::{CodecError, TooLarge};
 pub use base::date::{ClusterDate, Date};
 pub use base::level::{self as feature_level, Level};
@@ -54,7 +54,8 @@ pub use locks::{
     LockOutcome, LockQuery, LockStatus, OWNER_LOCKS_MAX, OwnerStatus, PERMITS_MAX, UNCONFIRMED_NS, Wait,
 };
 pub use log::accounts::{
-    AccountChange, AccountCommand, AccountOutcome, AccountPeriod, Adjust, Adjustment, Event, EventCursor, TOTAL_MAX,
+    AccountChange, AccountCommand, AccountOutcome, AccountPeriod, Adjust, Adjustment, Booked, Event, EventCursor,
+    Figures, GivenBack, PeriodTerms, TOTAL_MAX, Trace,
 };
 pub use log::command::{
     Attempt, Batch, Charge, Command, CounterId, Lease, Part, PolicyChange, RequestKey, ReservationCommand,
@@ -72,10 +73,10 @@ pub use log::outcome::{
 pub use log::overrides::{OverrideChange, OverrideOutcome, OverrideRefusal};
 pub use log::part_outcome::{EncodedOutcomes, PartOutcome};
 pub use log::resolved::Resolved;
-pub use log::spending::{ClientValues, Spending};
+pub use log::spending::{AccountKeys, ChargeTerms, ClientValues, Spending};
 pub use log::{encoded, sessions};
 pub use machine::StateMachine;
-pub use machine::accounts::AccountMemory;
+pub use machine::accounts::{AccountMemory, ReportIdMemory};
 pub use machine::long_work::LongWork;
 pub use machine::restore::{PAUSE_MIN_NS, Restore};
 pub use machine::restored_holders::{DATE_ERROR_NS, age_ns};

@@ -20,12 +20,13 @@ use crate::log::sessions::Sessions;
 use crate::members::Members;
 use crate::policy::Policy;
 use crate::policy::staging::Staging;
-use crate::tables::accounts::{AccountClock, AccountRegister, Events};
+use crate::tables::accounts::{AccountClock, AccountRegister, EditTime, Events, Statements, TermsPass};
 use crate::tables::binding_table::BindingTable;
 use crate::tables::counters::Counters;
 use crate::tables::keyspaces::KeyspaceTable;
 use crate::tables::override_table::{Moment, OverrideTable};
 use crate::tables::policy_table::PolicyTable;
+use crate::tables::report_ids::ReportIds;
 use crate::tables::reservation_table::{ReservationTable, legacy};
 use crate::tables::slot_queues::SlotQueues;
 use crate::tables::text_hash::domain_hash;
@@ -52,6 +53,9 @@ pub(crate) struct ReplicatedState {
     pub counters: Counters,
     pub register: AccountRegister,
     pub events: Events,
+    pub statements: Arc<Statements>,
+    pub report_ids: ReportIds,
+    pub terms_pass: TermsPass,
     pub keyspaces: Arc<KeyspaceTable>,
     pub origin: Option<Origin>,
     /// See [`StateMachine::awaits_age`](crate::StateMachine::awaits_age).
@@ -77,6 +81,11 @@ impl ReplicatedState {
         }
         if !self.level.has_variants() && level.has_variants() && self.counters.len() > 0 {
             Arc::make_mut(&mut self.table).inherit_counters(self.now, |row| self.overrides.varying_life_ns(row));
+        }
+        if !self.level.has_statements() && level.has_statements() {
+            self.register.peaks.raise(self.date.estimate(self.now).unwrap_or_default());
+            let time = EditTime::of(self.account_clock());
+            Arc::make_mut(&mut self.table).raise_books(time);
         }
         self.overrides.raise(level);
         if level > self.level {
@@ -142,6 +151,11 @@ impl ReplicatedState {
         self.decision_context(self.now).account_clock()
     }
 
+    /// How much of the maximum number of counters is unused.
+    pub fn free_counters(&self) -> u64 {
+        self.settings.counters_max.saturating_sub(self.counters.weight())
+    }
+
     pub fn hash(&self) -> u128 {
         self.hash_of_rest().with(self.counters.sum())
     }
@@ -176,6 +190,11 @@ impl ReplicatedState {
             hasher.write(&codec::encode(&(self.awaits_age, self.locks.restored(), self.reservations.restored())));
             hasher.write(&codec::encode(&(self.table.books(), &self.register, self.reservations.spendings())));
             self.events.hash(&mut hasher);
+        }
+        if self.level.has_snapshot_version_5() {
+            hasher.write(&codec::encode(&(self.table.retirements(), self.register.peaks.since_raise)));
+            hasher.write(&codec::encode(&(&self.statements, &self.terms_pass)));
+            self.report_ids.hash(&mut hasher);
         }
         if !self.bindings.is_unused() {
             hasher.write(&codec::encode(&self.bindings.to_stored()));

@@ -17,6 +17,15 @@ pub(super) fn ids_of<'a>(
     row: &'a PolicyRow,
     client: &'a [(String, String)],
 ) -> impl Iterator<Item = [CounterId; 2]> {
+    ids_by_book(state, row, client).map(|(_, ids)| ids)
+}
+
+/// The same, each with its book.
+pub(super) fn ids_by_book<'a>(
+    state: &'a ReplicatedState,
+    row: &'a PolicyRow,
+    client: &'a [(String, String)],
+) -> impl Iterator<Item = (&'a Book, [CounterId; 2])> {
     let values =
         |book: &Book| book.keys.iter().map(|key| value_of(client, key).map(Cow::Borrowed)).collect::<Option<Vec<_>>>();
     let most = row.books.kept(state.now).filter_map(values).map(|values| values.len()).max();
@@ -25,6 +34,6 @@ pub(super) fn ids_of<'a>(
         let counted =
             book.keys.iter().zip(&given).map(|(key, value)| row.policy.counted_value(key, value, state.level));
         let identity = CounterIdentity::of_book(&state.settings.secret, &row.policy.name, book);
-        Some([identity.with(&given), identity.with(&counted.collect::<Vec<_>>())])
+        Some((book, [identity.with(&given), identity.with(&counted.collect::<Vec<_>>())]))
     })
 }

@@ -4,22 +4,27 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::load;
-use super::lookup::ids_of;
-use crate::base::codec;
+use super::lookup::ids_by_book;
+use super::statement::{Completeness, Pending, Statement};
+use super::trail::adjustments_of;
+use super::{TermsSource, load, running_period};
 use crate::base::date::Date;
+use crate::base::level::Level;
 use crate::base::time::ClusterTime;
 use crate::log::accounts::{AccountPeriod, Adjustment, Event, EventCursor};
 use crate::log::command::CounterId;
 use crate::policy::conditions::value_of;
 use crate::policy::{Policy, PolicyId, PolicyName};
 use crate::state::ReplicatedState;
-use crate::tables::accounts::{Account, AccountClock, Book, DatePeaks, OpenCharges, StoredAdjustment, Tally};
+use crate::tables::accounts::{
+    Account, AccountClock, Book, DatePeaks, EndRange, OpenCharges, Statements, UnsettledPeriods,
+};
 use crate::tables::algorithm::CounterValue;
-use crate::tables::counters::CounterKind;
+use crate::tables::counters::{Counter, CounterKind, CounterShard};
+use crate::tables::override_table::OverrideTable;
 use crate::tables::policy_table::{PolicyRow, PolicyTable};
 
-/// How many counters one page visits, and how many accounts it takes.
+/// How many counters one page visits, and how many accounts or adjustments it takes.
 const VISITED_MAX: usize = 8192;
 const ACCOUNTS_MAX: usize = 256;
 /// How many of its latest adjustments a client's page has.
@@ -53,7 +58,15 @@ pub struct AccountPage {
     pub adjustments: Vec<Adjustment>,
     policy: (PolicyId, Arc<Policy>),
     accounts: Vec<(CounterId, CounterValue)>,
+    /// Only for the page of one client: its counters from before `accounts`.
+    running: Vec<(AccountPosition, AccountPeriod)>,
+    /// Whether it has all accounts that its list selects.
+    is_of_one_client: bool,
+    level: Level,
     table: Arc<PolicyTable>,
+    overrides: OverrideTable,
+    statements: Arc<Statements>,
+    unsettled: UnsettledPeriods,
     times: (ClusterTime, Date),
     peaks: DatePeaks,
     open: OpenCharges,
@@ -67,7 +80,13 @@ impl AccountPage {
             adjustments: Vec::new(),
             policy: (id, Arc::clone(&row.policy)),
             accounts: Vec::new(),
+            running: Vec::new(),
+            is_of_one_client: false,
+            level: state.level,
             table: Arc::clone(&state.table),
+            overrides: state.overrides.clone(),
+            statements: Arc::clone(&state.statements),
+            unsettled: state.reservations.charges.unsettled.clone(),
             times: (clock.now, clock.today),
             peaks: clock.peaks.clone(),
             open: clock.open.clone(),
@@ -76,29 +95,27 @@ impl AccountPage {
 
     pub(crate) fn starting_at(state: &ReplicatedState, name: &PolicyName, from: AccountPosition) -> Option<Self> {
         let found @ (policy, _) = state.table.find_accounts(name, state.now)?;
-        let (mut page, mut listed) = (Self::empty(state, found), Vec::new());
-        for (visited, (shard, counter)) in state.counters.from(CounterId(from.account)).enumerate() {
-            if visited == VISITED_MAX || listed.len() == ACCOUNTS_MAX {
-                page.next = Some(AccountPosition { account: counter.id.0, period: 0 });
-                break;
-            }
-            if counter.policy() == policy && counter.kind() == CounterKind::Account {
-                listed.push((shard, counter));
-            }
-        }
-        state.counters.warm_extensions(listed.iter().map(|(_, counter)| counter.id));
-        page.accounts = listed.into_iter().map(|(shard, counter)| (counter.id, shard.value(counter))).collect();
-        Some(page)
+        let (listed, next) = visit(state, policy, CounterKind::Account, from);
+        let accounts = listed.into_iter().map(|(shard, counter)| (counter.id, shard.value(counter))).collect();
+        Some(Self { next, accounts, ..Self::empty(state, found) })
     }
 
     pub(crate) fn of_client(state: &ReplicatedState, name: &PolicyName, client: &[(String, String)]) -> Option<Self> {
         let found @ (policy, row) = state.table.find_accounts(name, state.now)?;
         let mut page = Self::empty(state, found);
-        for ids in ids_of(state, row, client) {
-            let Some((account, _)) = ids.into_iter().find_map(|id| load(state, policy, id)) else { continue };
-            let id = account.id;
-            page.accounts.extend(state.counters.get(id, policy).map(|value| (id, value)));
-            page.adjustments.extend(adjustments_of(state, policy, &account).take(ADJUSTMENTS_MAX));
+        page.is_of_one_client = page.is_whole(client);
+        for (book, ids) in ids_by_book(state, row, client) {
+            if let Some((account, book)) = ids.into_iter().find_map(|id| load(state, policy, id)) {
+                let (id, client) = (account.id, account.client(book));
+                page.accounts.extend(state.counters.get(id, policy).map(|value| (id, value)));
+                let latest = adjustments_of(state, policy, &account).take(ADJUSTMENTS_MAX);
+                page.adjustments.extend(latest.map(|it| Adjustment { client: Some(Arc::clone(&client)), ..it }));
+            } else if state.level.has_statements() && book.opens_accounts() {
+                page.running.extend(ids.into_iter().find_map(|id| {
+                    let period = running_period(state, policy, book, id, client)?;
+                    Some((AccountPosition { account: id.0, period: 0 }, period))
+                }));
+            }
         }
         page.adjustments.sort_by_key(|adjustment| std::cmp::Reverse(adjustment.at));
         page.adjustments.truncate(ADJUSTMENTS_MAX);
@@ -116,7 +133,7 @@ impl AccountPage {
 
     /// The `countBy` keys of the policy, and then those that only its earlier accounts have.
     pub fn keys(&self) -> Vec<String> {
-        distinct(self.books().flat_map(|book| &book.keys).map(String::as_str))
+        keys_of(self.books())
     }
 
     /// The names of the limits that have accounts: first the policy's present ones, in their order.
@@ -129,36 +146,77 @@ impl AccountPage {
         self.books().any(|book| book.keys.iter().all(|key| value_of(client, key).is_some()))
     }
 
-    /// The periods of its accounts, those of each in the order of time. Only a page that is not one client's is in the order
-    /// of the positions.
-    pub fn periods(&self, span: PeriodSpan) -> impl Iterator<Item = (AccountPosition, AccountPeriod)> {
-        let ((now, today), row) = (self.times, self.table.row(self.policy.0));
-        let clock = AccountClock { now, today, peaks: &self.peaks, open: &self.open };
-        let accounts =
-            self.accounts.iter().filter_map(move |(id, value)| Account::read(*id, value, &row?.books, clock));
-        accounts.flat_map(move |(mut account, book)| {
-            let tallies = match span {
-                PeriodSpan::Open => self.open_period(&mut account, book, clock).into_iter().collect(),
-                PeriodSpan::Ended { after, by } => {
-                    let mut ended = account.ended(book, clock);
-                    ended.retain(|tally| after.seconds() < tally.end && tally.end <= by.seconds());
-                    ended
-                }
-            };
-            let client = if tallies.is_empty() { Arc::default() } else { account.client(book) };
-            tallies.into_iter().map(move |tally| {
-                // An account has one open period, which must not be listed again if the next one begins between two pages.
-                let period = if span == PeriodSpan::Open { 0 } else { tally.number };
-                (
-                    AccountPosition { account: account.id.0, period },
-                    account.show(&tally, Arc::clone(&client), book, clock),
-                )
-            })
+    /// Whether the page of this client has every period whose client has these values. Otherwise some accounts have further keys,
+    /// and only a visit of all accounts finds them.
+    pub fn is_whole(&self, client: &[(String, String)]) -> bool {
+        let is_named = |book: &Book| book.keys.iter().all(|key| value_of(client, key).is_some());
+        self.books().filter(|book| has_keys(book, client)).all(is_named)
+    }
+
+    /// Whether a retired limit counts by all these keys, and maybe by more. False without any key.
+    pub fn has_retired_with(&self, client: &[(String, String)]) -> bool {
+        !client.is_empty() && self.books().any(|book| book.is_retired() && has_keys(book, client))
+    }
+
+    fn clock(&self) -> AccountClock<'_> {
+        AccountClock { now: self.times.0, today: self.times.1, peaks: &self.peaks, open: &self.open }
+    }
+
+    /// Whether the list of a span is complete, for all limits or for those with this name. `None` for open periods, and below
+    /// [`INVOICES`](crate::base::level::INVOICES). Only the page of one client disregards the reservations of others.
+    pub fn completeness(&self, span: PeriodSpan, name: Option<&str>) -> Option<Completeness> {
+        let PeriodSpan::Ended { after, by } = span else { return None };
+        let (policy, clock) = (self.policy.0, self.clock());
+        let row = self.table.row(policy).filter(|_| self.level.has_statements())?;
+        let statement = Statement { policy, row, name, ends: EndRange::between(after.seconds(), by.seconds()) };
+        let ended = EndRange::between(after.seconds(), by.seconds().min(clock.reached()));
+        let is_unsettled = if self.is_of_one_client {
+            let mut periods = self.periods(PeriodSpan::Ended { after, by: Date::from_seconds(ended.last) });
+            periods.any(|(_, period)| !period.is_final && name.is_none_or(|name| name == &*period.name))
+        } else {
+            statement.calendar_books().any(|book| self.unsettled.has_any(policy, book, ended))
+        };
+        let pending = [(Pending::NotEnded, by.seconds() > clock.reached()), (Pending::NotFinal, is_unsettled)];
+        Some(Completeness {
+            pending: pending.into_iter().filter_map(|(reason, applies)| applies.then_some(reason)).collect(),
+            lost: statement.lost(&self.statements, &self.overrides, clock),
         })
     }
 
-    /// A client that has used nothing in the present period has an empty one, unless its limit is gone.
-    fn open_period(&self, account: &mut Account, book: &Book, clock: AccountClock<'_>) -> Option<Tally> {
+    /// The periods of its accounts, those of each in the order of time. Only a page that is not one client's is in the order
+    /// of the positions.
+    pub fn periods(&self, span: PeriodSpan) -> impl Iterator<Item = (AccountPosition, AccountPeriod)> {
+        let (row, clock) = (self.table.row(self.policy.0), self.clock());
+        let accounts =
+            self.accounts.iter().filter_map(move |(id, value)| Account::read(*id, value, &row?.books, clock));
+        let of_accounts = accounts.flat_map(move |(account, book)| match span {
+            PeriodSpan::Open => self.open_period(account, book).into_iter().collect(),
+            PeriodSpan::Ended { after, by } => {
+                self.ended_periods(&account, book, EndRange::between(after.seconds(), by.seconds()))
+            }
+        });
+        // Below `INVOICES` the books of a deleted policy do not say so.
+        let is_deleted = self.table.is_kept(self.policy.0);
+        of_accounts
+            .map(move |(at, period)| (at, AccountPeriod { is_retired: period.is_retired || is_deleted, ..period }))
+            .chain(self.running.iter().filter(move |_| span == PeriodSpan::Open).cloned())
+    }
+
+    fn ended_periods(&self, account: &Account, book: &Book, ends: EndRange) -> Vec<(AccountPosition, AccountPeriod)> {
+        let mut ended = account.ended(book, self.clock());
+        ended.retain(|tally| ends.contains(tally.end));
+        let client = if ended.is_empty() { Arc::default() } else { account.client(book) };
+        let shown = ended.iter().map(|tally| {
+            let position = AccountPosition { account: account.id.0, period: tally.number };
+            (position, account.show(tally, Arc::clone(&client), book, self.clock()))
+        });
+        shown.collect()
+    }
+
+    /// With the terms that apply now. A client that has used nothing in the present period has an empty one, unless its limit is
+    /// gone.
+    fn open_period(&self, mut account: Account, book: &Book) -> Option<(AccountPosition, AccountPeriod)> {
+        let (row, clock) = (self.table.row(self.policy.0)?, self.clock());
         if let Some(calendar) = book.calendar.as_ref().filter(|_| account.has_ended(clock)) {
             if book.until.is_some() || self.table.is_kept(self.policy.0) {
                 return None;
@@ -168,29 +226,47 @@ impl AccountPage {
                 if is_exact { calendar.bounds(clock.today) } else { account.estimate_period(calendar, clock) };
             account.enter((present, is_exact), calendar, book, clock);
         }
-        Some(*account.newest())
+        let terms = TermsSource { row, overrides: &self.overrides, level: self.level };
+        let overridden = terms.refresh(&mut account, book, clock);
+        let period = account.show(account.newest(), account.client(book), book, clock);
+        // An account has one open period, which must not be listed again if the next one begins between two pages.
+        Some((AccountPosition { account: account.id.0, period: 0 }, AccountPeriod { overridden, ..period }))
     }
+}
+
+/// The counters of a policy and a kind that one page has, and where the next page begins.
+pub(super) fn visit(
+    state: &ReplicatedState,
+    policy: PolicyId,
+    kind: CounterKind,
+    from: AccountPosition,
+) -> (Vec<(&CounterShard, &Counter)>, Option<AccountPosition>) {
+    let (mut listed, mut next) = (Vec::new(), None);
+    for (visited, (shard, counter)) in state.counters.from(CounterId(from.account)).enumerate() {
+        if visited == VISITED_MAX || listed.len() == ACCOUNTS_MAX {
+            next = Some(AccountPosition { account: counter.id.0, period: 0 });
+            break;
+        }
+        if counter.policy() == policy && counter.kind() == kind {
+            listed.push((shard, counter));
+        }
+    }
+    state.counters.warm_extensions(listed.iter().map(|(_, counter)| counter.id));
+    (listed, next)
+}
+
+fn has_keys(book: &Book, client: &[(String, String)]) -> bool {
+    client.iter().all(|(key, _)| book.keys.contains(key))
+}
+
+pub(super) fn keys_of<'a>(books: impl Iterator<Item = &'a Book>) -> Vec<String> {
+    distinct(books.flat_map(|book| &book.keys).map(String::as_str))
 }
 
 /// In the order of their first occurrence.
 fn distinct<'a>(texts: impl Iterator<Item = &'a str>) -> Vec<String> {
     let mut seen = BTreeSet::new();
     texts.filter(|text| seen.insert(*text)).map(ToOwned::to_owned).collect()
-}
-
-/// The newest first. An entry that has expired ends the list, also if a later adjustment has taken its id.
-fn adjustments_of<'a>(
-    state: &'a ReplicatedState,
-    policy: PolicyId,
-    account: &Account,
-) -> impl Iterator<Item = Adjustment> + use<'a> {
-    let (id, mut next) = (account.id, account.adjustments());
-    std::iter::from_fn(move || {
-        let (entry, count) = next?;
-        let stored = StoredAdjustment::read(&state.counters.get(entry, policy)?, state.now)?;
-        next = stored.previous;
-        (stored.account == id && next.map_or(0, |(_, before)| before) + 1 == count).then_some(stored.shown)
-    })
 }
 
 /// Some events of one namespace, the oldest first.
@@ -226,9 +302,6 @@ impl EventPage {
     /// Each event, with the cursor behind it.
     pub fn events(&self) -> impl Iterator<Item = (Event, EventCursor)> {
         let behind = (self.from.number + 1..).map(|number| EventCursor { number, ..self.from });
-        self.encoded
-            .iter()
-            .zip(behind)
-            .filter_map(|(bytes, cursor)| Some((codec::decode(bytes, "event").ok()?, cursor)))
+        self.encoded.iter().zip(behind).filter_map(|(bytes, cursor)| Some((Event::decode(bytes)?, cursor)))
     }
 }

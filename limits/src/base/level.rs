@@ -50,7 +50,11 @@ pub const ACCOUNTS: u32 = 4;
 /// Bindings ([`crate::Command::ChangeBindings`]).
 pub const BINDINGS: u32 = 4;
 
-/// The highest level that this release can apply. Level 5 has the rules and the snapshots of level 4.
+/// Accounts remember their terms and the ids of their reports, statements say whether they are complete, and adjustments are
+/// kept with their periods. Snapshots have version 5.
+pub const INVOICES: u32 = 5;
+
+/// The highest level that this release can apply.
 pub const LATEST: u32 = 5;
 
 /// The feature level of a cluster; 0 at the bootstrap. Each method says whether one rule is in force. Where an older rule
@@ -456,5 +460,41 @@ impl Level {
     #[inline]
     pub const fn reports_used(self) -> bool {
         self.0 >= ACCOUNTS
+    }
+}
+
+/// Level 5: invoices.
+impl Level {
+    /// An account remembers the keys that choose its plan, a period's limit never falls below what it has covered, and a denial
+    /// can write an event. Before, the last request set the limit of the whole period.
+    #[inline]
+    pub const fn remembers_terms(self) -> bool {
+        self.0 >= INVOICES
+    }
+
+    /// A report to an account counts once for 24 h, and no full share refuses a report or an adjustment of an existing account.
+    /// Before, an id counted once for 60 s.
+    #[inline]
+    pub const fn remembers_reports(self) -> bool {
+        self.0 >= INVOICES
+    }
+
+    /// The state records which ended periods are missing, and a retired limit ends its periods before it drops them. Before,
+    /// both went without a trace.
+    #[inline]
+    pub const fn has_statements(self) -> bool {
+        self.0 >= INVOICES
+    }
+
+    /// An adjustment has a note and the figures before it, and is kept as long as its period. Before, it was kept for 35 days.
+    #[inline]
+    pub const fn traces_adjustments(self) -> bool {
+        self.0 >= INVOICES
+    }
+
+    /// Snapshots have version 5, and the state hash includes what that version adds.
+    #[inline]
+    pub const fn has_snapshot_version_5(self) -> bool {
+        self.0 >= INVOICES
     }
 }

@@ -5,17 +5,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use smallvec::SmallVec;
 
 use super::DecisionContext;
-use super::writes::Writes;
+use super::writes::{Write, Writes};
 use crate::base::key_positions::KeyPositions;
 use crate::log::command::{Charge, CounterId};
 use crate::policy::{Enforcement, PolicyId};
 use crate::tables::accounts::Account;
-use crate::tables::algorithm::CounterValue;
+use crate::tables::algorithm::{CounterLayout, CounterValue};
 use crate::tables::counters::{Label, PolicyWeight};
 
 impl DecisionContext<'_> {
     /// Returns a policy whose share is too full for the new counters that it needs. A shadow policy with a full share
-    /// is not charged instead, because it must not deny a request; only a report, which is never denied, is refused then.
+    /// is not charged instead, because it must not deny a request; only a report, which is never denied, is refused then,
+    /// unless it [charges an account](Self::spare_report).
     /// A client with an account has paid for its counters in advance. Other clients that the policy already counts may grow
     /// beyond the share: first their bins are merged, and only at the [hard limit](Self::hard_room) are they refused.
     pub(super) fn find_full(
@@ -78,7 +79,7 @@ impl DecisionContext<'_> {
                 && !charges.first().is_some_and(Charge::is_report)
             {
                 uncharged.insert(policy);
-            } else {
+            } else if !self.spare_report(policy, charges, writes, uncharged) {
                 return Some(policy);
             }
         }
@@ -86,15 +87,53 @@ impl DecisionContext<'_> {
         None
     }
 
+    /// Keeps the full share of a policy from refusing a report that charges an existing account, by leaving out what needs room.
+    /// Returns false for other requests, and if an enforced policy needs a new account, whose bill would be lost in silence.
+    fn spare_report(
+        &self,
+        policy: PolicyId,
+        charges: &[Charge],
+        writes: &mut Writes,
+        uncharged: &mut BTreeSet<PolicyId>,
+    ) -> bool {
+        if !self.level.remembers_reports() || !charges.first().is_some_and(Charge::is_report) {
+            return false;
+        }
+        let writes_account =
+            |write: &&Write| write.charged.as_ref().is_some_and(|it| matches!(it.layout, CounterLayout::Account(_)));
+        let (existing, new): (Vec<&Write>, Vec<&Write>) =
+            writes.list.iter().filter(writes_account).partition(|write| self.is_account(write.policy, write.id));
+        let is_enforced = self.table.row(policy).is_some_and(|row| row.policy.enforcement == Enforcement::Enforce);
+        if existing.iter().all(|write| write.hits == 0)
+            || (is_enforced && new.iter().any(|write| write.policy == policy))
+        {
+            return false;
+        }
+        if existing.iter().all(|write| write.policy != policy) {
+            uncharged.insert(policy);
+            return true;
+        }
+        // The report names several clients of this policy, and only some have an account.
+        for write in writes.list.iter_mut().filter(|write| write.policy == policy && write.growth() > 0) {
+            if !self.is_account(policy, write.id) {
+                (write.charged, write.hits) = (None, 0);
+            }
+        }
+        true
+    }
+
+    fn is_account(&self, policy: PolicyId, id: CounterId) -> bool {
+        let stored = self.table.row(policy).zip(self.counters.get(id, policy));
+        stored.is_some_and(|(row, value)| Account::read(id, &value, &row.books, self.account_clock()).is_some())
+    }
+
     /// For each policy with accounts, whether all clients of the request have one.
     fn prepaid_policies(&self, charges: &[Charge]) -> BTreeMap<PolicyId, bool> {
         let mut policies = BTreeMap::new();
         for Charge { policy, counters, .. } in charges.iter().filter(|charge| !charge.counters.is_empty()) {
-            let Some(row) = self.table.row(*policy).filter(|row| !row.books.is_empty()) else { continue };
-            let account = |id: &CounterId| {
-                Account::read(*id, &self.counters.get(*id, *policy)?, &row.books, self.account_clock())
-            };
-            *policies.entry(*policy).or_insert(true) &= counters.iter().any(|id| account(id).is_some());
+            if self.table.row(*policy).is_some_and(|row| !row.books.is_empty()) {
+                *policies.entry(*policy).or_insert(true) &= counters.iter().any(|id| self.is_account(*policy, *id));
+            }
         }
         policies
     }

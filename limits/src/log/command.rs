@@ -192,6 +192,9 @@ pub enum ReservationCommand {
         hits: Option<u64>,
         costs: Costs,
     },
+    /// A report with a key. It is not partial, and has no reservation and no owner. Needs
+    /// [`INVOICES`](crate::base::level::INVOICES).
+    Report(Box<Attempt>),
 }
 
 impl From<ReservationCommand> for Command {

@@ -118,6 +118,8 @@ pub enum ReservationOutcome {
     Repeated(Box<Repeated>),
     /// In place of `Settled`, if the reservation or its settlement has costs.
     SettledCosts(Arc<SettledCosts>),
+    /// The report was charged to an account before. Nothing changed. Has the present state of the limits that it matches now.
+    AlreadyReported(Decision),
 }
 
 /// A first answer, with everything that is needed to render it although the policies may have changed.

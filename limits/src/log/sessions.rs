@@ -258,7 +258,9 @@ impl Sessions {
 
 fn states_of(outcome: &Outcome) -> u64 {
     match outcome {
-        Outcome::Decided(decision) => states_of_decision(decision),
+        Outcome::Decided(decision) | Outcome::Reservation(ReservationOutcome::AlreadyReported(decision)) => {
+            states_of_decision(decision)
+        }
         Outcome::Reservation(ReservationOutcome::Attempted(attempted)) => states_of_decision(&attempted.decision),
         Outcome::Reservation(ReservationOutcome::Repeated(repeated)) => {
             1 + repeated.labels.iter().map(LimitLabel::bytes).sum::<u64>() / 32

@@ -1,9 +1,10 @@
 //! Reads accounts and their events. Each call takes a bounded time, so that it delays no decision.
 
 use super::StateMachine;
-use crate::accounts::{AccountPage, AccountPosition, EventPage};
+use crate::accounts::{AccountPage, AccountPosition, AdjustmentPage, EventPage};
 use crate::log::accounts::EventCursor;
 use crate::policy::PolicyName;
+use crate::tables::text_hash::domain_hash;
 
 /// How much of its share of the counters a policy with accounts uses.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -16,6 +17,15 @@ pub struct AccountMemory {
     pub room: u64,
 }
 
+/// The ids of reports that a domain remembers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReportIdMemory {
+    pub domain: String,
+    pub ids: u64,
+    /// Every report that is younger counts once. It is 24 h, unless ids had to give way.
+    pub horizon_seconds: u64,
+}
+
 impl StateMachine {
     /// The next accounts of a policy, which may be deleted. A page can be empty without being the last. `None` if the policy
     /// has no accounts.
@@ -26,6 +36,23 @@ impl StateMachine {
     /// The same for the client with these `countBy` keys and values.
     pub fn account(&self, policy: &PolicyName, client: &[(String, String)]) -> Option<AccountPage> {
         AccountPage::of_client(&self.state, policy, client)
+    }
+
+    /// The next adjustments of all clients of a policy. A page can be empty without being the last. `None` if the policy has no
+    /// accounts.
+    pub fn adjustments(&self, policy: &PolicyName, from: AccountPosition) -> Option<AdjustmentPage> {
+        AdjustmentPage::starting_at(&self.state, policy, from)
+    }
+
+    /// For each domain with a policy that has remembered an id within the last 24 h.
+    pub fn report_ids(&self) -> Vec<ReportIdMemory> {
+        let state = &self.state;
+        let of_domain = |domain: &String| {
+            let ids = state.report_ids.of_domain(domain_hash(&state.settings, domain))?;
+            let horizon_seconds = ids.horizon_seconds(state.now);
+            Some(ReportIdMemory { domain: domain.clone(), ids: ids.count(), horizon_seconds })
+        };
+        if state.report_ids.is_empty() { Vec::new() } else { state.table.domains().filter_map(of_domain).collect() }
     }
 
     /// The events of a namespace behind a cursor, or from the oldest one.

@@ -14,6 +14,8 @@ impl StateMachine {
             ("reservations", own.reservations == other.reservations),
             ("queues for slots", own.slot_queues == other.slot_queues),
             ("events", own.events == other.events),
+            ("statements", own.statements == other.statements),
+            ("ids of reports", own.report_ids == other.report_ids),
             ("locks", own.locks == other.locks),
         ];
         tables.into_iter().find(|(_, is_equal)| !is_equal).map(|(name, _)| name)

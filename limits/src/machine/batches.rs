@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::StateMachine;
 use super::long_work::{LongWork, run};
 use super::parts::STRETCH;
+use crate::accounts::refresh_terms;
 use crate::base::codec::{CodecError, behind_version, decode_with, take};
 use crate::base::time::ClusterTime;
 use crate::log::command::{Batch, Command, Part};
@@ -111,6 +112,9 @@ impl StateMachine {
         self.state.reservations.apply_renewals(RENEWED_MAX);
         let called = self.call_waiters();
         self.called_waiters.extend(called);
+        if self.state.level.remembers_terms() {
+            refresh_terms(&mut self.state);
+        }
         self.sweep(batch.outcomes.is_empty(), self.state.counters.len().saturating_sub(batch.counters_before));
     }
 }

@@ -63,6 +63,8 @@ impl StateMachine {
         let mut ledger = self.ledger();
         Outcome::Reservation(match *command {
             ReservationCommand::Attempt(ref attempt) => return ledger.attempt(node, attempt),
+            ReservationCommand::Report(_) if !ledger.state.level.remembers_reports() => ReservationOutcome::NotYet,
+            ReservationCommand::Report(ref report) => return ledger.report(node, report),
             ReservationCommand::Lease(ref lease) => return ledger.lease(lease),
             ReservationCommand::Settle { reservation, hits } => {
                 ledger.settle(reservation, Some(hits), &Costs::default())

@@ -1,6 +1,7 @@
 //! The date, and the overrides that expire by it.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use super::StateMachine;
 use crate::base::date::Date;
@@ -27,17 +28,37 @@ impl StateMachine {
             self.check_restored_holders(offset_ns.map(|offset_ns| Date(now.0.saturating_add_signed(offset_ns))));
             let before = self.state.date.estimate(now);
             self.state.date.set(offset_ns, self.state.now, self.state.level);
-            if let Some((before, after)) =
-                before.zip(self.state.date.estimate(now)).filter(|_| self.state.register.opened > 0)
-            {
-                self.state.register.peaks.note(before, after, now);
+            let after = self.state.date.estimate(now);
+            if let Some((before, after)) = before.zip(after) {
+                self.note_date_change(before, after);
+            }
+            if self.state.statements.has_undated_restore() {
+                Arc::make_mut(&mut self.state.statements).date_restore(offset_ns.and(after));
             }
             self.expire_overrides();
         }
     }
 
+    fn note_date_change(&mut self, before: Date, after: Date) {
+        let state = &mut self.state;
+        let has_had_accounts = state.register.opened > 0;
+        if has_had_accounts {
+            state.register.peaks.note(before, after, state.now);
+        }
+        // Without accounts or books nobody has read a statement, so a wrong first date spoils none.
+        if let Some(ends) = state.register.peaks.keep_reached(before, after)
+            && (has_had_accounts || state.table.rows_with_books().next().is_some())
+        {
+            Arc::make_mut(&mut state.statements).note_rewind(ends);
+        }
+    }
+
     pub(super) fn expire_overrides(&mut self) {
         let (overrides, moment) = self.state.overrides_now();
+        let revision = overrides.revision();
         overrides.expire(moment);
+        if overrides.revision() != revision {
+            super::statements::start_terms_pass(&mut self.state);
+        }
     }
 }

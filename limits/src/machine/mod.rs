@@ -7,6 +7,7 @@ mod batches;
 mod bindings;
 mod commands;
 mod date;
+mod denials;
 pub mod long_work;
 mod parts;
 mod policies;
@@ -14,6 +15,7 @@ pub mod restore;
 pub mod restored_holders;
 mod sets;
 pub mod snapshot;
+mod statements;
 mod sweep;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,6 +35,9 @@ use crate::state::ReplicatedState;
 use crate::tables::matcher::Rules;
 use crate::tables::policy_table::PolicyTable;
 use crate::tables::reservation_table::LiveReservation;
+
+/// The longest time between two entries while accounts are getting their new terms.
+const TERMS_PASS_PAUSE_NS: u64 = 10_000_000;
 
 /// Applies batches to the replicated state of a cluster. The same batches, with the same memberships between them,
 /// always give the same state, to the byte.
@@ -192,11 +197,12 @@ impl StateMachine {
         status.left_ns
     }
 
-    /// When the next reservation frees slots or gives hits back, or the next override expires. That takes an entry, so the
-    /// leader should write one then.
+    /// When the next reservation frees slots or gives hits back, the next override expires, or more accounts get their new
+    /// terms. That takes an entry, so the leader should write one then.
     pub fn next_expiry(&self) -> Option<ClusterTime> {
         let of_overrides = self.state.overrides.next_expiry().and_then(|date| self.state.date.time_of(date));
-        self.state.reservations.next_expiry().into_iter().chain(of_overrides).min()
+        let of_terms = self.state.terms_pass.is_running().then(|| self.state.now.after(TERMS_PASS_PAUSE_NS));
+        self.state.reservations.next_expiry().into_iter().chain(of_overrides).chain(of_terms).min()
     }
 
     /// Whether a request with this key was admitted, so that its repetition charges nothing.

@@ -69,7 +69,7 @@ impl StateMachine {
                 PartOutcome::Done
             }
             Part::RaiseFeatureLevel(level) => {
-                self.state.raise(Level(*level));
+                super::statements::raise(&mut self.state, Level(*level));
                 PartOutcome::Done
             }
             Part::SetDate(offset_ns) => {
@@ -141,7 +141,9 @@ impl StateMachine {
 fn charges_of(command: &Command) -> &[Charge] {
     match command {
         Command::Decide { charges, .. } => charges.as_slice(),
-        Command::Reservation(ReservationCommand::Attempt(attempt)) => attempt.charges.as_slice(),
+        Command::Reservation(ReservationCommand::Attempt(attempt) | ReservationCommand::Report(attempt)) => {
+            attempt.charges.as_slice()
+        }
         Command::Reservation(ReservationCommand::Lease(lease)) => lease.charges.as_slice(),
         Command::Reset { .. }
         | Command::ChangePolicies(_)

@@ -1,8 +1,8 @@
 //! Turns the state of a backup into the first state of a new cluster. No log contains this step: all members get its result as
 //! a snapshot.
 
-use super::StateMachine;
 use super::snapshot::SnapshotError;
+use super::{StateMachine, statements};
 use crate::accounts::announce;
 use crate::base::date::Date;
 use crate::base::level::{LATEST, Level};
@@ -73,7 +73,8 @@ impl StateMachine {
         if !old.settings.is_bootstrapped() {
             return Err(SnapshotError::Content("the state before a bootstrap"));
         }
-        old.raise(Level(LATEST));
+        statements::raise(&mut old, Level(LATEST));
+        statements::note_restore(&mut old, Date(restore.wall_clock_us.saturating_mul(1000)));
         old.date.is_confirmed = false;
         let ended = old.now.after(restore.age_ns);
         // The first term is the higher one if an earlier restore had a clock that was ahead.

@@ -8,7 +8,7 @@
 //! `HeaderAdditions`, and that of version 3 then with `ExactAdditions`. Version 4 adds the edits of limits and the ends of kept use
 //! to the header, a label of 1 byte to each counter, and counters with variants, which follow their counter like older bins.
 //! So do the extensions of accounts and adjustments, but with a length of u32. The header ends with the `AccountAdditions` and
-//! the bindings.
+//! the bindings. Version 5 appends the `InvoiceAdditions` to the header.
 //!
 //! Integers are little-endian. The same state always gives the same bytes. The hash covers the whole state, so there is
 //! no other checksum.
@@ -34,7 +34,10 @@ use crate::members::Members;
 use crate::policy::staging::Staging;
 use crate::policy::{Algorithm, PolicyId};
 use crate::state::{HashOfRest, Origin, ReplicatedState};
-use crate::tables::accounts::{Account, AccountRegister, Books, Events, StoredAdjustment, StoredEvents};
+use crate::tables::accounts::{
+    Account, AccountRegister, Books, Events, Retirements, SinceRaise, Statements, StoredAdjustment, StoredEvents,
+    TermsPass,
+};
 use crate::tables::algorithm::{CounterLayout, CounterValue, CounterWords, sliding_bins};
 use crate::tables::binding_table::{BindingTable, StoredBindings};
 use crate::tables::counters::{self, Counter, CounterKind, CounterShard, Counters, Label};
@@ -42,12 +45,13 @@ use crate::tables::edits::Edits;
 use crate::tables::keyspaces::KeyspaceTable;
 use crate::tables::override_table::{OverrideTable, StoredOverrides};
 use crate::tables::policy_table::{KeptUntil, PolicyTable, StoredTable};
+use crate::tables::report_ids::{ReportIds, StoredReportIds};
 use crate::tables::reservation_table::{ReservationAdditions, ReservationTable, StoredReservations, StoredSpendings};
 use crate::tables::slot_queues::{SlotQueues, StoredSlotQueues};
 use crate::tables::variants;
 
 /// The versions of a snapshot: the second with [`Level::has_snapshot_version_2`], and so on. All can be read.
-pub const VERSIONS: [u8; 4] = [1, 2, 3, 4];
+pub const VERSIONS: [u8; 5] = [1, 2, 3, 4, 5];
 
 /// One counter: id, three words, policy, algorithm. From version 4 on its label follows.
 const COUNTER_BYTES: usize = 16 + 3 * 8 + 4 + 1;
@@ -58,7 +62,7 @@ const HASH_BYTES: usize = 16;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotError {
-    #[error("the snapshot has version {0}, but this release reads only versions 1 to 4; run the release that wrote it")]
+    #[error("the snapshot has version {0}, but this release reads only versions 1 to 5; run the release that wrote it")]
     Version(u8),
     /// Truncated, or not a snapshot at all.
     #[error("the snapshot is truncated after {0} bytes; fetch it from another member")]
@@ -99,6 +103,29 @@ struct HeaderAdditions {
     accounts: AccountAdditions,
     #[serde(skip)]
     bindings: StoredBindings,
+    #[serde(skip)]
+    invoices: InvoiceAdditions,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct InvoiceAdditions {
+    retirements: BTreeMap<PolicyId, Vec<Retirements>>,
+    since_raise: Option<SinceRaise>,
+    statements: Arc<Statements>,
+    report_ids: StoredReportIds,
+    terms_pass: TermsPass,
+}
+
+impl InvoiceAdditions {
+    fn of(state: &ReplicatedState) -> Self {
+        Self {
+            retirements: state.table.retirements(),
+            since_raise: state.register.peaks.since_raise,
+            statements: Arc::clone(&state.statements),
+            report_ids: state.report_ids.to_stored(),
+            terms_pass: state.terms_pass.clone(),
+        }
+    }
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -141,7 +168,9 @@ impl Header {
         let mut table = PolicyTable::from_stored(self.table, added.kept)?;
         table.set_traceable_since(&added.exact.traceable_since);
         table.set_edits(added.edits);
-        table.set_books(added.accounts.books);
+        table.set_books(added.accounts.books, added.invoices.retirements);
+        let mut register = added.accounts.register;
+        register.peaks.since_raise = added.invoices.since_raise;
         let state = ReplicatedState {
             settings: self.settings,
             now: self.now,
@@ -163,8 +192,11 @@ impl Header {
             )?,
             slot_queues: SlotQueues::from_stored(added.slot_queues)?,
             counters,
-            register: added.accounts.register,
+            register,
             events: Events::from_stored(added.accounts.events)?,
+            statements: added.invoices.statements,
+            report_ids: ReportIds::from_stored(added.invoices.report_ids)?,
+            terms_pass: added.invoices.terms_pass,
             keyspaces: added.exact.keyspaces,
             origin: added.exact.origin,
             awaits_age: false,
@@ -176,7 +208,12 @@ impl Header {
 /// The version of a state's snapshot.
 fn version_of(state: &ReplicatedState) -> u8 {
     let level = state.level;
-    let later = [level.has_snapshot_version_2(), level.has_snapshot_version_3(), level.has_snapshot_version_4()];
+    let later = [
+        level.has_snapshot_version_2(),
+        level.has_snapshot_version_3(),
+        level.has_snapshot_version_4(),
+        level.has_snapshot_version_5(),
+    ];
     VERSIONS[later.into_iter().map(usize::from).sum::<usize>()]
 }
 
@@ -263,6 +300,9 @@ impl Frozen {
             let (spendings, events) = (state.reservations.spendings(), state.events.to_stored());
             header = codec::append(header, &AccountAdditions { books, register, spendings, events });
             header = codec::append(header, &state.bindings.to_stored());
+        }
+        if version > VERSIONS[3] {
+            header = codec::append(header, &InvoiceAdditions::of(&state));
         }
         let mut piece = vec![version];
         piece.extend((header.len() as u64).to_le_bytes());
@@ -525,6 +565,9 @@ fn decode_header(bytes: &[u8], version: u8) -> Result<(Header, HeaderAdditions),
     if version > VERSIONS[2] {
         ((added.edits, added.restored, added.kept, added.accounts, added.bindings), rest) =
             postcard::take_from_bytes(rest).map_err(unreadable)?;
+    }
+    if version > VERSIONS[3] {
+        (added.invoices, rest) = postcard::take_from_bytes(rest).map_err(unreadable)?;
     }
     if rest.is_empty() { Ok((header, added)) } else { Err(SnapshotError::Content("extra bytes after the header")) }
 }

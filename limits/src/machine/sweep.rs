@@ -3,9 +3,11 @@
 use std::sync::Arc;
 
 use super::StateMachine;
+use crate::accounts::kept_adjustment;
 use crate::base::level::Level;
 use crate::base::time::ClusterTime;
 use crate::keys::{KeyClock, KeyEntry};
+use crate::log::command::CounterId;
 use crate::policy::Algorithm;
 use crate::state::ReplicatedState;
 use crate::tables::accounts::{Account, AccountClock, StoredAdjustment};
@@ -25,12 +27,21 @@ const SWEEP_TICK: u64 = 4096;
 /// After a counter did not fit, the sweep is faster by this many counters for each batch, until it has visited every
 /// counter once.
 const SWEEP_FAST: u64 = 16_384;
+/// An old adjustment stays while its account lists its period. Reading that account is slow, so a batch that is not empty does so
+/// for only one in this many.
+const OLD_ADJUSTMENT_TURNS: u64 = 16;
 
 impl StateMachine {
-    /// Drops expired counters and staged sets. `tick` is whether the batch was empty, and `created` the number of
+    /// Drops expired counters, staged sets and ids of reports. `tick` is whether the batch was empty, and `created` the number of
     /// counters that it created.
     pub(super) fn sweep(&mut self, tick: bool, created: u64) {
+        if tick && self.state.level.has_statements() {
+            self.drop_empty_books();
+        }
         let state = &mut self.state;
+        if !state.report_ids.is_empty() {
+            state.report_ids.sweep(state.now, state.free_counters());
+        }
         if tick && !state.staging.is_empty() {
             Arc::make_mut(&mut state.staging).expire(state.now);
         }
@@ -44,7 +55,7 @@ impl StateMachine {
         let account_clock = AccountClock { now: *now, today, peaks, open };
         // Most counters belong to the same policy as the one before.
         let mut last = None;
-        let clock = KeyClock::new(*now, date);
+        let (clock, mut old_adjustments) = (KeyClock::new(*now, date), Vec::new());
         counters.sweep(steps, |shard, counter| {
             if counter.kind() == CounterKind::Key {
                 return KeyEntry::from(counter.words()).has_ended(clock)
@@ -62,7 +73,12 @@ impl StateMachine {
             match counter.algorithm() {
                 Some(Algorithm::CalendarWindow) => window_has_expired(),
                 None if counter.kind() == CounterKind::Adjustment => {
-                    StoredAdjustment::has_expired(counter.words(), *now)
+                    let is_old = StoredAdjustment::is_old(counter.words(), *now);
+                    let stays_with_period = StoredAdjustment::stays_with_period(counter.words());
+                    if is_old && stays_with_period && (tick || has_turn(counter.id, *now)) {
+                        old_adjustments.push((counter.policy(), counter.id));
+                    }
+                    is_old && !stays_with_period
                 }
                 // Without its book an account is a calendar window again.
                 None if counter.kind() == CounterKind::Account => {
@@ -76,7 +92,17 @@ impl StateMachine {
                 _ => variants::has_expired(shard, counter, row, *now),
             }
         });
+        for (policy, entry) in old_adjustments {
+            if kept_adjustment(state, policy, entry).is_none() {
+                state.counters.remove(entry, policy);
+            }
+        }
     }
+}
+
+/// See [`OLD_ADJUSTMENT_TURNS`]. The turn passes on with each second.
+fn has_turn(entry: CounterId, now: ClusterTime) -> bool {
+    (u64::from(entry.0[15]) + now.since(ClusterTime(0)).as_secs()).is_multiple_of(OLD_ADJUSTMENT_TURNS)
 }
 
 /// The rule without [`Level::has_variants`]: a counter lives as long as by the slowest of its policy's limits and overrides.

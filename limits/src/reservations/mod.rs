@@ -3,12 +3,14 @@
 //! `attempt` returns the stored answer if the request's `id` is known. Otherwise it decides, charges, and records in
 //! the `ReservationTable` what it added to each counter. `lifetime` renews a reservation without touching a counter.
 //! `settlement` refunds or charges the difference. If nobody settles, the leader writes an entry at the expiry.
+//! `reporting` is `attempt` for a report, whose `id` an account remembers for much longer.
 
 mod attempt;
 mod charging;
 mod leasing;
 mod legacy;
 mod lifetime;
+mod reporting;
 mod settlement;
 #[cfg(test)]
 pub mod tests;

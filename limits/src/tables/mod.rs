@@ -10,6 +10,7 @@ pub mod keyspaces;
 pub mod matcher;
 pub mod override_table;
 pub mod policy_table;
+pub mod report_ids;
 pub mod reservation_table;
 pub mod slot_queues;
 pub mod text_hash;

@@ -1,6 +1,7 @@
 //! The policies in the replicated state: their owners, the revisions at which they changed, and how a change is
 //! applied.
 
+mod books;
 mod kept;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,7 +17,6 @@ use crate::base::codec;
 use crate::base::time::ClusterTime;
 use crate::log::command::{Charge, PolicyChange};
 use crate::log::outcome::{PolicyConflict, PolicyOutcome};
-use crate::policy::accounts::AccountOptions;
 use crate::policy::plan::Plan;
 use crate::policy::{Algorithm, Enforcement, Limit, Owner, Policy, PolicyId, PolicyKey, PolicyName};
 use crate::tables::accounts::Books;
@@ -416,32 +416,6 @@ impl PolicyTable {
             row.traceable_since = edits.record(limits, row.revision, now).unwrap_or(before.traceable_since);
             row.edits = edits;
         }
-    }
-
-    /// Opens and retires the books of the policies that the last change has written.
-    pub fn record_books(&mut self, before: &Self, now: ClusterTime) {
-        for (id, row) in self.rows.iter_mut().filter(|(_, row)| row.revision > before.revision) {
-            let (before, policy) = (before.rows.get(id), &row.policy);
-            // The change that drops `accounts` by mistake may drop `keepUseFor` with it.
-            let keep_ns = policy.options.keep_use_ns.or_else(|| before?.policy.options.keep_use_ns);
-            let keep_ns = keep_ns.unwrap_or(AccountOptions::KEEP_USE_NS);
-            row.books = before.map_or(&row.books, |before| &before.books).after(policy, row.revision, keep_ns, now);
-        }
-    }
-
-    /// A policy that has accounts, or had them until a while ago. It may have been deleted.
-    pub fn find_accounts(&self, name: &PolicyName, now: ClusterTime) -> Option<(PolicyId, &PolicyRow)> {
-        let id = *self.names.get(name).or_else(|| self.kept.names.get(name))?;
-        self.rows.get(&id).filter(|row| row.books.kept(now).next().is_some()).map(|row| (id, row))
-    }
-
-    /// [`PolicyRow::books`] of each row that has any. Snapshots have them from version 4 on.
-    pub fn books(&self) -> BTreeMap<PolicyId, Books> {
-        self.rows.iter().filter(|(_, row)| !row.books.is_empty()).map(|(id, row)| (*id, row.books.clone())).collect()
-    }
-
-    pub fn set_books(&mut self, mut books: BTreeMap<PolicyId, Books>) {
-        self.rows.iter_mut().for_each(|(id, row)| row.books = books.remove(id).unwrap_or_default());
     }
 
     /// Notes when counters get variants. `life_ns` is the longest life of a policy's counters, if its terms vary.

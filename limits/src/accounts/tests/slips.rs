@@ -2,15 +2,146 @@
 
 use super::*;
 
+/// Like [`world`], with the rules of 0.4.
+pub(super) fn world_of_level_4(policy: Policy) -> World {
+    let mut world = World::new(vec![]);
+    world.raise(feature_level::ACCOUNTS);
+    world.set_date("2027-03-30T12:00:00Z");
+    world.put(policy);
+    world
+}
+
+pub(super) fn renamed(limit: Limit) -> Limit {
+    Limit { name: "renamed".to_owned(), ..limit }
+}
+
+pub(super) fn yearly() -> Limit {
+    of_tokens(calendar("year", 1000, Period::Year))
+}
+
+fn delete_policy(world: &mut World) {
+    world.change(PolicyChange::Delete(Owner::Api, vec![policy_name("p")]));
+}
+
+#[test]
+fn renamed_limit_ends_its_period_and_keeps_the_final_row() {
+    let mut world = world(billed(vec![yearly()]));
+    assert!(world.admits(&tokens("a", 700)));
+    world.put(billed(vec![renamed(yearly())]));
+    let open = world.advance_to("2027-05-04T11:59:59Z").periods("a", PeriodSpan::Open).remove(0);
+    assert_eq!((describe(&open), open.is_retired), ("01-01T00 01-01T00 700/0".to_owned(), true));
+    assert_eq!(world.advance(SECOND).ended("a"), ["01-01T00 05-04T12 700/0 final"]);
+    assert_eq!(world.open("a"), []);
+    assert_eq!(world.advance_to("2027-06-08T11:59:59Z").ended("a").len(), 1);
+    assert_eq!(world.advance(SECOND).ended("a"), [""; 0]);
+}
+
+#[test]
+fn limit_that_comes_back_continues_only_a_period_that_was_not_ended() {
+    for (days, left, ended) in [(34, 300, None), (36, 1000, Some("01-01T00 05-04T12 700/0 final")), (71, 1000, None)] {
+        for slip in [delete_policy, |world: &mut World| world.put(billed(vec![renamed(yearly())]))] {
+            let mut world = world(billed(vec![yearly()]));
+            assert!(world.admits(&tokens("a", 700)));
+            slip(&mut world);
+            world.advance(days * DAY).put(billed(vec![yearly()]));
+            assert_eq!(world.remaining("a"), left, "after {days} days");
+            assert!(world.admits(&tokens("a", 1)));
+            assert_eq!(world.advance(40 * DAY).ended("a"), ended.as_slice(), "after {days} days");
+            assert_eq!(world.open("a"), [(1001 - left, 0)]);
+        }
+    }
+}
+
+#[test]
+fn retirement_after_a_set_back_date_shortens_no_final_period() {
+    let keeping = |limit| {
+        let mut policy = billed(vec![limit]);
+        policy.options.keep_use_ns = Some(3600 * SECOND);
+        policy
+    };
+    let mut world = world(keeping(monthly()));
+    assert!(world.admits(&tokens("a", 7)));
+    let march = world.advance_to("2027-04-01T00:00:01Z").ended("a");
+    world.set_date("2027-03-31T20:00:00Z");
+    world.put(keeping(renamed(monthly())));
+    assert_eq!(world.advance(5400 * SECOND).ended("a"), march);
+}
+
+#[test]
+fn retired_limit_has_its_final_row_even_after_the_date_was_far_ahead() {
+    let mut world = world(billed(vec![yearly()]));
+    assert!(world.admits(&tokens("a", 700)));
+    world.set_date("2027-09-01T00:00:00Z");
+    world.set_date("2027-03-30T12:00:00Z");
+    world.put(billed(vec![renamed(yearly())]));
+    assert_eq!(world.advance_to("2027-10-01T00:00:00Z").ended("a"), ["01-01T00 09-01T00 700/0 final"]);
+}
+
+#[test]
+fn retired_balance_stays_until_it_is_empty_or_deleted() {
+    for slip in [delete_policy, |world: &mut World| world.put(billed(vec![renamed(credit())]))] {
+        let mut world = world(billed(vec![credit()]));
+        for (id, cost) in [("left", 200), ("empty", 500), ("owing", 600)] {
+            world.grant(id, (id, "credit"), 500);
+            assert!(world.admits(&report(id, cost)));
+        }
+        slip(&mut world);
+        let listed = |world: &World| ["left", "empty", "owing"].map(|id| world.open(id).len());
+        assert_eq!(listed(world.advance(34 * DAY)), [1, 1, 1]);
+        assert_eq!(listed(world.advance(4000 * DAY)), [1, 0, 1]);
+        assert!(world.periods("left", PeriodSpan::Open)[0].is_retired);
+        for id in ["left", "owing"] {
+            world.account_command(AccountCommand::Forget { policy: policy_name("p"), client: named(id) });
+        }
+        let page = world.advance(SECOND).advance(SECOND).machine.account(&policy_name("p"), &named("left"));
+        assert!(page.is_none_or(|page| page.names() == ["renamed"]));
+        assert_eq!((world.machine.counters(), world.machine.state.table.kept_rows().count()), (0, 0));
+    }
+}
+
+#[test]
+fn raise_gives_what_was_retired_the_new_rules() {
+    for slip in [delete_policy, |world: &mut World| world.put(billed(vec![monthly()]))] {
+        let mut world = world_of_level_4(billed(vec![yearly(), credit()]));
+        world.grant("pay-1", ("a", "credit"), 900);
+        assert!(world.admits(&tokens("a", 700)));
+        slip(&mut world);
+        assert!(world.periods("a", PeriodSpan::Open).iter().all(|period| period.is_retired));
+        world.advance(10 * DAY).raise(LATEST);
+        assert_eq!(world.advance(30 * DAY).ended("a"), ["01-01T00 05-04T12 700/0 final"]);
+        assert_eq!((world.advance(31 * DAY).ended("a").len(), world.open("a")), (0, vec![(700, 0)]));
+    }
+}
+
+#[test]
+fn client_with_fewer_keys_than_a_retired_limit_needs_a_scan() {
+    let by = |keys: &[&str]| Policy {
+        count_by: keys.iter().map(|&key| key.to_owned()).collect(),
+        ..billed(vec![monthly()])
+    };
+    let mut world = world(by(&["client_id", "team"]));
+    let verdicts = |world: &World, keys: &[&str]| {
+        let client: Vec<_> = keys.iter().map(|&key| (key.to_owned(), "a".to_owned())).collect();
+        let page = world.machine.account(&policy_name("p"), &client).unwrap();
+        (page.is_whole(&client), page.has_retired_with(&client))
+    };
+    assert_eq!(verdicts(&world, &["client_id"]), (false, false));
+    world.put(by(&["client_id"]));
+    let all = [&["client_id"][..], &["client_id", "team"], &[]].map(|keys| verdicts(&world, keys));
+    assert_eq!(all, [(false, true), (true, true), (false, false)]);
+}
+
 #[test]
 fn turning_accounts_on_keeps_the_count_and_settles_earlier_reservations() {
-    let mut world = world(plain(vec![monthly()]));
-    assert!(world.admits(&tokens("a", 300)));
-    world.hold(1, &tokens("a", 400));
-    world.put(billed(vec![monthly()]));
-    assert_eq!((world.open("a"), world.remaining("a")), (vec![], 300));
-    assert!(world.admits(&tokens("a", 1)));
-    assert_eq!((world.settle_tokens(1, 100).refunded, world.open("a")), (300, vec![(401, 0)]));
+    let policy = || plain(vec![monthly()]);
+    for (mut world, listed) in [(world_of_level_4(policy()), vec![]), (world(policy()), vec![(700, 0)])] {
+        assert!(world.admits(&tokens("a", 300)));
+        world.hold(1, &tokens("a", 400));
+        world.put(billed(vec![monthly()]));
+        assert_eq!((world.open("a"), world.remaining("a")), (listed, 300));
+        assert!(world.admits(&tokens("a", 1)));
+        assert_eq!((world.settle_tokens(1, 100).refunded, world.open("a")), (300, vec![(401, 0)]));
+    }
 }
 
 #[test]
@@ -25,7 +156,7 @@ fn earlier_reservation_is_not_refunded_from_an_account_that_began_anew_at_the_sa
 }
 
 #[test]
-fn what_comes_back_within_35_days_continues() {
+fn what_comes_back_within_35_days_continues_at_level_4() {
     let whole = || billed(vec![monthly(), credit()]);
     let slips = [
         None,
@@ -35,7 +166,7 @@ fn what_comes_back_within_35_days_continues() {
         Some(billed(vec![monthly(), Limit { unit: Some("typo".into()), ..credit() }])),
     ];
     for (slip, days) in slips.iter().flat_map(|slip| [(slip, 34), (slip, 36)]) {
-        let mut world = world(whole());
+        let mut world = world_of_level_4(whole());
         world.grant("pay-1", ("a", "credit"), 500);
         assert!(world.admits(&tokens("a", 200)));
         match slip {

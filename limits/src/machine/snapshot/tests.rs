@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::base::level::{EXACT_COMBINATIONS, SLIDING_BINS};
+use crate::base::level::{EXACT_COMBINATIONS, INVOICES, SLIDING_BINS};
 use crate::machine::StateMachine;
 use crate::policy::Policy;
 use crate::testing::{SECOND, World, client, limit, policy};
@@ -55,13 +55,35 @@ fn newest_world() -> World {
     world
 }
 
+/// A state with everything that version 5 added.
+fn invoiced_world() -> World {
+    let calendar = Some(crate::Calendar { period: crate::Period::Day, time_zone: "UTC".into(), starts_on: 1 });
+    let daily = |name| {
+        let limit = limit(name, Algorithm::CalendarWindow, 10, crate::Period::Day.nominal_ns());
+        let options = crate::PolicyOptions { accounts: Some(crate::AccountOptions::default()), ..Default::default() };
+        Policy { limits: vec![crate::Limit { calendar: calendar.clone(), ..limit }], options, ..policy("p") }
+    };
+    let mut world = World::new(vec![]);
+    world.raise(INVOICES);
+    world.set_date("2027-03-30T12:00:00Z");
+    world.put(daily("old"));
+    let key = Some(crate::RequestKey { id: 1, fingerprint: 2 });
+    let crate::Command::Decide { revision, charges } = world.command(&client("a", 1)) else { unreachable!() };
+    let report = crate::Attempt { revision, charges, partial: false, key, reserve: None, owner: None };
+    world.reservation(crate::ReservationCommand::Report(Box::new(report)));
+    world.put(daily("new"));
+    world.set_date("2027-03-20T12:00:00Z");
+    assert_eq!((world.bytes()[0], world.machine.state.report_ids.is_empty()), (5, false));
+    world
+}
+
 fn refusal(bytes: &[u8]) -> Option<SnapshotError> {
     StateMachine::decode(bytes).err()
 }
 
 #[test]
 fn every_single_byte_of_damage_is_detected() {
-    for world in [world(), binned(), newer_world(), newest_world()] {
+    for world in [world(), binned(), newer_world(), newest_world(), invoiced_world()] {
         damage(&world.bytes());
     }
 }
@@ -106,7 +128,7 @@ fn unknown_version_is_refused_with_advice() {
     assert_eq!(error, SnapshotError::Version(9));
     assert_eq!(
         error.to_string(),
-        "the snapshot has version 9, but this release reads only versions 1 to 4; run the release that wrote it"
+        "the snapshot has version 9, but this release reads only versions 1 to 5; run the release that wrote it"
     );
 }
 

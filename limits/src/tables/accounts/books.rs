@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::AccountClock;
+use crate::base::date::Date;
 use crate::base::time::ClusterTime;
 use crate::policy::calendar::Calendar;
 use crate::policy::{Algorithm, Limit, Policy};
@@ -11,6 +13,56 @@ use crate::policy::{Algorithm, Limit, Policy};
 /// How many books a policy keeps of limits that it no longer has. Those with the shortest life give way, because
 /// slips are short.
 const RETIRED_MAX: usize = 64;
+/// A book that has come back after this many closings gets no further one. Forgetting one would change final periods.
+const CLOSINGS_MAX: usize = 64;
+const MINUTE_SECONDS: u64 = 60;
+
+/// When a policy is written or deleted.
+#[derive(Clone, Copy)]
+pub(crate) struct EditTime {
+    pub now: ClusterTime,
+    today: Date,
+    /// [`AccountClock::peak`]. `None` below [`INVOICES`](crate::base::level::INVOICES), where a retired book just ends.
+    peak: Option<u64>,
+}
+
+impl EditTime {
+    pub fn of(clock: AccountClock<'_>) -> Self {
+        Self { now: clock.now, today: clock.today, peak: clock.has_terms().then(|| clock.peak()) }
+    }
+
+    /// The first full minute at or after a time, in seconds. No account has seen it, so it shortens no period that has ended.
+    fn closing_date(self, time: ClusterTime) -> u64 {
+        let date = Date(self.today.0.saturating_add(time.0.saturating_sub(self.now.0)));
+        let seconds = date.seconds() + u64::from(Date::from_seconds(date.seconds()) < date);
+        seconds.max(self.peak.unwrap_or(0) + 1).next_multiple_of(MINUTE_SECONDS)
+    }
+
+    /// When the date reaches this second.
+    fn time_of(self, seconds: u64) -> ClusterTime {
+        self.now.after(Date::from_seconds(seconds).0.saturating_sub(self.today.0))
+    }
+}
+
+/// The end of all periods that a retired calendar limit still has open.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Closing {
+    /// In seconds.
+    pub date: u64,
+    /// The reservations in these periods were made before this revision of the policies.
+    pub revision: u64,
+}
+
+/// What a book has from [`INVOICES`](crate::base::level::INVOICES) on.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Retirements {
+    /// While it is retired: when `keepUseFor` is over.
+    use_ends: Option<ClusterTime>,
+    /// While a calendar limit is retired.
+    closing: Option<Closing>,
+    /// Those that had passed when the limit came back, the oldest first.
+    earlier: Vec<Closing>,
+}
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Book {
@@ -27,13 +79,87 @@ pub(crate) struct Book {
     /// Whether the policy still has its limit, with the same keys.
     pub is_current: bool,
     pub since: ClusterTime,
-    /// When its accounts go, because the policy no longer has the limit or the field `accounts`.
+    /// When its accounts go, because the policy no longer has the limit or the field `accounts`. From
+    /// [`INVOICES`](crate::base::level::INVOICES) on it is [`ClusterTime::NEVER`] for a `Balance`.
     pub until: Option<ClusterTime>,
+    /// Snapshots store it separately.
+    #[serde(skip)]
+    retirements: Retirements,
 }
 
 impl Book {
     pub fn algorithm(&self) -> Algorithm {
         if self.calendar.is_some() { Algorithm::CalendarWindow } else { Algorithm::Balance }
+    }
+
+    pub fn is_kept(&self, now: ClusterTime) -> bool {
+        self.until.is_none_or(|until| now < until)
+    }
+
+    pub fn is_retired(&self) -> bool {
+        !self.is_current
+    }
+
+    /// Whether new clients get accounts in it.
+    pub fn opens_accounts(&self) -> bool {
+        self.is_current && self.until.is_none()
+    }
+
+    /// Whether it is of a `Balance` that has been retired for `keepUseFor`. Only the accounts with something left or owed stay.
+    #[inline]
+    pub fn has_faded(&self, now: ClusterTime) -> bool {
+        self.calendar.is_none() && self.retirements.use_ends.is_some_and(|end| end <= now)
+    }
+
+    /// The date that ends a period early, if one lies within it and is not after `latest`. All are in seconds.
+    #[inline]
+    pub fn closing(&self, start: u64, end: u64, latest: u64) -> Option<u64> {
+        if self.retirements.closing.is_none() && self.retirements.earlier.is_empty() {
+            return None;
+        }
+        self.closings().map(|closing| closing.date).find(|date| start < *date && *date < end && *date <= latest)
+    }
+
+    /// The oldest first. The last may lie ahead.
+    pub fn closings(&self) -> impl Iterator<Item = Closing> {
+        self.retirements.earlier.iter().copied().chain(self.retirements.closing)
+    }
+
+    /// The date in seconds at which its open periods end, if it is retired.
+    pub fn closes_at(&self) -> Option<u64> {
+        self.retirements.closing.map(|closing| closing.date)
+    }
+
+    /// The book once its limit has gone at this revision.
+    fn retired(&self, revision: u64, keep_ns: u64, time: EditTime) -> Self {
+        let use_ends = time.now.after(keep_ns);
+        if time.peak.is_some() && self.is_current && keep_ns > 0 {
+            return self.retired_until(use_ends, revision, keep_ns, time);
+        }
+        Self { is_current: false, until: self.until.or(Some(use_ends)), ..self.clone() }
+    }
+
+    /// Periods end at the first closing date from `use_ends` on, and can be read for `keep_ns` more. A `Balance` is money, so no time drops it.
+    fn retired_until(&self, use_ends: ClusterTime, revision: u64, keep_ns: u64, time: EditTime) -> Self {
+        let earlier = self.retirements.earlier.clone();
+        let closes = self.calendar.is_some() && earlier.len() < CLOSINGS_MAX;
+        let closing = closes.then(|| Closing { date: time.closing_date(use_ends), revision });
+        let periods_end = closing.map_or(use_ends, |closing| time.time_of(closing.date).max(use_ends));
+        let until = Some(if self.calendar.is_some() { periods_end.after(keep_ns) } else { ClusterTime::NEVER });
+        let retirements = Retirements { use_ends: Some(use_ends), closing, earlier };
+        Self { is_current: false, until, retirements, ..self.clone() }
+    }
+
+    /// The book once its limit is back. A closing that has passed stays, because its periods are final.
+    fn returned(self, time: EditTime) -> Self {
+        let Retirements { closing, mut earlier, .. } = self.retirements;
+        earlier.extend(closing.filter(|closing| Some(closing.date) <= time.peak));
+        Self { is_current: true, retirements: Retirements { earlier, ..Retirements::default() }, ..self }
+    }
+
+    /// From its opening until its `keepUseFor` is over.
+    fn life_ns(&self) -> Option<u64> {
+        self.retirements.use_ends.or(self.until).map(|end| end.0.saturating_sub(self.since.0))
     }
 
     /// Whether the counters of this limit have the ids of the book's accounts.
@@ -55,7 +181,12 @@ impl Books {
 
     /// Those whose time is not over: first the current ones, in the order of their limits.
     pub fn kept(&self, now: ClusterTime) -> impl Iterator<Item = &Book> {
-        self.0.iter().filter(move |book| book.until.is_none_or(|until| now < until))
+        self.0.iter().filter(move |book| book.is_kept(now))
+    }
+
+    /// Also those whose time is over. They stay until the policy is next written.
+    pub fn all(&self) -> impl Iterator<Item = &Book> {
+        self.0.iter()
     }
 
     pub fn get(&self, number: u64, now: ClusterTime) -> Option<&Book> {
@@ -72,27 +203,29 @@ impl Books {
         self.0.iter().filter_map(|book| book.until).max()
     }
 
-    /// The length in seconds of the longest period of any book. `None` if there is a `Balance`, whose period never ends.
+    /// The length in seconds of the longest period of any book. `None` if there is a `Balance`, whose period never ends,
+    /// unless it has [faded](Book::has_faded).
     pub fn longest_period(&self, now: ClusterTime) -> Option<u64> {
-        self.kept(now).try_fold(0, |longest, book| Some(book.calendar.as_ref()?.period.longest_seconds().max(longest)))
+        let mut books = self.kept(now).filter(|book| !book.has_faded(now));
+        books.try_fold(0, |longest, book| Some(book.calendar.as_ref()?.period.longest_seconds().max(longest)))
     }
 
     /// The books after the policy was written at this revision. Those that lose their limit stay for `keep_ns`.
-    pub fn after(&self, policy: &Policy, revision: u64, keep_ns: u64, now: ClusterTime) -> Self {
-        let retire =
-            |book: &Book| Book { is_current: false, until: book.until.or(Some(now.after(keep_ns))), ..book.clone() };
-        let (mut retired, mut books) = (self.kept(now).map(retire).collect::<Vec<_>>(), Vec::new());
+    pub fn after(&self, policy: &Policy, revision: u64, keep_ns: u64, time: EditTime) -> Self {
+        let now = time.now;
+        let (mut others, mut books) = (self.kept(now).cloned().collect::<Vec<_>>(), Vec::new());
         let has_counter = |limit: &&Limit| !limit.has_periods() && limit.algorithm != Algorithm::Concurrency;
         let mut other_counters = policy.limits.iter().filter(has_counter).count() as u64;
         for (limit, at) in policy.limits.iter().zip(0..).filter(|(limit, _)| limit.has_periods()) {
-            let known = retired.extract_if(.., |book| book.is_of(limit, &policy.count_by)).next();
+            let known = others.extract_if(.., |book| book.is_of(limit, &policy.count_by)).next();
+            let known = known.map(|book| book.returned(time));
             let Some(options) = &policy.options.accounts else {
-                books.extend(known.map(|book| Book { is_current: true, ..book }));
+                books.extend(known.map(|book| Book { until: book.until.or(Some(now.after(keep_ns))), ..book }));
                 continue;
             };
             books.push(Book {
                 number: known.as_ref().map_or(revision * 256 + at, |book| book.number),
-                since: known.map_or(now, |book| book.since),
+                since: known.as_ref().map_or(now, |book| book.since),
                 name: limit.name.as_str().into(),
                 unit: limit.unit.clone(),
                 calendar: limit.calendar.clone(),
@@ -101,11 +234,47 @@ impl Books {
                 other_counters: std::mem::take(&mut other_counters),
                 is_current: true,
                 until: None,
+                retirements: known.map(|book| book.retirements).unwrap_or_default(),
             });
         }
-        retired.sort_by_key(|book| std::cmp::Reverse(book.until.map(|until| until.0.saturating_sub(book.since.0))));
+        let mut retired: Vec<_> = others.iter().map(|book| book.retired(revision, keep_ns, time)).collect();
+        retired.sort_by_key(|book| std::cmp::Reverse(book.life_ns()));
         books.extend(retired.into_iter().take(RETIRED_MAX));
-        books.retain(|book| book.until.is_none_or(|until| now < until));
+        books.retain(|book| book.is_kept(now));
         Self(books)
+    }
+
+    /// The books after the policy was deleted at this revision. Below [`INVOICES`](crate::base::level::INVOICES) they stay as
+    /// they are, and end with the policy's row.
+    pub fn after_deletion(&self, revision: u64, keep_ns: u64, time: EditTime) -> Self {
+        if time.peak.is_none() {
+            return self.clone();
+        }
+        let retired = self.kept(time.now).map(|book| book.retired(revision, keep_ns, time));
+        Self(retired.filter(|book| book.is_kept(time.now)).collect())
+    }
+
+    /// Gives the books that were retired below [`INVOICES`](crate::base::level::INVOICES) the rules of that level. Their periods
+    /// end when they would have been dropped. `row_ends` is that time for a deleted policy.
+    pub fn raise(&mut self, row_ends: Option<ClusterTime>, revision: u64, keep_ns: u64, time: EditTime) {
+        for book in self.0.iter_mut().filter(|book| book.is_kept(time.now) && (book.is_retired() || row_ends.is_some()))
+        {
+            if let Some(use_ends) = book.until.or(row_ends) {
+                *book = book.retired_until(use_ends, revision, keep_ns, time);
+            }
+        }
+    }
+
+    pub fn remove(&mut self, number: u64) {
+        self.0.retain(|book| book.number != number);
+    }
+
+    /// One for each book.
+    pub fn retirements(&self) -> Vec<Retirements> {
+        self.0.iter().map(|book| book.retirements.clone()).collect()
+    }
+
+    pub fn set_retirements(&mut self, retirements: Vec<Retirements>) {
+        self.0.iter_mut().zip(retirements).for_each(|(book, retirements)| book.retirements = retirements);
     }
 }

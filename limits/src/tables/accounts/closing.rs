@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::OpenCharges;
+use super::{EndRange, OpenCharges};
 use crate::base::date::Date;
 use crate::base::time::ClusterTime;
 
@@ -16,6 +16,8 @@ const LEAP_SECONDS: u64 = 120;
 /// A step forward up to this length only corrects the clocks, and undoes no leap.
 const RETURN_SECONDS: u64 = LEAP_SECONDS / 2;
 const LEAPS_MAX: usize = 32;
+/// From [`INVOICES`](crate::base::level::INVOICES) on, only a longer step back moves a period, or lets one begin that had ended.
+const REWIND_SECONDS: u64 = 24 * 3600;
 
 /// For some steps back, [`DatePeaks::count`] and the date in seconds before them. The dates descend.
 type Peaks = Arc<[(u32, u64)]>;
@@ -52,6 +54,22 @@ impl Leap {
     pub fn latest_since(&self, count: u32) -> u64 {
         latest_since(&self.peaks, count, self.from)
     }
+
+    fn is_rewind(&self) -> bool {
+        self.from.saturating_sub(self.to) > REWIND_SECONDS
+    }
+}
+
+/// What is known of the date from [`INVOICES`](crate::base::level::INVOICES) on, also while no account exists. The dates are in
+/// seconds.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct SinceRaise {
+    /// The date at which the level was raised; 0 if there was none.
+    date: u64,
+    /// [`DatePeaks::count`] at that time.
+    count: u32,
+    /// [`AccountClock::reached`] after the last step back.
+    reached: u64,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -61,9 +79,40 @@ pub(crate) struct DatePeaks {
     peaks: Peaks,
     /// The latest ones, the oldest first.
     pub(super) leaps: Arc<[Leap]>,
+    /// `None` below [`INVOICES`](crate::base::level::INVOICES). Snapshots store it separately.
+    #[serde(skip)]
+    pub since_raise: Option<SinceRaise>,
 }
 
 impl DatePeaks {
+    /// Begins the rules of [`INVOICES`](crate::base::level::INVOICES).
+    pub fn raise(&mut self, today: Date) {
+        self.since_raise = Some(SinceRaise { date: today.seconds(), count: self.count, reached: 0 });
+    }
+
+    /// Whether a leap moves an open period back that starts at this second. Each leap keeps the rule of its feature level.
+    pub(super) fn moves_back(&self, leap: &Leap, start: u64, longest_seconds: u64) -> bool {
+        if self.since_raise.is_some_and(|raise| leap.count >= raise.count) {
+            leap.is_rewind() && start > leap.to
+        } else {
+            start > leap.to + 2 * longest_seconds
+        }
+    }
+
+    /// Lets [`AccountClock::reached`] follow a change of the date. If it goes back, returns the ends that lie ahead again.
+    pub fn keep_reached(&mut self, before: Date, after: Date) -> Option<EndRange> {
+        let since_raise = self.since_raise.as_mut().filter(|_| after < before)?;
+        let reached = since_raise.reached.max(before.seconds());
+        let is_rewind = before.seconds() - after.seconds() > REWIND_SECONDS;
+        since_raise.reached = if is_rewind { after.seconds() } else { reached };
+        is_rewind.then(|| EndRange::between(after.seconds(), reached))
+    }
+
+    /// The same ends for the leaps that it remembers.
+    pub fn rewinds(&self) -> impl Iterator<Item = EndRange> {
+        self.leaps.iter().filter(|leap| leap.is_rewind()).map(|leap| EndRange::between(leap.to, leap.from))
+    }
+
     pub fn has_leaps(&self) -> bool {
         !self.leaps.is_empty()
     }
@@ -114,6 +163,30 @@ pub(crate) struct AccountClock<'a> {
 }
 
 impl AccountClock<'_> {
+    /// Whether the feature level is at least [`INVOICES`](crate::base::level::INVOICES).
+    #[inline]
+    pub fn has_terms(&self) -> bool {
+        self.peaks.since_raise.is_some()
+    }
+
+    /// Whether the date had reached this end when the feature level was raised. False for 0, the end of a `Balance`.
+    #[inline]
+    pub fn ended_at_level_4(&self, end: u64) -> bool {
+        self.peaks.since_raise.is_some_and(|raise| (1..=raise.date).contains(&end))
+    }
+
+    /// The date in seconds up to which all periods have ended: the latest since the date last went back by more than a day.
+    /// 0 without [terms](Self::has_terms).
+    #[inline]
+    pub fn reached(&self) -> u64 {
+        self.peaks.since_raise.map_or(0, |raise| raise.reached.max(self.today.seconds()))
+    }
+
+    /// The latest date in seconds that any account has seen.
+    pub fn peak(&self) -> u64 {
+        self.latest_since(0).max(self.reached())
+    }
+
     /// The latest date in seconds since [`DatePeaks::count`] had this value.
     pub fn latest_since(&self, count: u32) -> u64 {
         latest_since(&self.peaks.peaks, count, self.today.seconds())

@@ -71,7 +71,7 @@ impl Events {
     /// Adds an event whose id is the end of the namespace's [`span`](Self::span), and drops old ones to make room.
     pub fn add(&mut self, namespace: &str, event: &Event) {
         let namespace = Arc::from(namespace);
-        self.push(&namespace, self.floor, codec::encode(event).into());
+        self.push(&namespace, self.floor, event.encode().into());
         while self.namespaces.get(&namespace).is_some_and(|it| it.bytes > NAMESPACE_EVENTS_BYTES_MAX) {
             self.drop_oldest(&namespace);
         }

@@ -5,21 +5,27 @@ mod account;
 mod adjustment;
 mod books;
 mod closing;
+pub(crate) mod cover;
 mod events;
+pub(crate) mod marks;
 mod open_charges;
 mod placing;
+mod statements;
 mod tally;
+mod terms_pass;
 
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::account::Account;
 pub(crate) use self::adjustment::StoredAdjustment;
-pub(crate) use self::books::{Book, Books};
-pub(crate) use self::closing::{AccountClock, DatePeaks};
+pub(crate) use self::books::{Book, Books, EditTime, Retirements};
+pub(crate) use self::closing::{AccountClock, DatePeaks, SinceRaise};
 pub use self::events::{EVENTS_BYTES_MAX, NAMESPACE_EVENTS_BYTES_MAX};
 pub(crate) use self::events::{Events, StoredEvents};
 pub(crate) use self::open_charges::{OpenCharges, PeriodId};
+pub(crate) use self::statements::{EndRange, Losses, Statements, UnsettledPeriods};
 pub(crate) use self::tally::{Tally, saturated};
+pub(crate) use self::terms_pass::TermsPass;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct AccountRegister {

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BinaryHeap};
 use super::{PolicyRow, PolicyTable};
 use crate::base::time::ClusterTime;
 use crate::policy::{Policy, PolicyId, PolicyName};
+use crate::tables::accounts::EditTime;
 
 /// What a row weighs in addition to its bytes when namespaces are compared, so that both bounds are reached at about the
 /// same weight.
@@ -44,14 +45,19 @@ impl PolicyTable {
     }
 
     /// Keeps the use of the policies that the table had `before` the last change, if they ask for it.
-    pub fn keep_deleted(&mut self, before: &Self, now: ClusterTime) {
+    pub fn keep_deleted(&mut self, before: &Self, time: EditTime) {
+        let now = time.now;
         for (id, row) in before.rows() {
-            let until = now.after(row.policy.keep_use_ns()).max(row.books.last_end().unwrap_or(now));
-            if until <= now || self.rows.contains_key(&id) {
+            if self.rows.contains_key(&id) {
+                continue;
+            }
+            let books = row.books.after_deletion(self.revision, row.keep_books_ns(), time);
+            let until = now.after(row.policy.keep_use_ns()).max(books.last_end().unwrap_or(now));
+            if until <= now {
                 continue;
             }
             // A request that was matched before the deletion has an older revision, so it is matched again.
-            self.rows.insert(id, PolicyRow { domain_revision: self.revision, ..row.clone() });
+            self.rows.insert(id, PolicyRow { domain_revision: self.revision, books, ..row.clone() });
             self.kept.until.insert(id, until);
         }
         self.bound_kept((Policy::COUNT_MAX as usize, Policy::TABLE_BYTES_MAX));

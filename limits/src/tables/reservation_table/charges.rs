@@ -9,8 +9,9 @@ use super::record::Reservation;
 use crate::base::indexes::{change_sum, set_member};
 use crate::base::time::ClusterTime;
 use crate::log::command::{CounterId, ReservationId};
-use crate::policy::PolicyId;
-use crate::tables::accounts::OpenCharges;
+use crate::policy::{Algorithm, PolicyId};
+use crate::tables::accounts::{OpenCharges, UnsettledPeriods};
+use crate::tables::algorithm::calendar_window;
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ChargeIndex {
@@ -26,8 +27,9 @@ pub struct ChargeIndex {
     leased: OrdMap<CounterId, u64>,
     /// The number of limits in these leases.
     leased_limits: usize,
-    /// The charges of accounts are only here.
+    /// The charges of accounts are only in these two.
     pub(crate) open: OpenCharges,
+    pub(crate) unsettled: UnsettledPeriods,
 }
 
 impl ChargeIndex {
@@ -36,7 +38,11 @@ impl ChargeIndex {
         for charge in reservation.charges.iter() {
             let (counter, total) = (charge.counter, charge.total(charge.hits));
             if let Some(period) = charge.period() {
-                self.open.index((counter, period), total, is_added);
+                self.open.index((counter, period), charge.stint(), total, is_added);
+                if charge.algorithm == Algorithm::CalendarWindow {
+                    let end = calendar_window::end_seconds(charge.window_ns);
+                    self.unsettled.index(charge.policy, &charge.limit, end, charge.revision, is_added);
+                }
                 continue;
             }
             if charge.hits == 0 || reservation.is_refunded(charge) {

@@ -1,0 +1,150 @@
+//! Says whether a list of ended periods is complete, and tells the [`Statements`] what happens to single accounts.
+
+use std::sync::Arc;
+
+use super::load;
+use crate::base::date::Date;
+use crate::log::command::CounterId;
+use crate::policy::PolicyId;
+use crate::state::ReplicatedState;
+use crate::tables::accounts::{AccountClock, Book, EndRange, Losses, Statements};
+use crate::tables::override_table::OverrideTable;
+use crate::tables::policy_table::PolicyRow;
+
+/// Why a list can still change. Waiting ends that.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Pending {
+    /// The cluster's date has not reached the end of the span.
+    NotEnded,
+    /// A period in it has a reservation that can be settled.
+    NotFinal,
+}
+
+/// Why a list may lack something for good.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Lost {
+    /// Periods were older than `keepPeriods`, or their limit has been gone for too long.
+    Dropped,
+    /// A client was deleted.
+    Deleted,
+    /// The cluster was restored from a backup that is older than some of the use.
+    Restored,
+    /// The date went back by more than a day.
+    DateSetBack,
+    /// Counters from before `accounts` have not got their client's name.
+    Unnamed,
+}
+
+/// Two complete lists of the same span have the same periods. The reasons are sorted and distinct.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Completeness {
+    pub pending: Vec<Pending>,
+    pub lost: Vec<Lost>,
+}
+
+impl Completeness {
+    pub fn is_complete(&self) -> bool {
+        self.pending.is_empty() && self.lost.is_empty()
+    }
+}
+
+/// The periods of one policy that end in a span.
+pub(super) struct Statement<'a> {
+    pub policy: PolicyId,
+    pub row: &'a PolicyRow,
+    /// Of the limits that it lists; `None` for all.
+    pub name: Option<&'a str>,
+    pub ends: EndRange,
+}
+
+impl Statement<'_> {
+    fn books(&self) -> impl Iterator<Item = &Book> {
+        self.row.books.all().filter(|book| self.name.is_none_or(|name| name == &*book.name))
+    }
+
+    pub fn calendar_books(&self) -> impl Iterator<Item = &Book> {
+        self.books().filter(|book| book.calendar.is_some())
+    }
+
+    pub fn lost(&self, statements: &Statements, overrides: &OverrideTable, clock: AccountClock<'_>) -> Vec<Lost> {
+        let (ends, losses) = (self.ends, statements.losses(self.policy, self.row, self.name, clock));
+        // A `Balance` has no ended periods. A name without any book may be that of a limit that a restore has lost.
+        if losses.is_empty() && self.books().next().is_some() && self.calendar_books().next().is_none() {
+            return Vec::new();
+        }
+        let is_restored = |restore: EndRange| {
+            let open = self.calendar_books().map(|book| self.end_of_period_at(restore.last, book, overrides));
+            EndRange { last: open.fold(restore.last, u64::max), ..restore }.meets(ends)
+        };
+        let reasons = [
+            (Lost::Dropped, losses.iter().filter_map(|it| it.dropped).any(|dropped| dropped.meets(ends))),
+            (Lost::Deleted, losses.iter().any(|it| it.deleted.meet(ends))),
+            (Lost::Restored, statements.restores().any(is_restored)),
+            (Lost::DateSetBack, statements.rewinds().any(|rewind| rewind.meets(ends))),
+            (Lost::Unnamed, losses.iter().any(|it| it.unnamed.meet(ends))),
+        ];
+        reasons.into_iter().filter_map(|(reason, applies)| applies.then_some(reason)).collect()
+    }
+
+    /// When the periods of a book that contain a date end at the latest. Both are in seconds.
+    fn end_of_period_at(&self, date: u64, book: &Book, overrides: &OverrideTable) -> u64 {
+        let Some(calendar) = &book.calendar else { return date };
+        let mut limits = self.row.policy.limits.iter().filter(|limit| *limit.name == *book.name);
+        let mut end = calendar.bounds(Date::from_seconds(date)).end;
+        if limits.any(|limit| overrides.varies_calendar(self.row, limit)) {
+            end = end.max(date.saturating_add(calendar.period.longest_seconds()));
+        }
+        end.min(book.closes_at().unwrap_or(end))
+    }
+}
+
+/// Must follow the write of an account whose newest period has begun, or has got another end. `is_adopted` is whether it has taken
+/// over a running counter above 0.
+pub(crate) fn note_period(state: &mut ReplicatedState, policy: PolicyId, id: CounterId, is_adopted: bool) {
+    change_statements(state, |state, statements| {
+        let (account, book) = load(state, policy, id).filter(|(_, book)| book.calendar.is_some())?;
+        let (row, clock) = (state.table.row(policy)?, state.account_clock());
+        let statements = Arc::make_mut(statements);
+        if is_adopted {
+            statements.note_adoption(policy, book, account.newest().end);
+        }
+        if statements.note_periods(policy, &account, book, clock) {
+            statements.collapse(policy, row, clock, |_| true);
+        }
+        Some(())
+    });
+}
+
+/// Must follow a settlement that has raised a plain calendar counter from 0, in the period with this end. Its reservation may be
+/// older than the limit's accounts.
+pub(crate) fn note_unnamed(state: &mut ReplicatedState, policy: PolicyId, limit: &str, end: u64) {
+    change_statements(state, |state, statements| {
+        let book = state.table.row(policy)?.books.of_limit(limit, state.now).filter(|book| book.opens_accounts())?;
+        Arc::make_mut(statements).add_unnamed(policy, book, end);
+        Some(())
+    });
+}
+
+/// Must precede the removal of an account on request.
+pub(crate) fn note_deletion(state: &mut ReplicatedState, policy: PolicyId, id: CounterId) {
+    change_statements(state, |state, statements| {
+        let ((account, book), mut losses) = (load(state, policy, id)?, Losses::default());
+        for period in account.ended(book, state.account_clock()) {
+            losses.deleted.add(EndRange::only(period.end));
+        }
+        Arc::make_mut(statements).add_losses(&state.table.row(policy)?.policy.name, book, &losses);
+        Some(())
+    });
+}
+
+/// Lets `change` read the rest of the state meanwhile.
+fn change_statements(
+    state: &mut ReplicatedState,
+    change: impl FnOnce(&ReplicatedState, &mut Arc<Statements>) -> Option<()>,
+) {
+    if state.level.has_statements() {
+        let mut statements = std::mem::take(&mut state.statements);
+        change(state, &mut statements);
+        state.statements = statements;
+    }
+}

@@ -1,0 +1,243 @@
+//! Whether a list of ended periods says that it is complete.
+
+use super::slips::{renamed, world_of_level_4, yearly};
+use super::*;
+
+const MARCH: [&str; 2] = ["03-01", "04-01"];
+const APRIL: [&str; 2] = ["04-01", "05-01"];
+const MAY: [&str; 2] = ["05-01", "06-01"];
+
+fn span(days: [&str; 2]) -> PeriodSpan {
+    let [after, by] = days.map(|day| Date::parse(&format!("2027-{day}T00:00:00Z")).unwrap());
+    PeriodSpan::Ended { after, by }
+}
+
+fn daily() -> Limit {
+    of_tokens(calendar("day", 1000, Period::Day))
+}
+
+fn keeping(keep_periods: u8, limits: Vec<Limit>) -> Policy {
+    let mut policy = billed(limits);
+    policy.options.accounts = Some(AccountOptions { keep_periods, ..AccountOptions::default() });
+    policy
+}
+
+impl World {
+    /// The first page of all accounts, read from a snapshot.
+    fn first_page(&self) -> AccountPage {
+        let restored = StateMachine::decode(&self.bytes()).unwrap();
+        assert_eq!(self.machine.stale_index(&restored), None);
+        restored.accounts(&policy_name("p"), AccountPosition::default()).unwrap()
+    }
+
+    fn pending(&self, days: [&str; 2]) -> Vec<Pending> {
+        self.first_page().completeness(span(days), None).unwrap().pending
+    }
+
+    fn lost(&self, days: [&str; 2]) -> Vec<Lost> {
+        self.first_page().completeness(span(days), None).unwrap().lost
+    }
+
+    /// The sum of what is used, if the list is complete.
+    fn invoiced(&self, days: [&str; 2]) -> Option<u64> {
+        let page = self.first_page();
+        let is_complete = page.completeness(span(days), None).unwrap().is_complete();
+        is_complete.then(|| page.periods(span(days)).map(|(_, period)| period.used).sum())
+    }
+
+    /// Client `a` uses 10 on each of so many days.
+    fn use_daily(&mut self, days: usize) {
+        for _ in 0..days {
+            assert!(self.admits(&tokens("a", 10)));
+            self.advance(DAY);
+        }
+    }
+
+    fn restore_at(&mut self, backup: &[u8], date: &str) {
+        let wall_clock_us = Date::parse(date).unwrap().0 / 1000;
+        let restore = Restore { backup: 1, age_ns: Restore::UNKNOWN_AGE, wall_clock_us, pause_ns: None, voters: 1 };
+        self.machine = StateMachine::decode(backup).unwrap().restore(&restore).unwrap();
+        self.now = self.machine.now().0;
+        self.set_date(date);
+    }
+}
+
+#[test]
+fn month_is_pending_until_it_has_ended_and_is_settled() {
+    let mut world = world(billed(vec![monthly(), yearly()]));
+    assert!(world.admits(&tokens("other", 5)));
+    world.advance_to("2027-03-31T23:59:59Z").hold(1, &tokens("a", 400));
+    assert_eq!(world.pending(MARCH), [Pending::NotEnded]);
+    assert_eq!(world.advance(SECOND).pending(MARCH), [Pending::NotFinal]);
+    let is_complete = |page: AccountPage, name| page.completeness(span(MARCH), name).unwrap().is_complete();
+    let of_client = |id| world.machine.account(&policy_name("p"), &named(id)).unwrap();
+    assert_eq!(["a", "other"].map(|id| is_complete(of_client(id), None)), [false, true]);
+    assert_eq!([Some("month"), Some("year")].map(|name| is_complete(world.first_page(), name)), [false, true]);
+    world.hold(2, &tokens("a", 1));
+    world.settle_tokens(1, 100);
+    assert_eq!(world.invoiced(MARCH), Some(105));
+    assert_eq!(world.first_page().completeness(PeriodSpan::Open, None), None);
+}
+
+#[test]
+fn dropped_days_make_the_span_lost_for_good() {
+    let mut world = world(billed(vec![daily()]));
+    world.use_daily(2);
+    assert_eq!(world.invoiced(MARCH), Some(20));
+    world.use_daily(2);
+    assert_eq!((world.lost(MARCH), world.invoiced(["04-01", "04-03"])), (vec![Lost::Dropped], Some(20)));
+    world.put(keeping(13, vec![daily(), credit()]));
+    assert_eq!(world.lost(MARCH), [Lost::Dropped]);
+}
+
+#[test]
+fn idle_account_makes_its_span_lost_when_it_goes() {
+    let mut world = world(billed(vec![monthly()]));
+    assert!(world.admits(&tokens("a", 10)));
+    assert_eq!(world.advance_to("2027-06-01T23:59:59Z").invoiced(MARCH), Some(10));
+    assert_eq!((world.advance(SECOND).lost(MARCH), world.invoiced(APRIL)), (vec![Lost::Dropped], Some(0)));
+}
+
+#[test]
+fn verdict_follows_a_change_of_keep_periods() {
+    for (before, after, invoiced) in [(2, 13, Some(20)), (13, 2, None), (13, 3, Some(20))] {
+        // With a balance, no account goes for being idle.
+        let limits = || vec![daily(), Limit { limit: 1000, ..credit() }];
+        let mut world = world(keeping(before, limits()));
+        world.use_daily(2);
+        assert!(world.admits(&tokens("a", 10)));
+        world.put(keeping(after, limits()));
+        assert_eq!(world.advance(100 * DAY).invoiced(MARCH), invoiced, "from {before} to {after}");
+    }
+}
+
+#[test]
+fn running_counter_is_listed_and_lost_unless_it_becomes_an_account() {
+    for (returns, invoiced) in [(true, Some(1000)), (false, None)] {
+        let mut world = world(plain(vec![monthly()]));
+        assert!(world.admits(&tokens("a", 1000)));
+        world.put(billed(vec![monthly()]));
+        assert_eq!((world.open("a"), world.lost(MARCH)), (vec![(1000, 0)], vec![Lost::Unnamed]));
+        assert!(!returns || !world.admits(&tokens("a", 1)));
+        assert_eq!(world.advance(2 * DAY).invoiced(MARCH), invoiced);
+    }
+}
+
+#[test]
+fn counter_that_an_earlier_reservation_creates_is_unnamed_too() {
+    let mut world = world(plain(vec![monthly()]));
+    world.hold(1, &tokens("a", 0));
+    world.put(billed(vec![monthly()]));
+    assert_eq!(world.lost(MARCH), []);
+    world.settle_tokens(1, 70);
+    assert_eq!(world.lost(MARCH), [Lost::Unnamed]);
+    assert!(world.admits(&tokens("a", 1)));
+    assert_eq!(world.advance(2 * DAY).invoiced(MARCH), Some(71));
+}
+
+#[test]
+fn deleted_client_makes_only_its_ended_periods_lost() {
+    let mut world = world(keeping(13, vec![monthly()]));
+    assert!(world.admits(&tokens("a", 10)) && world.advance(2 * DAY).admits(&tokens("a", 10)));
+    world.account_command(AccountCommand::Forget { policy: policy_name("p"), client: named("a") });
+    assert_eq!((world.advance(31 * DAY).lost(MARCH), world.invoiced(APRIL)), (vec![Lost::Deleted], Some(0)));
+}
+
+#[test]
+fn retired_limit_is_pending_until_settled_and_lost_once_dropped() {
+    let mut world = world(billed(vec![yearly()]));
+    world.hold(1, &tokens("a", 700));
+    world.reservation(ReservationCommand::Renew { reservation: ReservationId(1), ttl_ns: 100 * DAY });
+    world.put(billed(vec![renamed(yearly())]));
+    assert_eq!(world.advance_to("2027-06-01T00:00:00Z").pending(MAY), [Pending::NotFinal]);
+    world.settle_tokens(1, 700);
+    assert_eq!(world.invoiced(MAY), Some(700));
+    for _ in 0..2 {
+        let by_name = |name| world.first_page().completeness(span(MAY), Some(name)).unwrap().lost;
+        assert_eq!(by_name("renamed"), []);
+        assert_eq!((world.advance(40 * DAY).lost(MAY), world.lost(["06-01", "12-31"])), (vec![Lost::Dropped], vec![]));
+        world.put(billed(vec![monthly()]));
+    }
+}
+
+#[test]
+fn policy_that_is_created_again_knows_what_it_has_dropped() {
+    for (keep_use_ns, days) in [(Some(0), 0), (None, 71)] {
+        let mut policy = billed(vec![monthly()]);
+        policy.options.keep_use_ns = keep_use_ns;
+        let mut world = world(policy.clone());
+        assert!(world.admits(&tokens("a", 10)));
+        world.change(PolicyChange::Delete(Owner::Api, vec![policy_name("p")]));
+        world.advance(days * DAY).put(policy);
+        assert_eq!((world.lost(MARCH), world.lost(APRIL)), (vec![Lost::Dropped], vec![]));
+    }
+}
+
+#[test]
+fn restore_marks_all_periods_from_the_backup_to_the_restore() {
+    let mut world = world(keeping(13, vec![monthly(), credit()]));
+    world.grant("pay-1", ("a", "credit"), 5000);
+    assert!(world.admits(&tokens("a", 10)) && world.advance(2 * DAY).admits(&tokens("a", 100)));
+    world.restore_at(&world.bytes(), "2027-05-10T00:00:00Z");
+    world.advance_to("2027-07-01T00:00:00Z");
+    assert_eq!([APRIL, MAY].map(|month| world.lost(month)), [[Lost::Restored], [Lost::Restored]]);
+    assert_eq!([MARCH, ["06-01", "07-01"]].map(|month| world.invoiced(month)), [Some(10), Some(0)]);
+    let by_name = |name| world.first_page().completeness(span(APRIL), Some(name)).unwrap().lost;
+    assert_eq!((by_name("credit"), by_name("added later")), (vec![], vec![Lost::Restored]));
+}
+
+#[test]
+fn restore_marks_a_period_that_was_not_final_in_the_backup() {
+    let mut world = world(billed(vec![monthly()]));
+    world.advance_to("2027-03-31T23:59:59Z").hold(1, &tokens("a", 400));
+    let backup = world.advance(2 * SECOND).bytes();
+    world.restore_at(&backup, "2027-04-02T00:00:00Z");
+    assert_eq!(world.lost(MARCH), [Lost::Restored]);
+}
+
+#[test]
+fn date_that_was_55_days_ahead_costs_no_reset_and_is_marked() {
+    let mut world = world(keeping(13, vec![monthly()]));
+    assert!(world.admits(&tokens("a", 10)));
+    world.set_date("2027-05-24T12:00:00Z");
+    assert!(world.admits(&tokens("a", 1000)));
+    world.set_date("2027-03-30T12:00:10Z");
+    assert!(!world.admits(&tokens("a", 1)) && world.advance_to("2027-05-01T00:00:00Z").admits(&tokens("a", 1)));
+    assert_eq!([MARCH, APRIL].map(|month| world.lost(month)), [[Lost::DateSetBack], [Lost::DateSetBack]]);
+    assert_eq!(world.invoiced(["02-01", "03-01"]), Some(0));
+}
+
+#[test]
+fn short_step_back_adds_no_row_to_a_complete_month() {
+    let mut world = world(billed(vec![monthly()]));
+    assert!(world.admits(&tokens("a", 10)));
+    assert_eq!(world.advance_to("2027-04-01T00:00:01Z").invoiced(MARCH), Some(10));
+    world.set_date("2027-03-31T20:00:00Z");
+    assert!(world.admits(&tokens("new", 5)));
+    assert_eq!(world.invoiced(MARCH), Some(10));
+    assert_eq!(world.advance_to("2027-05-01T00:00:00Z").invoiced(APRIL), Some(5));
+}
+
+#[test]
+fn raise_marks_what_may_have_been_dropped_before() {
+    let mut world = world_of_level_4(billed(vec![daily()]));
+    world.use_daily(4);
+    assert_eq!(world.first_page().completeness(span(MARCH), None), None);
+    world.raise(LATEST);
+    let yesterday = ["04-02", "04-03"];
+    assert_eq!((world.lost(MARCH), world.invoiced(yesterday)), (vec![Lost::Dropped], Some(10)));
+    world.use_daily(2);
+    assert_eq!(world.lost(yesterday), [Lost::Dropped]);
+}
+
+#[test]
+fn raise_finds_running_counters_and_marks_no_young_account() {
+    let mut world = world_of_level_4(plain(vec![monthly()]));
+    assert!(world.admits(&tokens("a", 10)));
+    world.put(billed(vec![monthly()]));
+    assert!(world.admits(&tokens("b", 5)));
+    world.raise(LATEST);
+    assert_eq!(world.lost(MARCH), [Lost::Unnamed]);
+    assert!(world.admits(&tokens("a", 1)));
+    assert_eq!(world.advance(2 * DAY).invoiced(MARCH), Some(16));
+}

@@ -1,0 +1,146 @@
+//! The ends of periods that statements may lack, in bounded memory. Beyond a bound, ranges are merged and never forgotten.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+const RANGES_MAX: usize = 16;
+/// Beyond this many names in a policy, the oldest losses count for all its limits.
+const NAMES_MAX: usize = 32;
+
+/// Ends of periods, in seconds. It includes both bounds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct EndRange {
+    pub first: u64,
+    pub last: u64,
+}
+
+impl EndRange {
+    pub fn only(end: u64) -> Self {
+        Self { first: end, last: end }
+    }
+
+    /// The ends that are later than `after`, and not later than `by`.
+    pub fn between(after: u64, by: u64) -> Self {
+        Self { first: after.saturating_add(1), last: by }
+    }
+
+    pub fn contains(self, end: u64) -> bool {
+        (self.first..=self.last).contains(&end)
+    }
+
+    pub fn meets(self, other: Self) -> bool {
+        self.first.max(other.first) <= self.last.min(other.last)
+    }
+
+    /// The smallest range that has both.
+    pub fn merged(self, other: Self) -> Self {
+        Self { first: self.first.min(other.first), last: self.last.max(other.last) }
+    }
+}
+
+/// In order.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct EndRanges(Vec<EndRange>);
+
+impl EndRanges {
+    pub fn add(&mut self, range: EndRange) {
+        if self.iter().any(|known| known.merged(range) == known) {
+            return;
+        }
+        self.0.insert(self.0.partition_point(|known| *known < range), range);
+        if self.0.len() > RANGES_MAX {
+            let oldest = self.0.remove(0);
+            self.0[0] = self.0[0].merged(oldest);
+        }
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = EndRange> {
+        self.0.iter().copied()
+    }
+
+    pub fn meet(&self, span: EndRange) -> bool {
+        self.iter().any(|range| range.meets(span))
+    }
+}
+
+/// What the limits with one name have lost.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Losses {
+    /// Periods that were too old, or whose limit has gone.
+    pub dropped: Option<EndRange>,
+    /// Ended periods of clients that were deleted.
+    pub deleted: EndRanges,
+    /// Counters from before `accounts` that never got their client's name.
+    pub unnamed: EndRanges,
+}
+
+impl Losses {
+    pub fn add_dropped(&mut self, ends: EndRange) {
+        self.dropped = Some(self.dropped.map_or(ends, |dropped| dropped.merged(ends)));
+    }
+
+    fn add(&mut self, other: &Self) {
+        other.dropped.into_iter().for_each(|ends| self.add_dropped(ends));
+        other.deleted.iter().for_each(|ends| self.deleted.add(ends));
+        other.unnamed.iter().for_each(|ends| self.unnamed.add(ends));
+    }
+
+    fn last_end(&self) -> Option<u64> {
+        self.deleted.iter().chain(self.unnamed.iter()).chain(self.dropped).map(|ends| ends.last).max()
+    }
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct PolicyLosses {
+    by_name: BTreeMap<Arc<str>, Losses>,
+    of_any_name: Losses,
+}
+
+impl PolicyLosses {
+    pub fn add(&mut self, name: &Arc<str>, losses: &Losses) {
+        if *losses == Losses::default() {
+            return;
+        }
+        self.by_name.entry(Arc::clone(name)).or_default().add(losses);
+        if self.by_name.len() > NAMES_MAX {
+            let oldest = self.by_name.iter().min_by_key(|(_, losses)| losses.last_end());
+            let oldest = oldest.map(|(name, _)| Arc::clone(name));
+            self.of_any_name.add(&oldest.and_then(|name| self.by_name.remove(&name)).unwrap_or_default());
+        }
+    }
+
+    /// Those of each limit, or of the limits with this name.
+    pub fn into_named(self, name: Option<&str>) -> Vec<Losses> {
+        let named = self.by_name.into_iter().filter(|(own, _)| name.is_none_or(|name| name == &**own));
+        let all = named.map(|(_, losses)| losses).chain([self.of_any_name]);
+        all.filter(|losses| *losses != Losses::default()).collect()
+    }
+
+    pub fn last_end(&self) -> Option<u64> {
+        self.by_name.values().chain([&self.of_any_name]).filter_map(Losses::last_end).max()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn bounds_merge_the_oldest_losses_and_forget_none() {
+        let mut all = PolicyLosses::default();
+        for number in 1..=100_u64 {
+            let mut losses = Losses::default();
+            losses.deleted.add(EndRange::only(10 * number));
+            all.add(&number.to_string().into(), &losses);
+        }
+        assert_eq!((all.by_name.len(), all.of_any_name.deleted.0.len()), (NAMES_MAX, RANGES_MAX));
+        let is_lost = |name: u64, end: u64| {
+            let named = all.clone().into_named(Some(&name.to_string()));
+            named.iter().any(|losses| losses.deleted.meet(EndRange::only(end)))
+        };
+        assert!((1..=100).all(|number| is_lost(number, 10 * number)));
+        assert_eq!([is_lost(1, 15), is_lost(1, 675), is_lost(100, 990)], [true, false, false]);
+    }
+}

@@ -1,0 +1,272 @@
+//! The ids of the reports that accounts were charged for, so that a retry within 24 h counts once. An id takes about 30 bytes.
+//!
+//! Ids use the memory that counters leave free, and are not counted as such. So they refuse nothing, and give way to accounts.
+
+mod sorted_set;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::Hasher;
+
+use serde::{Deserialize, Serialize};
+use siphasher::sip::SipHasher13;
+
+use self::sorted_set::SortedSet;
+use crate::base::domain_memory::domain_of;
+use crate::base::time::ClusterTime;
+use crate::log::command::RequestKey;
+
+const SECOND_NS: u64 = 1_000_000_000;
+const KEPT_SECONDS: u64 = 24 * 3600;
+/// For this long no other report can have the same id, and the id stays even without free memory.
+const YOUNG_SECONDS: u64 = 60;
+/// With more ids than this, the largest domain loses young ones too.
+const YOUNG_IDS_MAX: u64 = 4_000_000;
+/// How many ids take the memory of one counter.
+const IDS_PER_COUNTER: u64 = 2;
+/// How many ids are dropped at most for each new one, and with each log entry.
+const DROPPED_PER_ID: usize = 4;
+const DROPPED_PER_ENTRY: usize = 4096;
+
+/// What is known of a report's id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Remembered {
+    SameReport,
+    /// Another report has had it within the last minute.
+    OtherReport,
+}
+
+/// The parts of a [`RequestKey`] that are kept, and when.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+struct ReportId {
+    #[serde(with = "postcard::fixint::le")]
+    id: u64,
+    /// The cluster time, rounded up.
+    second: u32,
+    #[serde(with = "postcard::fixint::le")]
+    fingerprint: u32,
+}
+
+impl ReportId {
+    #[expect(clippy::cast_possible_truncation, reason = "both are hashes, and the upper half of the id is its domain")]
+    fn of(key: RequestKey, now: ClusterTime) -> Self {
+        let second = now.0.div_ceil(SECOND_NS).try_into().unwrap_or(u32::MAX);
+        Self { id: key.id as u64, second, fingerprint: key.fingerprint as u32 }
+    }
+
+    fn arrival(self) -> Arrival {
+        Arrival { second: self.second, id: self.id.to_be_bytes() }
+    }
+
+    fn digest(self) -> u64 {
+        let mut hasher = SipHasher13::new();
+        hasher.write_u64(self.id);
+        hasher.write_u64(u64::from(self.second) << 32 | u64::from(self.fingerprint));
+        hasher.finish()
+    }
+}
+
+/// The order in which ids go. The id is in bytes, so that there is no padding.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Arrival {
+    second: u32,
+    id: [u8; 8],
+}
+
+fn age_seconds(second: u32, now: ClusterTime) -> u64 {
+    (now.0 / SECOND_NS).saturating_sub(second.into())
+}
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct DomainIds {
+    by_id: SortedSet<ReportId>,
+    by_age: SortedSet<Arrival>,
+    /// The second of the newest id that went early.
+    forgotten: Option<u32>,
+    /// The wrapping sum of the digests of its ids.
+    sum: u64,
+}
+
+impl DomainIds {
+    pub fn count(&self) -> u64 {
+        self.by_id.len() as u64
+    }
+
+    /// How far back it has all ids.
+    pub fn horizon_seconds(&self, now: ClusterTime) -> u64 {
+        self.forgotten.map_or(KEPT_SECONDS, |second| age_seconds(second, now).min(KEPT_SECONDS))
+    }
+
+    /// The second of its oldest id. Without ids, it stays as long as its horizon is short.
+    fn oldest(&self) -> Option<u32> {
+        self.by_age.first().map(|arrival| arrival.second).or(self.forgotten)
+    }
+
+    fn insert(&mut self, report: ReportId) {
+        if self.by_age.insert(report.arrival()) && self.by_id.insert(report) {
+            self.sum = self.sum.wrapping_add(report.digest());
+        }
+    }
+
+    /// Drops up to `most` ids that have expired, or for which there is no room. Returns their number.
+    fn trim(&mut self, room: Room, most: usize, now: ClusterTime) -> usize {
+        let mut dropped = 0;
+        while let Some(oldest) = self.by_age.first().filter(|_| dropped < most) {
+            let age = age_seconds(oldest.second, now);
+            if age < KEPT_SECONDS {
+                if self.count() <= if age < YOUNG_SECONDS { room.with_young } else { room.usual } {
+                    break;
+                }
+                self.forgotten = Some(oldest.second);
+            }
+            self.by_age.remove(oldest);
+            let first = ReportId { id: u64::from_be_bytes(oldest.id), second: oldest.second, fingerprint: 0 };
+            let report = self.by_id.starting_at(first).next().unwrap_or(first);
+            self.by_id.remove(report);
+            (self.sum, dropped) = (self.sum.wrapping_sub(report.digest()), dropped + 1);
+        }
+        self.forgotten = self.forgotten.filter(|second| age_seconds(*second, now) < KEPT_SECONDS);
+        dropped
+    }
+}
+
+/// How many ids a domain may keep.
+#[derive(Clone, Copy)]
+struct Room {
+    usual: u64,
+    /// If all of them are young.
+    with_young: u64,
+}
+
+/// Empty below [`INVOICES`](crate::base::level::INVOICES). Clones share the ids that neither of them changes.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct ReportIds {
+    /// By the hash of the domain, which is also the second part of the next two.
+    domains: BTreeMap<u64, DomainIds>,
+    by_count: BTreeSet<(u64, u64)>,
+    by_oldest: BTreeSet<(u32, u64)>,
+    count: u64,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct StoredReportIds(BTreeMap<u64, StoredDomainIds>);
+
+#[derive(Serialize, Deserialize)]
+struct StoredDomainIds {
+    forgotten: Option<u32>,
+    ids: SortedSet<ReportId>,
+}
+
+impl ReportIds {
+    #[inline]
+    pub fn is_empty(&self) -> bool {
+        self.domains.is_empty()
+    }
+
+    pub fn of_domain(&self, domain: u64) -> Option<&DomainIds> {
+        self.domains.get(&domain)
+    }
+
+    /// `None` if the report is new.
+    pub fn find(&self, key: RequestKey, now: ClusterTime) -> Option<Remembered> {
+        #[cfg(feature = "testing")]
+        if crate::bugs::FORGOTTEN_ANSWERS.get() {
+            return None;
+        }
+        let (wanted, mut found) = (ReportId::of(key, now), None);
+        let from_id =
+            self.of_domain(domain_of(key.id))?.by_id.starting_at(ReportId { id: wanted.id, ..ReportId::default() });
+        for earlier in from_id.take_while(|earlier| earlier.id == wanted.id) {
+            let age = age_seconds(earlier.second, now);
+            if earlier.fingerprint == wanted.fingerprint && age < KEPT_SECONDS {
+                return Some(Remembered::SameReport);
+            }
+            found = (age < YOUNG_SECONDS).then_some(Remembered::OtherReport);
+        }
+        found
+    }
+
+    pub fn insert(&mut self, key: RequestKey, now: ClusterTime, free_counters: u64) {
+        let domain = domain_of(key.id);
+        let room = self.room(domain, free_counters);
+        self.change(domain, |ids| {
+            ids.insert(ReportId::of(key, now));
+            ids.trim(room, DROPPED_PER_ID, now)
+        });
+    }
+
+    /// Drops a bounded number of ids: first those that have expired, then what the largest domain has too many.
+    pub fn sweep(&mut self, now: ClusterTime, free_counters: u64) {
+        let mut budget = DROPPED_PER_ENTRY;
+        while let Some(&(second, domain)) = self.by_oldest.first()
+            && age_seconds(second, now) >= KEPT_SECONDS
+            && budget > 0
+        {
+            let room = Room { usual: u64::MAX, with_young: u64::MAX };
+            budget -= self.change(domain, |ids| ids.trim(room, budget, now)).max(1);
+        }
+        if let Some(&(_, domain)) = self.by_count.last() {
+            let room = self.room(domain, free_counters);
+            self.change(domain, |ids| ids.trim(room, budget, now));
+        }
+    }
+
+    /// A domain may take half of the memory that counters and the ids of other domains leave free.
+    fn room(&self, domain: u64, free_counters: u64) -> Room {
+        let others = self.count - self.of_domain(domain).map_or(0, DomainIds::count);
+        let usual = free_counters.saturating_sub(others / IDS_PER_COUNTER);
+        let is_largest = self.by_count.last().is_some_and(|(_, largest)| *largest == domain);
+        Room { usual, with_young: if is_largest { usual.max(YOUNG_IDS_MAX.saturating_sub(others)) } else { u64::MAX } }
+    }
+
+    /// Changes the ids of a domain, and the indexes with them.
+    fn change<T>(&mut self, domain: u64, change: impl FnOnce(&mut DomainIds) -> T) -> T {
+        let ids = self.domains.entry(domain).or_default();
+        let (count_before, oldest_before) = (ids.count(), ids.oldest());
+        let result = change(ids);
+        let (count, oldest) = (ids.count(), ids.oldest());
+        if count != count_before {
+            self.count = self.count - count_before + count;
+            self.by_count.remove(&(count_before, domain));
+            self.by_count.extend((count > 0).then_some((count, domain)));
+        }
+        if oldest != oldest_before {
+            self.by_oldest.remove(&(oldest_before.unwrap_or_default(), domain));
+            self.by_oldest.extend(oldest.map(|second| (second, domain)));
+        }
+        if oldest.is_none() {
+            self.domains.remove(&domain);
+        }
+        result
+    }
+
+    pub fn hash(&self, hasher: &mut impl Hasher) {
+        for (domain, ids) in &self.domains {
+            let forgotten = ids.forgotten.map_or(u64::MAX, u64::from);
+            for word in [*domain, ids.count(), forgotten, ids.sum] {
+                hasher.write_u64(word);
+            }
+        }
+    }
+
+    pub fn to_stored(&self) -> StoredReportIds {
+        let stored = |ids: &DomainIds| StoredDomainIds { forgotten: ids.forgotten, ids: ids.by_id.clone() };
+        StoredReportIds(self.domains.iter().map(|(domain, ids)| (*domain, stored(ids))).collect())
+    }
+
+    /// The error says what is inconsistent.
+    pub fn from_stored(stored: StoredReportIds) -> Result<Self, &'static str> {
+        let mut all = Self::default();
+        for (domain, StoredDomainIds { forgotten, ids: by_id }) in stored.0 {
+            let mut arrivals: Vec<_> = by_id.iter().map(ReportId::arrival).collect();
+            arrivals.sort_unstable();
+            if !arrivals.is_sorted_by(|one, next| one < next) {
+                return Err("two reports with one id in the same second");
+            }
+            let sum = by_id.iter().map(ReportId::digest).fold(0, u64::wrapping_add);
+            all.change(domain, |ids| {
+                *ids = DomainIds { by_id, by_age: SortedSet::from_sorted(&arrivals), forgotten, sum }
+            });
+        }
+        Ok(all)
+    }
+}
