@@ -1,11 +1,14 @@
-//! Writes the events for the thresholds that a period has reached.
+//! What follows a decision or a settlement: the events for the thresholds that a period has reached, and for a denial.
 
-use super::{Changed, load};
-use crate::log::accounts::Event;
-use crate::log::command::CounterId;
+use super::{Changed, load, note_period};
+use crate::decide::{DeniedAccount, FollowUp, Novelty};
+use crate::log::accounts::{AccountPeriod, Event};
+use crate::log::command::{Charge, CounterId};
+use crate::log::outcome::Decision;
 use crate::policy::PolicyId;
 use crate::state::ReplicatedState;
 use crate::tables::accounts::PeriodId;
+use crate::tables::accounts::marks::USED_UP;
 
 /// Must follow, in the same log entry, whatever raises a period's `used` or ends one of its reservations.
 pub(crate) fn announce(
@@ -13,26 +16,80 @@ pub(crate) fn announce(
     (policy, id, period): (PolicyId, CounterId, PeriodId),
 ) -> Option<()> {
     let (mut account, book) = load(state, policy, id)?;
-    let (rules, clock) = (&state.table.row(policy)?.policy, state.account_clock());
-    let thresholds = rules.options.accounts.as_ref().map_or(&[][..], |options| &options.thresholds);
+    let (thresholds, clock) = (state.table.row(policy)?.policy.thresholds(), state.account_clock());
     let (mut due, mut is_changed) = (Vec::new(), false);
     let tally = account.change(period, |account, tally| {
-        let before = *tally;
-        due.extend(tally.due(thresholds, account.used(tally, clock)));
-        tally.announced = due.last().copied().unwrap_or(tally.announced);
+        let (before, open) = (tally.clone(), account.open_charges(tally, clock));
+        let percent = if state.level.remembers_terms() {
+            tally.follow_plan(open);
+            tally.percent(open)
+        } else {
+            tally.legacy_percent(tally.used(open)).unwrap_or(0)
+        };
+        due.extend(tally.due(thresholds, percent));
+        if let Some(last) = due.last() {
+            tally.note_announced(*last);
+        }
         tally.is_late |= account.is_too_old(tally, book, clock);
         is_changed = *tally != before;
     })?;
     if !is_changed {
         return None;
     }
-    let (shown, at) = (account.show(&tally, account.client(book), book, clock), clock.today);
-    let (name, domain) = (rules.name.clone(), rules.domain.clone());
+    let shown = account.show(&tally, account.client(book), book, clock);
     Changed::new(account, book).write(state, policy);
     for threshold in due {
-        let [_, id] = state.events.span(&state.settings, &name.namespace);
-        let (policy, domain, period) = (name.name.clone(), domain.clone(), shown.clone());
-        state.events.add(&name.namespace, &Event { id, at, policy, domain, threshold, period });
+        write_event(state, policy, shown.clone(), threshold, false);
     }
     Some(())
+}
+
+fn write_event(state: &mut ReplicatedState, policy: PolicyId, period: AccountPeriod, threshold: u16, is_denied: bool) {
+    let Some(row) = state.table.row(policy) else { return };
+    let (name, domain, at) = (&row.policy.name, row.policy.domain.clone(), state.account_clock().today);
+    let [_, id] = state.events.span(&state.settings, &name.namespace);
+    let event = Event { id, at, policy: name.name.clone(), domain, threshold, period, is_denied };
+    state.events.add(&name.namespace, &event);
+}
+
+/// Does what a decision has left to do for an account that it has written.
+pub(crate) fn follow_up(state: &mut ReplicatedState, policy: PolicyId, id: CounterId, task: FollowUp) {
+    match task {
+        FollowUp::Announce(period) => _ = announce(state, (policy, id, period)),
+        FollowUp::NotePeriod { is_adopted } => note_period(state, policy, id, is_adopted),
+        FollowUp::Refresh => state.terms_pass.enqueue(policy, id),
+    }
+}
+
+/// Must follow every denial. Few change anything.
+#[inline]
+pub(crate) fn write_denial(state: &mut ReplicatedState, charges: &[Charge], denial: &Decision, is_partial: bool) {
+    if charges.iter().any(Charge::sets_keys) {
+        write_denied_accounts(state, charges, denial, is_partial);
+    }
+}
+
+fn write_denied_accounts(state: &mut ReplicatedState, charges: &[Charge], denial: &Decision, is_partial: bool) {
+    let context = state.decision_context(state.now);
+    let (mut writes, clock) = (Vec::new(), context.account_clock());
+    let may_be_stale = charges.iter().any(|charge| charge.sets_keys() && context.may_have_stale_plan(charge));
+    for denied in context.denied_accounts(charges, denial, is_partial) {
+        let DeniedAccount { policy, account, book, novelty, has_event } = denied;
+        let shown = has_event.then(|| account.show(account.newest(), account.client(book), book, clock));
+        writes.push((policy, Changed::new(account, book), novelty, shown));
+    }
+    state.register.opened += u64::from(writes.iter().any(|(_, _, novelty, _)| novelty.is_new_account()));
+    for (policy, account, novelty, shown) in writes {
+        let id = account.0;
+        account.write(state, policy);
+        if novelty.is_new_account() {
+            note_period(state, policy, id, novelty == Novelty::Adoption);
+        }
+        if may_be_stale {
+            state.terms_pass.enqueue(policy, id);
+        }
+        if let Some(period) = shown {
+            write_event(state, policy, period, USED_UP, true);
+        }
+    }
 }

@@ -4,14 +4,25 @@ mod adjusting;
 mod announcing;
 mod lookup;
 mod reading;
+mod refreshing;
+mod running;
 mod settling;
+mod statement;
 #[cfg(test)]
 mod tests;
+mod trail;
 
 pub(crate) use self::adjusting::apply;
-pub(crate) use self::announcing::announce;
+pub(crate) use self::announcing::{announce, follow_up, write_denial};
 pub use self::reading::{AccountPage, AccountPosition, EventPage, PeriodSpan};
-pub(crate) use self::settling::{Difference, settle, settle_earlier};
+pub(crate) use self::refreshing::{note_overrides, refresh_terms};
+pub(crate) use self::running::running_period;
+pub(crate) use self::settling::{Difference, prepare_end, prepare_forgotten, settle, settle_earlier};
+pub use self::statement::{Completeness, Lost, Pending};
+pub(crate) use self::statement::{note_deletion, note_period, note_unnamed};
+pub use self::trail::AdjustmentPage;
+pub(crate) use self::trail::{has_room_for_adjustment, kept_adjustment};
+pub(crate) use crate::decide::TermsSource;
 use crate::log::command::CounterId;
 use crate::policy::{Algorithm, PolicyId};
 use crate::state::ReplicatedState;
@@ -23,6 +34,10 @@ use crate::tables::counters::Label;
 fn load(state: &ReplicatedState, policy: PolicyId, id: CounterId) -> Option<(Account, &Book)> {
     let (books, clock) = (&state.table.row(policy)?.books, state.account_clock());
     Account::read(id, &state.counters.get(id, policy)?, books, clock)
+}
+
+fn terms_source(state: &ReplicatedState, policy: PolicyId) -> Option<TermsSource<'_>> {
+    Some(TermsSource { row: state.table.row(policy)?, overrides: &state.overrides, level: state.level })
 }
 
 /// An account that is ready to be written.

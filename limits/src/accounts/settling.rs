@@ -1,9 +1,12 @@
-//! Changes a period by what a reservation has really used.
+//! Changes a period by what a reservation has really used, or by what a gateway's request has not.
 
-use super::{Changed, announce, load};
+use super::{Changed, announce, load, note_period, terms_source};
 use crate::base::time::ClusterTime;
+use crate::log::accounts::GivenBack;
+use crate::log::command::{CounterId, ReservationId};
+use crate::policy::PolicyId;
 use crate::state::ReplicatedState;
-use crate::tables::accounts::{PeriodId, Tally};
+use crate::tables::accounts::{Account, AccountClock, Book, PeriodId, Tally};
 use crate::tables::reservation_table::ReservedCharge;
 
 /// What was used, compared with what was reserved.
@@ -13,35 +16,79 @@ pub(crate) enum Difference {
     Less(u64),
 }
 
-impl Difference {
-    /// Returns how much of it is beyond the limit, or is available again.
-    fn apply(self, tally: &mut Tally) -> u64 {
-        match self {
-            Self::More(amount) => {
-                tally.charge(amount);
-                tally.left().min(0).unsigned_abs().min(amount)
-            }
-            Self::Less(amount) => {
-                let amount = amount.min(tally.total.try_into().unwrap_or(u64::MAX));
-                tally.total -= u128::from(amount);
-                amount
-            }
+/// How much of an amount that was just added to a period is beyond its limit.
+fn overdrawn(tally: &Tally, amount: u64) -> u64 {
+    tally.left().min(0).unsigned_abs().min(amount)
+}
+
+/// An account whose period is about to change: it has its present plan, and its thresholds have followed that. `None` if it has
+/// gone, or has no such period.
+fn prepared<'a>(
+    state: &'a ReplicatedState,
+    (policy, id, period): (PolicyId, CounterId, PeriodId),
+    clock: AccountClock<'_>,
+) -> Option<(Account, &'a Book)> {
+    let (mut account, book) = load(state, policy, id)?;
+    if state.level.remembers_terms() {
+        if state.terms_pass.has_work() {
+            terms_source(state, policy)?.update(&mut account, book, clock);
+        }
+        account.change(period, |account, tally| tally.follow_plan(account.open_charges(tally, clock)))?;
+    }
+    Some((account, book))
+}
+
+/// Must precede the end of a reservation, because a new plan arms thresholds by what was used before.
+pub(crate) fn prepare_end(state: &mut ReplicatedState, id: ReservationId) {
+    let reservation = state.reservations.get(id).filter(|_| state.level.remembers_terms());
+    let periods: Vec<_> = reservation.into_iter().flat_map(|reservation| reservation.periods()).collect();
+    for period @ (policy, ..) in periods {
+        if let Some((account, book)) = prepared(state, period, state.account_clock()) {
+            Changed::new(account, book).write(state, policy);
         }
     }
 }
 
-/// Changes the period in which a reservation was made. The caller [announces](announce) it once the reservation has ended.
-/// `None` if the account has gone.
+/// The same for the charges of reservations that have just been forgotten, by the figures from before that.
+pub(crate) fn prepare_forgotten(state: &mut ReplicatedState, charges: &[ReservedCharge]) {
+    if charges.is_empty() || !state.level.remembers_terms() {
+        return;
+    }
+    let in_periods = || charges.iter().filter_map(|charge| Some((charge, charge.period()?)));
+    let mut open = state.reservations.charges.open.clone();
+    for (charge, period) in in_periods() {
+        open.index((charge.counter, period), charge.stint(), charge.total(charge.hits), true);
+    }
+    for (charge, period) in in_periods() {
+        let clock = AccountClock { open: &open, ..state.account_clock() };
+        if let Some((account, book)) = prepared(state, (charge.policy, charge.counter, period), clock) {
+            Changed::new(account, book).write(state, charge.policy);
+        }
+    }
+}
+
+/// Changes the period in which a reservation was made, and returns how much of the difference is beyond the limit, or is available
+/// again. The caller [announces](announce) it once the reservation has ended. `None` if the account has gone.
 pub(crate) fn settle(
     state: &mut ReplicatedState,
     charge: &ReservedCharge,
     period: PeriodId,
     difference: Difference,
 ) -> Option<u64> {
-    let ((mut account, book), mut amount) = (load(state, charge.policy, charge.counter)?, 0);
-    account.change(period, |_, tally| amount = difference.apply(tally))?;
+    let (mut account, book) = prepared(state, (charge.policy, charge.counter, period), state.account_clock())?;
+    let mut result = 0;
+    account.change(period, |_, tally| match difference {
+        Difference::More(amount) => {
+            tally.settle(charge.stint(), tally.total.saturating_add(amount.into()));
+            result = overdrawn(tally, amount);
+        }
+        Difference::Less(amount) => {
+            result = amount.min(tally.total.try_into().unwrap_or(u64::MAX));
+            tally.settle(charge.stint(), tally.total - u128::from(result));
+        }
+    })?;
     Changed::new(account, book).write(state, charge.policy);
-    Some(amount)
+    Some(result)
 }
 
 /// The same for a reservation from before its counter became an account. That counts as used, and keeps no period from
@@ -54,17 +101,41 @@ pub(crate) fn settle_earlier(
     difference: Difference,
 ) -> Option<u64> {
     let ((mut account, book), clock) = (load(state, charge.policy, charge.counter)?, state.account_clock());
-    let calendar = book.calendar.as_ref()?;
-    let is_own = account.has_inherited(charged_at) && !account.has_ended(clock);
-    let difference = match difference {
-        // An adjustment may have left less, and other reservations keep theirs.
-        Difference::Less(amount) if is_own => Difference::Less(amount.min(account.used(account.newest(), clock))),
-        Difference::Less(_) => return Some(0),
-        more @ Difference::More(_) => more,
-    };
+    let (calendar, has_ended) = (book.calendar.as_ref()?, account.has_ended(clock));
+    if matches!(difference, Difference::Less(_)) && (has_ended || !account.has_inherited(charged_at)) {
+        return Some(0);
+    }
     account.enter((account.estimate_period(calendar, clock), false), calendar, book, clock);
-    let (amount, period) = (difference.apply(account.newest_mut()), account.id_of(account.newest()));
+    terms_source(state, charge.policy)?.update(&mut account, book, clock);
+    let mut tally = account.newest().clone();
+    let (period, open) = (account.id_of(&tally), account.open_charges(&tally, clock));
+    if state.level.remembers_terms() {
+        tally.follow_plan(open);
+    }
+    let result = match difference {
+        Difference::More(amount) => {
+            tally.charge(amount, open);
+            overdrawn(&tally, amount)
+        }
+        // An adjustment may have left less, and other reservations keep theirs.
+        Difference::Less(amount) => tally.give_back(amount, open),
+    };
+    account.set_newest(tally);
     Changed::new(account, book).write(state, charge.policy);
+    if has_ended {
+        note_period(state, charge.policy, charge.counter, false);
+    }
     announce(state, (charge.policy, charge.counter, period));
-    Some(amount)
+    Some(result)
+}
+
+/// Undoes a charge in its period. `None` if that is final or has gone.
+pub(super) fn give_back(state: &mut ReplicatedState, given: &GivenBack) -> Option<()> {
+    let (&GivenBack { policy, counter, end_minute, amount }, clock) = (given, state.account_clock());
+    let period = load(state, policy, counter)?.0.changeable_period(end_minute, clock)?;
+    let (mut account, book) = prepared(state, (policy, counter, period), clock)?;
+    account.change(period, |account, tally| _ = tally.give_back(amount, account.open_charges(tally, clock)))?;
+    Changed::new(account, book).write(state, policy);
+    announce(state, (policy, counter, period));
+    Some(())
 }

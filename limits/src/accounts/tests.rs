@@ -3,8 +3,12 @@
 mod costs;
 mod events;
 mod periods;
+mod reports;
 mod slips;
+mod statements;
+mod terms;
 
+use self::slips::world_of_level_4;
 use crate::base::level::LATEST;
 use crate::reservations::tests::ten_seconds;
 use crate::testing::{SECOND, World, client, limit, policy, policy_name};
@@ -93,25 +97,25 @@ impl World {
         }
     }
 
-    fn adjust(&mut self, id: &str, (client, limit): (&str, &str), how: AccountChange) -> AccountOutcome {
-        let (rules, client) = (self.machine.rules(), named(client));
+    fn adjustment(&self, id: &str, client: &[(String, String)], limit: &str, how: AccountChange) -> Box<Adjust> {
+        let rules = self.machine.rules();
         let (revision, charge) =
-            rules.match_account(&policy_name("p"), &client, rules.date(ClusterTime(self.now))).unwrap();
-        let (fingerprint, limit, id) = (Adjust::fingerprint(&client, limit, how), limit.to_owned(), id.to_owned());
-        self.account_command(AccountCommand::Adjust(Box::new(Adjust {
-            revision,
-            charge,
-            limit,
-            change: how,
-            id,
-            fingerprint,
-            by: "shop".to_owned(),
-        })))
+            rules.match_account(&policy_name("p"), client, rules.date(ClusterTime(self.now))).unwrap();
+        let (fingerprint, limit, id) = (Adjust::fingerprint(client, limit, how), limit.to_owned(), id.to_owned());
+        Box::new(Adjust { revision, charge, limit, change: how, id, fingerprint, by: "shop".to_owned() })
+    }
+
+    fn adjust(&mut self, id: &str, (client, limit): (&str, &str), how: AccountChange) -> AccountOutcome {
+        self.account_command(AccountCommand::Adjust(self.adjustment(id, &named(client), limit, how)))
     }
 
     fn grant(&mut self, id: &str, account: (&str, &str), amount: i64) {
         let outcome = self.adjust(id, account, AccountChange::Grant(amount));
-        assert!(matches!(outcome, AccountOutcome::Adjusted { is_repeated: false, .. }), "{outcome:?}");
+        let is_new = match &outcome {
+            AccountOutcome::Booked(booked) => !booked.is_repeated,
+            other => matches!(other, AccountOutcome::Adjusted { is_repeated: false, .. }),
+        };
+        assert!(is_new, "{outcome:?}");
     }
 
     fn account_command(&mut self, command: AccountCommand) -> AccountOutcome {
@@ -163,8 +167,8 @@ fn balance_keeps_the_limit_of_its_creation() {
 }
 
 #[test]
-fn adjustment_counts_once_for_35_days_and_is_shown() {
-    let mut world = world(billed(vec![credit(), monthly()]));
+fn adjustment_of_level_4_counts_once_for_35_days_and_is_shown() {
+    let mut world = world_of_level_4(billed(vec![credit(), monthly()]));
     let again = |world: &mut World, amount| world.adjust("pay-1", ("a", "credit"), AccountChange::Grant(amount));
     world.grant("pay-1", ("a", "credit"), 100);
     world.pass(SECOND).grant("pay-2", ("a", "month"), -5);
@@ -253,6 +257,69 @@ fn full_share_refuses_new_clients_and_adjustments_but_no_client_with_an_account(
 }
 
 #[test]
+fn grant_that_would_saturate_is_refused_and_its_id_stays_free() {
+    for sign in [1, -1] {
+        let (mut world, largest) = (world(billed(vec![monthly()])), sign * Limit::LIMIT_MAX.cast_signed());
+        (1..=9).for_each(|number| world.grant(&number.to_string(), ("a", "month"), largest));
+        assert_eq!(world.adjust("10", ("a", "month"), AccountChange::Grant(largest)), AccountOutcome::OutOfBounds);
+        world.grant("10", ("a", "month"), -largest);
+        assert_eq!(world.periods("a", PeriodSpan::Open)[0].granted, 8 * largest);
+    }
+}
+
+#[test]
+fn adjustment_has_its_note_and_the_figures_before_it_also_when_it_is_repeated() {
+    let mut world = world(billed(vec![monthly()]));
+    assert!(world.admits(&tokens("a", 300)));
+    let mut correct = |note: &str| {
+        let adjust = world.adjustment("fix", &named("a"), "month", AccountChange::Used(30));
+        let outcome = world.account_command(AccountCommand::AdjustWithNote(adjust, note.to_owned()));
+        let AccountOutcome::Booked(booked) = outcome else { panic!("{outcome:?}") };
+        let period = booked.period.unwrap();
+        (booked.before.unwrap().used, period.used, period.terms.is_some(), booked.is_repeated)
+    };
+    assert_eq!([correct("typo"), correct("other")], [(300, 30, true, false), (300, 30, true, true)]);
+    let kept = world.machine.account(&policy_name("p"), &named("a")).unwrap().adjustments.remove(0);
+    assert_eq!(kept.trace.unwrap().note.as_deref(), Some("typo"));
+}
+
+#[test]
+fn commands_of_level_5_change_nothing_below_it() {
+    let mut world = world_of_level_4(billed(vec![monthly()]));
+    let adjust = world.adjustment("g", &named("a"), "month", AccountChange::Grant(1));
+    for command in [
+        AccountCommand::AdjustWithNote(adjust, String::new()),
+        AccountCommand::ForgetRetired { policy: policy_name("p"), accounts: Vec::new() },
+        AccountCommand::GiveBack(Vec::new()),
+    ] {
+        assert_eq!((world.account_command(command), world.open("a")), (AccountOutcome::NotYet, vec![]));
+    }
+}
+
+#[test]
+fn account_that_outlives_the_field_accounts_can_be_topped_up() {
+    let mut world = world(billed(vec![monthly()]));
+    assert!(world.admits(&tokens("a", 1000)));
+    world.put(plain(vec![monthly()]));
+    world.grant("g", ("a", "month"), 5);
+    assert_eq!(world.remaining("a"), 5);
+    assert_eq!(world.adjust("h", ("new", "month"), AccountChange::Grant(5)), AccountOutcome::NoAccounts);
+}
+
+#[test]
+fn only_retired_accounts_are_forgotten_by_their_position() {
+    let mut world = world(billed(vec![monthly()]));
+    assert!(world.admits(&tokens("a", 1)));
+    world.put(billed(vec![slips::renamed(monthly())]));
+    assert!(world.admits(&tokens("a", 2)));
+    let page = world.machine.accounts(&policy_name("p"), AccountPosition::default()).unwrap();
+    let accounts: Vec<_> = page.periods(PeriodSpan::Open).map(|(position, _)| position.account).collect();
+    let forget = || AccountCommand::ForgetRetired { policy: policy_name("p"), accounts: accounts.clone() };
+    assert_eq!([(); 2].map(|()| world.account_command(forget())), [true, false].map(AccountOutcome::Forgotten));
+    assert_eq!(world.open("a"), [(2, 0)]);
+}
+
+#[test]
 fn totals_saturate() {
     let mut world = world(billed(vec![monthly()]));
     assert!((0..10).all(|_| world.admits(&report("a", Limit::LIMIT_MAX))));
@@ -297,8 +364,8 @@ fn balance_waits_for_the_first_date_but_not_for_a_new_leader() {
 }
 
 #[test]
-fn adjustment_takes_the_limit_of_an_override_and_otherwise_keeps_that_of_the_last_charge() {
-    let mut world = world(billed(vec![Limit { name: "minute".to_owned(), ..monthly() }]));
+fn adjustment_of_level_4_takes_the_limit_of_an_override_or_keeps_that_of_the_last_charge() {
+    let mut world = world_of_level_4(billed(vec![Limit { name: "minute".to_owned(), ..monthly() }]));
     assert!(world.admits(&tokens("a", 1)));
     let mut limit_after = |id, change: fn(&mut World)| {
         change(&mut world);

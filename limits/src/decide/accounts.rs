@@ -2,166 +2,201 @@
 
 use super::DecisionContext;
 use super::demand::{Admission, Demand};
-use super::writes::{Write, Writes};
+use super::opening::{Novelty, OpenAccount, Purpose};
+use super::writes::{FollowUp, Write, Writes};
 use crate::base::date::Date;
 use crate::log::command::{Charge, CounterId};
 use crate::log::outcome::{LimitState, Total};
-use crate::log::spending::ClientValues;
 use crate::policy::{Enforcement, Limit, Overdraft};
-use crate::tables::accounts::{Account, AccountClock, Book, Tally, saturated};
+use crate::tables::accounts::{Account, AccountClock, Tally, saturated};
 use crate::tables::algorithm::CounterValue;
-use crate::tables::algorithm::calendar_window::OpenWindow;
 use crate::tables::counters::Label;
 use crate::tables::policy_table::PolicyRow;
 
-/// An account whose newest period is the one that a request charges.
-pub(crate) struct OpenAccount<'a> {
-    pub account: Account,
-    pub book: &'a Book,
-    /// Whether it is not stored yet.
-    pub is_new: bool,
-    /// Whether its newest period is not stored yet.
-    pub has_new_period: bool,
-    /// The weight of the counter that is stored under its id; 0 if there is none.
-    pub weight: u64,
+/// One limit of one charge of a request.
+#[derive(Clone, Copy)]
+pub(super) struct ChargedLimit<'a> {
+    /// All charges of the request.
+    pub charges: &'a [Charge],
+    pub row: &'a PolicyRow,
+    pub charge: &'a Charge,
+    pub limit: &'a Limit,
+    pub id: CounterId,
 }
 
-impl<'a> DecisionContext<'a> {
-    pub fn account_clock(&self) -> AccountClock<'a> {
-        let today = self.date.estimate(self.now).unwrap_or_default();
-        AccountClock { now: self.now, today, peaks: &self.register.peaks, open: &self.reservations.charges.open }
+impl ChargedLimit<'_> {
+    /// Whether the request sets a number of its own for the limit. An account ignores that.
+    fn is_given(&self) -> bool {
+        self.charge.given.is_some_and(|given| given.replaces(self.limit))
+    }
+}
+
+/// What a request asks of an account, up to one of its charges.
+#[derive(Clone, Copy, Default)]
+pub(super) struct AccountDemand {
+    /// What it adds.
+    pub amount: i64,
+    /// What must be left.
+    pub needed: i64,
+}
+
+impl DecisionContext<'_> {
+    /// A limit as the override of a charge states it.
+    pub(super) fn stated_limit(&self, row: &PolicyRow, charge: &Charge, name: &str) -> Option<Limit> {
+        let plan = self.overrides.plan(row, charge.resolved.overridden)?;
+        plan.stated().iter().find(|limit| limit.name == name).cloned()
     }
 
-    /// The account that a charge has for a limit, or would get. `None` if the limit counts without accounts.
+    /// The account of a limit, under the terms of the charge's [lead](crate::ChargeTerms::lead). `None` if the limit counts
+    /// without accounts.
     #[inline]
-    pub fn open_account<'r>(
-        &self,
-        row: &'r PolicyRow,
-        charge: &Charge,
-        limit: &Limit,
-        id: CounterId,
-    ) -> Option<OpenAccount<'r>> {
-        let book = row.books.of_limit(&limit.name, self.now)?;
-        let (stored, clock) = (self.counters.get(id, charge.policy), self.account_clock());
-        let weight = stored.as_ref().map_or(0, CounterValue::weight);
-        // Only a shadow policy gets here without a confirmed date.
-        let present = charge.period_of(&row.policy, limit).filter(|bounds| bounds.contains(clock.today));
-        if let Some((mut account, _)) = stored.as_ref().and_then(|value| Account::read(id, value, &row.books, clock)) {
-            let number = account.newest().number;
-            if let Some(calendar) = &limit.calendar {
-                let present =
-                    present.map_or_else(|| (account.estimate_period(calendar, clock), false), |it| (it, true));
-                account.enter(present, calendar, book, clock);
-            }
-            let has_new_period = account.newest().number != number;
-            return Some(OpenAccount { account, book, is_new: false, has_new_period, weight });
-        }
-        row.policy.options.accounts.as_ref()?;
-        let nobody = ClientValues::default();
-        let client = charge.resolved.spending.as_ref().map_or(&nobody, |spending| &spending.client);
-        let mut account = Account::new(id, (book, self.register.opened), client, limit.limit, clock);
-        if let Some(calendar) = &limit.calendar {
-            let mut bounds = present?;
-            // An idle account that awaits the sweep has billed its hits. As a window they would count again once the date is set back.
-            let counter = stored.filter(|value| !Account::decode(id, value).is_some_and(|gone| gone.is_in(book)));
-            let window = OpenWindow::by_estimate(counter.as_ref(), (limit, calendar), bounds, (self.now, self.date));
-            bounds.end = window.end().unwrap_or(bounds.end);
-            account.begin_first((bounds, calendar), window.counter.as_ref(), clock);
-        }
-        Some(OpenAccount { account, book, is_new: true, has_new_period: true, weight })
+    pub(super) fn charged_account<'r>(&self, charged: ChargedLimit<'r>, purpose: Purpose) -> Option<OpenAccount<'r>> {
+        let ChargedLimit { charges, row, charge, limit, id } = charged;
+        let lead = charge.lead_in(charges);
+        let is_other = limit.has_periods() && (lead.is_some() || charged.is_given());
+        let lead = lead.unwrap_or(charge);
+        let stated = if is_other { Some(self.stated_limit(row, lead, &limit.name)?) } else { None };
+        self.open_account((row, lead), (stated.as_ref().unwrap_or(limit), id), purpose)
     }
 
-    /// The same with the limit that applies to the charge, whatever limit the request itself sets. Also returns whether it has
-    /// set one.
+    /// `at` is the position of the limit in its policy, and `earlier` what the charges before this one add to the account.
     #[inline]
-    fn charged_account<'r>(
+    pub(super) fn account_demand(
         &self,
-        row: &'r PolicyRow,
-        charge: &Charge,
-        limit: &Limit,
-        id: CounterId,
-    ) -> Option<(OpenAccount<'r>, bool)> {
-        let mut open = self.open_account(row, charge, limit, id)?;
-        let is_given = charge.given.is_some_and(|given| given.replaces(limit));
-        let stated = || {
-            let limits = self.overrides.stated_limits(row, charge.resolved.overridden)?;
-            limits.iter().find(|it| it.name == limit.name).map(|it| it.limit)
-        };
-        if limit.calendar.is_some() {
-            let limit = if is_given { stated()? } else { limit.limit };
-            open.account.set_newest(Tally { limit, ..*open.account.newest() });
-        }
-        Some((open, is_given))
-    }
-
-    /// Like [`Self::charge_hits`]. `None` if the limit counts without accounts.
-    pub(super) fn charge_account(
-        &self,
-        (row, charge): (&PolicyRow, &Charge),
-        (limit, id): (&Limit, CounterId),
-        Demand { hits, admission }: Demand,
-        may_repeat: bool,
-        writes: &mut Writes,
-    ) -> Option<LimitState> {
-        let (OpenAccount { mut account, book, is_new, weight, .. }, is_given) =
-            self.charged_account(row, charge, limit, id)?;
-        let (clock, before, earlier) = (self.account_clock(), *account.newest(), writes.get(id));
-        let (is_skipped, was_charged) = (is_given || hits < 0, earlier.is_some_and(|write| write.charged.is_some()));
-        // A charge that only reads has no name with it.
-        if is_new && let Some(first) = earlier.and_then(|write| Account::decode(id, write.charged.as_ref()?)) {
-            account.name_like(&first);
-        }
-        let amount = hits.max(0).saturating_add(earlier.map_or(0, |write| write.hits));
+        ChargedLimit { row, charge, limit, .. }: ChargedLimit<'_>,
+        at: usize,
+        tally: &Tally,
+        earlier: i64,
+    ) -> AccountDemand {
+        let Demand { hits, admission } = self.demand(row, charge, (limit, at), tally.soft.unwrap_or(limit.soft));
+        let amount = earlier.saturating_add(if charge.repeats_cost(limit) { 0 } else { hits.max(0) });
         let needed = match admission {
             Admission::Checked(Overdraft::Allow) if hits >= 0 => 1,
             Admission::Checked(_) if hits > 0 => amount,
             Admission::Checked(_) | Admission::Unchecked => 0,
         };
-        let (exceeded, mut charged) = (needed > before.left().max(0), None);
-        // A shadow policy denies nothing, so what it would deny was spent.
-        let is_counted = !exceeded || row.policy.enforcement == Enforcement::Shadow;
-        let mut after = before;
-        if is_counted && account.has_name() && (was_charged || self.reserve.is_some() || charge.spends_in(&row.policy))
+        AccountDemand { amount, needed }
+    }
+
+    fn purpose(&self, ChargedLimit { row, charge, .. }: ChargedLimit<'_>) -> Purpose {
+        if self.reserve.is_some() || charge.spends_in(&row.policy) { Purpose::Spend } else { Purpose::Ask }
+    }
+
+    /// Like [`Self::charge_hits`]. `None` if the limit counts without accounts.
+    #[inline(never)]
+    pub(super) fn charge_account(
+        &self,
+        charged: ChargedLimit<'_>,
+        at: usize,
+        may_repeat: bool,
+        writes: &mut Writes,
+    ) -> Option<LimitState> {
+        let (ChargedLimit { row, charge, limit, id, .. }, purpose) = (charged, self.purpose(charged));
+        let mut open = self.charged_account(charged, purpose)?;
+        let (first, earlier) = writes.get(id).map_or((None, 0), |write| (write.charged.clone(), write.hits));
+        // A charge without terms that only reads has no name with it.
+        if open.novelty.is_new_account()
+            && let Some(first) = first.as_ref().and_then(|value| Account::decode(id, value))
         {
-            let used = account.used(&before, clock);
-            after.rearm(used);
-            after.charge(amount.unsigned_abs());
-            let thresholds = row.policy.options.accounts.as_ref().map_or(&[][..], |options| &options.thresholds);
-            if !thresholds.is_empty()
-                && after.due(thresholds, used.saturating_add(amount.unsigned_abs())).next().is_some()
-            {
-                writes.accounts.announced.push((charge.policy, id, account.id_of(&after)));
+            open.account.name_like(&first);
+        }
+        let (clock, before, weight) = (self.account_clock(), open.account.newest(), open.weight);
+        let AccountDemand { amount, needed } = self.account_demand(charged, at, before, earlier);
+        let is_skipped = charged.is_given() || (charge.hits < 0 && limit.unit.is_none());
+        let mut state = state_of(before, is_skipped, clock);
+        if needed > before.left().max(0) {
+            // The next period has no grants, and a `Balance` has no next period.
+            let fits_later = before.end > 0 && needed.unsigned_abs() <= before.limit;
+            (state.exceeded, state.retry_ns) = (true, if fits_later { state.reset_ns } else { u64::MAX });
+        }
+        let spends = purpose == Purpose::Spend || (first.is_some() && charge.terms().is_none());
+        // A shadow policy denies nothing, so what it would deny was spent.
+        let value = if state.exceeded && row.policy.enforcement != Enforcement::Shadow {
+            None
+        } else if spends && open.account.has_name() {
+            self.add_to_account(charged, &mut open.account, amount.unsigned_abs(), writes);
+            if open.novelty != Novelty::None && self.level.has_statements() {
+                let is_adopted = open.novelty == Novelty::Adoption && first.is_none();
+                writes.accounts.follow_ups.push((charge.policy, id, FollowUp::NotePeriod { is_adopted }));
             }
-            writes.accounts.has_new |= is_new;
-            account.set_newest(after);
-            charged = Some(account.store(book));
+            writes.accounts.has_new |= open.novelty.is_new_account();
+            if !state.exceeded {
+                state = state_of(open.account.newest(), is_skipped, clock);
+            }
+            Some(open.account.store(open.book))
+        } else if first.is_none() && charge.sets_keys() {
+            self.set_terms_only(charged, open, writes)
+        } else {
+            first
+        };
+        if value.is_some() && self.may_have_stale_plan(charge) {
+            writes.accounts.follow_ups.push((charge.policy, id, FollowUp::Refresh));
         }
         let (policy, algorithm, label) = (charge.policy, limit.algorithm, Label::of(&limit.name, limit.algorithm));
-        let write = Write { charged, id, policy, algorithm, label, hits: amount, forgiven: 0, weight, repeated: false };
+        let write =
+            Write { charged: value, id, policy, algorithm, label, hits: amount, forgiven: 0, weight, repeated: false };
         writes.put(write, may_repeat);
-        let state = state_of(if exceeded { &before } else { &after }, is_skipped, clock);
-        // The next period has no grants, and a `Balance` has no next period.
-        let fits_later = before.end > 0 && needed.unsigned_abs() <= before.limit;
-        let retry_ns = if fits_later { state.reset_ns } else { u64::MAX };
-        Some(if exceeded { LimitState { retry_ns, exceeded, ..state } } else { state })
+        Some(state)
+    }
+
+    /// Adds an amount to the newest period, and notes whether that may reach a threshold.
+    #[inline]
+    fn add_to_account(&self, charged: ChargedLimit<'_>, account: &mut Account, amount: u64, writes: &mut Writes) {
+        let (mut tally, is_reserved) = (account.newest().clone(), self.reserve.is_some());
+        let (open, thresholds) = (account.open_charges(&tally, self.account_clock()), charged.row.policy.thresholds());
+        let percent = if self.level.remembers_terms() {
+            tally.follow_plan(open);
+            // A reservation is not among the open charges yet, and would count as used.
+            let before = (is_reserved && !thresholds.is_empty()).then(|| tally.percent(open));
+            if amount > 0 || is_reserved {
+                tally.charge(amount, open);
+            }
+            before.or_else(|| (!thresholds.is_empty()).then(|| tally.percent(open)))
+        } else {
+            tally.legacy_rearm(tally.used(open));
+            tally.charge(amount, open);
+            tally.legacy_percent(tally.used(open))
+        };
+        if percent.is_some_and(|percent| tally.due(thresholds, percent).next().is_some()) {
+            let announce = FollowUp::Announce(account.id_of(&tally));
+            writes.accounts.follow_ups.push((charged.charge.policy, charged.id, announce));
+        }
+        account.set_newest(tally);
+    }
+
+    /// The account for a request that charges nothing to its policy. `None` if the client has none.
+    fn set_terms_only(
+        &self,
+        charged: ChargedLimit<'_>,
+        open: OpenAccount<'_>,
+        writes: &mut Writes,
+    ) -> Option<CounterValue> {
+        let book = open.book;
+        let mut account = self.without_new_period(charged.row, charged.charge, open)?;
+        if !account.has_ended(self.account_clock()) {
+            self.add_to_account(charged, &mut account, 0, writes);
+        }
+        Some(account.store(book))
     }
 
     /// Like [`Self::hits_state`]. `None` if the limit counts without accounts.
-    pub(super) fn account_state(
-        &self,
-        charge: &Charge,
-        limit: &Limit,
-        id: CounterId,
-        writes: Option<&Writes>,
-    ) -> Option<LimitState> {
-        let row = self.table.row(charge.policy).filter(|row| !row.books.is_empty())?;
-        let (OpenAccount { account, .. }, is_given) = self.charged_account(row, charge, limit, id)?;
+    pub(super) fn account_state(&self, charged: ChargedLimit<'_>, writes: Option<&Writes>) -> Option<LimitState> {
+        let (ChargedLimit { charge, limit, id, .. }, clock) = (charged, self.account_clock());
+        let OpenAccount { account, .. } = self.charged_account(charged, self.purpose(charged))?;
+        let mut tally = account.newest().clone();
         let written = writes.and_then(|writes| Account::decode(id, writes.charged(id)?));
-        let tally = Tally { total: written.as_ref().unwrap_or(&account).newest().total, ..*account.newest() };
-        Some(state_of(&tally, is_given || (charge.hits < 0 && limit.unit.is_none()), self.account_clock()))
+        if let Some(mut written) = written.filter(|written| written.newest().number == tally.number) {
+            if self.level.remembers_terms() {
+                written.set_plan(tally.plan(), clock);
+                tally.cover.clone_from(&written.newest().cover);
+            }
+            tally.total = written.newest().total;
+        }
+        Some(state_of(&tally, charged.is_given() || (charge.hits < 0 && limit.unit.is_none()), clock))
     }
 }
 
+#[inline]
 fn state_of(tally: &Tally, is_skipped: bool, clock: AccountClock<'_>) -> LimitState {
     let left_ns = Date::from_seconds(tally.end).0.saturating_sub(clock.today.0);
     let total = Total::OfAccount {

@@ -22,16 +22,22 @@ pub(super) struct Demand {
 }
 
 impl DecisionContext<'_> {
-    /// `at` is the position of the limit in its policy.
+    /// `at` is the position of the limit in its policy. An account may be soft under another override than the charge's.
     #[inline]
-    pub(super) fn demand(&self, row: &PolicyRow, charge: &Charge, limit: &Limit, at: usize) -> Demand {
+    pub(super) fn demand(
+        &self,
+        row: &PolicyRow,
+        charge: &Charge,
+        (limit, at): (&Limit, usize),
+        is_soft: bool,
+    ) -> Demand {
         let mut overdraft = if self.forgoes_overdraft { Overdraft::Deny } else { row.policy.options.overdraft };
         let hits = charge.amount(limit, at);
         // A request that does not know its cost yet is admitted while something is left. A refund is no such request.
         if limit.unit.is_some() && hits == 0 && (charge.hits != 0 || charge.names_costs()) {
             overdraft = if charge.hits < 0 { Overdraft::Deny } else { Overdraft::Allow };
         }
-        let is_unchecked = limit.soft || charge.is_report();
+        let is_unchecked = is_soft || charge.is_report();
         Demand { hits, admission: if is_unchecked { Admission::Unchecked } else { Admission::Checked(overdraft) } }
     }
 }

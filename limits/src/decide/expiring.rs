@@ -1,6 +1,6 @@
 //! When a request that an expiring override denies can be repeated.
 
-use super::{DecisionContext, Writes};
+use super::{ChargedLimit, DecisionContext, Writes};
 use crate::log::command::Charge;
 use crate::log::outcome::LimitState;
 use crate::log::resolved::Resolved;
@@ -15,19 +15,21 @@ impl DecisionContext<'_> {
             return;
         }
         let (mut states, mut writes) = (limits.iter_mut(), Writes::default());
-        for charge in charges {
+        let all_later: Vec<_> = charges.iter().map(|charge| self.after_expiry(charge)).collect();
+        for (charge, later) in charges.iter().zip(&all_later) {
             let Some(row) = self.table.row(charge.policy) else { continue };
-            let (expires_in_ns, now) = (self.expires_in_ns(charge), &charge.resolved);
-            let overridden = if expires_in_ns.is_some() { now.after_expiry } else { now.overridden };
-            let later = Charge { resolved: Resolved { overridden, ..now.clone() }, ..charge.clone() };
+            let (expires_in_ns, overridden) = (self.expires_in_ns(charge), later.resolved.overridden);
             let is_exempt = self.overrides.stated_limits(row, overridden).is_some_and(|limits| limits.is_empty());
             let on_hits = self
-                .limits_of(row, &later)
+                .limits_of(row, later)
                 .enumerate()
                 .filter(|(_, (it, _))| !is_exempt && it.algorithm != Algorithm::Concurrency);
             // Also for other charges, whose hits count if they share the counter.
             let later_ns = on_hits
-                .map(|(at, (it, id))| self.charge_hits((row, &later), (&it, at, id), true, &mut writes).retry_ns)
+                .map(|(at, (it, id))| {
+                    let limit = ChargedLimit { charges: &all_later, row, charge: later, limit: &it, id };
+                    self.charge_limit(limit, at, true, &mut writes).retry_ns
+                })
                 .max();
             for ((limit, _), state) in self.limits_of(row, charge).zip(states.by_ref()) {
                 if let Some(expires_in_ns) = expires_in_ns.filter(|it| *it <= state.retry_ns)
@@ -37,6 +39,13 @@ impl DecisionContext<'_> {
                 }
             }
         }
+    }
+
+    /// A charge with the override that applies once its own has expired.
+    fn after_expiry(&self, charge: &Charge) -> Charge {
+        let now = &charge.resolved;
+        let overridden = if self.expires_in_ns(charge).is_some() { now.after_expiry } else { now.overridden };
+        Charge { resolved: Resolved { overridden, ..now.clone() }, ..charge.clone() }
     }
 
     pub(super) fn has_expiring_override(&self, charges: &[Charge]) -> bool {

@@ -54,8 +54,8 @@ impl DecisionContext<'_> {
         OpenWindow::of(counter, limit, bounds, (self.now, self.date, self.level))
     }
 
-    /// Evaluates one charge on one limit, after the earlier charges of the request, and records the writes. The limit comes
-    /// with its position in the policy, and its counter.
+    /// Evaluates one charge on a limit without accounts, after the earlier charges of the request, and records the writes. The
+    /// limit comes with its position in the policy, and its counter.
     #[inline]
     pub(super) fn charge_hits(
         &self,
@@ -64,7 +64,8 @@ impl DecisionContext<'_> {
         may_repeat: bool,
         writes: &mut Writes,
     ) -> LimitState {
-        let (policy, demand @ Demand { hits, admission }) = (charge.policy, self.demand(row, charge, limit, at));
+        let (policy, demand @ Demand { hits, admission }) =
+            (charge.policy, self.demand(row, charge, (limit, at), limit.soft));
         if self.level.has_variants() && limit.has_variants() {
             let stored = self.counters.get_labelled(id, policy);
             if self.stays_plain(row, charge, stored.as_ref()) && (!may_repeat || writes.get(id).is_none()) {
@@ -85,7 +86,7 @@ impl DecisionContext<'_> {
         self.charge_without_variants((row, charge), (limit, id), demand, may_repeat, writes)
     }
 
-    /// For accounts and calendar windows, and for all counters of a cluster without [`Level::has_variants`](crate::Level::has_variants).
+    /// For calendar windows, and for all counters of a cluster without [`Level::has_variants`](crate::Level::has_variants).
     fn charge_without_variants(
         &self,
         (row, charge): (&PolicyRow, &Charge),
@@ -95,11 +96,6 @@ impl DecisionContext<'_> {
         writes: &mut Writes,
     ) -> LimitState {
         let (policy, Demand { hits, admission: checked }) = (charge.policy, demand);
-        if !row.books.is_empty()
-            && let Some(state) = self.charge_account((row, charge), (limit, id), demand, may_repeat, writes)
-        {
-            return state;
-        }
         let (earlier, label) = (writes.get(id).map_or(0, |write| write.hits), self.label(limit));
         let (hits, shared, views) = (hits.saturating_add(earlier), id, &*self.views(row, limit));
         let write = |id: CounterId, limit: &Limit, admission: Admission, writes: &mut Writes| {
@@ -136,7 +132,7 @@ impl DecisionContext<'_> {
         state
     }
 
-    /// The state of a limit after these writes, or without any.
+    /// The state of a limit without accounts after these writes, or without any.
     pub(super) fn hits_state(
         &self,
         charge: &Charge,
@@ -146,9 +142,6 @@ impl DecisionContext<'_> {
     ) -> LimitState {
         if let Some(site) = self.site((id, charge.policy), limit) {
             return self.variants_state(&site, (charge, limit), writes);
-        }
-        if let Some(state) = self.account_state(charge, limit, id, writes) {
-            return state;
         }
         let read = |id: CounterId| {
             let written = writes.and_then(|writes| writes.get(id)?.charged.clone());

@@ -2,12 +2,15 @@
 
 mod accounts;
 mod demand;
+mod denials;
 mod expiring;
 mod hits;
+mod opening;
 mod outdated;
 mod recall;
 mod shares;
 pub mod slots;
+mod terms;
 mod variants;
 mod writes;
 
@@ -16,16 +19,19 @@ use std::collections::BTreeSet;
 
 use smallvec::SmallVec;
 
-pub(crate) use self::accounts::OpenAccount;
+use self::accounts::ChargedLimit;
+pub(crate) use self::denials::DeniedAccount;
+pub(crate) use self::opening::{Novelty, OpenAccount, Purpose};
+pub(crate) use self::terms::TermsSource;
 pub(crate) use self::variants::applied;
-pub(crate) use self::writes::Writes;
+pub(crate) use self::writes::{FollowUp, Writes};
 use crate::base::date::ClusterDate;
 use crate::base::level::Level;
 use crate::base::step_count;
 use crate::base::time::ClusterTime;
 use crate::locks::Locks;
 use crate::log::command::{Charge, CounterId, Reserve};
-use crate::log::outcome::{Decision, LimitState, Outcome};
+use crate::log::outcome::{Decision, LimitState, Outcome, Total};
 use crate::policy::plan::Plan;
 use crate::policy::quota_override::Overridden;
 use crate::policy::{Algorithm, Enforcement, Limit, PolicyId};
@@ -105,7 +111,7 @@ impl<'a> DecisionContext<'a> {
                 let limit_state = if limit.algorithm == Algorithm::Concurrency {
                     self.take_slots(charge, limit, id, may_repeat, writes)
                 } else {
-                    self.charge_hits((row, charge), (limit, at, id), may_repeat, writes)
+                    self.charge_limit(ChargedLimit { charges, row, charge, limit, id }, at, may_repeat, writes)
                 };
                 limits.push(limit_state);
                 denied |= limit_state.exceeded && !shadow;
@@ -126,6 +132,19 @@ impl<'a> DecisionContext<'a> {
             return Ok(());
         }
         self.finish_admission(charges, limits, uncharged.into_iter().collect(), writes)
+    }
+
+    /// Evaluates a charge on a limit on hits or costs. `at` is the position of the limit in its policy.
+    #[inline(always)]
+    fn charge_limit(&self, charged: ChargedLimit<'_>, at: usize, may_repeat: bool, writes: &mut Writes) -> LimitState {
+        let ChargedLimit { row, charge, limit, id, .. } = charged;
+        if !row.books.is_empty()
+            && limit.has_periods()
+            && let Some(state) = self.charge_account(charged, at, may_repeat, writes)
+        {
+            return state;
+        }
+        self.charge_hits((row, charge), (limit, at, id), may_repeat, writes)
     }
 
     /// Admits a request if its counters have room. `uncharged` are the shadow policies that would have denied it. They are not
@@ -206,7 +225,7 @@ impl<'a> DecisionContext<'a> {
         for (state, (charge, limit, id)) in limits.iter_mut().zip(self.limits(charges)) {
             step_count::add();
             if !state.exceeded && uncharged(charge.policy) {
-                *state = self.state_after(charge, &limit, id, None);
+                *state = self.state_after(charges, charge, (&limit, id), None);
             }
         }
     }
@@ -223,12 +242,30 @@ impl<'a> DecisionContext<'a> {
         for (state, (charge, limit, id)) in limits.iter_mut().zip(self.limits(charges)) {
             step_count::add();
             if writes.get(id).is_some_and(|write| write.repeated) && !uncharged.contains(&charge.policy) {
-                *state = self.state_after(charge, &limit, id, Some(writes));
+                *state = self.state_after(charges, charge, (&limit, id), Some(writes));
             }
         }
     }
 
-    pub fn state_after(&self, charge: &Charge, limit: &Limit, id: CounterId, writes: Option<&Writes>) -> LimitState {
+    /// The present state of all limits of a request.
+    pub fn states(&self, charges: &[Charge]) -> SmallVec<[LimitState; 2]> {
+        self.limits(charges).map(|(charge, limit, id)| self.state_after(charges, charge, (&limit, id), None)).collect()
+    }
+
+    /// The state of a limit of one of the `charges` after these writes, or without any.
+    fn state_after(
+        &self,
+        charges: &[Charge],
+        charge: &Charge,
+        (limit, id): (&Limit, CounterId),
+        writes: Option<&Writes>,
+    ) -> LimitState {
+        if limit.has_periods()
+            && let Some(row) = self.table.row(charge.policy)
+            && let Some(state) = self.account_state(ChargedLimit { charges, row, charge, limit, id }, writes)
+        {
+            return state;
+        }
         if limit.algorithm != Algorithm::Concurrency {
             return self.hits_state(charge, limit, id, writes);
         }
@@ -249,7 +286,7 @@ fn limit_at<'a>(plan: &'a Plan, at: usize, charge: &Charge, as_stated: bool) -> 
     Some(charge.counted_limit(compared, counted))
 }
 
-/// The limits that may deny a request, each with its counter and state.
+/// The limits that may deny a request, each with its counter and state. That of an account is as its charge's lead has it.
 pub(crate) fn enforced<'a>(
     context: &'a DecisionContext<'_>,
     charges: &'a [Charge],
@@ -257,9 +294,11 @@ pub(crate) fn enforced<'a>(
 ) -> impl Iterator<Item = (Cow<'a, Limit>, CounterId, LimitState)> {
     let limits = context.limits(charges).zip(&decision.limits);
     let enforced = |policy| context.table.row(policy).is_some_and(|row| row.policy.enforcement == Enforcement::Enforce);
-    limits
-        .filter(move |((charge, ..), _)| enforced(charge.policy))
-        .map(|((_, limit, counter), state)| (limit, counter, *state))
+    limits.filter(move |((charge, ..), _)| enforced(charge.policy)).map(move |((charge, limit, counter), state)| {
+        let lead = charge.lead_in(charges).filter(|_| matches!(state.total, Total::OfAccount { .. }));
+        let of_lead = lead.and_then(|lead| context.stated_limit(context.table.row(lead.policy)?, lead, &limit.name));
+        (of_lead.map_or(limit, Cow::Owned), counter, *state)
+    })
 }
 
 /// The fewest hits that an enforced limit has left.

@@ -55,8 +55,18 @@ pub(super) struct SharedCounter {
 pub(crate) struct AccountWrites {
     /// Whether one of them is new.
     pub has_new: bool,
-    /// The periods that may have reached a threshold.
-    pub announced: Vec<(PolicyId, CounterId, PeriodId)>,
+    /// Each with its account. They share a list, so that decisions without accounts check only one.
+    pub follow_ups: Vec<(PolicyId, CounterId, FollowUp)>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum FollowUp {
+    /// This period may have reached a threshold.
+    Announce(PeriodId),
+    /// The newest period has begun or got another end, which statements must know.
+    NotePeriod { is_adopted: bool },
+    /// The account may have got another plan than its keys select.
+    Refresh,
 }
 
 /// Above this capacity, the list's memory is freed after the decision.
@@ -89,7 +99,7 @@ impl Writes {
             self.dropped.clear();
         }
         self.accounts.has_new = false;
-        self.accounts.announced.clear();
+        self.accounts.follow_ups.clear();
     }
 
     /// Makes the changes, and removes the writes.

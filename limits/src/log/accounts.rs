@@ -7,8 +7,10 @@ use serde::{Deserialize, Serialize};
 use crate::base::date::Date;
 use crate::base::{codec, small_vec};
 use crate::log::charge::Charge;
-use crate::policy::PolicyName;
+use crate::log::counter_id::CounterId;
+use crate::log::spending::AccountKeys;
 use crate::policy::quota_override::digest;
+use crate::policy::{PolicyId, PolicyName};
 
 /// Totals saturate here, where every JSON parser still reads them exactly.
 pub const TOTAL_MAX: u64 = 9_000_000_000_000_000;
@@ -23,6 +25,26 @@ pub enum AccountCommand {
     },
     /// Changes nothing. Its entry advances the time of the state, and so ends periods.
     Advance,
+    /// Needs [`INVOICES`](crate::base::level::INVOICES), like the next ones.
+    AdjustWithNote(Box<Adjust>, String),
+    /// Forgets those of these accounts whose limit is retired.
+    ForgetRetired {
+        policy: PolicyName,
+        /// As in [`AccountPosition::account`](crate::AccountPosition::account).
+        accounts: Vec<[u8; 16]>,
+    },
+    /// Undoes the charges of a request that its gateway has denied for lack of a decision. Final periods stay unchanged.
+    GiveBack(Vec<GivenBack>),
+}
+
+/// What a decision has added to one account.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GivenBack {
+    pub policy: PolicyId,
+    pub counter: CounterId,
+    /// Identifies the period, as in [`LimitState::end_minute`](crate::LimitState::end_minute).
+    pub end_minute: u32,
+    pub amount: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -76,6 +98,38 @@ pub enum AccountOutcome {
     NoAccounts,
     /// Some members do not support accounts yet.
     NotYet,
+    /// Replaces `Adjusted` from [`INVOICES`](crate::base::level::INVOICES) on.
+    Booked(Box<Booked>),
+    /// The grant would take `granted` beyond [`TOTAL_MAX`], or `limit + granted` beyond 2^53 - 1. Nothing changed.
+    OutOfBounds,
+    GivenBack,
+}
+
+/// The result of an adjustment.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "StoredBooked", into = "StoredBooked")]
+pub struct Booked {
+    /// The open period afterwards. It is `None` only for a repetition whose client has gone since.
+    pub period: Option<AccountPeriod>,
+    /// For a repetition, those of the first request; `None` if an older release has applied that.
+    pub before: Option<Figures>,
+    pub is_repeated: bool,
+}
+
+#[derive(Serialize, Deserialize)]
+struct StoredBooked(Option<AccountPeriod>, Option<PeriodTerms>, Option<Figures>, bool);
+
+impl From<Booked> for StoredBooked {
+    fn from(Booked { mut period, before, is_repeated }: Booked) -> Self {
+        let terms = period.as_mut().and_then(|period| period.terms.take());
+        Self(period, terms, before, is_repeated)
+    }
+}
+
+impl From<StoredBooked> for Booked {
+    fn from(StoredBooked(period, terms, before, is_repeated): StoredBooked) -> Self {
+        Self { period: period.map(|period| AccountPeriod { terms, ..period }), before, is_repeated }
+    }
 }
 
 /// What one client has used of one limit in one period.
@@ -90,6 +144,7 @@ pub struct AccountPeriod {
     pub start: Date,
     /// `None` for a `Balance`.
     pub end: Option<Date>,
+    /// The [plan's limit](Self::plan_limit), or more if higher plans have covered more in this period.
     pub limit: u64,
     pub granted: i64,
     /// What is settled.
@@ -98,17 +153,59 @@ pub struct AccountPeriod {
     pub reserved: u64,
     /// Whether it has ended, and nothing of it can be settled.
     pub is_final: bool,
+    /// `None` below [`INVOICES`](crate::base::level::INVOICES), and if it had ended when the cluster reached that level.
+    #[serde(skip)]
+    pub terms: Option<PeriodTerms>,
+    /// Whether its policy no longer has the limit, or was deleted. Events do not keep it.
+    #[serde(skip)]
+    pub is_retired: bool,
+    /// The override that gives an open period its plan: the name of a `QuotaOverride`, or `overrides[N]`. Only
+    /// [`AccountPage::periods`](crate::AccountPage::periods) sets it.
+    #[serde(skip)]
+    pub overridden: Option<String>,
+}
+
+/// The terms under which a period counts.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PeriodTerms {
+    pub plan_limit: u64,
+    pub soft: bool,
+    /// Those that its account remembers, or remembered when it ended. `None` if it does not know them.
+    pub keys: Option<AccountKeys>,
+    /// For a `Balance`, what was used at its latest grant. Thresholds count from there.
+    pub used_at_grant: u64,
+}
+
+/// The amounts of an [`AccountPeriod`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Figures {
+    pub limit: u64,
+    pub plan_limit: u64,
+    pub granted: i64,
+    pub used: u64,
+    pub reserved: u64,
 }
 
 impl AccountPeriod {
+    /// The limit of the policy or of the client's override.
+    pub fn plan_limit(&self) -> u64 {
+        self.terms.as_ref().map_or(self.limit, |terms| terms.plan_limit)
+    }
+
+    pub fn figures(&self) -> Figures {
+        let Self { limit, granted, used, reserved, .. } = *self;
+        Figures { limit, plan_limit: self.plan_limit(), granted, used, reserved }
+    }
+
     /// `limit + granted`.
     pub fn allowance(&self) -> i64 {
         self.granted.saturating_add_unsigned(self.limit)
     }
 
-    /// What is used beyond `limit + granted`.
+    /// What is used beyond `limit + granted`. In a period with [`terms`](Self::terms) it is at most `used`.
     pub fn overage(&self) -> u64 {
-        self.used.cast_signed().saturating_sub(self.allowance()).max(0).unsigned_abs().min(TOTAL_MAX)
+        let allowance = if self.terms.is_some() { self.allowance().max(0) } else { self.allowance() };
+        self.used.cast_signed().saturating_sub(allowance).max(0).unsigned_abs().min(TOTAL_MAX)
     }
 }
 
@@ -121,6 +218,22 @@ pub struct Adjustment {
     pub change: AccountChange,
     pub at: Date,
     pub by: String,
+    /// `None` if it was applied below [`INVOICES`](crate::base::level::INVOICES).
+    #[serde(skip)]
+    pub trace: Option<Trace>,
+    /// The `countBy` keys with their values. They are not stored, but read from its account while that exists.
+    #[serde(skip)]
+    pub client: Option<Arc<[(String, String)]>>,
+}
+
+/// Why an adjustment was made, and what it has changed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Trace {
+    pub note: Option<String>,
+    pub before: Figures,
+    /// Those of its period, as in [`AccountPeriod`].
+    pub start: Date,
+    pub end: Option<Date>,
 }
 
 /// A period has reached a threshold.
@@ -135,6 +248,29 @@ pub struct Event {
     /// A percentage.
     pub threshold: u16,
     pub period: AccountPeriod,
+    /// Whether a request was denied because it did not fit. Its threshold is 100, although less may be used.
+    #[serde(skip)]
+    pub is_denied: bool,
+}
+
+impl Event {
+    /// An event whose period has no terms keeps the bytes that older releases read.
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let mut bytes = codec::encode(self);
+        if let Some(terms) = &self.period.terms {
+            codec::append_to(&mut bytes, &(terms, self.is_denied));
+        }
+        bytes
+    }
+
+    pub(crate) fn decode(mut bytes: &[u8]) -> Option<Self> {
+        let mut event: Self = codec::take(&mut bytes).ok()?;
+        if !bytes.is_empty() {
+            let (terms, is_denied) = codec::decode(bytes, "event").ok()?;
+            (event.period.terms, event.is_denied) = (Some(terms), is_denied);
+        }
+        Some(event)
+    }
 }
 
 /// A position in the events of a namespace.

@@ -8,6 +8,7 @@ use smallvec::SmallVec;
 use crate::base::small_vec;
 use crate::log::counter_id::CounterId;
 use crate::log::resolved::Resolved;
+use crate::log::spending::ChargeTerms;
 use crate::policy::calendar::Bounds;
 use crate::policy::request::GivenLimit;
 use crate::policy::{Limit, Policy, PolicyId};
@@ -53,6 +54,30 @@ impl Charge {
     #[inline]
     pub fn is_report(&self) -> bool {
         self.resolved.spending.as_ref().is_some_and(|spending| spending.is_report)
+    }
+
+    #[inline]
+    pub fn terms(&self) -> Option<&ChargeTerms> {
+        self.resolved.spending.as_ref()?.terms.as_ref()
+    }
+
+    /// Its [lead](ChargeTerms::lead) among the charges of its request, if that is another charge.
+    #[inline]
+    pub(crate) fn lead_in<'a>(&self, charges: &'a [Self]) -> Option<&'a Self> {
+        let lead = charges.get(self.terms()?.lead? as usize)?;
+        (lead.policy == self.policy && lead.counters == self.counters).then_some(lead)
+    }
+
+    /// Whether an earlier charge of its request brings the same cost to the account of this limit.
+    #[inline]
+    pub(crate) fn repeats_cost(&self, limit: &Limit) -> bool {
+        limit.unit.is_some() && self.terms().is_some_and(|terms| terms.repeats_costs)
+    }
+
+    /// Whether it gives its accounts its keys. One that only reads or refunds does not. One with a cost of 0 does, because
+    /// clients ask so before they know the cost.
+    pub(crate) fn sets_keys(&self) -> bool {
+        self.terms().is_some() && (self.hits > 0 || self.names_costs())
     }
 
     /// Whether any limit of its policy gets more than 0.

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize, Serializer};
 
-use crate::log::spending::Spending;
+use crate::log::spending::{ChargeTerms, Spending};
 use crate::policy::calendar::Bounds;
 use crate::policy::quota_override::Overridden;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(from = "StoredResolved<Box<[Bounds]>>")]
+#[serde(from = "DecodedResolved")]
 pub struct Resolved {
     pub overridden: Overridden,
     /// The revision of the policy's [`QuotaOverride`](crate::QuotaOverride)s against which it was matched; 0 if there are none.
@@ -29,32 +29,39 @@ impl Resolved {
 
 /// The first two variants are the `Option<u16>` of releases before [`CLIENT_QUOTAS`](crate::base::level::CLIENT_QUOTAS).
 #[derive(Serialize, Deserialize)]
-enum StoredResolved<Periods> {
+enum StoredResolved<Periods, Spent, Terms> {
     Plain,
     Inline(u16),
     Whole(Overridden, u64, Periods),
     /// Since [`ISOLATION`](crate::base::level::ISOLATION).
-    Extended(Overridden, u64, Periods, Overridden, Option<Arc<Spending>>),
+    Extended(Overridden, u64, Periods, Overridden, Option<Spent>),
+    /// Since [`INVOICES`](crate::base::level::INVOICES).
+    WithTerms(Overridden, u64, Periods, Overridden, Spent, Terms),
 }
+
+type DecodedResolved = StoredResolved<Box<[Bounds]>, Arc<Spending>, ChargeTerms>;
 
 impl Serialize for Resolved {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        match (self.overridden, self.overrides_revision, &*self.periods, &self.spending) {
+        match (self.overridden, self.overrides_revision, &*self.periods, self.spending.as_deref()) {
             (Overridden::None, 0, [], None) => StoredResolved::Plain,
             (Overridden::Inline(index), 0, [], None) => StoredResolved::Inline(index),
             (overridden, revision, periods, None) if self.after_expiry == Overridden::None => {
                 StoredResolved::Whole(overridden, revision, periods)
             }
+            (overridden, revision, periods, Some(spending @ Spending { terms: Some(terms), .. })) => {
+                StoredResolved::WithTerms(overridden, revision, periods, self.after_expiry, spending, terms)
+            }
             (overridden, revision, periods, spending) => {
-                StoredResolved::Extended(overridden, revision, periods, self.after_expiry, spending.clone())
+                StoredResolved::Extended(overridden, revision, periods, self.after_expiry, spending)
             }
         }
         .serialize(serializer)
     }
 }
 
-impl From<StoredResolved<Box<[Bounds]>>> for Resolved {
-    fn from(stored: StoredResolved<Box<[Bounds]>>) -> Self {
+impl From<DecodedResolved> for Resolved {
+    fn from(stored: DecodedResolved) -> Self {
         match stored {
             StoredResolved::Plain => Self::default(),
             StoredResolved::Inline(index) => Self { overridden: Overridden::Inline(index), ..Self::default() },
@@ -63,6 +70,10 @@ impl From<StoredResolved<Box<[Bounds]>>> for Resolved {
             }
             StoredResolved::Extended(overridden, overrides_revision, periods, after_expiry, spending) => {
                 Self { overridden, overrides_revision, periods, after_expiry, spending }
+            }
+            StoredResolved::WithTerms(overridden, overrides_revision, periods, after_expiry, mut spending, terms) => {
+                Arc::make_mut(&mut spending).terms = Some(terms);
+                Self { overridden, overrides_revision, periods, after_expiry, spending: Some(spending) }
             }
         }
     }

@@ -204,6 +204,11 @@ impl Policy {
         self.options.keep_use_ns.unwrap_or(default)
     }
 
+    /// The percentages at which its accounts get events.
+    pub(crate) fn thresholds(&self) -> &[u16] {
+        self.options.accounts.as_ref().map_or(&[], |options| &options.thresholds)
+    }
+
     /// The value of a `count_by` key as it identifies a counter: the network of an address, the counted part of a
     /// [long value](long_value), or the value itself.
     #[inline]

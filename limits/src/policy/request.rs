@@ -17,6 +17,9 @@ pub struct Descriptor {
     pub limit: Option<GivenLimit>,
     /// What limits with a unit take instead of the hits.
     pub costs: Costs,
+    /// Whether `costs` belong to this descriptor alone, as Envoy's do. Otherwise they are the request's, and reach an account
+    /// once however many descriptors name it.
+    pub has_own_costs: bool,
     /// Whether its hits and costs were spent already. No limit denies it, and each counts all of it. Like any other, it is not
     /// charged if another descriptor is denied. Needs [`ACCOUNTS`](crate::base::level::ACCOUNTS).
     pub is_report: bool,

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use smallvec::SmallVec;
 
 use super::Ledger;
+use crate::accounts::write_denial;
 use crate::base::domain_memory::domain_of;
 use crate::decide::{DecisionContext, Writes, enforced, left, outcome_of};
 use crate::locks::OWNER_LOCKS_MAX;
@@ -53,10 +54,17 @@ impl Ledger<'_> {
         let reserved = reserve.map_or_else(Vec::new, |reserve| self.reserved_charges(&charges, reserve));
         self.charge(&charges, if let Outcome::Decided(decision) = &outcome { Ok(decision) } else { Err(&outcome) });
         let Outcome::Decided(decision) = outcome else { return outcome };
+        if !decision.admitted {
+            write_denial(self.state, &charges, &decision, *partial);
+        }
         if let Some(place) =
             place.filter(|_| decision.admitted && !uses_quota && self.state.level.limits_records_without_quota())
             && let Some(full) = self.full(place, false)
         {
+            // Its accounts are written, if only with 0.
+            if self.state.level.remembers_terms() {
+                self.announce_thresholds();
+            }
             return Outcome::Reservation(full);
         }
         let is_queued = reserve
@@ -78,7 +86,7 @@ impl Ledger<'_> {
     }
 
     /// The outcome if the request needs a record for which there is no memory, or its owner has too many.
-    fn refusal(&self, Attempt { charges, key, reserve, owner, .. }: &Attempt) -> Option<ReservationOutcome> {
+    pub(super) fn refusal(&self, Attempt { charges, key, reserve, owner, .. }: &Attempt) -> Option<ReservationOutcome> {
         let id = key.map(|key| key.id).or(reserve.map(|reserve| reserve.reservation.0))?;
         let hits = charges.first().map_or(0, |charge| charge.hits);
         // A request that changes nothing can do without a record. A refund cannot, or a repetition would refund again.
@@ -104,7 +112,7 @@ impl Ledger<'_> {
 
     /// Keeps the answer to an admitted request as its client sees it. A read needs no record. Another request that has charged
     /// nothing gets one only while there is plenty of memory.
-    fn keep_answer(&mut self, key: RequestKey, charges: &[Charge], attempted: &Attempted, uses_quota: bool) {
+    pub(super) fn keep_answer(&mut self, key: RequestKey, charges: &[Charge], attempted: &Attempted, uses_quota: bool) {
         let now = self.state.now;
         if !self.state.level.labels_stored_answers() {
             return self.state.reservations.keep_answer(key, attempted.clone(), None, now);

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use super::Ledger;
-use crate::accounts::announce;
+use crate::accounts::{follow_up, write_denial};
 use crate::base::key_positions::KeyPositions;
 use crate::base::time::ClusterTime;
-use crate::decide::{Decided, applied};
+use crate::decide::{Decided, Purpose, applied};
 use crate::log::command::{Charge, CounterId, Reserve};
 use crate::log::outcome::{Decision, Outcome, Total};
 use crate::policy::{Algorithm, Limit};
@@ -27,15 +27,19 @@ impl Ledger<'_> {
         let decided = context.decide_or_recall((revision, charges), (self.writes, self.recalled), decision);
         self.charge(charges, decided.as_ref().map(|()| &*decision).map_err(|other| &**other));
         self.announce_thresholds();
+        if !decision.admitted && decided.is_ok() {
+            write_denial(self.state, charges, decision, false);
+        }
         decided
     }
 
-    /// Writes the events of the last decision. It must follow the reservation, because what is reserved is not used.
+    /// Writes the events of the last decision, and whatever else follows from its writes to accounts. It must follow the
+    /// reservation, because what is reserved is not used.
     #[inline]
     pub(super) fn announce_thresholds(&mut self) {
-        if !self.writes.accounts.announced.is_empty() {
-            for period in self.writes.accounts.announced.drain(..) {
-                announce(self.state, period);
+        if !self.writes.accounts.follow_ups.is_empty() {
+            for (policy, id, task) in self.writes.accounts.follow_ups.drain(..) {
+                follow_up(self.state, policy, id, task);
             }
         }
     }
@@ -72,7 +76,8 @@ impl Ledger<'_> {
             let limits = self.state.decision_context(self.state.now).limits_of(row, &unlimited);
             let limits: Vec<_> = limits.map(|(limit, id)| (limit.into_owned(), id)).collect();
             for (limit, id) in limits {
-                if self.state.decision_context(self.state.now).open_account(row, charge, &limit, id).is_some() {
+                let context = self.state.decision_context(self.state.now);
+                if context.open_account((row, charge), (&limit, id), Purpose::Ask).is_some() {
                     has_skipped = true;
                     continue;
                 }
@@ -86,15 +91,13 @@ impl Ledger<'_> {
         if !has_skipped {
             return Outcome::Reset;
         }
-        let context = self.state.decision_context(self.state.now);
-        let limits = context.limits(charges).map(|(charge, limit, id)| {
-            let mut state = context.state_after(charge, &limit, id, None);
+        let mut limits = self.state.decision_context(self.state.now).states(charges);
+        for state in &mut limits {
             if let Total::OfAccount { is_skipped, .. } = &mut state.total {
                 *is_skipped = true;
             }
-            state
-        });
-        Outcome::Decided(Decision { admitted: true, limits: limits.collect() })
+        }
+        Outcome::Decided(Decision { admitted: true, limits })
     }
 
     fn reset_counter(&mut self, id: CounterId, charge: &Charge, limit: &Limit) {
@@ -130,6 +133,9 @@ impl Ledger<'_> {
                     .and_then(|value| Account::read(id, value, &row.books, context.account_clock()))
                     .map(|(account, _)| account);
                 let period = account.as_ref().map(|account| account.id_of(account.newest()));
+                if period.is_some() && charge.repeats_cost(&limit) {
+                    continue;
+                }
                 let is_open = amount == 0
                     && self.state.level.has_accounts()
                     && (period.is_some() || !self.writes.dropped.contains(&charge.policy));
@@ -166,7 +172,7 @@ impl Ledger<'_> {
                         counter,
                         hits: added,
                         times: 1,
-                        used_before: 0,
+                        used_before: account.as_ref().map_or(0, |account| account.newest().stint().into()),
                         kept_at: self.kept_at(limit, added, reserve.ttl_ns),
                         on_expiry: row.policy.options.on_expiry,
                         spending: spending.clone(),
@@ -176,7 +182,7 @@ impl Ledger<'_> {
         }
         for charge in &mut reserved {
             charge.hits /= u64::from(charge.times);
-            charge.used_before = self.window_age_ns(charge).unwrap_or(0);
+            charge.used_before = self.window_age_ns(charge).unwrap_or(charge.used_before);
         }
         reserved
     }

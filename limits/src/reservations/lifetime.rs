@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::{Ledger, legacy};
-use crate::accounts::announce;
+use crate::accounts::{announce, prepare_end, prepare_forgotten};
 use crate::base::codec;
 use crate::log::command::ReservationId;
 use crate::log::outcome::ReservationOutcome;
@@ -102,6 +102,7 @@ impl Ledger<'_> {
 
     /// Ends a reservation before its time. Others may wait for its slots.
     fn end(&mut self, id: ReservationId, ending: Ending) {
+        prepare_end(self.state, id);
         let (now, state) = (self.state.now, &mut *self.state);
         let (mut uses_quota, mut request, mut periods, is_charged) = (false, None, Vec::new(), ending.uses_quota());
         state.reservations.change_charges(id, |reservation, charges| {
@@ -133,11 +134,14 @@ impl Ledger<'_> {
             return expired.into_iter().for_each(|id| self.expire_one(id));
         }
         // What nobody has settled is used from now on.
-        let mut periods = Vec::new();
-        while let Some(id) = self.state.reservations.next_expired(now, &mut budget, |it| periods.extend(it.periods())) {
+        let mut forgotten = Vec::new();
+        while let Some(id) = self.state.reservations.next_expired(now, &mut budget, |reservation| {
+            forgotten.extend(reservation.charges.iter().filter(|charge| charge.period().is_some()).cloned());
+        }) {
             self.expire_one(id);
         }
-        for period in periods {
+        prepare_forgotten(self.state, &forgotten);
+        for period in forgotten.iter().filter_map(|charge| Some((charge.policy, charge.counter, charge.period()?))) {
             announce(self.state, period);
         }
     }

@@ -106,6 +106,9 @@ impl Ledger<'_> {
         if added > 0 || used > 0 || (has_views && algorithm::used(Some(&after), now, limit) > 0) {
             self.put(charge, after);
         }
+        if let Some(end) = window.as_ref().and_then(OpenWindow::end).filter(|_| used == 0 && added > 0) {
+            accounts::note_unnamed(self.state, charge.policy, &charge.limit, end);
+        }
         Some(used.saturating_add(hits).saturating_sub(charge.capacity).min(hits))
     }
 

@@ -28,7 +28,7 @@ use crate::tables::binding_table::BindingTable;
 use crate::tables::identity::CounterIdentity;
 use crate::tables::keyspaces::Keyspace;
 use crate::tables::override_table::{Moment, OverrideTable};
-use crate::tables::policy_table::PolicyTable;
+use crate::tables::policy_table::{PolicyRow, PolicyTable};
 use crate::tables::reservation_table::OwnerKey;
 use crate::tables::text_hash::{absorb, domain_hash};
 
@@ -149,7 +149,7 @@ impl Rules {
             if matched.charges.is_empty() {
                 domain.add(matched, &domain.fallback, (request, all), self);
             }
-            DomainIndex::finish(matched);
+            DomainIndex::finish(matched, request, self);
         }
         if matched.charges.is_empty() {
             matched.revision = self.revision();
@@ -336,13 +336,15 @@ struct IndexedPolicy {
     overrides: ConditionIndex,
     is_leased: bool,
     has_calendar: bool,
+    /// If a limit has accounts, or had them until a while ago: the keys that the inline overrides test.
+    account_keys: Option<BTreeSet<String>>,
 }
 
 impl DomainIndex {
     fn build(secret: &[u8; 16], table: &PolicyTable, name: &str) -> Option<Self> {
         let (revision, rows) = table.domain(name)?;
         let enabled = rows.filter(|(_, row)| row.policy.enforcement != Enforcement::Disabled);
-        let policies: Vec<_> = enabled.map(|(id, row)| IndexedPolicy::new(secret, id, &row.policy)).collect();
+        let policies: Vec<_> = enabled.map(|(id, row)| IndexedPolicy::new(secret, id, row)).collect();
         let index = |fallback: bool| {
             let numbered = (0..).zip(&policies).filter(|(_, indexed)| indexed.policy.options.fallback == fallback);
             ConditionIndex::build(numbered.map(|(number, IndexedPolicy { policy, .. })| {
@@ -384,7 +386,12 @@ impl DomainIndex {
         }
     }
 
-    fn finish(Matched { charges, is_leased, .. }: &mut Matched) {
+    #[inline]
+    fn finish(matched: &mut Matched, request: &Request, rules: &Rules) {
+        if matched.charges.len() > 1 {
+            rules.share_accounts(matched, request);
+        }
+        let Matched { charges, is_leased, .. } = matched;
         let hits = charges.first().map_or(0, |charge| charge.hits);
         *is_leased = *is_leased
             && hits > 0
@@ -394,7 +401,11 @@ impl DomainIndex {
 }
 
 impl IndexedPolicy {
-    fn new(secret: &[u8; 16], id: PolicyId, policy: &Arc<Policy>) -> Self {
+    fn new(secret: &[u8; 16], id: PolicyId, row: &PolicyRow) -> Self {
+        let policy = &row.policy;
+        // Matching has no clock, so this includes books whose time is over.
+        let has_books = policy.options.accounts.is_some() || row.books.kept(ClusterTime(0)).any(|book| book.is_current);
+        let tested = policy.overrides.iter().flat_map(|over| &over.matches).map(|condition| condition.key.clone());
         let overrides = (0..).zip(&policy.overrides).map(|(number, over)| (number, over.matches.as_slice(), &[][..]));
         Self {
             id,
@@ -403,6 +414,7 @@ impl IndexedPolicy {
             overrides: ConditionIndex::build(overrides),
             is_leased: policy.is_leased(),
             has_calendar: policy.limits.iter().any(|limit| limit.calendar.is_some()),
+            account_keys: has_books.then(|| tested.collect()),
         }
     }
 
@@ -419,10 +431,10 @@ impl IndexedPolicy {
             counters.push(identity.with(&values));
         }
         let hits = descriptor.hits.unwrap_or(hits);
-        if !is_exempt
-            && (descriptor.is_report || !descriptor.costs.is_empty() || (hits > 0 && policy.options.accounts.is_some()))
-        {
-            resolved.spending = Some(self.spending(descriptor, &values));
+        let has_accounts =
+            || self.account_keys.is_some() && (policy.options.accounts.is_some() || rules.level.remembers_terms());
+        if !is_exempt && (descriptor.is_report || !descriptor.costs.is_empty() || (hits > 0 && has_accounts())) {
+            resolved.spending = Some(self.spending(descriptor, &values, rules));
         }
         Some(Charge { policy: self.id, resolved, hits, counters, given: descriptor.limit })
     }
@@ -437,11 +449,12 @@ impl IndexedPolicy {
         Some(values)
     }
 
-    fn spending(&self, Descriptor { costs, is_report, .. }: &Descriptor, values: &[Cow<'_, str>]) -> Arc<Spending> {
+    fn spending(&self, descriptor: &Descriptor, values: &[Cow<'_, str>], rules: &Rules) -> Arc<Spending> {
+        let Descriptor { entries, costs, is_report, .. } = descriptor;
         let limits = if costs.is_empty() { &[] } else { self.policy.limits.as_slice() };
         let costs = limits.iter().map(|limit| limit.unit.as_ref().and_then(|unit| costs.get(unit)).unwrap_or(0));
         let client = ClientValues::of(if self.policy.options.accounts.is_some() { values } else { &[] });
-        Arc::new(Spending { costs: costs.collect(), is_report: *is_report, client })
+        Arc::new(Spending { costs: costs.collect(), is_report: *is_report, client, terms: self.terms(entries, rules) })
     }
 
     /// Finds the override that matches with the highest priority and is the most specific, and whether that is an exemption.

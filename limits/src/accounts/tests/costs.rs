@@ -1,5 +1,6 @@
-//! Units, reports, soft limits and priorities. None of them needs accounts.
+//! Units, reports, soft limits and priorities, and costs that several descriptors bring to one account.
 
+use super::terms::{deal, price_list, pro};
 use super::*;
 use crate::testing::{ALGORITHMS, quota_override};
 
@@ -12,6 +13,63 @@ fn policies() -> Vec<Policy> {
 
 fn left(world: &mut World) -> Vec<u64> {
     world.decision(&client("a", 0)).limits.iter().map(|it| it.remaining).collect()
+}
+
+/// The request with a second descriptor that has one more entry.
+fn and_with(key: &str, value: &str, mut request: Request) -> Request {
+    let mut second = request.descriptors[0].clone();
+    second.entries.push((key.into(), value.into()));
+    request.descriptors.push(second);
+    request
+}
+
+#[test]
+fn costs_reach_an_account_once_but_hits_and_costs_of_descriptors_add_up() {
+    let minute = of_tokens(limit("minute", Algorithm::FixedWindow, 1000, DAY));
+    let mut world = world(billed(vec![monthly(), calendar("calls", 10, Period::Month), minute]));
+    let mut request = and_with("user", "u", tokens("a", 100));
+    assert!(world.admits(&request));
+    assert_eq!(left(&mut world), [900, 8, 800]);
+    request.descriptors.iter_mut().for_each(|descriptor| descriptor.has_own_costs = true);
+    assert!(world.admits(&request));
+    assert_eq!(left(&mut world), [700, 6, 600]);
+}
+
+#[test]
+fn settlement_reaches_an_account_once_even_if_its_reservation_named_no_cost() {
+    let mut world = world(billed(vec![monthly()]));
+    world.hold(1, &and_with("user", "u", tokens("a", 600)));
+    world.hold(2, &and_with("user", "u", client("a", 1)));
+    assert_eq!(world.open("a"), [(0, 600)]);
+    assert_eq!([1, 2].map(|number| world.settle_tokens(number, 100).refunded), [500, 0]);
+    assert_eq!(world.open("a"), [(200, 0)]);
+}
+
+#[test]
+fn descriptor_with_the_best_override_or_the_most_keys_gives_an_account_its_terms() {
+    let (mut world, request) = (world(price_list(false)), and_with("plan", "pro", tokens("a", 5000)));
+    let remaining = |decision: Decision| decision.limits.iter().map(|it| it.remaining).collect::<Vec<_>>();
+    assert_eq!(remaining(world.decision(&request)), [95_000; 2]);
+    world.put_overrides(vec![QuotaOverride { priority: 1, ..deal(20_000, Some("2027-03-31T00:00:00Z")) }]);
+    assert_eq!(remaining(world.decision(&request)), [10_000; 2]);
+    assert_eq!(world.advance(DAY).periods("a", PeriodSpan::Open)[0].limit, 100_000);
+}
+
+#[test]
+fn charge_is_given_back_to_accounts_in_its_own_period_unless_that_is_final() {
+    let charge = |world: &mut World, request: &Request| {
+        let Command::Decide { charges, .. } = world.command(request) else { unreachable!() };
+        let decision = world.decision(request);
+        AccountCommand::GiveBack(world.machine.rules().charged_to_accounts(&charges, &decision))
+    };
+    let mut world = world(price_list(false));
+    let [early, late] = [and_with("user", "u", pro(5000)), pro(7)].map(|request| charge(&mut world, &request));
+    assert_eq!(charge(&mut world, &pro(100_000)), AccountCommand::GiveBack(Vec::new()), "it was denied");
+    assert!(!world.admits(&tokens("a", 1)));
+    assert_eq!((world.account_command(early), world.remaining("a")), (AccountOutcome::GivenBack, 993));
+    assert!(world.advance(2 * DAY).admits(&pro(20)));
+    world.account_command(late);
+    assert_eq!((world.ended("a"), world.open("a")), (vec!["03-01T00 04-01T00 7/0 final".to_owned()], vec![(20, 0)]));
 }
 
 #[test]

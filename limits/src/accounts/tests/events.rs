@@ -1,5 +1,6 @@
 //! Which events are written, and which are kept.
 
+use super::terms::{deal, free, price_list, pro};
 use super::*;
 use crate::tables::accounts::Events;
 use crate::testing::{quota_override, settings};
@@ -8,6 +9,103 @@ use crate::testing::{quota_override, settings};
 fn written(world: &World) -> Vec<(u16, u64)> {
     let page = StateMachine::decode(&world.bytes()).unwrap().events("test", None).unwrap();
     page.events().map(|(event, _)| (event.threshold, event.period.used)).collect()
+}
+
+/// `used` of each event that reports a denial.
+fn denials(world: &World) -> Vec<u64> {
+    let page = StateMachine::decode(&world.bytes()).unwrap().events("test", None).unwrap();
+    page.events().filter(|(event, _)| event.is_denied).map(|(event, _)| event.period.used).collect()
+}
+
+impl World {
+    /// Sends a request that is denied. Returns whether that has changed an account, which a node must have known before.
+    fn denial_writes(&mut self, request: &Request) -> bool {
+        let (command, now) = (self.command(request), ClusterTime(self.now));
+        let denial = crate::testing::decision(self.machine.evaluate(now, &command));
+        let Command::Decide { charges, .. } = &command else { unreachable!() };
+        let (is_expected, before) =
+            (self.machine.denial_writes(now, charges, &denial), self.machine.state.counters.sum());
+        assert!(!self.admits(request));
+        assert_eq!(self.machine.state.counters.sum() != before, is_expected);
+        is_expected
+    }
+}
+
+#[test]
+fn client_that_is_cut_off_below_its_limit_gets_one_event_and_later_the_real_one() {
+    let mut world = world(billed(vec![Limit { limit: 100, ..monthly() }]));
+    assert!((0..14).all(|_| world.admits(&tokens("a", 7))));
+    assert_eq!([101, 7, 7].map(|cost| world.denial_writes(&tokens("a", cost))), [false, true, false]);
+    assert!(world.admits(&tokens("a", 2)) && !world.denial_writes(&tokens("a", 1)));
+    assert_eq!((written(&world), denials(&world)), (vec![(80, 84), (100, 98), (100, 100)], vec![98]));
+}
+
+#[test]
+fn end_of_a_trial_and_a_chargeback_give_an_event() {
+    let mut trial = world(billed(vec![monthly()]));
+    trial.put_overrides(vec![deal(100_000, Some("2027-03-31T00:00:00Z"))]);
+    assert!(trial.admits(&tokens("a", 50_000)) && trial.advance(DAY).denial_writes(&client("a", 1)));
+    assert_eq!(denials(&trial), [50_000]);
+
+    for (used, events) in [(35, vec![(80, 35), (100, 35)]), (0, vec![(100, 0)])] {
+        let mut world = world(billed(vec![credit()]));
+        world.grant("pay", ("a", "credit"), 100);
+        assert!(world.admits(&tokens("a", used)));
+        world.grant("chargeback", ("a", "credit"), -100);
+        world.denial_writes(&tokens("a", 1));
+        assert_eq!(written(&world), events);
+    }
+}
+
+#[test]
+fn denial_gets_no_event_while_reservations_may_still_make_room() {
+    let mut world = world(price_list(false));
+    world.hold(1, &free(1000));
+    assert!(!world.denial_writes(&free(1)));
+    assert!(world.admits(&pro(50_000)));
+    world.hold(2, &pro(4000));
+    world.settle_tokens(1, 0);
+    assert!(world.denial_writes(&free(1)), "this reservation lifts the limit only as long as it lasts");
+    assert_eq!(denials(&world), [50_000]);
+}
+
+#[test]
+fn denial_writes_only_if_it_has_another_plan_or_an_event() {
+    let mut policy = price_list(false);
+    policy.options.accounts = Some(AccountOptions::default());
+    let mut world = world(policy);
+    assert!(world.admits(&pro(50_000)));
+    let denied = [free(1), free(1), tokens("a", 1), pro(60_000), pro(60_000)];
+    assert_eq!(denied.map(|it| world.denial_writes(&it)), [true, false, false, true, false]);
+    assert_eq!([(); 2].map(|()| world.advance(DAY).denial_writes(&free(2000))), [true, false]);
+
+    let mut older = world_of_level_4(price_list(false));
+    assert!(older.admits(&pro(50_000)) && !older.denial_writes(&free(1)));
+}
+
+#[test]
+fn plans_that_take_turns_give_two_events() {
+    let mut world = world(price_list(false));
+    assert!(world.admits(&free(800)));
+    assert!((0..20).all(|_| world.admits(&pro(1)) && world.admits(&free(1))));
+    assert_eq!(written(&world), [(80, 800), (80, 802)]);
+}
+
+#[test]
+fn reservation_that_ends_after_an_upgrade_reaches_the_threshold_again() {
+    let ends: [fn(&mut World); 3] = [
+        |world| _ = world.settle_tokens(1, 900),
+        |world| _ = world.reservation(ReservationCommand::Release(ReservationId(1))),
+        |world| _ = world.advance(70 * SECOND),
+    ];
+    for end in ends {
+        let mut world = world(billed(vec![Limit { soft: true, ..monthly() }]));
+        assert!(world.admits(&tokens("a", 800)));
+        world.hold(1, &tokens("a", 900));
+        world.put_overrides(vec![deal(2000, None)]);
+        end(&mut world);
+        assert_eq!(written(&world), [(80, 800), (80, 1700)]);
+    }
 }
 
 #[test]

@@ -105,6 +105,17 @@ fn date_that_is_set_back_reopens_no_period() {
 }
 
 #[test]
+fn date_that_is_set_back_a_little_begins_no_period_that_has_ended() {
+    let mut world = world(billed(vec![daily()]));
+    assert!(world.admits(&tokens("idle", 1)));
+    world.advance_to("2027-04-01T00:00:01Z").set_date("2027-03-31T23:00:00Z");
+    for id in ["idle", "new"] {
+        assert!(world.admits(&tokens(id, 5)));
+        assert_eq!(describe(&world.periods(id, PeriodSpan::Open)[0]), "04-01T00 04-02T00 5/0");
+    }
+}
+
+#[test]
 fn date_that_was_a_year_ahead_loses_nothing_and_locks_nobody_out() {
     let mut world = world(billed(vec![monthly()]));
     assert!(world.admits(&tokens("a", 10)));
@@ -148,7 +159,7 @@ fn date_that_goes_back_twice_and_returns_ends_only_a_period_whose_end_it_has_rea
 
 #[test]
 fn date_that_is_confirmed_or_corrected_a_little_has_not_returned() {
-    let mut world = world(billed(vec![of_tokens(calendar("minute", 1000, Period::Minute))]));
+    let mut world = world_of_level_4(billed(vec![of_tokens(calendar("minute", 1000, Period::Minute))]));
     assert!(world.admits(&tokens("a", 1)) && world.pass(140 * SECOND).admits(&tokens("a", 10)));
     world.set_date("2027-03-30T11:59:00Z");
     world.pass(90 * SECOND);

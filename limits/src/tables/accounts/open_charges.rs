@@ -13,31 +13,76 @@ pub(crate) struct PeriodId {
     pub number: u32,
 }
 
-/// The number of charges and their sum. Clones share all entries that neither of them changes.
+/// Some charges of reservations together.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(crate) struct ChargeSum {
+    pub count: u64,
+    pub amount: u128,
+}
+
+impl ChargeSum {
+    pub fn without(self, part: Self) -> Self {
+        Self { count: self.count.saturating_sub(part.count), amount: self.amount.saturating_sub(part.amount) }
+    }
+}
+
+/// Clones share all entries that neither of them changes.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct OpenCharges(OrdMap<(CounterId, PeriodId), (u64, u128)>);
+pub(crate) struct OpenCharges {
+    periods: OrdMap<(CounterId, PeriodId), ChargeSum>,
+    /// The same by [stint](super::cover). Stint 0 is left out, because most periods have no other.
+    stints: OrdMap<((CounterId, PeriodId), u32), ChargeSum>,
+}
 
 impl OpenCharges {
     /// Adds a charge, or removes it.
-    pub fn index(&mut self, key: (CounterId, PeriodId), amount: u64, is_added: bool) {
-        let (count, sum) = self.0.get(&key).copied().unwrap_or_default();
-        if is_added {
-            self.0.insert(key, (count + 1, sum + u128::from(amount)));
-        } else if count > 1 {
-            self.0.insert(key, (count - 1, sum.saturating_sub(amount.into())));
-        } else {
-            self.0.remove(&key);
+    pub fn index(&mut self, key: (CounterId, PeriodId), stint: u32, amount: u64, is_added: bool) {
+        change(&mut self.periods, key, amount, is_added);
+        if stint > 0 {
+            change(&mut self.stints, (key, stint), amount, is_added);
         }
     }
 
     /// The reserved amount. `None` if nothing of the period can be settled.
     pub fn of(&self, counter: CounterId, period: PeriodId) -> Option<u128> {
-        self.0.get(&(counter, period)).map(|(_, sum)| *sum)
+        self.periods.get(&(counter, period)).map(|sum| sum.amount)
+    }
+
+    #[inline]
+    pub fn in_period(&self, counter: CounterId, period: PeriodId) -> PeriodCharges<'_> {
+        let key = (counter, period);
+        PeriodCharges { all: self.periods.get(&key).copied().unwrap_or_default(), key, open: self }
     }
 
     /// Whether any period of an account can be settled.
     pub fn has_any(&self, counter: CounterId, account: u64) -> bool {
         let [first, last] = [0, u32::MAX].map(|number| (counter, PeriodId { account, number }));
-        self.0.range(first..=last).next().is_some()
+        self.periods.range(first..=last).next().is_some()
+    }
+}
+
+fn change<Key: Ord + Clone>(sums: &mut OrdMap<Key, ChargeSum>, key: Key, amount: u64, is_added: bool) {
+    let (sum, amount) = (sums.get(&key).copied().unwrap_or_default(), u128::from(amount));
+    if is_added {
+        sums.insert(key, ChargeSum { count: sum.count + 1, amount: sum.amount + amount });
+    } else if sum.count > 1 {
+        sums.insert(key, sum.without(ChargeSum { count: 1, amount }));
+    } else {
+        sums.remove(&key);
+    }
+}
+
+/// The charges of one period that can still be settled.
+#[derive(Clone, Copy)]
+pub(crate) struct PeriodCharges<'a> {
+    pub all: ChargeSum,
+    key: (CounterId, PeriodId),
+    open: &'a OpenCharges,
+}
+
+impl PeriodCharges<'_> {
+    /// Those that were made in the stint with this number, which must be above 0.
+    pub fn in_stint(&self, number: u32) -> ChargeSum {
+        self.open.stints.get(&(self.key, number)).copied().unwrap_or_default()
     }
 }

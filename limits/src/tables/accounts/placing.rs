@@ -1,6 +1,12 @@
 //! Where a new period of an account begins and ends, so that it neither overlaps the one before nor adds to the calendar's.
 
-use crate::policy::calendar::{Bounds, Period};
+use crate::policy::calendar::{Bounds, Calendar, Period};
+
+/// The period that contains the second `reached`, if the date has gone back from there into the `present` one. A statement of
+/// that one may have been complete, so it must not begin for any account.
+pub(super) fn reached_after(present: Bounds, calendar: &Calendar, reached: u64) -> Option<Bounds> {
+    (present.end <= reached).then(|| calendar.period.bounds_in_step_with(present.end, calendar.starts_on, reached))
+}
 
 /// The period that follows one that ended at `previous_end`, if the client's calendar has the `present` bounds. Also returns
 /// whether its end is estimated: it lies beyond the present period, and a change of the clocks may move it.

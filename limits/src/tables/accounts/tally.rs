@@ -1,25 +1,40 @@
 //! The numbers of one period of an account, and the thresholds that they have reached.
+//!
+//! The reservations say which part of the total is theirs, so methods that need it take them as `open`.
 
-use serde::{Deserialize, Serialize};
+mod legacy;
 
+use super::cover::{Cover, PeriodPlan};
+use super::marks::{Marks, USED_UP};
+use super::open_charges::PeriodCharges;
 use crate::log::accounts::TOTAL_MAX;
+use crate::log::spending::AccountKeys;
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// The largest integer that JavaScript reads exactly, and so the largest `limit + granted`.
+const ALLOWANCE_MAX: i64 = (1 << 53) - 1;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Tally {
     /// Counted up within its account.
     pub number: u32,
     /// In seconds since 1970. A `Balance` has the end 0.
     pub start: u64,
     pub end: u64,
+    /// The limit of its plan. A `Balance` keeps its first.
     pub limit: u64,
+    /// Whether its plan is soft. `None` until it gets a plan at [`INVOICES`](crate::base::level::INVOICES).
+    pub soft: Option<bool>,
     pub granted: i64,
     /// What is used or reserved. The reservations say which part is theirs, so nothing is written when one of them ends.
     /// It never saturates, or a refund would take what others have used.
     pub total: u128,
     /// For a `Balance`, what was used at its latest grant. Thresholds count from there.
     pub used_at_grant: u64,
-    /// Events were written for the thresholds up to this percentage.
-    pub announced: u16,
+    /// `None` while everything was charged under its present plan, and for a `Balance`.
+    pub cover: Option<Box<Cover>>,
+    pub marks: Marks,
+    /// The [keys](super::Account::keys) that its account had when it ended. `None` while they have not changed since.
+    pub keys_at_end: Option<Box<Option<AccountKeys>>>,
     /// Whether it became final when it was too old to be kept. It stays for one more period, so that it can be read.
     pub is_late: bool,
 }
@@ -29,38 +44,189 @@ pub(crate) fn saturated(amount: u128) -> u64 {
     amount.try_into().map_or(TOTAL_MAX, |amount| TOTAL_MAX.min(amount))
 }
 
+/// The amounts.
 impl Tally {
+    pub fn plan(&self) -> PeriodPlan {
+        PeriodPlan { limit: self.limit, soft: self.soft.unwrap_or(false) }
+    }
+
+    /// The limit that its row shows: that of its plan, or what higher plans have covered.
+    #[inline]
+    pub fn covering_limit(&self) -> u64 {
+        self.limit_without(None)
+    }
+
+    #[inline]
+    fn limit_without(&self, cancelled: Option<PeriodCharges<'_>>) -> u64 {
+        self.cover.as_ref().map_or(self.limit, |cover| cover.floor(self.total, self.granted, cancelled).max(self.limit))
+    }
+
+    /// The limit of its plan with its grants.
     pub fn allowance(&self) -> i64 {
         self.granted.saturating_add_unsigned(self.limit)
     }
 
     /// Negative if it is overdrawn.
+    #[inline]
     pub fn left(&self) -> i64 {
-        self.allowance().saturating_sub_unsigned(self.total.try_into().unwrap_or(u64::MAX))
+        let allowed = self.granted.saturating_add_unsigned(self.covering_limit());
+        allowed.saturating_sub_unsigned(self.total.try_into().unwrap_or(u64::MAX))
     }
 
-    pub fn charge(&mut self, amount: u64) {
+    fn settled(&self, open: PeriodCharges<'_>) -> u128 {
+        self.total.saturating_sub(open.all.amount)
+    }
+
+    pub fn used(&self, open: PeriodCharges<'_>) -> u64 {
+        saturated(self.settled(open))
+    }
+
+    pub fn reserved(&self, open: PeriodCharges<'_>) -> u64 {
+        saturated(open.all.amount.min(self.total))
+    }
+
+    /// The [stint](super::cover) of its latest charge.
+    pub fn stint(&self) -> u32 {
+        self.cover.as_ref().map_or(0, |cover| cover.last_number())
+    }
+
+    pub fn set_plan(&mut self, plan: PeriodPlan, open: PeriodCharges<'_>) {
+        self.soft = Some(plan.soft);
+        if self.end > 0 {
+            if self.cover.is_none() && (self.total > 0 || open.all.count > 0) {
+                self.cover = Some(Box::new(Cover::of_plan(self.limit)));
+            }
+            self.limit = plan.limit;
+            self.drop_plain_cover();
+        }
+    }
+
+    /// Adds a charge or a reservation under its present plan. One of 0 must be a reservation, which may be settled with more.
+    #[inline]
+    pub fn charge(&mut self, amount: u64, open: PeriodCharges<'_>) {
+        if let Some(cover) = &mut self.cover {
+            cover.continue_under(self.limit, self.total, open);
+            self.drop_plain_cover();
+        }
         self.total = self.total.saturating_add(amount.into());
     }
 
-    /// `None` while nothing is allowed.
-    fn percent(&self, used: u64) -> Option<u16> {
-        let base = self.allowance().saturating_sub_unsigned(self.used_at_grant);
+    /// Sets the total that follows from a settlement in this stint.
+    pub fn settle(&mut self, stint: u32, total: u128) {
+        if let Some(cover) = &mut self.cover {
+            cover.settle(stint, self.total, total);
+        }
+        self.total = total;
+    }
+
+    /// Undoes a charge, as far as it is still used. Returns how much that is. It arms no threshold.
+    pub fn give_back(&mut self, amount: u64, open: PeriodCharges<'_>) -> u64 {
+        let amount = amount.min(self.used(open));
+        if let Some(cover) = &mut self.cover {
+            cover.lower(amount.into(), self.total, open);
+        }
+        self.total -= u128::from(amount);
+        self.used_at_grant = self.used_at_grant.min(self.used(open));
+        amount
+    }
+
+    /// Replaces what is used.
+    pub fn correct(&mut self, used: u64, open: PeriodCharges<'_>) {
+        let (before, after) = (self.settled(open), u128::from(used));
+        if self.end > 0 && before != after {
+            let cover = self.cover.get_or_insert_with(|| Box::new(Cover::of_plan(self.limit)));
+            if after < before {
+                cover.correct_downwards(before - after, self.total, open);
+            } else {
+                cover.correct_upwards(after - before, self.limit, self.total, open);
+            }
+            self.drop_plain_cover();
+        }
+        self.total = self.total - before + after;
+        if after < before {
+            self.used_at_grant = self.used_at_grant.min(used);
+            self.marks.arm(self.percent(open));
+        }
+    }
+
+    /// Returns false, and changes nothing, if the sum could not be shown exactly.
+    #[must_use]
+    pub fn grant(&mut self, amount: i64, open: PeriodCharges<'_>) -> bool {
+        let granted = self.granted.saturating_add(amount);
+        let is_too_high = amount > 0 && granted.saturating_add_unsigned(self.covering_limit()) > ALLOWANCE_MAX;
+        if is_too_high || granted.unsigned_abs() > TOTAL_MAX {
+            return false;
+        }
+        self.granted = granted;
+        // Taking something away is no top-up, and may well reach a threshold.
+        if amount > 0 {
+            if self.end == 0 {
+                self.used_at_grant = self.used(open);
+            }
+            self.marks.arm(self.percent(open));
+        }
+        true
+    }
+
+    /// Keeps only what the row of a final period shows.
+    pub fn finalize(&mut self) {
+        let limit = self.covering_limit();
+        self.cover = (limit != self.limit).then(|| Box::new(Cover::of_limit(limit)));
+        self.marks = Marks::of_plan(self.limit, self.marks.announced());
+    }
+
+    fn drop_plain_cover(&mut self) {
+        self.cover.take_if(|cover| **cover == Cover::of_plan(self.limit));
+    }
+}
+
+/// The thresholds.
+impl Tally {
+    /// What counts as 100 %. It ignores reservations, which may lift the limit and yet be cancelled.
+    #[inline]
+    fn base(&self, open: PeriodCharges<'_>) -> i64 {
+        self.granted.saturating_add_unsigned(self.limit_without(Some(open))).saturating_sub_unsigned(self.used_at_grant)
+    }
+
+    /// How much of its allowance is used. Debt, or use without any allowance, is 100 %.
+    #[inline]
+    pub fn percent(&self, open: PeriodCharges<'_>) -> u16 {
+        let (base, used) = (self.base(open), self.used(open));
+        if base <= 0 {
+            return if used > 0 || base < 0 { USED_UP } else { 0 };
+        }
         // 100 times the largest total fits into 64 bits.
-        let percent =
-            (used.min(TOTAL_MAX).saturating_sub(self.used_at_grant) * 100).checked_div(base.try_into().ok()?)?;
-        Some(percent.try_into().unwrap_or(u16::MAX))
+        (used.saturating_sub(self.used_at_grant) * 100 / base.unsigned_abs()).try_into().unwrap_or(u16::MAX)
     }
 
-    /// Arms the thresholds again that lie above `used`. Must follow every change that lowers the percentage.
-    pub fn rearm(&mut self, used: u64) {
-        self.used_at_grant = self.used_at_grant.min(used);
-        self.announced = self.announced.min(self.percent(used).unwrap_or(self.announced));
+    /// Arms thresholds again if its plan is a new one. Must precede every change of the amounts.
+    #[inline]
+    pub fn follow_plan(&mut self, open: PeriodCharges<'_>) {
+        if self.marks.is_new_plan(self.limit) {
+            self.marks.follow_plan(self.limit, self.percent(open));
+        }
     }
 
-    /// The thresholds that `used` has reached, and for which no event was written.
-    pub fn due<'a>(&self, thresholds: &'a [u16], used: u64) -> impl Iterator<Item = u16> + use<'a> {
-        let due = self.announced.saturating_add(1)..=self.percent(used).unwrap_or(0);
+    /// The thresholds up to this percentage for which no event was written.
+    pub fn due<'a>(&self, thresholds: &'a [u16], percent: u16) -> impl Iterator<Item = u16> + use<'a> {
+        let due = self.marks.under(self.limit).percent.saturating_add(1)..=percent;
         thresholds.iter().copied().filter(move |threshold| due.contains(threshold))
+    }
+
+    /// Notes that events were written for the thresholds up to this one.
+    pub fn note_announced(&mut self, threshold: u16) {
+        self.marks.under_mut(self.limit).percent = threshold;
+    }
+
+    /// Notes the denial of a request that needed this much, and returns whether it gets an event. One that waits for
+    /// reservations gets none, and neither does one that is larger than the whole allowance.
+    pub fn note_denial(&mut self, needed: i64, open: PeriodCharges<'_>) -> bool {
+        let (base, mark) = (self.base(open), self.marks.under(self.limit));
+        let left = base.saturating_sub_unsigned(self.used(open).saturating_sub(self.used_at_grant));
+        let allowance = if self.end == 0 { base } else { self.granted.max(0).saturating_add_unsigned(self.limit) };
+        let is_cut_off = left <= 0 || (left < needed && needed <= allowance);
+        let is_due = is_cut_off && mark.percent < USED_UP && !mark.has_denial;
+        self.marks.under_mut(self.limit).has_denial |= is_due;
+        is_due
     }
 }

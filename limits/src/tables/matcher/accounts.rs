@@ -1,19 +1,116 @@
-//! Matches an adjustment: it names its policy, so only the policy's overrides are matched.
+//! What matching adds for accounts: the keys that they remember, and the lead of the charges that share them.
 
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::{IndexedPolicy, Rules};
+use super::{IndexedPolicy, Matched, Rules};
 use crate::base::date::Date;
+use crate::log::accounts::GivenBack;
 use crate::log::command::Charge;
+use crate::log::outcome::{Decision, Total};
 use crate::log::resolved::Resolved;
-use crate::log::spending::{ClientValues, Spending};
+use crate::log::spending::{AccountKeys, ChargeTerms, ClientValues, Spending};
 use crate::policy::PolicyName;
+use crate::policy::conditions::{KeyValue, Specificity};
 use crate::policy::quota_override::Overridden;
-use crate::policy::request::Descriptor;
+use crate::policy::request::{Descriptor, Request};
+
+impl IndexedPolicy {
+    /// The terms of a charge that shares its accounts with no other.
+    pub(super) fn terms(&self, entries: &[KeyValue], rules: &Rules) -> Option<ChargeTerms> {
+        let inline = self.account_keys.as_ref().filter(|_| rules.level.remembers_terms())?;
+        let row = (!rules.overrides.is_empty()).then(|| rules.table.row(self.id)).flatten();
+        let tested = entries.iter().map(|(key, value)| (key.as_str(), value.as_str())).filter(|(key, _)| {
+            !self.policy.counts_each_value(key)
+                && (inline.contains(*key) || row.is_some_and(|row| rules.overrides.tests(row, key)))
+        });
+        Some(ChargeTerms { keys: AccountKeys::of(tested), lead: None, repeats_costs: false })
+    }
+}
 
 impl Rules {
-    /// The revision and the charge for an [`Adjust`](crate::Adjust) of a client. The policy may be disabled, and an exemption is
-    /// ignored. `None` if there is no such policy, or if the client lacks one of its `countBy` keys.
+    /// Chooses a lead among the charges that name the same client of a policy with accounts.
+    pub(super) fn share_accounts(&self, matched: &mut Matched, request: &Request) {
+        if !matched.charges.iter().any(|charge| charge.terms().is_some()) {
+            return;
+        }
+        let mut clients = BTreeMap::<_, Vec<(usize, &Descriptor)>>::new();
+        for (at, (charge, number)) in matched.charges.iter().zip(&matched.descriptors).enumerate() {
+            if let Some((first, descriptor)) = charge.counters.first().zip(request.descriptors.get(*number)) {
+                clients.entry(*first).or_default().push((at, descriptor));
+            }
+        }
+        for sharing in clients.values().filter(|sharing| sharing.len() > 1) {
+            if sharing.iter().any(|(at, _)| matched.charges[*at].terms().is_some()) {
+                self.choose_lead(&mut matched.charges, sharing, request);
+            }
+        }
+    }
+
+    /// `sharing` has the position and the descriptor of each charge of one client.
+    fn choose_lead(&self, charges: &mut [Charge], sharing: &[(usize, &Descriptor)], request: &Request) {
+        for &(at, descriptor) in sharing {
+            if charges[at].terms().is_none() {
+                charges[at].resolved.spending = self.spending_of_read(&charges[at], descriptor, request);
+            }
+        }
+        // Among equals the one with the most keys leads, so that the account still knows its plan when an override ends.
+        let lead = sharing.iter().max_by_key(|&&(at, descriptor)| {
+            let keys = charges[at].terms().and_then(|terms| terms.keys.as_ref());
+            (self.precedence(&charges[at], descriptor), keys.map_or(0, |keys| keys.iter().count()), Reverse(at))
+        });
+        let (lead, mut has_costs) = (lead.map(|(at, _)| *at), false);
+        for &(at, descriptor) in sharing {
+            let spending = charges[at].resolved.spending.as_mut().map(Arc::make_mut);
+            if let Some(terms) = spending.and_then(|spending| spending.terms.as_mut()) {
+                terms.lead = lead.filter(|lead| *lead != at).and_then(|lead| lead.try_into().ok());
+                terms.repeats_costs = has_costs && !descriptor.has_own_costs;
+            }
+            has_costs |= !descriptor.has_own_costs;
+        }
+    }
+
+    /// A charge that only reads or refunds needs one only if it shares its accounts.
+    fn spending_of_read(&self, charge: &Charge, descriptor: &Descriptor, request: &Request) -> Option<Arc<Spending>> {
+        let policies = &self.domains.get(request.domain.as_str())?.policies;
+        let indexed = policies.get(policies.binary_search_by_key(&charge.policy, |indexed| indexed.id).ok()?)?;
+        Some(indexed.spending(descriptor, &indexed.values(&descriptor.entries, self)?, self))
+    }
+
+    /// `None`, which is the lowest, without an override.
+    fn precedence(&self, charge: &Charge, Descriptor { entries, .. }: &Descriptor) -> Option<Specificity> {
+        match charge.resolved.overridden {
+            Overridden::None => None,
+            Overridden::Inline(index) => {
+                let inline = self.policy(charge.policy)?.overrides.get(usize::from(index))?;
+                Specificity::of(&inline.matches, inline.priority, entries, self.level)
+            }
+            Overridden::Object(id) => self.overrides.specificity(id, entries, self.level),
+        }
+    }
+
+    /// What an admitted decision has added to accounts, without its reports. These rules must have matched its charges.
+    pub fn charged_to_accounts(&self, charges: &[Charge], decision: &Decision) -> Vec<GivenBack> {
+        let (mut added, mut states) = (BTreeMap::new(), decision.limits.iter());
+        for charge in charges.iter().filter(|_| decision.admitted) {
+            let limits = self.policy(charge.policy).map_or(&[][..], |policy| &policy.limits);
+            for (at, (&counter, state)) in charge.counters.iter().zip(states.by_ref()).enumerate() {
+                let limit = limits.get(at).filter(|limit| !charge.is_report() && !charge.repeats_cost(limit));
+                let amount = limit.map_or(0, |limit| charge.amount(limit, at).max(0).unsigned_abs());
+                if amount > 0 && matches!(state.total, Total::OfAccount { .. }) {
+                    let none = GivenBack { policy: charge.policy, counter, end_minute: state.end_minute, amount: 0 };
+                    let sum = added.entry(counter).or_insert(none);
+                    sum.amount = sum.amount.saturating_add(amount);
+                }
+            }
+        }
+        added.into_values().collect()
+    }
+
+    /// The revision and the charge for an [`Adjust`](crate::Adjust) of a client. It names its policy, so only the policy's
+    /// overrides are matched. The policy may be disabled, and an exemption is ignored. `None` if there is no such policy, or if
+    /// the client lacks one of its `countBy` keys.
     pub fn match_account(
         &self,
         name: &PolicyName,
@@ -21,12 +118,13 @@ impl Rules {
         date: Option<Date>,
     ) -> Option<(u64, Charge)> {
         let (id, row) = self.table.find(name)?;
-        let indexed = IndexedPolicy::new(&self.settings.secret, id, &row.policy);
+        let indexed = IndexedPolicy::new(&self.settings.secret, id, row);
         let client = &Descriptor::of(client.iter().map(|(key, value)| (key.as_str(), value.as_str()))).entries;
         let (values, (resolved, is_exempt)) = (indexed.values(client, self)?, indexed.resolve(client, self));
+        let (client, terms) = (ClientValues::of(&values), indexed.terms(client, self));
         let resolved = Resolved {
             overridden: if is_exempt { Overridden::None } else { resolved.overridden },
-            spending: Some(Arc::new(Spending { client: ClientValues::of(&values), ..Spending::default() })),
+            spending: Some(Arc::new(Spending { client, terms, ..Spending::default() })),
             ..resolved
         };
         let counters = indexed.identities.iter().map(|identity| identity.with(&values)).collect();

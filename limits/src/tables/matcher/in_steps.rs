@@ -25,7 +25,7 @@ impl Rules {
                 return Some(None);
             }
             is_done = true;
-            DomainIndex::finish(&mut matched);
+            DomainIndex::finish(&mut matched, request, self);
             if matched.charges.is_empty() {
                 matched.revision = self.revision();
             }

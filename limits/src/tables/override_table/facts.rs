@@ -57,6 +57,11 @@ impl Facts {
         self.count(policy, Fact::Changes(digest(limit.name.as_bytes()))) > 0
     }
 
+    /// Whether an override has a condition on this key.
+    pub fn tests(&self, policy: PolicyKey, key: &str) -> bool {
+        self.count(policy, Fact::ConditionOn(digest(key.as_bytes()))) > 0
+    }
+
     /// Whether an override may apply to only some requests of a counter.
     pub fn splits_counters(&self, key: PolicyKey, policy: &Policy) -> bool {
         let counted = policy.count_by.iter().filter(|key| policy.counts_each_value(key));

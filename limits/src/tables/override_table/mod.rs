@@ -151,6 +151,21 @@ impl OverrideTable {
         self.index.keys(row.key)
     }
 
+    /// Whether an override of a policy has a condition on this key, even a negated one.
+    pub(crate) fn tests(&self, row: &PolicyRow, key: &str) -> bool {
+        self.revision_of(row) > 0 && self.facts.tests(row.key, key)
+    }
+
+    /// Whether an override of a policy may apply to only some requests of a counter.
+    pub(crate) fn splits_counters(&self, row: &PolicyRow) -> bool {
+        self.revision_of(row) > 0 && self.facts.splits_counters(row.key, &row.policy)
+    }
+
+    /// The precedence of an override for a descriptor; `None` unless it matches.
+    pub(crate) fn specificity(&self, id: OverrideId, entries: &[KeyValue], level: Level) -> Option<Specificity> {
+        self.entries.prepared(id)?.specificity(entries, level)
+    }
+
     pub(crate) fn reads_addresses(&self) -> bool {
         self.index.reads_addresses()
     }

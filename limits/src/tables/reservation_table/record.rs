@@ -111,7 +111,8 @@ pub(crate) struct ReservedCharge {
     /// How often the request was charged to this counter.
     pub times: u32,
     /// For a lease, the hits that were in use before it, and that are not in another reservation or lease. From level 4
-    /// on, a `FixedWindow` has the [age of its window](Self::latest_window_start) here instead.
+    /// on, a `FixedWindow` has the [age of its window](Self::latest_window_start) here instead, and an account its
+    /// [stint](Self::stint).
     pub used_before: u64,
     /// When it was charged, rounded up: at most a few dozen different times count in a window, however many
     /// reservations there are. For `Concurrency` it is [`ClusterTime::NEVER`]: slots are in use until they are freed.
@@ -202,6 +203,11 @@ impl ReservedCharge {
     /// The period that it was charged to, if its counter is an account.
     pub fn period(&self) -> Option<PeriodId> {
         self.spending.as_ref()?.period
+    }
+
+    /// The [stint](crate::tables::accounts::cover) of its [period](Self::period) in which it was made.
+    pub fn stint(&self) -> u32 {
+        self.used_before.try_into().unwrap_or(u32::MAX)
     }
 
     pub fn is_of_view(&self) -> bool {

@@ -1,0 +1,92 @@
+//! Stores the plan that the keys of an account select, after overrides or policies have changed. It writes no events.
+
+use std::borrow::Cow;
+
+use super::{Changed, load, terms_source};
+use crate::log::command::CounterId;
+use crate::log::overrides::OverrideChange;
+use crate::policy::quota_override::QuotaOverride;
+use crate::policy::{PolicyId, ValueMatch};
+use crate::state::ReplicatedState;
+use crate::tables::identity::CounterIdentity;
+use crate::tables::policy_table::PolicyRow;
+
+/// A change of more overrides is left to the pass, so that it delays no decision.
+const QUEUED_OVERRIDES_MAX: usize = 128;
+
+/// Notes which accounts a change of overrides concerns. Must precede the change.
+pub(crate) fn note_overrides(state: &mut ReplicatedState, change: &OverrideChange) {
+    if state.register.opened == 0 {
+        return;
+    }
+    let is_large = change.put.len() + change.delete.len() > QUEUED_OVERRIDES_MAX;
+    let deletions = change.delete.iter().map(|name| (name, None));
+    for (name, new) in deletions.chain(change.put.iter().map(|it| (&it.name, Some(it)))) {
+        let old = state.overrides.find(name).map(|stored| stored.definition);
+        if old.as_ref() == new {
+            continue;
+        }
+        for definition in old.iter().chain(new) {
+            let found = state.table.find(&definition.policy_name());
+            let Some((policy, row)) = found.filter(|(_, row)| !row.books.is_empty()) else { continue };
+            let Some(ids) = accounts_of(state, row, definition).filter(|_| !is_large) else {
+                return state.terms_pass.start();
+            };
+            if !row.splits_counters && state.overrides.splits_counters(row) {
+                state.terms_pass.doubt(policy);
+            }
+            for id in ids {
+                state.terms_pass.enqueue(policy, id);
+            }
+        }
+    }
+}
+
+/// The ids of the accounts of the only client that an override can match. `None` if it can match several.
+fn accounts_of(state: &ReplicatedState, row: &PolicyRow, definition: &QuotaOverride) -> Option<Vec<CounterId>> {
+    let exact_value = |key: &String| {
+        definition.matches.iter().find_map(|condition| match &condition.value {
+            ValueMatch::Exact(value) if condition.key == *key => {
+                Some(row.policy.counted_value(key, value, state.level))
+            }
+            _ => None,
+        })
+    };
+    let values: Vec<Cow<'_, str>> = row.policy.count_by.iter().map(exact_value).collect::<Option<_>>()?;
+    let limits = row.policy.limits.iter().filter(|limit| limit.has_periods());
+    Some(
+        limits
+            .map(|limit| CounterIdentity::of_limit(&state.settings.secret, &row.policy, limit).with(&values))
+            .collect(),
+    )
+}
+
+/// Refreshes a bounded number of accounts. Must end each log entry.
+#[inline]
+pub(crate) fn refresh_terms(state: &mut ReplicatedState) {
+    if state.terms_pass.has_work() {
+        refresh_next(state);
+    }
+}
+
+fn refresh_next(state: &mut ReplicatedState) {
+    // Accounts that do not know their keys no longer need them.
+    for policy in state.terms_pass.take_doubted() {
+        if terms_source(state, policy).is_some_and(|source| !source.tests_other_keys()) {
+            state.terms_pass.start();
+        }
+    }
+    for (policy, id) in state.terms_pass.take_accounts(&state.counters) {
+        refresh(state, policy, id);
+    }
+}
+
+/// `None` if the account has gone, or stays unchanged.
+fn refresh(state: &mut ReplicatedState, policy: PolicyId, id: CounterId) -> Option<()> {
+    let (mut account, book) = load(state, policy, id)?;
+    let before = account.newest().clone();
+    terms_source(state, policy)?.update(&mut account, book, state.account_clock());
+    let changed = (*account.newest() != before).then(|| Changed::new(account, book))?;
+    changed.write(state, policy);
+    Some(())
+}

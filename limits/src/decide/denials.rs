@@ -1,0 +1,141 @@
+//! What a denied request changes in accounts. Usually that is nothing, so that any node can repeat the denial without the log.
+//!
+//! It changes them if its client would otherwise be cut off without an event, be shown with a plan that no longer decides, or
+//! not be listed at all because its counter is older than the policy's accounts.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::DecisionContext;
+use super::accounts::{AccountDemand, ChargedLimit};
+use super::opening::{Novelty, OpenAccount, Purpose};
+use crate::base::key_positions::KeyPositions;
+use crate::log::command::{Charge, CounterId};
+use crate::log::outcome::Decision;
+use crate::policy::{Enforcement, PolicyId};
+use crate::tables::accounts::marks::USED_UP;
+use crate::tables::accounts::{Account, Book};
+use crate::tables::policy_table::PolicyRow;
+
+/// An account as a denial leaves it.
+pub(crate) struct DeniedAccount<'a> {
+    pub policy: PolicyId,
+    pub account: Account,
+    pub book: &'a Book,
+    /// That of an account that exists is always [`Novelty::None`].
+    pub novelty: Novelty,
+    /// Whether an event must report the denial.
+    pub has_event: bool,
+}
+
+/// What all charges of a request together ask of an account.
+struct AskedAccount<'a> {
+    row: &'a PolicyRow,
+    /// The lead of those charges.
+    charge: &'a Charge,
+    open: OpenAccount<'a>,
+    demand: AccountDemand,
+    is_exceeded: bool,
+}
+
+impl<'a> DecisionContext<'a> {
+    /// The accounts that a denial must write, in the order of its limits. A partial request needs only one hit.
+    pub fn denied_accounts<'r>(
+        &self,
+        charges: &'r [Charge],
+        denial: &Decision,
+        is_partial: bool,
+    ) -> Vec<DeniedAccount<'r>>
+    where
+        'a: 'r,
+    {
+        if !self.level.remembers_terms() || !charges.iter().any(Charge::sets_keys) {
+            return Vec::new();
+        }
+        let asked = self.asked_accounts(charges, denial);
+        let adopted = self.adopted_clients(&asked);
+        let (mut denied, mut must_write, clock) = (Vec::new(), false, self.account_clock());
+        for AskedAccount { row, charge, open, demand, is_exceeded } in asked {
+            let book = open.book;
+            let (mut account, novelty) = if open.novelty.is_new_account() {
+                if !adopted.contains(charge.counters.as_slice()) {
+                    continue;
+                }
+                must_write = true;
+                (open.account, open.novelty)
+            } else {
+                must_write = must_write || self.changes_plan(row, charge, &open);
+                let Some(account) = self.without_new_period(row, charge, open) else { continue };
+                (account, Novelty::None)
+            };
+            let mut has_event = false;
+            if !account.has_ended(clock) {
+                let mut tally = account.newest().clone();
+                let open = account.open_charges(&tally, clock);
+                tally.follow_plan(open);
+                has_event = is_exceeded
+                    && row.policy.enforcement == Enforcement::Enforce
+                    && row.policy.thresholds().contains(&USED_UP)
+                    && tally.note_denial(if is_partial { 1 } else { demand.needed }, open);
+                account.set_newest(tally);
+            }
+            must_write |= has_event;
+            denied.push(DeniedAccount { policy: charge.policy, account, book, novelty, has_event });
+        }
+        if must_write { denied } else { Vec::new() }
+    }
+
+    /// The accounts, stored or not, of the charges that ask for admission.
+    fn asked_accounts<'r>(&self, charges: &'r [Charge], denial: &Decision) -> Vec<AskedAccount<'r>>
+    where
+        'a: 'r,
+    {
+        let (mut asked, mut positions) = (Vec::<AskedAccount<'r>>::new(), KeyPositions::default());
+        let mut states = denial.limits.iter();
+        for (charge, row) in charges.iter().filter_map(|charge| Some((charge, self.table.row(charge.policy)?))) {
+            let lead = charge.lead_in(charges).unwrap_or(charge);
+            for (at, ((limit, id), state)) in self.limits_of(row, charge).zip(states.by_ref()).enumerate() {
+                if !charge.sets_keys() || charge.is_report() || !limit.has_periods() {
+                    continue;
+                }
+                if positions.get(id).is_none() {
+                    let of_lead = self.stated_limit(row, lead, &limit.name);
+                    let open = of_lead.and_then(|limit| self.open_account((row, lead), (&limit, id), Purpose::Ask));
+                    let Some(open) = open else { continue };
+                    let demand = AccountDemand::default();
+                    asked.push(AskedAccount { row, charge: lead, open, demand, is_exceeded: false });
+                }
+                let Some(account) = asked.get_mut(positions.get_or_insert(id)) else { continue };
+                let (this, earlier) = (ChargedLimit { charges, row, charge, limit: &limit, id }, account.demand);
+                let demand = self.account_demand(this, at, account.open.account.newest(), earlier.amount);
+                account.demand = AccountDemand { needed: demand.needed.max(earlier.needed), ..demand };
+                account.is_exceeded |= state.exceeded;
+            }
+        }
+        asked
+    }
+
+    /// The counters of each client that gets accounts because one of them is running.
+    fn adopted_clients<'r>(&self, asked: &[AskedAccount<'r>]) -> BTreeSet<&'r [CounterId]> {
+        let (mut adopted, mut taken) = (BTreeSet::new(), BTreeMap::<PolicyId, u64>::new());
+        for accounts in asked.chunk_by(|one, other| one.charge.counters == other.charge.counters) {
+            let Some(first) = accounts.iter().find(|it| it.open.novelty == Novelty::Adoption) else { continue };
+            let new = accounts.iter().map(|it| &it.open).filter(|open| open.novelty.is_new_account());
+            let growth = new.map(|open| open.account.clone().store(open.book).weight().saturating_sub(open.weight));
+            let (growth, taken) = (growth.sum::<u64>(), taken.entry(first.charge.policy).or_default());
+            if *taken + growth <= self.room(first.charge.policy) {
+                *taken += growth;
+                adopted.insert(first.charge.counters.as_slice());
+            }
+        }
+        adopted
+    }
+
+    /// Whether a request has another plan than its account shows, and storing the request's terms would change that.
+    fn changes_plan(&self, row: &PolicyRow, charge: &Charge, open: &OpenAccount<'_>) -> bool {
+        let Some(stored) = self.stored_account(row, charge, open.account.id) else { return false };
+        let plan = open.account.newest().plan();
+        let is_stored = stored.has_ended(self.account_clock()) || stored.newest().plan() == plan;
+        (!is_stored || stored.keys() != open.account.keys())
+            && self.terms_source(row).resolve(&stored, open.book).plan != plan
+    }
+}

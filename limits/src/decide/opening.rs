@@ -1,0 +1,217 @@
+//! Finds the account that a request charges or adjusts, and gives it the request's period, keys and plan. Writes nothing.
+
+use super::DecisionContext;
+use super::terms::{AccountTerms, TermsSource};
+use crate::log::command::{Charge, CounterId};
+use crate::log::resolved::Resolved;
+use crate::log::spending::{AccountKeys, ClientValues};
+use crate::policy::Limit;
+use crate::policy::calendar::{Bounds, Calendar};
+use crate::policy::quota_override::Overridden;
+use crate::tables::accounts::cover::PeriodPlan;
+use crate::tables::accounts::{Account, AccountClock, Book};
+use crate::tables::algorithm::CounterValue;
+use crate::tables::algorithm::calendar_window::OpenWindow;
+use crate::tables::policy_table::PolicyRow;
+
+/// What a request does to an account.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    /// It begins no period.
+    Ask,
+    Spend,
+    Adjust,
+}
+
+/// What is stored of an [`OpenAccount`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Novelty {
+    /// Its newest period, with these bounds.
+    None,
+    /// Its newest period, with an estimated end that the request corrects.
+    End,
+    /// Only earlier periods.
+    Period,
+    /// Nothing.
+    Account,
+    /// Only a plain counter above 0, which it takes over.
+    Adoption,
+}
+
+impl Novelty {
+    pub fn is_new_account(self) -> bool {
+        matches!(self, Self::Account | Self::Adoption)
+    }
+}
+
+/// An account whose newest period is the one that a request charges.
+pub(crate) struct OpenAccount<'a> {
+    pub account: Account,
+    pub book: &'a Book,
+    pub novelty: Novelty,
+    /// The weight of the counter that is stored under its id; 0 if there is none.
+    pub weight: u64,
+}
+
+impl<'a> DecisionContext<'a> {
+    pub fn account_clock(&self) -> AccountClock<'a> {
+        let today = self.date.estimate(self.now).unwrap_or_default();
+        AccountClock { now: self.now, today, peaks: &self.register.peaks, open: &self.reservations.charges.open }
+    }
+
+    pub fn terms_source<'r>(&self, row: &'r PolicyRow) -> TermsSource<'r>
+    where
+        'a: 'r,
+    {
+        TermsSource { row, overrides: self.overrides, level: self.level }
+    }
+
+    /// An account of a charge's policy, as it is stored.
+    pub fn stored_account(&self, row: &PolicyRow, charge: &Charge, id: CounterId) -> Option<Account> {
+        let value = self.counters.get(id, charge.policy)?;
+        Account::read(id, &value, &row.books, self.account_clock()).map(|(account, _)| account)
+    }
+
+    /// Whether a charge may give its accounts another plan than their keys select, so that they must be refreshed.
+    #[inline]
+    pub fn may_have_stale_plan(&self, charge: &Charge) -> bool {
+        (charge.terms().is_none() || charge.resolved.overrides_revision == Resolved::RECENT_ENOUGH)
+            && self.level.remembers_terms()
+    }
+
+    /// The account that a charge has for a limit, or would get. `None` if the limit counts without accounts.
+    #[inline]
+    pub fn open_account<'r>(
+        &self,
+        (row, charge): (&'r PolicyRow, &Charge),
+        (limit, id): (&Limit, CounterId),
+        purpose: Purpose,
+    ) -> Option<OpenAccount<'r>> {
+        let book = row.books.of_limit(&limit.name, self.now)?;
+        let (stored, clock) = (self.counters.get(id, charge.policy), self.account_clock());
+        let weight = stored.as_ref().map_or(0, CounterValue::weight);
+        // Only a shadow policy gets here without a confirmed date.
+        let present = charge.period_of(&row.policy, limit).filter(|bounds| bounds.contains(clock.today));
+        let Some((mut account, _)) = stored.as_ref().and_then(|value| Account::read(id, value, &row.books, clock))
+        else {
+            row.policy.options.accounts.as_ref()?;
+            let mut account = self.new_account((row, charge), (limit, id), book, purpose);
+            if let Some(calendar) = &limit.calendar {
+                self.begin_account(&mut account, book, (limit, calendar), present?, stored.as_ref());
+            }
+            let novelty = if account.newest().total > 0 { Novelty::Adoption } else { Novelty::Account };
+            return Some(OpenAccount { account, book, novelty, weight });
+        };
+        let (number, end) = (account.newest().number, account.newest().end);
+        let is_merged = take_keys(&mut account, charge, purpose, clock);
+        let terms = is_merged.then(|| self.terms_source(row).resolve(&account, book));
+        if let Some(own) = &limit.calendar {
+            let other = terms.as_ref().and_then(|terms| other_calendar(terms, own, &account));
+            let (calendar, present) = other.as_ref().map_or((own, present), |other| (other, None));
+            let present = present.map_or_else(|| (account.estimate_period(calendar, clock), false), |it| (it, true));
+            account.enter(present, calendar, book, clock);
+        }
+        let novelty = match account.newest() {
+            newest if newest.number != number => Novelty::Period,
+            newest if newest.end != end => Novelty::End,
+            _ => Novelty::None,
+        };
+        // Without an override, the sender may only have left out the key that chooses it.
+        let keeps_plan = purpose == Purpose::Adjust
+            && charge.terms().is_none()
+            && novelty != Novelty::Period
+            && charge.resolved.overridden == Overridden::None;
+        if !keeps_plan {
+            account.set_plan(terms.map_or(PeriodPlan::of(limit), |terms| terms.plan), clock);
+        }
+        Some(OpenAccount { account, book, novelty, weight })
+    }
+
+    /// For a report or an adjustment, it takes the keys that these lack from another account of its client.
+    fn new_account(
+        &self,
+        (row, charge): (&PolicyRow, &Charge),
+        (limit, id): (&Limit, CounterId),
+        book: &Book,
+        purpose: Purpose,
+    ) -> Account {
+        let (nobody, clock) = (ClientValues::default(), self.account_clock());
+        let client = charge.resolved.spending.as_ref().map_or(&nobody, |spending| &spending.client);
+        let (mut keys, mut plan) = (charge.terms().and_then(|terms| terms.keys.clone()), PeriodPlan::of(limit));
+        let known = || charge.counters.iter().find_map(|id| self.stored_account(row, charge, *id)?.keys().cloned());
+        if merges_keys(charge, purpose)
+            && let Some(own) = &keys
+            && let Some(known) = known()
+        {
+            keys = own.merged_with(&known);
+            let selection = keys.as_ref().and_then(|keys| self.terms_source(row).select(book, client, keys));
+            plan = selection.map_or(plan, |selection| PeriodPlan::of(&selection.limit));
+        }
+        let mut account = Account::new(id, (book, self.register.opened), client, plan.limit, clock);
+        account.set_keys(keys.as_ref(), clock);
+        account.set_plan(plan, clock);
+        account
+    }
+
+    /// Gives a new account its first period. It takes over what the `stored` counter has counted in that.
+    pub fn begin_account(
+        &self,
+        account: &mut Account,
+        book: &Book,
+        (limit, calendar): (&Limit, &Calendar),
+        present: Bounds,
+        stored: Option<&CounterValue>,
+    ) {
+        // An idle account that awaits the sweep has billed its hits. As a window they would count again once the date is set back.
+        let counter = stored.filter(|value| !Account::decode(account.id, value).is_some_and(|gone| gone.is_in(book)));
+        let window = OpenWindow::by_estimate(counter, (limit, calendar), present, (self.now, self.date));
+        let bounds = Bounds { end: window.end().unwrap_or(present.end), ..present };
+        account.begin_first((bounds, calendar), window.counter.as_ref(), book, self.account_clock());
+    }
+
+    /// An account for a request that begins no period: it gets the request's keys, and its plan if the stored period is open.
+    /// `None` if it does not exist.
+    pub fn without_new_period(&self, row: &PolicyRow, charge: &Charge, open: OpenAccount<'_>) -> Option<Account> {
+        if open.novelty == Novelty::None {
+            return Some(open.account);
+        }
+        let (mut account, clock) = (self.stored_account(row, charge, open.account.id)?, self.account_clock());
+        account.set_keys(open.account.keys(), clock);
+        if !account.has_ended(clock) {
+            account.set_plan(open.account.newest().plan(), clock);
+        }
+        Some(account)
+    }
+}
+
+/// Whether a request keeps the keys that it lacks. Reports and adjustments often come from programs that do not know the plan.
+fn merges_keys(charge: &Charge, purpose: Purpose) -> bool {
+    purpose == Purpose::Adjust || charge.is_report()
+}
+
+/// Gives an account the keys of a request. Returns whether they may select another override than that of the charge.
+#[inline]
+fn take_keys(account: &mut Account, charge: &Charge, purpose: Purpose, clock: AccountClock<'_>) -> bool {
+    let Some(terms) = charge.terms() else { return false };
+    let Some(own) = terms.keys.as_ref().filter(|_| merges_keys(charge, purpose)) else {
+        account.set_keys(terms.keys.as_ref(), clock);
+        return false;
+    };
+    let merged: Option<AccountKeys> = match account.keys() {
+        Some(known) => own.merged_with(known),
+        // A client that only reports would otherwise keep its old plan forever.
+        None if !own.is_empty() || (purpose == Purpose::Spend && account.has_ended(clock)) => Some(own.clone()),
+        None => return true,
+    };
+    account.set_keys(merged.as_ref(), clock);
+    // The charge of an adjustment does not show an exemption.
+    merged.is_some_and(|merged| merged != *own || purpose == Purpose::Adjust)
+}
+
+/// The calendar of an account with these terms, if it is not the request's `own`. Apply cannot compute its exact periods.
+fn other_calendar(terms: &AccountTerms, own: &Calendar, account: &Account) -> Option<Calendar> {
+    match &terms.selection {
+        Some(selection) => selection.limit.calendar.as_ref().filter(|calendar| *calendar != own).cloned(),
+        None => (!account.is_by(own)).then(|| Calendar { starts_on: account.starts_on(), ..own.clone() }),
+    }
+}

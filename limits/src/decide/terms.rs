@@ -1,0 +1,117 @@
+//! Finds the plan of an account without a request, from the keys that it remembers and the values of its client.
+
+use smallvec::SmallVec;
+
+use crate::base::level::Level;
+use crate::log::spending::{AccountKeys, ClientValues};
+use crate::policy::conditions::{KeyValue, Specificity};
+use crate::policy::quota_override::Overridden;
+use crate::policy::{Limit, Policy};
+use crate::tables::accounts::cover::PeriodPlan;
+use crate::tables::accounts::{Account, AccountClock, Book};
+use crate::tables::override_table::OverrideTable;
+use crate::tables::policy_table::PolicyRow;
+
+/// A policy with all its overrides.
+#[derive(Clone, Copy)]
+pub(crate) struct TermsSource<'a> {
+    pub row: &'a PolicyRow,
+    pub overrides: &'a OverrideTable,
+    pub level: Level,
+}
+
+/// The override that some keys select, and a limit as it states it.
+pub(crate) struct Selection {
+    pub overridden: Overridden,
+    pub limit: Limit,
+}
+
+/// The terms that an account has now.
+pub(crate) struct AccountTerms {
+    pub plan: PeriodPlan,
+    /// `None` if its stored plan stays.
+    pub selection: Option<Selection>,
+}
+
+impl TermsSource<'_> {
+    /// Gives the newest period of an account the plan that its keys select now, unless it has ended. Returns the name of the
+    /// override that sets it.
+    pub fn refresh(&self, account: &mut Account, book: &Book, clock: AccountClock<'_>) -> Option<String> {
+        self.name_of(self.update(account, book, clock)?)
+    }
+
+    /// The same without the name, which takes longer than the rest.
+    pub fn update(&self, account: &mut Account, book: &Book, clock: AccountClock<'_>) -> Option<Overridden> {
+        if !self.level.remembers_terms() || book.is_retired() || account.has_ended(clock) {
+            return None;
+        }
+        let AccountTerms { plan, selection } = self.resolve(account, book);
+        account.set_plan(plan, clock);
+        selection.map(|selection| selection.overridden)
+    }
+
+    pub fn name_of(&self, overridden: Overridden) -> Option<String> {
+        match overridden {
+            Overridden::None => None,
+            Overridden::Inline(index) => Some(format!("overrides[{index}]")),
+            Overridden::Object(id) => self.overrides.definition(id).map(|definition| definition.name.name),
+        }
+    }
+
+    /// The stored plan stays if the account's keys select an exemption, or if it does not know keys that overrides test.
+    pub fn resolve(&self, account: &Account, book: &Book) -> AccountTerms {
+        let (client, none, newest) = (account.client_values(), AccountKeys::default(), account.newest());
+        let keys = account.keys().or_else(|| (!self.tests_other_keys()).then_some(&none));
+        let selection = keys.and_then(|keys| self.select(book, &client, keys));
+        // Older releases have not stored it, so this is the best guess.
+        let guess_soft = || match self.select(book, &client, &none) {
+            Some(selection) => selection.limit.soft,
+            None => limit_of(&self.row.policy.limits, book).is_some_and(|limit| limit.soft),
+        };
+        let mut plan = match &selection {
+            Some(selection) => PeriodPlan::of(&selection.limit),
+            None => PeriodPlan { limit: newest.limit, soft: newest.soft.unwrap_or_else(guess_soft) },
+        };
+        if book.calendar.is_none() {
+            plan.limit = newest.limit;
+        }
+        AccountTerms { plan, selection }
+    }
+
+    /// Whether an override tests a key that accounts must remember, because their client's values do not tell it.
+    pub fn tests_other_keys(&self) -> bool {
+        self.row.splits_counters || self.overrides.splits_counters(self.row)
+    }
+
+    /// What a request of this client with these keys would be matched with. `None` for an exemption.
+    pub fn select(&self, book: &Book, client: &ClientValues, keys: &AccountKeys) -> Option<Selection> {
+        let (policy, has_objects) = (&self.row.policy, self.overrides.revision_of(self.row) > 0);
+        let mut overridden = Overridden::None;
+        if has_objects || !policy.overrides.is_empty() {
+            // The keys come first, because they have the whole address where the client has its network.
+            let entries = keys.iter().chain(book.keys.iter().map(String::as_str).zip(client.iter()));
+            let entries: SmallVec<[KeyValue; 4]> = entries.map(|(key, value)| (key.into(), value.into())).collect();
+            let inline = best_inline(policy, &entries, self.level);
+            let object = has_objects.then(|| self.overrides.best(self.row, &entries, None, self.level)).flatten();
+            overridden = match object.filter(|(rank, ..)| Some(*rank) > inline.map(|(rank, _)| rank)) {
+                Some((_, id, _)) => Overridden::Object(id),
+                None => inline.map_or(Overridden::None, |(_, index)| Overridden::Inline(index)),
+            };
+        }
+        let plan = self.overrides.plan(self.row, overridden)?;
+        let limit = limit_of(plan.stated(), book)?.clone();
+        Some(Selection { overridden, limit })
+    }
+}
+
+fn limit_of<'a>(limits: &'a [Limit], book: &Book) -> Option<&'a Limit> {
+    limits.iter().find(|limit| *limit.name == *book.name)
+}
+
+/// The inline override with the highest precedence that matches, the first among equals.
+fn best_inline(policy: &Policy, entries: &[KeyValue], level: Level) -> Option<(Specificity, u16)> {
+    let ranked = policy.overrides.iter().zip(0..=u16::MAX).filter_map(|(inline, index)| {
+        Specificity::of(&inline.matches, inline.priority, entries, level).map(|rank| (rank, index))
+    });
+    ranked.reduce(|best, other| if other.0 > best.0 { other } else { best })
+}

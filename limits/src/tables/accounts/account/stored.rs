@@ -1,0 +1,270 @@
+//! The bytes of an account, in the extension of its counter. Most charges change only the counter's second word, which has the
+//! newest period's total, and so encode and allocate nothing.
+//!
+//! | format | content |
+//! |---|---|
+//! | 4 | the weight, the [`Head`], the client, the older periods |
+//! | 5 | the weight, 0, the [`Head`], the newest period's [`StoredTerms`], the keys, the client, the older periods, their terms |
+//!
+//! A head begins with the number of its book, which is never 0, so the bytes tell their format. Older periods that come from
+//! format 4 have no terms until one of them is written again.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use crate::base::codec::{self, take, take_kind, take_number};
+use crate::base::time::ClusterTime;
+use crate::log::command::CounterId;
+use crate::log::spending::{AccountKeys, ClientValues};
+use crate::tables::accounts::cover::Cover;
+use crate::tables::accounts::marks::Marks;
+use crate::tables::accounts::{Book, Tally, saturated};
+use crate::tables::algorithm::extension_weight;
+
+/// The encoded size that an account pays for in advance: that of its head, and of each ended period.
+const HEAD_BYTES: usize = 80;
+const PERIOD_BYTES: usize = 40;
+/// Follows the weight in format 5.
+const WITH_TERMS: u8 = 0;
+
+/// What every decision reads.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Head {
+    pub book: u64,
+    pub serial: u64,
+    /// It is stored with only that part of its total that the counter's second word cannot hold.
+    #[serde(serialize_with = "serialize_newest", deserialize_with = "deserialize_newest")]
+    pub newest: Tally,
+    /// [`DatePeaks::count`](crate::tables::accounts::DatePeaks::count) when the newest period got its end.
+    pub set_backs: u32,
+    /// The cluster time that this end had then. A date that is wrong for a while cannot move it.
+    pub ends_at: ClusterTime,
+    pub is_end_estimated: bool,
+    /// Whether the newest period has taken over the hits of a plain counter.
+    pub is_inherited: bool,
+    pub client_bytes: usize,
+    /// The latest adjustment, and how many there have been.
+    pub adjustments: Option<(CounterId, u64)>,
+}
+
+/// What a decision only copies, unless it begins a period.
+#[derive(Default)]
+pub(super) struct History {
+    pub client: ClientValues,
+    /// The periods before the newest, the oldest first.
+    pub older: Vec<Tally>,
+}
+
+/// What both formats have of a period.
+#[derive(Serialize, Deserialize)]
+struct StoredTally {
+    number: u32,
+    start: u64,
+    end: u64,
+    limit: u64,
+    granted: i64,
+    total: u128,
+    used_at_grant: u64,
+    announced: u16,
+    is_late: bool,
+}
+
+impl StoredTally {
+    fn of(tally: &Tally) -> Self {
+        let Tally { number, start, end, limit, granted, total, used_at_grant, is_late, .. } = *tally;
+        Self { number, start, end, limit, granted, total, used_at_grant, announced: tally.marks.announced(), is_late }
+    }
+
+    #[inline]
+    fn into_tally(self) -> Tally {
+        let Self { number, start, end, limit, granted, total, used_at_grant, announced, is_late } = self;
+        let marks = Marks::of_plan(limit, announced);
+        Tally { number, start, end, limit, granted, total, used_at_grant, marks, is_late, ..Tally::default() }
+    }
+}
+
+/// What format 5 adds to a period.
+#[derive(Serialize, Deserialize)]
+struct StoredTerms {
+    soft: Option<bool>,
+    cover: Option<Box<Cover>>,
+    /// `None` if the [`StoredTally`] says all.
+    marks: Option<Marks>,
+    keys_at_end: Option<Box<Option<AccountKeys>>>,
+}
+
+impl StoredTerms {
+    fn of(tally: &Tally) -> Self {
+        let is_plain = tally.marks == Marks::of_plan(tally.limit, tally.marks.announced());
+        let (marks, keys_at_end) = ((!is_plain).then_some(tally.marks), tally.keys_at_end.clone());
+        Self { soft: tally.soft, cover: tally.cover.clone(), marks, keys_at_end }
+    }
+
+    #[inline]
+    fn add_to(self, tally: &mut Tally) {
+        (tally.soft, tally.cover, tally.keys_at_end) = (self.soft, self.cover, self.keys_at_end);
+        tally.marks = self.marks.unwrap_or(tally.marks);
+    }
+}
+
+/// The part of a total that a counter's word cannot hold.
+fn beyond_word(total: u128) -> u128 {
+    total - u128::from(saturated(total))
+}
+
+fn serialize_newest<S: Serializer>(newest: &Tally, serializer: S) -> Result<S::Ok, S::Error> {
+    StoredTally { total: beyond_word(newest.total), ..StoredTally::of(newest) }.serialize(serializer)
+}
+
+#[inline]
+fn deserialize_newest<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Tally, D::Error> {
+    StoredTally::deserialize(deserializer).map(StoredTally::into_tally)
+}
+
+fn take_history(bytes: &mut &[u8]) -> postcard::Result<History> {
+    let (client, older): (ClientValues, Vec<StoredTally>) = take(bytes)?;
+    let mut older: Vec<_> = older.into_iter().map(StoredTally::into_tally).collect();
+    if !bytes.is_empty() {
+        for tally in &mut older {
+            take::<StoredTerms>(bytes)?.add_to(tally);
+        }
+    }
+    Ok(History { client, older })
+}
+
+/// The values of an account, with the bytes from which they were read.
+#[derive(Clone, Debug)]
+pub(super) struct StoredAccount {
+    head: Head,
+    keys: Option<AccountKeys>,
+    /// Whether it is written in format 5.
+    has_terms: bool,
+    bytes: Arc<[u8]>,
+    /// Where the encoded [`History`] begins in `bytes`.
+    history_at: usize,
+    /// Whether `bytes` are still the whole extension.
+    is_encoded: bool,
+}
+
+impl StoredAccount {
+    pub fn new(head: Head, client: &ClientValues, has_terms: bool) -> Self {
+        let mut stored = Self { head, keys: None, has_terms, bytes: Arc::default(), history_at: 0, is_encoded: false };
+        stored.set_history(&History { client: client.clone(), older: Vec::new() });
+        stored
+    }
+
+    /// `total` is the counter's second word.
+    #[inline]
+    pub fn decode(bytes: &Arc<[u8]>, total: u64) -> Option<Self> {
+        let mut rest: &[u8] = bytes;
+        take_number::<u64>(&mut rest).ok()?;
+        let has_terms = take_kind(&mut rest, WITH_TERMS);
+        let (mut head, mut keys) = (take::<Head>(&mut rest).ok()?, None);
+        if has_terms {
+            take::<StoredTerms>(&mut rest).ok()?.add_to(&mut head.newest);
+            keys = take(&mut rest).ok()?;
+        }
+        head.newest.total = head.newest.total.saturating_add(total.into());
+        let history_at = bytes.len() - rest.len();
+        Some(Self { head, keys, has_terms, bytes: Arc::clone(bytes), history_at, is_encoded: true })
+    }
+
+    pub fn is_valid(extension: &[u8]) -> bool {
+        let stored = Self::decode(&extension.into(), 0);
+        stored.is_some_and(|stored| codec::decode_with(stored.history_bytes(), "account", take_history).is_ok())
+    }
+
+    /// The extension. Its first field is where [`CounterValue::weight`](crate::tables::algorithm::CounterValue::weight) reads it.
+    #[inline]
+    pub fn encode(self, book: &Book) -> Arc<[u8]> {
+        let mut body: &[u8] = &self.bytes;
+        if self.is_encoded && take_number::<u64>(&mut body).ok() == Some(self.weight(body.len(), book)) {
+            debug_assert_eq!(body, self.body(), "a change of an account would be lost");
+            return self.bytes;
+        }
+        let body = self.body();
+        let mut bytes = Vec::with_capacity(body.len() + 2);
+        codec::append_to(&mut bytes, &self.weight(body.len(), book));
+        bytes.extend_from_slice(&body);
+        bytes.into()
+    }
+
+    #[inline]
+    fn weight(&self, body_bytes: usize, book: &Book) -> u64 {
+        let periods = if book.calendar.is_some() { usize::from(book.keep_periods) } else { 0 };
+        let prepaid = HEAD_BYTES + self.head.client_bytes + periods * PERIOD_BYTES;
+        let taken = if self.has_terms { body_bytes } else { HEAD_BYTES + self.history_bytes().len() };
+        extension_weight(prepaid.max(taken)) + book.other_counters
+    }
+
+    /// Everything behind the weight.
+    fn body(&self) -> Vec<u8> {
+        let (mut bytes, head) = (Vec::with_capacity(HEAD_BYTES + self.history_bytes().len()), &self.head);
+        if self.has_terms {
+            codec::append_to(&mut bytes, &(WITH_TERMS, head, StoredTerms::of(&head.newest), &self.keys));
+        } else {
+            codec::append_to(&mut bytes, head);
+        }
+        bytes.extend_from_slice(self.history_bytes());
+        bytes
+    }
+
+    /// From now on it is written in format 5.
+    #[inline]
+    pub fn add_terms(&mut self) {
+        self.is_encoded &= self.has_terms;
+        self.has_terms = true;
+    }
+
+    #[inline]
+    pub fn head(&self) -> &Head {
+        &self.head
+    }
+
+    pub fn head_mut(&mut self) -> &mut Head {
+        self.is_encoded = false;
+        &mut self.head
+    }
+
+    /// Unlike [`Self::head_mut`], it keeps the bytes if only the total changes.
+    #[inline]
+    pub fn set_newest(&mut self, tally: Tally) {
+        let newest = &mut self.head.newest;
+        self.is_encoded &= beyond_word(tally.total) == beyond_word(newest.total);
+        newest.total = tally.total;
+        if *newest != tally {
+            (*newest, self.is_encoded) = (tally, false);
+        }
+    }
+
+    pub fn keys(&self) -> Option<&AccountKeys> {
+        self.keys.as_ref()
+    }
+
+    pub fn set_keys(&mut self, keys: Option<AccountKeys>) {
+        (self.keys, self.is_encoded) = (keys, false);
+    }
+
+    fn history_bytes(&self) -> &[u8] {
+        &self.bytes[self.history_at..]
+    }
+
+    pub fn client(&self) -> ClientValues {
+        take(&mut self.history_bytes()).unwrap_or_default()
+    }
+
+    pub fn history(&self) -> History {
+        take_history(&mut self.history_bytes()).unwrap_or_default()
+    }
+
+    pub fn set_history(&mut self, History { client, older }: &History) {
+        let mut bytes = codec::encode(&(client, older.iter().map(StoredTally::of).collect::<Vec<_>>()));
+        if self.has_terms {
+            for tally in older {
+                codec::append_to(&mut bytes, &StoredTerms::of(tally));
+            }
+        }
+        (self.bytes, self.history_at, self.is_encoded) = (bytes.into(), 0, false);
+    }
+}
