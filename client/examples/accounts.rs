@@ -1,7 +1,7 @@
 //! Charges costs to a customer's account, tops it up, and follows its alerts. Start nodes with `make run` first, and
 //! apply the policy `plan` from `docs/guides/rust.md`.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use quorate_client::{Change, Check, Client, Error, Report};
 
@@ -20,7 +20,7 @@ pub(crate) async fn spend(client: &Client) -> Result<(), Error> {
     Ok(())
 }
 
-pub(crate) async fn bill(admin: &Client, last_invoice: SystemTime) -> Result<(), Error> {
+pub(crate) async fn bill(admin: &Client, last_invoice: SystemTime, end_of_month: SystemTime) -> Result<(), Error> {
     let accounts = admin.accounts("default/plan");
     accounts.adjust("payment-81", [("team", "search")], "credit", Change::Grant(5000)).await?;
 
@@ -29,9 +29,12 @@ pub(crate) async fn bill(admin: &Client, last_invoice: SystemTime) -> Result<(),
         println!("{}: {} used, {} left", period.name, period.used, period.remaining());
     }
 
-    let mut periods = accounts.periods().name("monthly").ended_after(last_invoice).ended_by(SystemTime::now());
+    let mut periods = accounts.periods().name("monthly").ended_after(last_invoice).ended_by(end_of_month).complete();
     while let Some(period) = periods.next().await? {
-        println!("{:?} used {} tokens; final: {}", period.client, period.used, period.is_final);
+        println!("{:?} used {} tokens, {} beyond its plan", period.client, period.used, period.overage);
+    }
+    for reason in periods.lost() {
+        eprintln!("the list may lack periods: {reason}");
     }
     Ok(())
 }
@@ -59,6 +62,6 @@ pub(crate) async fn alert(admin: &Client, last_cursor: &str, save_cursor: impl F
 async fn main() -> Result<(), Error> {
     let admin = Client::new("http://localhost:20101")?;
     spend(&Client::new("http://localhost:20001")?).await?;
-    bill(&admin, UNIX_EPOCH).await?;
+    bill(&admin, UNIX_EPOCH, SystemTime::now() - Duration::from_hours(24)).await?;
     alert(&admin, "", |cursor| println!("the cursor is {cursor}")).await
 }

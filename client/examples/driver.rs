@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use quorate_client::{
-    Check, CodedError, Decision, Error, Events, LimitState, OnUnavailable, Period, Report, Settlement,
+    Account, Change, Check, CodedError, Decision, Error, Events, Figures, LimitState, OnUnavailable, Period, Report,
+    Settlement,
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -26,6 +27,8 @@ enum Operation {
     Reserve(Request),
     Settle { reservation: u64, hits: Option<u64>, costs: Option<Costs> },
     Account { client: u64, policy: String, key: Entries },
+    Adjust(Adjust),
+    Periods(List),
     Events { client: u64, namespace: String, after: String },
     Cancel { call: u64 },
 }
@@ -61,6 +64,27 @@ struct Request {
 struct Limit {
     hits: u64,
     window_ms: u64,
+}
+
+#[derive(Deserialize)]
+struct Adjust {
+    client: u64,
+    policy: String,
+    key: Entries,
+    name: String,
+    id: String,
+    grant: i64,
+    note: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct List {
+    client: u64,
+    policy: String,
+    ended_after: u64,
+    ended_by: u64,
+    complete: bool,
 }
 
 /// The `ok` of a call, and the reservation that it made.
@@ -130,10 +154,15 @@ impl Driver {
             }
             Operation::Account { client, policy, key } => {
                 let accounts = self.client(client)?.accounts(&policy);
-                self.spawn(number, async move {
-                    let periods: Vec<_> = accounts.get(key).await?.periods.iter().map(period).collect();
-                    Ok(json!({ "periods": periods }).into())
-                });
+                self.spawn(number, async move { Ok(account(&accounts.get(key).await?).into()) });
+            }
+            Operation::Adjust(adjust) => {
+                let client = self.client(adjust.client)?;
+                self.spawn(number, adjust.send(client));
+            }
+            Operation::Periods(list) => {
+                let client = self.client(list.client)?;
+                self.spawn(number, list.read(client));
             }
             Operation::Events { client, namespace, after } => {
                 self.spawn(number, first_events(self.client(client)?.events(&namespace).after(after)));
@@ -230,6 +259,35 @@ impl Request {
     }
 }
 
+impl Adjust {
+    async fn send(self, client: Client) -> Result<Done, CodedError> {
+        let (accounts, change) = (client.accounts(&self.policy), Change::Grant(self.grant));
+        let adjusted = match &self.note {
+            Some(note) => accounts.adjust_with_note(&self.id, self.key, &self.name, change, note).await?,
+            None => accounts.adjust(&self.id, self.key, &self.name, change).await?,
+        };
+        let (period, before) = (adjusted.period.as_ref().map(period), adjusted.before.map(figures));
+        Ok(json!({ "period": period, "repeated": adjusted.is_repeated, "before": before }).into())
+    }
+}
+
+impl List {
+    async fn read(self, client: Client) -> Result<Done, CodedError> {
+        let time = |seconds| UNIX_EPOCH + Duration::from_secs(seconds);
+        let periods = client.accounts(&self.policy).periods();
+        let mut periods = periods.ended_after(time(self.ended_after)).ended_by(time(self.ended_by));
+        if self.complete {
+            periods = periods.complete();
+        }
+        let mut all = Vec::new();
+        while let Some(next) = periods.next().await? {
+            all.push(period(&next));
+        }
+        let complete = periods.is_complete().map_or("unknown", |is_complete| if is_complete { "yes" } else { "no" });
+        Ok(json!({ "periods": all, "complete": complete, "pending": periods.pending(), "lost": periods.lost() }).into())
+    }
+}
+
 async fn settle(reservation: Reservation, hits: Option<u64>, costs: Costs) -> Result<Done, CodedError> {
     if let Some(hits) = hits {
         reservation.add(hits);
@@ -250,7 +308,13 @@ async fn first_events(mut events: Events<CodedError>) -> Result<Done, CodedError
         batch = events.next().await?;
     }
     let events = batch.events.iter().map(|event| {
-        json!({ "id": event.id, "policy": event.policy, "threshold": event.threshold, "period": period(&event.period) })
+        json!({
+            "id": event.id,
+            "policy": event.policy,
+            "threshold": event.threshold,
+            "denied": event.is_denied,
+            "period": period(&event.period),
+        })
     });
     Ok(json!({ "events": events.collect::<Value>(), "cursor": batch.cursor }).into())
 }
@@ -275,6 +339,9 @@ fn decision(decision: &Decision) -> Value {
         "unusedCosts": decision.unused_costs,
         "headers": headers.collect::<Value>(),
         "remaining": decision.remaining(),
+        "recorded": decision.is_recorded,
+        "reason": decision.reason,
+        "repeated": decision.is_repeated,
     })
 }
 
@@ -297,6 +364,27 @@ fn settlement(settlement: Settlement) -> Value {
     json!({ "charged": settlement.charged, "refunded": settlement.refunded, "overdrawn": settlement.overdrawn })
 }
 
+fn account(account: &Account) -> Value {
+    let adjustments = account.adjustments.iter();
+    let adjustments = adjustments.map(|it| json!({ "id": it.id, "note": it.note, "before": it.before.map(figures) }));
+    let current = account.periods.iter().map(|it| (it.name.as_str(), account.period(&it.name).map(period)));
+    json!({
+        "periods": account.periods.iter().map(period).collect::<Value>(),
+        "byName": current.collect::<Value>(),
+        "adjustments": adjustments.collect::<Value>(),
+    })
+}
+
+fn figures(figures: Figures) -> Value {
+    json!({
+        "limit": figures.limit,
+        "planLimit": figures.plan_limit,
+        "granted": figures.granted,
+        "used": figures.used,
+        "reserved": figures.reserved,
+    })
+}
+
 fn period(period: &Period) -> Value {
     json!({
         "client": period.client,
@@ -311,6 +399,10 @@ fn period(period: &Period) -> Value {
         "overage": period.overage,
         "remaining": period.remaining(),
         "final": period.is_final,
+        "planLimit": period.plan_limit(),
+        "keys": period.keys,
+        "soft": period.is_soft,
+        "retired": period.is_retired,
     })
 }
 

@@ -1,6 +1,7 @@
 package quorate
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"iter"
@@ -15,10 +16,26 @@ type Period struct {
 	Client         Descriptor // the policy's countBy keys with their values
 	Name, Unit     string     // of the limit; Unit is empty for hits
 	Start, End     time.Time  // End is zero for a balance
-	Limit, Granted int64
+	Limit, Granted int64      // after a downgrade, Limit still covers what the earlier plan included
 	Used, Reserved int64
 	Overage        int64 // used beyond Limit + Granted
 	Final          bool  // it has ended, and will not change
+
+	PlanLimit int64      // the limit of the customer's plan; Limit with nodes before 0.5
+	Keys      Descriptor // the keys that chose the plan; nil if the account does not know them
+	Soft      *bool      // the plan counts, but denies nothing; nil for a period from before 0.5
+	Retired   bool       // its limit was renamed, replaced or deleted, and decides nothing any more
+}
+
+// A periodBody is a Period as a node sends it. Nodes before 0.5 send no planLimit.
+type periodBody struct {
+	Period
+	PlanLimit *int64
+}
+
+func (b periodBody) period() Period {
+	b.Period.PlanLimit = *cmp.Or(b.PlanLimit, &b.Limit)
+	return b.Period
 }
 
 // Remaining returns what is left, which is never negative.
@@ -31,6 +48,7 @@ type Event struct {
 	Policy    string // as namespace/name
 	Threshold int    // a percentage
 	Period           // at that time
+	Denied    bool   // a denial caused it; Threshold is then 100, even if less is used
 }
 
 // An EventBatch has events, the oldest first, and the cursor to save once they are handled.
@@ -40,7 +58,8 @@ type EventBatch struct {
 }
 
 // Account returns a customer's open periods under a policy, given as namespace/name, or none if it
-// was never charged. It needs the admin port, or a data port that requires tokens.
+// was never charged. They include Retired ones, which may have the name of a current limit. It needs
+// the admin port, or a data port that requires tokens.
 func (c *Client) Account(ctx context.Context, policy string, customer Descriptor) ([]Period, error) {
 	namespace, name, _ := strings.Cut(policy, "/")
 	if namespace == "" || name == "" || strings.Contains(name, "/") {
@@ -51,15 +70,24 @@ func (c *Client) Account(ctx context.Context, policy string, customer Descriptor
 		query.Set("key."+key, value)
 	}
 	var page struct {
-		Periods     []Period
+		Periods     []periodBody
 		Adjustments []struct{} // nil unless the keys name one customer
 	}
 	path := "/v1/accounts/" + url.PathEscape(namespace) + "/" + url.PathEscape(name) + "?" + query.Encode()
-	err := c.fetch(ctx, call{path: path}, &page)
-	if err == nil && page.Adjustments == nil {
+	if err := c.fetch(ctx, call{path: path}, &page); err != nil {
+		return nil, err
+	}
+	if page.Adjustments == nil {
 		return nil, invalid("the keys do not name one customer of %s; give each countBy key", policy)
 	}
-	return page.Periods, err
+	periods := make([]Period, 0, len(page.Periods))
+	for _, body := range page.Periods {
+		// The first page has all periods of this customer. Retired ones with further keys belong to others.
+		if len(body.Client) <= len(customer) {
+			periods = append(periods, body.period())
+		}
+	}
+	return periods, nil
 }
 
 // Events follows the events of a namespace after a cursor, or from the oldest for "". An empty batch
@@ -86,9 +114,9 @@ func (c *Client) readEvents(ctx context.Context, namespace, cursor string, wait 
 	var page struct {
 		Next   string
 		Events []struct {
-			Event
-			Type string
-			Data json.RawMessage
+			ID, Type string
+			Time     time.Time
+			Data     json.RawMessage
 		}
 	}
 	path := "/v1/events/" + url.PathEscape(namespace) + "?after=" + url.QueryEscape(cursor)
@@ -101,10 +129,19 @@ func (c *Client) readEvents(ctx context.Context, namespace, cursor string, wait 
 	for _, e := range page.Events {
 		if e.Type != "dev.quorate.threshold.reached" {
 			continue // Types that newer nodes add must not stop the reader.
-		} else if json.Unmarshal(e.Data, &e.Event) != nil {
+		}
+		var data struct {
+			periodBody
+			Policy    string
+			Threshold int
+			Denied    bool
+		}
+		if json.Unmarshal(e.Data, &data) != nil {
 			return EventBatch{}, &UnavailableError{Err: errUnreadable}
 		}
-		batch.Events = append(batch.Events, e.Event)
+		batch.Events = append(batch.Events, Event{
+			ID: e.ID, Time: e.Time, Policy: data.Policy, Threshold: data.Threshold, Period: data.period(), Denied: data.Denied,
+		})
 	}
 	return batch, err
 }

@@ -42,12 +42,13 @@ type Config struct {
 
 // A Client sends requests to the nodes of one cluster. Create one and share it between goroutines.
 type Client struct {
-	config    Config
-	nodes     *nodes
-	open      context.Context // ends with Close, and bounds all work in the background
-	close     context.CancelFunc
-	insisting *atomic.Int64 // goroutines in insist
-	warnedAt  *atomic.Int64 // in Unix seconds
+	config     Config
+	nodes      *nodes
+	open       context.Context // ends with Close, and bounds all work in the background
+	close      context.CancelFunc
+	insisting  *atomic.Int64 // goroutines in insist
+	failures   *throttle
+	unrecorded *throttle // apart from failures, so that neither kind of warning hides the other
 
 	hasErrorCodes bool // all other fields are shared with the result of WithErrorCodes
 }
@@ -64,7 +65,8 @@ func New(config Config) (*Client, error) {
 	}
 	open, cancel := context.WithCancel(context.Background())
 	return &Client{
-		config: config, nodes: nodes, open: open, close: cancel, insisting: new(atomic.Int64), warnedAt: new(atomic.Int64),
+		config: config, nodes: nodes, open: open, close: cancel, insisting: new(atomic.Int64),
+		failures: new(throttle), unrecorded: new(throttle),
 	}, nil
 }
 
@@ -90,23 +92,36 @@ func (c *Client) Close() {
 // Check charges a request if its limits allow it. A denial is a [Decision], not an error. A check
 // that may have reached a node is repeated only if it has an ID, is ExactlyOnce, or only reads.
 func (c *Client) Check(ctx context.Context, request Request) (Decision, error) {
-	return c.orOnUnavailable(c.charge(ctx, checkPath, &request, 1, checkBytesMax))
-}
-
-// Report charges what was already spent, so no limit denies it. It is repeated until a node
-// confirms it, and charged once. OnUnavailable does not apply.
-func (c *Client) Report(ctx context.Context, spent Request) (Decision, error) {
-	spent.ExactlyOnce = true
-	return c.charge(ctx, "/v1/report", &spent, 0, otherBytesMax)
-}
-
-func (c *Client) charge(ctx context.Context, path string, r *Request, defaultHits int64, bytesMax int) (Decision, error) {
-	body, err := r.encode(defaultHits, bytesMax)
+	body, err := request.encode(1, checkBytesMax)
 	if err != nil {
 		return Decision{}, err
 	}
-	answer, err := c.do(ctx, call{path: path, body: body, repeatable: r.isRepeatable()})
-	return c.readDecision(answer, err, r.hits(defaultHits))
+	answer, err := c.do(ctx, call{path: checkPath, body: body, repeatable: request.isRepeatable()})
+	return c.orOnUnavailable(c.readDecision(answer, err, request.hits(1)))
+}
+
+// Report charges what was already spent, so no limit denies it. It is repeated until a node
+// confirms it, and charged once. OnUnavailable does not apply. If no limit takes the report, the
+// decision is not Recorded, and the client logs a warning unless the customer is exempt.
+func (c *Client) Report(ctx context.Context, spent Request) (Decision, error) {
+	spent.ExactlyOnce = true
+	body, err := spent.encode(0, otherBytesMax)
+	if err != nil {
+		return Decision{}, err
+	}
+	answer, err := c.do(ctx, call{path: "/v1/report", body: body, repeatable: true})
+	decision, err := c.readDecision(answer, err, spent.hits(0))
+	if err != nil {
+		return Decision{}, err
+	}
+	decision.Recorded = answer.Body.Recorded == nil || *answer.Body.Recorded
+	decision.Reason, _ = answer.Body.Reason.(string)
+	decision.Repeated = answer.Body.Repeated
+	if !decision.Recorded && decision.Reason != "exempt" && c.unrecorded.isDue() {
+		slog.Warn("quorate: a report was not recorded, so it is not billed; check its domain, keys and units",
+			"reason", decision.Reason)
+	}
+	return decision, nil
 }
 
 // orOnUnavailable applies OnUnavailable if no node has decided. A cancellation stays an error,
@@ -123,10 +138,18 @@ func (c *Client) orOnUnavailable(decision Decision, err error) (Decision, error)
 	return Decision{Admitted: c.config.OnUnavailable == Allow, Unavailable: true}, nil
 }
 
-// warn logs at most once a minute, because a failure repeats with every request.
 func (c *Client) warn(message string, err error) {
-	now, last := time.Now().Unix(), c.warnedAt.Load()
-	if now-last >= 60 && c.warnedAt.CompareAndSwap(last, now) {
+	if c.failures.isDue() {
 		slog.Warn(message, "error", err)
 	}
+}
+
+// A throttle allows one warning a minute, because a problem repeats with every request.
+type throttle struct {
+	warnedAt atomic.Int64 // in Unix seconds
+}
+
+func (t *throttle) isDue() bool {
+	now, last := time.Now().Unix(), t.warnedAt.Load()
+	return now-last >= 60 && t.warnedAt.CompareAndSwap(last, now)
 }

@@ -331,3 +331,33 @@ func TestLogSaysWhatBecomesOfUndecidedRequests(t *testing.T) {
 		}
 	}
 }
+
+func TestUnrecordedReportIsLoggedOnceUnlessItIsExempt(t *testing.T) {
+	defer log.SetOutput(log.Writer())
+	for fields, want := range map[string]int{
+		``:                                       0,
+		`,"recorded":false,"reason":"exempt"`:    0,
+		`,"recorded":false,"reason":"no_policy"`: 1,
+	} {
+		var logged bytes.Buffer
+		log.SetOutput(&logged)
+		node := startFakeNode(t)
+		client := newClient(t, Config{}, node.url)
+		client.warn("quorate: a warning of another kind", nil)
+		for range 2 {
+			result := make(chan error, 1)
+			go func() {
+				_, err := client.Report(context.Background(), Request{Hits: 1})
+				result <- err
+			}()
+			receive(t, node.requests).reply(200, `{"admitted":true,"limits":[]`+fields+`}`)
+			if err := receive(t, result); err != nil {
+				t.Fatal(err)
+			}
+		}
+		log.SetOutput(io.Discard)
+		if got := strings.Count(logged.String(), "a report was not recorded"); got != want {
+			t.Errorf("with %s: got %d warnings, want %d: %s", fields, got, want, &logged)
+		}
+	}
+}

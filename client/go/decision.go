@@ -11,14 +11,20 @@ import (
 // A Decision says whether a request may proceed, and what is left of its limits.
 type Decision struct {
 	Admitted    bool
-	Granted     int64           // the hits charged; fewer than requested only with Partial
-	DeniedBy    string          // the limit with the longest wait, as namespace/policy/limit
-	RetryAfter  time.Duration   // 0 in a denial means that waiting does not help
-	Unavailable bool            // nobody decided; Admitted follows OnUnavailable or the policies
-	UnusedCosts []string        // the units that no matching limit has, such as misspelled ones
-	limits      json.RawMessage // decoded on demand, because most callers never read it
-	headers     quotaHeaders
-	hold        hold
+	Granted     int64         // the hits charged; fewer than requested only with Partial
+	DeniedBy    string        // the limit with the longest wait, as namespace/policy/limit
+	RetryAfter  time.Duration // 0 in a denial means that waiting does not help
+	Unavailable bool          // nobody decided; Admitted follows OnUnavailable or the policies
+	UnusedCosts []string      // the units that no matching limit has, such as misspelled ones
+
+	// Only [Client.Report] sets these three.
+	Recorded bool   // a limit took the report; always true with nodes before 0.5
+	Reason   string // why none did: "no_policy", "exempt", "no_limit", or a reason of newer nodes
+	Repeated bool   // its ID had already counted, perhaps in this call if an answer was lost
+
+	limits  json.RawMessage // decoded on demand, because most callers never read it
+	headers quotaHeaders
+	hold    hold
 }
 
 // A Limit is the state of one limit after a request.
@@ -77,6 +83,9 @@ type answer struct {
 		DeniedBy              struct{ Policy, Name string }
 		UnusedCosts           []string
 		Hold                  hold
+		Recorded              *bool // nil from nodes before 0.5
+		Reason                any   // a string, except from a proxy
+		Repeated              bool
 		Responses             []answer
 		Error                 string
 		Code                  any // a string, except from a proxy

@@ -28,7 +28,7 @@ type Request struct {
 	NoHits      bool             // charge 0 hits; without Costs, the check only reads the quota
 	Costs       map[string]int64 // what limits with a unit charge, such as {"tokens": 4000}
 	Partial     bool             // charge the hits that are left, if not all are
-	ID          string           // an idempotency key: requests with it are charged once a minute
+	ID          string           // an idempotency key for a minute; for a day in a report to an account
 	ExactlyOnce bool             // generate an ID for each call, unless there is one
 	Limit       int64            // replaces the hits of the matching limits whose window is LimitWindow
 	LimitWindow time.Duration

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::{Method, Response, StatusCode};
+use http::{Method, Response};
 
 use crate::calls::{Call, Caller, Order};
 use crate::connection::Connections;
 use crate::credentials::{Identity, Source, authorization};
-use crate::decision_body::read_decision;
+use crate::decision_body::{read_decision, read_report};
 use crate::error::FailsWith;
 use crate::nodes::Nodes;
 use crate::origin::Origin;
@@ -97,7 +97,8 @@ impl<E: ErrorType> Client<E> {
     }
 
     /// Charges what was already spent to every limit, whatever is left of it. The report gets an id if it has none, so
-    /// the client repeats it until its deadline, and it counts once.
+    /// the client repeats it until its deadline, and it counts once. If no limit takes it, the result is not
+    /// [recorded](Decision::is_recorded).
     ///
     /// # Errors
     /// [`Error::Refused`], and [`Error::Unavailable`] whatever [`OnUnavailable`] says. To send the report again
@@ -106,11 +107,7 @@ impl<E: ErrorType> Client<E> {
         let check = report.0.with_id(true);
         let call = Call::new(Method::POST, "/v1/report").json(&check)?.repeatable(true);
         let mut answer = self.caller.call(&call).await?;
-        if answer.status == StatusCode::OK {
-            Ok(read_decision(&mut answer, &check)?)
-        } else {
-            Err(answer.refused().into())
-        }
+        Ok(read_report(&mut answer, &check)?)
     }
 
     /// The accounts of a policy, which is `namespace/name`, or a name in the namespace `default`.
@@ -146,7 +143,8 @@ impl<E: ErrorType> Client<E> {
     /// As for `send`, and [`Error::Refused`] if the status is not a success.
     pub async fn download(&self, call: &Call) -> Result<Download, E> {
         let mut answer = self.caller.last_response(&call.clone().streamed()).await?;
-        answer.stream.take().map(Download).ok_or_else(|| answer.refused().into())
+        let body = answer.stream.take().ok_or_else(|| answer.refused())?;
+        Ok(Download { headers: answer.headers, body })
     }
 
     pub(crate) fn on_unavailable(&self) -> OnUnavailable {

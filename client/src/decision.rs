@@ -24,6 +24,7 @@ pub enum OnUnavailable {
 /// What the limiter decided.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
+#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct Decision {
     /// Whether the request may proceed.
     pub admitted: bool,
@@ -42,6 +43,13 @@ pub struct Decision {
     pub headers: HeaderMap,
     /// The units of the request that no matching limit has, such as misspelled ones. Their costs were not charged.
     pub unused_costs: Vec<String>,
+    /// Only for a [report](crate::Client::report): whether a limit took it. Nodes before 0.5 do not say, which counts
+    /// as true.
+    pub is_recorded: bool,
+    /// Why a report was not recorded: `no_policy`, `exempt` or `no_limit`. Newer nodes may send other reasons.
+    pub reason: Option<String>,
+    /// Only for a report: whether its id had already counted. That may have been in this call, if an answer was lost.
+    pub is_repeated: bool,
 }
 
 /// What is left of a limit.

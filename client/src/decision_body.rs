@@ -41,6 +41,15 @@ struct LimitBody {
     skipped: bool,
 }
 
+/// What the answer to a report has in addition. Nodes before 0.5 send none of it.
+#[derive(Deserialize)]
+struct ReportBody {
+    recorded: Option<bool>,
+    reason: Option<String>,
+    #[serde(default)]
+    repeated: bool,
+}
+
 #[derive(Deserialize)]
 struct DeniedBy {
     policy: String,
@@ -86,11 +95,23 @@ pub(crate) fn read_decision(answer: &mut Answer, check: &Check) -> Result<Decisi
         is_unavailable: body.unavailable,
         headers,
         unused_costs: body.unused_costs,
+        is_recorded: false,
+        reason: None,
+        is_repeated: false,
     };
     mistakes::warn_of_unused_costs(&decision.unused_costs);
     // One hit is the default, and stands for the request itself.
     if check.requested_hits() > 1 {
         mistakes::warn_of_unused_hits(&decision);
     }
+    Ok(decision)
+}
+
+/// Reads the answer to a report. No node denies one, so a 429 is from a proxy.
+pub(crate) fn read_report(answer: &mut Answer, report: &Check) -> Result<Decision, CodedError> {
+    let ReportBody { recorded, reason, repeated } = answer.parse_ok()?;
+    let is_recorded = recorded.unwrap_or(true);
+    let decision = Decision { is_recorded, reason, is_repeated: repeated, ..read_decision(answer, report)? };
+    mistakes::warn_of_unrecorded_report(&decision);
     Ok(decision)
 }

@@ -52,6 +52,8 @@ pub struct Event {
     pub policy: String,
     /// A percentage.
     pub threshold: u16,
+    /// Whether a denial caused it, so that the client is cut off. The threshold is then 100, even if less is used.
+    pub is_denied: bool,
     /// Its state at that time.
     pub period: Period,
 }
@@ -83,6 +85,8 @@ enum CloudEvent {
 struct EventData {
     policy: String,
     threshold: u16,
+    #[serde(default)]
+    denied: bool,
     #[serde(flatten)]
     period: Period,
 }
@@ -90,8 +94,8 @@ struct EventData {
 impl CloudEvent {
     fn known(self) -> Option<Event> {
         let Self::ThresholdReached { id, time, data } = self else { return None };
-        let EventData { policy, threshold, period } = *data;
-        Some(Event { id, time, policy, threshold, period })
+        let EventData { policy, threshold, denied, period } = *data;
+        Some(Event { id, time, policy, threshold, is_denied: denied, period })
     }
 }
 

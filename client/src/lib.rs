@@ -35,6 +35,7 @@ mod client;
 mod clock;
 mod combined;
 mod combiner;
+mod completeness;
 mod connection;
 mod credentials;
 mod decision;
@@ -58,7 +59,7 @@ mod reservation;
 mod settlement;
 mod tls;
 
-pub use accounts::{Account, Accounts, Adjusted, Adjustment, Change, Periods};
+pub use accounts::{Account, Accounts, Adjusted, Adjustment, Change, Figures, Periods};
 pub use calls::Call;
 pub use check::Check;
 pub use client::{Client, ClientBuilder};

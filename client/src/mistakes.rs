@@ -41,6 +41,15 @@ pub(crate) fn warn_of_unused_hits(decision: &Decision) {
     }
 }
 
+pub(crate) fn warn_of_unrecorded_report(decision: &Decision) {
+    static THROTTLE: Throttle = Throttle::new();
+    let reason = decision.reason.as_deref();
+    // An exemption is meant to record nothing.
+    if !decision.is_recorded && reason != Some("exempt") && THROTTLE.is_due() {
+        tracing::warn!(reason, "a report was not recorded, so it is not billed; check its domain, keys and units");
+    }
+}
+
 pub(crate) fn warn_of_uncounted_units(units: &[&str]) {
     static THROTTLE: Throttle = Throttle::new();
     if !units.is_empty() && THROTTLE.is_due() {

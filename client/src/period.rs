@@ -22,8 +22,11 @@ pub struct Period {
     /// `None` for a `Balance`.
     #[serde(deserialize_with = "optional_time")]
     pub end: Option<SystemTime>,
-    /// Without the grants.
+    /// Without the grants. After a downgrade it stays above [`plan_limit`](Self::plan_limit), so that what an earlier
+    /// plan included does not become overage.
     pub limit: u64,
+    #[serde(rename = "planLimit")]
+    plan_limit: Option<u64>,
     /// The sum of the grants.
     pub granted: i64,
     /// What is settled.
@@ -35,9 +38,22 @@ pub struct Period {
     /// Whether it has ended and nothing of it can be settled, so that it can be invoiced.
     #[serde(rename = "final")]
     pub is_final: bool,
+    /// The keys that chose its plan, such as `plan`. `None` if the account does not know them.
+    pub keys: Option<BTreeMap<String, String>>,
+    /// Whether its plan only counts, and denies nothing. `None` for a period from before release 0.5.
+    #[serde(rename = "soft")]
+    pub is_soft: Option<bool>,
+    /// Whether its limit was renamed, replaced or deleted, so that it decides nothing any more.
+    #[serde(default, rename = "retired")]
+    pub is_retired: bool,
 }
 
 impl Period {
+    /// The limit of the client's plan. With nodes before 0.5 it is `limit`.
+    pub fn plan_limit(&self) -> u64 {
+        self.plan_limit.unwrap_or(self.limit)
+    }
+
     /// `limit + granted - used - reserved`. It is 0 if the client is overdrawn; `overage` says by how much.
     pub fn remaining(&self) -> u64 {
         self.limit.saturating_add_signed(self.granted).saturating_sub(self.used).saturating_sub(self.reserved)

@@ -40,8 +40,8 @@ impl Report {
         Self(self.0.cost(unit, cost))
     }
 
-    /// Names this report, in at most 64 bytes. Of all reports with the same id within a minute, one is charged. It may
-    /// be the id of the check before it.
+    /// Names this report, in at most 64 bytes. Repetitions with the same id count once: for a day if the report charged
+    /// an account, otherwise and with nodes before 0.5 for a minute. It may be the id of the check before it.
     pub fn id(self, id: impl Into<String>) -> Self {
         Self(self.0.id(id))
     }

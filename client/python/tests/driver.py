@@ -8,7 +8,7 @@ import sys
 import threading
 from collections import deque
 from dataclasses import asdict
-from datetime import datetime
+from datetime import datetime, timezone
 from typing import Any
 
 import quorate
@@ -43,6 +43,20 @@ def arguments(call: Json) -> Json:
     return given
 
 
+def adjust_arguments(call: Json) -> Json:
+    same: Json = {name: call[name] for name in ("policy", "name", "id", "grant", "note") if name in call}
+    return {**same, "client": call["key"]}
+
+
+def list_arguments(call: Json) -> Json:
+    return {
+        "policy": call["policy"],
+        "ended_after": datetime.fromtimestamp(call["endedAfter"], timezone.utc),
+        "ended_by": datetime.fromtimestamp(call["endedBy"], timezone.utc),
+        "complete": call["complete"],
+    }
+
+
 def count(reservation: quorate.Reservation, call: Json) -> None:
     if "hits" in call:
         reservation.used(call["hits"])
@@ -72,6 +86,9 @@ def of_decision(decision: quorate.Decision) -> Json:
         "unusedCosts": decision.unused_costs,
         "headers": decision.headers,
         "remaining": decision.remaining,
+        "recorded": decision.is_recorded,
+        "reason": decision.reason,
+        "repeated": decision.is_repeated,
     }
 
 
@@ -84,19 +101,44 @@ def of_settlement(reservation: quorate.Reservation) -> Json:
 
 def of_period(period: quorate.Period) -> Json:
     times = {"start": seconds(period.start), "end": seconds(period.end)}
-    return {**asdict(period), **times, "remaining": period.remaining, "final": period.is_final}
+    renamed = {"final": period.is_final, "soft": period.is_soft, "retired": period.is_retired}
+    return {**asdict(period), **times, **renamed, "planLimit": period.plan_limit, "remaining": period.remaining}
+
+
+def of_figures(figures: quorate.Figures | None) -> Json | None:
+    return None if figures is None else {**asdict(figures), "planLimit": figures.plan_limit}
 
 
 def of_account(account: quorate.Account) -> Json:
-    return {"periods": [of_period(period) for period in account.periods.values()]}
+    by_name = {name: of_period(period) for name, period in account.periods.items()}
+    adjustments = [
+        {"id": each.id, "note": each.note, "before": of_figures(each.before)} for each in account.adjustments
+    ]
+    return {"periods": list(by_name.values()), "byName": by_name, "adjustments": adjustments}
+
+
+def of_adjusted(adjusted: quorate.Adjusted) -> Json:
+    period = None if adjusted.period is None else of_period(adjusted.period)
+    return {"period": period, "repeated": adjusted.is_repeated, "before": of_figures(adjusted.before)}
+
+
+def of_list(read: list[quorate.Period], periods: quorate.Periods | quorate.AsyncPeriods) -> Json:
+    complete = {True: "yes", False: "no", None: "unknown"}[periods.is_complete]
+    return {
+        "periods": list(map(of_period, read)),
+        "complete": complete,
+        "pending": periods.pending,
+        "lost": periods.lost,
+    }
+
+
+def of_event(event: quorate.Event) -> Json:
+    same = {name: getattr(event, name) for name in ("id", "policy", "threshold")}
+    return {**same, "denied": event.is_denied, "period": of_period(event.period)}
 
 
 def of_events(batch: quorate.EventBatch) -> Json:
-    events = [
-        {"id": event.id, "policy": event.policy, "threshold": event.threshold, "period": of_period(event.period)}
-        for event in batch.events
-    ]
-    return {"events": events, "cursor": batch.cursor}
+    return {"events": list(map(of_event, batch.events)), "cursor": batch.cursor}
 
 
 def of_error(error: BaseException) -> Json:
@@ -171,6 +213,11 @@ class Threads:
                 return of_settlement(reservation)
             case "account":
                 return of_account(self.clients[call["client"]].account(call["policy"], call["key"]))
+            case "adjust":
+                return of_adjusted(self.clients[call["client"]].adjust(**adjust_arguments(call)))
+            case "periods":
+                periods = self.clients[call["client"]].periods(**list_arguments(call))
+                return of_list(list(periods), periods)
             case "events":
                 batches = self.clients[call["client"]].events(call["namespace"], after=call["after"] or None)
                 return of_events(next(batch for batch in batches if batch.events))
@@ -217,6 +264,11 @@ class Tasks:
                 return of_settlement(reservation)
             case "account":
                 return of_account(await self.clients[call["client"]].account(call["policy"], call["key"]))
+            case "adjust":
+                return of_adjusted(await self.clients[call["client"]].adjust(**adjust_arguments(call)))
+            case "periods":
+                periods = self.clients[call["client"]].periods(**list_arguments(call))
+                return of_list([period async for period in periods], periods)
             case "events":
                 batches = self.clients[call["client"]].events(call["namespace"], after=call["after"] or None)
                 return of_events(await anext(batch async for batch in batches if batch.events))

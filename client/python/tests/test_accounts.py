@@ -98,6 +98,8 @@ def test_mistake_names_its_remedy(admin: Client, team: dict[str, str]) -> None:
         admin.adjust("plan", team, "credit", id="1", grant=1, used=0)
     with pytest.raises(ValueError, match="time zone"):
         next(admin.periods("plan", ended_by=datetime(2027, 4, 1)))
+    with pytest.raises(ValueError, match="give ended_by"):
+        next(admin.periods("plan", ended_after=datetime.now(timezone.utc), complete=True))
 
 
 def test_one_iterator_follows_events_and_another_stops_at_the_newest(

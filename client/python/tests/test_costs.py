@@ -14,6 +14,7 @@ import pytest
 from quorate import AsyncClient, Client, Denied, Limit
 
 from .cluster import Cluster
+from .fake_node import FakeNode
 from .waiting import eventually
 
 
@@ -101,9 +102,26 @@ def test_hits_that_no_limit_takes_are_logged(
 
 def test_repeated_unused_cost_is_logged_once(spender: Client, name: str, log: pytest.LogCaptureFixture) -> None:
     for _ in range(2):
-        spender.report(name, domain="tokens", costs={"token": 5})
+        spender.report(name, domain="tokens", costs={"token": 5, "tokens": 1})
     (message,) = log.messages
     assert message.startswith("costs in 'token' were not charged")
+
+
+def test_unrecorded_report_is_logged_once(spender: Client, name: str, log: pytest.LogCaptureFixture) -> None:
+    assert spender.report(name, domain="calls", hits=1).is_recorded
+    assert log.messages == []
+    for _ in range(2):
+        spender.report(name, domain="misspelled", hits=1)
+    (message,) = log.messages
+    assert message.startswith("a report was not recorded ('no_policy')")
+
+
+def test_exempt_report_is_not_logged(log: pytest.LogCaptureFixture) -> None:
+    body = b'{"admitted": true, "limits": [], "recorded": false, "reason": "exempt"}'
+    response = b"HTTP/1.1 200 OK\r\ncontent-length: %d\r\n\r\n%s" % (len(body), body)
+    with FakeNode(lambda connection: connection.sendall(response)) as node, Client(node.url) as client:
+        assert client.report("a", hits=1).reason == "exempt"
+    assert log.messages == []
 
 
 def test_denial_by_a_balance_names_its_unit_and_suggests_a_grant(spender: Client, name: str) -> None:

@@ -2,7 +2,8 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use quorate_client::{Change, Check, Client, Error, Period, Periods, Report};
+use http::Method;
+use quorate_client::{Call, Change, Check, Client, Error, Period, Periods, Report};
 
 use crate::proxy::{Network, Proxy};
 use crate::{Nodes, eventually, security};
@@ -132,6 +133,21 @@ async fn list_has_each_period_once_and_continues_after_an_error() {
     assert_eq!(all(plan.periods().ended_after(UNIX_EPOCH).ended_by(never)).await, []);
     assert_eq!(status(plan.periods().ended_after(now).ended_by(UNIX_EPOCH).next().await), 400);
     assert_eq!(status(plan.delete([("team", "3")]).await), 404, "without tokens the data port only reads");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn list_is_complete_only_once_it_is_read_and_a_download_has_the_header() {
+    let nodes = start(&[]).await;
+    let admin = admin(&nodes);
+    let mut periods = admin.accounts("plan").periods().ended_by(UNIX_EPOCH + Duration::from_hours(24));
+    assert_eq!(periods.is_complete(), None);
+    assert_eq!((periods.next().await.unwrap(), periods.is_complete()), (None, Some(true)));
+
+    let mut endless = admin.accounts("plan").periods().ended_after(UNIX_EPOCH).complete();
+    assert!(matches!(endless.next().await, Err(Error::Invalid(_))));
+
+    let export = Call::new(Method::GET, "/v1/accounts/default/plan?format=csv&endedBy=2500-01-01T00:00:00Z");
+    assert_eq!(admin.download(&export).await.unwrap().headers()["quorate-complete"], "false");
 }
 
 /// It waits for the end of a minute.

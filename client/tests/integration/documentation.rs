@@ -1,7 +1,7 @@
 //! The examples work, and the pages show no other code.
 
 use std::path::Path;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use axum::body::Body;
 use http::Request;
@@ -108,7 +108,10 @@ async fn examples_work() {
 
     let admin = crate::accounts::admin(&nodes);
     accounts::spend(&client).await.unwrap();
-    accounts::bill(&admin, UNIX_EPOCH).await.unwrap();
+    let day = Duration::from_hours(24);
+    accounts::bill(&admin, UNIX_EPOCH, SystemTime::now() - day).await.unwrap();
+    let too_early = accounts::bill(&admin, UNIX_EPOCH, SystemTime::now() + day).await;
+    assert!(matches!(too_early, Err(Error::Refused { status: 409, .. })), "{too_early:?}");
     let account = admin.accounts("plan").get([("team", "search")]).await.unwrap();
     let periods: Vec<_> = account.periods.iter().map(|period| (period.used, period.remaining())).collect();
     assert_eq!(periods, [(8700, 1300), (1300, 13_700)]);

@@ -14,7 +14,10 @@ export interface Period {
   unit: string | null;
   start: Date;
   end: Date | null;
+  /** Without the grants. After a downgrade it stays above `planLimit`, to cover what the earlier plan included. */
   limit: number;
+  /** The limit of the client's plan. This package always sets it, with nodes before 0.5 to `limit`. */
+  planLimit?: number;
   granted: number;
   used: number;
   reserved: number;
@@ -24,9 +27,18 @@ export interface Period {
   overage: number;
   /** The period has ended, and nothing of it can be settled. */
   final: boolean;
+  /** The keys that chose the plan, such as `plan`. Absent if the account does not know them. */
+  keys?: Record<string, string>;
+  /** The plan only counts, and denies nothing. Absent for a period from before release 0.5. */
+  soft?: boolean;
+  /** The limit was renamed, replaced or deleted, and decides nothing any more. */
+  retired?: boolean;
 }
 
-/** A client's open periods, by the names of their limits. Empty if it was never charged or adjusted. */
+/**
+ * A client's open periods, by the names of their limits. Empty if it was never charged or adjusted. A `retired` period
+ * is included only if no current limit has its name.
+ */
 export type Account = Record<string, Period>;
 
 /** A client has used `threshold` percent of a limit. `id` is the same each time the event is read. */
@@ -35,6 +47,8 @@ export interface ThresholdEvent {
   time: Date;
   policy: string;
   threshold: number;
+  /** A denial caused the event, so the client is cut off. `threshold` is then 100, even if less is used. */
+  denied?: boolean;
   period: Period;
 }
 
@@ -51,7 +65,8 @@ export interface EventsOptions extends CallOptions {
 }
 
 type PeriodBody = Omit<Period, "start" | "end" | "remaining"> & { start: string; end: string | null };
-type EventBody = { id: string; type: string; time: string; data: PeriodBody & { policy: string; threshold: number } };
+type EventData = PeriodBody & Pick<ThresholdEvent, "policy" | "threshold" | "denied">;
+type EventBody = { id: string; type: string; time: string; data: EventData };
 
 /** @internal */
 export async function readAccount(caller: Caller, policy: string, client: Descriptor, options: CallOptions) {
@@ -62,7 +77,14 @@ export async function readAccount(caller: Caller, policy: string, client: Descri
   const periods = read(reply, (body: { periods: PeriodBody[] }) => body.periods.map(toPeriod));
   // Without all keys, the node lists several clients, and no adjustments.
   if (!reply.body?.adjustments) throw invalid("client", client, "all countBy keys of the policy");
-  return Object.fromEntries(periods.map((period) => [period.name, period]));
+  // The first page has all periods of this client. Retired ones with further keys belong to others.
+  return byName(periods.filter((period) => Object.keys(period.client).length <= keys.length));
+}
+
+function byName(periods: Period[]): Account {
+  const currentNames = new Set(periods.filter(({ retired }) => !retired).map(({ name }) => name));
+  const shown = periods.filter(({ name, retired }) => !(retired && currentNames.has(name)));
+  return Object.fromEntries(shown.map((period) => [period.name, period]));
 }
 
 /** @internal */
@@ -86,9 +108,10 @@ export async function* readEvents(caller: Caller, namespace: string, options: Ev
 
 function toPeriod({ start, end, ...period }: PeriodBody): Period {
   const remaining = Math.max(period.limit + period.granted - period.used - period.reserved, 0);
-  return { ...period, start: new Date(start), end: end ? new Date(end) : null, remaining };
+  const planLimit = period.planLimit ?? period.limit;
+  return { ...period, start: new Date(start), end: end ? new Date(end) : null, planLimit, remaining };
 }
 
-function toEvent({ id, time, data: { policy, threshold, ...period } }: EventBody): ThresholdEvent {
-  return { id, time: new Date(time), policy, threshold, period: toPeriod(period) };
+function toEvent({ id, time, data: { policy, threshold, denied = false, ...period } }: EventBody): ThresholdEvent {
+  return { id, time: new Date(time), policy, threshold, denied, period: toPeriod(period) };
 }

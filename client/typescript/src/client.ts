@@ -1,7 +1,7 @@
 import { randomUUID } from "node:crypto";
 import { type Account, type EventBatch, type EventsOptions, readAccount, readEvents } from "./accounts.js";
 import { Caller } from "./caller.js";
-import { type Decision, DeniedError, readDecision } from "./decision.js";
+import { type Decision, DeniedError, readDecision, readReport } from "./decision.js";
 import { checkBody, choice, DAY_MS, duration, known, whole } from "./encoding.js";
 import { AbortError, UnavailableError } from "./errors.js";
 import { post } from "./messages.js";
@@ -65,8 +65,7 @@ export class Client {
     const body = checkBody("report", descriptors, options);
     body.id ||= randomUUID();
     const reply = await this.#caller.call({ message: post("/v1/report", body), isRepeatable: true }, options);
-    // No node denies a report, so a 429 is from a proxy.
-    return readDecision(reply, body.hits, [200]);
+    return readReport(reply, body.hits);
   }
 
   /** Reads one client's account. `policy` is `namespace/name`, and `client` has all its `countBy` keys. */

@@ -1,5 +1,6 @@
 import { QuorateError, type UnavailableError } from "./errors.js";
 import { type Reply, read } from "./messages.js";
+import { warn } from "./warnings.js";
 
 const FORWARDED_HEADERS = ["ratelimit-policy", "ratelimit", "retry-after"];
 
@@ -39,6 +40,12 @@ export interface Decision {
   unavailable: boolean;
   /** Why the client's `onUnavailable` applied. */
   error?: UnavailableError;
+  /** Only for a report: a limit took it. Nodes before 0.5 do not say, which counts as true. */
+  recorded?: boolean;
+  /** Why a report was not recorded: `"no_policy"`, `"exempt"`, `"no_limit"`, or a reason of newer nodes. */
+  reason?: string;
+  /** Only for a report: its id had already counted. That may have been in this call, if an answer was lost. */
+  repeated?: boolean;
 }
 
 export class DeniedError extends QuorateError {
@@ -51,6 +58,7 @@ export class DeniedError extends QuorateError {
   }
 }
 
+type ReportBody = Pick<Decision, "recorded" | "reason" | "repeated">;
 type LimitBody = Omit<Limit, "resetAt"> & { resetAt?: string };
 interface DecisionBody extends Partial<Pick<Decision, "admitted" | "granted" | "unusedCosts" | "unavailable">> {
   limits: LimitBody[];
@@ -75,6 +83,17 @@ export function readDecision(reply: Reply, hits: number, statuses = [200, 429]):
     unusedCosts: body.unusedCosts ?? [],
     unavailable: body.unavailable === true,
   };
+}
+
+/** @internal */
+export function readReport(reply: Reply, hits: number): Decision {
+  // No node denies a report, so a 429 is from a proxy.
+  const decision = readDecision(reply, hits, [200]);
+  const { recorded = true, reason, repeated = false } = reply.body as unknown as ReportBody;
+  if (!recorded && reason !== "exempt") {
+    warn("a report was not recorded, so it is not billed; check its domain, keys and units", reason);
+  }
+  return { ...decision, recorded, repeated, ...(reason && { reason }) };
 }
 
 const toLimit = ({ resetAt, ...limit }: LimitBody) => (resetAt ? { ...limit, resetAt: new Date(resetAt) } : limit);

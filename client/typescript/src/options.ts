@@ -44,7 +44,10 @@ export interface Usage {
 export interface ReportOptions extends Usage, CallOptions {
   /** The domain of the policies. Default: `"default"`. */
   domain?: string | undefined;
-  /** An idempotency key of at most 64 bytes. Requests with the same one are charged once within a minute. */
+  /**
+   * An idempotency key of at most 64 bytes. Requests with the same one are charged once within a minute. For a report
+   * that charged an account, nodes since 0.5 keep it for a day.
+   */
   id?: string | undefined;
 }
 

@@ -177,3 +177,21 @@ test("calls share one listener of their signal, and leave none", async (t) => {
   for (const { reason } of await calls) assert.equal(reason.name, "AbortError");
   assert.equal(getEventListeners(signal, "abort").length, 0);
 });
+
+test("unrecorded report warns once, unless it is exempt", async (t) => {
+  const warnings = t.mock.method(process, "emitWarning", () => {});
+  const node = await fakeNode(t);
+  const client = new Client(node.url, OPTIONS);
+  for (const [fields, count] of [
+    [{}, 0],
+    [{ recorded: false, reason: "exempt" }, 0],
+    [{ recorded: false, reason: "no_policy" }, 1],
+    [{ recorded: false, reason: "no_limit" }, 1],
+  ]) {
+    const reporting = client.report("a", { hits: 1 });
+    (await node.next()).respond(200, { ...admission("a"), ...fields });
+    await reporting;
+    assert.equal(warnings.mock.callCount(), count);
+  }
+  assert.match(warnings.mock.calls[0].arguments[0], /was not recorded.*no_policy/);
+});

@@ -47,7 +47,8 @@ const operations = {
   settle: ({ reservation, hits, costs }) => reservations.get(reservation).settle({ hits, costs }),
   async account({ client, policy, key }) {
     const periods = await clients.get(client).account(policy, key);
-    return { periods: Object.values(periods).map(period) };
+    const byName = Object.fromEntries(Object.entries(periods).map(([name, it]) => [name, period(it)]));
+    return { periods: Object.values(byName), byName };
   },
   async events({ client, namespace, after }) {
     for await (const { events, cursor } of clients.get(client).events(namespace, { after })) {

@@ -181,6 +181,7 @@ func decisionJSON(d quorate.Decision) object {
 	result := object{
 		"admitted": d.Admitted, "granted": d.Granted, "limits": each(d.Limits(), limitJSON), "deniedBy": d.DeniedBy,
 		"unavailable": d.Unavailable, "unusedCosts": d.UnusedCosts, "headers": headers,
+		"recorded": d.Recorded, "reason": d.Reason, "repeated": d.Repeated,
 	}
 	if d.RetryAfter > 0 {
 		result["retryAfter"] = d.RetryAfter.Seconds()
@@ -211,11 +212,14 @@ func periodJSON(p quorate.Period) object {
 		"client": p.Client, "name": p.Name, "unit": p.Unit, "start": unixOrNil(p.Start), "end": unixOrNil(p.End),
 		"limit": p.Limit, "granted": p.Granted, "used": p.Used, "reserved": p.Reserved, "overage": p.Overage,
 		"remaining": p.Remaining(), "final": p.Final,
+		"planLimit": p.PlanLimit, "keys": p.Keys, "soft": p.Soft, "retired": p.Retired,
 	}
 }
 
 func eventJSON(e quorate.Event) object {
-	return object{"id": e.ID, "policy": e.Policy, "threshold": e.Threshold, "period": periodJSON(e.Period)}
+	return object{
+		"id": e.ID, "policy": e.Policy, "threshold": e.Threshold, "denied": e.Denied, "period": periodJSON(e.Period),
+	}
 }
 
 func errorJSON(err error) object {

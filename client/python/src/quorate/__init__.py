@@ -7,8 +7,9 @@ and `WSGIRateLimitMiddleware` those to a WSGI application.
 from ._check import Descriptors, OnUnavailable
 from ._count_by import address, hashed_key, header
 from ._lock import Lock
+from ._period_lists import AsyncPeriods, Periods
 from ._reservation import Reservation
-from .accounts import Account, Adjusted, Adjustment, Event, EventBatch, Period
+from .accounts import Account, Adjusted, Adjustment, Event, EventBatch, Figures, Period
 from .answers import Decision, Limit, Settled
 from .asgi import RateLimitMiddleware
 from .async_client import AsyncClient
@@ -21,12 +22,14 @@ __all__ = [
     "Adjusted",
     "Adjustment",
     "AsyncClient",
+    "AsyncPeriods",
     "Client",
     "Decision",
     "Denied",
     "Descriptors",
     "Event",
     "EventBatch",
+    "Figures",
     "Limit",
     "Lock",
     "LockLost",
@@ -34,6 +37,7 @@ __all__ = [
     "NotAcquired",
     "OnUnavailable",
     "Period",
+    "Periods",
     "QuorateError",
     "RateLimitMiddleware",
     "RequestRejected",

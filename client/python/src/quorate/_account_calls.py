@@ -10,8 +10,9 @@ from urllib.parse import quote, urlencode
 
 from ._counts import whole
 from ._nodes import Nodes
+from ._period_lists import Page
 from ._steps import Reply, Request, Steps, call, insist, turn
-from .accounts import Account, Adjusted, Adjustment, Event, EventBatch, Period
+from .accounts import Account, Adjusted, Adjustment, Event, EventBatch, Figures, Period
 from .answers import not_from_a_node, read, read_date
 from .errors import MissedEvents, Unavailable
 
@@ -25,9 +26,14 @@ THRESHOLD_REACHED = "dev.quorate.threshold.reached"
 
 
 def period_query(
-    client: Keys | None, name: str | None, ended_after: datetime | None, ended_by: datetime | None, page_size: int
+    client: Keys | None,
+    name: str | None,
+    ended_after: datetime | None,
+    ended_by: datetime | None,
+    page_size: int,
+    complete: bool,
 ) -> Query:
-    """Returns the parameters of the first page of a list."""
+    """Returns the parameters that all pages of a list have."""
     query = {"limit": str(whole(page_size)), **({} if client is None else _key_query(client))}
     if name is not None:
         query["name"] = name
@@ -35,6 +41,10 @@ def period_query(
         query["endedAfter"] = _time("ended_after", ended_after)
     if ended_by is not None:
         query["endedBy"] = _time("ended_by", ended_by)
+    if complete:
+        if ended_by is None:
+            raise ValueError("complete: a span without an end is never complete; give ended_by")
+        query["complete"] = "true"
     return query
 
 
@@ -47,31 +57,43 @@ class AccountCalls:
 
     def account(self, policy: str, client: Keys) -> Steps[Account]:
         """Reads the open periods and the adjustments of one client."""
-        reply = yield from self._insist(Request("GET", f"{_path(policy)}?{urlencode(_key_query(client))}"))
-        with _body(reply) as body:
-            periods = {period.name: period for period in map(_period, body["periods"])}
-            if "adjustments" in body:
-                return Account(periods=periods, adjustments=tuple(map(_adjustment, body["adjustments"])))
-        raise ValueError(f"client: {client!r} does not name one client; give each countBy key of the policy")
-
-    def page(self, policy: str, query: Query) -> Steps[tuple[list[Period], Query | None]]:
-        """Returns a page, and the parameters of the next one unless it is the last."""
+        query = _key_query(client)
         reply = yield from self._insist(Request("GET", f"{_path(policy)}?{urlencode(query)}"))
         with _body(reply) as body:
-            following = None if body["next"] is None else {**query, "after": body["next"]}
-            return list(map(_period, body["periods"])), following
+            # The first page has all periods of this client. Retired ones with further keys belong to others.
+            periods = [period for period in map(_period, body["periods"]) if len(period.client) <= len(query)]
+            if "adjustments" in body:
+                return Account(periods=_by_name(periods), adjustments=tuple(map(_adjustment, body["adjustments"])))
+        raise ValueError(f"client: {client!r} does not name one client; give each countBy key of the policy")
+
+    def page(self, policy: str, query: Query, after: str | None) -> Steps[Page]:
+        """Reads the page after a cursor, or the first one."""
+        if after is not None:
+            query = {**query, "after": after}
+        reply = yield from self._insist(Request("GET", f"{_path(policy)}?{urlencode(query)}"))
+        with _body(reply) as body:
+            return Page(
+                periods=list(map(_period, body["periods"])),
+                next=body["next"],
+                is_complete=body.get("complete"),
+                pending=tuple(map(str, body.get("pending", ()))),
+                lost=tuple(map(str, body.get("lost", ()))),
+            )
 
     def adjust(
-        self, policy: str, client: Keys, name: str, id: str, grant: int | None, used: int | None
+        self, policy: str, client: Keys, name: str, id: str, grant: int | None, used: int | None, note: str | None
     ) -> Steps[Adjusted]:
         """Corrects an account, once for each id."""
         if (grant is None) == (used is None):
             raise ValueError("grant, used: give exactly one of them")
         change = {"grant": whole(grant)} if used is None else {"used": whole(used)}
         adjustment = {"id": id, "client": _keys(client), "name": name, **change}
+        if note is not None:
+            adjustment["note"] = note
         reply = yield from self._insist(Request("POST", f"{_path(policy)}:adjust", adjustment))
         with _body(reply) as body:
-            return Adjusted(period=_period(body) if "name" in body else None, is_repeated=body["repeated"] is True)
+            period = _period(body) if "name" in body else None
+            return Adjusted(period=period, is_repeated=body["repeated"] is True, before=_before(body))
 
     def delete(self, policy: str, client: Keys) -> Steps[bool]:
         """Deletes an account. It is not repeated, because the client may have a new one by then."""
@@ -157,6 +179,27 @@ def _period(body: Mapping[str, Any]) -> Period:
         reserved=int(body["reserved"]),
         overage=int(body["overage"]),
         is_final=body["final"] is True,
+        plan_limit=int(body.get("planLimit", body["limit"])),
+        keys=None if body.get("keys") is None else dict(body["keys"]),
+        is_soft=body.get("soft"),
+        is_retired=body.get("retired") is True,
+    )
+
+
+def _by_name(periods: list[Period]) -> dict[str, Period]:
+    current_names = {period.name for period in periods if not period.is_retired}
+    return {period.name: period for period in periods if not (period.is_retired and period.name in current_names)}
+
+
+def _before(body: Mapping[str, Any]) -> Figures | None:
+    if (before := body.get("before")) is None:
+        return None
+    return Figures(
+        limit=int(before["limit"]),
+        plan_limit=int(before["planLimit"]),
+        granted=int(before["granted"]),
+        used=int(before["used"]),
+        reserved=int(before["reserved"]),
     )
 
 
@@ -168,6 +211,8 @@ def _adjustment(body: Mapping[str, Any]) -> Adjustment:
         used=body.get("used"),
         time=read_date(body["time"]),
         by=str(body["by"]),
+        note=body.get("note"),
+        before=_before(body),
     )
 
 
@@ -179,4 +224,5 @@ def _event(body: Mapping[str, Any]) -> Event:
         policy=str(data["policy"]),
         threshold=int(data["threshold"]),
         period=_period(data),
+        is_denied=data.get("denied") is True,
     )

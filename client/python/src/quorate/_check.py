@@ -12,7 +12,7 @@ from typing import Any, Literal
 from ._counts import check_unit, check_used, whole
 from ._nodes import Nodes
 from ._steps import Request, Steps, call, duration, insist, turn
-from .answers import Decision, read, read_decision
+from .answers import Decision, read_decision, read_report
 from .errors import Unavailable
 
 Descriptors = str | Mapping[str, str] | Sequence[Mapping[str, str]]
@@ -24,7 +24,7 @@ log = logging.getLogger("quorate")
 REPORT_EVERY = 60.0
 """Seconds between two warnings about requests without a decision."""
 REPEAT_MAX = 50.0
-"""Seconds for which a report is repeated at most. Nodes remember its id for a minute, and would then charge again."""
+"""Seconds for which a report is repeated at most. Without an account, nodes forget its id after a minute."""
 
 
 class Undecided:
@@ -118,6 +118,4 @@ def report(nodes: Nodes, body: dict[str, Any], timeout: float) -> Steps[Decision
     """Charges what was spent, once. Raises `Unavailable`, because admitting it without a decision would lose it."""
     request = Request("POST", "/v1/report", {"id": new_id(), **body})
     reply = yield from insist(nodes, request, min(timeout, REPEAT_MAX), "ask")
-    # No node denies a report, so a 429 is from a proxy.
-    read(reply, 200)
-    return read_decision(reply, body["hits"])[0]
+    return read_report(reply, body["hits"])

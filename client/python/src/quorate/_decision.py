@@ -53,9 +53,15 @@ class Decision:
     """The limit that denies the request for the longest time, as `namespace/policy/limit`."""
     unused_costs: tuple[str, ...] = ()
     """The units of the request that no matching limit has, such as misspelled ones. Their costs were not charged."""
-    # Not compared, so that a `Decision` that is written without it still equals one that has it.
+    # These are not compared, so that a `Decision` that is written without them still equals one that has them.
     error_code: str | None = field(default=None, compare=False)
     """The `code` of the `Unavailable` that `error` describes."""
+    is_recorded: bool = field(default=False, compare=False)
+    """Only for a report: a limit took it. Nodes before 0.5 do not say, which counts as true."""
+    reason: str | None = field(default=None, compare=False)
+    """Why a report was not recorded: `no_policy`, `exempt` or `no_limit`. Newer nodes may send other reasons."""
+    is_repeated: bool = field(default=False, compare=False)
+    """Only for a report: its id had already counted. That may have been in this call, if an answer was lost."""
 
     def __bool__(self) -> bool:
         return self.admitted

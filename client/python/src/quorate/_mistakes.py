@@ -29,6 +29,13 @@ def warn_of_unused_hits(decision: Decision) -> None:
         _warn("hits were not charged, because every matching limit has a unit; give costs in %s", units)
 
 
+def warn_of_unrecorded_report(decision: Decision) -> None:
+    """For a report that no limit has taken. An exemption is meant to record nothing."""
+    if not decision.is_recorded and decision.reason != "exempt":
+        text = "a report was not recorded (%s), so it is not billed; check its domain, keys and units"
+        _warn(text, [decision.reason or "unknown"])
+
+
 def warn_of_uncounted_units(units: Collection[str]) -> None:
     """For the reserved units that a settlement does not name."""
     _warn("reserved costs in %s were not counted, so they stay charged; count each unit, even if it is 0", units)

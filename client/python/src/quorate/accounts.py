@@ -1,10 +1,16 @@
-"""What the nodes answer about accounts and their events."""
+"""What the nodes answer about accounts and their events.
+
+Fields that were added after release 0.4 have defaults and are not compared, so that an object that is written without
+them still equals one from a node.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
+
+_SAME_AS_LIMIT = -1
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -22,7 +28,7 @@ class Period:
     end: datetime | None
     """None for a `Balance`."""
     limit: int
-    """Without the grants."""
+    """Without the grants. After a downgrade it stays above `plan_limit`, to cover what the earlier plan included."""
     granted: int
     used: int
     """What is settled."""
@@ -32,11 +38,34 @@ class Period:
     """What is used beyond `limit + granted`."""
     is_final: bool
     """It has ended and nothing of it can be settled, so it can be invoiced."""
+    plan_limit: int = field(default=_SAME_AS_LIMIT, compare=False)
+    """The limit of the client's plan. With nodes before 0.5 it is `limit`."""
+    keys: Mapping[str, str] | None = field(default=None, compare=False)
+    """The keys that chose the plan, such as `plan`. None if the account does not know them."""
+    is_soft: bool | None = field(default=None, compare=False)
+    """The plan only counts, and denies nothing. None for a period from before release 0.5."""
+    is_retired: bool = field(default=False, compare=False)
+    """The limit was renamed, replaced or deleted, and decides nothing any more."""
+
+    def __post_init__(self) -> None:
+        if self.plan_limit == _SAME_AS_LIMIT:
+            object.__setattr__(self, "plan_limit", self.limit)
 
     @property
     def remaining(self) -> int:
         """`limit + granted - used - reserved`. 0 if the client is overdrawn; `overage` says by how much."""
         return max(self.limit + self.granted - self.used - self.reserved, 0)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Figures:
+    """The numbers of a `Period` at one moment."""
+
+    limit: int
+    plan_limit: int
+    granted: int
+    used: int
+    reserved: int
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -51,6 +80,9 @@ class Adjustment:
     time: datetime
     by: str
     """The name of its sender's token or certificate."""
+    note: str | None = field(default=None, compare=False)
+    before: Figures | None = field(default=None, compare=False)
+    """Its period just before it. None for an adjustment from before release 0.5."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -58,7 +90,8 @@ class Account:
     """The current state of one client. Both fields are empty if it was never charged or adjusted."""
 
     periods: Mapping[str, Period] = field(hash=False)
-    """The open period of each `CalendarWindow` and `Balance` limit, by the name of the limit."""
+    """The open period of each `CalendarWindow` and `Balance` limit, by the name of the limit. A retired period is
+    included only if no current limit has its name."""
     adjustments: tuple[Adjustment, ...]
     """At most 100, the newest first."""
 
@@ -71,6 +104,8 @@ class Adjusted:
     """The open period now. None only for a repetition whose account was deleted since."""
     is_repeated: bool
     """The id had already counted. That may have been in this call, if an answer was lost."""
+    before: Figures | None = field(default=None, compare=False)
+    """The period just before the id counted. None for an adjustment from before release 0.5."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -86,6 +121,8 @@ class Event:
     """A percentage."""
     period: Period
     """Its state at that time."""
+    is_denied: bool = field(default=False, compare=False)
+    """A denial caused it, so the client is cut off. The threshold is then 100, even if less is used."""
 
 
 @dataclass(frozen=True, kw_only=True)

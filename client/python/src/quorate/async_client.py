@@ -11,16 +11,17 @@ from datetime import datetime
 from types import TracebackType
 from typing import TypeVar
 
-from ._account_calls import AccountCalls, Keys, Query, period_query
+from ._account_calls import AccountCalls, Keys, period_query
 from ._check import Descriptors, OnUnavailable, Undecided, check, check_body, check_seconds, new_id, report
 from ._holding import Holding
 from ._http import Options
 from ._lock import Lock
 from ._loops import Loops
 from ._nodes import Nodes
+from ._period_lists import AsyncPeriods, Page
 from ._reservation import Reservation
 from ._steps import Steps
-from .accounts import Account, Adjusted, EventBatch, Period
+from .accounts import Account, Adjusted, EventBatch
 from .answers import Decision
 from .errors import QuorateError
 
@@ -124,7 +125,7 @@ class AsyncClient:
         """As `Client.account`."""
         return await self._run(self._accounts.account(policy, client))
 
-    async def periods(
+    def periods(
         self,
         policy: str,
         *,
@@ -133,19 +134,29 @@ class AsyncClient:
         ended_after: datetime | None = None,
         ended_by: datetime | None = None,
         page_size: int = 1000,
-    ) -> AsyncIterator[Period]:
+        complete: bool = False,
+    ) -> AsyncPeriods:
         """As `Client.periods`, for `async for`."""
-        query: Query | None = period_query(client, name, ended_after, ended_by, page_size)
-        while query is not None:
-            periods, query = await self._run(self._accounts.page(policy, query))
-            for period in periods:
-                yield period
+
+        async def read_page(after: str | None) -> Page:
+            query = period_query(client, name, ended_after, ended_by, page_size, complete)
+            return await self._run(self._accounts.page(policy, query, after))
+
+        return AsyncPeriods(read_page)
 
     async def adjust(
-        self, policy: str, client: Keys, name: str, *, id: str, grant: int | None = None, used: int | None = None
+        self,
+        policy: str,
+        client: Keys,
+        name: str,
+        *,
+        id: str,
+        grant: int | None = None,
+        used: int | None = None,
+        note: str | None = None,
     ) -> Adjusted:
         """As `Client.adjust`."""
-        return await self._run(self._accounts.adjust(policy, client, name, id, grant, used))
+        return await self._run(self._accounts.adjust(policy, client, name, id, grant, used, note))
 
     async def delete_account(self, policy: str, client: Keys) -> bool:
         """As `Client.delete_account`."""

@@ -11,17 +11,18 @@ from datetime import datetime
 from types import TracebackType
 from typing import TypeVar
 
-from ._account_calls import AccountCalls, Keys, Query, period_query
+from ._account_calls import AccountCalls, Keys, period_query
 from ._check import Descriptors, OnUnavailable, Undecided, check, check_body, check_seconds, new_id, report
 from ._holding import Holding
 from ._http import Options
 from ._lock import Lock
 from ._nodes import Nodes
+from ._period_lists import Page, Periods
 from ._process import PerProcess
 from ._reservation import Reservation
 from ._steps import Steps
 from ._transport import SyncTransport
-from .accounts import Account, Adjusted, EventBatch, Period
+from .accounts import Account, Adjusted, EventBatch
 from .answers import Decision
 from .errors import QuorateError
 
@@ -193,14 +194,15 @@ class Client:
         """Charges what was already spent to every limit, whatever is left of it.
 
         The report is repeated until `timeout`, and counts once. Then it raises `Unavailable`, whatever `on_unavailable`
-        says.
+        says. If no limit takes it, `is_recorded` of the result is false.
 
         Args:
             descriptors: as for `check`.
             costs: what limits with a unit charge, such as `{"tokens": 4000}`.
             hits: what limits without a unit charge.
             domain: the domain of the policies.
-            id: at most 64 bytes. Give one to send the report again yourself: within a minute it is charged once.
+            id: at most 64 bytes. Give one to send the report again yourself. It counts once for a day if the report
+                charged an account, otherwise and with nodes before 0.5 for a minute.
             limit: as for `check`.
         """
         body = check_body(descriptors, hits, domain, False, id, limit, costs)
@@ -227,7 +229,8 @@ class Client:
         ended_after: datetime | None = None,
         ended_by: datetime | None = None,
         page_size: int = 1000,
-    ) -> Iterator[Period]:
+        complete: bool = False,
+    ) -> Periods:
         """Yields the open periods, in no particular order. Each account that exists throughout is listed once.
 
         Args:
@@ -237,27 +240,42 @@ class Client:
             ended_after: the periods that ended after this time, instead of the open ones. It needs a time zone.
             ended_by: the same for those that ended at this time or before.
             page_size: how many periods one request reads, at most 1000.
+            complete: raise `RequestRejected` with the code `pending` until the span has ended and all its periods are
+                final. It needs `ended_by`. Lost periods are no error: read `is_complete` of the result after the loop.
         """
-        query: Query | None = period_query(client, name, ended_after, ended_by, page_size)
-        while query is not None:
-            periods, query = self._run(self._accounts.page(policy, query))
-            yield from periods
+
+        def read_page(after: str | None) -> Page:
+            query = period_query(client, name, ended_after, ended_by, page_size, complete)
+            return self._run(self._accounts.page(policy, query, after))
+
+        return Periods(read_page)
 
     def adjust(
-        self, policy: str, client: Keys, name: str, *, id: str, grant: int | None = None, used: int | None = None
+        self,
+        policy: str,
+        client: Keys,
+        name: str,
+        *,
+        id: str,
+        grant: int | None = None,
+        used: int | None = None,
+        note: str | None = None,
     ) -> Adjusted:
         """Corrects an account, and creates it if necessary. Give either `grant` or `used`.
 
         Args:
             policy: as for `account`.
-            client: as for `account`. It may have further keys, which choose an override.
+            client: as for `account`. It may have further keys, which choose an override. The account supplies
+                those that it lacks.
             name: the name of a `CalendarWindow` or `Balance` limit.
-            id: at most 64 bytes. It counts once for 35 days, so use that of the payment, and repeat the call after
-                `Unavailable`. The same id with other arguments raises `RequestRejected` with status 409.
+            id: at most 255 bytes, or 64 with nodes before 0.5. It counts once for at least 35 days, so use that of the
+                payment, and repeat the call after `Unavailable`. The same id for another change raises
+                `RequestRejected` with status 409.
             grant: adds to the limit, and may be negative. On a calendar limit it ends with the period.
             used: sets what is used in the open period.
+            note: why, in at most 256 bytes. The call fails unless all members run release 0.5 or later.
         """
-        return self._run(self._accounts.adjust(policy, client, name, id, grant, used))
+        return self._run(self._accounts.adjust(policy, client, name, id, grant, used, note))
 
     def delete_account(self, policy: str, client: Keys) -> bool:
         """Deletes the account of one client with all its periods, and returns whether it had one."""
