@@ -239,6 +239,38 @@ tests:
         summary: requests to the API rls have costs in a unit that no matching limit has, so those are not counted
         runbook_url: docs/guides/runbook.md#costs-are-not-counted
   - {eval_time: 42m, alertname: QuorateCostsUnused, exp_alerts: []}
+- name: reports match no policy for half an hour, others are exempt, and a person tries some in one minute
+  interval: 1m
+  input_series:
+  - {series: 'quorate_unrecorded_reports_total{namespace="shop", app_kubernetes_io_instance="edge", pod="edge-0", door="rls", reason="no_policy"}', values: '0+2x30 60x20'}
+  - {series: 'quorate_unrecorded_reports_total{namespace="shop", app_kubernetes_io_instance="edge", pod="edge-0", door="http", reason="exempt"}', values: '0+2x50'}
+  - {series: 'quorate_unrecorded_reports_total{namespace="shop", app_kubernetes_io_instance="edge", pod="edge-0", door="http", reason="no_limit"}', values: '0x10 5x40'}
+  alert_rule_test:
+  - {eval_time: 14m, alertname: QuorateReportsNotRecorded, exp_alerts: []}
+  - eval_time: 28m
+    alertname: QuorateReportsNotRecorded
+    exp_alerts:
+    - exp_labels: {namespace: shop, app_kubernetes_io_instance: edge, door: rls, reason: no_policy, severity: warning}
+      exp_annotations:
+        summary: no limit takes some reports to the API rls (no_policy), so nobody is billed for them
+        runbook_url: docs/guides/runbook.md#reports-are-not-recorded
+  - {eval_time: 42m, alertname: QuorateReportsNotRecorded, exp_alerts: []}
+- name: one domain keeps the ids of reports for ten minutes until the bound is raised, and another for two hours
+  interval: 1m
+  input_series:
+  - {series: 'quorate_report_ids_horizon_seconds{namespace="shop", app_kubernetes_io_instance="edge", pod="edge-0", domain="llm"}', values: '86400x9 600x20 7200x10'}
+  - {series: 'quorate_report_ids_horizon_seconds{namespace="shop", app_kubernetes_io_instance="edge", pod="edge-1", domain="llm"}', values: '86400x9 601x20 7200x10'}
+  - {series: 'quorate_report_ids_horizon_seconds{namespace="shop", app_kubernetes_io_instance="edge", pod="edge-0", domain="search"}', values: '7200x40'}
+  alert_rule_test:
+  - {eval_time: 24m, alertname: QuorateReportIdsForgottenEarly, exp_alerts: []}
+  - eval_time: 26m
+    alertname: QuorateReportIdsForgottenEarly
+    exp_alerts:
+    - exp_labels: {namespace: shop, app_kubernetes_io_instance: edge, domain: llm, severity: warning}
+      exp_annotations:
+        summary: the domain llm forgets the id of a report after 10m 0s, so a later retry is billed twice
+        runbook_url: docs/guides/runbook.md#report-ids-are-forgotten-early
+  - {eval_time: 32m, alertname: QuorateReportIdsForgottenEarly, exp_alerts: []}
 - name: a quarter of the responses has no readable cost in one cluster, and a hundredth in another
   interval: 1m
   input_series:

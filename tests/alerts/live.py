@@ -46,9 +46,9 @@ RARE = {
 }
 
 
-def get(url, method="GET"):
+def get(url, method="GET", body=None):
     try:
-        with urllib.request.urlopen(urllib.request.Request(url, method=method), timeout=10) as response:
+        with urllib.request.urlopen(urllib.request.Request(url, body, method=method), timeout=10) as response:
             return response.read().decode()
     except urllib.error.HTTPError as error:
         return error.read().decode()
@@ -182,6 +182,8 @@ def test_nodes(cleanup, folder, program):
 
     def work():
         load([1, 2, 3], 60)
+        report = {"descriptors": [[{"key": "client_id", "value": "reporter"}]], "hits": 1, "id": "once"}
+        get(f"http://{HOST}:21001/v1/report", "POST", json.dumps(report).encode())
         with socket.create_connection((HOST, 21401), timeout=10) as redis:
             redis.sendall(b"PING\r\n")
             redis.recv(16)

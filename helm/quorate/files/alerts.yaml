@@ -132,6 +132,22 @@ groups:
     annotations:
       summary: 'requests to the API {{ $labels.door }} have costs in a unit that no matching limit has, so those are not counted'
       runbook_url: docs/guides/runbook.md#costs-are-not-counted
+  # An exemption is meant to record nothing. A person who tries a few reports does not fire it.
+  - alert: QuorateReportsNotRecorded
+    expr: sum by (namespace, app_kubernetes_io_instance, door, reason) (rate(quorate_unrecorded_reports_total{reason!="exempt"}[10m])) > 0
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: 'no limit takes some reports to the API {{ $labels.door }} ({{ $labels.reason }}), so nobody is billed for them'
+      runbook_url: docs/guides/runbook.md#reports-are-not-recorded
+  # The horizon is a day while the ids fit. An hour still covers the usual retries.
+  - alert: QuorateReportIdsForgottenEarly
+    expr: min by (namespace, app_kubernetes_io_instance, domain) (quorate_report_ids_horizon_seconds) < 3600
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: 'the domain {{ $labels.domain }} forgets the id of a report after {{ $value | humanizeDuration }}, so a later retry is billed twice'
+      runbook_url: docs/guides/runbook.md#report-ids-are-forgotten-early
   # Some responses have no cost, such as those to HEAD. A wrong pointer affects all of its binding.
   - alert: QuorateCostsUnreadable
     expr: |
