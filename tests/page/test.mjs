@@ -203,6 +203,7 @@ const tooWide = (page) => page.locator("html, .scroll, dialog").evaluateAll((box
   boxes.filter((box) => box.scrollWidth > box.clientWidth).map((box) => box.getAttribute("aria-labelledby")));
 
 // Starts a node as a cluster of its own. Each of these policies admits one hit a day, unless it has other limits.
+// Returns the settings with which it starts again.
 async function startWith(node, specs, settings = {}) {
   const own = await mkdtemp(join(folder, "alone-"));
   const limits = [{ name: "day", algorithm: "FixedWindow", limit: 1, window: "24h" }];
@@ -210,7 +211,9 @@ async function startWith(node, specs, settings = {}) {
     JSON.stringify({ apiVersion: "quorate.dev/v1alpha1", kind: "QuotaPolicy", metadata: { name }, spec: { limits, ...spec } }));
   await mkdir(join(own, "policies"));
   await writeFile(join(own, "policies", "all.yaml"), documents.join("\n---\n"));
-  start(node, { CLUSTERS: `${HOST}:${23000 + node}`, DATA_DIR: join(own, "data"), POLICIES: join(own, "policies"), ...settings });
+  const alone = { CLUSTERS: `${HOST}:${23000 + node}`, DATA_DIR: join(own, "data"), POLICIES: join(own, "policies"), ...settings };
+  start(node, alone);
+  return alone;
 }
 
 async function untilServing(node, name) {
@@ -223,6 +226,31 @@ async function startAlone(context, specs) {
   await startWith(5, specs);
   context.after(() => stop(5));
   await untilServing(5, Object.keys(specs)[0]);
+}
+
+// The settings with which a node's wall clock begins at this time.
+const clockAt = (time) => ({ LD_PRELOAD: join(process.cwd(), "wall_clock.so"), WALL_CLOCK_START: String(Date.parse(time) / 1000) });
+
+const untilDay = (day) => until(`the node's date is ${day}`, async () =>
+  (await (await fetch(`${url(5)}/v1/cluster`)).json()).date.startsWith(day));
+
+// Starts node 5 at noon of a day. Returns the function that starts it again on a later day.
+async function startOn(context, day, specs) {
+  const settings = await startWith(5, specs, clockAt(`${day}T12:00:00Z`));
+  context.after(() => stop(5));
+  await untilServing(5, Object.keys(specs)[0]);
+  await untilDay(day);
+  return async (later) => {
+    await stop(5);
+    start(5, { ...settings, ...clockAt(`${later}T12:00:00Z`) });
+    await untilServing(5, Object.keys(specs)[0]);
+    await untilDay(later);
+  };
+}
+
+async function administer(method, path, body) {
+  const response = await fetch(`http://${HOST}:21105${path}`, { method, body: JSON.stringify(body) });
+  assert.ok(response.ok, await response.text());
 }
 
 const entries = (client) => Object.entries(client).map(([key, value]) => ({ key, value }));
@@ -275,6 +303,21 @@ const searched = (page, text) => listed(page, async () => {
 
 const customersAreRead = (page) => page.locator("#customers-time").getByText("Read at").waitFor({ timeout: 60_000 });
 const customerIsRead = (page) => page.locator("#customer-time").getByText("Read at").waitFor();
+
+// Opens the page of a customer, and returns the lines that say whether it is blocked.
+async function statusOf(page, link) {
+  // In one turn, so that the figures of the previous page are gone, even if the link is the same.
+  await page.evaluate((link) => {
+    history.replaceState(null, "", `#accounts/default/${link}`);
+    dispatchEvent(new HashChangeEvent("hashchange"));
+  }, link);
+  await customerIsRead(page);
+  return (await page.locator("#customer-status :is(h3, li)").allInnerTexts()).map(withoutSeconds);
+}
+
+// The nodes of `startOn` begin at noon. How long a test has taken since then is not compared.
+const withoutSeconds = (text) => text.replace(/\s+/g, " ").replace(/ 12:[\d:]+\d/g, " noon");
+const tableAtNoon = async (page, id) => (await table(page, id)).map((row) => row.map(withoutSeconds));
 
 test("a client is looked up with the keyboard only", async (context) => {
   const page = await openLoaded(context, 2);
@@ -699,7 +742,6 @@ test("the link to a customer shows its open and earlier periods and its adjustme
   assert.equal(await page.title(), "team=search – Quorate: Healthy");
   assert.ok(await page.locator(".tiles").isHidden());
   await assertAccessible(page);
-  await shoot(page, "page-customer");
   await page.setViewportSize({ width: 360, height: 640 });
   await page.emulateMedia({ colorScheme: "dark" });
   assert.deepEqual(await tooWide(page), []);
@@ -719,6 +761,183 @@ test("the link to a customer shows its open and earlier periods and its adjustme
   assert.deepEqual(ofCredit.map((row) => row.slice(0, 2)), [["team=search", "credit"], ["team=open", "credit"]]);
 });
 
+const plans = {
+  countBy: ["team"], accounts: { thresholds: [80, 100] },
+  limits: [{ name: "monthly", algorithm: "CalendarWindow", period: "Month", limit: 1000 }],
+  overrides: [
+    { match: [{ key: "plan", exact: "pro" }], limits: [{ name: "monthly", limit: 100_000 }] },
+    { match: [{ key: "plan", exact: "metered" }], limits: [{ name: "monthly", soft: true }] },
+  ],
+};
+const hitsOf = (client, hits, domain = "default") => ({ domain, descriptors: [entries(client)], hits });
+const overrideOf = (team, spec) => ({
+  apiVersion: "quorate.dev/v1alpha1", kind: "QuotaOverride", metadata: { name: team },
+  spec: { policyRef: { name: "plans" }, match: [{ key: "team", exact: team }], ...spec },
+});
+
+test("one page says that a customer is blocked after its trial, with its plan, events and adjustments", async (context) => {
+  const beginDay = await startOn(context, "2027-03-10", { plans });
+  const acme = { team: "acme", plan: "free" };
+  const trial = { limits: [{ name: "monthly", limit: 100_000 }], expiresAt: "2027-03-24T00:00:00Z" };
+  await administer("PUT", "/v1/overrides/default/acme", overrideOf("acme", trial));
+  await post(5, "/v1/check", hitsOf(acme, 85_000));
+  await adjust(5, "plans", "acme", { id: "ticket-4711", name: "monthly", used: 50_000, note: "Our retry loop, not their traffic" });
+  const page = await openLoaded(context, 5);
+  assert.deepEqual(await statusOf(page, "plans?key.team=acme"), ["Not blocked"]);
+  assert.deepEqual(await table(page, "customer-plan"),
+    [["monthly", "100,000", "the QuotaOverride acme: team is acme owner: direct, until 2027-03-24 00:00 UTC"]]);
+
+  // The page knows it before the customer's next request.
+  await beginDay("2027-03-25");
+  await page.clock.setFixedTime("2027-03-25T12:05:00Z");
+  const blocked = ["Blocked", "monthly has nothing left, and resets at 2027-04-01 00:00 UTC. The plan now allows 1,000."];
+  assert.deepEqual(await statusOf(page, "plans?key.team=acme"), blocked);
+  assert.equal((await fetch(`${url(5)}/v1/check`, { method: "POST", body: JSON.stringify(hitsOf(acme, 1)) })).status, 429);
+  await post(5, "/v1/check", hitsOf({ team: "other" }, 1000));
+  assert.deepEqual(await statusOf(page, "plans?key.team=acme"), blocked);
+  assert.deepEqual(await table(page, "customer-plan"), [["monthly", "1,000", "the policy"]]);
+  assert.equal(await page.locator("#customer-keys").innerText(), "Last sent: plan=free");
+  assert.deepEqual((await table(page, "customer-open"))[0].slice(2),
+    ["50,000 of 50,000 100 % The plan allows 1,000. A higher one covered more.", "–", "0", "–"]);
+  assert.deepEqual(await tableAtNoon(page, "customer-events"), [
+    ["2027-03-25 noon", "monthly", "request denied", "50,000 of 50,000"],
+    ["2027-03-10 noon", "monthly", "reached 80 %", "85,000 of 100,000"],
+  ]);
+  assert.deepEqual(await tableAtNoon(page, "customer-adjustments"), [
+    ["2027-03-10 noon", "monthly", "used set to 50,000", "ticket-4711", "anyone", "Our retry loop, not their traffic", "85,000 of 100,000"],
+  ]);
+  await assertAccessible(page);
+  await page.locator("#problem").waitFor({ state: "hidden" });
+  await shoot(page, "page-customer");
+  await page.setViewportSize({ width: 360, height: 640 });
+  await page.emulateMedia({ colorScheme: "dark" });
+  assert.deepEqual(await tooWide(page), []);
+  assert.match((await table(page, "customer-adjustments"))[0][2], /by anyone Our retry loop, not their traffic before: 85,000 of 100,000$/);
+  await assertAccessible(page);
+
+  await adjust(5, "plans", "acme", { id: "pay-81", name: "monthly", grant: 5000 });
+  await page.getByRole("button", { name: "Refresh" }).click();
+  await page.getByRole("heading", { name: "Not blocked" }).waitFor();
+  await page.route("**/v1/events/**", (route) => route.fulfill({ status: 503, json: { error: "no leader" } }));
+  assert.deepEqual(await statusOf(page, "plans?key.team=acme"), ["Not blocked"]);
+  assert.deepEqual(await table(page, "customer-events"), [["The events could not be read: no leader"]]);
+});
+
+test("a customer is called blocked only if its requests are denied, and the page says by what", async (context) => {
+  const daily = { name: "daily", algorithm: "FixedWindow", limit: 1, window: "24h" };
+  await startOn(context, "2027-03-10", {
+    plans,
+    shadow: { ...plans, domain: "shadow", enforcement: "Shadow" },
+    paced: { ...plans, domain: "paced", limits: [...plans.limits, daily] },
+    prepaid: ofTeams("prepaid", [credit]),
+    regional: { ...plans, domain: "regional" },
+    regions: { domain: "regional", countBy: ["team"], overrides: [{ match: [{ key: "region", exact: "eu" }], limits: [{ name: "day", limit: 9 }] }] },
+  });
+  for (const [client, hits, domain] of [
+    [{ team: "pro", plan: "pro" }, 5000], [{ team: "metered", plan: "metered" }, 1200], [{ team: "friend" }, 1000],
+    [{ team: "large" }, 998], [{ team: "a" }, 2000, "shadow"], [{ team: "a" }, 1, "paced"], [{ team: "a", region: "eu" }, 2, "regional"],
+    [{ team: "vague", plan: "longer than an account remembers".padEnd(256, ".") }, 1000],
+  ]) await post(5, "/v1/report", hitsOf(client, hits, domain));
+  await post(5, "/v1/holds", { ...hitsOf({ team: "busy" }, 1000), ttl: "10m" });
+  await send(5, [hitsOf({ team: "large" }, 7)]);
+  await administer("PUT", "/v1/overrides/default/friend", overrideOf("friend", { exempt: true }));
+  const page = await openLoaded(context, 5);
+  for (const [link, ...expected] of [
+    ["plans?key.team=metered", "Not blocked", "monthly is soft, so it denies nothing. Its overage is 200."],
+    ["plans?key.team=friend", "Not blocked", "It is exempt by the QuotaOverride default/friend."],
+    ["shadow?key.team=a", "Not blocked", "The policy denies nothing, because its enforcement is Shadow."],
+    ["plans?key.team=busy", "Blocked", "monthly has nothing left, and resets at 2027-04-01 00:00 UTC. Open reservations hold 1,000."],
+    ["plans?key.team=large", "Larger requests are denied", "monthly has 2 left. A request that needed more was denied at 2027-03-10 noon UTC."],
+    ["plans?key.team=vague", "Probably blocked", "monthly has nothing left, and resets at 2027-04-01 00:00 UTC.",
+      "Its limits depend on plan, which its account does not know."],
+    ["regional?key.team=a", "Unknown", "No account blocks it, but its other limits depend on region. Explain a decision with what it sends."],
+  ]) assert.deepEqual(await statusOf(page, link), expected);
+  assert.match((await statusOf(page, "paced?key.team=a")).join(" "), /^Blocked Denied: the limit daily of default\/paced has 0 of 1 left/);
+  assert.match((await statusOf(page, "prepaid?key.team=new")).join(" "), /^Blocked Denied: the limit credit of default\/prepaid/);
+  await assertAccessible(page);
+
+  assert.deepEqual(await statusOf(page, "plans?key.team=pro"), ["Not blocked"]);
+  assert.deepEqual(await table(page, "customer-plan"), [["monthly", "100,000", "the inline override: plan is pro"]]);
+  assert.match(await explained(page, () => page.getByRole("button", { name: "Explain a decision" }).click()),
+    /team=pro plan=pro in the domain default\s+Admitted.* 94999 of 100000 left/s);
+});
+
+test("the credit of a renamed balance is shown as retired, and its customer as blocked", async (context) => {
+  await startAlone(context, { plain: {} });
+  const write = (spec) => administer("PUT", "/v1/policies/default/prepaid",
+    { apiVersion: "quorate.dev/v1alpha1", kind: "QuotaPolicy", metadata: { name: "prepaid" }, spec });
+  await write(ofTeams("llm", [credit], { countBy: ["team", "user"] }));
+  await until("the node has a date", () => post(5, "/v1/explain", spending("llm", "any", {})));
+  await adjust(5, "prepaid", "", { id: "pay-1", client: { team: "acme", user: "ann" }, name: "credit", grant: 1000 });
+  await write(ofTeams("llm", [{ ...credit, name: "wallet" }]));
+  const page = await openLoaded(context, 5);
+  await customersAreRead(page);
+  assert.deepEqual(await table(page, "customers"),
+    [["team=acme user=ann", "credit retired", "0 of 1,000 usd-micro 0 %", "1,000 unusable", "–"]]);
+  assert.ok(await page.locator("#customers-statement").isHidden(), "a balance has no months");
+  for (const [keys, name] of [["key.team=acme", "credit retired team=acme user=ann"], ["key.team=acme&key.user=ann", "credit retired"]]) {
+    assert.match((await statusOf(page, `prepaid?${keys}`)).join(" "),
+      /^Blocked Denied: the limit wallet.* credit was retired with 1,000 usd-micro left/);
+    assert.deepEqual((await table(page, "customer-open")).map((row) => [row[0], row[4]]), [[name, "1,000 unusable"]]);
+  }
+  await assertAccessible(page);
+});
+
+test("a closed month is exported once it is final, and one that has lost a row says so", async (context) => {
+  const beginDay = await startOn(context, "2027-03-31", {
+    plans: { ...plans, limits: [{ ...plans.limits[0], timeZone: "America/Los_Angeles" }] },
+  });
+  await post(5, "/v1/report", hitsOf({ team: "Müller", plan: "metered" }, 1200));
+  const { hold } = await post(5, "/v1/holds", { ...hitsOf({ team: "late" }, 50), ttl: "1h" });
+  await beginDay("2027-04-01");
+  const page = await openLoaded(context, 5);
+  const files = [];
+  page.on("download", (file) => files.push(file));
+  const exported = async (form, result) => {
+    await form.getByRole("button", { name: "Export as CSV" }).click();
+    await form.getByRole("status").getByText(result).waitFor();
+  };
+  const saved = async (count) => {
+    await until("the file is saved", async () => files.length >= count);
+    assert.equal(files.length, count);
+    const [head, ...rows] = (await readFile(await files.at(-1).path(), "utf8")).trimEnd().split("\r\n");
+    return [files.at(-1).suggestedFilename(), head, ...rows.sort()];
+  };
+  await page.locator("#policies").getByRole("button", { name: "default/plans" }).click();
+  const dialog = page.getByRole("dialog");
+  const months = await dialog.getByLabel("Closed month").locator("option").allInnerTexts();
+  assert.deepEqual([months[0], months.at(-1)], ["March 2027", "March 2026"], "by the cluster's date, not the browser's");
+  await exported(dialog, /^Nothing was saved: .*not_final/);
+  await assertAccessible(page);
+
+  await post(5, `/v1/holds/${hold.id}/settle`, { hits: 30 });
+  await exported(dialog, "It has all periods that ended after 2027-03-01 08:00 and by 2027-04-01 07:00 UTC.");
+  const head = "\ufeffclient.team,name,unit,start,end,limit,granted,used,reserved,overage,final,planLimit,soft,retired,override,keys";
+  const march = "monthly,,2027-03-01T08:00:00Z,2027-04-01T07:00:00Z";
+  const metered = `"Müller",${march},1000,0,1200,0,200,true,1000,true,false,,"{""plan"":""metered""}"`;
+  assert.deepEqual(await saved(1), ["default-plans-2027-03.csv", head, metered, `late,${march},1000,0,30,0,0,true,1000,false,false,,"{}"`]);
+  if (shots) await dialog.locator("#policy-statement").screenshot({ path: join(shots, "page-month.png") });
+  await page.setViewportSize({ width: 360, height: 640 });
+  assert.deepEqual(await tooWide(page), []);
+  await page.keyboard.press("Escape");
+
+  await administer("DELETE", "/v1/accounts/default/plans?key.team=late");
+  const form = page.locator("#customers-statement");
+  await form.getByLabel("Periods of").selectOption("monthly");
+  await exported(form, /It may lack a part of the periods .* deleted: /);
+  assert.deepEqual(await saved(2), ["default-plans-monthly-2027-03-incomplete.csv", head, metered]);
+  assert.deepEqual(await tooWide(page), []);
+  await assertAccessible(page);
+
+  // Asunción skipped this midnight, and Havana had it twice.
+  const starts = await page.evaluate(async () => {
+    const { monthStart } = await import("./ui/statement.js");
+    return [[2023, 9, "America/Asuncion"], [2020, 10, "America/Havana"], [2027, 0, "Asia/Kathmandu"], [2027, 0, "UTC"]]
+      .map(([year, month, zone]) => monthStart(12 * (year - 1970) + month, zone));
+  });
+  assert.deepEqual(starts, ["2023-10-01T04:00:00Z", "2020-11-01T04:00:00Z", "2026-12-31T18:15:00Z", "2027-01-01T00:00:00Z"]);
+});
+
 test("names of customers stay text, and each leads to its own page", async (context) => {
   await startAlone(context, { odd: ofTeams("llm", [{ ...monthly, limit: 1e12 }]) });
   const names = new Map([
@@ -727,7 +946,9 @@ test("names of customers stay text, and each leads to its own page", async (cont
   ].map(([name, shown = name]) => [name, `team=${shown}`]));
   await until("the node has a date", () => post(5, "/v1/explain", spending("llm", "any", {})));
   for (const [index, name] of [...names.keys()].entries()) {
-    await adjust(5, "odd", name, { id: `<b>\u202e${"i".repeat(40)}${index}`, name: "monthly", used: 9e15 - index });
+    // Only a charge creates an account for a name with control characters.
+    await post(5, "/v1/report", spending("llm", name, { tokens: 1 }));
+    await adjust(5, "odd", name, { id: `<b>\u202e${"i".repeat(40)}${index}`, name: "monthly", used: 9e15 - index, note: name });
   }
   const page = await openLoaded(context, 5, { viewport: { width: 360, height: 900 } });
   await customersAreRead(page);
@@ -828,7 +1049,8 @@ test("the link to a customer leads to it after the token is entered", async (con
   assert.ok(await page.locator("#customer-account").isHidden());
   await page.keyboard.press("Enter");
   await customerIsRead(page);
-  assert.deepEqual((await table(page, "customer-adjustments"))[0].slice(1), ["credit", "grant of +50 usd-micro", "pay-1", "support"]);
+  assert.deepEqual((await table(page, "customer-adjustments"))[0].slice(1),
+    ["credit", "grant of +50 usd-micro", "pay-1", "support", "–", "0 of 0"]);
   assert.equal((await listed(page, () => page.getByRole("link", { name: "All customers" }).click()))[0][0], "team=search");
 });
 

@@ -17,13 +17,14 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; c
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 /// `page.js` and the modules that it imports.
-const SCRIPTS: [(&str, &str); 14] = [
+const SCRIPTS: [(&str, &str); 17] = [
     ("/ui/page.js", include_str!("ui/page.js")),
     ("/ui/api.js", include_str!("ui/api.js")),
     ("/ui/curves.js", include_str!("ui/curves.js")),
     ("/ui/customer.js", include_str!("ui/customer.js")),
     ("/ui/customers.js", include_str!("ui/customers.js")),
     ("/ui/dom.js", include_str!("ui/dom.js")),
+    ("/ui/events.js", include_str!("ui/events.js")),
     ("/ui/explain.js", include_str!("ui/explain.js")),
     ("/ui/links.js", include_str!("ui/links.js")),
     ("/ui/names.js", include_str!("ui/names.js")),
@@ -32,6 +33,8 @@ const SCRIPTS: [(&str, &str); 14] = [
     ("/ui/periods.js", include_str!("ui/periods.js")),
     ("/ui/policy.js", include_str!("ui/policy.js")),
     ("/ui/spec.js", include_str!("ui/spec.js")),
+    ("/ui/statement.js", include_str!("ui/statement.js")),
+    ("/ui/status.js", include_str!("ui/status.js")),
 ];
 
 pub(super) fn routes() -> Router<Arc<Doors>> {

@@ -16,8 +16,11 @@
  * @typedef {{policy: string, domain: string, hits: number, denied: number, error: number, clients: ClientUsage[]}} PolicyUsage
  * @typedef {{seconds: number, reporting: number, hits: number, denied: number, policies: PolicyUsage[]}} Usage
  * @typedef {{client: Client, name: string, unit: string | null, start: string, end: string | null, limit: number,
- *   granted: number, used: number, reserved: number, overage: number, final: boolean}} Period
- * @typedef {{id: string, name: string, grant?: number, used?: number, time: string, by: string}} Adjustment
+ *   granted: number, used: number, reserved: number, overage: number, final: boolean, planLimit: number, keys?: Client,
+ *   soft?: boolean, retired?: boolean, override?: string}} Period
+ * @typedef {{id: string, name: string, grant?: number, used?: number, time: string, by: string, note?: string, start?: string,
+ *   before?: {limit: number, granted: number, used: number}}} Adjustment
+ * @typedef {{time: string, data: Period & {threshold: number, denied?: boolean}}} ThresholdEvent
  * @typedef {{id: string, name: string, role: string, reachable: boolean}} Member
  * @typedef {{clusterId: string, leader: string | null, members: Member[]}} Cluster
  */
@@ -39,17 +42,25 @@ const send = (path, body, signal = AbortSignal.timeout(TIMEOUT)) => fetch(path, 
 });
 
 /**
- * Saves an answer as a file. A plain link would not send the token.
  * @param {string} path
- * @param {string} name
+ * @param {Response} response
+ * @param {{error?: string}} [answer]
+ */
+const refusal = (path, { status }, answer) => Object.assign(new Error(answer?.error ?? `${path}: status ${status}`), { status });
+
+/**
+ * Saves an answer as a file, and returns its headers. A plain link would not send the token.
+ * @param {string} path
+ * @param {string | ((headers: Headers) => string)} name
  * @param {AbortSignal} [signal] Replaces the usual timeout.
  */
 export async function download(path, name, signal) {
   const response = await send(path, undefined, signal);
-  if (!response.ok) throw new Error(`${path}: status ${response.status}`);
+  if (!response.ok) throw refusal(path, response, await response.json().catch(() => undefined));
   const href = URL.createObjectURL(await response.blob());
-  Object.assign(document.createElement("a"), { href, download: name }).click();
+  Object.assign(document.createElement("a"), { href, download: typeof name === "string" ? name : name(response.headers) }).click();
   setTimeout(() => URL.revokeObjectURL(href), TIMEOUT);
+  return response.headers;
 }
 
 /**
@@ -63,5 +74,5 @@ export async function ask(path, body, signal) {
   // A proxy in front of the node may send its errors as HTML.
   const answer = await response.json().catch(() => undefined);
   if (response.ok && answer) return answer;
-  throw Object.assign(new Error(answer?.error ?? `${path}: status ${response.status}`), { status: response.status });
+  throw refusal(path, response, answer);
 }

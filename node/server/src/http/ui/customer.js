@@ -1,17 +1,25 @@
-// The page of one customer: its open periods, its earlier ones and its adjustments.
+// The page of one customer: whether it is blocked, its plan, its periods, its events and its adjustments.
 
 import { ask } from "./api.js";
 import { amount, customerName, element, fill, find, foreign, number, row, setText, setTitle } from "./dom.js";
+import { readEvents, showEvents } from "./events.js";
 import { accountsLink, keyParameters } from "./links.js";
-import { leftText, meter, overageText, readNow, signed, timeText } from "./periods.js";
+import { leftNote, leftText, limitName, meter, overageText, readNow, signed, timeText } from "./periods.js";
+import { readStatus, showStatus } from "./status.js";
 
-/** @import {Adjustment, Client, Period} from "./api.js" */
+/** @import {Adjustment, Client, Period, Spec} from "./api.js" */
+/** @import {Customer} from "./status.js" */
 
 // As many as the node lists.
 const ADJUSTMENTS_MAX = 100;
 const ALL_ENDED = [["endedAfter", "1970-01-01T00:00:00Z"]];
 
 let requests = 0;
+/** @type {Client | undefined} */
+let shownKeys;
+
+/** The keys, such as a plan, that the accounts of the shown customer remember. */
+export const customerKeys = () => shownKeys;
 
 /**
  * @param {string} policy
@@ -37,25 +45,39 @@ async function readPeriods(policy, client, span) {
 /**
  * @param {string} policy
  * @param {Client} client
+ * @param {Spec} [spec]
  */
-async function readAccount(policy, client) {
+async function readAccount(policy, client, spec) {
+  // The figures are worth showing without the events.
+  const reading = readEvents(policy, client).catch((/** @type {Error} */ error) => error);
   const { periods, adjustments } = await readPeriods(policy, client, []);
   const { periods: ended } = await readPeriods(policy, client, ALL_ENDED);
   // A period may have ended between the two requests.
-  const open = periods.filter(({ name, start }) => !ended.some((other) => other.name === name && other.start === start));
-  return { open, ended: ended.sort((a, b) => b.start.localeCompare(a.start)), adjustments };
+  const open = periods.filter((period) => !ended.some((other) => identity(other) === identity(period)));
+  const deciding = open.filter(({ retired }) => !retired);
+  const keys = (deciding.length > 0 ? deciding : [...open, ...ended]).find((period) => period.keys)?.keys;
+  const customer = { policy, spec, client, keys, deciding, retired: open.filter(({ retired }) => retired) };
+  const [status, events] = await Promise.all([readStatus(customer), reading]);
+  return { customer, status, events, open, ended: ended.sort((a, b) => b.start.localeCompare(a.start)), adjustments };
 }
+
+/** @param {Period} period */
+const identity = ({ client, name, unit, retired, start }) => JSON.stringify([client, name, unit, retired, start]);
 
 /**
  * @param {Period} period
+ * @param {Customer} customer
  * @param {string} rest What is left, or whether it is final.
  * @param {string} restNote The same without the heading of its column.
  */
-function periodRow(period, rest, restNote) {
-  const { name, start, end, granted } = period;
+function periodRow(period, { client, spec }, rest, restNote) {
+  const { start, end, granted } = period;
   const span = () => (end ? [timeText(start), " to ", timeText(end)] : ["balance since ", timeText(start)]);
   const notes = granted === 0 ? [restNote] : [`${signed(granted)} granted`, restNote];
-  return row([[name, element("small", span(), { className: "narrow" })], span(), meter(period, notes),
+  // A retired account may have been counted by more keys than the page names.
+  const hasMoreKeys = Object.keys(period.client).some((key) => !Object.hasOwn(client, key));
+  const owner = hasMoreKeys ? [element("br"), element("small", customerName(period.client, spec?.domain))] : [];
+  return row([[...limitName(period), ...owner, element("small", span(), { className: "narrow" })], span(), meter(period, notes),
     granted === 0 ? "–" : signed(granted), rest, overageText(period)]);
 }
 
@@ -63,27 +85,33 @@ function periodRow(period, rest, restNote) {
  * @param {Adjustment} adjustment
  * @param {Period[]} periods They have the units.
  */
-function adjustmentRow({ id, name, grant, used = 0, time, by }, periods) {
-  const unit = periods.find((period) => period.name === name)?.unit;
+function adjustmentRow({ id, name, grant, used = 0, time, by, note, before, start }, periods) {
+  // A retired limit of the same name may have another unit.
+  const named = periods.filter((period) => period.name === name);
+  const unit = (named.find((period) => period.start === start) ?? named.find(({ retired }) => !retired) ?? named[0])?.unit;
   const change = grant === undefined ? `used set to ${amount(used, unit)}` : `grant of ${grant > 0 ? "+" : ""}${amount(grant, unit)}`;
-  const narrow = element("small", [foreign(id), ...(by ? [" by ", foreign(by)] : [])], { className: "narrow" });
-  return row([timeText(time, true), name, [change, narrow], foreign(id), foreign(by || "–")]);
+  const figures = before && `${number(before.used)} of ${number(BigInt(before.limit) + BigInt(before.granted))}`;
+  const narrow = [[foreign(id), ...(by ? [" by ", foreign(by)] : [])], note && foreign(note), figures && `before: ${figures}`]
+    .flatMap((line) => (line ? [element("small", line, { className: "narrow" })] : []));
+  return row([timeText(time, true), name, [change, ...narrow], foreign(id), foreign(by || "–"), foreign(note || "–"), figures ?? "–"]);
 }
 
 /** @param {Awaited<ReturnType<typeof readAccount>>} account */
-function showAccount({ open, ended, adjustments }) {
+function showAccount({ customer, status, events, open, ended, adjustments }) {
   const all = [...open, ...ended];
+  shownKeys = customer.keys;
+  showStatus(customer, status, events instanceof Error ? [] : events);
+  showEvents(events);
   find("customer-account").hidden = all.length === 0;
-  fill("customer-open", open.map((period) => periodRow(period, leftText(period), `${leftText(period)} left`)), "none");
+  fill("customer-open", open.map((period) => periodRow(period, customer, leftText(period), leftNote(period))), "none");
   fill("customer-ended", ended.map((period) => {
     const state = period.final ? "final" : "not final";
-    return periodRow(period, state, state);
+    return periodRow(period, customer, state, state);
   }), "none");
   find("customer-unsettled").hidden = ended.every((period) => period.final);
   fill("customer-adjustments", (adjustments ?? []).map((adjustment) => adjustmentRow(adjustment, all)),
     adjustments ? "none" : "Not listed, because the policy now counts by other keys.");
-  const isCut = adjustments?.length === ADJUSTMENTS_MAX;
-  setText("customer-adjustments-note", isCut ? `The latest ${number(ADJUSTMENTS_MAX)} of the last 35 days` : "Of the last 35 days");
+  setText("customer-adjustments-note", adjustments?.length === ADJUSTMENTS_MAX ? `The latest ${number(ADJUSTMENTS_MAX)}` : "");
   const missing = "This client has no account. It gets one with its first charge or adjustment.";
   setText("customer-missing", all.length === 0 ? missing : "");
 }
@@ -100,7 +128,8 @@ export function openCustomer(policy, client, domain) {
   setTitle({ page: find("customer-title").textContent ?? "" });
   setText("customer-policy", policy);
   /** @type {HTMLAnchorElement} */ (find("customer-back")).href = accountsLink(policy);
-  find("customer-account").hidden = true;
+  shownKeys = undefined;
+  for (const id of ["customer-status", "customer-account"]) find(id).hidden = true;
   for (const id of ["customer-time", "customer-missing", "customer-error"]) setText(id, "");
 }
 
@@ -108,10 +137,11 @@ export function openCustomer(policy, client, domain) {
  * If it fails, the figures stay with the time at which they were read.
  * @param {string} policy
  * @param {Client} client
+ * @param {Spec} [spec] Absent if the policy is deleted.
  */
-export async function readCustomer(policy, client) {
+export async function readCustomer(policy, client, spec) {
   const own = ++requests;
-  const account = await readAccount(policy, client).catch((/** @type {Error} */ error) => error);
+  const account = await readAccount(policy, client, spec).catch((/** @type {Error} */ error) => error);
   // The answer about another customer may come later.
   if (own !== requests) return;
   setText("customer-error", account instanceof Error ? `The account could not be read: ${account.message}` : "");

@@ -2,11 +2,12 @@
 // of the policy, so a list is read only when the user asks for it, and never polled.
 
 import { ask, download } from "./api.js";
-import { customerName, element, fill, find, number, row, setText } from "./dom.js";
+import { customerName, element, fill, find, number, offer, row, setText } from "./dom.js";
 import { accountsLink, keyParameters } from "./links.js";
 import { readEntries, unquoted } from "./names.js";
-import { leftText, meter, overageText, readNow } from "./periods.js";
+import { leftNote, leftText, limitName, meter, overageText, readNow } from "./periods.js";
 import { hasPeriods, namedLimitText } from "./spec.js";
+import { statementForm } from "./statement.js";
 
 /** @import {Period, Policy} from "./api.js" */
 /** @typedef {{periods: Period[], error?: Error}} Nearest */
@@ -23,6 +24,7 @@ const NO_CUSTOMERS = "No customers yet. A client appears with its first charge o
 const policyField = /** @type {HTMLSelectElement} */ (find("customers-policy"));
 const limitField = /** @type {HTMLSelectElement} */ (find("customers-limit"));
 const searchField = /** @type {HTMLInputElement} */ (find("customers-search"));
+const offerStatement = statementForm("customers-statement");
 /** @type {Map<string, Policy>} */
 let policies = new Map();
 /** @type {{policy: string, filter: string[][], periods: Period[], empty: string}} */
@@ -58,8 +60,8 @@ const failure = (error) => `The accounts could not be read: ${error.message}`;
 const rows = (policy, periods) => periods.map((period) => {
   const name = customerName(period.client, policies.get(policy)?.spec.domain);
   const link = element("a", name, { href: accountsLink(policy, period.client) });
-  return row([[link, element("small", period.name, { className: "narrow" })], period.name,
-    meter(period, [`${leftText(period)} left`]), leftText(period), overageText(period)]);
+  return row([[link, element("small", limitName(period), { className: "narrow" })], limitName(period),
+    meter(period, [leftNote(period)]), leftText(period), overageText(period)]);
 });
 
 /**
@@ -114,20 +116,11 @@ async function read() {
   setText("customers-time", answer.error ? "Reading failed" : readNow());
 }
 
-/**
- * Keeps the choice if it is still offered.
- * @param {HTMLSelectElement} field
- * @param {string[][]} options Each value and its text.
- * @param {string} chosen
- */
-function offer(field, options, chosen) {
-  field.replaceChildren(...options.map(([value, text]) => element("option", text, { value, selected: value === chosen })));
-}
-
 /** @param {string} chosen */
 function offerLimits(chosen) {
   const limits = policies.get(policyField.value)?.spec.limits.filter(hasPeriods) ?? [];
   offer(limitField, [["", "all"], ...limits.map((limit) => [limit.name, namedLimitText(limit)])], chosen);
+  offerStatement(policyField.value, policies.get(policyField.value)?.spec);
 }
 
 /**

@@ -87,6 +87,16 @@ export const action = (content, title, onclick) =>
   element("button", content, { type: "button", className: "link", title, onclick });
 
 /**
+ * Keeps the choice if it is still offered.
+ * @param {HTMLSelectElement} field
+ * @param {string[][]} options Each value and its text.
+ * @param {string} chosen
+ */
+export function offer(field, options, chosen) {
+  field.replaceChildren(...options.map(([value, text]) => element("option", text, { value, selected: value === chosen })));
+}
+
+/**
  * The first cell names the row.
  * @param {(Content | Content[])[]} cells
  */

@@ -47,18 +47,30 @@ export const clientLink = (client, domain, spec) =>
   action(clientName(client), "Explain this client", () => explainClient(client, domain, spec));
 
 /**
+ * The entries of a request that a policy would count for a client, and those of them that its conditions require.
+ * @param {Client} client
+ * @param {string} domain
+ * @param {Spec} [spec]
+ */
+export function requestEntries(client, domain, spec) {
+  // The usage has only the entries that the policy counts by. Without the others, the policy would not apply.
+  const required = (spec?.match ?? []).filter(({ key, not }) => !not && !Object.hasOwn(client, key))
+    .map((condition) => [condition.key, shownValue(domain, condition.key, example(condition))]);
+  // Requests have addresses, and the usage has their networks.
+  const addresses = (spec?.addresses ?? []).map(({ key }) => [key, firstAddress(client[key] ?? "")]);
+  /** @type {Client} */
+  const entries = { ...client, ...Object.fromEntries([...addresses, ...required]) };
+  return { entries, required };
+}
+
+/**
  * Fills in the fields for a client that a policy has counted, and explains it.
  * @param {Client} client
  * @param {string} domain
  * @param {Spec} [spec]
  */
 export function explainClient(client, domain, spec) {
-  // The usage has only the entries that the policy counts by. Without the others, the policy would not apply.
-  const required = (spec?.match ?? []).filter(({ key, not }) => !not && !Object.hasOwn(client, key))
-    .map((condition) => [condition.key, shownValue(domain, condition.key, example(condition))]);
-  // Requests have addresses, and the usage has their networks.
-  const addresses = (spec?.addresses ?? []).map(({ key }) => [key, firstAddress(client[key] ?? "")]);
-  const entries = { ...client, ...Object.fromEntries([...addresses, ...required]) };
+  const { entries, required } = requestEntries(client, domain, spec);
   setClient(entries);
   domainField.value = quoted(domain);
   for (const dialog of document.querySelectorAll("dialog")) dialog.close();

@@ -5,7 +5,10 @@ import { element, fill, find, foreign, row, setText } from "./dom.js";
 import { conditionsText, effectText } from "./spec.js";
 
 /** @import {Override, Spec} from "./api.js" */
-/** @typedef {{metadata: {name: string}, spec: Override, status: {state: string, message?: string, warnings?: string[]}}} QuotaOverride */
+/**
+ * @typedef {{metadata: {name: string}, spec: Override, owner: string,
+ *   status: {state: string, message?: string, warnings?: string[]}}} QuotaOverride
+ */
 
 const PAGE_SIZE = 10;
 

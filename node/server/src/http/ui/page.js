@@ -2,7 +2,7 @@
 
 import { ask, download, session } from "./api.js";
 import { remember, smallCurve } from "./curves.js";
-import { openCustomer, readCustomer } from "./customer.js";
+import { customerKeys, openCustomer, readCustomer } from "./customer.js";
 import { forgetCustomers, offerCustomers, showCustomers } from "./customers.js";
 import { action, amount, count, element, fill, find, foreign, number, row, rowInDomain, setText, setTitle } from "./dom.js";
 import { clientLink, explainClient, learnPolicies } from "./explain.js";
@@ -10,6 +10,7 @@ import { linked } from "./links.js";
 import { minutesOf, showHealth, showState, showTile, showTotals } from "./overview.js";
 import { clientFigures, LOWER_BOUNDS, openPolicy, refreshPolicy } from "./policy.js";
 import { limitText, unitOf } from "./spec.js";
+import { learnDate } from "./statement.js";
 
 const INTERVAL = 2000;
 // Policies and clients in their tables, and policies after "Show more".
@@ -37,6 +38,7 @@ function showCluster(cluster) {
   const nameOf = (id) => cluster.members.find((member) => member.id === id)?.name;
   const leader = nameOf(cluster.leader);
   showHealth(cluster);
+  learnDate(cluster.date);
   const seenBy = nameOf(cluster.node) ? `, as ${nameOf(cluster.node)} sees it` : "";
   setText("cluster", cluster.clusterId ? `Cluster ${cluster.clusterId}, revision ${cluster.revision}${seenBy}` : "");
   const members = cluster.members.toSorted((a, b) => byName(a.name, b.name));
@@ -68,6 +70,11 @@ async function loadPolicies() {
   else if (!linked().client) showCustomers();
 }
 
+function readLinkedCustomer() {
+  const { policy, client } = linked();
+  readCustomer(policy, client, policies.get(policy)?.spec);
+}
+
 /** Shows the page of one customer or that of the cluster, as the address says. */
 function followLink() {
   const { policy, client } = linked();
@@ -82,7 +89,7 @@ function followLink() {
     find("customer-explain").hidden = !policies.has(policy);
     scrollTo(0, 0);
     find("customer-title").focus({ preventScroll: true });
-    readCustomer(policy, client);
+    readLinkedCustomer();
     return;
   }
   offerCustomers(policies, policy);
@@ -183,7 +190,7 @@ find("csv").addEventListener("click", () =>
 
 addEventListener("hashchange", followLink);
 
-find("customer-refresh").addEventListener("click", () => readCustomer(linked().policy, linked().client));
+find("customer-refresh").addEventListener("click", readLinkedCustomer);
 
 find("customer-policy").addEventListener("click", () => {
   if (revision >= 0) openPolicy(linked().policy, policies, usage);
@@ -194,7 +201,7 @@ find("customer-explain").addEventListener("click", () => {
   const spec = policies.get(policy)?.spec;
   history.pushState(null, "", "#client");
   followLink();
-  explainClient(client, spec?.domain ?? "default", spec);
+  explainClient({ ...client, ...customerKeys() }, spec?.domain ?? "default", spec);
 });
 
 find("login").addEventListener("submit", (event) => {

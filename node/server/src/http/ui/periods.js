@@ -14,7 +14,22 @@ function sums({ limit, granted, used, reserved }) {
 }
 
 /** @param {Period} period */
-export const leftText = (period) => number(sums(period).left);
+export const left = (period) => sums(period).left;
+
+/**
+ * No request can use what a retired account has left.
+ * @param {Period} period
+ */
+export const leftText = (period) => (period.retired ? `${number(left(period))} unusable` : number(left(period)));
+
+/**
+ * The same without the heading of its column.
+ * @param {Period} period
+ */
+export const leftNote = (period) => (period.retired ? leftText(period) : `${leftText(period)} left`);
+
+/** @param {Period} period */
+export const limitName = ({ name, retired }) => (retired ? [name, " ", element("small", "retired", { className: "tag" })] : [name]);
 
 /** @param {Period} period */
 export const overageText = ({ overage }) => (overage > 0 ? element("span", overage, { className: "bad" }) : "–");
@@ -61,7 +76,9 @@ export function meter(period, notes) {
   const share = percent === undefined ? "" : `${percent === 0n && taken > 0n ? "<\u00a01" : number(percent)}\u00a0%`;
   const over = period.overage > 0 ? [`${number(period.overage)} overage`] : [];
   const narrow = element("small", [...notes, ...over].join(", "), { className: "narrow" });
-  const made = element("div", [element("p", [element("span", text), element("b", share)]), bar(period), narrow], { className: "meter" });
+  const plan = period.planLimit < period.limit ? [element("small", `The plan allows ${number(period.planLimit)}. A higher one covered more.`)] : [];
+  const figures = element("p", [element("span", text), element("b", share)]);
+  const made = element("div", [figures, bar(period), ...plan, narrow], { className: "meter" });
   if (taken >= allowed) made.dataset.level = "bad";
   else if (100n * taken >= NEAR_PERCENT * allowed) made.dataset.level = "warning";
   return made;

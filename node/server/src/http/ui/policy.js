@@ -6,6 +6,7 @@ import { count, element, fill, find, foreign, number, row, setText } from "./dom
 import { clientLink } from "./explain.js";
 import { openOverrides, refreshOverrides } from "./overrides.js";
 import { conditionsText, effectText, namedLimitText } from "./spec.js";
+import { statementForm } from "./statement.js";
 
 /** @import {ClientUsage, Limit, Policy, Spec, Usage} from "./api.js" */
 /** @import {Content} from "./dom.js" */
@@ -16,6 +17,7 @@ const ENFORCEMENT = { Enforce: "denies what exceeds a limit", Shadow: "counts, b
 const FALLBACKS = ["quorate/default", "quorate/bucket"];
 
 const dialog = /** @type {HTMLDialogElement} */ (find("policy"));
+const offerStatement = statementForm("policy-statement");
 /** @type {{name: string, revision?: number}} */
 let shown = { name: "" };
 
@@ -95,6 +97,7 @@ export function refreshPolicy(policies, usage) {
     find("policy-facts").replaceChildren(...(policy ? facts(shown.name, policy) : deleted));
     find("policy-accounts").hidden = !policy?.spec.accounts;
     if (policy?.spec.accounts) showNearest(shown.name);
+    offerStatement(shown.name, policy?.spec);
   }
   refreshOverrides(policy?.spec);
   find("policy-curve").replaceChildren(largeCurve(shown.name));
