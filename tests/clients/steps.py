@@ -22,6 +22,8 @@ DEFAULTS = {
     "reserve": {**CHARGE, "ttlMs": 60_000},
     "settle": {},
     "account": {},
+    "adjust": {},
+    "periods": {"complete": False},
     "events": {"after": ""},
     "cancel": {},
 }
