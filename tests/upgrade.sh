@@ -9,7 +9,7 @@ tests=$(test_program upgrade)
 export RELEASE_BEFORE=$previous/ratelimiter
 case ${PREVIOUS:-} in
 0.1.0) exec "$tests" from_0_1_ "$@" ;;
-0.2.0) exec "$tests" --skip from_0_1_ --skip from_0_3_ --skip since_0_ "$@" ;;
-0.3.0) exec "$tests" --skip from_0_1_ --skip from_0_2_ --skip since_0_4_ "$@" ;;
-*) exec "$tests" --skip from_0_ "$@" ;;
+0.2.0) exec "$tests" --skip from_0_1_ --skip from_0_3_ --skip from_0_4_ --skip since_0_ "$@" ;;
+0.3.0) exec "$tests" --skip from_0_1_ --skip from_0_2_ --skip from_0_4_ --skip since_0_4_ "$@" ;;
+*) exec "$tests" --skip from_0_1_ --skip from_0_2_ --skip from_0_3_ "$@" ;;
 esac

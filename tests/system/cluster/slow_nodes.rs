@@ -8,7 +8,8 @@ use quorate_harness::cluster::{Cluster, ClusterBuilder, Node, Signal, TIMEOUT, e
 use quorate_harness::files::repository_path;
 use quorate_harness::load::Load;
 
-async fn start() -> Cluster {
+/// Three nodes whose disks [`delay_flushes`] can slow down.
+pub async fn start() -> Cluster {
     let builder = ClusterBuilder::new(3).set("DEFAULT_LIMIT", "100000000/24h").set("LD_PRELOAD", "{dir}/slow.so");
     let cluster = builder.under_load().build().await;
     let (source, library) = (repository_path("tests/system/cluster/slow_flushes.c"), cluster.dir().join("slow.so"));
@@ -20,7 +21,7 @@ async fn start() -> Cluster {
     cluster
 }
 
-fn delay_flushes(node: &Node, milliseconds: u32) {
+pub fn delay_flushes(node: &Node, milliseconds: u32) {
     fs::write(node.data_dir().with_extension("delay"), milliseconds.to_string()).unwrap();
 }
 

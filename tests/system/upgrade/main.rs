@@ -17,6 +17,7 @@ use serde_json::{Value, json};
 
 mod accounts;
 mod bindings;
+mod invoices;
 mod level_4_state;
 mod levels;
 mod under_load;

@@ -68,11 +68,22 @@ impl<'a> Gateway<'a> {
 /// Identifies a period of a customer: the end of a day, or `None` for the balance.
 type PeriodEnd = Option<String>;
 
-/// The customer, period, `granted` and threshold of an event. No two events may have the same.
-pub type EventKey = (String, PeriodEnd, i64, u64);
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Cause {
+    Reached(u64),
+    /// A request needed more than was left.
+    Denied,
+}
+
+/// The customer, period, `granted` and cause of an event. No two events may have the same.
+pub type EventKey = (String, PeriodEnd, i64, Cause);
 
 pub fn event_key(Event { data, .. }: &Event) -> EventKey {
-    (data.period.client_id().to_owned(), data.period.end.clone(), data.period.granted, data.threshold)
+    let period = &data.period;
+    // Only a denial announces 100 % while something is left.
+    let is_denied = data.threshold == 100 && period.used < period.limit.saturating_add_signed(period.granted);
+    let cause = if is_denied { Cause::Denied } else { Cause::Reached(data.threshold) };
+    (period.client_id().to_owned(), period.end.clone(), period.granted, cause)
 }
 
 /// The customer and period, with `granted` and `used`.
@@ -160,11 +171,15 @@ impl Customer {
     }
 
     /// Sends a request that must be admitted exactly if the credit covers it. Returns the answer if so.
-    async fn ask(&self, gateway: &mut Gateway<'_>, path: &str, body: &Value, tokens: u64) -> Option<Value> {
+    async fn ask(&mut self, gateway: &mut Gateway<'_>, path: &str, body: &Value, tokens: u64) -> Option<Value> {
         let response = gateway.send(path, body).await;
         let is_covered = self.spent + PRICE * tokens <= FIRST_CREDIT + self.granted;
         assert_eq!(response.status, if is_covered { 200 } else { 429 }, "{body}: {}", response.text());
         gateway.counts.denied.update(|count| count + u64::from(!is_covered));
+        let has_some_left = self.spent < FIRST_CREDIT + self.granted;
+        if !is_covered && has_some_left && PRICE * tokens <= self.left_at_grant() {
+            self.events.insert((self.name.clone(), None, self.granted.cast_signed(), Cause::Denied));
+        }
         is_covered.then(|| response.json()).inspect(|answer| self.assert_enforced(answer, tokens))
     }
 
@@ -175,17 +190,22 @@ impl Customer {
         assert_eq!(used, [earlier + tokens, self.spent + PRICE * tokens].map(Some), "{}: {answer}", self.name);
     }
 
+    fn left_at_grant(&self) -> u64 {
+        (FIRST_CREDIT + self.granted).saturating_sub(self.spent_at_grant)
+    }
+
     fn charge(&mut self, day_ends: &str, tokens: u64) {
         let of_day = self.tokens.entry(day_ends.to_owned()).or_default();
         *of_day += tokens;
         self.spent += PRICE * tokens;
-        let left_at_grant = (FIRST_CREDIT + self.granted).saturating_sub(self.spent_at_grant);
+        let of_day = *of_day;
         for (end, granted, used, allowed) in [
-            (Some(day_ends.to_owned()), 0, *of_day, DAILY_TOKENS),
-            (None, self.granted.cast_signed(), self.spent - self.spent_at_grant, left_at_grant),
+            (Some(day_ends.to_owned()), 0, of_day, DAILY_TOKENS),
+            (None, self.granted.cast_signed(), self.spent - self.spent_at_grant, self.left_at_grant()),
         ] {
             let reached = THRESHOLDS.into_iter().filter(|percent| allowed > 0 && 100 * used >= percent * allowed);
-            self.events.extend(reached.map(|percent| (self.name.clone(), end.clone(), granted, percent)));
+            self.events
+                .extend(reached.map(|percent| (self.name.clone(), end.clone(), granted, Cause::Reached(percent))));
         }
     }
 }

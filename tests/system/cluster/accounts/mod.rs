@@ -2,16 +2,19 @@
 
 mod access;
 mod dates;
+mod denials;
 mod envoy;
 mod failures;
+mod flood;
 mod ledger;
 mod lists;
 mod overrides;
 mod recovery;
 mod refusals;
+mod reports;
 
-use quorate_harness::accounts::{Period, account_policy, credit, periods};
-use quorate_harness::client::HttpResponse;
+use quorate_harness::accounts::{EVENTS, Period, account_policy, credit, periods};
+use quorate_harness::client::{HttpResponse, check_body};
 use quorate_harness::cluster::{Cluster, ClusterBuilder, Node};
 use quorate_harness::overrides::{BillingDay, dated_cluster};
 use serde_json::{Value, json};
@@ -34,6 +37,43 @@ async fn cluster(nodes: u8) -> Cluster {
 
 async fn post(node: &Node, path: &str, body: &Value) -> HttpResponse {
     node.client().post(path, body).await.unwrap()
+}
+
+/// The body of a check, reservation or report of the client with this `plan`.
+fn on_plan(client: &str, plan: &str, tokens: u64) -> Value {
+    let mut body = check_body(&[("client_id", client), ("plan", plan)], 0);
+    body["costs"] = json!({"tokens": tokens});
+    body
+}
+
+fn with_id(mut body: Value, id: &str) -> Value {
+    body["id"] = id.into();
+    body
+}
+
+/// Like [`tokens_and_credit`], with 100,000 tokens for `plan=pro`, and events at 100 % too.
+fn free_and_pro() -> Value {
+    let mut policy = account_policy(&json!([monthly(1000), credit(100)]), &[80, 100]);
+    policy["spec"]["overrides"] =
+        json!([{"match": [{"key": "plan", "exact": "pro"}], "limits": [{"name": "monthly", "limit": 100_000}]}]);
+    policy
+}
+
+/// The threshold of each event of a client, and whether a denial caused it.
+async fn announced(node: &Node, client: &str) -> Vec<(u64, bool)> {
+    let response = node.admin_client().get(&format!("{EVENTS}?key.client_id={client}")).await.unwrap();
+    let page: Value = response.expect_status(200).json();
+    let events = page["events"].as_array().unwrap().iter().map(|event| &event["data"]);
+    events.map(|data| (data["threshold"].as_u64().unwrap(), data["denied"] == true)).collect()
+}
+
+/// The sum of a counter over all running nodes.
+async fn metric_sum(cluster: &Cluster, name: &str) -> u64 {
+    let mut sum = 0;
+    for node in cluster.nodes().iter().filter(|node| node.is_running()) {
+        sum += node.client().metric(name).await.unwrap();
+    }
+    sum
 }
 
 /// The open period of one client and limit.

@@ -118,7 +118,8 @@ async fn id_of_an_adjustment_counts_once_and_for_one_body() {
     assert_eq!(open_period(cluster.node(2), "a", "credit").await.granted, 5);
     let deleted = cluster.node(0).admin_client().send(Method::DELETE, &forget, "".into()).await.unwrap();
     assert_eq!(deleted.json::<Value>(), json!({"deleted": true}));
-    assert_eq!(adjust(1, &grant("pay", "a", 5)).await.json::<Value>(), json!({"repeated": true}));
+    let before = json!({"limit": 100, "planLimit": 100, "granted": 0, "used": 0, "reserved": 0});
+    assert_eq!(adjust(1, &grant("pay", "a", 5)).await.json::<Value>(), json!({"repeated": true, "before": before}));
     assert_eq!(periods(&mut cluster.node(2).admin_client(), "").await, []);
 }
 
