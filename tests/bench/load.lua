@@ -1,7 +1,8 @@
 -- The load of `make bench`, for wrk. Arguments: the kind of request, the prefix of keys, their number, and the first.
 --
 -- All requests are created before the first is sent, so that the load generator uses little processor time during the
--- measurement. Consecutive requests have distant keys, so that they are not neighbours in the table of counters.
+-- measurement. Only an id is filled in later. Consecutive requests have distant keys, so that they are not neighbours in the
+-- table of counters.
 
 local PER_BATCH = 100
 local STEP = 7919 -- a prime, so that all keys are used for any round number of them
@@ -9,6 +10,12 @@ local STEP = 7919 -- a prime, so that all keys are used for any round number of 
 local requests = {}
 local count = 0
 local at = 0
+
+-- An id has 16 hex digits that differ between processes, and then the number of its request. It ends the body.
+local ID_END = '%016d"}'
+local ID_BYTES = 32
+local id_format
+local sent = 0
 
 local function check(key, more)
   return '{"descriptors":[[{"key":"client_id","value":"' .. key .. '"}]]' .. (more or "") .. "}"
@@ -28,6 +35,14 @@ local make = {
   costs = function(next_key)
     local body = check(next_key(), ',"costs":{"input":4000,"output":500,"usd":63600}')
     return wrk.format("POST", "/v1/check", { ["Content-Type"] = "application/json" }, body)
+  end,
+  report = function(next_key)
+    return wrk.format("POST", "/v1/report", { ["Content-Type"] = "application/json" }, check(next_key(), ',"hits":1'))
+  end,
+  report_with_id = function(next_key)
+    local body = check(next_key(), ',"hits":1,"id":"' .. ("0"):rep(ID_BYTES) .. '"')
+    local whole = wrk.format("POST", "/v1/report", { ["Content-Type"] = "application/json" }, body)
+    return whole:sub(1, #whole - ID_BYTES - #'"}')
   end,
   proxied = function(next_key)
     return wrk.format("GET", "/", { ["X-Client-Id"] = next_key() })
@@ -62,6 +77,11 @@ function init(arguments)
     key = (key + STEP) % keys
     return prefix .. key
   end
+  if kind == "report_with_id" then
+    local random = assert(io.open("/dev/urandom", "rb"))
+    id_format = ("%02x"):rep(8):format(random:read(8):byte(1, 8)) .. ID_END
+    random:close()
+  end
   -- Every key is used once before the first is used again.
   count = kind == "batch" and math.ceil(keys / PER_BATCH) or keys
   for i = 1, count do
@@ -71,6 +91,10 @@ end
 
 function request()
   at = at % count + 1
+  if id_format then
+    sent = sent + 1
+    return requests[at] .. id_format:format(sent)
+  end
   return requests[at]
 end
 

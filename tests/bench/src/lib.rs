@@ -96,6 +96,8 @@ pub struct Sizes {
     overrides: overrides::OverrideSizes,
     #[command(flatten)]
     accounts: accounts::AccountSizes,
+    #[command(flatten)]
+    reports: accounts::reports::ReportSizes,
 }
 
 /// A part has its own servers, and its own table in `tests/bench/tables`.
@@ -141,6 +143,8 @@ pub enum Part {
     Overrides,
     /// Decisions with accounts and with units, the memory of an account, and exports under load.
     Accounts,
+    /// Reports to accounts with ids, next to reports without, for five minutes each.
+    Reports,
     /// Decisions through Envoy, which must be installed: with a binding, next to the rate limit service.
     Bindings,
     /// The operator with many clusters and many policies; etcd and kube-apiserver must be installed.
@@ -177,6 +181,7 @@ impl Part {
             Self::Locks => locks::measure(options).await,
             Self::Overrides => overrides::measure(options, sizes.overrides).await,
             Self::Accounts => accounts::measure(options, sizes.accounts).await,
+            Self::Reports => accounts::reports::measure(options, sizes.reports).await,
             Self::Bindings => bindings::measure(options).await,
             Self::Operator => {
                 let mut figures = operator::many_clusters(sizes.operator).await?;

@@ -17,6 +17,10 @@ pub enum RequestKind {
     Hits,
     /// The same with costs in three units.
     Costs,
+    /// `POST /v1/report` of one hit.
+    Report,
+    /// The same with an id that no other report has.
+    ReportWithId,
     /// `POST /throttle` of throttlecrab-server.
     Throttle,
     /// Envoy's rate limit service over gRPC, admitted. All requests are of one client.
@@ -46,6 +50,8 @@ impl RequestKind {
             Self::Batch => "batch",
             Self::Hits => "hits",
             Self::Costs => "costs",
+            Self::Report => "report",
+            Self::ReportWithId => "report_with_id",
             Self::Throttle => "throttle",
             Self::Proxied => "proxied",
             Self::Envoy => unreachable!("wrk does not speak gRPC"),
@@ -62,6 +68,8 @@ impl RequestKind {
             | Self::Batch
             | Self::Hits
             | Self::Costs
+            | Self::Report
+            | Self::ReportWithId
             | Self::Throttle
             | Self::Envoy
             | Self::Proxied => PREFIX,

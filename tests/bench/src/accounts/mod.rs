@@ -1,6 +1,8 @@
-//! Measures what accounts and units cost: decisions and memory. `export` measures the export of periods under load.
+//! Measures what accounts and units cost: decisions and memory. `export` measures the export of periods under load, and
+//! `reports` what ids cost a report.
 
 mod export;
+pub mod reports;
 
 use std::process::Command;
 
