@@ -1,6 +1,6 @@
 //! An adjustment as an administrator sends it, before a node has matched it.
 
-use quorate_limits::{AccountChange, Adjust, ClusterTime, PolicyName, Rules};
+use quorate_limits::{AccountChange, AccountCommand, Adjust, ClusterTime, PolicyName, Rules};
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Adjusting {
@@ -9,14 +9,19 @@ pub struct Adjusting {
     pub limit: String,
     pub change: AccountChange,
     pub id: String,
+    pub note: Option<String>,
 }
 
 impl Adjusting {
     /// `None` if there is no such policy.
-    pub fn command(&self, rules: &Rules, now: ClusterTime) -> Option<Adjust> {
-        let Self { policy, client, limit, change, id } = self.clone();
+    pub fn command(&self, rules: &Rules, now: ClusterTime) -> Option<AccountCommand> {
+        let Self { policy, client, limit, change, id, note } = self.clone();
         let (revision, charge) = rules.match_account(&policy, &client, rules.date(now))?;
         let fingerprint = Adjust::fingerprint(&client, &limit, change);
-        Some(Adjust { revision, charge, limit, change, id, fingerprint, by: "billing".to_owned() })
+        let adjust = Box::new(Adjust { revision, charge, limit, change, id, fingerprint, by: "billing".to_owned() });
+        Some(match note {
+            Some(note) => AccountCommand::AdjustWithNote(adjust, note),
+            None => AccountCommand::Adjust(adjust),
+        })
     }
 }

@@ -46,6 +46,9 @@ fn record(seed: u64, level: u32, entries: usize) -> Vec<u8> {
         if history.log.len() >= entries / 2 {
             history.favour_accounts();
         }
+        if history.log.len() >= entries * 3 / 4 {
+            history.favour_plans();
+        }
         history.step().unwrap();
     }
     let record = |batch: &Batch| {

@@ -5,7 +5,8 @@
 //! such outcome. [`Generator`] makes random policies and requests, and [`History`] sends them to both.
 //!
 //! The [`Model`] needs only commands and their outcomes, so it leaves the numbers of accounts open. A [`History`] also lists all
-//! accounts and events after each step, and compares them with an exact model of their own.
+//! accounts, events and adjustments after each step, and compares them with an exact model of their own. That has the rules of
+//! the latest feature level; `golden` keeps those of the released ones.
 //!
 //! The module `relations` needs no model: it compares two runs of the product.
 #![allow(
@@ -28,6 +29,8 @@ mod model;
 mod relations;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod upgrade;
 
 pub use generator::Generator;
 pub use history::History;

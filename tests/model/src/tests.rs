@@ -49,6 +49,11 @@ fn random_histories_with_accounts_add_up_and_have_each_event_once() {
     assert_allowed("the model of accounts", 40_000, History::favour_accounts);
 }
 
+#[test]
+fn random_histories_with_changing_plans_have_the_right_limits_and_events() {
+    assert_allowed("the model of plans", 12_000, History::favour_plans);
+}
+
 /// Feature level 2 has known defects, so it shows that the model and its generator find them.
 #[test]
 fn defects_of_feature_level_2_are_found_in_random_histories() {

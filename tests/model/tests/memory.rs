@@ -8,8 +8,9 @@ use std::sync::Arc;
 
 use quorate_limits::feature_level::LATEST;
 use quorate_limits::{
-    Acquire, Algorithm, Attempt, Batch, ClusterTime, Command, Date, Decoder, Enforcement, KeyMatch, Limit, LimitValues,
-    LockCommand, LockName, Matched, OnExpiry, OnUnavailable, Outcome, OverrideChange, Owner, Part, Policy, PolicyName,
+    AccountOptions, AccountPosition, Acquire, Algorithm, Attempt, Batch, Calendar, ClusterTime, Command, Date, Decoder,
+    Descriptor, Enforcement, KeyMatch, Limit, LimitValues, LockCommand, LockName, Matched, OnExpiry, OnUnavailable,
+    Outcome, Override, OverrideChange, Owner, Part, Period, PeriodSpan, Policy, PolicyChange, PolicyName,
     PolicyOptions, QuotaOverride, Request, RequestKey, ReservationCommand, ReservationId, Reserve, Run, SessionId,
     Settings, StateMachine, ValueMatch, Wait,
 };
@@ -164,6 +165,7 @@ fn counted_bytes_cover_real_bytes_and_are_less_than_three_times_as_many() {
     // In the same test, because the allocator counts for all threads.
     overrides_take_at_most_300_bytes_and_count_about_as_many();
     snapshot_is_decoded_into_the_memory_of_released_counters();
+    account_with_a_plan_takes_at_most_300_bytes_and_a_report_id_40();
 }
 
 fn allocated() -> usize {
@@ -215,4 +217,67 @@ fn overrides_take_at_most_300_bytes_and_count_about_as_many() {
         ((node.allocated() - before) as u64 / RECORDS, node.machine.rules().overrides().bytes() / RECORDS);
     println!("figure: override with an expiry: {real} bytes, {counted} counted");
     assert!(real <= 300 && (real * 9 / 10..2 * real).contains(&counted));
+}
+
+/// A monthly limit with accounts, and a higher one for `plan=pro`.
+fn price_list(plain: &Policy) -> Policy {
+    let calendar = Some(Calendar { period: Period::Month, time_zone: "UTC".into(), starts_on: 1 });
+    let monthly = Limit {
+        algorithm: Algorithm::CalendarWindow,
+        window_ns: Period::Month.nominal_ns(),
+        calendar,
+        ..plain.limits[0].clone()
+    };
+    let pro = Override {
+        matches: vec![KeyMatch { key: "plan".to_owned(), value: ValueMatch::Exact("pro".to_owned()) }],
+        limits: vec![Limit { limit: 100_000, burst: 100_000, ..monthly.clone() }],
+        priority: 0,
+    };
+    let accounts = Some(AccountOptions { thresholds: vec![80, 100], keep_periods: 2 });
+    Policy {
+        name: PolicyName { namespace: "billing".to_owned(), name: "plans".to_owned() },
+        domain: "billing".to_owned(),
+        limits: vec![monthly],
+        overrides: vec![pro],
+        options: PolicyOptions { accounts, ..PolicyOptions::default() },
+        ..plain.clone()
+    }
+}
+
+fn account_with_a_plan_takes_at_most_300_bytes_and_a_report_id_40() {
+    // Enough for the empty places in the tables to be typical.
+    const ACCOUNTS: u64 = 20_000;
+    let mut node = Node::new(Algorithm::FixedWindow, 1);
+    let date = Date::from_seconds(1_800_000_000);
+    node.machine
+        .apply(&Batch { stamp: ClusterTime(0), parts: vec![Part::SetDate(Some(date.offset_from(ClusterTime(0))))] });
+    let policy = price_list(node.machine.rules().policies().next().unwrap().3);
+    node.send(vec![Command::ChangePolicies(PolicyChange::Put(Owner::Api, vec![policy.clone()]))]);
+    let rules = node.machine.rules();
+    let report = |number: u64, has_id: bool| -> Command {
+        let client = format!("customer-{number:06}");
+        let descriptor = Descriptor { is_report: true, ..Descriptor::of([("client_id", &*client), ("plan", "pro")]) };
+        let mut matched = rules.match_request(&Request::of("billing", descriptor));
+        rules.resolve_periods(&mut matched, date);
+        let Matched { revision, charges, .. } = matched;
+        if !has_id {
+            return Command::Decide { revision, charges };
+        }
+        let key = Some(rules.request_key("meter", "billing", &number.to_string(), b""));
+        let attempt = Attempt { revision, charges, partial: false, key, reserve: None, owner: None };
+        ReservationCommand::Report(Box::new(attempt)).into()
+    };
+    let [account, id] = [false, true].map(|has_id| {
+        let before = node.allocated();
+        for first in (0..ACCOUNTS).step_by(100) {
+            node.send((first..first + 100).map(|number| report(number, has_id)).collect());
+        }
+        (node.allocated() - before) as u64 / ACCOUNTS
+    });
+    println!("figure: account with a plan: {account} bytes; id of a report: {id} bytes");
+    let page = node.machine.accounts(&policy.name, AccountPosition::default()).unwrap();
+    let (_, row) = page.periods(PeriodSpan::Open).next().unwrap();
+    assert_eq!(row.terms.unwrap().keys.unwrap().iter().collect::<Vec<_>>(), [("plan", "pro")]);
+    assert_eq!((row.used, node.machine.report_ids()[0].ids), (2, ACCOUNTS));
+    assert!(account <= 300 && id <= 40);
 }

@@ -2,9 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_limits::{
-    AccountChange, AccountOptions, Algorithm, Consistency, Costs, Descriptor, Limit, Policy, Request,
-};
+use quorate_limits::{AccountChange, AccountOptions, Algorithm, Consistency, Costs, Limit, Policy, Request, TOTAL_MAX};
 
 use super::{CLIENTS, Generator, PLANS};
 use crate::SECOND;
@@ -22,6 +20,10 @@ impl Generator {
 
     pub fn happens_with_accounts(&mut self, percent: u64) -> bool {
         self.has_accounts && self.happens(percent)
+    }
+
+    pub fn happens_with_invoices(&mut self, percent: u64) -> bool {
+        self.has_invoices && self.happens(percent)
     }
 
     pub(super) fn unit(&mut self, algorithm: Algorithm) -> Option<Arc<str>> {
@@ -47,6 +49,11 @@ impl Generator {
     pub(super) fn change_accounting(&mut self, policy: &mut Policy) {
         let first = policy.limits[0].clone();
         match self.below(6) {
+            _ if self.happens_with_invoices(25) => {
+                // Limits are retired, and come back.
+                let name = if first.name == "one" { "first" } else { "one" };
+                limits_mut(policy).filter(|it| it.name == first.name).for_each(|it| name.clone_into(&mut it.name));
+            }
             0 => {
                 let unit = self.unit(first.algorithm);
                 limits_mut(policy).filter(|it| it.name == first.name).for_each(|it| it.unit.clone_from(&unit));
@@ -95,13 +102,28 @@ impl Generator {
         }
     }
 
+    /// What was spent already. Some reports have nothing to charge.
+    pub fn report(&mut self) -> Request {
+        let hits = if self.happens(30) { 0 } else { self.hits().cast_signed() };
+        let (mut request, costs) = (self.request(hits), self.costs());
+        for descriptor in &mut request.descriptors {
+            (descriptor.costs, descriptor.is_report) = (costs.clone(), true);
+        }
+        request
+    }
+
     /// The keys of a client as an administrator names them.
     pub fn client(&mut self) -> Vec<(String, String)> {
         let client = self.one_of(&[CLIENTS[0], CLIENTS[0], CLIENTS[1]]);
-        client_of(&Descriptor::of([("client_id", client), ("plan", self.one_of(&PLANS))]))
+        let plan = self.one_of(&PLANS);
+        client_of(&self.keys(client, plan))
     }
 
     pub fn account_change(&mut self) -> AccountChange {
+        if self.happens_with_invoices(6) {
+            // The second one in the same direction is out of bounds.
+            return AccountChange::Grant(TOTAL_MAX.cast_signed() / 5 * self.one_of(&[3, -3]));
+        }
         let amount = if self.happens(15) { 0 } else { self.hits() };
         let changes =
             [AccountChange::Grant(amount.cast_signed() * self.one_of(&[1, 1, -1])), AccountChange::Used(amount)];

@@ -5,10 +5,11 @@
 
 mod accounts;
 mod keys;
+mod tested_keys;
 
 use std::sync::Arc;
 
-use quorate_limits::feature_level::{ACCOUNTS, CLIENT_QUOTAS, ISOLATION, RESERVATIONS};
+use quorate_limits::feature_level::{ACCOUNTS, CLIENT_QUOTAS, INVOICES, ISOLATION, RESERVATIONS};
 use quorate_limits::{
     Acquire, AddressKey, Algorithm, Calendar, Consistency, Costs, Date, Descriptor, Enforcement, GivenLimit, KeyMatch,
     Limit, LimitValues, LockName, OnExpiry, OnUnavailable, Overdraft, Override, Period, Policy, PolicyName,
@@ -34,6 +35,7 @@ macro_rules! variant {
     }};
 }
 
+#[allow(clippy::struct_excessive_bools, reason = "they are independent facts")]
 pub struct Generator {
     random: Xoshiro256PlusPlus,
     domain: &'static str,
@@ -43,7 +45,9 @@ pub struct Generator {
     newest: u64,
     has_kept_use: bool,
     has_accounts: bool,
+    has_invoices: bool,
     favours_accounts: bool,
+    varies_keys: bool,
 }
 
 impl Generator {
@@ -55,7 +59,9 @@ impl Generator {
             newest: u64::from(feature_level >= CLIENT_QUOTAS),
             has_kept_use: feature_level >= ISOLATION,
             has_accounts: feature_level >= ACCOUNTS,
+            has_invoices: feature_level >= INVOICES,
             favours_accounts: false,
+            varies_keys: false,
         }
     }
 
@@ -239,8 +245,11 @@ impl Generator {
     }
 
     fn positive_condition(&mut self) -> KeyMatch {
-        let (key, text) =
-            if self.happens(60) { ("plan", self.one_of(&PLANS)) } else { ("client_id", self.one_of(&CLIENTS)) };
+        let (key, text) = match self.tested_region() {
+            Some(region) => region,
+            None if self.happens(60) => ("plan", self.one_of(&PLANS)),
+            None => ("client_id", self.one_of(&CLIENTS)),
+        };
         let values = [
             ValueMatch::Exact(text.to_owned()),
             ValueMatch::Prefix(text.to_owned()),
@@ -283,10 +292,11 @@ impl Generator {
             let client = self.weighted(&CLIENTS, |client| if *client == CLIENTS[0] { 4 } else { 1 });
             let plan = self.weighted(&PLANS, |plan| if *plan == "none" { 3 } else { 1 });
             Descriptor {
-                entries: Descriptor::of([("client_id", client), ("plan", plan)]).entries,
+                entries: self.keys(client, plan).entries,
                 hits: None,
                 limit,
                 costs: Costs::default(),
+                has_own_costs: false,
                 is_report: false,
             }
         });
@@ -301,6 +311,8 @@ impl Generator {
         self.spend(&mut request, true);
         if self.happens_with_accounts(10) && request.spends() && request.descriptors[0].hits.is_none() {
             request.descriptors[0].costs = self.costs();
+            let own = if self.happens_with_invoices(50) { usize::MAX } else { 1 };
+            request.descriptors.iter_mut().take(own).for_each(|it| it.has_own_costs = true);
         }
         request
     }

@@ -1,14 +1,15 @@
 //! Sends random commands to a state machine, as the only node of a cluster would, and shows all outcomes to the model.
 
 mod accounts;
+mod plans;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quorate_limits::feature_level::{ACCOUNTS, CLIENT_QUOTAS, ELASTIC_SHARES, ISOLATION, KEYSPACES, RESTORES};
+use quorate_limits::feature_level::{CLIENT_QUOTAS, ELASTIC_SHARES, INVOICES, ISOLATION, KEYSPACES, RESTORES};
 use quorate_limits::{
-    Attempt, Batch, ClusterTime, Command, Date, Descriptor, Enforcement, Lease, LockCommand, LockName, LockOutcome,
-    Matched, Outcome, OverrideChange, Owner, Part, PartOutcome, Policy, PolicyChange, Request, RequestKey,
+    Attempt, Batch, ClusterTime, Command, Date, Descriptor, Enforcement, GivenBack, Lease, LockCommand, LockName,
+    LockOutcome, Matched, Outcome, OverrideChange, Owner, Part, PartOutcome, Policy, PolicyChange, Request, RequestKey,
     ReservationCommand, ReservationId, ReservationOutcome, Reserve, Restore, Rules, Run, SessionId, Settings,
     StateMachine,
 };
@@ -34,6 +35,10 @@ struct Memory {
     /// The requests for locks, by their number.
     asks: BTreeMap<u64, (LockName, Arc<str>)>,
     adjustments: Vec<Adjusting>,
+    /// Each with its id.
+    reports: Vec<(u64, Request)>,
+    /// What checks have added to accounts, and was not given back.
+    charged: Vec<Vec<GivenBack>>,
     /// The last one with costs.
     settlement: Option<ReservationCommand>,
     /// Those that were changed or deleted.
@@ -50,6 +55,7 @@ pub struct History {
     accounts: Accounts,
     /// The percentage of commands that have to do with accounts.
     account_commands: u64,
+    favours_plans: bool,
     /// The last request that was matched against the present rules, for the model to check.
     last_match: Option<(Request, Matched)>,
     generator: Generator,
@@ -73,8 +79,9 @@ impl History {
         ];
         let (mut machine, first) = (StateMachine::default(), Batch { stamp: ClusterTime(0), parts });
         machine.apply(&first);
-        let (generator, model, memory) =
+        let (mut generator, model, memory) =
             (Generator::new(seed, DOMAIN, feature_level), Model::default(), Memory::default());
+        generator.vary_keys();
         Self {
             rules: [machine.rules(), machine.rules()],
             machine,
@@ -83,6 +90,7 @@ impl History {
             model,
             accounts: Accounts::default(),
             account_commands: 5,
+            favours_plans: false,
             last_match: None,
             generator,
             memory,
@@ -107,11 +115,14 @@ impl History {
         }
         let (name, checked) = if self.changes_date() {
             ("a date", self.change_date())
+        } else if self.favours_plans && self.generator.happens(85) {
+            let (name, command) = self.plan_command().unzip();
+            (name.unwrap_or("a tick"), self.check_match().and_then(|()| self.apply(command)))
         } else if self.machine.feature_level() >= KEYSPACES && !self.is_memory_short() && self.generator.happens(4) {
             ("operations on keys", self.use_keys())
         } else if self.generator.happens_with_accounts(self.account_commands) {
             let (name, command) = self.account_command().unzip();
-            (name.unwrap_or("a tick"), self.apply(command))
+            (name.unwrap_or("a tick"), self.check_match().and_then(|()| self.apply(command)))
         } else {
             let (name, command) = self.command();
             (name, self.check_match().and_then(|()| self.apply(command)))
@@ -180,7 +191,7 @@ impl History {
     }
 
     fn check_match(&mut self) -> Checked {
-        self.last_match.take().map_or(Ok(()), |(request, matched)| self.model.check_match(&request, &matched.charges))
+        self.last_match.take().map_or(Ok(()), |(request, matched)| self.model.check_match(&request, &matched))
     }
 
     fn override_change(&mut self) -> OverrideChange {
@@ -402,6 +413,7 @@ impl History {
         if has_time_passed && !parts.is_empty() && self.is_checked && !self.accounts.is_empty() {
             self.apply_parts(Vec::new(), None)?;
         }
+        let foreseen = command.as_ref().filter(|_| self.is_checked).and_then(|command| self.denial_writes(command));
         let batch = Batch { stamp: ClusterTime(self.now), parts };
         let outcomes = self.machine.apply(&batch);
         self.log.push(batch);
@@ -417,7 +429,7 @@ impl History {
             (command, outcome)
         });
         if !self.is_checked {
-            return Ok(());
+            return applied.map_or(Ok(()), |(command, outcome)| self.note_charged(&command, &outcome));
         }
         self.model.advance(self.now);
         if let [Part::SetDate(offset)] = self.log.last().unwrap().parts[..] {
@@ -439,14 +451,19 @@ impl History {
         }
         self.model.apply(&command, outcome)?;
         self.model.end_entry(&events, &called)?;
-        self.follow_accounts(Some((&command, outcome)))
+        self.accounts.denial_is_said_to_write =
+            foreseen.filter(|(denial, _)| denial == outcome).map(|(_, writes)| writes);
+        self.follow_accounts(Some((&command, outcome)))?;
+        self.note_charged(&command, outcome)
     }
 
     fn follow_accounts(&mut self, applied: Option<(&Command, &Outcome)>) -> Checked {
-        if self.machine.feature_level() < ACCOUNTS {
+        if self.machine.feature_level() < INVOICES {
             return Ok(());
         }
-        self.accounts.follow(&self.model, &self.machine, applied)
+        self.accounts.follow(&self.model, &self.machine, applied)?;
+        self.model.has_had_accounts = self.accounts.has_had_any();
+        Ok(())
     }
 
     fn remember(&mut self, command: &Command, outcome: &Outcome) {

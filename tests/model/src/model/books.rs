@@ -25,6 +25,37 @@ pub struct Book {
     pub keys: Vec<String>,
 }
 
+/// What has become of a [`Book`].
+#[derive(Clone, Debug, Default)]
+pub struct Life {
+    /// When its accounts go, because it has lost its limit or the field `accounts`. Retired balances with money stay.
+    pub until: Option<u64>,
+    is_retired: bool,
+    /// The date in seconds at which its open periods end, while it is retired.
+    pub closes_at: Option<u64>,
+    /// Those that had come when its limit returned.
+    pub closed_at: Vec<u64>,
+}
+
+/// What becomes of the limits that are retired now. Open periods end after `keepUseFor`, and can be read for as long again.
+struct Retirement {
+    closes_at: u64,
+    periods_until: u64,
+    balances_until: u64,
+}
+
+impl Retirement {
+    fn until(&self, book: &Book) -> u64 {
+        if book.period.is_some() { self.periods_until } else { self.balances_until }
+    }
+}
+
+impl Life {
+    pub fn is_retired(&self) -> bool {
+        self.is_retired
+    }
+}
+
 impl Book {
     pub fn of((id, policy): (PolicyId, &Policy), limit: &Limit) -> Option<Self> {
         matches!(limit.algorithm, Algorithm::CalendarWindow | Algorithm::Balance).then(|| Self {
@@ -40,30 +71,78 @@ impl Book {
 impl Model {
     /// Must precede the change of `policies`.
     pub(super) fn change_books(&mut self, id: PolicyId, new: &Policy) {
-        let before = self.policies.get(&id).and_then(|policy| policy.options.keep_use_ns);
-        let until = self.now + new.options.keep_use_ns.or(before).unwrap_or(KEEP_USE);
-        for (_, end) in self.books.iter_mut().filter(|(book, _)| book.policy == id) {
-            end.get_or_insert(until);
+        let present: Vec<_> = new.limits.iter().filter_map(|limit| Book::of((id, new), limit)).collect();
+        let keep_ns = self.keep_ns(id, Some(new));
+        self.retire_books(id, keep_ns, |book| !present.contains(book));
+        for book in present {
+            if new.options.accounts.is_some() {
+                self.books.entry(book.clone()).or_default();
+            }
+            let Some(life) = self.books.get_mut(&book) else { continue };
+            life.closed_at.extend(life.closes_at.take().filter(|date| *date <= self.latest_date));
+            life.is_retired = false;
+            life.until = new.options.accounts.is_none().then(|| life.until.unwrap_or(self.now + keep_ns));
         }
-        let limits = new.limits.iter().filter(|_| new.options.accounts.is_some());
-        self.books.extend(limits.filter_map(|limit| Some((Book::of((id, new), limit)?, None))));
         self.end_books();
     }
 
-    pub(super) fn end_books(&mut self) {
-        self.books.retain(|_, until| until.is_none_or(|until| self.now < until));
+    /// The `keepUseFor` of accounts, when a policy is replaced by `new` or deleted.
+    pub(super) fn keep_ns(&self, id: PolicyId, new: Option<&Policy>) -> u64 {
+        [new, self.policies.get(&id)].into_iter().find_map(|policy| policy?.options.keep_use_ns).unwrap_or(KEEP_USE)
     }
 
-    /// Until when the use of a policy is kept if it is deleted now. Accounts that have lost their limit keep their time.
-    pub(super) fn end_of_use(&self, id: PolicyId) -> u64 {
-        let options = &self.policies[&id].options;
+    fn retirement(&self, keep_ns: u64) -> Retirement {
+        // After a step back of the date, an earlier closing would shorten a period that is final.
+        let closes_at = 60 * (self.today_ns() + keep_ns).div_ceil(60 * SECOND).max(self.latest_date / 60 + 1);
+        let closes_in = closes_at * SECOND - self.today_ns();
+        Retirement { closes_at, periods_until: self.now + closes_in + keep_ns, balances_until: self.now + keep_ns }
+    }
+
+    pub(super) fn retire_books(&mut self, id: PolicyId, keep_ns: u64, is_gone: impl Fn(&Book) -> bool) {
+        let retirement = self.retirement(keep_ns);
+        self.books.retain(|book, life| {
+            if book.policy != id || life.is_retired || !is_gone(book) {
+                return true;
+            }
+            life.is_retired = true;
+            if keep_ns > 0 {
+                life.until = Some(retirement.until(book));
+                life.closes_at = book.period.map(|_| retirement.closes_at);
+            }
+            life.until.is_some()
+        });
+    }
+
+    pub(super) fn end_books(&mut self) {
+        self.books.retain(|book, life| book.period.is_none() || life.until.is_none_or(|until| self.now < until));
+    }
+
+    /// Whether only those balances of a retired limit remain that have money or reservations.
+    pub(super) fn has_faded(&self, book: &Book) -> bool {
+        self.books[book].until.is_some_and(|until| until <= self.now)
+    }
+
+    /// Until when the use of a policy is kept if it is deleted now, apart from balances that have money. `None` if there is no
+    /// such policy.
+    pub fn end_of_use(&self, id: PolicyId) -> Option<u64> {
+        let options = &self.policies.get(&id)?.options;
         let own = self.now + options.keep_use_ns.unwrap_or(if options.accounts.is_some() { KEEP_USE } else { 0 });
-        self.books.iter().filter(|(book, _)| book.policy == id).filter_map(|(_, until)| *until).fold(own, u64::max)
+        let keep_ns = self.keep_ns(id, None);
+        let ends = self.books.iter().filter(|(book, _)| book.policy == id).filter_map(|(book, life)| {
+            if life.is_retired || keep_ns == 0 { life.until } else { Some(self.retirement(keep_ns).until(book)) }
+        });
+        Some(ends.fold(own, u64::max))
     }
 
     /// Whether the counter of a line is an account or has been one, so that its use is not known here.
     pub(super) fn was_account(&self, line: &Line) -> bool {
         self.accounts.contains(&line.key)
+    }
+
+    /// Whether the figures of a line are not known here. After a step back of the date, a new account may begin with a later
+    /// period than its plain counter has.
+    pub(super) fn is_left_to_accounts(&self, line: &Line) -> bool {
+        self.was_account(line) || (line.has_accounts && line.period.is_some() && self.reached > self.today())
     }
 
     /// Checks that the state of a limit agrees with itself and with its policy.
@@ -76,24 +155,27 @@ impl Model {
                     && state.remaining == line.view.capacity.saturating_sub(used)
             }
             Total::OfAccount { used, allowance, .. } => {
-                (line.has_accounts || self.was_account(line)) && state.remaining == allowance.saturating_sub(used)
+                // More is left if a higher plan has covered a part of what is used.
+                (line.has_accounts || self.was_account(line)) && state.remaining >= allowance.saturating_sub(used)
             }
         };
         ensure(is_right, "a limit reports a wrong total", || format!("{state:?}"))?;
         let (least, most) = self.used(line, 0);
-        let is_right = self.was_account(line) || state.total.used().is_none_or(|used| (least..=most).contains(&used));
+        let is_right =
+            self.is_left_to_accounts(line) || state.total.used().is_none_or(|used| (least..=most).contains(&used));
         ensure(is_right, "a limit reports a wrong use", || format!("{state:?}, not {least} to {most}"))
     }
 
     /// Follows an adjustment. One of a policy that the model does not know is ignored.
     pub(super) fn apply_to_accounts(&mut self, command: &AccountCommand, outcome: &Outcome) -> Checked {
         let (
-            AccountCommand::Adjust(adjust),
-            Outcome::Account(AccountOutcome::Adjusted { period: Some(period), is_repeated: false }),
+            AccountCommand::Adjust(adjust) | AccountCommand::AdjustWithNote(adjust, _),
+            Outcome::Account(AccountOutcome::Booked(booked)),
         ) = (command, outcome)
         else {
             return Ok(());
         };
+        let Some(period) = booked.period.as_ref().filter(|_| !booked.is_repeated) else { return Ok(()) };
         if !self.policies.contains_key(&adjust.charge.policy) {
             return Ok(());
         }
@@ -101,9 +183,10 @@ impl Model {
         self.check_current(charges)?;
         for line in self.lines(charges).into_iter().filter(|line| line.has_accounts) {
             let (least, most) = self.used(&line, 0);
-            let is_known = self.accounts.insert(line.key)
+            let is_known = !self.is_left_to_accounts(&line)
                 && line.limit.name == adjust.limit
                 && matches!(adjust.change, AccountChange::Grant(_));
+            self.accounts.insert(line.key);
             let is_kept = !is_known || (least..=most).contains(&period.used);
             ensure(is_kept, "a new account loses the running count", || format!("{period:?}"))?;
         }

@@ -88,6 +88,11 @@ impl Model {
         self.today_ns() / SECOND
     }
 
+    pub(super) fn note_date(&mut self) {
+        self.reached = self.reached.max(self.today());
+        self.latest_date = if self.has_had_accounts { self.latest_date.max(self.reached) } else { self.reached };
+    }
+
     /// Follows the first entry of a new leader.
     pub fn begin_term(&mut self) {
         self.is_confirmed = false;
@@ -96,7 +101,13 @@ impl Model {
     /// Follows `Part::SetDate`. No end changes, so a date that returns finds all windows as they were.
     pub fn set_date(&mut self, offset: Option<i64>) {
         let is_set_back = offset.is_some() && offset < self.offset;
+        let before = self.today();
         (self.offset, self.is_confirmed) = (offset.or(self.offset), true);
+        if before > self.today() + DAY {
+            self.leaps.push((self.today(), self.reached));
+            self.reached = 0;
+        }
+        self.note_date();
         self.keys.advance(self.now, self.offset);
         let (now, offset) = (self.now, self.offset.unwrap_or(0));
         for window in self.windows.values_mut().filter(|window| is_set_back && window.earlier > 0) {
@@ -190,6 +201,11 @@ impl Model {
             self.reserved_ends.insert((id, line.key), (window.calendar.clone(), window.end));
         }
         self.windows.insert(line.key, window);
+    }
+
+    /// The last charge to a window may not have been made.
+    pub(super) fn doubt_window(&mut self, key: CounterKey) {
+        self.windows.get_mut(&key).unwrap().become_unsure(0);
     }
 
     /// Charges what was used beyond a reservation, in the period that contains the date. Which one that is, is open if the

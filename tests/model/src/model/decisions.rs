@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_limits::{
-    Algorithm, Bounds, Charge, Consistency, Decision, Enforcement, Limit, LimitState, Overdraft, Overridden, Period,
-    Policy, PolicyId, Total,
+    Algorithm, Bounds, Charge, ChargeTerms, Consistency, CounterId, Decision, Enforcement, Limit, LimitState,
+    Overdraft, Overridden, Period, Policy, PolicyId, Total,
 };
 
 use super::books::Book;
@@ -14,6 +14,7 @@ use super::terms::{View, label, replaces};
 use super::{Checked, CounterKey, Model, Violation, ensure};
 
 /// One limit of one charge.
+#[allow(clippy::struct_excessive_bools, reason = "they are independent facts")]
 pub struct Line {
     pub key: CounterKey,
     /// The [`label`] of its limit.
@@ -33,6 +34,10 @@ pub struct Line {
     pub is_enforced: bool,
     /// Of a calendar limit.
     pub period: Option<(Period, Bounds)>,
+    /// For an account, those of the descriptor that leads. A read has none.
+    pub terms: Option<ChargeTerms>,
+    /// The request's cost, if an earlier line brings it to the account.
+    pub repeated_cost: Option<i64>,
 }
 
 /// The lines of one counter that a request has charged, and the hits that it added for certain.
@@ -44,8 +49,26 @@ pub struct Charged {
 impl Line {
     /// Whether it has a unit, and its request has yet to learn the cost. Such a request needs something to be left.
     pub fn asks(&self) -> bool {
-        let is_read = self.charge.hits == 0 && costs(&self.charge).is_empty();
-        self.limit.unit.is_some() && self.amount == 0 && self.charge.hits >= 0 && !is_read
+        self.limit.unit.is_some() && self.named_amount() == 0 && self.charge.hits >= 0 && self.wants_service()
+    }
+
+    /// What its descriptor names, even if that is charged by another.
+    pub fn named_amount(&self) -> i64 {
+        self.repeated_cost.unwrap_or(self.amount)
+    }
+
+    /// Whether its descriptor is neither a read nor a refund.
+    pub fn wants_service(&self) -> bool {
+        self.charge.hits > 0 || !costs(&self.charge).is_empty()
+    }
+
+    /// The values of the `countBy` keys, if its policy has accounts and it is no read.
+    pub fn client(&self) -> Vec<String> {
+        self.charge.resolved.spending.iter().flat_map(|it| it.client.iter()).map(String::from).collect()
+    }
+
+    pub fn counts_hits(&self) -> bool {
+        self.limit.algorithm != Algorithm::Concurrency
     }
 
     pub fn has_given_limit(&self) -> bool {
@@ -68,7 +91,38 @@ impl Model {
         Book::of((line.key.0, &self.policies[&line.key.0]), &line.limit)
     }
 
+    /// The lines of a request. Those of a limit with accounts follow the descriptor that leads.
     pub(super) fn lines(&self, charges: &[Charge]) -> Vec<Line> {
+        self.lines_with_accounts(charges, |_| false)
+    }
+
+    /// The same if these counters are accounts too, although their policy has lost the field `accounts`.
+    pub(super) fn lines_with_accounts(&self, charges: &[Charge], is_account: impl Fn(CounterId) -> bool) -> Vec<Line> {
+        let mut lines = self.own_lines(charges);
+        for at in 0..lines.len() {
+            let line = &lines[at];
+            let Some(own) = line.charge.terms().filter(|_| line.has_accounts || is_account(line.key.1)) else {
+                continue;
+            };
+            let position = own.lead.map_or(line.position, |lead| lead as usize);
+            let lead = lines.iter().find(|it| it.position == position && it.key == line.key).unwrap_or(line);
+            let repeats_cost = own.repeats_costs && line.limit.unit.is_some();
+            lines[at] = Line {
+                name: line.name.clone(),
+                limit: lead.limit.clone(),
+                amount: if repeats_cost { 0 } else { line.amount },
+                charge: line.charge.clone(),
+                position: line.position,
+                terms: lead.charge.terms().cloned(),
+                repeated_cost: repeats_cost.then_some(line.amount),
+                ..*lead
+            };
+        }
+        lines
+    }
+
+    /// The lines of a request, each under the override of its own descriptor.
+    pub(super) fn own_lines(&self, charges: &[Charge]) -> Vec<Line> {
         let mut lines = Vec::new();
         for (position, charge) in charges.iter().enumerate() {
             let policy = &self.policies[&charge.policy];
@@ -90,6 +144,8 @@ impl Model {
                     position,
                     is_enforced: policy.enforcement == Enforcement::Enforce,
                     limit,
+                    terms: None,
+                    repeated_cost: None,
                 });
             }
         }
@@ -120,8 +176,10 @@ impl Model {
             if line.view.terms.algorithm == Algorithm::Concurrency {
                 let earlier = lines[..=at].iter().filter(|other| other.key == line.key);
                 self.check_slots(line, request, earlier.count() as u64, state)?;
-            } else if self.was_account(line) {
-                ensure(!state.exceeded || !line.is_unchecked, "a soft limit or a report is denied", || {
+            } else if self.is_left_to_accounts(line) {
+                // Without the field `accounts` it is open here whether the lead or the line says what is soft.
+                let is_unchecked = line.is_unchecked && (line.has_accounts || charges.len() == 1);
+                ensure(!state.exceeded || !is_unchecked, "a soft limit or a report is denied", || {
                     format!("{state:?}")
                 })?;
             } else {
@@ -142,10 +200,21 @@ impl Model {
         }
         let spends = |line: &Line| request.is_some() || lines.iter().any(|it| it.amount > 0 && it.client_is(line));
         let opened = by_counter.values().flatten().filter(|line| line.has_accounts && spends(line));
-        let opened: Vec<_> = opened.map(|line| line.key).collect();
+        let is_running = |line: &Line| line.has_accounts && line.period.is_some() && self.may_be_running(line);
+        let adopts = |line: &&Line| {
+            is_denied
+                && line.has_accounts
+                && line.terms.is_some()
+                && lines.iter().any(|it| it.client_is(line) && is_running(it))
+        };
+        let opened: Vec<_> = opened.chain(lines.iter().filter(adopts)).map(|line| line.key).collect();
+        // A report to an account leaves out the policies whose share is full.
+        let may_skip = self.is_memory_short
+            && states().any(|(line, state)| line.charge.is_report() && matches!(state.total, Total::OfAccount { .. }));
         let mut counters = Vec::new();
         for lines in by_counter.into_values() {
-            counters.push(Charged { added: self.charge(&lines, request)?, lines });
+            let may_skip = may_skip && !lines[0].has_accounts;
+            counters.push(Charged { added: self.charge(&lines, request, may_skip)?, lines });
         }
         for counter in charges.iter().filter(|charge| charge.hits < 0 && !is_denied).flat_map(|it| &it.counters) {
             self.forget_leases(*counter);
@@ -161,7 +230,12 @@ impl Model {
         Ok(counters)
     }
 
-    fn charge(&mut self, lines: &[Line], request: Option<SlotRequest>) -> Result<u64, Violation> {
+    /// Whether the plain counter of a calendar limit may have hits.
+    fn may_be_running(&self, line: &Line) -> bool {
+        self.used(line, 0).1 > 0 || self.is_left_to_accounts(line)
+    }
+
+    fn charge(&mut self, lines: &[Line], request: Option<SlotRequest>, may_skip: bool) -> Result<u64, Violation> {
         let (first, hits) = (&lines[0], sum(lines.iter()));
         let is_undated = first.limit.calendar.is_some() && self.date().is_none();
         if hits == 0 || first.view.terms.algorithm == Algorithm::Concurrency || is_undated || self.was_account(first) {
@@ -177,11 +251,19 @@ impl Model {
         }
         if let Some(period) = lines.last().unwrap().period {
             self.charge_window(first, period, hits.unsigned_abs(), request.map(|request| request.id));
+            if may_skip {
+                self.doubt_window(first.key);
+            }
             return Ok(hits.unsigned_abs());
         }
         let counter = self.counters.entry(first.key).or_insert_with(|| Counter::new(&first.name));
         let hits = hits.unsigned_abs();
-        let added = counter.charge(self.now, &views, (hits, hits), request.map(|request| request.id));
+        let added = counter.charge(
+            self.now,
+            &views,
+            (if may_skip { 0 } else { hits }, hits),
+            request.map(|request| request.id),
+        );
         if self.is_memory_short {
             counter.may_merge_bins(self.now);
         }
@@ -249,7 +331,7 @@ impl Model {
             0
         } else if last.asks() || (overdraft && hits >= 0) {
             1
-        } else if last.has_accounts && last.amount == 0 {
+        } else if last.has_accounts && last.named_amount() == 0 {
             0
         } else {
             hits.max(0).unsigned_abs()
@@ -265,6 +347,10 @@ impl Model {
             return self.ensure_of(line, fits(least), "admits too much", state);
         }
         self.ensure_of(line, !fits(most), "admits too little", state)?;
+        // The override of another descriptor may expire.
+        if line.has_accounts && charges.len() > 1 && charges.iter().any(|charge| self.expiry_of(charge).is_some()) {
+            return Ok(());
+        }
         if let Some(checked) = self.check_retry_after_expiry(line, needed, &charges[..=line.position], state) {
             return checked;
         }
@@ -276,12 +362,12 @@ impl Model {
         self.ensure_of(line, !is_late, "asks for a retry too late", state)
     }
 
-    fn check_remaining(&self, line: &Line, state: &LimitState) -> Checked {
+    pub(super) fn check_remaining(&self, line: &Line, state: &LimitState) -> Checked {
         if line.view.terms.algorithm == Algorithm::Concurrency {
             return Ok(());
         }
         self.check_total(line, state)?;
-        if self.was_account(line) {
+        if self.is_left_to_accounts(line) {
             return Ok(());
         }
         let ((least, most), capacity) = (self.used(line, 0), line.view.capacity);

@@ -9,6 +9,8 @@ mod keys;
 mod locks;
 mod matching;
 mod overrides;
+mod precedence;
+mod reports;
 mod reservations;
 mod slots;
 mod tally;
@@ -20,12 +22,13 @@ use std::fmt;
 use quorate_limits::{Algorithm, Command, CounterId, LockEvent, Outcome, Policy, PolicyId, PolicyName, ReservationId};
 
 pub use self::accounts::Accounts;
-use self::books::Book;
+use self::books::{Book, Life};
 use self::calendar::Window;
 use self::counter::Counter;
 use self::keys::Keys;
 use self::locks::Holder;
 use self::overrides::Object;
+use self::reports::Report;
 use self::reservations::{FirstAnswer, Reservation};
 use self::slots::Waiter;
 use self::terms::{Terms, View, label};
@@ -57,11 +60,12 @@ const SHORT_MEMORY: u64 = 1000;
 type CounterKey = (PolicyId, CounterId);
 
 #[derive(Default)]
+#[allow(clippy::struct_excessive_bools, reason = "they are independent facts")]
 pub struct Model {
     now: u64,
     /// Those in force, and the deleted ones in `kept_until`.
     policies: BTreeMap<PolicyId, Policy>,
-    /// When the use of each deleted policy with `keepUseFor` ends.
+    /// When the use of each deleted policy with `keepUseFor` ends. One with a `Balance` may stay longer.
     kept_until: BTreeMap<PolicyId, u64>,
     /// The last terms of each limit, also of one that was removed and may come back.
     plain_terms: BTreeMap<(PolicyId, String, Algorithm), Terms>,
@@ -73,13 +77,20 @@ pub struct Model {
     /// The date minus cluster time, and whether the present leader has confirmed it.
     offset: Option<i64>,
     is_confirmed: bool,
+    /// The latest date in seconds that any account has seen, and the latest since the last leap: a step back by more than a day.
+    latest_date: u64,
+    reached: u64,
+    /// Only [`Accounts`] knows that for certain.
+    pub has_had_accounts: bool,
+    /// For each leap, the new date and the date that was reached before it.
+    leaps: Vec<(u64, u64)>,
     counters: BTreeMap<CounterKey, Counter>,
     /// The counters of calendar limits.
     windows: BTreeMap<CounterKey, Window>,
     /// The calendar and the end of the window that each reservation was charged to.
     reserved_ends: BTreeMap<(ReservationId, CounterKey), (quorate_limits::Calendar, u64)>,
-    /// The limits that have accounts, and until when for those that have lost their limit or the field `accounts`.
-    books: BTreeMap<Book, Option<u64>>,
+    /// The limits that have accounts, or had them until a while ago.
+    books: BTreeMap<Book, Life>,
     /// The counters that are accounts, or have been.
     accounts: BTreeSet<CounterKey>,
     keys: Keys,
@@ -87,6 +98,7 @@ pub struct Model {
     /// Those that have expired at the beginning of the present entry.
     expired: Vec<ReservationId>,
     answers: BTreeMap<u128, FirstAnswer>,
+    reports: Vec<Report>,
     waiters: Vec<Waiter>,
     /// Until when the node of all waiters is known to be alive. Only then do they block others for certain.
     heard_until: u64,
@@ -103,11 +115,9 @@ impl Model {
     /// Advances cluster time, at the beginning of a log entry.
     pub fn advance(&mut self, now: u64) {
         self.now = now;
-        let ended: Vec<_> = self.kept_until.extract_if(.., |_, until| *until <= now).map(|(id, _)| id).collect();
-        for id in ended {
-            self.forget_policy(id);
-        }
-        self.end_books();
+        self.note_date();
+        self.end_kept_use();
+        self.age_reports();
         self.keys.advance(now, self.offset);
         self.forget_uncalled();
         self.expire_objects();
@@ -122,16 +132,18 @@ impl Model {
     /// Replaces all policies in force.
     pub fn set_policies(&mut self, policies: BTreeMap<PolicyId, Policy>) -> Checked {
         self.kept_until.retain(|id, _| !policies.contains_key(id));
-        let missing = self.policies.iter().filter(|(id, _)| !policies.contains_key(id));
-        for (id, until) in missing.map(|(id, _)| (*id, self.end_of_use(*id))).collect::<Vec<_>>() {
-            if *self.kept_until.entry(id).or_insert(until) <= self.now {
-                self.kept_until.remove(&id);
+        let is_deleted = |id: &&PolicyId| !policies.contains_key(id) && !self.kept_until.contains_key(id);
+        for id in self.policies.keys().filter(is_deleted).copied().collect::<Vec<_>>() {
+            self.kept_until.insert(id, self.end_of_use(id).unwrap());
+            self.retire_books(id, self.keep_ns(id, None), |_| true);
+        }
+        self.end_kept_use();
+        for (id, until) in self.kept_until.clone() {
+            let name = &self.policies[&id].name;
+            if policies.values().any(|policy| policy.name == *name) {
+                ensure(until <= self.now, "a policy that comes back does not find its use", || format!("{name:?}"))?;
                 self.forget_policy(id);
             }
-        }
-        for name in self.kept_until.keys().map(|id| &self.policies[id].name) {
-            let is_back = policies.values().any(|policy| policy.name == *name);
-            ensure(!is_back, "a policy that comes back does not find its use", || format!("{name:?}"))?;
         }
         for (id, new) in &policies {
             self.change_books(*id, new);
@@ -149,7 +161,19 @@ impl Model {
         Ok(())
     }
 
+    /// Retired balances keep their policy for as long as any of them has money, which only [`Accounts`] knows.
+    fn end_kept_use(&mut self) {
+        self.end_books();
+        let is_over =
+            |id: &PolicyId, until: &mut u64| *until <= self.now && self.books.keys().all(|book| book.policy != *id);
+        let ended: Vec<_> = self.kept_until.extract_if(.., is_over).map(|(id, _)| id).collect();
+        for id in ended {
+            self.forget_policy(id);
+        }
+    }
+
     fn forget_policy(&mut self, id: PolicyId) {
+        self.kept_until.remove(&id);
         self.policies.remove(&id);
         self.counters.retain(|(policy, _), _| *policy != id);
         self.windows.retain(|(policy, _), _| *policy != id);
@@ -175,6 +199,7 @@ impl Model {
             (Command::Lock(command), Outcome::Lock(outcome)) => self.apply_to_locks(command, outcome),
             (Command::SetCountersMax(max), _) => {
                 self.is_memory_short = *max < SHORT_MEMORY;
+                self.age_reports();
                 Ok(())
             }
             // The caller follows these with `set_policies`. Client names and bindings have no effect on quotas.

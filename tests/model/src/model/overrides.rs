@@ -146,7 +146,7 @@ impl Model {
         }
         let mut later = self.lines(&charges);
         later.retain(|it| it.view.terms.algorithm != Algorithm::Concurrency);
-        if later.iter().any(|it| it.position == line.position && self.was_account(it)) {
+        if later.iter().any(|it| it.position == line.position && self.is_left_to_accounts(it)) {
             return Some(Ok(()));
         }
         let fits = |line: &Line, needed: u64, used: u64| needed == 0 || used + needed <= line.view.capacity;

@@ -80,14 +80,19 @@ pub struct FirstAnswer {
 impl Model {
     pub(super) fn apply_to_reservations(&mut self, command: &ReservationCommand, outcome: &Outcome) -> Checked {
         let outcome = match (command, outcome) {
-            (ReservationCommand::Attempt(attempt), Outcome::Recalled(_)) => return self.recalled(&attempt.charges),
+            (ReservationCommand::Attempt(attempt) | ReservationCommand::Report(attempt), Outcome::Recalled(_)) => {
+                return self.recalled(&attempt.charges);
+            }
             (_, Outcome::Reservation(outcome)) => outcome,
-            (ReservationCommand::Attempt(attempt), _) => return self.check_outdated(&attempt.charges, outcome),
+            (ReservationCommand::Attempt(attempt) | ReservationCommand::Report(attempt), _) => {
+                return self.check_outdated(&attempt.charges, outcome);
+            }
             (ReservationCommand::Lease(lease), _) => return self.check_outdated(&lease.charges, outcome),
             _ => return unexpected(command, outcome),
         };
         let expected = match command {
             ReservationCommand::Attempt(attempt) => return self.attempt(attempt, outcome),
+            ReservationCommand::Report(attempt) => return self.report(attempt, outcome),
             ReservationCommand::Lease(lease) => {
                 let ReservationOutcome::Leased(leased) = outcome else { return unexpected(command, outcome) };
                 return self.lease(lease, leased);
@@ -144,7 +149,7 @@ impl Model {
         live.map(|reservation| ReservationOutcome::Live { left_ns: reservation.end - self.now })
     }
 
-    fn attempt(&mut self, attempt: &Attempt, outcome: &ReservationOutcome) -> Checked {
+    pub(super) fn attempt(&mut self, attempt: &Attempt, outcome: &ReservationOutcome) -> Checked {
         let Attempt { revision: _, charges, partial, key, reserve, owner } = attempt;
         if let Some((key, first)) = key.and_then(|key| Some((key, self.answers.get(&key.id)?))) {
             return self.check_repetition(first, key.fingerprint, outcome);
@@ -220,7 +225,12 @@ impl Model {
         ensure(is_all, "a partial request gets too little", || format!("{answer:?}"))
     }
 
-    fn check_repetition(&self, first: &FirstAnswer, fingerprint: u128, outcome: &ReservationOutcome) -> Checked {
+    pub(super) fn check_repetition(
+        &self,
+        first: &FirstAnswer,
+        fingerprint: u128,
+        outcome: &ReservationOutcome,
+    ) -> Checked {
         let left = |id| {
             if let Some(ReservationOutcome::Live { left_ns }) = self.live(id) { Some((id, left_ns)) } else { None }
         };

@@ -1,7 +1,8 @@
 //! The second run has accounts, and switches them off and on. Its decisions are those of the first, which has none.
 //!
 //! The history lacks what the design treats differently with accounts: refunds, resets, a request's own limit, shadow policies,
-//! other calendars, a date that is corrected, and settlements after the end of a period or of a limit.
+//! other calendars, a date that is corrected, settlements after the end of a period or of a limit, and several descriptors for
+//! one account with other keys or with costs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -46,6 +47,8 @@ pub fn restrict_steps(lines: &mut Vec<Line>) {
         }
         Step::Check(request) => only_charges(request),
         Step::Reserve { name, request, .. } => {
+            // Its settlement may have costs.
+            request.descriptors.truncate(1);
             if names.insert(*name) {
                 minutes.insert(*name, now / (60 * SECOND));
             }
@@ -70,7 +73,11 @@ pub fn restrict_steps(lines: &mut Vec<Line>) {
 }
 
 fn only_charges(request: &mut Request) -> bool {
-    request.descriptors.iter_mut().for_each(|descriptor| (descriptor.hits, descriptor.limit) = (None, None));
+    let entries = request.descriptors[0].entries.clone();
+    for descriptor in &mut request.descriptors {
+        (descriptor.entries, descriptor.has_own_costs) = (entries.clone(), true);
+        (descriptor.hits, descriptor.limit) = (None, None);
+    }
     request.hits >= 0
 }
 

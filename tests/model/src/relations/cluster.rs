@@ -147,7 +147,8 @@ impl Cluster {
                 let is_own = event.policy == policy.name && event.period.client.iter().all(|key| client.contains(key));
                 // A wrong date shows in whether it was final then.
                 let then = AccountPeriod { is_final: false, ..event.period };
-                lines.extend(is_own.then(|| format!("{} % at {}", event.threshold, period(&then))));
+                let denied = if event.is_denied { ", denied" } else { "" };
+                lines.extend(is_own.then(|| format!("{} %{denied} at {}", event.threshold, period(&then))));
                 cursor = Some(behind);
             }
             if page.is_last {
@@ -161,7 +162,9 @@ impl Cluster {
     /// Whether the client of a request has an account in a policy.
     pub fn has_account(&self, policy: &PolicyName, request: &Request) -> bool {
         let page = self.machine.account(policy, &client_of(&request.descriptors[0]));
-        page.is_some_and(|page| page.periods(PeriodSpan::Open).next().is_some())
+        // A running counter from before the accounts is listed too, but remembers no keys.
+        let is_account = |row: AccountPeriod| row.terms.is_none_or(|terms| terms.keys.is_some());
+        page.is_some_and(|page| page.periods(PeriodSpan::Open).any(|(_, row)| is_account(row)))
     }
 
     /// Whether a client has not got its grant anew since `earlier`.
@@ -202,6 +205,13 @@ impl Cluster {
         let pages =
             ["p", "q"].into_iter().filter_map(|name| self.machine.accounts(&named(name), AccountPosition::default()));
         pages.into_iter().any(|page| page.periods(PeriodSpan::Open).any(|(_, it)| it.end.is_some_and(|own| own <= end)))
+    }
+
+    /// Whether an override expires within this time, while accounts may follow that.
+    pub fn changes_a_plan_within(&self, span_ns: u64) -> bool {
+        let today = self.machine.last_date().unwrap();
+        let mut expiries = self.overrides.values().filter_map(|object| object.expires_at);
+        expiries.any(|date| today < date && date.0 <= today.0 + span_ns) && !self.machine.account_memory().is_empty()
     }
 
     /// Steps of administrators and of time have an empty answer.
@@ -280,8 +290,7 @@ impl Cluster {
             (Step::Check(_), _) => Command::Decide { revision, charges },
             (Step::Reset(_), _) => Command::Reset { revision, charges },
             (Step::Adjust(adjusting), _) => {
-                let adjust = adjusting.command(&self.machine.rules(), ClusterTime(self.now))?;
-                Command::Account(AccountCommand::Adjust(Box::new(adjust)))
+                Command::Account(adjusting.command(&self.machine.rules(), ClusterTime(self.now))?)
             }
             (Step::Forget(policy, client), _) => Command::Account(AccountCommand::Forget { policy, client }),
             (Step::Reserve { name, ttl_ns, owner, has_id, partial, .. }, _) => {
@@ -402,6 +411,10 @@ impl Cluster {
             Outcome::Lock(other) => Answer::of(format!("{other:?}")),
             Outcome::Account(AccountOutcome::Adjusted { period: open, is_repeated }) => {
                 Answer::of(format!("adjusted, repeated: {is_repeated}, {:?}", open.as_deref().map(period)))
+            }
+            Outcome::Account(AccountOutcome::Booked(booked)) => {
+                let (open, before) = (booked.period.as_ref().map(period), booked.before);
+                Answer::of(format!("adjusted, repeated: {}, {open:?} after {before:?}", booked.is_repeated))
             }
             Outcome::Account(AccountOutcome::Full) => {
                 Answer { full: Some(String::new()), ..Answer::of("507, no room") }

@@ -1,6 +1,7 @@
 //! Runs a history with and without its extra lines, and compares all answers.
 
-use quorate_limits::Total;
+use quorate_limits::feature_level::INVOICES;
+use quorate_limits::{Limit, Total};
 
 use super::Difference;
 use super::answer::{Answer, Quota};
@@ -27,19 +28,29 @@ pub fn difference(history: &[Line], level: u32, perform: fn(&mut Cluster, &Step)
         if matches!(step, Step::Wait(span_ns) if second.is_date_wrong() && second.ends_a_period_within(*span_ns)) {
             return None;
         }
+        if is_missed(&first, &second, step) {
+            return None;
+        }
         let answer = perform(&mut second, step);
         if !is_extra {
             // Memory is finite, so a full share may refuse a client that it does not count yet. The runs then differ for good.
             if answer.full.as_ref().is_some_and(|policy| !is_counted(&first, step, policy)) {
                 return None;
             }
-            // For the same reason its node may get no lease. That answer does not name the full policy.
+            // For the same reason its node may get no lease, and its report to an account may skip another policy. These answers
+            // do not name the full policy.
             let is_crowded = history[..line].iter().any(|line| matches!(line.step, Step::Crowd));
             let is_new = |quota: &Quota| !is_counted(&first, step, &quota.policy);
-            if is_crowded && matches!(step, Step::Lease { .. }) && answer.limits.iter().any(is_new) {
+            let is_report =
+                matches!(step, Step::Check(request) if request.descriptors[0].is_report) && level >= INVOICES;
+            if is_crowded && (is_report || matches!(step, Step::Lease { .. })) && answer.limits.iter().any(is_new) {
                 return None;
             }
             let mut expected = first.perform(step);
+            // Nor need a denial give its running counter an account.
+            if is_crowded && answer.verdict.starts_with("denied") && lacks_an_account(&first, &second) {
+                return None;
+            }
             // An account measures it against its period's limit, and a plain counter against that of the reservation.
             if second.hides_accounts {
                 expected.overdrawn.clone_from(&answer.overdrawn);
@@ -61,6 +72,24 @@ pub fn difference(history: &[Line], level: u32, perform: fn(&mut Cluster, &Step)
         }
     }
     None
+}
+
+/// Whether time does something in the first run that the accounts of the second cannot follow: they keep their plan while their
+/// policy is deleted or the date is wrong, and their periods end once they have been retired for a year.
+fn is_missed(first: &Cluster, second: &Cluster, step: &Step) -> bool {
+    let span_ns = match *step {
+        Step::Wait(span_ns) if second.lacks_policies() || second.is_date_wrong() => span_ns,
+        Step::MoveDate(by_ns) if second.lacks_policies() => by_ns.max(0).unsigned_abs(),
+        _ => return false,
+    };
+    let may_close = span_ns > Limit::WINDOW_NS_MAX / 2 && !first.machine.account_memory().is_empty();
+    first.changes_a_plan_within(span_ns) || may_close
+}
+
+/// Whether the first client has an account only in the first run.
+fn lacks_an_account(first: &Cluster, second: &Cluster) -> bool {
+    let request = request_of(CLIENTS[0], PLANS[0], 0);
+    ["p", "q"].map(named).iter().any(|name| first.has_account(name, &request) && !second.has_account(name, &request))
 }
 
 /// Compares the accounts and events of the first client.

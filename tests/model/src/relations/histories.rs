@@ -1,7 +1,9 @@
 //! The random histories of each relation.
 
+use quorate_limits::feature_level::INVOICES;
 use quorate_limits::{
-    Algorithm, Descriptor, Enforcement, KeyMatch, Limit, OnUnavailable, Policy, PolicyOptions, QuotaOverride, Request,
+    Algorithm, Descriptor, Enforcement, KeyMatch, Limit, OnUnavailable, Override, Policy, PolicyOptions, QuotaOverride,
+    Request,
 };
 
 use super::author::{Author, OTHER_PLAN, Who, exact, named};
@@ -26,8 +28,12 @@ impl Relation {
             Self::Addresses | Self::HarmlessEdits | Self::Restart | Self::Recovery | Self::Date => |_: &mut Policy| {},
         };
         let mut author = Author::new(seed, level, restrict);
+        // In the others it matters which keys an account remembers, or that reads show all use.
+        if matches!(self, Self::HarmlessEdits | Self::Restart | Self::Recovery | Self::Date | Self::Form) {
+            author.generator.vary_keys();
+        }
         match self {
-            Self::Isolation => isolation(&mut author),
+            Self::Isolation => isolation(&mut author, level),
             Self::Form | Self::Addresses => mix(&mut author, Who::Anybody, 0, |_| Step::ApplyAgain),
             Self::HarmlessEdits => mix(&mut author, Who::Anybody, 15, |author| {
                 author.generator.one_of(&[Step::ApplyAgain, Step::ToggleOnUnavailable])
@@ -72,7 +78,7 @@ fn count_each_client(policy: &mut Policy) {
     }
 }
 
-fn isolation(author: &mut Author) {
+fn isolation(author: &mut Author, level: u32) {
     let (has_crowds, has_shadows) = (author.generator.happens(25), author.generator.happens(25));
     mix(author, Who::Observed, 35, |author| match author.generator.below(20) {
         0..2 if has_crowds => Step::Crowd,
@@ -93,6 +99,12 @@ fn isolation(author: &mut Author) {
         }
         _ => author.client_step(Who::Other),
     });
+    // An account remembers its plan only if some override tests that key, even one for another client.
+    for line in author.lines.iter_mut().filter(|_| level >= INVOICES) {
+        if let Step::Apply(policy) = &mut line.step {
+            policy.overrides.push(Override { matches: vec![exact("plan", "unused")], limits: Vec::new(), priority: 0 });
+        }
+    }
     // A dry run must see each request, so nodes take no leases for those that it matches. No client asks for a lease.
     if has_shadows {
         author.lines.retain(|line| !matches!(line.step, Step::Lease { .. }));

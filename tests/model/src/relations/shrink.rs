@@ -74,7 +74,7 @@ fn plainer(step: &Step) -> Vec<Step> {
 
 fn plainer_policies(policy: &Policy) -> Vec<Policy> {
     fn keep_limit(policy: &mut Policy, name: &str) {
-        if policy.limits.len() > 1 {
+        if policy.limits.len() > 1 && policy.limits.iter().any(|limit| limit.name == name) {
             policy.limits.retain(|limit| limit.name == name);
             policy.overrides.iter_mut().for_each(|inline| inline.limits.retain(|limit| limit.name == name));
         }

@@ -81,7 +81,7 @@ fn sentence(step: &Step) -> String {
         Step::Settle { name, hits, costs: named } => {
             format!("settle #{name} with {} hits{}", hits.map_or("its".to_owned(), |it| it.to_string()), costs(named))
         }
-        Step::Adjust(Adjusting { policy, client: keys, limit, change, id }) => {
+        Step::Adjust(Adjusting { policy, client: keys, limit, change, id, .. }) => {
             format!("adjust {}/{limit} of {} with id {id}: {change:?}", policy.name, client(keys))
         }
         Step::Forget(policy, keys) => format!("delete the accounts of {} in {}", client(keys), policy.name),

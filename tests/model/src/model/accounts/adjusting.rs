@@ -1,83 +1,165 @@
-//! Grants, corrections, and forgetting a client.
+//! Grants, corrections, giving back what was not served, and forgetting a client.
 
 use quorate_limits::{
-    AccountChange, AccountCommand, AccountOutcome, AccountPeriod, Adjust, Adjustment, Date, Outcome, PolicyName,
+    AccountChange, AccountCommand, AccountOutcome, AccountPeriod, Adjust, Adjustment, Booked, CounterId, Date,
+    GivenBack, Lost, Outcome, PolicyName, TOTAL_MAX, Trace,
 };
 
-use super::{Account, Accounts, FirstAdjustment};
-use crate::SECOND;
+use super::plans::Sender;
+use super::{Account, Accounts};
+use crate::model::decisions::Line;
 use crate::model::{Checked, Model, ensure, unexpected};
-
-/// For how long an id counts once.
-pub const ID_KEPT: u64 = 35 * 86_400 * SECOND;
 
 impl Accounts {
     pub(super) fn change(&mut self, model: &Model, command: &AccountCommand, outcome: &Outcome) -> Checked {
         match (command, outcome) {
-            (AccountCommand::Adjust(adjust), Outcome::Account(outcome)) => self.adjust(model, adjust, outcome),
-            (AccountCommand::Adjust(adjust), Outcome::OtherDate(None)) if model.awaits_date(&adjust.charge) => Ok(()),
-            (AccountCommand::Adjust(adjust), _) => model.check_outdated(std::slice::from_ref(&adjust.charge), outcome),
+            (AccountCommand::Adjust(adjust), _) => self.adjust(model, adjust, None, outcome),
+            (AccountCommand::AdjustWithNote(adjust, note), _) => self.adjust(model, adjust, Some(note), outcome),
             (AccountCommand::Forget { policy, client }, Outcome::Account(outcome)) => {
-                let expected = self.forget(model, policy, client);
-                ensure(*outcome == expected, "a deletion has a wrong outcome", || format!("{outcome:?}"))
+                // Only the values that accounts show name a client, so an address does not name its network.
+                self.forget(model, policy, outcome, |_, it| it.client_keys().iter().all(|key| client.contains(key)))
+            }
+            (AccountCommand::ForgetRetired { policy, accounts }, Outcome::Account(outcome)) => {
+                self.forget(model, policy, outcome, |id, it| {
+                    accounts.contains(&id.0) && model.books[&it.book].is_retired()
+                })
+            }
+            (AccountCommand::GiveBack(all), Outcome::Account(AccountOutcome::GivenBack)) => {
+                for given in all {
+                    self.give_back(model, given);
+                }
+                Ok(())
             }
             (AccountCommand::Advance, Outcome::Account(AccountOutcome::Advanced)) => Ok(()),
             _ => unexpected(command, outcome),
         }
     }
 
-    fn adjust(&mut self, model: &Model, adjust: &Adjust, outcome: &AccountOutcome) -> Checked {
-        let (policy, lines) = (adjust.charge.policy, model.lines(std::slice::from_ref(&adjust.charge)));
+    fn adjust(&mut self, model: &Model, adjust: &Adjust, note: Option<&str>, outcome: &Outcome) -> Checked {
+        let charges = std::slice::from_ref(&adjust.charge);
+        let outcome = match outcome {
+            Outcome::Account(outcome) => outcome,
+            Outcome::OtherDate(None) if model.awaits_date(&adjust.charge) => return Ok(()),
+            _ => return model.check_outdated(charges, outcome),
+        };
         let is = |holds: bool| ensure(holds, "an adjustment has a wrong outcome", || format!("{outcome:?}"));
-        if model.policies[&policy].options.accounts.is_none() {
-            return is(*outcome == AccountOutcome::NoAccounts);
+        let policy = adjust.charge.policy;
+        let has_books = model.books.iter().any(|(book, life)| book.policy == policy && !life.is_retired());
+        if !has_books && *outcome == AccountOutcome::NoAccounts {
+            return Ok(());
         }
-        let key = (policy, adjust.id.clone());
-        if let Some(first) = self.adjustments.get(&key).filter(|first| model.now < first.at + ID_KEPT) {
-            if first.fingerprint != adjust.fingerprint {
-                return is(*outcome == AccountOutcome::OtherRequest);
-            }
-            let AccountOutcome::Adjusted { period, is_repeated: true } = outcome else { return is(false) };
-            let numbers = |it: &AccountPeriod| (it.limit, it.granted, it.used, it.reserved);
-            let open = self.listing.open(first.counter).map(numbers);
-            return is(period.is_some() == self.account(first.counter).is_some()
-                && open.is_none_or(|open| period.as_deref().map(numbers) == Some(open)));
+        if let Some(checked) = self.check_repetition(model, adjust, outcome) {
+            return checked;
         }
-        let Some(adjusted) = lines.iter().find(|line| line.has_accounts && line.limit.name == adjust.limit) else {
+        let mut lines = model.lines_with_accounts(charges, |id| self.account(id).is_some());
+        lines.retain(|line| line.has_accounts || self.account(line.key.1).is_some());
+        let Some(adjusted) = lines.iter().find(|line| line.limit.name == adjust.limit) else {
             return is(*outcome == AccountOutcome::NoAccounts);
         };
-        let AccountOutcome::Adjusted { period: Some(period), is_repeated: false } = outcome else {
-            return is(*outcome == AccountOutcome::Full && model.is_memory_short);
+        if *outcome == AccountOutcome::Full && model.is_memory_short {
+            return Ok(());
+        }
+        if self.is_out_of_bounds(model, adjusted, adjust.change) {
+            return is(*outcome == AccountOutcome::OutOfBounds);
+        }
+        let AccountOutcome::Booked(booked) = outcome else { return is(false) };
+        let Booked { period: Some(period), before: Some(before), is_repeated: false } = &**booked else {
+            return is(false);
         };
         let id = adjusted.key.1;
-        is(self.listing.open(id) == Some(period))?;
-        for line in lines.iter().filter(|line| line.has_accounts) {
-            let is_replaced = line.key.1 == id && matches!(adjust.change, AccountChange::Used(_));
-            let inherited = self.listing.open(line.key.1).filter(|_| !is_replaced).map_or(0, |open| open.used);
-            self.create(model, &[line], inherited)?;
-        }
-        let serial = self.enter(model, id, adjusted.limit.calendar.as_ref(), Some(adjusted.limit.limit))?;
-        self.change_period(model, (id, serial), |period| {
-            // Without an override the client may only lack the keys of its plan.
-            if adjusted.view.is_overridden && period.end > 0 {
-                period.limit = adjusted.limit.limit;
+        is(self.is_open_row(id, period))?;
+        for line in &lines {
+            let (other, terms) = (line.key.1, self.terms(model, line, Sender::Adjustment));
+            let inherited =
+                if other == id { before.used } else { self.listing.open(other).map_or(0, |open| open.used) };
+            self.create_for(model, line, &terms, inherited)?;
+            if other == id {
+                self.enter(model, id, Some(&terms))?;
             }
-            period.adjust(adjust.change);
-        });
-        let Adjust { limit, change, by, fingerprint, .. } = adjust.clone();
-        let shown = Adjustment { id: adjust.id.clone(), name: limit.into(), change, at: Date(model.today_ns()), by };
-        self.all.get_mut(&id).unwrap().adjustments.push((model.now, shown));
-        self.adjustments.insert(key, FirstAdjustment { at: model.now, fingerprint, counter: id });
+            self.remember(other, &terms);
+        }
+        let open = self.all[&id].newest();
+        let (serial, expected) = (open.serial, open.amounts.figures());
+        ensure(*before == expected, "an adjustment shows wrong figures before it", || {
+            format!("{before:?}, not {expected:?}")
+        })?;
+        self.change_period(model, (id, serial), |period| period.adjust(adjust.change));
+        let shown = Adjustment {
+            id: adjust.id.clone(),
+            name: adjust.limit.as_str().into(),
+            change: adjust.change,
+            at: Date(model.today_ns()),
+            by: adjust.by.clone(),
+            trace: Some(Trace { note: note.map(Into::into), before: expected, start: period.start, end: period.end }),
+            client: None,
+        };
+        self.add_to_trail(model, id, shown, adjust.fingerprint);
         Ok(())
     }
 
-    /// Only the values that accounts show name a client, so an address does not name its network.
-    fn forget(&mut self, model: &Model, policy: &PolicyName, client: &[(String, String)]) -> AccountOutcome {
-        let Some(book) = model.books.keys().find(|book| model.policies[&book.policy].name == *policy) else {
-            return AccountOutcome::NoAccounts;
+    /// Only lists name the override.
+    fn is_open_row(&self, id: CounterId, period: &AccountPeriod) -> bool {
+        self.listing.open(id).is_some_and(|open| *period == AccountPeriod { overridden: None, ..open.clone() })
+    }
+
+    /// `None` if the id is free.
+    fn check_repetition(&self, model: &Model, adjust: &Adjust, outcome: &AccountOutcome) -> Option<Checked> {
+        let first = self.trail.get(&(adjust.charge.policy, adjust.id.clone())).filter(|it| it.may_be_kept(model))?;
+        let is_right = match outcome {
+            AccountOutcome::OtherRequest => first.fingerprint != adjust.fingerprint,
+            AccountOutcome::Booked(booked) if booked.is_repeated => {
+                let open = self.listing.open(first.counter).map(AccountPeriod::figures);
+                first.fingerprint == adjust.fingerprint
+                    && booked.before == first.shown.trace.as_ref().map(|trace| trace.before)
+                    && booked.period.is_some() == self.account(first.counter).is_some()
+                    && open.is_none_or(|open| booked.period.as_ref().map(AccountPeriod::figures) == Some(open))
+            }
+            _ if first.must_be_kept(model) => false,
+            _ => return None,
         };
-        let is_own = |it: &Account| it.book.policy == book.policy && it.keys().iter().all(|key| client.contains(key));
-        let forgotten: Vec<_> = self.all.extract_if(.., |_, account| is_own(account)).collect();
-        AccountOutcome::Forgotten(forgotten.iter().any(|(_, account)| !account.is_gone))
+        Some(ensure(is_right, "a repeated adjustment has a wrong outcome", || format!("{outcome:?}: {first:?}")))
+    }
+
+    /// Whether a grant would take the figures beyond what every JSON parser reads exactly.
+    fn is_out_of_bounds(&self, model: &Model, line: &Line, change: AccountChange) -> bool {
+        let AccountChange::Grant(amount) = change else { return false };
+        let open = self.account(line.key.1).and_then(Account::open);
+        let mut amounts = open.map(|open| open.amounts.clone()).unwrap_or_default();
+        amounts.follow(self.terms(model, line, Sender::Adjustment).plan);
+        amounts.grant(amount);
+        amounts.granted.unsigned_abs() > TOTAL_MAX
+            || (amount > 0 && amounts.limit().saturating_add_signed(amounts.granted) >= 1 << 53)
+    }
+
+    /// Only the period that was charged gets it, unless that is final.
+    fn give_back(&mut self, model: &Model, given: &GivenBack) {
+        let account = self.account(given.counter).filter(|account| account.book.policy == given.policy);
+        let mut periods = account.into_iter().flat_map(|account| &account.periods);
+        if let Some(period) = periods.find(|it| it.end == u64::from(given.end_minute) * 60 && !it.is_final()) {
+            self.change_period(model, (given.counter, period.serial), |period| period.amounts.give_back(given.amount));
+        }
+    }
+
+    fn forget(
+        &mut self,
+        model: &Model,
+        policy: &PolicyName,
+        outcome: &AccountOutcome,
+        is_named: impl Fn(CounterId, &Account) -> bool,
+    ) -> Checked {
+        let mut has_forgotten = false;
+        for (_, account) in self.all.extract_if(.., |id, account| account.policy == *policy && is_named(*id, account)) {
+            has_forgotten |= !account.is_gone;
+            for period in account.periods.iter().filter(|period| period.has_ended) {
+                self.statements.entry(policy.clone()).or_default().note_cause(Lost::Deleted, period.end);
+            }
+        }
+        let books = || model.books.keys().filter(|book| model.policies[&book.policy].name == *policy);
+        let is_right = match outcome {
+            AccountOutcome::Forgotten(said) => *said == has_forgotten && books().next().is_some(),
+            AccountOutcome::NoAccounts => !has_forgotten && books().all(|book| model.has_faded(book)),
+            _ => false,
+        };
+        ensure(is_right, "a deletion has a wrong outcome", || format!("{outcome:?}"))
     }
 }

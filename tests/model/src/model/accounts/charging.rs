@@ -1,22 +1,18 @@
-//! Checks what a decision says about accounts, and charges them.
+//! Follows decisions, and charges them to the accounts.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_limits::{
-    Attempt, Attempted, Charge, CounterId, Date, Decision, Lease, Leased, LimitState, Outcome, Overdraft, PolicyId,
+    Attempt, Attempted, Charge, CounterId, Date, Decision, GivenBack, Lease, Leased, LimitState, Outcome, PolicyId,
     ReservationId, Total,
 };
 
+use super::Accounts;
+use super::plans::Sender;
 use super::settling::Part;
-use super::{Accounts, thresholds};
+use super::states::{Effect, Stated};
 use crate::model::decisions::Line;
 use crate::model::{Checked, Model, Violation, ensure};
-
-/// What a line of a request finds in its account, or would find in a new one.
-struct Standing {
-    allowance: i64,
-    total: u64,
-}
 
 impl Accounts {
     pub(super) fn attempted(&mut self, model: &Model, attempt: &Attempt, answer: &Attempted) -> Checked {
@@ -40,13 +36,18 @@ impl Accounts {
         for (line, state) in windows.filter(|(line, _)| seen.insert(line.key)) {
             let is_billed = self.account(line.key.1).is_some();
             ensure(!is_billed, "an account is charged for a lease", || format!("{leased:?}"))?;
-            self.plain.insert(line.key.1);
+            self.note_plain(model, line.key);
             // The counter may be an account by the time that the rest is returned.
             let times = lines.iter().filter(|other| other.key == line.key).count();
             let part = Part::of(model, line, times, None, state).of_lease();
             self.reservations.entry(lease.reservation).or_default().push(part);
         }
         Ok(())
+    }
+
+    /// The lines of a request, with those on an existing account following the descriptor that leads.
+    fn lines(&self, model: &Model, charges: &[Charge]) -> Vec<Line> {
+        model.lines_with_accounts(charges, |id| self.account(id).is_some())
     }
 
     pub(super) fn decided(
@@ -57,41 +58,42 @@ impl Accounts {
         is_partial: bool,
         decision: &Decision,
     ) -> Checked {
-        let lines = model.lines(charges);
-        let states = || lines.iter().zip(&decision.limits);
+        let lines = self.lines(model, charges);
         let is_uncharged = |(line, state): &(&Line, &LimitState)| state.exceeded || model.awaits_date(&line.charge);
-        let uncharged: BTreeSet<_> = states().filter(is_uncharged).map(|(line, _)| line.key.0).collect();
-        let mut by_counter = BTreeMap::<CounterId, Vec<(&Line, &LimitState)>>::new();
-        for (line, state) in states().filter(|(line, _)| line.limit.has_periods()) {
-            by_counter.entry(line.key.1).or_default().push((line, state));
-        }
-        for (id, own) in by_counter {
+        let uncharged = lines.iter().zip(&decision.limits).filter(is_uncharged);
+        let (uncharged, mut denying): (BTreeSet<_>, _) = (uncharged.map(|(line, _)| line.key.0).collect(), Vec::new());
+        self.charged.clear();
+        for (id, own) in by_counter(&lines, decision) {
             let (first, state) = own[0];
-            let spends = |line: &&Line| line.amount > 0 && line.client_is(first);
-            let is_charged = decision.admitted && (reservation.is_some() || lines.iter().any(|line| spends(&line)));
+            let of_client = || lines.iter().filter(|line| line.client_is(first));
+            let is_charged = decision.admitted && (reservation.is_some() || of_client().any(|line| line.amount > 0));
             let amount: u64 = own.iter().map(|(line, _)| line.amount.max(0).unsigned_abs()).sum();
-            let part = |serial| Part::of(model, first, own.len(), serial, state);
-            let has_account = self.is_account(model, first, state)?;
-            let part = if has_account {
+            let times = own.iter().filter(|(line, _)| line.repeated_cost.is_none()).count();
+            let part = |serial| Part::of(model, first, times, serial, state);
+            let part = if self.is_account(model, first, state)? {
                 let added = if is_charged { amount } else { 0 };
                 let inherited = self.inherited(id, state, added);
                 // No answer shows the states of a shadow policy. One that would deny the request has those before it.
                 let is_restated = !uncharged.contains(&first.key.0);
-                self.check_states(model, &own, (inherited, added, is_restated), is_partial)?;
-                if !is_charged {
+                self.check_states(model, &own, Effect { inherited, charged: added, is_restated, is_partial })?;
+                if !decision.admitted {
+                    denying.push(own);
                     continue;
                 }
-                self.create(model, &own.iter().map(|(line, _)| *line).collect::<Vec<_>>(), inherited)?;
-                let serial = self.charge(model, &own, amount, reservation)?;
-                let (said, end) = (own.last().unwrap().1.reset_at(), self.all[&id].newest().end);
-                let is_end = said.map_or(0, Date::seconds) == end;
-                ensure(is_end, "an answer names another period than it charges", || format!("{said:?}, not {end}"))?;
-                part(Some(serial))
+                if !is_charged {
+                    if of_client().any(Line::wants_service) {
+                        self.note_keys(model, first);
+                    }
+                    continue;
+                }
+                part(Some(self.charge(model, &own, (inherited, amount), reservation)?))
             } else if decision.admitted && !uncharged.contains(&first.key.0) {
                 if own.iter().any(|(line, _)| line.amount < 0) {
                     self.doubt_refunds(id);
                 }
-                self.plain.extend(is_charged.then_some(id));
+                if is_charged {
+                    self.note_plain(model, first.key);
+                }
                 part(None)
             } else {
                 continue;
@@ -100,7 +102,41 @@ impl Accounts {
                 self.reservations.entry(reservation).or_default().push(part);
             }
         }
+        if decision.admitted { Ok(()) } else { self.denied(model, denying, is_partial) }
+    }
+
+    /// Checks the present figures in the answer to a repeated report.
+    pub(super) fn repeated(&self, model: &Model, charges: &[Charge], decision: &Decision) -> Checked {
+        let lines = self.lines(model, charges);
+        for own in by_counter(&lines, decision).into_values() {
+            if self.is_account(model, own[0].0, own[0].1)? {
+                self.check_states(
+                    model,
+                    &own,
+                    Effect { inherited: 0, charged: 0, is_restated: true, is_partial: false },
+                )?;
+            }
+        }
         Ok(())
+    }
+
+    /// Checks what a node would give back of the last decision.
+    pub fn check_charged(&self, given: &[GivenBack]) -> Checked {
+        let mut sums = BTreeMap::<_, u64>::new();
+        for GivenBack { policy, counter, end_minute, amount } in given.iter().filter(|it| it.amount > 0) {
+            *sums.entry((*policy, *counter, u64::from(*end_minute) * 60)).or_default() += amount;
+        }
+        ensure(sums == self.charged, "a node would give back another amount", || {
+            format!("{given:?}, not {:?}", self.charged)
+        })
+    }
+
+    /// Follows an admitted request that has no cost in any unit of its policy.
+    fn note_keys(&mut self, model: &Model, line: &Line) {
+        let (id, terms) = (line.key.1, self.terms(model, line, Sender::of(model, line)));
+        if let Some(serial) = self.remember(id, &terms) {
+            self.change_period(model, (id, serial), |_| ());
+        }
     }
 
     /// Whether a line has an account or would get one. Its state must say the same.
@@ -113,102 +149,35 @@ impl Accounts {
         Ok(is_said)
     }
 
-    /// `inherited` is what a new account starts with.
-    fn standing(&self, line: &Line, inherited: u64) -> Standing {
-        let stated = line.limit.limit.cast_signed();
-        match self.account(line.key.1).map(|account| account.open()) {
-            Some(Some(open)) if open.end == 0 => Standing { allowance: open.allowance(), total: open.total() },
-            Some(Some(open)) => Standing { allowance: stated + open.granted, total: open.total() },
-            Some(None) => Standing { allowance: stated, total: 0 },
-            None => Standing { allowance: stated, total: inherited },
-        }
-    }
-
     /// What a new account takes over from its plain counter. The model has compared that with what the counter had.
-    fn inherited(&self, id: CounterId, state: &LimitState, charged: u64) -> u64 {
+    pub(super) fn inherited(&self, id: CounterId, state: &LimitState, charged: u64) -> u64 {
         let listed = self.listing.open(id).filter(|_| charged > 0).map(|open| open.used + open.reserved);
         let total = listed.or(state.total.used()).filter(|_| self.plain.contains(&id));
         total.unwrap_or(0).saturating_sub(charged)
-    }
-
-    /// Checks the states of the lines on one counter, to which the request adds `charged`.
-    fn check_states(
-        &self,
-        model: &Model,
-        own: &[(&Line, &LimitState)],
-        (inherited, charged, is_restated): (u64, u64, bool),
-        is_partial: bool,
-    ) -> Checked {
-        let (id, mut sum) = (own[0].0.key.1, 0);
-        for &(line, state) in own {
-            // Until a charge creates the account, each calendar finds its own window in the plain counter.
-            let alike = own.iter().find(|(other, _)| other.period == line.period).unwrap().1;
-            let inherited = if charged == 0 { self.inherited(id, alike, 0) } else { inherited };
-            let Standing { allowance, total } = self.standing(line, inherited);
-            sum += line.amount.max(0);
-            let may_overdraw = model.policies[&line.key.0].options.overdraft == Overdraft::Allow && !is_partial;
-            let is_refund = line.charge.hits < 0;
-            let needed = match line.amount {
-                _ if line.is_unchecked || is_refund => 0,
-                _ if may_overdraw || line.asks() => 1,
-                0 => 0,
-                _ => sum,
-            };
-            let detail = || format!("{state:?} for {needed}, with {total} of {allowance}: {:?}", self.account(id));
-            let is_exceeded = needed > 0 && total.cast_signed() + needed > allowance;
-            ensure(state.exceeded == is_exceeded, "an account has a wrong verdict", detail)?;
-            let is_skipped = line.amount < 0 || line.has_given_limit();
-            let used = state.total.used().filter(|used| !is_restated && (total..=total + charged).contains(used));
-            let expected = Total::OfAccount {
-                used: used.unwrap_or(total + charged),
-                allowance: allowance.max(0).unsigned_abs(),
-                is_skipped,
-            };
-            ensure(state.total == expected, "an account reports a wrong total", || {
-                format!("{expected:?}: {}", detail())
-            })?;
-            let open = self.account(id).and_then(|account| account.open()).filter(|open| open.start <= model.today());
-            let is_end = match (state.reset_at(), &line.limit.calendar) {
-                (None, None) => true,
-                (Some(end), Some(_)) => {
-                    end.0 == model.today_ns() + state.reset_ns
-                        && open.is_none_or(|open| open.calendar.is_none() || end == Date::from_seconds(open.end))
-                }
-                _ => false,
-            };
-            ensure(is_end, "an account reports a wrong reset", detail)?;
-            // The next period has the plain limit. A `Balance` has none, and an override may end sooner.
-            let fits_later = line.limit.calendar.is_some() && needed <= line.limit.limit.cast_signed();
-            let retry_ns = if fits_later { state.reset_ns } else { u64::MAX };
-            let is_timed = state.retry_ns == if is_exceeded { retry_ns } else { 0 };
-            let may_expire = is_exceeded && model.expiry_of(&line.charge).is_some();
-            ensure(is_timed || may_expire, "an account asks for a wrong retry", detail)?;
-        }
-        Ok(())
     }
 
     /// Returns the serial of the period.
     fn charge(
         &mut self,
         model: &Model,
-        own: &[(&Line, &LimitState)],
-        amount: u64,
+        own: &Stated<'_>,
+        (inherited, amount): (u64, u64),
         reservation: Option<ReservationId>,
     ) -> Result<u64, Violation> {
-        let (last, _) = *own.last().unwrap();
-        let id = last.key.1;
-        let has_one_calendar = own.iter().all(|(line, _)| line.limit.calendar == last.limit.calendar);
-        let serial = self.enter(model, id, last.limit.calendar.as_ref().filter(|_| has_one_calendar), None)?;
-        let period = self.all.get_mut(&id).unwrap().newest_mut();
-        if period.end > 0 {
-            period.limit = last.limit.limit;
-        }
-        period.rearm();
-        match reservation {
-            Some(reservation) => drop(period.reserved.insert(reservation, amount)),
-            None => period.used += amount,
-        }
-        self.due.extend(period.announce(id, thresholds(model, last.key.0)));
+        let (line, state) = *own.last().unwrap();
+        let sender = if line.charge.is_report() { Sender::Report } else { Sender::Check };
+        let (id, terms) = (line.key.1, self.terms(model, line, sender));
+        self.create(model, own, &terms, inherited)?;
+        let serial = self.enter(model, id, Some(&terms))?;
+        self.remember(id, &terms);
+        self.change_period(model, (id, serial), |period| match reservation {
+            Some(reservation) => period.amounts.reserve(reservation, amount),
+            None => period.amounts.charge(amount),
+        });
+        let (said, end) = (state.reset_at(), self.all[&id].newest().end);
+        let is_end = said.map_or(0, Date::seconds) == end;
+        ensure(is_end, "an answer names another period than it charges", || format!("{said:?}, not {end}"))?;
+        self.charged.extend((amount > 0).then_some(((line.key.0, id, end), amount)));
         Ok(serial)
     }
 
@@ -226,11 +195,25 @@ impl Accounts {
         Ok(())
     }
 
-    /// Checks that only a client without an account is refused for memory.
+    /// Checks that only a client without an account is refused for memory. A report to an account is refused only by a policy
+    /// that would lose its bill otherwise.
     pub(super) fn refused(&self, model: &Model, charges: &[Charge], policy: PolicyId) -> Checked {
         let has_account = |charge: &Charge| charge.counters.iter().any(|id| self.account(*id).is_some());
         let mut own = charges.iter().filter(|charge| charge.policy == policy && !charge.counters.is_empty());
         let is_new = own.any(|charge| !has_account(charge));
-        ensure(is_new && model.is_memory_short, "an account is refused for memory", || format!("{charges:?}"))
+        let is_billed = |line: &Line| line.charge.is_report() && line.amount > 0 && self.account(line.key.1).is_some();
+        let lines = self.lines(model, charges);
+        let may_refuse = !lines.iter().any(is_billed) || lines.iter().any(|it| it.key.0 == policy && it.has_accounts);
+        let is_right = is_new && may_refuse && model.is_memory_short;
+        ensure(is_right, "an account is refused for memory", || format!("{charges:?}"))
     }
+}
+
+/// The lines of the limits that can have accounts.
+fn by_counter<'a>(lines: &'a [Line], decision: &'a Decision) -> BTreeMap<CounterId, Vec<(&'a Line, &'a LimitState)>> {
+    let mut counters = BTreeMap::<_, Vec<_>>::new();
+    for (line, state) in lines.iter().zip(&decision.limits).filter(|(line, _)| line.limit.has_periods()) {
+        counters.entry(line.key.1).or_default().push((line, state));
+    }
+    counters
 }

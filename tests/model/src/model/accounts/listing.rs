@@ -1,12 +1,13 @@
-//! Reads all accounts and events as a billing system would, and compares them with the model's.
+//! Reads all accounts as a billing system would, and compares them with the model's.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_limits::{
-    AccountPage, AccountPeriod, AccountPosition, CounterId, Date, Event, PeriodSpan, PolicyName, StateMachine,
+    AccountKeys, AccountPage, AccountPeriod, AccountPosition, CounterId, Date, Figures, PeriodSpan, PeriodTerms,
+    PolicyName, StateMachine,
 };
 
-use super::adjusting::ID_KEPT;
+use super::amounts::Amounts;
 use super::period::Period;
 use super::{Account, Accounts, longest_period, placing};
 use crate::model::{Checked, Model, Violation, ensure};
@@ -20,7 +21,16 @@ struct Listed {
 }
 
 #[derive(Default)]
-pub struct Listing(BTreeMap<CounterId, Listed>);
+pub struct Listing {
+    accounts: BTreeMap<CounterId, Listed>,
+    /// Of each policy that has accounts.
+    pages: BTreeMap<PolicyName, Vec<AccountPage>>,
+}
+
+/// What an invoice has of a row. Its limit may be retired later, or come back.
+pub fn invoiced(period: AccountPeriod) -> AccountPeriod {
+    AccountPeriod { is_retired: false, ..period }
+}
 
 impl Listing {
     pub fn read(machine: &StateMachine, policies: &BTreeSet<PolicyName>) -> Result<Self, Violation> {
@@ -30,32 +40,45 @@ impl Listing {
             while let Some(page) = next.and_then(|from| machine.accounts(policy, from)) {
                 listing.add(&page)?;
                 next = page.next;
+                listing.pages.entry(policy.clone()).or_default().push(page);
             }
         }
         Ok(listing)
     }
 
+    pub fn has_policy(&self, policy: &PolicyName) -> bool {
+        self.pages.contains_key(policy)
+    }
+
+    pub fn page_of(&self, policy: &PolicyName) -> Option<&AccountPage> {
+        self.pages.get(policy)?.first()
+    }
+
+    pub fn ended_of(&self, policy: &PolicyName) -> impl Iterator<Item = AccountPeriod> {
+        self.pages.get(policy).into_iter().flatten().flat_map(|page| page.periods(ALL_ENDED)).map(|(_, period)| period)
+    }
+
     fn add(&mut self, page: &AccountPage) -> Checked {
         for (position, period) in page.periods(ALL_ENDED) {
-            self.0.entry(CounterId(position.account)).or_default().ended.push(period);
+            self.accounts.entry(CounterId(position.account)).or_default().ended.push(period);
         }
         for (position, period) in page.periods(PeriodSpan::Open) {
-            let other = self.0.entry(CounterId(position.account)).or_default().open.replace(period);
+            let other = self.accounts.entry(CounterId(position.account)).or_default().open.replace(period);
             ensure(other.is_none(), "an account has two open periods", || format!("{other:?}"))?;
         }
         Ok(())
     }
 
     pub fn open(&self, id: CounterId) -> Option<&AccountPeriod> {
-        self.0.get(&id)?.open.as_ref()
+        self.accounts.get(&id)?.open.as_ref()
     }
 
     pub fn lacks(&self, id: CounterId) -> bool {
-        !self.0.contains_key(&id)
+        !self.accounts.contains_key(&id)
     }
 
     pub fn has(&self, id: CounterId, period: &Period) -> bool {
-        let mut all = self.0.get(&id).into_iter().flat_map(|listed| listed.ended.iter().chain(&listed.open));
+        let mut all = self.accounts.get(&id).into_iter().flat_map(|listed| listed.ended.iter().chain(&listed.open));
         all.any(|it| (it.start.seconds(), it.end.map_or(0, Date::seconds)) == (period.start, period.end))
     }
 
@@ -68,22 +91,30 @@ impl Listing {
 }
 
 impl Account {
-    pub(super) fn keys(&self) -> Vec<(String, String)> {
+    /// The `countBy` keys with its client's values.
+    pub(super) fn client_keys(&self) -> Vec<(String, String)> {
         self.book.keys.iter().cloned().zip(self.client.iter().cloned()).collect()
     }
 
-    fn show(&self, period: &Period) -> AccountPeriod {
+    pub(super) fn show(&self, model: &Model, period: &Period) -> AccountPeriod {
+        let Figures { limit, plan_limit, granted, used, reserved } = period.amounts.figures();
+        let keys = if period.has_ended { &period.last_keys } else { &self.keys };
+        let keys = keys.as_ref().and_then(|all| AccountKeys::of(all.iter().map(|(key, it)| (&**key, &**it))));
+        let (soft, used_at_grant) = (period.amounts.plan.soft, period.amounts.used_at_grant);
         AccountPeriod {
-            client: self.keys().into(),
+            client: self.client_keys().into(),
             name: self.book.name.as_str().into(),
             unit: self.book.unit.as_deref().map(Into::into),
             start: Date::from_seconds(period.start),
             end: (period.end > 0).then(|| Date::from_seconds(period.end)),
-            limit: period.limit,
-            granted: period.granted,
-            used: period.used,
-            reserved: period.reserved(),
+            limit,
+            granted,
+            used,
+            reserved,
             is_final: period.is_final(),
+            terms: Some(PeriodTerms { plan_limit, soft, keys, used_at_grant }),
+            is_retired: model.books[&self.book].is_retired(),
+            overridden: None,
         }
     }
 
@@ -95,9 +126,10 @@ impl Account {
         ensure(is_ordered && has_time, "periods overlap", || format!("{listed:?}"))?;
         for own in &mut self.periods {
             let Some(shown) = all().find(|shown| shown.start.seconds() == own.start) else { continue };
-            let is_same = own.first_final.as_ref().is_none_or(|first| first == shown);
+            let shown = invoiced(shown.clone());
+            let is_same = own.first_final.as_ref().is_none_or(|first| *first == shown);
             ensure(is_same, "a final period has changed", || format!("{shown:?} was {:?}", own.first_final))?;
-            own.first_final = shown.is_final.then(|| shown.clone());
+            own.first_final = shown.is_final.then_some(shown);
         }
         Ok(())
     }
@@ -105,30 +137,39 @@ impl Account {
     fn compare(&self, model: &Model, listed: &Listed) -> Checked {
         let is_listed = |own: &Period| listed.ended.iter().any(|shown| shown.start.seconds() == own.start);
         let ended = self.periods.iter().filter(|own| own.has_ended && (!own.may_be_gone || is_listed(own)));
-        let ended: Vec<_> = ended.map(|own| self.show(own)).collect();
+        let ended: Vec<_> = ended.map(|own| self.show(model, own)).collect();
         let class =
             if ended.len() == listed.ended.len() { "an ended period is wrong" } else { "other periods are kept" };
         ensure(ended == listed.ended, class, || format!("{:?}, not {ended:?}: {self:?}", listed.ended))?;
-        let is_right = match (self.open(), &listed.open) {
-            (Some(own), listed) => Some(&self.show(own)) == listed.as_ref(),
+        let overridden = self.selected(model).and_then(|selected| selected.override_name);
+        let life = &model.books[&self.book];
+        let expected = match (self.open(), &listed.open) {
+            (Some(own), _) => Some(AccountPeriod { overridden, ..self.show(model, own) }),
             // An idle client has an empty period, as long as its limit has accounts.
-            (None, Some(shown)) => {
-                let empty = self.show(&Period { limit: self.newest().limit, ..Period::default() });
-                *shown == AccountPeriod { start: shown.start, end: shown.end, ..empty }
-                    && shown.end.is_some_and(|end| end.seconds() > model.today())
+            (None, _) if life.until.is_some() => None,
+            (None, shown) => {
+                let shown = shown.as_ref().filter(|it| it.end.is_some_and(|end| end.seconds() > model.reached));
+                let (start, end) = shown.map_or((Date(0), None), |shown| (shown.start, shown.end));
+                let empty = Period { amounts: Amounts::new(self.plan(model), false, 0), ..Period::default() };
+                Some(AccountPeriod { start, end, overridden, ..self.show(model, &empty) })
             }
-            (None, None) => model.books[&self.book].is_some() || model.kept_until.contains_key(&self.book.policy),
         };
-        ensure(is_right, "an open period is wrong", || format!("{:?}: {self:?}", listed.open))
+        let detail = || format!("{:?}, not {expected:?}: {self:?}", listed.open);
+        ensure(listed.open == expected, "an open period is wrong", detail)?;
+        for shown in listed.ended.iter().chain(&listed.open) {
+            let overage = shown.used.saturating_sub(shown.limit.saturating_add_signed(shown.granted));
+            ensure(shown.overage() == overage, "a period has a wrong overage", || format!("{shown:?}"))?;
+        }
+        Ok(())
     }
 }
 
 impl Accounts {
     pub(super) fn compare(&mut self, model: &Model, machine: &StateMachine) -> Checked {
-        let unknown = self.listing.0.iter().find(|(id, _)| !self.all.contains_key(id));
+        let unknown = self.listing.accounts.iter().find(|(id, _)| !self.all.contains_key(id));
         ensure(unknown.is_none(), "an account is listed that should not exist", || format!("{unknown:?}"))?;
         for (id, account) in &mut self.all {
-            let listed = self.listing.0.get(id);
+            let listed = self.listing.accounts.get(id);
             account.is_gone = listed.is_none();
             let Some(listed) = listed else {
                 ensure(account.may_be_gone, "an account is lost", || format!("{account:?}"))?;
@@ -138,79 +179,26 @@ impl Accounts {
             let is_overdue = longest.is_some_and(|seconds| {
                 account.is_idle(model, seconds + if seconds > 86_400 { 86_400 } else { 1 }, account.newest().ends_at.1)
             });
-            ensure(!is_overdue, "an idle account is kept", || format!("{account:?}"))?;
+            ensure(!is_overdue && !account.has_faded(model), "an idle account is kept", || format!("{account:?}"))?;
             account.check_history(listed)?;
             account.compare(model, listed)?;
         }
+        self.follow_trail(model);
         let listed = self.all.iter().filter(|(_, account)| !account.is_gone);
         listed.into_iter().try_for_each(|(id, account)| self.compare_client(model, machine, *id, account))
     }
 
     /// The page of one client has the same periods as the list, and its adjustments.
     fn compare_client(&self, model: &Model, machine: &StateMachine, id: CounterId, account: &Account) -> Checked {
-        let (keys, policy) = (account.keys(), account.book.policy);
-        let (page, mut own) = (machine.account(&model.policies[&policy].name, &keys).unwrap(), Listing::default());
+        let (page, mut own) = (machine.account(&account.policy, &account.client_keys()).unwrap(), Listing::default());
         own.add(&page)?;
-        let (listed, found) = (&self.listing.0[&id], own.0.get(&id));
+        let (listed, found) = (&self.listing.accounts[&id], own.accounts.get(&id));
         let is_same = found.is_some_and(|found| (&found.ended, &found.open) == (&listed.ended, &listed.open));
         ensure(is_same, "the page of a client differs from the list", || format!("{found:?}, not {listed:?}"))?;
-        let same = own.0.keys().filter_map(|id| self.account(*id));
-        let adjustments = same.flat_map(|it| &it.adjustments).filter(|(at, _)| model.now < at + ID_KEPT);
-        let adjustments: Vec<_> = adjustments.map(|(_, shown)| shown).collect();
-        let is_same =
-            adjustments.len() == page.adjustments.len() && adjustments.iter().all(|it| page.adjustments.contains(it));
-        ensure(is_same, "other adjustments are shown", || format!("{:?}, not {adjustments:?}", page.adjustments))
-    }
-
-    /// Checks that the entry has written each event that is due, once, and no other. Unless it `is_one_change`, its events
-    /// may show a period between two changes.
-    pub(super) fn compare_events(&mut self, model: &Model, machine: &StateMachine, is_one_change: bool) -> Checked {
-        let mut due = std::mem::take(&mut self.due);
-        for event in self.read_events(machine)? {
-            ensure(self.event_ids.insert(event.id), "two events have one id", || format!("{event:?}"))?;
-            let found = due.iter().position(|due| {
-                let Some(account) = self.all.get(&due.counter) else { return false };
-                let Some(period) = account.periods.iter().find(|it| it.serial == due.serial) else { return false };
-                let (policy, now) = (&model.policies[&account.book.policy], account.show(period));
-                let AccountPeriod { used, reserved, is_final, .. } = event.period;
-                let between = AccountPeriod { used, reserved, is_final, ..now.clone() };
-                (event.threshold, &event.policy, &event.domain) == (due.threshold, &policy.name.name, &policy.domain)
-                    && event.period == if is_one_change { now } else { between }
-                    && event.at == Date(model.today_ns())
-            });
-            ensure(found.is_some(), "an event is written that is not due", || format!("{event:?}, not {due:?}"))?;
-            let first = due.swap_remove(found.unwrap());
-            due.retain(|it| (it.serial, it.threshold) != (first.serial, first.threshold));
-            let periods = &mut self.all.get_mut(&first.counter).unwrap().periods;
-            periods.iter_mut().filter(|it| it.serial == first.serial).for_each(|it| it.note_event(first.threshold));
-        }
-        // No event is due for an account that goes in the same entry.
-        due.retain(|due| !due.is_optional && self.account(due.counter).is_some());
-        ensure(due.is_empty(), "an event is missing", || format!("{due:?}: {:?}", self.all.get(&due[0].counter)))
-    }
-
-    /// The events behind the cursors.
-    fn read_events(&mut self, machine: &StateMachine) -> Result<Vec<Event>, Violation> {
-        let mut events = Vec::new();
-        for namespace in self.names.iter().map(|name| &name.namespace).collect::<BTreeSet<_>>() {
-            let page = machine.events(namespace, self.cursors.get(namespace).copied());
-            ensure(page.as_ref().is_ok_and(|page| page.is_last), "events are lost", || namespace.clone())?;
-            let page = page.unwrap();
-            self.cursors.insert(namespace.clone(), page.events().last().map_or(page.from, |(_, behind)| behind));
-            events.extend(page.events().map(|(event, _)| event));
-        }
-        Ok(events)
-    }
-
-    /// Checks a cluster that was just restored: a reader learns that its cursor is stale, and finds the old events again.
-    pub fn restore(&mut self, model: &Model, machine: &StateMachine) -> Checked {
-        for (namespace, cursor) in std::mem::take(&mut self.cursors) {
-            let is_stale = machine.events(&namespace, Some(cursor)).is_err();
-            ensure(is_stale, "a cursor from before a restore is accepted", || format!("{cursor:?}"))?;
-        }
-        let ids: BTreeSet<_> = self.read_events(machine)?.iter().map(|event| event.id).collect();
-        ensure(ids == self.event_ids, "a restore changes the events", || format!("{ids:?}"))?;
-        self.restore_reservations();
-        self.follow(model, machine, None)
+        // It also has the running counters that are no accounts yet.
+        let (counters, running): (Vec<_>, Vec<_>) = own.accounts.keys().partition(|id| self.account(**id).is_some());
+        let is_right = running.iter().all(|id: &CounterId| self.plain.contains(id));
+        ensure(is_right, "the page of a client has a row of nothing", || format!("{:?}", own.accounts))?;
+        self.compare_client_trail(model, (account.book.policy, &page.adjustments), &counters)
     }
 }

@@ -5,57 +5,81 @@
 //! admitted, reported, settled and adjusted. An entry must either advance the time or have a command.
 
 mod adjusting;
+mod amounts;
 mod charging;
+mod denials;
+mod events;
 mod listing;
+mod marks;
 mod period;
 mod placing;
+mod plans;
 mod settling;
+mod statements;
+mod states;
+mod trail;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_limits::{
-    AccountOptions, Adjustment, Command, CounterId, EventCursor, Outcome, Period as Length, PolicyId, PolicyName,
+    AccountOptions, Command, CounterId, EventCursor, Outcome, Period as Length, PolicyId, PolicyName,
     ReservationCommand, ReservationId, ReservationOutcome, StateMachine,
 };
 
+use self::events::Due;
 use self::listing::Listing;
-use self::period::{Due, Period};
+use self::period::Period;
 use self::settling::Part;
+use self::statements::Statements;
 use super::books::Book;
-use super::{Checked, Model};
+use super::precedence::Keys;
+use super::{Checked, CounterKey, Model, ensure};
 use crate::SECOND;
 
 /// The account of one client for one limit.
 #[derive(Debug)]
 struct Account {
     book: Book,
+    policy: PolicyName,
     /// The values of the `countBy` keys.
     client: Vec<String>,
+    /// The keys that it remembers; `None` if it is unsure of them.
+    keys: Option<Keys>,
     /// The oldest first. Only the last one can be open.
     periods: Vec<Period>,
+    /// That of its first period.
+    first_serial: u64,
     /// The last value of `keepPeriods`.
     keep: usize,
-    /// With the cluster time of each.
-    adjustments: Vec<(u64, Adjustment)>,
+    /// Whether its newest period has ended because its limit was retired.
+    is_closed: bool,
     /// Whether it has been idle for so long that it may have gone, and whether it has.
     may_be_gone: bool,
     is_gone: bool,
 }
 
-/// The first use of an adjustment's id.
-struct FirstAdjustment {
-    at: u64,
-    fingerprint: u64,
-    counter: CounterId,
-}
-
 #[derive(Default)]
 pub struct Accounts {
+    /// What a node that denies the present request by itself would believe.
+    pub denial_is_said_to_write: Option<bool>,
     all: BTreeMap<CounterId, Account>,
-    /// The calendar counters that may have a count without being accounts.
+    /// The calendar counters that may have a count without being accounts, and the policies that have had any.
     plain: BTreeSet<CounterId>,
+    with_plain_counters: BTreeSet<PolicyName>,
+    /// What the accounts remembered before the present command.
+    keys_before: BTreeMap<CounterId, Keys>,
     reservations: BTreeMap<ReservationId, Vec<Part>>,
-    adjustments: BTreeMap<(PolicyId, String), FirstAdjustment>,
+    /// The adjustments, by policy and id.
+    trail: BTreeMap<(PolicyId, String), trail::Entry>,
+    statements: BTreeMap<PolicyName, Statements>,
+    /// The ends that periods have had, each with the shortest time for which it is kept. In seconds.
+    ends: BTreeSet<(PolicyName, u64, u64)>,
+    was_restored: bool,
+    /// The books after the last entry, each with the name of its policy, and those of them that are retired balances.
+    books: BTreeMap<Book, PolicyName>,
+    retired_balances: BTreeSet<Book>,
+    /// What the last decision has added to each account, with the end of its period.
+    charged: BTreeMap<(PolicyId, CounterId, u64), u64>,
     /// How many periods have begun.
     periods: u64,
     /// The date of the last entry in seconds, and its offset from cluster time.
@@ -98,6 +122,17 @@ impl Account {
             && model.now >= ends_at + span * SECOND
             && self.periods.iter().all(Period::is_final)
     }
+
+    /// Whether it is a balance that is neither owed nor owes anything.
+    fn is_even(&self) -> bool {
+        let amounts = &self.newest().amounts;
+        amounts.left() == 0 && !amounts.can_be_settled()
+    }
+
+    /// Whether it is such a balance, and its limit has been retired for `keepUseFor`.
+    fn has_faded(&self, model: &Model) -> bool {
+        model.has_faded(&self.book) && self.is_even()
+    }
 }
 
 impl Accounts {
@@ -106,20 +141,40 @@ impl Accounts {
         self.all.is_empty() && self.reservations.is_empty()
     }
 
+    pub fn has_had_any(&self) -> bool {
+        self.periods > 0
+    }
+
     /// Checks a log entry that the model has followed, with its command if it has one.
     pub fn follow(&mut self, model: &Model, machine: &StateMachine, applied: Option<(&Command, &Outcome)>) -> Checked {
         self.names.extend(model.policies.values().map(|policy| policy.name.clone()));
         self.listing = Listing::read(machine, &self.names)?;
-        self.follow_policies(model);
+        self.follow_policies(model)?;
         self.follow_date(model)?;
+        self.follow_plans(model);
         if let Some((command, outcome)) = applied {
+            self.note_keys_before();
             self.apply(model, command, outcome)?;
         }
         self.follow_reservations(model)?;
+        self.follow_plans(model);
         self.follow_retention(model);
         self.compare(model, machine)?;
+        // These are slow, and operations on keys come in rows.
+        if !matches!(applied, Some((Command::Key(_), _))) {
+            self.compare_trails(model, machine)?;
+            self.check_statements(model)?;
+        }
         // Time and the release of an owner can end several reservations.
         self.compare_events(model, machine, applied.is_some_and(|(command, _)| !matches!(command, Command::Lock(_))))
+    }
+
+    /// Checks a cluster that was just restored.
+    pub fn restore(&mut self, model: &Model, machine: &StateMachine) -> Checked {
+        self.check_restored_events(machine)?;
+        self.restore_reservations();
+        self.was_restored = true;
+        self.follow(model, machine, None)
     }
 
     /// Checks the outcome of a command, which may only have read the state.
@@ -132,11 +187,16 @@ impl Accounts {
             (Command::Reset { charges, .. }, Outcome::Reset | Outcome::Decided(_)) => {
                 self.reset(model, charges, outcome)
             }
-            (Command::Reservation(ReservationCommand::Attempt(attempt)), Outcome::CountersFull(policy)) => {
-                self.refused(model, &attempt.charges, *policy)
-            }
             (
-                Command::Reservation(ReservationCommand::Attempt(attempt)),
+                Command::Reservation(ReservationCommand::Attempt(attempt) | ReservationCommand::Report(attempt)),
+                Outcome::CountersFull(policy),
+            ) => self.refused(model, &attempt.charges, *policy),
+            (
+                Command::Reservation(ReservationCommand::Report(attempt)),
+                Outcome::Reservation(ReservationOutcome::AlreadyReported(decision)),
+            ) => self.repeated(model, &attempt.charges, decision),
+            (
+                Command::Reservation(ReservationCommand::Attempt(attempt) | ReservationCommand::Report(attempt)),
                 Outcome::Reservation(ReservationOutcome::Attempted(answer)),
             ) => self.attempted(model, attempt, answer),
             (
@@ -149,14 +209,31 @@ impl Accounts {
         }
     }
 
-    fn follow_policies(&mut self, model: &Model) {
-        // The counter of a calendar limit goes on counting without its name.
-        let ended = self.all.extract_if(.., |_, account| !model.books.contains_key(&account.book));
-        self.plain.extend(ended.filter(|(_, account)| account.book.period.is_some()).map(|(id, _)| id));
-        self.adjustments.retain(|(policy, _), _| model.policies.contains_key(policy));
-        for account in self.all.values_mut().filter(|account| model.books[&account.book].is_none()) {
+    fn follow_policies(&mut self, model: &Model) -> Checked {
+        let ended: Vec<_> = self.all.extract_if(.., |_, account| !model.books.contains_key(&account.book)).collect();
+        for (id, account) in ended {
+            // Only `keepUseFor: 0s` drops a balance that has money, and only at once.
+            let is_lost = self.retired_balances.contains(&account.book) && !account.is_gone && !account.is_even();
+            ensure(!is_lost, "a retired balance is lost", || format!("{account:?}"))?;
+            // The counter of a calendar limit goes on counting without its name, unless its use was billed.
+            if account.book.period.is_some() && !account.is_closed {
+                self.plain.insert(id);
+                self.with_plain_counters.insert(account.policy.clone());
+            }
+        }
+        for (book, policy) in std::mem::take(&mut self.books) {
+            if !model.books.contains_key(&book) {
+                self.note_dropped(&policy);
+            }
+        }
+        self.books = model.books.keys().map(|book| (book.clone(), model.policies[&book.policy].name.clone())).collect();
+        let retired = model.books.iter().filter(|(book, life)| book.period.is_none() && life.is_retired());
+        self.retired_balances = retired.map(|(book, _)| book.clone()).collect();
+        self.trail.retain(|(policy, _), _| model.policies.contains_key(policy));
+        for account in self.all.values_mut().filter(|account| model.books[&account.book].until.is_none()) {
             account.keep = options(model, account.book.policy).unwrap().keep_periods.into();
         }
+        Ok(())
     }
 
     fn follow_retention(&mut self, model: &Model) {
@@ -167,8 +244,16 @@ impl Accounts {
             }
             let shortest = longest_period(model, account.book.policy).map(|length| placing::seconds(length).0);
             account.may_be_gone = account.is_gone
+                || account.has_faded(model)
                 || shortest.is_some_and(|seconds| account.is_idle(model, seconds, account.newest().ends_at.0));
         }
+        self.note_droppable(model);
+    }
+
+    /// A calendar counter that is no account has got hits.
+    fn note_plain(&mut self, model: &Model, (policy, id): CounterKey) {
+        self.plain.insert(id);
+        self.with_plain_counters.extend(model.policies.get(&policy).map(|policy| policy.name.clone()));
     }
 
     /// An account that is listed.
@@ -186,9 +271,11 @@ impl Accounts {
         let account = self.all.get_mut(&id).filter(|account| !account.is_gone)?;
         let (too_old, thresholds) = (account.too_old(), thresholds(model, account.book.policy));
         let (at, period) = account.periods.iter_mut().enumerate().find(|(_, period)| period.serial == serial)?;
+        period.marks.follow_plan(&period.amounts);
         let result = change(period);
         period.is_late |= at < too_old;
-        self.due.extend(period.announce(id, thresholds));
+        let reached = period.marks.announce(&period.amounts, thresholds).into_iter();
+        self.due.extend(reached.map(|threshold| Due { counter: id, serial, threshold, is_denied: false }));
         Some(result)
     }
 }
@@ -203,6 +290,6 @@ fn thresholds(model: &Model, policy: PolicyId) -> &[u16] {
 
 /// `None` if the policy has a `Balance`, so that no account of it goes.
 fn longest_period(model: &Model, policy: PolicyId) -> Option<Length> {
-    let lengths = model.books.keys().filter(|book| book.policy == policy).map(|book| book.period);
+    let lengths = model.books.keys().filter(|book| book.policy == policy && !model.has_faded(book)).map(|it| it.period);
     lengths.collect::<Option<Vec<_>>>()?.into_iter().max_by_key(|length| length.nominal_ns())
 }

@@ -1,9 +1,12 @@
 //! When a period begins and ends. That is the calendar's period, unless the calendar or the date has changed. The bounds are
 //! then taken from the list, and checked.
 
-use quorate_limits::{Calendar, CounterId, Date, Period as Length};
+use quorate_limits::{Bounds, Calendar, CounterId, Date, Period as Length};
 
+use super::amounts::Amounts;
 use super::period::Period;
+use super::plans::RequestTerms;
+use super::states::Stated;
 use super::{Account, Accounts, options};
 use crate::SECOND;
 use crate::model::decisions::Line;
@@ -34,12 +37,76 @@ fn zone_difference(length: Length) -> u64 {
     }
 }
 
+impl Account {
+    /// Whether a new period has right bounds. `known` is the calendar whose present period its request has brought.
+    fn may_begin(&self, model: &Model, (new, length): (&Period, Length), known: Option<&Calendar>) -> bool {
+        let (previous, today) = (self.periods.last(), model.today());
+        let present = known.map(|it| it.bounds(Date::from_seconds(today)));
+        // The limit was retired, and has come back after its periods had ended.
+        let is_reopened = model.books[&self.book].closed_at.contains(&new.start);
+        let is_regular = previous.map_or(!new.is_inherited, |it| it.calendar.as_ref() == known && it.end <= today);
+        let follows = previous.is_none_or(|previous| {
+            let is_adjacent = new.start == previous.end;
+            let is_unchanged_day = previous.calendar.as_ref().zip(known);
+            let is_unchanged_day = is_unchanged_day.is_some_and(|(one, other)| one.starts_on == other.starts_on);
+            // The rest of a period in a later time zone gets no quota of its own.
+            let is_added = is_unchanged_day && new.end - previous.end < zone_difference(length);
+            let may_leave_gap = present.is_none_or(|it| it.start == new.start) && new.start <= model.reached;
+            new.start >= previous.end && (is_adjacent || may_leave_gap || is_reopened) && !is_added
+        });
+        let is_bounded = new.is_inherited || new.end <= new.start + 2 * seconds(length).1;
+        let ends_by_calendar = new.is_inherited
+            || known.zip(present).is_none_or(|(calendar, present)| {
+                new.end == present.end || (new.end > present.end && is_near_an_end(calendar, new.end))
+            });
+        (new.calendar.is_some() || !is_regular || is_reopened || present.is_none())
+            && follows
+            && is_bounded
+            && ends_by_calendar
+            && new.end > new.start.max(model.reached)
+    }
+
+    /// Whether a new period ends on the day of the one before, if that was by the same calendar. Its request may lack the keys
+    /// that select it.
+    fn keeps_billing_day(&self, new: &Period, calendar: Option<&Calendar>) -> bool {
+        let same = calendar.filter(|_| self.periods.last().is_some_and(|it| it.calendar.as_ref() == calendar));
+        same.is_none_or(|calendar| is_near_an_end(calendar, new.end))
+    }
+
+    /// Ends the newest period if the date has reached its end, or the date at which its retired limit closes.
+    fn reach(&mut self, model: &Model, is_listed: impl Fn(&Period) -> bool) {
+        let (life, newest) = (&model.books[&self.book], self.periods.last_mut().unwrap());
+        let latest = newest.latest_date.max(model.today());
+        if !newest.has_ended {
+            newest.last_keys.clone_from(&self.keys);
+        }
+        let is_within = |date: &u64| !newest.has_ended && newest.start < *date && *date < newest.end && *date <= latest;
+        // Only after a leap can a period meet an earlier closing.
+        let is_met = |end: &u64| !model.leaps.is_empty() && is_listed(&Period { end: *end, ..newest.clone() });
+        let earlier = life.closed_at.iter().copied().filter(is_met);
+        if let Some(end) = earlier.chain(life.closes_at).filter(is_within).min() {
+            (newest.end, newest.calendar, newest.has_ended, self.is_closed) = (end, None, true, true);
+            newest.ends_at.0 = 0;
+        }
+        newest.reach(model.today());
+    }
+}
+
+/// An end that was estimated may not know of a change of the clocks.
+fn is_near_an_end(calendar: &Calendar, end: u64) -> bool {
+    let near = calendar.bounds(Date::from_seconds(end));
+    (end - near.start).min(near.end - end) <= HOUR
+}
+
 impl Accounts {
-    /// Creates the account of a line unless it exists. It has the count of its plain counter, which is `inherited`.
-    /// If the request has several lines on the counter, the last one sets the limit.
-    pub(super) fn create(&mut self, model: &Model, lines: &[&Line], inherited: u64) -> Checked {
-        let line = lines.last().unwrap();
-        let (id, named) = (line.key.1, lines.iter().find_map(|line| line.charge.resolved.spending.as_ref()));
+    /// Creates the account of a request's lines unless it exists. It has the count of its plain counter, which is `inherited`.
+    pub(super) fn create(&mut self, model: &Model, own: &Stated<'_>, terms: &RequestTerms, inherited: u64) -> Checked {
+        let (line, _) = own.iter().find(|(line, _)| !line.client().is_empty()).unwrap_or(&own[0]);
+        self.create_for(model, line, terms, inherited)
+    }
+
+    pub(super) fn create_for(&mut self, model: &Model, line: &Line, terms: &RequestTerms, inherited: u64) -> Checked {
+        let id = line.key.1;
         if self.account(id).is_some() {
             return Ok(());
         }
@@ -47,26 +114,27 @@ impl Accounts {
         ensure(is_inherited || inherited == 0, "a new account has used something", || format!("{inherited}"))?;
         let account = Account {
             book: model.book_of(line).unwrap(),
-            client: named.iter().flat_map(|it| it.client.iter()).map(String::from).collect(),
+            policy: model.policies[&line.key.0].name.clone(),
+            client: line.client(),
+            keys: terms.keys.clone(),
             periods: Vec::new(),
+            first_serial: self.periods + 1,
             keep: options(model, line.key.0).map_or(0, |options| options.keep_periods.into()),
-            adjustments: Vec::new(),
+            is_closed: false,
             may_be_gone: false,
             is_gone: false,
         };
         self.all.insert(id, account);
-        let first = Period { used: inherited, is_inherited, ..Period::default() };
-        self.begin(model, id, line.limit.calendar.as_ref(), Period { limit: line.limit.limit, ..first })
+        let amounts = Amounts::new(terms.plan, terms.calendar.is_none(), inherited);
+        self.begin(model, id, Some(terms), Period { amounts, is_inherited, ..Period::default() })
     }
 
-    /// Makes the newest period the one that is charged now, and returns its serial. `calendar` is the client's, if a request
-    /// names it. A new period gets `limit`, or else that of the one before.
+    /// Makes the newest period the one that is charged now, and returns its serial. A settlement has no `terms`.
     pub(super) fn enter(
         &mut self,
         model: &Model,
         id: CounterId,
-        calendar: Option<&Calendar>,
-        limit: Option<u64>,
+        terms: Option<&RequestTerms>,
     ) -> Result<u64, Violation> {
         let account = self.all.get_mut(&id).unwrap();
         if account.open().is_some() {
@@ -75,54 +143,33 @@ impl Accounts {
             let (too_old, mut at) = (account.too_old(), 0..);
             account.periods.retain(|period| at.next() >= Some(too_old) || !period.is_final() || period.is_late);
             account.periods.iter_mut().for_each(|period| period.is_late = false);
-            let limit = limit.unwrap_or(account.newest().limit);
-            self.begin(model, id, calendar, Period { limit, ..Period::default() })?;
+            let amounts = Amounts::new(terms.map_or_else(|| account.plan(model), |terms| terms.plan), false, 0);
+            self.begin(model, id, terms, Period { amounts, ..Period::default() })?;
         }
         Ok(self.all[&id].newest().serial)
     }
 
-    fn begin(&mut self, model: &Model, id: CounterId, calendar: Option<&Calendar>, mut new: Period) -> Checked {
+    fn begin(&mut self, model: &Model, id: CounterId, terms: Option<&RequestTerms>, mut new: Period) -> Checked {
         self.periods += 1;
         (new.serial, (new.start, new.end)) = (self.periods, self.listing.open_bounds(id)?);
         let (account, today) = (self.all.get_mut(&id).unwrap(), model.today());
-        let previous = account.periods.last();
-        new.earlier = previous.map_or(0, |previous| previous.earlier + 1);
+        new.earlier = account.periods.last().map_or(0, |previous| previous.earlier + 1);
+        let calendar = terms.and_then(|terms| terms.calendar.as_ref());
         let is_right = if let Some(length) = account.book.period {
-            // Without a confirmed date, no request knows the bounds.
-            let present = calendar.filter(|_| model.date().is_some()).map(|it| it.bounds(Date::from_seconds(today)));
-            let is_present = present.is_some_and(|it| (it.start, it.end) == (new.start, new.end));
-            new.calendar = calendar.filter(|_| is_present).cloned();
-            let is_regular =
-                previous.map_or(!new.is_inherited, |it| it.calendar.as_ref() == calendar && it.end <= today);
-            let follows = previous.is_none_or(|previous| {
-                let is_adjacent = new.start == previous.end;
-                let is_unchanged_day = previous.calendar.as_ref().zip(calendar);
-                let is_unchanged_day = is_unchanged_day.is_some_and(|(one, other)| one.starts_on == other.starts_on);
-                // The rest of a period in a later time zone gets no quota of its own.
-                let is_added = is_unchanged_day && new.end - previous.end < zone_difference(length);
-                let may_leave_gap = present.is_none_or(|it| it.start == new.start) && new.start <= today;
-                new.start >= previous.end && (is_adjacent || may_leave_gap) && !is_added
-            });
-            let is_bounded = new.is_inherited || new.end <= new.start + 2 * seconds(length).1;
-            let ends_by_calendar = new.is_inherited
-                || calendar.zip(present).is_none_or(|(calendar, present)| {
-                    let near = calendar.bounds(Date::from_seconds(new.end));
-                    // A later end may not know of a change of the clocks.
-                    new.end == present.end
-                        || (new.end > present.end && (new.end - near.start).min(near.end - new.end) <= HOUR)
-                });
-            (is_present || !is_regular || present.is_none())
-                && follows
-                && is_bounded
-                && ends_by_calendar
-                && new.end > new.start.max(today)
+            // Without a confirmed date no request knows the bounds, and no period begins that the date has been beyond.
+            let known = calendar.filter(|_| model.date().is_some() && terms.is_some_and(|terms| terms.has_bounds));
+            let known = known.filter(|it| it.bounds(Date::from_seconds(today)).end > model.reached);
+            let is_present =
+                |it: &&Calendar| it.bounds(Date::from_seconds(today)) == Bounds { start: new.start, end: new.end };
+            new.calendar = known.filter(is_present).cloned();
+            account.may_begin(model, (&new, length), known) && account.keeps_billing_day(&new, calendar)
         } else {
             (new.start, new.end) == (today, 0)
         };
         ensure(is_right, "a period has wrong bounds", || format!("{new:?} at {today} by {calendar:?}: {account:?}"))?;
         note_end(&mut new, model);
         account.periods.push(new);
-        account.may_be_gone = false;
+        (account.may_be_gone, account.is_closed) = (false, false);
         Ok(())
     }
 
@@ -146,12 +193,12 @@ impl Accounts {
         Ok(())
     }
 
-    /// When the date is set back by minutes or more, an open period that is more than two periods ahead moves back: to the period
-    /// that contains the date, or to the end of the one before. It returns with the date, unless it has ended meanwhile.
+    /// When the date is set back by more than a day, an open period that starts after it moves back: to the period that contains
+    /// the date, or to the end of the one before. It returns with the date, unless it has ended meanwhile.
     pub(super) fn follow_date(&mut self, model: &Model) -> Checked {
         let today = model.today();
         let before = std::mem::replace(&mut self.today, today);
-        let is_set_back = before >= today + 120;
+        let is_set_back = before > today + DAY;
         // A correction by up to a minute is no return.
         let offset = std::mem::replace(&mut self.offset, model.offset);
         let is_set_ahead = offset.map(|offset| offset + (60 * SECOND).cast_signed()) < model.offset;
@@ -167,19 +214,16 @@ impl Accounts {
                     newest.before_moves.split_off(at).remove(0).1;
                 *newest = Period { start, end, calendar, ends_at, latest_date, ..newest.clone() };
             }
-            newest.reach(today);
-            let Some(length) = account.book.period.filter(|_| is_set_back && account.open().is_some()) else {
+            account.reach(model, |period| self.listing.has(*id, period));
+            if !is_set_back || account.book.period.is_none() || account.open().is_none() {
                 continue;
-            };
+            }
             let (start, end) = self.listing.open_bounds(*id)?;
             let (previous_end, open) = (account.periods.iter().nth_back(1).map(|it| it.end), account.newest_mut());
-            let is_ahead = |seconds: u64| open.start > today + 2 * seconds && previous_end != Some(open.start);
+            let is_ahead = open.start > today && previous_end != Some(open.start);
             let is_moved = (start, end) != (open.start, open.end);
-            let is_right = if is_moved {
-                is_ahead(seconds(length).0) && (start <= today || previous_end == Some(start)) && end > today
-            } else {
-                !is_ahead(seconds(length).1)
-            };
+            let is_right =
+                is_moved == is_ahead && (!is_moved || ((start <= today || previous_end == Some(start)) && end > today));
             ensure(is_right, "a period does not follow the date", || format!("{start} to {end} at {today}: {open:?}"))?;
             if is_moved {
                 open.before_moves.push((before, Period { before_moves: Vec::new(), ..open.clone() }));

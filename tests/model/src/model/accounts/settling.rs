@@ -1,11 +1,13 @@
 //! What becomes of reservations: they are settled, released, or expire.
 
+use std::collections::BTreeMap;
+
 use quorate_limits::{
-    Costs, CounterId, Enforcement, LimitState, OnExpiry, PolicyId, ReservationCommand, ReservationId,
+    Costs, CounterId, Enforcement, LimitState, OnExpiry, PolicyId, PolicyName, ReservationCommand, ReservationId,
     ReservationOutcome, Settled,
 };
 
-use super::period::Period;
+use super::statements::Selection;
 use super::{Account, Accounts};
 use crate::model::decisions::Line;
 use crate::model::{Checked, Model, Violation, ensure};
@@ -27,10 +29,13 @@ pub struct Part {
     unrefunded: (u64, u64),
     /// For a plain counter the end of its window, as long as the reservation is certain to count in it.
     window_end: Option<u64>,
+    /// The names of its policy and limit, and the end that its period had.
+    origin: (PolicyName, String, u64),
 }
 
 impl Part {
     pub fn of(model: &Model, line: &Line, times: usize, serial: Option<u64>, state: &LimitState) -> Self {
+        let window_end = state.reset_at().map(quorate_limits::Date::seconds);
         Self {
             policy: line.key.0,
             counter: line.key.1,
@@ -41,8 +46,15 @@ impl Part {
             refunds_on_expiry: model.policies[&line.key.0].options.on_expiry == OnExpiry::Refund,
             is_refunded: false,
             unrefunded: (0, 0),
-            window_end: state.reset_at().map(quorate_limits::Date::seconds),
+            window_end,
+            origin: (model.policies[&line.key.0].name.clone(), line.limit.name.clone(), window_end.unwrap_or(0)),
         }
+    }
+
+    /// Whether it was made in a period of an account that a statement selects.
+    pub fn is_in(&self, policy: &PolicyName, selection: &Selection) -> bool {
+        let (own, name, end) = &self.origin;
+        self.serial.is_some() && own == policy && selection.has(name, *end)
     }
 
     /// A lease that is not returned counts as used.
@@ -110,9 +122,8 @@ impl Accounts {
             return self.settle_earlier(model, part, self.beyond_unrefunded(part, used)).map(|_| None);
         };
         Ok(self.change_period(model, (part.counter, serial), |period| {
-            period.reserved.remove(&id);
-            period.used += after;
-            let beyond = (period.total().cast_signed() - period.allowance()).max(0).unsigned_abs();
+            period.amounts.settle(id, Some(after));
+            let beyond = period.amounts.left().min(0).unsigned_abs();
             let overdrawn = beyond.min(after.saturating_sub(before)).div_ceil(part.times);
             Settled { charged: used, refunded: before.saturating_sub(after) / part.times, overdrawn }
         }))
@@ -121,7 +132,7 @@ impl Accounts {
     /// What a settlement leaves in the counter, apart from what the expiry has left there.
     fn beyond_unrefunded(&self, part: &Part, used: u64) -> u64 {
         let beyond = |unrefunded: u64| used.saturating_sub(unrefunded) * part.times;
-        let before = self.account(part.counter).and_then(Account::open).map_or(0, |open| open.used);
+        let before = self.account(part.counter).and_then(Account::open).map_or(0, |open| open.amounts.used);
         let listed = self.listing.open(part.counter).map_or(u64::MAX, |open| open.used.saturating_sub(before));
         listed.clamp(beyond(part.unrefunded.1), beyond(part.unrefunded.0))
     }
@@ -141,21 +152,20 @@ impl Accounts {
     fn settle_earlier(&mut self, model: &Model, part: &Part, used: u64) -> Result<u64, Violation> {
         let id = part.counter;
         let Some(account) = self.account(id).filter(|account| account.book.policy == part.policy) else {
-            self.plain.extend((used > part.charged()).then_some(id));
+            if used > part.charged() {
+                self.note_plain(model, (part.policy, id));
+            }
             return Ok(0);
         };
         if used > part.charged() {
-            let serial = self.enter(model, id, None, None)?;
-            self.change_period(model, (id, serial), |period| period.used += used - part.charged());
+            let serial = self.enter(model, id, None)?;
+            self.change_period(model, (id, serial), |period| period.amounts.charge(used - part.charged()));
         } else if let Some(open) = account.open().filter(|open| open.is_inherited) {
-            let refund = (part.charged() - used).min(open.used);
+            let refund = (part.charged() - used).min(open.amounts.used);
             let is_certain = part.window_end == Some(open.end);
-            let is_refunded = is_certain || self.listing.open(id).is_some_and(|listed| listed.used < open.used);
+            let is_refunded = is_certain || self.listing.open(id).is_some_and(|listed| listed.used < open.amounts.used);
             if is_refunded && refund > 0 {
-                self.change_period(model, (id, open.serial), |period| {
-                    period.used -= refund;
-                    period.thresholds.are_unsure = true;
-                });
+                self.change_period(model, (id, open.serial), |period| period.amounts.give_back(refund));
                 return Ok(refund);
             }
         }
@@ -177,6 +187,7 @@ impl Accounts {
 
     /// Frees what has expired with `Refund`. What can no longer be settled is used.
     pub(super) fn follow_reservations(&mut self, model: &Model) -> Checked {
+        let mut ended = BTreeMap::<_, Vec<_>>::new();
         for (id, mut parts) in std::mem::take(&mut self.reservations) {
             for part in parts.iter_mut().filter(|part| part.refunds_on_expiry && model.expired.contains(&id)) {
                 match part.serial {
@@ -191,15 +202,20 @@ impl Accounts {
                 continue;
             }
             for (part, serial) in parts.iter().filter_map(|part| Some((part, part.serial?))) {
-                let end = |period: &mut Period| period.used += period.reserved.remove(&id).unwrap();
-                self.change_period(model, (part.counter, serial), end);
+                ended.entry((part.counter, serial)).or_default().push(id);
             }
+        }
+        for (period, ids) in ended {
+            self.change_period(model, period, |period| ids.into_iter().for_each(|id| period.amounts.settle(id, None)));
         }
         Ok(())
     }
 
     fn free(&mut self, counter: CounterId, serial: u64, id: ReservationId) {
         let periods = self.all.get_mut(&counter).into_iter().flat_map(|account| &mut account.periods);
-        periods.filter(|period| period.serial == serial).for_each(|period| _ = period.reserved.insert(id, 0));
+        for period in periods.filter(|period| period.serial == serial) {
+            period.marks.follow_plan(&period.amounts);
+            period.amounts.free(id);
+        }
     }
 }

@@ -1,0 +1,234 @@
+//! The figures of one period, and the limit that follows from the plans under which it was charged.
+
+use std::collections::BTreeMap;
+
+use quorate_limits::{Figures, Limit, ReservationId};
+
+/// More stints are merged, the oldest first.
+const STINTS_MAX: usize = 8;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Plan {
+    pub limit: u64,
+    pub soft: bool,
+}
+
+/// What was charged while one plan applied.
+#[derive(Clone, Debug)]
+struct Stint {
+    plan: u64,
+    settled: u64,
+    /// The reservations that can still be settled, with what each has.
+    reserved: BTreeMap<ReservationId, u64>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Cover {
+    /// The part of the use that lay within the plan under which it was charged.
+    covered: u64,
+    /// The highest plan under which anything was charged.
+    highest: u64,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Amounts {
+    pub plan: Plan,
+    pub granted: i64,
+    pub used: u64,
+    /// For a `Balance`, what was used at its latest grant above 0. Thresholds count from there.
+    pub used_at_grant: u64,
+    is_balance: bool,
+    /// Of everything before the stints.
+    cover: Cover,
+    /// What the latest correction downwards has taken from the cover and from the rest, so that it can be undone.
+    cut: Cover,
+    cut_uncovered: u64,
+    stints: Vec<Stint>,
+}
+
+impl Plan {
+    pub fn of(limit: &Limit) -> Self {
+        Self { limit: limit.limit, soft: limit.soft }
+    }
+}
+
+impl Cover {
+    fn after(self, plan: u64, amount: u64) -> Self {
+        if amount == 0 {
+            return self;
+        }
+        Self { covered: self.covered.max(plan.min(self.covered + amount)), highest: self.highest.max(plan) }
+    }
+}
+
+impl Amounts {
+    /// `inherited` is the count of a plain counter that the period takes over.
+    pub fn new(plan: Plan, is_balance: bool, inherited: u64) -> Self {
+        let mut amounts = Self { plan, is_balance, ..Self::default() };
+        amounts.charge(inherited);
+        amounts
+    }
+
+    /// This plan as far as it applies: a `Balance` keeps the limit that it started with.
+    pub fn under(&self, plan: Plan) -> Plan {
+        Plan { limit: if self.is_balance { self.plan.limit } else { plan.limit }, ..plan }
+    }
+
+    pub fn follow(&mut self, plan: Plan) {
+        self.plan = self.under(plan);
+    }
+
+    pub fn reserved(&self) -> u64 {
+        self.stints.iter().flat_map(|stint| stint.reserved.values()).sum()
+    }
+
+    pub fn can_be_settled(&self) -> bool {
+        self.stints.iter().any(|stint| !stint.reserved.is_empty())
+    }
+
+    /// What counts against the limit.
+    pub fn total(&self) -> u64 {
+        self.used + self.reserved()
+    }
+
+    fn cover_with(&self, amount_of: impl Fn(&Stint) -> u64) -> Cover {
+        self.stints.iter().fold(self.cover, |cover, stint| cover.after(stint.plan, amount_of(stint)))
+    }
+
+    fn settled_cover(&self) -> Cover {
+        self.cover_with(|stint| stint.settled)
+    }
+
+    fn limit_by(&self, Cover { covered, highest }: Cover) -> u64 {
+        let taken_away = self.granted.min(0).unsigned_abs();
+        if self.is_balance { self.plan.limit } else { self.plan.limit.max(highest.min(covered + taken_away)) }
+    }
+
+    pub fn limit(&self) -> u64 {
+        self.limit_by(self.cover_with(|stint| stint.settled + stint.reserved.values().sum::<u64>()))
+    }
+
+    /// Negative if it is overdrawn.
+    pub fn left(&self) -> i64 {
+        self.limit().cast_signed() + self.granted - self.total().cast_signed()
+    }
+
+    /// What thresholds are percentages of. Reservations do not change it.
+    pub fn base(&self) -> i64 {
+        self.limit_by(self.settled_cover()).cast_signed() + self.granted - self.used_at_grant.cast_signed()
+    }
+
+    /// Debt, or use without any allowance, is 100 %.
+    pub fn percent(&self) -> u64 {
+        match self.base() {
+            base @ 1.. => (self.used - self.used_at_grant) * 100 / base.unsigned_abs(),
+            0 if self.used == 0 => 0,
+            _ => 100,
+        }
+    }
+
+    /// Whether a request for this much does not fit even if all reservations are released, and is not simply too large.
+    pub fn cuts_off(&self, needed: u64) -> bool {
+        let needed = needed.cast_signed();
+        let largest = if self.is_balance { self.base() } else { self.plan.limit.cast_signed() + self.granted.max(0) };
+        needed > self.base() - (self.used - self.used_at_grant).cast_signed()
+            && (self.base() <= 0 || self.percent() >= 100 || needed <= largest)
+    }
+
+    pub fn figures(&self) -> Figures {
+        let (limit, reserved) = (self.limit(), self.reserved());
+        Figures { limit, plan_limit: self.plan.limit, granted: self.granted, used: self.used, reserved }
+    }
+
+    fn stint_under(&mut self, plan: u64) -> &mut Stint {
+        if self.stints.last().is_none_or(|last| last.plan != plan) {
+            while self.stints.first().is_some_and(|oldest| oldest.reserved.is_empty()) {
+                let oldest = self.stints.remove(0);
+                self.cover = self.cover.after(oldest.plan, oldest.settled);
+            }
+            self.stints.push(Stint { plan, settled: 0, reserved: BTreeMap::new() });
+            if self.stints.len() > STINTS_MAX {
+                let (oldest, next) = (self.stints.remove(0), &mut self.stints[0]);
+                // Only reservations get the higher of the two plans.
+                self.cover = self.cover.after(oldest.plan, oldest.settled);
+                if next.plan < oldest.plan {
+                    self.cover = self.cover.after(next.plan, std::mem::take(&mut next.settled));
+                    next.plan = oldest.plan;
+                }
+                next.reserved.extend(oldest.reserved);
+            }
+        }
+        self.stints.last_mut().unwrap()
+    }
+
+    pub fn charge(&mut self, amount: u64) {
+        self.charge_under(self.plan.limit, amount);
+    }
+
+    fn charge_under(&mut self, plan: u64, amount: u64) {
+        if amount > 0 {
+            self.stint_under(plan).settled += amount;
+            self.used += amount;
+        }
+    }
+
+    pub fn reserve(&mut self, id: ReservationId, amount: u64) {
+        self.stint_under(self.plan.limit).reserved.insert(id, amount);
+    }
+
+    fn stint_of(&mut self, id: ReservationId) -> &mut Stint {
+        self.stints.iter_mut().find(|stint| stint.reserved.contains_key(&id)).unwrap()
+    }
+
+    /// The reservation has nothing, but can still be settled.
+    pub fn free(&mut self, id: ReservationId) {
+        self.stint_of(id).reserved.insert(id, 0);
+    }
+
+    /// Without `used`, what the reservation has is used.
+    pub fn settle(&mut self, id: ReservationId, used: Option<u64>) {
+        let stint = self.stint_of(id);
+        let reserved = stint.reserved.remove(&id).unwrap();
+        stint.settled += used.unwrap_or(reserved);
+        self.used += used.unwrap_or(reserved);
+    }
+
+    pub fn grant(&mut self, amount: i64) {
+        self.granted += amount;
+        if self.is_balance && amount > 0 {
+            self.used_at_grant = self.used;
+        }
+    }
+
+    pub fn correct(&mut self, used: u64) {
+        if let Some(more) = used.checked_sub(self.used) {
+            let restored = self.cut.covered.min(more);
+            self.cut.covered -= restored;
+            self.charge_under(self.cut.highest, restored);
+            let uncovered = self.cut_uncovered.min(more - restored);
+            self.cut_uncovered -= uncovered;
+            self.charge_under(0, uncovered);
+            self.charge(more - restored - uncovered);
+        } else {
+            let (before, less) = (self.settled_cover(), self.used - used);
+            self.give_back(less);
+            self.cut = Cover { covered: before.covered - self.settled_cover().covered, ..before };
+            self.cut_uncovered = less.saturating_sub(self.cut.covered);
+        }
+    }
+
+    /// Takes back what was charged last.
+    pub fn give_back(&mut self, amount: u64) {
+        let mut rest = amount.min(self.used);
+        self.used -= rest;
+        for stint in self.stints.iter_mut().rev() {
+            let taken = rest.min(stint.settled);
+            (stint.settled, rest) = (stint.settled - taken, rest - taken);
+        }
+        if rest > 0 {
+            self.cover.covered = self.cover.covered.min(self.used);
+        }
+        // 100 % of a `Balance` still means that nothing is left.
+        self.used_at_grant = self.used_at_grant.min(self.used);
+    }
+}

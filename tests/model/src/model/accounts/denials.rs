@@ -1,0 +1,80 @@
+//! What a denied request changes: nothing, unless it cuts a client off, changes a plan, or finds a running counter.
+
+use quorate_limits::LimitState;
+
+use super::events::Due;
+use super::plans::Sender;
+use super::states::{Stated, needed};
+use super::{Accounts, thresholds};
+use crate::model::decisions::Line;
+use crate::model::{Checked, Model, ensure};
+
+impl Accounts {
+    /// `counters` are those that are accounts or would be, each with its lines.
+    pub(super) fn denied(
+        &mut self,
+        model: &Model,
+        mut counters: Vec<Vec<(&Line, &LimitState)>>,
+        is_partial: bool,
+    ) -> Checked {
+        counters.retain(|own| own.iter().any(|(line, _)| line.wants_service()));
+        let running = counters.iter().filter(|own| self.is_adopted(model, own)).map(|own| own[0].0);
+        let running: Vec<&Line> = running.collect();
+        let writes = !running.is_empty()
+            || counters.iter().any(|own| self.changes_plan(model, own[0].0) || self.cuts_off(model, own, is_partial));
+        if let Some(said) = self.denial_is_said_to_write.take() {
+            // A node that denies by itself must miss nothing. A full share may have refused an account.
+            let is_right = said == writes || (said && model.is_memory_short);
+            ensure(is_right, "a node cannot tell whether a denial needs the log", || format!("{said}, not {writes}"))?;
+        }
+        for own in counters.iter().filter(|_| writes) {
+            let (line, state) = own[0];
+            let (id, terms) = (line.key.1, self.terms(model, line, Sender::Check));
+            if line.has_accounts && running.iter().any(|other| other.client_is(line)) {
+                self.create(model, own, &terms, self.inherited(id, state, 0))?;
+            }
+            let Some(serial) = self.remember(id, &terms) else { continue };
+            let period = self.all.get_mut(&id).unwrap().newest_mut();
+            period.marks.follow_plan(&period.amounts);
+            let thresholds = thresholds(model, line.key.0);
+            if lacking(model, own, is_partial)
+                .is_some_and(|it| period.marks.announce_denial(&period.amounts, thresholds, it))
+            {
+                self.due.push(Due { counter: id, serial, threshold: 100, is_denied: true });
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether a counter has hits from before its policy had accounts, and gets its account now.
+    fn is_adopted(&self, model: &Model, own: &Stated<'_>) -> bool {
+        let (line, state) = own[0];
+        let id = line.key.1;
+        let has_room = !model.is_memory_short || !self.listing.lacks(id);
+        line.has_accounts && self.account(id).is_none() && self.inherited(id, state, 0) > 0 && has_room
+    }
+
+    fn changes_plan(&self, model: &Model, line: &Line) -> bool {
+        let terms = self.terms(model, line, Sender::Check);
+        // An account whose period has ended stores only the keys.
+        self.account(line.key.1)
+            .is_some_and(|it| it.plan(model) != terms.plan && (it.open().is_some() || it.keys != terms.keys))
+    }
+
+    /// Whether the denial is due an event of this account.
+    fn cuts_off(&self, model: &Model, own: &Stated<'_>, is_partial: bool) -> bool {
+        let (line, _) = own[0];
+        let Some(open) = self.account(line.key.1).and_then(|account| account.open()) else { return false };
+        let (mut amounts, mut marks) = (open.amounts.clone(), open.marks);
+        amounts.follow(self.terms(model, line, Sender::Check).plan);
+        marks.follow_plan(&amounts);
+        lacking(model, own, is_partial)
+            .is_some_and(|it| marks.announce_denial(&amounts, thresholds(model, line.key.0), it))
+    }
+}
+
+/// What a request needed of an account that has denied it; `None` if this one has not.
+fn lacking(model: &Model, own: &Stated<'_>, is_partial: bool) -> Option<u64> {
+    let exceeded = (0..own.len()).filter(|at| own[*at].1.exceeded && own[*at].0.is_enforced);
+    exceeded.map(|at| if is_partial { 1 } else { needed(model, &own[..=at], false) }).max()
+}

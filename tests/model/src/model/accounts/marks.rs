@@ -1,0 +1,72 @@
+//! Which thresholds a period has announced: under its highest plan so far, and under lower ones.
+
+use super::amounts::Amounts;
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Mark {
+    /// Events were written for the thresholds up to this percentage.
+    announced: u64,
+    has_announced_denial: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Marks {
+    highest_plan: u64,
+    /// The highest plan below that one.
+    lower_plan: Option<u64>,
+    top: Mark,
+    low: Mark,
+}
+
+impl Mark {
+    fn arm(&mut self, percent: u64) {
+        self.announced = self.announced.min(percent);
+        self.has_announced_denial &= percent >= 100;
+    }
+}
+
+impl Marks {
+    fn present(&mut self, amounts: &Amounts) -> &mut Mark {
+        if amounts.plan.limit < self.highest_plan { &mut self.low } else { &mut self.top }
+    }
+
+    /// Must precede each change of the figures. A plan that is higher than those before arms the thresholds that it puts out
+    /// of reach; a return to an earlier plan arms none.
+    pub fn follow_plan(&mut self, amounts: &Amounts) {
+        let plan = amounts.plan.limit;
+        if plan > self.highest_plan {
+            let low = std::mem::take(&mut self.low);
+            self.top.announced = self.top.announced.max(low.announced);
+            self.top.has_announced_denial |= low.has_announced_denial;
+            (self.highest_plan, self.lower_plan) = (plan, None);
+            self.top.arm(amounts.percent());
+        } else if plan < self.highest_plan && self.lower_plan < Some(plan) {
+            self.lower_plan = Some(plan);
+            self.low.arm(amounts.percent());
+        }
+    }
+
+    /// Follows a top-up, or a correction downwards.
+    pub fn arm(&mut self, amounts: &Amounts) {
+        self.top.arm(amounts.percent());
+        self.low.arm(amounts.percent());
+    }
+
+    /// The thresholds that get an event now.
+    pub fn announce(&mut self, amounts: &Amounts, thresholds: &[u16]) -> Vec<u16> {
+        let mark = self.present(amounts);
+        let reached = mark.announced + 1..=amounts.percent();
+        let due: Vec<_> = thresholds.iter().copied().filter(|it| reached.contains(&u64::from(*it))).collect();
+        mark.announced = due.last().copied().map_or(mark.announced, u64::from);
+        due
+    }
+
+    /// Whether the denial of a request for this much gets an event.
+    pub fn announce_denial(&mut self, amounts: &Amounts, thresholds: &[u16], needed: u64) -> bool {
+        let mark = self.present(amounts);
+        let is_due =
+            thresholds.contains(&100) && mark.announced < 100 && !mark.has_announced_denial && amounts.cuts_off(needed);
+        mark.has_announced_denial |= is_due;
+        is_due
+    }
+}

@@ -1,0 +1,109 @@
+//! For how long adjustments are kept, and how they are listed.
+
+use quorate_limits::{AccountPosition, Adjustment, CounterId, PolicyId, StateMachine};
+
+use super::Accounts;
+use crate::SECOND;
+use crate::model::{Checked, Model, ensure};
+
+const DAY: u64 = 86_400 * SECOND;
+
+/// An adjustment that has taken effect.
+#[derive(Debug)]
+pub struct Entry {
+    /// Without its client.
+    pub shown: Adjustment,
+    pub fingerprint: u64,
+    pub counter: CounterId,
+    /// That of its period.
+    serial: u64,
+    /// It is kept until this time, and then while its period is listed.
+    until: u64,
+    is_period_listed: bool,
+    /// Whether it could have been dropped, although its period is listed again.
+    has_lapsed: bool,
+}
+
+impl Entry {
+    pub fn must_be_kept(&self, model: &Model) -> bool {
+        self.may_be_kept(model) && !self.has_lapsed
+    }
+
+    pub fn may_be_kept(&self, model: &Model) -> bool {
+        model.now < self.until || self.is_period_listed
+    }
+}
+
+impl Accounts {
+    /// Notes an adjustment of the open period of an account.
+    pub(super) fn add_to_trail(&mut self, model: &Model, counter: CounterId, shown: Adjustment, fingerprint: u64) {
+        let account = &self.all[&counter];
+        let months = if account.book.period.is_none() { account.keep as u64 } else { 0 };
+        let (serial, until) = (account.newest().serial, model.now + DAY * (31 * months).max(35));
+        let key = (account.book.policy, shown.id.clone());
+        let entry = Entry { shown, fingerprint, counter, serial, until, is_period_listed: false, has_lapsed: false };
+        self.trail.insert(key, entry);
+    }
+
+    pub(super) fn follow_trail(&mut self, model: &Model) {
+        for entry in self.trail.values_mut() {
+            let account = self.all.get(&entry.counter).filter(|account| account.book.period.is_some());
+            let mut periods = account.into_iter().flat_map(|account| &account.periods);
+            entry.is_period_listed = periods.any(|it| it.serial == entry.serial && self.listing.has(entry.counter, it));
+            entry.has_lapsed |= !entry.may_be_kept(model);
+        }
+    }
+
+    /// Whether an adjustment was made to the account that its client has now.
+    fn is_of_present_account(&self, entry: &Entry) -> bool {
+        self.account(entry.counter).is_some_and(|account| account.first_serial <= entry.serial)
+    }
+
+    /// Compares a list with the adjustments of a policy that it should have.
+    fn compare_adjustments(
+        &self,
+        model: &Model,
+        (policy, listed): (PolicyId, &[Adjustment]),
+        belongs: impl Fn(&Entry) -> bool,
+    ) -> Checked {
+        let own = self.trail.iter().filter(|((other, _), entry)| *other == policy && belongs(entry));
+        let mut unknown = listed.to_vec();
+        for (_, entry) in own.filter(|(_, entry)| entry.may_be_kept(model)) {
+            let Some(at) = unknown.iter().position(|shown| shown.id == entry.shown.id) else {
+                ensure(!entry.must_be_kept(model), "an adjustment is lost", || format!("{entry:?}"))?;
+                continue;
+            };
+            let mut shown = unknown.swap_remove(at);
+            let (client, present) =
+                (shown.client.take(), self.account(entry.counter).map(|it| it.client_keys().into()));
+            // A client that was deleted may have got another account since.
+            let is_named = client == present || (client.is_none() && !self.is_of_present_account(entry));
+            let is_right = shown == entry.shown && is_named;
+            ensure(is_right, "an adjustment is shown wrongly", || format!("{shown:?} of {client:?}, not {entry:?}"))?;
+        }
+        ensure(unknown.is_empty(), "other adjustments are shown", || format!("{unknown:?}"))
+    }
+
+    /// `counters` are the accounts on the page of one client.
+    pub(super) fn compare_client_trail(
+        &self,
+        model: &Model,
+        listed: (PolicyId, &[Adjustment]),
+        counters: &[CounterId],
+    ) -> Checked {
+        self.compare_adjustments(model, listed, |it| counters.contains(&it.counter) && self.is_of_present_account(it))
+    }
+
+    /// Lists the adjustments of all clients, for each policy that has accounts.
+    pub(super) fn compare_trails(&self, model: &Model, machine: &StateMachine) -> Checked {
+        for (id, policy) in model.policies.iter().filter(|(_, policy)| self.listing.has_policy(&policy.name)) {
+            let (mut listed, mut next) = (Vec::new(), Some(AccountPosition::default()));
+            while let Some(page) = next.and_then(|from| machine.adjustments(&policy.name, from)) {
+                listed.extend(page.adjustments.into_iter().map(|(_, adjustment)| adjustment));
+                next = page.next;
+            }
+            self.compare_adjustments(model, (*id, &listed), |_| true)?;
+        }
+        Ok(())
+    }
+}

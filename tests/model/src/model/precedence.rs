@@ -1,0 +1,126 @@
+//! Which override applies to a descriptor or to an account, by docs/reference/policies.md.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_limits::{AccountKeys, KeyMatch, Limit, Overridden, Policy, ValueMatch};
+
+use super::Model;
+use super::books::Book;
+
+/// The keys of a request that overrides test, with their values.
+pub type Keys = BTreeMap<String, String>;
+
+/// The greater one takes precedence. Its fields are compared in order.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Rank {
+    priority: i32,
+    exact: usize,
+    bytes: usize,
+    bits: usize,
+    conditions: usize,
+}
+
+/// An inline override or a `QuotaOverride`.
+pub struct Candidate<'a> {
+    pub overridden: Overridden,
+    /// As a row shows it.
+    name: String,
+    matches: &'a [KeyMatch],
+    priority: i32,
+}
+
+/// A limit with the values of the override that an account's keys select.
+pub struct Selected {
+    pub limit: Limit,
+    pub override_name: Option<String>,
+}
+
+pub fn keys_of(keys: &AccountKeys) -> Keys {
+    keys.iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
+}
+
+/// `None` if they are too long to be remembered.
+pub fn bounded(keys: Keys) -> Option<Keys> {
+    (keys.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>() <= 256).then_some(keys)
+}
+
+impl Candidate<'_> {
+    /// `None` unless all its conditions hold.
+    fn rank<'a>(&self, value_of: impl Fn(&str) -> Option<&'a str>) -> Option<Rank> {
+        let mut rank = Rank { priority: self.priority, ..Rank::default() };
+        for condition in self.matches {
+            let value = value_of(&condition.key);
+            if !condition.holds(value) {
+                return None;
+            }
+            match &condition.value {
+                ValueMatch::Not(_) => continue,
+                ValueMatch::Any => {}
+                ValueMatch::Exact(_) | ValueMatch::In(_) => rank.exact += 1,
+                ValueMatch::Prefix(text) | ValueMatch::Suffix(text) => rank.bytes += text.len(),
+                ValueMatch::Cidr(networks) => {
+                    let containing = networks.chunks(1).filter(|one| {
+                        KeyMatch { key: condition.key.clone(), value: ValueMatch::Cidr(one.to_vec()) }.holds(value)
+                    });
+                    rank.bits += containing.map(|one| usize::from(one[0].bits())).max().unwrap();
+                }
+            }
+            rank.conditions += 1;
+        }
+        Some(rank)
+    }
+}
+
+impl Model {
+    /// The overrides that have not expired, in the order that decides a tie. Some may not fit the policy.
+    fn candidates<'a>(&'a self, policy: &'a Policy) -> impl Iterator<Item = Candidate<'a>> {
+        let inline = (0..).zip(&policy.overrides).map(|(at, inline)| Candidate {
+            overridden: Overridden::Inline(at),
+            name: format!("overrides[{at}]"),
+            matches: &inline.matches,
+            priority: inline.priority,
+        });
+        inline.chain(self.objects_of(policy).map(|object| Candidate {
+            overridden: Overridden::Object(object.id),
+            name: object.definition.name.name.clone(),
+            matches: &object.definition.matches,
+            priority: object.definition.priority,
+        }))
+    }
+
+    /// The override that applies to these values.
+    pub(super) fn winner<'a, 'v>(
+        &'a self,
+        policy: &'a Policy,
+        value_of: impl Fn(&str) -> Option<&'v str>,
+    ) -> Option<(Rank, Candidate<'a>)> {
+        let matching = self.candidates(policy).filter_map(|it| Some((it.rank(&value_of)?, it)));
+        let fitting = matching.filter(|(_, it)| self.limits(policy, it.overridden).is_some());
+        fitting.reduce(|first, next| if next.0 > first.0 { next } else { first })
+    }
+
+    /// The keys that the accounts of a policy remember. A client's name already has the values of `countBy`, unless they
+    /// are counted by network.
+    pub(super) fn remembered_keys<'a>(&'a self, policy: &'a Policy) -> BTreeSet<&'a str> {
+        let tested = self.candidates(policy).flat_map(|it| it.matches).map(|condition| &condition.key);
+        let is_address = |key: &String| policy.options.addresses.iter().any(|address| address.key == *key);
+        tested.filter(|key| !policy.count_by.contains(key) || is_address(key)).map(String::as_str).collect()
+    }
+
+    /// What would decide now for the account of a client with these keys; an account without `keys` is unsure of them.
+    /// `None` if its stored plan stays.
+    pub(super) fn select(&self, book: &Book, client: &[String], keys: Option<&Keys>) -> Option<Selected> {
+        let policy = &self.policies[&book.policy];
+        if self.books[book].is_retired() || (keys.is_none() && !self.remembered_keys(policy).is_empty()) {
+            return None;
+        }
+        let value_of = |key: &str| {
+            let counted = || book.keys.iter().position(|it| it == key).map(|at| &client[at]);
+            keys.and_then(|keys| keys.get(key)).or_else(counted).map(String::as_str)
+        };
+        let winner = self.winner(policy, value_of).map(|(_, winner)| winner);
+        let limits = self.limits(policy, winner.as_ref().map_or(Overridden::None, |it| it.overridden))?;
+        let limit = limits.into_iter().find(|limit| limit.name == book.name)?;
+        Some(Selected { limit, override_name: winner.map(|it| it.name) })
+    }
+}

@@ -1,0 +1,63 @@
+//! A cluster that has counted by feature level 4 is upgraded, or restored from its backup. Nobody's bill changes.
+
+use std::collections::BTreeMap;
+
+use quorate_limits::feature_level::{ACCOUNTS, LATEST};
+use quorate_limits::{
+    AccountPeriod, AccountPosition, Batch, Date, Part, PeriodSpan, PolicyName, Restore, StateMachine,
+};
+
+use crate::History;
+use crate::tests::setting;
+
+const HISTORY_STEPS: u64 = 200;
+
+/// A row as a program of release 0.4.0 reads it, with its overage.
+type Row = (AccountPeriod, u64);
+
+/// An open period gets the plan that would decide now, so its limit may change. An unused one is not stored.
+fn rows(machine: &StateMachine) -> BTreeMap<(AccountPosition, bool), Row> {
+    let names = ["p", "q", "r"].map(|name| PolicyName { namespace: "default".to_owned(), name: name.to_owned() });
+    let mut rows = BTreeMap::new();
+    for page in names.iter().filter_map(|name| machine.accounts(name, AccountPosition::default())) {
+        assert_eq!(page.next, None);
+        for (position, row) in page.periods(PeriodSpan::Ended { after: Date(0), by: Date(u64::MAX) }) {
+            let overage = row.overage();
+            rows.insert((position, true), (row, overage));
+        }
+        let is_stored = |row: &AccountPeriod| row.end.is_none() || (row.used, row.reserved, row.granted) != (0, 0, 0);
+        for (position, row) in page.periods(PeriodSpan::Open).filter(|(_, row)| is_stored(row)) {
+            let limit = if row.end.is_some() { 0 } else { row.limit };
+            rows.insert((position, false), (AccountPeriod { limit, terms: None, overridden: None, ..row }, 0));
+        }
+    }
+    rows
+}
+
+#[test]
+fn upgrade_and_restore_keep_use_balances_and_ended_periods_of_level_4() {
+    let (first, mut compared) = (setting("FIRST", 0), 0);
+    for seed in first..first + setting("STEPS", 20_000).div_ceil(HISTORY_STEPS) {
+        let mut history = History::new(seed, ACCOUNTS);
+        history.is_checked = false;
+        history.favour_accounts();
+        (0..HISTORY_STEPS).try_for_each(|_| history.step()).unwrap();
+        let (before, now) = (rows(&history.machine), history.machine.now());
+        let saved = history.machine.freeze().encode();
+
+        let mut upgraded = StateMachine::decode(&saved).unwrap();
+        upgraded.apply(&Batch { stamp: now, parts: vec![Part::RaiseFeatureLevel(LATEST)] });
+        assert_eq!(rows(&upgraded), before, "after an upgrade; repeat it with FIRST={seed} STEPS=1");
+        let restarted = StateMachine::decode(&upgraded.freeze().encode()).unwrap();
+        assert_eq!(upgraded.stale_index(&restarted), None, "repeat it with FIRST={seed} STEPS=1");
+        assert_eq!(rows(&restarted), before, "after a restart; repeat it with FIRST={seed} STEPS=1");
+
+        let wall_clock_us = history.machine.last_date().map_or(0, |date| date.0 / 1000);
+        let restore = Restore { backup: 1, age_ns: 0, wall_clock_us, pause_ns: None, voters: 1 };
+        let restored = StateMachine::decode(&saved).unwrap().restore(&restore).unwrap();
+        assert_eq!(rows(&restored), before, "after a restore; repeat it with FIRST={seed} STEPS=1");
+        compared += before.len();
+    }
+    assert!(compared > 0 || setting("STEPS", 20_000) < 10 * HISTORY_STEPS, "no history had an account");
+    println!("figure: {compared} periods of level 4 without a difference");
+}
