@@ -1,5 +1,5 @@
 //! Simulated clients that change accounts: checks with costs, reservations, reports and grants. Each request has an id, and is
-//! sent again through any node until it is answered.
+//! sent again through any node until it is answered. Only the checks of a gateway are sent once.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,11 +7,11 @@ use std::time::Duration;
 use quorate_limits::feature_level::ACCOUNTS;
 use quorate_limits::{
     AccountChange, AccountOptions, AccountOutcome, Algorithm, Calendar, Consistency, Costs, Descriptor, Limit, Period,
-    Policy, PolicyName, Request, ReservationCommand, ReservationId, ReservationOutcome,
+    Policy, PolicyName, Request, RequestKey, ReservationCommand, ReservationId, ReservationOutcome,
 };
 use quorate_node_platform::Platform as _;
 use quorate_node_replica::admission::{
-    AdjustRequest, AttemptOptions, AttemptVerdict, Unavailable, UnavailableReason, Verdict,
+    AdjustRequest, AttemptOptions, AttemptVerdict, ReportVerdict, Unavailable, UnavailableReason, Verdict,
 };
 
 use super::clients::{any_deadline, any_running, describe, ensure_policies, send};
@@ -86,6 +86,7 @@ pub fn grant_request(customer: &str, limit: usize, amount: u64, id: String) -> A
         change: AccountChange::Grant(amount.cast_signed()),
         id,
         by: "billing".to_owned(),
+        note: None,
     }
 }
 
@@ -100,9 +101,14 @@ pub async fn client(run: Arc<Run>) {
         }
         let customer = CUSTOMERS[chance::index(CUSTOMERS.len())];
         match chance::below(20) {
-            0..9 => _ = charge(run, customer, Operation::Check, any_amounts(1)).await,
+            0..7 => _ = charge(run, customer, Operation::Check, any_amounts(1)).await,
+            7..9 => {
+                // The oracle for events must know what a `Balance` had used at a grant, so none of that is given back.
+                let amounts = [1, 1 + chance::below(40), 0];
+                check_for_gateway(run, &running, customer, amounts, any_deadline()).await;
+            }
             9..12 => _ = charge(run, customer, Operation::Reserve, any_amounts(1)).await,
-            12..15 => _ = charge(run, customer, Operation::Report, any_amounts(chance::below(2))).await,
+            12..15 => _ = report(run, customer, any_amounts(chance::below(2))).await,
             15..18 => top_up(run, &running, customer).await,
             _ => {
                 let limit = chance::index(CREDIT);
@@ -147,7 +153,7 @@ fn unexpected(run: &Run, what: &str, answer: &dyn std::fmt::Debug) {
     run.world().history().record_violation(format_args!("{what} has the unexpected answer {answer:?}"));
 }
 
-/// Sends a check, a report, or a reservation that it usually settles. Returns whether the request was charged.
+/// Sends a check, or a reservation that it usually settles. Returns whether the request was charged.
 pub async fn charge(run: &Run, customer: &'static str, operation: Operation, amounts: Amounts) -> bool {
     let began = run.witness().accounts.begin();
     let ticket = run.witness().accounts.send(customer, operation, amounts);
@@ -158,11 +164,7 @@ pub async fn charge(run: &Run, customer: &'static str, operation: Operation, amo
     let call = |running: RunningNode, deadline| {
         let (request, reservation) = (request(customer, operation, amounts), reservation.clone());
         async move {
-            let rules = running.node.rules();
-            // The ledger recognizes these requests by their policy, which a node that lags may not know yet.
-            rules.find(&policy_name()).ok_or(UnavailableReason::AwaitsPolicies)?;
-            let key = rules.request_key("client", DOMAIN, &ticket.to_string(), b"");
-            let options = AttemptOptions { key: Some(key), reservation, is_partial: false };
+            let options = AttemptOptions { key: Some(key_of(&running, ticket)?), reservation, is_partial: false };
             running.node.limiter().attempt(&request, options, deadline).await
         }
     };
@@ -173,8 +175,7 @@ pub async fn charge(run: &Run, customer: &'static str, operation: Operation, amo
     let (answer, has_lost_copy) = repeat(run, (&what, until), call, describe_answer).await;
     match answer {
         Some(Ok(AttemptVerdict { verdict, reservation, .. })) if verdict.admitted => {
-            let ends = std::array::from_fn(|at| verdict.limits().nth(at).and_then(|limit| limit.reset_at));
-            run.verify(|witness, _| witness.accounts.charged(ticket, ends));
+            run.verify(|witness, _| witness.accounts.charged(ticket, ends_of(&verdict)));
             if let Some((reservation, _)) = reservation.filter(|_| chance::happens(900)) {
                 Sim::sleep(chance::millis(0, 800)).await;
                 settle(run, (ticket, reservation), until).await;
@@ -186,7 +187,7 @@ pub async fn charge(run: &Run, customer: &'static str, operation: Operation, amo
             run.verify(|witness, _| witness.accounts.charged(ticket, PeriodEnds::default()));
             return true;
         }
-        Some(Ok(AttemptVerdict { verdict, .. })) if operation != Operation::Report => {
+        Some(Ok(AttemptVerdict { verdict, .. })) => {
             // A denial is not remembered, so a lost copy may still be admitted.
             if !has_lost_copy {
                 run.witness().accounts.refused(ticket);
@@ -198,6 +199,83 @@ pub async fn charge(run: &Run, customer: &'static str, operation: Operation, amo
         None => run.witness().accounts.refused(ticket),
     }
     false
+}
+
+/// The ledger recognizes these requests by their policy, which a node that lags may not know yet.
+fn key_of(running: &RunningNode, ticket: Ticket) -> Result<RequestKey, UnavailableReason> {
+    let rules = running.node.rules();
+    rules.find(&policy_name()).ok_or(UnavailableReason::AwaitsPolicies)?;
+    Ok(rules.request_key("client", DOMAIN, &ticket.to_string(), b""))
+}
+
+fn ends_of(verdict: &Verdict) -> PeriodEnds {
+    std::array::from_fn(|at| verdict.limits().nth(at).and_then(|limit| limit.reset_at))
+}
+
+/// Sends a new report. Returns its ticket if it was acknowledged.
+pub async fn report(run: &Run, customer: &'static str, amounts: Amounts) -> Option<Ticket> {
+    let ticket = run.witness().accounts.send(customer, Operation::Report, amounts);
+    match send_report(run, ticket, &request(customer, Operation::Report, amounts)).await {
+        (Some(ReportVerdict { verdict, is_repeated }), has_lost_copy) if has_lost_copy || !is_repeated => {
+            // The answer to a repetition may show a later period.
+            let ends = if is_repeated { PeriodEnds::default() } else { ends_of(&verdict) };
+            run.verify(|witness, _| witness.accounts.charged(ticket, ends));
+            return Some(ticket);
+        }
+        (Some(_), _) => unexpected(run, &ticket.to_string(), &"repeated"),
+        (None, true) => {}
+        (None, false) => run.witness().accounts.refused(ticket),
+    }
+    None
+}
+
+/// Sends a report until it is answered. Also returns whether an earlier copy may take effect.
+pub async fn send_report(run: &Run, ticket: Ticket, request: &Request) -> (Option<ReportVerdict>, bool) {
+    let call = |running: RunningNode, deadline| async move {
+        running.node.limiter().report(request, Some(key_of(&running, ticket)?), deadline).await
+    };
+    let describe_answer = |answer: &Result<ReportVerdict, ReservationOutcome>| match answer {
+        Ok(report) => format!("{}, repeated: {}", describe(&report.verdict), report.is_repeated),
+        Err(outcome) => format!("{outcome:?}"),
+    };
+    let what = format!("report {ticket}");
+    match repeat(run, (&what, Sim::now() + REPEATED_FOR), call, describe_answer).await {
+        (Some(Ok(report)), has_lost_copy) if report.verdict.admitted => (Some(report), has_lost_copy),
+        (Some(answer), _) => {
+            unexpected(run, &what, &describe_answer(&answer));
+            (None, true)
+        }
+        (None, has_lost_copy) => (None, has_lost_copy),
+    }
+}
+
+/// Sends a check without an id. Returns its ticket if it got no decision: the node then gives back what it learns was charged,
+/// unless it crashes first.
+pub async fn check_for_gateway(
+    run: &Run,
+    running: &RunningNode,
+    customer: &'static str,
+    amounts: Amounts,
+    deadline: Duration,
+) -> Option<Ticket> {
+    running.node.rules().find(&policy_name())?;
+    let began = run.witness().accounts.begin();
+    let ticket = run.witness().accounts.send(customer, Operation::Check, amounts);
+    let (request, what) =
+        (request(customer, Operation::Check, amounts), format!("authorize {amounts:?} of {customer}"));
+    let call = running.node.limiter().decide_for_gateway(&request, deadline);
+    match send(run, running, &what, deadline, call, describe).await {
+        Some(Ok(verdict)) if verdict.admitted => {
+            run.verify(|witness, _| witness.accounts.charged(ticket, ends_of(&verdict)));
+        }
+        Some(Ok(verdict)) => {
+            run.witness().accounts.refused(ticket);
+            report_denial(run, customer, amounts, began, &verdict);
+        }
+        Some(Err(unavailable)) if !unavailable.reason.may_have_taken_effect() => run.witness().accounts.refused(ticket),
+        Some(Err(_)) | None => return Some(ticket),
+    }
+    None
 }
 
 fn report_denial(run: &Run, customer: &str, amounts: Amounts, began: ReadingStart, verdict: &Verdict) {
@@ -232,8 +310,10 @@ async fn settle(run: &Run, (ticket, reservation): (Ticket, ReservationId), until
 pub async fn grant(run: &Run, customer: &'static str, limit: usize, amount: u64) -> bool {
     let amounts = std::array::from_fn(|at| if at == limit { amount } else { 0 });
     let ticket = run.witness().accounts.send(customer, Operation::Grant, amounts);
+    let has_note = run.is_upgraded() && chance::happens(500);
     let call = |running: RunningNode, deadline| async move {
-        let request = grant_request(customer, limit, amount, ticket.to_string());
+        let note = has_note.then(|| format!("top-up of {amount}"));
+        let request = AdjustRequest { note, ..grant_request(customer, limit, amount, ticket.to_string()) };
         running.node.limiter().adjust(&request, deadline).await.map_err(Unavailable::from)
     };
     let what = format!("grant {amounts:?} to {customer} as {ticket}");
@@ -243,6 +323,12 @@ pub async fn grant(run: &Run, customer: &'static str, limit: usize, amount: u64)
             if has_lost_copy || !is_repeated =>
         {
             run.witness().accounts.granted(ticket, (!is_repeated).then_some(&*period));
+            return true;
+        }
+        (Some(AccountOutcome::Booked(booked)), has_lost_copy)
+            if booked.period.is_some() && (has_lost_copy || !booked.is_repeated) =>
+        {
+            run.witness().accounts.granted(ticket, booked.period.as_ref().filter(|_| !booked.is_repeated));
             return true;
         }
         (Some(outcome), _) => unexpected(run, &what, &outcome),

@@ -21,6 +21,14 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 /// The events behind a cursor and the cursor behind them, or the oldest cursor if that one is stale.
 type EventsResponse = Result<(Vec<Event>, EventCursor), EventCursor>;
 
+/// What a node has listed.
+struct Listed {
+    periods: Vec<AccountPeriod>,
+    adjustments: Vec<Adjustment>,
+    /// Whether all pages have said that they have every period of the statement that was asked for.
+    is_complete: bool,
+}
+
 /// Keeps its cursor from one node to the next.
 #[derive(Default)]
 struct Reader {
@@ -70,11 +78,17 @@ async fn list(
 ) -> Option<Vec<AccountPeriod>> {
     let began = run.witness().accounts.begin();
     let what = format!("list the periods of {}", customer.unwrap_or("all"));
-    let call = fetch_periods(running.node.limiter(), customer, deadline);
-    let describe = |(periods, _): &(Vec<_>, _)| format!("{} periods", periods.len());
-    let (periods, adjustments) = send(run, running, &what, deadline, call, describe).await?.ok()?;
+    // The last full minute by the true date. The cluster's may not have reached it.
+    let by = Date::from_seconds(Date(run.world().date()).seconds() / 60 * 60);
+    let call = fetch_periods(running.node.limiter(), customer, by, deadline);
+    let describe = |listed: &Listed| format!("{} periods, complete: {}", listed.periods.len(), listed.is_complete);
+    let Listed { periods, adjustments, is_complete } =
+        send(run, running, &what, deadline, call, describe).await?.ok()?;
     run.verify(|witness, _| {
-        let Some(customer) = customer else { return witness.accounts.listed(began, &CUSTOMERS, &periods) };
+        let Some(customer) = customer else {
+            witness.accounts.listed(began, &CUSTOMERS, &periods)?;
+            return if is_complete { witness.accounts.listed_completely(by, &periods) } else { Ok(()) };
+        };
         witness.accounts.listed(began, &[customer], &periods)?;
         witness.accounts.listed_adjustments(began, customer, &adjustments)
     });
@@ -85,23 +99,27 @@ async fn list(
 async fn fetch_periods(
     limiter: &Limiter<Sim>,
     customer: Option<&str>,
+    by: Date,
     deadline: Duration,
-) -> Result<(Vec<AccountPeriod>, Vec<Adjustment>), Unavailable> {
+) -> Result<Listed, Unavailable> {
     limiter.catch_up_accounts(deadline).await?;
     let (mut periods, mut adjustments, mut next) = (Vec::new(), Vec::new(), Some(AccountPosition::default()));
+    let mut is_complete = true;
     while let Some(from) = next {
         let page: Option<AccountPage> = match customer {
             Some(customer) => limiter.account(&policy_name(), &keys_of(customer)).await?,
             None => limiter.accounts(&policy_name(), from).await?,
         };
         // The policy does not exist yet.
-        let Some(page) = page else { break };
+        let Some(page) = page else { return Ok(Listed { periods, adjustments, is_complete: false }) };
+        let verdict = page.completeness(PeriodSpan::Ended { after: Date(0), by }, None);
+        is_complete &= verdict.is_some_and(|verdict| verdict.is_complete());
         for span in [PeriodSpan::Ended { after: Date(0), by: Date(u64::MAX) }, PeriodSpan::Open] {
             periods.extend(page.periods(span).map(|(_, period)| period));
         }
         (adjustments, next) = (page.adjustments, page.next);
     }
-    Ok((periods, adjustments))
+    Ok(Listed { periods, adjustments, is_complete })
 }
 
 impl Reader {

@@ -18,6 +18,7 @@ use super::{Sim, chance};
 /// Sends a few requests that refer to each other, each through any node.
 pub async fn use_options(run: &Run) {
     let mut generator = Generator::new(Sim::random(), DOMAIN, FEATURE_LEVEL);
+    generator.vary_keys();
     // The model knows only the present feature level.
     for _ in 0..if run.is_upgraded() { 4 } else { 0 } {
         let Some(running) = any_running(run) else { return };
@@ -41,6 +42,7 @@ pub async fn use_options(run: &Run) {
                     call(run, &running, "check", limiter.decide(&request, LARGE_DEADLINE)).await;
                 }
             }
+            9 => report(run, &mut generator).await,
             20.. => {
                 let policy = rules.find(&generator.policy_name()).filter(|_| generator.happens(80));
                 let put = policy.map(|(.., policy)| generator.quota_override(policy, Date(run.world().date())));
@@ -60,6 +62,16 @@ async fn call<T: Send>(
     call: impl Future<Output = Result<T, Unavailable>> + Send,
 ) -> Option<T> {
     send(run, running, &format!("{what} with options"), 2 * LARGE_DEADLINE, call, |_| "answered".to_owned()).await?.ok()
+}
+
+/// Sends a report twice, each time through any node. Its id is often that of another one.
+async fn report(run: &Run, generator: &mut Generator) {
+    let (request, id) = (generator.report(), generator.below(8).to_string());
+    for _ in 0..2 {
+        let Some(running) = any_running(run) else { return };
+        let key = running.node.rules().request_key("meter", DOMAIN, &id, format!("{request:?}").as_bytes());
+        call(run, &running, "report", running.node.limiter().report(&request, Some(key), LARGE_DEADLINE)).await;
+    }
 }
 
 async fn attempt(run: &Run, generator: &mut Generator) {

@@ -12,7 +12,7 @@ use super::oracles::ledger::LogCounts;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Totals([(&'static str, u64); EVENTS]);
 
-const EVENTS: usize = 68;
+const EVENTS: usize = 70;
 
 impl Default for Totals {
     fn default() -> Self {
@@ -87,6 +87,8 @@ impl Totals {
             ("accounts listed with an exact sum", accounts.exact_sums),
             ("final periods", accounts.final_periods),
             ("threshold events", accounts.events),
+            ("events of denials", accounts.denial_events),
+            ("complete statements", accounts.statements),
             ("binding changes", log.binding_changes),
             ("pieces of policy sets", log.staged_pieces),
             ("large entries", log.large_entries),

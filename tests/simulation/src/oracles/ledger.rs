@@ -7,18 +7,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_limits::binding::BindingOutcome;
 use quorate_limits::encoded::{BATCH_BYTES_MAX, BATCH_BYTES_TARGET};
-use quorate_limits::feature_level::{ACCOUNTS, BINDINGS, SLIDING_BINS};
+use quorate_limits::feature_level::{ACCOUNTS, BINDINGS, INVOICES, SLIDING_BINS};
 use quorate_limits::{
-    Algorithm, Batch, Charge, Command, CounterId, Decision, EncodedOutcomes, Limit, LockOutcome, Outcome, Overridden,
-    Owner, Part, PartOutcome, Policy, PolicyChange, PolicyConflict, PolicyId, PolicyOutcome, ReservationCommand,
-    ReservationId, Sequence, SessionId, SetId, StagedOutcome, StagingCommand, StateMachine,
+    AccountCommand, Algorithm, Batch, Charge, Command, CounterId, Decision, EncodedOutcomes, Limit, LockOutcome,
+    Outcome, Overridden, Owner, Part, PartOutcome, Policy, PolicyChange, PolicyConflict, PolicyId, PolicyOutcome,
+    ReservationCommand, ReservationId, Sequence, SessionId, SetId, StagedOutcome, StagingCommand, StateMachine,
 };
 use quorate_node_replica::probe::Step;
 use quorate_node_storage::LogId;
 
 pub use self::counts::LogCounts;
 use self::holds::Reserved;
-use self::kept_accounts::KeptAccounts;
 use super::accounts;
 use super::date::DateCheck;
 use super::leases::{self, LeaseLedger};
@@ -33,7 +32,6 @@ use super::time::ClusterTimeCheck;
 mod counts;
 mod dates;
 mod holds;
-mod kept_accounts;
 
 /// The largest size of an entry's data before its parts.
 const ENTRY_HEAD_BYTES_MAX: usize = 32;
@@ -73,7 +71,6 @@ pub struct Ledger {
     policies: BTreeMap<PolicyId, (Owner, Policy)>,
     /// Deleted policies, and when their `keepUseFor` ends.
     kept: BTreeMap<PolicyId, (Policy, u64)>,
-    kept_accounts: KeptAccounts,
     /// The highest id of any policy so far.
     last_policy: u32,
     /// The staged pieces of policy sets.
@@ -340,7 +337,6 @@ impl Ledger {
                 PolicyId(self.last_policy)
             });
             let Some((_, before)) = self.policies.insert(id, (owner, policy.clone())) else { continue };
-            self.kept_accounts.edit(id, (&before, policy), self.now);
             if before.limits != policy.limits {
                 self.edit_reserved(id);
             }
@@ -360,7 +356,8 @@ impl Ledger {
 
     fn delete(&mut self, is_deleted: impl Fn(Owner, &Policy) -> bool) {
         for (id, (_, policy)) in self.policies.extract_if(.., |_, (owner, policy)| is_deleted(*owner, policy)) {
-            let until = (self.now + policy.keep_use_ns()).max(self.kept_accounts.last_end(id));
+            // Accounts outlive their limit, and the policy keeps its id while they do.
+            let until = self.model.end_of_use(id).unwrap_or(self.now + policy.keep_use_ns());
             self.kept.insert(id, (policy, until));
         }
     }
@@ -415,7 +412,7 @@ impl Ledger {
             // The witness checks what clients of accounts are answered. All other costs are settled in the model's domains.
             (Command::Account(_) | Command::Reservation(ReservationCommand::SettleCosts { .. }), _) => Ok(()),
             (Command::Decide { charges, .. }, _) if self.is_in(accounts::DOMAIN, charges) => Ok(()),
-            (Command::Reservation(ReservationCommand::Attempt(attempt)), _)
+            (Command::Reservation(ReservationCommand::Attempt(attempt) | ReservationCommand::Report(attempt)), _)
                 if self.is_in(accounts::DOMAIN, &attempt.charges) =>
             {
                 Ok(())
@@ -571,8 +568,24 @@ impl Ledger {
 fn level_of(command: &Command) -> u32 {
     match command {
         Command::ChangeBindings(_) | Command::Staging(StagingCommand::StageBindings { .. }) => BINDINGS,
+        _ if needs_invoices(command) => INVOICES,
         _ if needs_accounts(command) => ACCOUNTS,
         _ => 0,
+    }
+}
+
+/// Whether a command has keys for an account to remember, or is one that came with them.
+fn needs_invoices(command: &Command) -> bool {
+    let has_terms = |charges: &[Charge]| charges.iter().any(|charge| charge.terms().is_some());
+    match command {
+        Command::Account(AccountCommand::Adjust(adjust)) => adjust.charge.terms().is_some(),
+        Command::Account(
+            AccountCommand::AdjustWithNote(..) | AccountCommand::ForgetRetired { .. } | AccountCommand::GiveBack(_),
+        )
+        | Command::Reservation(ReservationCommand::Report(_)) => true,
+        Command::Decide { charges, .. } | Command::Reset { charges, .. } => has_terms(charges),
+        Command::Reservation(ReservationCommand::Attempt(attempt)) => has_terms(&attempt.charges),
+        _ => false,
     }
 }
 

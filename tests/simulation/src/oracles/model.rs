@@ -46,6 +46,11 @@ impl ModelCheck {
         self.model.begin_term();
     }
 
+    /// Until when the use of a policy is kept if it is deleted now; `None` for one of another domain.
+    pub fn end_of_use(&self, id: PolicyId) -> Option<u64> {
+        self.model.end_of_use(id)
+    }
+
     pub fn has_lease(&self, id: ReservationId) -> bool {
         self.reservations.contains(&id)
     }
@@ -55,7 +60,7 @@ impl ModelCheck {
         let is_own = |charges: &[Charge]| charges.first().is_none_or(|charge| self.policies.contains(&charge.policy));
         let (is_own, made) = match command {
             Command::Decide { charges, .. } | Command::Reset { charges, .. } => (is_own(charges), None),
-            Command::Reservation(ReservationCommand::Attempt(attempt)) => {
+            Command::Reservation(ReservationCommand::Attempt(attempt) | ReservationCommand::Report(attempt)) => {
                 (is_own(&attempt.charges), attempt.reserve.map(|reserve| reserve.reservation))
             }
             Command::Reservation(ReservationCommand::Lease(lease)) => (is_own(&lease.charges), Some(lease.reservation)),

@@ -1,4 +1,4 @@
-//! Accounts: a repeated request counts once, and nothing new reaches a member that cannot apply it.
+//! Accounts: what was served is billed once, a denial is announced, and nothing new reaches a member that cannot apply it.
 
 use std::time::Duration;
 
@@ -6,17 +6,20 @@ use quorate_limits::feature_level::ACCOUNTS;
 use quorate_limits::{
     Override, OverrideChange, Owner, Policy, PolicyChange, QuotaOverride, ReservationCommand, ReservationId,
 };
-use quorate_node_replica::admission::{AttemptOptions, Limiter, Unavailable, UnavailableReason};
+use quorate_node_replica::admission::{AdjustRequest, AttemptOptions, Limiter, Unavailable, UnavailableReason};
 use quorate_node_replica::bugs::Bug;
 
-use super::cluster::{COMMIT_TIME, Cluster, HOSTS, LEADER, TIMEOUT, config, script, until};
+use super::cluster::{COMMIT_TIME, Cluster, FOLLOWER, HOSTS, LEADER, TIMEOUT, config, script, sleep_ms, until};
 use crate::Sim;
-use crate::account_clients::{self, charge, costs, grant, grant_request, keys_of, policy_name, request};
+use crate::account_clients::{
+    self, charge, check_for_gateway, costs, grant, grant_request, keys_of, policy_name, report, request, send_report,
+};
 use crate::account_readers::read_from_every_node;
 use crate::clients::ensure_policies;
 use crate::oracles::accounts::{Amounts, CREDIT, Operation};
 use crate::override_clients::{Customer, EXACT, ensure_overridden_policies};
-use crate::run::{Report, run_scenario};
+use crate::run::{Report, Run, run_scenario};
+use crate::wall_clock::MIDNIGHT;
 use crate::workload::{self, Key, Kind};
 use crate::world::WorldConfig;
 
@@ -32,10 +35,109 @@ pub fn reports_are_repeated(seed: u64, bug: Option<Bug>) -> Report {
             cluster.world().network().slow_down(LEADER, host, Duration::from_millis(100));
         }
         while run.witness().accounts.counts().repetitions < 10 {
-            assert!(charge(run, "a", Operation::Report, AMOUNTS).await, "a report was not charged");
+            assert!(report(run, "a", AMOUNTS).await.is_some(), "a report was not charged");
         }
         read_from_every_node(run).await;
     })
+}
+
+/// The sender has missed the answer, and tries again after a failover and more than a minute.
+pub fn report_is_repeated_much_later(seed: u64, bug: Option<Bug>) -> Report {
+    script(seed, bug, config, async |cluster| {
+        let run = &cluster.run;
+        ensure_policies(run, &cluster.node(LEADER), vec![account_clients::policy()]).await;
+        let ticket = report(run, "a", AMOUNTS).await.expect("the report is charged");
+        cluster.world().crash(LEADER);
+        sleep_ms(70_000).await;
+        cluster.start(&[LEADER]).await;
+        let (answer, _) = send_report(run, ticket, &request("a", Operation::Report, AMOUNTS)).await;
+        read_from_every_node(run).await;
+        assert!(!run.is_passing() || answer.is_some_and(|answer| answer.is_repeated), "it was not recognized");
+    })
+}
+
+/// The leader's answers reach a follower after the gateway's deadline, so the requests are denied although they were charged.
+pub fn gateway_is_denied_at_its_deadline(seed: u64, bug: Option<Bug>) -> Report {
+    // Nothing is given back to a period that has ended.
+    let early_in_a_period = || WorldConfig { first_date: MIDNIGHT, ..config() };
+    script(seed, bug, early_in_a_period, async |cluster| {
+        let (run, running) = (&cluster.run, cluster.node(FOLLOWER));
+        ensure_policies(run, &running, vec![account_clients::policy()]).await;
+        assert!(check_for_gateway(run, &running, "a", [1, 10, 1], TIMEOUT).await.is_none(), "it got no decision");
+        cluster.world().network().slow_down(LEADER, FOLLOWER, Duration::from_millis(100));
+        for _ in 0..5 {
+            if let Some(ticket) = check_for_gateway(run, &running, "a", [1, 10, 1], COMMIT_TIME).await {
+                // The lists must show nothing of it.
+                run.witness().accounts.refused(ticket);
+            }
+        }
+        sleep_ms(2000).await;
+        assert!(running.node.limiter().refunded_denials() > 0, "no request was charged after its deadline");
+        read_from_every_node(run).await;
+    })
+}
+
+/// A follower has learned to deny a client by itself. The first request that a fresh balance would have admitted must still
+/// reach the log, and no later one may be announced.
+pub fn follower_repeats_a_denial(seed: u64, bug: Option<Bug>) -> Report {
+    script(seed, bug, config, async |cluster| {
+        let (run, running) = (&cluster.run, cluster.node(FOLLOWER));
+        ensure_policies(run, &running, vec![account_clients::policy()]).await;
+        assert!(charge(run, "a", Operation::Check, [1, 1, 55]).await);
+        for (cost, events) in [(100, 0), (10, 1), (20, 1)] {
+            for _ in 0..4 {
+                assert!(check_for_gateway(run, &running, "a", [1, 1, cost], TIMEOUT).await.is_none());
+            }
+            read_from_every_node(run).await;
+            assert_eq!(run.witness().accounts.counts().denial_events, events, "after requests for {cost}");
+        }
+    })
+}
+
+/// One member has feature level 4: the leader with even seeds, a follower with odd ones. Accounts work without what is new,
+/// and go on after its upgrade.
+pub fn member_without_invoices(seed: u64, bug: Option<Bug>) -> Report {
+    let old_builds = || WorldConfig { first_feature_level: ACCOUNTS, ..config() };
+    run_scenario(seed, bug, old_builds, |run| async move {
+        let (cluster, old) = (Cluster { run }, HOSTS[usize::from(seed % 2 == 1)]);
+        let (run, upgraded) = (&cluster.run, HOSTS.into_iter().filter(|host| *host != old));
+        upgraded.clone().for_each(|host| cluster.world().upgrade(host));
+        cluster.bootstrap_at(ACCOUNTS).await;
+        ensure_policies(run, &cluster.node(old), vec![account_clients::policy()]).await;
+        use_accounts(run).await;
+        let ticket = report(run, "a", AMOUNTS).await.expect("the report is charged");
+        for host in upgraded {
+            let (running, plain) = (cluster.node(host), || grant_request("a", CREDIT, 5, "early".to_owned()));
+            let with_note = AdjustRequest { note: Some("refund".to_owned()), ..plain() };
+            for (what, request) in
+                [("a note", with_note), ("a long id", AdjustRequest { id: "x".repeat(65), ..plain() })]
+            {
+                assert_refused(
+                    what,
+                    running.until_crash(running.node.limiter().adjust(&request, TIMEOUT)).await.unwrap(),
+                );
+            }
+        }
+
+        cluster.world().crash(old);
+        cluster.world().upgrade(old);
+        cluster.start(&[old]).await;
+        until("the cluster is upgraded", COMMIT_TIME, || run.is_upgraded()).await;
+        run.repair().await;
+        let (answer, _) = send_report(run, ticket, &request("a", Operation::Report, AMOUNTS)).await;
+        assert!(answer.is_some_and(|answer| answer.is_repeated), "a report from before the upgrade was not recognized");
+        use_accounts(run).await;
+        read_from_every_node(run).await;
+        run.check_final_state().await;
+    })
+}
+
+async fn use_accounts(run: &Run) {
+    assert!(grant(run, "a", CREDIT, 100).await);
+    for operation in [Operation::Check, Operation::Reserve] {
+        assert!(charge(run, "a", operation, AMOUNTS).await, "{operation:?} was not charged");
+    }
+    assert!(report(run, "a", AMOUNTS).await.is_some(), "the report was not charged");
 }
 
 /// One member has an older build: the leader with even seeds, a follower with odd ones. The others refuse everything that it could
@@ -65,10 +167,7 @@ pub fn older_member(seed: u64, bug: Option<Bug>) -> Report {
         ensure_policies(run, &running, vec![account_clients::policy(), policy_with_priority()]).await;
         ensure_overridden_policies(run, &running).await;
         assert!(CUSTOMER.write(run, &running, Some(override_with_priority())).await);
-        for operation in [Operation::Check, Operation::Reserve, Operation::Report] {
-            assert!(charge(run, "a", operation, AMOUNTS).await, "{operation:?} was not charged");
-        }
-        assert!(grant(run, "a", CREDIT, 5).await);
+        use_accounts(run).await;
         // The refused requests were for the same customer, and the oracle does not know of them.
         read_from_every_node(run).await;
         run.check_final_state().await;

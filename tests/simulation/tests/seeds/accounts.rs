@@ -18,6 +18,9 @@ fn period(limit: usize, used: u64) -> AccountPeriod {
         used,
         reserved: 0,
         is_final: false,
+        terms: None,
+        is_retired: false,
+        overridden: None,
     }
 }
 
@@ -30,7 +33,8 @@ fn cursor(number: u64) -> EventCursor {
 }
 
 fn event(number: u64, threshold: u16, period: AccountPeriod) -> Event {
-    Event { id: cursor(number), at: Date(0), policy: String::new(), domain: String::new(), threshold, period }
+    let (policy, domain) = (String::new(), String::new());
+    Event { id: cursor(number), at: Date(0), policy, domain, threshold, period, is_denied: false }
 }
 
 fn charge(oracle: &mut ObservedAccounts, operation: Operation, tokens: u64, credit: u64) -> Result<Ticket, String> {
@@ -128,8 +132,8 @@ fn denial_by_the_state_before_a_grant_is_caught() {
 fn grant_that_is_not_shown_once_is_caught() {
     let mut oracle = ObservedAccounts::default();
     let id = grant(&mut oracle, 5, 0).to_string();
-    let shown =
-        Adjustment { id, name: "credit".into(), change: AccountChange::Grant(5), at: Date(0), by: String::new() };
+    let (name, change) = ("credit".into(), AccountChange::Grant(5));
+    let shown = Adjustment { id, name, change, at: Date(0), by: String::new(), trace: None, client: None };
     let listed = |times| oracle.listed_adjustments(oracle.begin(), "a", &vec![shown.clone(); times]);
     listed(1).unwrap();
     assert_violation(listed(0), "0 times");
@@ -185,4 +189,30 @@ fn missing_event_is_caught_also_after_a_grant() {
     read(&mut oracle, 1, &[], &[granted(49)]).unwrap();
     assert_violation(read(&mut oracle, 1, &[], &[granted(50)]), "the event for 50 % is missing");
     read(&mut oracle, 1, &[event(1, 50, granted(50))], &[granted(50)]).unwrap();
+}
+
+#[test]
+fn denial_that_is_announced_twice_or_by_a_soft_limit_is_caught() {
+    let denial = |number, limit| [Event { is_denied: true, ..event(number, 100, period(limit, 55)) }];
+    let mut oracle = ObservedAccounts::default();
+    assert_violation(read(&mut oracle, 0, &denial(0, TOKENS), &[]), "the limit is soft");
+    read(&mut oracle, 0, &denial(0, CREDIT), &[]).unwrap();
+    assert_violation(read(&mut oracle, 1, &denial(1, CREDIT), &[]), "the client knows");
+    // It does not take the place of the threshold's own event.
+    let (half, used_up) = (event(1, 50, period(CREDIT, 60)), [period(CREDIT, 60)]);
+    assert_violation(read(&mut oracle, 1, &[half], &used_up), "the event for 100 % is missing");
+    read(&mut oracle, 2, &[event(2, 100, period(CREDIT, 60))], &used_up).unwrap();
+}
+
+#[test]
+fn complete_statement_that_gains_loses_or_changes_a_row_is_caught() {
+    let row = |start, used| AccountPeriod { is_final: true, ..tokens_between(start, start + 60, used) };
+    let (mut oracle, by) = (ObservedAccounts::default(), Date::from_seconds);
+    oracle.listed_completely(by(120), &[row(60, 10), tokens_between(120, 180, 1)]).unwrap();
+    oracle.listed_completely(by(60), &[]).unwrap();
+    oracle.listed_completely(by(180), &[row(120, 2), row(60, 10)]).unwrap();
+    for rows in [&[][..], &[row(60, 11)], &[row(0, 1), row(60, 10)]] {
+        assert_violation(oracle.listed_completely(by(120), rows), "a complete statement has changed");
+    }
+    assert_violation(oracle.listed_completely(by(240), &[tokens_between(180, 240, 1)]), "not final");
 }

@@ -328,6 +328,26 @@ fn repeated_report_that_is_billed_twice_is_caught() {
 }
 
 #[test]
+fn report_repeated_after_a_failover_and_a_minute_is_billed_once() {
+    assert_passes(scenarios::accounts::report_is_repeated_much_later);
+}
+
+#[test]
+fn gateway_that_is_denied_at_its_deadline_is_not_billed() {
+    assert_passes(scenarios::accounts::gateway_is_denied_at_its_deadline);
+}
+
+#[test]
+fn follower_that_repeats_denials_lets_the_cut_off_be_announced_once() {
+    assert_passes(scenarios::accounts::follower_repeats_a_denial);
+}
+
+#[test]
+fn member_of_level_4_delays_notes_and_accounts_go_on_after_its_upgrade() {
+    assert_passes(scenarios::accounts::member_without_invoices);
+}
+
+#[test]
 fn combined_check_that_needs_a_lease_delays_no_other() {
     assert_passes(scenarios::leases::combined_check_needs_a_lease);
 }

@@ -2,7 +2,7 @@
 
 use quorate_limits::{AccountPeriod, Event, EventCursor};
 
-use super::{THRESHOLDS, client_of};
+use super::{LIMITS, THRESHOLDS, TOKENS, client_of};
 
 #[derive(Default)]
 pub(super) struct ObservedEvents {
@@ -16,6 +16,11 @@ fn is_same_period(a: &AccountPeriod, b: &AccountPeriod) -> bool {
     (client_of(a), &a.name, a.end) == (client_of(b), &b.name, b.end)
 }
 
+/// Whether one has the same cause as the other.
+fn is_same_alert(a: &Event, b: &Event) -> bool {
+    (a.threshold, a.is_denied) == (b.threshold, b.is_denied) && is_after_same_grant(&a.period, &b.period)
+}
+
 /// Only a grant arms a threshold again, and each raises `granted`.
 fn is_after_same_grant(a: &AccountPeriod, b: &AccountPeriod) -> bool {
     is_same_period(a, b) && a.granted == b.granted
@@ -24,6 +29,10 @@ fn is_after_same_grant(a: &AccountPeriod, b: &AccountPeriod) -> bool {
 impl ObservedEvents {
     pub fn count(&self) -> usize {
         self.events.len()
+    }
+
+    pub fn denials(&self) -> u64 {
+        self.events.iter().filter(|event| event.is_denied).count() as u64
     }
 
     pub fn granted(&mut self, period: &AccountPeriod) {
@@ -40,7 +49,8 @@ impl ObservedEvents {
     fn reaches(&self, period: &AccountPeriod, used: u64, threshold: u16) -> Option<bool> {
         let from = if period.end.is_some() { 0 } else { self.used_at_grant(period)? };
         let base = period.limit.saturating_add_signed(period.granted).saturating_sub(from);
-        Some(base > 0 && used.saturating_sub(from) * 100 >= base * u64::from(threshold))
+        // Debt is 100 %.
+        Some(if base == 0 { threshold <= 100 } else { used.saturating_sub(from) * 100 >= base * u64::from(threshold) })
     }
 
     /// Checks the events behind a reader's cursor. Returns how many that reader has got in all.
@@ -61,11 +71,17 @@ impl ObservedEvents {
 
     fn add(&mut self, event: &Event) -> Result<(), String> {
         let Event { period, threshold, .. } = event;
-        if !THRESHOLDS.contains(threshold) || self.reaches(period, period.used, *threshold) == Some(false) {
+        if event.is_denied {
+            let is_told = |other: &Event| other.threshold == 100 && is_after_same_grant(&other.period, period);
+            if *threshold != 100 || *period.name == *LIMITS[TOKENS].0 || self.events.iter().any(is_told) {
+                return Err(format!(
+                    "a denial is announced although the limit is soft, or the client knows: {event:?}"
+                ));
+            }
+        } else if !THRESHOLDS.contains(threshold) || self.reaches(period, period.used, *threshold) == Some(false) {
             return Err(format!("an event was written without reaching a threshold: {event:?}"));
         }
-        let is_same = |other: &&Event| other.threshold == *threshold && is_after_same_grant(&other.period, period);
-        if let Some(first) = self.events.iter().find(is_same) {
+        if let Some(first) = self.events.iter().find(|other| is_same_alert(other, event)) {
             return Err(format!("a threshold was announced twice: {first:?} and {event:?}"));
         }
         self.events.push(event.clone());
@@ -78,7 +94,13 @@ impl ObservedEvents {
             let at_grant = self.used_at_grant(period).and_then(|used| self.reaches(period, used, threshold));
             // An event from before the latest grant is enough, unless that grant has armed the threshold again.
             let belongs = if at_grant == Some(false) { is_after_same_grant } else { is_same_period };
-            if !self.events.iter().take(count).any(|it| it.threshold == threshold && belongs(&it.period, period)) {
+            if !self
+                .events
+                .iter()
+                .take(count)
+                .filter(|it| !it.is_denied)
+                .any(|it| it.threshold == threshold && belongs(&it.period, period))
+            {
                 return Err(format!("the event for {threshold} % is missing: {period:?}"));
             }
         }

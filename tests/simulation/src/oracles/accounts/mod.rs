@@ -6,6 +6,7 @@
 mod events;
 mod periods;
 mod requests;
+mod statements;
 
 use std::collections::BTreeSet;
 
@@ -15,6 +16,7 @@ use self::events::ObservedEvents;
 use self::periods::ObservedPeriods;
 use self::requests::{Figures, RequestHistory};
 pub use self::requests::{Moment, Operation, Ticket};
+use self::statements::ObservedStatements;
 
 /// The domain of the policy, and its namespace.
 pub const DOMAIN: &str = "accounts";
@@ -52,6 +54,10 @@ pub struct AccountCounts {
     /// Distinct ones.
     pub final_periods: u64,
     pub events: u64,
+    /// Those of them that announce a denial.
+    pub denial_events: u64,
+    /// Lists with ended periods that called themselves complete.
+    pub statements: u64,
 }
 
 /// What all clients know together about the accounts. Each error describes a violation.
@@ -60,6 +66,7 @@ pub struct ObservedAccounts {
     requests: RequestHistory,
     periods: ObservedPeriods,
     events: ObservedEvents,
+    statements: ObservedStatements,
     counts: AccountCounts,
 }
 
@@ -78,7 +85,8 @@ fn client_of(period: &AccountPeriod) -> &str {
 impl ObservedAccounts {
     pub fn counts(&self) -> AccountCounts {
         let (unanswered, final_periods) = (self.requests.unanswered(), self.periods.final_count());
-        AccountCounts { unanswered, final_periods, events: self.events.count() as u64, ..self.counts }
+        let (events, denial_events) = (self.events.count() as u64, self.events.denials());
+        AccountCounts { unanswered, final_periods, events, denial_events, ..self.counts }
     }
 
     pub fn begin(&self) -> ReadingStart {
@@ -162,6 +170,13 @@ impl ObservedAccounts {
                     .map_err(|what| format!("the account {client}/{name}: {what}"))?;
             }
         }
+        Ok(())
+    }
+
+    /// Checks a list of all clients which says that it has every period that ends by this date.
+    pub fn listed_completely(&mut self, by: Date, periods: &[AccountPeriod]) -> Result<(), String> {
+        let rows = self.statements.complete(by, periods)?;
+        self.counts.statements += u64::from(rows > 0);
         Ok(())
     }
 
