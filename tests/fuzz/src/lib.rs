@@ -3,6 +3,7 @@
 #![allow(clippy::expect_used, clippy::missing_panics_doc, reason = "test code, which panics to fail a test")]
 #![allow(missing_docs, reason = "only the tests of this repository use this crate")]
 
+pub mod accounts;
 pub mod largest;
 pub mod parsers;
 pub mod sample;

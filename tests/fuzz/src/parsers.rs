@@ -7,8 +7,9 @@ use quorate_api::http::{BootstrapBody, CheckRequest, HexId, PlainChecks, Transfe
 use quorate_api::{OverrideDocument, PolicyDocument, SetError, files};
 use quorate_api::{parse_override, parse_override_batch, parse_policy, parse_policy_set};
 use quorate_limits::{
-    Batch, CLIENT_NAME_BYTES_MAX, ClientNameId, Decoder, EncodedCommands, EncodedPart, Part, PolicyName, Request,
-    StateMachine, decode_outcomes, encode_outcomes,
+    AccountMemory, AccountPosition, Batch, CLIENT_NAME_BYTES_MAX, ClientNameId, Date, Decoder, EncodedCommands,
+    EncodedPart, EventPage, Part, PeriodSpan, PolicyName, Request, StateMachine, TOTAL_MAX, decode_outcomes,
+    encode_outcomes,
 };
 use quorate_node_network::gossip::parse_packet;
 use quorate_node_network::transport::parse_stream;
@@ -56,7 +57,7 @@ fn backup(bytes: &[u8]) {
     if reader.push(bytes).is_ok()
         && let Ok((summary, state)) = reader.finish()
     {
-        drop(backup_file::restore(&summary.header, state, 1, None, quorate_limits::Date::from_seconds(1_800_000_000)));
+        drop(backup_file::restore(&summary.header, state, 1, None, Date::from_seconds(1_800_000_000)));
     }
 }
 
@@ -207,7 +208,7 @@ fn frame(bytes: &[u8]) {
             Kind::Promise | Kind::Welcome => both::<PromiseRequest, PromiseAnswer>(&body),
             Kind::Status => both::<StatusAnswer, AppendAnswer>(&body),
             Kind::StaleDisk => both::<StaleDisk, ()>(&body),
-            Kind::Clock => round::<quorate_limits::Date>(&body),
+            Kind::Clock => round::<Date>(&body),
             Kind::Evidence => round::<Evidence>(&body),
             Kind::Usage => both::<Option<PolicyName>, UsageAnswer>(&body),
         }
@@ -249,6 +250,7 @@ fn batch(bytes: &[u8]) {
         assert!(Ok(one.apply(&batch)) == other.apply_encoded(bytes, |step| step()), "two nodes have different results");
     }
     assert!(one.state_hash() == other.state_hash(), "two nodes have different states");
+    read_accounts(&one);
 }
 
 /// A snapshot of the state, decoded in one piece and in many.
@@ -262,7 +264,25 @@ fn snapshot(bytes: &[u8]) {
         assert!(pieced.state_hash() == whole.state_hash(), "the size of the pieces changes the state");
         let again = whole.freeze().encode();
         assert!(StateMachine::decode(&again).is_ok_and(|read| read.state_hash() == whole.state_hash()), "it changed");
+        read_accounts(&whole);
     }
+}
+
+/// Accounts, adjustments and events stay encoded in the state, and are decoded only when they are read.
+fn read_accounts(state: &StateMachine) {
+    let ended = PeriodSpan::Ended { after: Date(0), by: Date(u64::MAX) };
+    for AccountMemory { policy, .. } in state.account_memory() {
+        if let Some(page) = state.accounts(&policy, AccountPosition::default()) {
+            drop(page.completeness(ended, None));
+            for (_, period) in page.periods(ended).chain(page.periods(PeriodSpan::Open)) {
+                assert!(period.overage() <= TOTAL_MAX, "every JSON parser reads it exactly");
+                drop(state.account(&policy, &period.client));
+            }
+        }
+        drop(state.adjustments(&policy, AccountPosition::default()));
+        state.events(&policy.namespace, None).iter().flat_map(EventPage::events).for_each(drop);
+    }
+    drop(state.report_ids());
 }
 
 #[cfg(test)]

@@ -1,0 +1,133 @@
+//! An initial input with everything that accounts store.
+
+use std::sync::Arc;
+
+use quorate_limits::feature_level::{ACCOUNTS, INVOICES};
+use quorate_limits::{
+    AccountChange, AccountCommand, AccountOptions, Adjust, Algorithm, Attempt, Batch, Calendar, ClusterTime, Command,
+    Date, Descriptor, KeyMatch, Limit, Matched, Override, Owner, Part, Period, Policy, PolicyChange, Request,
+    ReservationCommand, ReservationId, Reserve, Settings, StateMachine, ValueMatch,
+};
+
+use crate::sample::{RUN, SESSION, policy};
+
+const STAMP: ClusterTime = ClusterTime(1);
+const FIRST_DATE_SECONDS: u64 = 1_800_000_000;
+
+/// One log entry, and the state after it.
+#[derive(Default)]
+pub struct Entry {
+    pub parts: Vec<Part>,
+    pub state: StateMachine,
+}
+
+/// A monthly limit with a higher plan, and a `Balance`.
+fn price_list(monthly_name: &str) -> Policy {
+    let plain = policy(Algorithm::CalendarWindow);
+    let limits = |limit: u64| {
+        let monthly = Limit {
+            name: monthly_name.to_owned(),
+            limit,
+            burst: limit,
+            window_ns: Period::Month.nominal_ns(),
+            calendar: Some(Calendar { period: Period::Month, time_zone: "UTC".into(), starts_on: 1 }),
+            ..plain.limits[0].clone()
+        };
+        let name = "credit".to_owned();
+        let credit = Limit {
+            name,
+            algorithm: Algorithm::Balance,
+            limit: 500,
+            burst: 500,
+            window_ns: 0,
+            ..plain.limits[0].clone()
+        };
+        vec![monthly, credit]
+    };
+    let pro = vec![KeyMatch { key: "plan".to_owned(), value: ValueMatch::Exact("pro".to_owned()) }];
+    let (limits, overrides) = (limits(10), vec![Override { matches: pro, limits: limits(100), priority: 0 }]);
+    let mut policy = Policy { limits, overrides, ..plain };
+    policy.options.accounts = Some(AccountOptions { thresholds: vec![80, 100], keep_periods: 2 });
+    policy
+}
+
+impl Entry {
+    /// Accounts from feature level 4 meet plans, a report, a denial, a note and a retirement.
+    pub fn with_accounts() -> Self {
+        let mut entry = Self::default();
+        entry.add(Part::Bootstrap { settings: Settings { secret: [3; 16], counters_max: 1000 }, policies: vec![] });
+        entry.add(Part::OpenSession { node: 4, run: RUN, session: SESSION });
+        entry.add(Part::RaiseFeatureLevel(ACCOUNTS));
+        entry.set_day(0);
+        entry.put(price_list("monthly"));
+        entry.check("free", 9);
+        entry.add(Part::RaiseFeatureLevel(INVOICES));
+        entry.set_day(31);
+
+        let reserve = Reserve { reservation: ReservationId(1), ttl_ns: 1_000_000_000, slots: 1, wait_ns: 0 };
+        let attempt = Attempt { reserve: Some(reserve), ..entry.attempt("free", 5, false) };
+        entry.send(ReservationCommand::Attempt(Box::new(attempt)).into());
+        let key = Some(entry.state.rules().request_key("meter", "default", "1", b""));
+        entry.send(ReservationCommand::Report(Box::new(Attempt { key, ..entry.attempt("pro", 95, true) })).into());
+        entry.check("pro", 7);
+        entry.grant();
+        entry.put(price_list("renamed"));
+        entry.set_day(29);
+        entry
+    }
+
+    pub fn batch(&self) -> Batch {
+        Batch { stamp: STAMP, parts: self.parts.clone() }
+    }
+
+    fn add(&mut self, part: Part) {
+        self.state.apply(&Batch { stamp: STAMP, parts: vec![part.clone()] });
+        self.parts.push(part);
+    }
+
+    fn send(&mut self, command: Command) {
+        let earlier = self.parts.iter().filter(|part| matches!(part, Part::Commands { .. })).count() as u64;
+        self.add(Part::Commands { session: SESSION, sequence: earlier + 1, commands: Arc::new(vec![command]) });
+    }
+
+    fn set_day(&mut self, day: u64) {
+        self.add(Part::SetDate(Some(Date::from_seconds(FIRST_DATE_SECONDS + day * 86_400).offset_from(STAMP))));
+    }
+
+    fn put(&mut self, policy: Policy) {
+        self.send(Command::ChangePolicies(PolicyChange::Put(Owner::Api, vec![policy])));
+    }
+
+    fn attempt(&self, plan: &str, hits: i64, is_report: bool) -> Attempt {
+        let descriptor = Descriptor { is_report, ..Descriptor::of([("client_id", "acme"), ("plan", plan)]) };
+        let rules = self.state.rules();
+        let mut matched = rules.match_request(&Request { hits, ..Request::of("default", descriptor) });
+        rules.resolve_periods(&mut matched, rules.date(STAMP).expect("the date is set"));
+        let Matched { revision, charges, .. } = matched;
+        assert!(!charges.is_empty(), "the policy is in force");
+        Attempt { revision, charges, partial: false, key: None, reserve: None, owner: None }
+    }
+
+    fn check(&mut self, plan: &str, hits: i64) {
+        let Attempt { revision, charges, .. } = self.attempt(plan, hits, false);
+        self.send(Command::Decide { revision, charges });
+    }
+
+    fn grant(&mut self) {
+        let (rules, client) = (self.state.rules(), [("client_id".to_owned(), "acme".to_owned())]);
+        let matched = rules.match_account(&price_list("").name, &client, rules.date(STAMP));
+        let (revision, charge) = matched.expect("the policy is in force");
+        let (limit, grant) = ("monthly".to_owned(), AccountChange::Grant(5));
+        let fingerprint = Adjust::fingerprint(&client, &limit, grant);
+        let adjust = Adjust {
+            revision,
+            charge,
+            limit,
+            change: grant,
+            id: "1".to_owned(),
+            fingerprint,
+            by: "billing".to_owned(),
+        };
+        self.send(Command::Account(AccountCommand::AdjustWithNote(Box::new(adjust), "goodwill".to_owned())));
+    }
+}
