@@ -38,25 +38,27 @@ async fn commands_of_the_guide_print_what_it_shows() {
     client.get("/v1/overrides/shop/globex").await.unwrap().expect_status(404);
 
     assert_eq!(send_alerts(&guide, "false"), None, "the cursor must not pass an event that was not sent");
-    assert_eq!(send_alerts(&guide, "cat").unwrap(), ["initech 80", "umbrella 80", "umbrella 100"]);
+    let march = ["initech 80", "hooli 100", "umbrella 80", "umbrella 100"];
+    assert_eq!(send_alerts(&guide, "cat").unwrap(), march);
     assert_eq!(send_alerts(&guide, "cat"), Some(Vec::new()));
-    let report = json!({"domain": "api", "hits": 8000, "descriptors": [[{"key": "org", "value": "hooli"}]]});
+    let report = json!({"domain": "api", "hits": 8000, "descriptors": [[{"key": "org", "value": "wayne"}]]});
     guide.cluster.node(0).client().post("/v1/report", &report).await.unwrap().expect_status(200);
-    assert_eq!(send_alerts(&guide, "cat").unwrap(), ["hooli 80"]);
+    assert_eq!(send_alerts(&guide, "cat").unwrap(), ["wayne 80"]);
     // A cursor of another cluster, as after a restore.
     fs::write(guide.cluster.dir().join("cursor"), "0".repeat(32)).unwrap();
-    assert_eq!(send_alerts(&guide, "cat").unwrap(), ["initech 80", "umbrella 80", "umbrella 100", "hooli 80"]);
+    assert_eq!(send_alerts(&guide, "cat").unwrap(), [&march[..], &["wayne 80"]].concat());
 
-    // What the guide says about the limit of a period: a grant of 0 updates it only if an override applies.
-    for (id, plan, limit) in [("upgrade", "pro", 100_000), ("downgrade", "free", 100_000)] {
-        let body = json!({"id": id, "client": {"org": "hooli", "plan": plan}, "name": "monthly", "grant": 0});
-        let period: Value =
-            client.post("/v1/accounts/shop/orgs:adjust", &body).await.unwrap().expect_status(200).json();
-        assert_eq!(period["limit"], limit, "{id}");
+    // What the guide says about a request without `plan`: only a check moves the account to the free plan.
+    let upgrade = json!({"id": "upgrade", "client": {"org": "wayne", "plan": "pro"}, "name": "monthly", "grant": 0});
+    client.post("/v1/accounts/shop/orgs:adjust", &upgrade).await.unwrap().expect_status(200);
+    let check = json!({"domain": "api", "descriptors": report["descriptors"]});
+    for (path, body, status, expected) in
+        [("/v1/report", &report, 200, [100_000, 100_000, 0]), ("/v1/check", &check, 429, [10_000, 16_000, 0])]
+    {
+        guide.cluster.node(0).client().post(path, body).await.unwrap().expect_status(status);
+        let list: Value = client.get("/v1/accounts/shop/orgs?key.org=wayne").await.unwrap().expect_status(200).json();
+        assert_eq!(["planLimit", "limit", "overage"].map(|field| &list["periods"][0][field]), expected, "{path}");
     }
-    guide.cluster.node(0).client().post("/v1/report", &report).await.unwrap().expect_status(200);
-    let list: Value = client.get("/v1/accounts/shop/orgs?key.org=hooli").await.unwrap().expect_status(200).json();
-    assert_eq!([&list["periods"][0]["limit"], &list["periods"][0]["overage"]], [10_000, 6000], "without the key plan");
 }
 
 /// Runs the guide's script with a command in the place of `send-mail`. Returns the organisation and threshold of each event
