@@ -3,7 +3,7 @@
 CARGO ?= cargo
 # The profile of `make run`. PROFILE in the environment is often meant for other programs.
 RUN_PROFILE = $(if $(filter command line,$(origin PROFILE)),$(PROFILE),quick)
-# Seeds of `make simulate`: how many, and the first.
+# Seeds of `make simulate`: how many, and the first. FIRST is also the first year of `make audit`.
 SEEDS ?= 500
 FIRST ?= 0
 # The benchmark: rounds over all its rows, and seconds of each row in each round.
@@ -22,7 +22,7 @@ PARSERS ?=
 TARGET = $(abspath $(or $(CARGO_TARGET_DIR),target))
 
 .PHONY: help build run dist images test test-faults test-doors test-python test-go test-typescript test-clients \
-	test-first-run test-dist fuzz simulate bench bench-durations generate kubernetes-up kubernetes-down test-alerts \
+	test-first-run test-dist fuzz simulate audit bench bench-durations generate kubernetes-up kubernetes-down test-alerts \
 	test-page test-upgrade test-kubernetes smoke-kubernetes chaos-operator test-periods test-redis test-envoy-gateway \
 	docs check lint verify advisories instructions fix
 
@@ -47,7 +47,7 @@ images: ## Build the images of node and operator below target/images, for docker
 	$(CARGO) build --locked --release --package quorate-node --package quorate-operator
 	images/build
 
-test: ## Run all tests that need only Rust and a C compiler: units, properties, the simulation, clusters of processes
+test: ## Run all tests that need only Rust and a C compiler: units, properties, the simulation, the auditor, clusters of processes
 	CARGO="$(CARGO)" tests/test.sh
 
 fuzz: ## Fuzz every parser for ten minutes each; for less: make fuzz PARSERS="frame batch" FUZZ=60s
@@ -97,6 +97,9 @@ test-upgrade: ## Replace nodes of the previous release with this one under load;
 simulate: ## Run only the simulation: make simulate SEEDS=1000 FIRST=5000; LARGE=1 for requests near the size limits
 	$(CARGO) build --locked --workspace --bin simulate
 	$(TARGET)/debug/simulate --seeds $(SEEDS) --first $(FIRST) $(if $(LARGE),--large)
+
+audit: ## Run only the auditor, which checks accounts from the customer's side: make audit YEARS=1000 FIRST=5000
+	FIRST=$(FIRST) $(CARGO) test --locked --workspace --lib customers_have_nothing_to_dispute
 
 generate: ## Generate the manifests, OpenAPI and the reference pages from the code and the chart
 	$(CARGO) build --locked --workspace --bin crdgen
