@@ -145,6 +145,10 @@ impl Platform for Tokio {
     type Rt = openraft_rt_tokio::TokioRuntime;
 
     fn wall_clock() -> u64 {
+        #[cfg(feature = "testing")]
+        if let Some(date) = testing::wall_clock() {
+            return date;
+        }
         let since_1970 = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         since_1970.as_nanos().try_into().unwrap_or(u64::MAX)
     }
@@ -158,6 +162,11 @@ impl Platform for Tokio {
     /// Rounds begin at multiples of their interval, so that all tasks of an idle node share their wake-ups.
     fn next_round(interval: Duration) -> <Self::Rt as AsyncRuntime>::Sleep {
         static ORIGIN: LazyLock<std::time::Instant> = LazyLock::new(std::time::Instant::now);
+        #[cfg(feature = "testing")]
+        if testing::wall_clock().is_some() {
+            // Virtual time must not depend on the real clock.
+            return Self::sleep(interval);
+        }
         let over = ORIGIN.elapsed().as_nanos() % interval.as_nanos().max(1);
         Self::sleep(interval.saturating_sub(Duration::from_nanos_u128(over)))
     }

@@ -1,7 +1,11 @@
-//! A platform with virtual time, for unit tests.
+//! Virtual time for tests: a platform that has it, and a wall clock for [`Tokio`](crate::Tokio) with paused time.
+
+use std::cell::Cell;
+use std::time::Duration;
 
 use openraft_rt::AsyncRuntime as _;
 use openraft_rt_sim::SimRuntime;
+use tokio::time::Instant;
 
 use crate::Platform;
 
@@ -18,4 +22,28 @@ impl Platform for Virtual {
 
 pub fn in_virtual_time(test: impl Future<Output = ()>) {
     SimRuntime::with_seed(0).block_on(test);
+}
+
+thread_local! {
+    /// A date in nanoseconds since 1970, and when it was set.
+    static WALL_CLOCK: Cell<Option<(u64, Instant)>> = const { Cell::new(None) };
+}
+
+/// Sets the wall clock of `Tokio` in this thread, in nanoseconds since 1970. It then advances with the current runtime's clock.
+pub fn set_wall_clock(date: u64) {
+    WALL_CLOCK.set(Some((date, Instant::now())));
+}
+
+/// Moves a wall clock that [was set](set_wall_clock) forward.
+pub fn skip_wall_clock(span: Duration) {
+    WALL_CLOCK.set(WALL_CLOCK.get().map(|(date, set_at)| (after(date, span), set_at)));
+}
+
+/// `None` unless it was set in this thread.
+pub(crate) fn wall_clock() -> Option<u64> {
+    WALL_CLOCK.get().map(|(date, set_at)| after(date, set_at.elapsed()))
+}
+
+fn after(date: u64, span: Duration) -> u64 {
+    date.saturating_add(span.as_nanos().try_into().unwrap_or(u64::MAX))
 }

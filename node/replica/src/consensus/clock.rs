@@ -103,6 +103,13 @@ impl<P: Platform> ClusterClock<P> {
     pub fn now(&self) -> ClusterTime {
         self.state.lock().now()
     }
+
+    /// Moves cluster time forward without waiting.
+    #[cfg(feature = "testing")]
+    pub fn skip(&self, span: Duration) {
+        let mut state = self.state.lock();
+        state.stamp = state.stamp + span;
+    }
 }
 
 #[cfg(test)]

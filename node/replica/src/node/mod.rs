@@ -11,6 +11,8 @@ pub mod on_tokio;
 mod peer_requests;
 mod readiness;
 mod status;
+#[cfg(feature = "testing")]
+pub mod testing;
 mod usage;
 
 use std::collections::BTreeMap;
