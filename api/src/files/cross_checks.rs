@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use quorate_limits::{Override, Policy, PolicyName, QuotaOverride};
 
+use crate::account_warnings::override_account_warnings;
 use crate::conditions::may_overlap;
 use crate::error::FieldError;
 use crate::hidden::{Hidden, TWINS_MAX, hides, twin_order};
@@ -92,6 +93,20 @@ pub(super) fn ineffective<'a>(
     causes.into_iter().map(warning).collect()
 }
 
+/// The overrides of a policy that probably do not change its accounts as intended: the first one for each cause.
+pub(super) fn about_accounts<'a>(
+    policy: &Policy,
+    overrides: &[&'a QuotaOverride],
+) -> Vec<(&'a QuotaOverride, FieldError)> {
+    let mut causes = BTreeMap::new();
+    for object in overrides {
+        for FieldError { path, message } in override_account_warnings(object, policy) {
+            causes.entry((path, message)).or_insert((*object, 0)).1 += 1;
+        }
+    }
+    first_of_each(causes)
+}
+
 /// The overrides of a policy over which others take precedence. An inline override may hide thousands for some of their
 /// requests, so only the first is returned for each cause. `stored` returns the twins of an override that are not among them.
 pub(super) fn hidden<'a>(
@@ -114,10 +129,15 @@ pub(super) fn hidden<'a>(
             (*first, *count) = (min_by_key(*first, object, |it| &it.name), *count + 1);
         }
     }
-    let warning = |((path, why), (first, count)): ((String, String), (&'a QuotaOverride, usize))| {
-        (first, FieldError::new(path, why + &and_others(count)))
-    };
-    causes.into_iter().map(warning).collect()
+    first_of_each(causes)
+}
+
+/// For each path and message, the first override that has it, and the number of all that do.
+type Causes<'a> = BTreeMap<(String, String), (&'a QuotaOverride, usize)>;
+
+fn first_of_each(causes: Causes<'_>) -> Vec<(&QuotaOverride, FieldError)> {
+    let causes = causes.into_iter();
+    causes.map(|((path, why), (first, count))| (first, FieldError::new(path, why + &and_others(count)))).collect()
 }
 
 /// The warning for `count` overrides of a policy that no file contains.

@@ -13,6 +13,7 @@ use serde_yaml::Value;
 
 use self::listing::{Listing, NESTED_MAX, has_extension};
 use self::places::{ObjectPlace, ObjectPlaces};
+use crate::account_warnings::inline_account_warnings;
 use crate::document::{
     ERRORS_MAX, Object, Page, is_binding_list, objects, override_from_value, page, policy_from_value,
 };
@@ -322,7 +323,8 @@ impl FileSet {
             let message = format!("may not fit: built-in policies count towards the {POLICIES_MAX} of a cluster");
             self.warn([place.of(FieldError::new("", message))]);
         }
-        self.warn(warnings(&PolicyDocument::from(&policy).spec).into_iter().map(|warning| place.of(warning)));
+        let found = warnings(&PolicyDocument::from(&policy).spec).into_iter().chain(inline_account_warnings(&policy));
+        self.warn(found.map(|warning| place.of(warning)));
         self.policies.add(&policy.name, place);
         self.read.policies.push(policy);
     }
@@ -399,6 +401,7 @@ impl FileSet {
             if let Some(policy) = self.policies.by_name.get(name).and_then(|(_, index)| policies.get(*index)) {
                 let hidden = cross_checks::hidden(policy, objects, |_| Vec::new());
                 let found = cross_checks::ineffective(policy, objects).into_iter().chain(hidden);
+                let found = found.chain(cross_checks::about_accounts(policy, objects));
                 let placed = found.filter_map(|(object, warning)| self.overrides.of(&object.name, warning));
                 warnings.extend(placed.take(ERRORS_MAX.saturating_sub(warnings.len())));
             } else if let Some(first) = objects.first().filter(|_| missing_policies.len() < ERRORS_MAX) {

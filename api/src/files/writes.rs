@@ -7,6 +7,7 @@ use quorate_limits::{Owner, Policy, PolicyName, QuotaOverride, Rules, StoredOver
 
 use super::binding_files::{misfits, new_misfits};
 use super::cross_checks;
+use crate::account_warnings::inline_account_warnings;
 use crate::binding_warnings::own_warnings;
 use crate::error::FieldError;
 use crate::http::{Warning, policy_ref};
@@ -29,7 +30,7 @@ pub fn write_warnings(
         found.len() < WARNINGS_MAX
     };
     for policy in policies {
-        for warning in warnings(&PolicyDocument::from(policy).spec) {
+        for warning in warnings(&PolicyDocument::from(policy).spec).into_iter().chain(inline_account_warnings(policy)) {
             add(&policy.name, warning);
         }
     }
@@ -48,7 +49,8 @@ pub fn write_warnings(
     for (name, objects) in &by_policy {
         if let Some(policy) = written.get(name).copied().or_else(|| Some(rules.find(name)?.3)) {
             let hidden = cross_checks::hidden(policy, objects, stored_twins);
-            for (object, warning) in cross_checks::ineffective(policy, objects).into_iter().chain(hidden) {
+            let found = cross_checks::ineffective(policy, objects).into_iter().chain(hidden);
+            for (object, warning) in found.chain(cross_checks::about_accounts(policy, objects)) {
                 add(&object.name, warning);
             }
         } else if let Some(first) = objects.first() {

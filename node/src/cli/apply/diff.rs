@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use quorate_api::account_warnings::{accounts_only_in, kept_for, limit_names};
 use quorate_api::http::Owner;
-use quorate_api::{BindingDocument, Duration, OverrideDocument, PolicyDocument, PolicyMetadata, long_limit};
+use quorate_api::{BindingDocument, OverrideDocument, PolicyDocument, PolicyMetadata, long_limit};
 use quorate_limits::binding::BindingRefusal;
-use quorate_limits::{AccountOptions, Algorithm, Limit, OverrideRefusal, Policy, PolicyConflict, PolicyName};
+use quorate_limits::{OverrideRefusal, Policy, PolicyConflict, PolicyName};
 use quorate_node_server::http::conflict_text;
 use serde_json::Value;
 
@@ -53,7 +54,7 @@ impl Document for PolicyDocument {
 
     fn deletion_note(&self) -> Option<String> {
         if self.spec.accounts.is_some() {
-            return Some(accounts_note("", self.spec.keep_use_for));
+            return Some(retired_note("", &Policy::try_from(self).ok()?, None));
         }
         match self.spec.keep_use_for.filter(|time| time.as_nanos() > 0) {
             Some(time) => Some(format!(", whose use is kept for {time}")),
@@ -65,44 +66,20 @@ impl Document for PolicyDocument {
 
     fn change_note(&self, after: &Self) -> Option<String> {
         self.spec.accounts.as_ref()?;
-        let keep_use_for = after.spec.keep_use_for.or(self.spec.keep_use_for);
-        if after.spec.accounts.is_none() {
-            return Some(accounts_note("", keep_use_for));
-        }
         let (before, after) = (Policy::try_from(self).ok()?, Policy::try_from(after).ok()?);
-        let (retired, new) = (accounts_only_in(&before, &after), accounts_only_in(&after, &before));
-        if retired.is_empty() {
-            return None;
+        let retired = accounts_only_in(&before, &after);
+        if !retired.is_empty() {
+            return Some(retired_note(&format!(" of {}", limit_names(&retired)), &before, Some(&after)));
         }
-        let names = |limits: &[&Limit]| limits.iter().map(|it| it.name.as_str()).collect::<Vec<_>>().join(" and ");
-        let mut notes = vec![accounts_note(&format!(" of {}", names(&retired)), keep_use_for)];
-        if !new.is_empty() {
-            notes.push(format!("clients start from zero in {}", names(&new)));
-        }
-        if new.iter().any(|limit| limit.algorithm == Algorithm::Balance && !limit.soft) {
-            notes.push("a Balance without their grants can lock them out".to_owned());
-        }
-        Some(notes.join("; "))
+        let when = kept_for(&before, Some(&after)).map_or_else(|| "now".to_owned(), |time| format!("after {time}"));
+        after.options.accounts.is_none().then(|| format!(", whose accounts are deleted {when}"))
     }
 }
 
-/// The limits of `policy` whose accounts no limit of `other` continues.
-fn accounts_only_in<'a>(policy: &'a Policy, other: &Policy) -> Vec<&'a Limit> {
-    let period = |limit: &Limit| limit.calendar.as_ref().map(|calendar| calendar.period);
-    let is_same = |one: &Limit, two: &Limit| {
-        (&one.name, one.algorithm, &one.unit, period(one)) == (&two.name, two.algorithm, &two.unit, period(two))
-    };
-    let continues = |limit| policy.count_by == other.count_by && other.limits.iter().any(|it| is_same(it, limit));
-    policy.limits.iter().filter(|limit| limit.has_periods() && !continues(limit)).collect()
-}
-
-/// What becomes of accounts that lose their policy, their limit or the field `accounts`. `which` is empty for all.
-fn accounts_note(which: &str, keep_use_for: Option<Duration>) -> String {
-    let kept_ns = keep_use_for.map_or(AccountOptions::KEEP_USE_NS, Duration::as_nanos);
-    match Duration::from_nanos(kept_ns).filter(|_| kept_ns > 0) {
-        Some(time) => format!(", whose accounts{which} are deleted after {time}"),
-        None => format!(", whose accounts{which} are deleted now"),
-    }
+/// What becomes of accounts that lose their policy or their limit. `which` is empty for all. A warning says more.
+fn retired_note(which: &str, before: &Policy, after: Option<&Policy>) -> String {
+    let fate = if kept_for(before, after).is_some() { "retired" } else { "deleted now" };
+    format!(", whose accounts{which} are {fate}")
 }
 
 impl Document for OverrideDocument {
@@ -230,6 +207,11 @@ impl<'a, D: Document> Changes<'a, D> {
     /// The objects that are created or changed.
     pub fn written(&self) -> impl Iterator<Item = &'a D> {
         self.changed.iter().filter_map(|change| change.after)
+    }
+
+    /// The objects in force that are changed or deleted, each with its name and its new version.
+    pub fn edited(&self) -> impl Iterator<Item = (&str, &'a D, Option<&'a D>)> {
+        self.changed.iter().filter_map(|change| Some((change.name.as_str(), change.before?, change.after)))
     }
 
     pub fn deleted(&self) -> impl Iterator<Item = &str> {

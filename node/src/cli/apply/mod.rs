@@ -6,11 +6,12 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use quorate_api::account_warnings::{edit_warnings, override_account_warnings};
 use quorate_api::document::Page;
-use quorate_api::http::{Owner, PolicyChanged, PolicyList, PolicyView, policy_ref};
+use quorate_api::http::{Owner, PolicyList, PolicyView, policy_ref};
 use quorate_api::{BindingDocument, FileError, OverrideDocument, PolicyDocument, PolicyFiles, SET_BYTES_MAX};
 use quorate_limits::{Policy, PolicyName};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use self::diff::{Changes, Document};
 use self::overrides::BATCH_MAX;
@@ -46,7 +47,8 @@ pub struct ApplyArgs {
 pub(super) async fn run(args: &ApplyArgs) -> Result<(), Failure> {
     let files = read_files(&args.paths, args.recursive)
         .map_err(|error| Failure::Failed(format!("nothing was applied\n{}", texts(&error.into_errors()).join("\n"))))?;
-    warn(&warnings(&files));
+    let of_files = warnings(&files);
+    warn(&of_files);
     if args.prune && files.export == Some(Page::WithNext) {
         let text = "nothing was applied: the files lack the last page of a list of overrides, so the rest would be \
                     deleted; add the following pages, or use --prune=false";
@@ -95,6 +97,7 @@ pub(super) async fn run(args: &ApplyArgs) -> Result<(), Failure> {
     let binding_changes = Changes::new(before, &bindings, |name| {
         !args.prune || skipped.iter().any(|file| file.may_contain_binding(name))
     });
+    warn(&account_edits(&policy_changes));
     warn(&missing_policies(&files, policies_before.as_deref().unwrap_or_default(), &policy_changes));
     let stored = bindings_before.as_deref().unwrap_or_default();
     warn(&bindings::warnings(&files, (policies_before.as_deref(), &policy_changes), (stored, &binding_changes)));
@@ -119,7 +122,39 @@ pub(super) async fn run(args: &ApplyArgs) -> Result<(), Failure> {
         bindings: changed_lines(bindings_before.is_some(), &binding_changes, args.prune),
     };
     let batches = Some(&override_changes).filter(|_| has_overrides && (overrides_before.is_some() || !fits_set));
-    write(&server, set, batches, &lines).await
+    let of_node = write(&server, set, batches, &lines).await?;
+    if policies_before.is_none() {
+        // Only the node could compare the files with the policies in force.
+        let new = of_node.iter().filter(|it| !of_files.iter().any(|shown| shown.ends_with(&it.message)));
+        warn(&new.map(|it| format!("{}: {}: {}", it.name, it.path, it.message)).collect::<Vec<_>>());
+    }
+    Ok(())
+}
+
+/// Warnings for the changes and deletions of policies that take accounts away.
+fn account_edits(changes: &Changes<'_, PolicyDocument>) -> Vec<String> {
+    let of_policy = |(name, before, after): (&str, &PolicyDocument, Option<&PolicyDocument>)| {
+        before.spec.accounts.as_ref()?;
+        let (before, after) = (Policy::try_from(before).ok()?, after.map(Policy::try_from).transpose().ok()?);
+        Some(edit_warnings(&before, after.as_ref()).iter().map(|it| format!("{name}: {it}")).collect::<Vec<_>>())
+    };
+    changes.edited().filter_map(of_policy).flatten().collect()
+}
+
+/// The response to a set.
+#[derive(Deserialize)]
+struct Applied {
+    /// The revision of the policies.
+    revision: u64,
+    #[serde(default)]
+    warnings: Vec<NodeWarning>,
+}
+
+#[derive(Deserialize)]
+struct NodeWarning {
+    name: String,
+    path: String,
+    message: String,
 }
 
 /// What is printed about the objects of each kind once they are written.
@@ -134,13 +169,14 @@ fn changed_lines<D: Document>(are_known: bool, changes: &Changes<'_, D>, prune: 
     if are_known { first_lines(&changes.lines(prune)) } else { String::new() }
 }
 
-/// Sends a set, and reports each kind. If it is too large, `batches` take the place of its overrides.
+/// Sends a set, and reports each kind. If it is too large, `batches` take the place of its overrides. Returns the node's
+/// warnings about a set with policies or bindings.
 async fn write(
     server: &Server,
     mut set: Set<'_>,
     mut batches: Option<&Changes<'_, OverrideDocument>>,
     lines: &ChangedLines,
-) -> Result<(), Failure> {
+) -> Result<Vec<NodeWarning>, Failure> {
     let (prune, override_count) = (set.prune.unwrap_or(true), set.overrides.as_ref().map(Vec::len));
     if batches.is_some() && set.json()?.len() > SET_BYTES_MAX {
         set.overrides = None;
@@ -153,8 +189,10 @@ async fn write(
         batches = None;
     }
     let state = if prune { "of owner api in force" } else { "applied" };
+    let mut of_node = Vec::new();
     if set.policies.is_some() || set.bindings.is_some() {
-        let revision = set.send(server).await?;
+        let Applied { revision, warnings } = set.send(server).await?;
+        of_node = warnings;
         if let Some(all) = &set.policies {
             println!("{}{} {state}, revision {revision}", lines.policies, count(all.len(), "policy", "policies"));
         }
@@ -170,7 +208,7 @@ async fn write(
     if let Some(number) = override_count {
         println!("{}{} {state}", lines.overrides, count(number, "override", "overrides"));
     }
-    Ok(())
+    Ok(of_node)
 }
 
 /// `None` if the objects in force could not be read and there is no `need` for them: a token may have the role `policy`
@@ -191,7 +229,8 @@ async fn in_force(server: &Server) -> Result<Vec<PolicyView>, Failure> {
     Ok(list.policies)
 }
 
-/// Warnings for overrides whose policy is in none of the files: the cluster will not have it either, or they do not fit it.
+/// Warnings for overrides whose policy is in none of the files: the cluster will not have it either, or they do not fit it
+/// or its accounts.
 fn missing_policies(files: &PolicyFiles, before: &[PolicyView], changes: &Changes<'_, PolicyDocument>) -> Vec<String> {
     let mut staying: BTreeMap<_, _> = before.iter().map(|view| (object_name(&view.policy.metadata), view)).collect();
     for name in changes.deleted() {
@@ -200,9 +239,17 @@ fn missing_policies(files: &PolicyFiles, before: &[PolicyView], changes: &Change
     let warning = |(name, missing): (&PolicyName, &FileError)| {
         let Some(view) = staying.get(&policy_ref(name)) else { return Some(missing.to_string()) };
         let policy = Policy::try_from(&view.policy).ok()?;
-        let mut own = files.overrides.iter().filter(|it| it.policy == name.name && it.name.namespace == name.namespace);
-        let (object, misfit) = own.find_map(|it| Some((it, it.limits_in(&policy).err()?)))?;
-        Some(format!("override {} has no effect on {}: {misfit}", policy_ref(&object.name), policy_ref(name)))
+        let own = files.overrides.iter().filter(|it| it.policy == name.name && it.name.namespace == name.namespace);
+        if let Some((object, misfit)) = own.clone().find_map(|it| Some((it, it.limits_in(&policy).err()?))) {
+            return Some(format!(
+                "override {} has no effect on {}: {misfit}",
+                policy_ref(&object.name),
+                policy_ref(name)
+            ));
+        }
+        let mut of_accounts =
+            own.filter_map(|it| Some((it, override_account_warnings(it, &policy).into_iter().next()?)));
+        of_accounts.next().map(|(object, mistake)| format!("override {}: {mistake}", policy_ref(&object.name)))
     };
     files.missing_policies.iter().filter_map(warning).collect()
 }
@@ -238,8 +285,7 @@ impl Set<'_> {
         serde_json::to_vec(self).map_err(Failure::of)
     }
 
-    /// Returns the revision of the policies.
-    async fn send(&self, server: &Server) -> Result<u64, Failure> {
+    async fn send(&self, server: &Server) -> Result<Applied, Failure> {
         let (status, body) = server.post("/v1/policies:apply", self.json()?.into()).await.map_err(Failure::Failed)?;
         let newer = [
             ("prune", "--prune=false", "0.3"),
@@ -251,6 +297,6 @@ impl Set<'_> {
                 "nothing was applied: {what} needs a node of version {version}, and {server} is older"
             )));
         }
-        read::<PolicyChanged>(server, (status, body)).map(|changed| changed.revision)
+        read(server, (status, body))
     }
 }

@@ -6,6 +6,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_api::account_warnings::write_edit_warnings;
+use quorate_api::http::Warning;
 use quorate_api::{FileError, PolicyFiles, ReadError, read_policies};
 use quorate_limits::binding::{Binding, BindingChange};
 use quorate_limits::{
@@ -94,11 +96,22 @@ pub(super) fn propose(node: &Arc<Node<Tokio>>, path: &Path) -> PolicyProposal {
         while node.check_member().is_err() {
             tokio::time::sleep(READY_PAUSE).await;
         }
+        let mut logged = Vec::new();
         loop {
             // Read again each time: another node may have proposed newer files since, and this must not undo that.
             match long_work(|| read_policies(&[&path], false)) {
                 Ok(files) => {
-                    if try_propose(&node, files).await {
+                    let is_own = |owner, _: &_| owner == Owner::Files;
+                    let edits = long_work(|| write_edit_warnings(&files.policies, is_own, &node.rules()));
+                    let attempt = try_propose(&node, files).await;
+                    // An attempt without a result may have taken effect, and the next one would then find no edit.
+                    if attempt != Attempt::Refused && edits != logged {
+                        for Warning { name, path, message } in &edits {
+                            tracing::warn!("{name}: {path}: {message}");
+                        }
+                        logged = edits;
+                    }
+                    if attempt != Attempt::Unavailable {
                         break;
                     }
                 }
@@ -111,8 +124,7 @@ pub(super) fn propose(node: &Arc<Node<Tokio>>, path: &Path) -> PolicyProposal {
     }))
 }
 
-/// Returns whether no further attempt is needed.
-async fn try_propose(node: &Node<Tokio>, files: PolicyFiles) -> bool {
+async fn try_propose(node: &Node<Tokio>, files: PolicyFiles) -> Attempt {
     let limiter = node.limiter();
     let bindings = if long_work(|| bindings_differ(&node.rules(), &files.bindings)) {
         let planned = limiter.plan_bindings(Owner::Files, files.bindings.clone(), true, CHANGE_DEADLINE).await;
@@ -121,7 +133,7 @@ async fn try_propose(node: &Node<Tokio>, files: PolicyFiles) -> bool {
         Ok(BindingChange::none(Owner::Files))
     };
     let overrides_differ = || long_work(|| digest(&files.overrides)) != digest_in_force(&node.rules());
-    let attempt = match bindings {
+    match bindings {
         Ok(change) if !change.is_empty() || (limiter.commits_sets_whole() && overrides_differ()) => {
             propose_set(node, files, change).await
         }
@@ -132,8 +144,7 @@ async fn try_propose(node: &Node<Tokio>, files: PolicyFiles) -> bool {
             other => other,
         },
         Err(reason) => undecided(node, "bindings", reason),
-    };
-    attempt != Attempt::Unavailable
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
