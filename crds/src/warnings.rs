@@ -10,7 +10,8 @@ pub const WARNINGS_MAX: usize = 8;
 /// Something in an accepted object that may not work as intended.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, KubeSchema)]
 pub struct StatusWarning {
-    /// The kind of warning, in one stable word. `CountsNothing`: no policy counts the binding's requests.
+    /// The kind of warning, in one stable word. `AccountsRetired`: the last edit of the policy has retired accounts,
+    /// removed `accounts` or lowered `keepPeriods`. `CountsNothing`: no policy counts the binding's requests.
     /// `DeniesEverything`: the binding reserves more than a limit ever admits. `PartlyHidden`: another override takes
     /// precedence for some requests, or for some time. `SlotsNeedReservations`: only reservations take slots of the
     /// policy's `Concurrency` limit. `LikelyMistake`: anything else. Later versions may add reasons.
@@ -25,6 +26,7 @@ pub struct StatusWarning {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WarningReason {
     LikelyMistake,
+    AccountsRetired,
     CountsNothing,
     DeniesEverything,
     PartlyHidden,
@@ -35,6 +37,7 @@ impl WarningReason {
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::LikelyMistake => "LikelyMistake",
+            Self::AccountsRetired => "AccountsRetired",
             Self::CountsNothing => "CountsNothing",
             Self::DeniesEverything => "DeniesEverything",
             Self::PartlyHidden => "PartlyHidden",

@@ -10,7 +10,7 @@ use kube::Client;
 use kube::runtime::events::{Event, EventType, Recorder, Reporter};
 use parking_lot::Mutex;
 use quorate_crds::conditions::Finding;
-use quorate_crds::{ConditionStatus, ConditionType, Reason};
+use quorate_crds::{ConditionStatus, ConditionType, Reason, WarningReason};
 
 use crate::error::is_end_of_namespace;
 
@@ -74,6 +74,12 @@ impl Events {
         note.truncate(note.floor_char_boundary(NOTE_BYTES_MAX));
         let type_ = if is_serious { EventType::Warning } else { EventType::Normal };
         self.send(about, type_, "UseDeleted", note, "DeletingPolicies").await;
+    }
+
+    /// Publishes that an edit of a policy, or deleting policies of a cluster, has taken accounts away.
+    pub async fn publish_retired_accounts(&self, about: &ObjectReference, mut note: String) {
+        note.truncate(note.floor_char_boundary(NOTE_BYTES_MAX));
+        self.send(about, EventType::Warning, WarningReason::AccountsRetired.as_str(), note, "ChangingPolicies").await;
     }
 
     async fn publish(&self, about: &ObjectReference, finding: &Finding, type_: EventType) {

@@ -80,7 +80,7 @@ fn prepare_override(cache: &ObjectCache, name: &PolicyName) -> Option<StatusWrit
     };
     let rejection = summary.policy.as_ref().map_or_else(|| summary.content.as_ref().err().cloned(), of_policy)?;
     let state = OverrideState::Rejected { rejection, has_previous: false };
-    let status = changed_override_status(&summary, &state, Timestamp::now())?;
+    let status = changed_override_status(&summary, None, &state, Timestamp::now())?;
     Some(StatusWrite::Override(summary, status))
 }
 

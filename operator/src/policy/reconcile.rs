@@ -147,6 +147,10 @@ impl PolicyReconciler {
             tracing::info!(cluster = %self.key, "{}", lost.note);
             self.context.events.publish_lost_use(&cluster.object_ref(&()), lost.note, lost.is_serious).await;
         }
+        if let Some(note) = self.pusher.account_edits.take_deletions() {
+            tracing::info!(cluster = %self.key, "{note}");
+            self.context.events.publish_retired_accounts(&cluster.object_ref(&()), note).await;
+        }
         if let Some(problem) = result.problem.as_ref().filter(|_| !self.pending.is_empty()) {
             tracing::info!(cluster = %self.key, "the policies do not match the desired set yet: {problem}");
         }
@@ -390,6 +394,7 @@ impl PolicyReconciler {
             self.tally.remove(name);
             self.denials.forget(name);
             self.pusher.refusals.remove(name);
+            self.pusher.account_edits.forget(name);
             return None;
         };
         let state = policy_state(&policy, &decision, self.pusher.stored.as_ref(), result);
@@ -411,8 +416,10 @@ impl PolicyReconciler {
             total: self.denials.total(&policy, reported),
             since_start: self.denials.since_start(&policy),
         };
-        let warned = self.unreachable.warning(name).map(|warning| PolicySummary {
-            warnings: std::iter::once(warning).chain(&policy.warnings).cloned().collect(),
+        let mut first_warnings = self.pusher.account_edits.warnings(&policy);
+        first_warnings.extend(self.unreachable.warning(name).cloned());
+        let warned = (!first_warnings.is_empty()).then(|| PolicySummary {
+            warnings: first_warnings.iter().chain(&policy.warnings).cloned().collect(),
             ..PolicySummary::clone(&policy)
         });
         let mut update = policy_status(warned.as_ref().unwrap_or(&policy), &state?, denied, &Time(Timestamp::now()));

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::stream::{self, StreamExt as _};
 use quorate_crds::cluster_status::PoliciesStatus;
 use quorate_crds::conditions::Finding;
-use quorate_crds::{QuotaBindingStatus, QuotaOverrideStatus, QuotaPolicyStatus, RateLimitCluster};
+use quorate_crds::{QuotaBindingStatus, QuotaOverrideStatus, QuotaPolicyStatus, RateLimitCluster, WarningReason};
 use quorate_limits::PolicyName;
 use serde::Serialize;
 use serde_json::json;
@@ -105,6 +105,11 @@ impl StatusWriter<'_> {
                 self.cache.policies().record_write(written);
                 let before = policy.status.as_ref().map_or(&[][..], |status| &status.conditions);
                 context.events.publish_changes(&policy.reference(), before, &update.findings).await;
+                // Only with the first status that accepts this generation.
+                let news = update.status.warnings.iter().filter(|_| !policy.is_reported_as_accepted());
+                for warning in news.filter(|it| it.is(WarningReason::AccountsRetired)) {
+                    context.events.publish_retired_accounts(&policy.reference(), warning.message.clone()).await;
+                }
             }
             // It gets no Events: one missing policy would cause thousands.
             StatusWrite::Override(summary, status) => {

@@ -2,16 +2,18 @@
 
 use std::fmt::Write as _;
 
+use quorate_api::account_warnings::{EDIT_WARNINGS_MAX, inline_account_warnings};
 use quorate_api::spec::{Algorithm, Enforcement, LimitSpec};
 use quorate_api::{BindingWarning, MistakeEffect};
-use quorate_crds::{FieldError, QuotaPolicySpec, StatusWarning, WarningReason};
+use quorate_crds::{FieldError, QuotaPolicy, QuotaPolicySpec, StatusWarning, WarningReason};
+use quorate_limits::Policy;
 
 /// Maximum length of the column LIMITS in characters, without the notes at its end.
 const LIMITS_CHARS_MAX: usize = 200;
 /// Maximum number of likely mistakes of a spec in its status.
 const MISTAKES_MAX: usize = 3;
-// A policy may also have an unreachable limit, and slots.
-const _: () = assert!(MISTAKES_MAX + 2 <= quorate_crds::warnings::WARNINGS_MAX);
+// A policy may also have an unreachable limit, slots, and an edit of its accounts.
+const _: () = assert!(MISTAKES_MAX + 2 + EDIT_WARNINGS_MAX <= quorate_crds::warnings::WARNINGS_MAX);
 /// Behind a gateway alone, a `Concurrency` limit would silently limit nothing.
 const SLOTS_WARNING: &str = "Only reservations take slots of its Concurrency limit. Requests that cannot release a slot \
                              (increment, check, Envoy and other gateways) take none, and are denied while all are taken";
@@ -21,10 +23,15 @@ pub fn likely_mistake(mistake: &FieldError) -> StatusWarning {
 }
 
 /// The warnings that depend on no other policy.
-pub fn policy_warnings(spec: &QuotaPolicySpec) -> Vec<StatusWarning> {
+pub fn policy_warnings(resource: &QuotaPolicy) -> Vec<StatusWarning> {
+    let spec: &QuotaPolicySpec = &resource.spec;
+    let mut mistakes = quorate_api::warnings(spec);
+    if spec.accounts.is_some() && !spec.overrides.is_empty() {
+        mistakes.extend(Policy::try_from(resource).iter().flat_map(inline_account_warnings));
+    }
     let has_slots = spec.limits.iter().any(|limit| limit.algorithm == Algorithm::Concurrency);
     let slots = has_slots.then(|| StatusWarning::new(WarningReason::SlotsNeedReservations, SLOTS_WARNING));
-    quorate_api::warnings(spec).iter().take(MISTAKES_MAX).map(likely_mistake).chain(slots).collect()
+    mistakes.iter().take(MISTAKES_MAX).map(likely_mistake).chain(slots).collect()
 }
 
 /// The first of these warnings, as a status has them.

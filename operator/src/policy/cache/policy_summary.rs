@@ -91,7 +91,7 @@ impl PolicySummary {
             document: json.filter(|json| json.len() <= DOCUMENT_BYTES_MAX).map(|json| json.as_str().into()),
             enforcement: resource.spec.enforcement,
             limits: limits_text(&resource.spec),
-            warnings: policy_warnings(&resource.spec),
+            warnings: policy_warnings(resource),
             wants_use_events: resource.annotations().get(USE_EVENTS).is_some_and(|value| value == "true"),
             status: resource.status.clone(),
         }

@@ -350,7 +350,11 @@ impl OverrideReconciler {
             self.refusals.remove(name);
         }
         let summary = summary?;
-        let status = changed_override_status(&summary, &state?, Timestamp::now())?;
+        let stored_policy = match summary.policy.as_ref().and_then(|policy| self.parents.get(policy)) {
+            Some(Parent::Stored { limits, .. }) => limits.as_deref(),
+            _ => None,
+        };
+        let status = changed_override_status(&summary, stored_policy, &state?, Timestamp::now())?;
         Some(StatusWrite::Override(summary, status))
     }
 }

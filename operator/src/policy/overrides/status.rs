@@ -4,11 +4,13 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use quorate_api::Hidden;
+use quorate_api::account_warnings::override_account_warnings;
 use quorate_crds::conditions::{Finding, set_condition, set_kstatus};
 use quorate_crds::{ConditionStatus, ConditionType, QuotaOverrideStatus, Reason, StatusWarning, WarningReason};
+use quorate_limits::Policy;
 
 use crate::policy::admission::Rejection;
-use crate::policy::cache::describe::warnings_text;
+use crate::policy::cache::describe::{likely_mistake, warnings_text};
 use crate::policy::cache::override_summary::{OverrideContent, OverrideSummary, ReportedStatus};
 
 use ConditionStatus::{False, True, Unknown};
@@ -30,9 +32,10 @@ pub enum OverrideState {
     },
 }
 
-/// Returns the status to write, or `None` if the override has it.
+/// Returns the status to write, or `None` if the override has it. `policy` is the one that the cluster has, if that is known.
 pub fn changed_override_status(
     summary: &OverrideSummary,
+    policy: Option<&Policy>,
     state: &OverrideState,
     now: Timestamp,
 ) -> Option<QuotaOverrideStatus> {
@@ -49,6 +52,11 @@ pub fn changed_override_status(
     let mut findings = findings(state);
     if findings[0].status == True {
         status.warnings.extend(texts.and_then(|texts| texts.warning));
+        if let Some(policy) = policy.filter(|policy| policy.options.accounts.is_some())
+            && let Some(definition) = summary.content.as_ref().ok().and_then(OverrideContent::definition)
+        {
+            status.warnings.extend(override_account_warnings(&definition, policy).iter().map(likely_mistake));
+        }
         if let OverrideState::Hidden(Hidden { is_always: false, message }) = state {
             status.warnings.push(StatusWarning::new(WarningReason::PartlyHidden, &format!("the override {message}")));
         }

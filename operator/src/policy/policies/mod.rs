@@ -2,8 +2,9 @@
 //!
 //! The reconciler makes a [`plan`] from the [`stored`] and [`retained`] policies (all pure). [`push`] sends each [`change`],
 //! and [`report`] and [`status`] compute the result. [`denials`] and [`use_events`] report how clients use the policies,
-//! and [`lost_use`] what a deletion has reset.
+//! [`lost_use`] what a deletion has reset, and [`account_edits`] which accounts a change has retired.
 
+pub mod account_edits;
 pub mod change;
 pub mod cluster_view;
 pub mod denials;

@@ -30,8 +30,11 @@ impl Outlines {
             self.namespaces.insert(policy.name.namespace.clone(), used + bytes);
         } else {
             // Whether a soft override fits depends on it.
-            let options = PolicyOptions { consistency: policy.options.consistency, ..PolicyOptions::default() };
-            policy = Policy { matches: Vec::new(), count_by: Vec::new(), overrides: Vec::new(), options, ..policy };
+            let mut options = PolicyOptions { consistency: policy.options.consistency, ..PolicyOptions::default() };
+            // Whether an edit retires accounts depends on these.
+            (options.accounts, options.keep_use_ns) = (policy.options.accounts.take(), policy.options.keep_use_ns);
+            let count_by = if options.accounts.is_some() { policy.count_by } else { Vec::new() };
+            policy = Policy { matches: Vec::new(), count_by, overrides: Vec::new(), options, ..policy };
         }
         self.policies.insert(policy.name.clone(), (Arc::new(policy), bytes));
     }
@@ -53,7 +56,7 @@ impl Outlines {
         }
     }
 
-    /// A policy with the limits of this one; its other parts may be missing.
+    /// A policy with the limits of this one, and all that identifies its accounts; its other parts may be missing.
     pub fn limits_of(&self, name: &PolicyName) -> Option<&Arc<Policy>> {
         self.policies.get(name).map(|(policy, _)| policy)
     }

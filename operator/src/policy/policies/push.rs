@@ -13,6 +13,7 @@ use quorate_limits::{Owner, PolicyName};
 use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, sleep};
 
+use super::account_edits::AccountEdits;
 use super::change::{Change, Changes};
 use super::cluster_view::ClusterView;
 use super::documents::{complete_set, new_documents};
@@ -57,6 +58,7 @@ pub struct PolicyPusher {
     pub refusals: Refusals,
     /// What the accepted deletions have reset, until it is reported.
     pub lost: LostUse,
+    pub account_edits: AccountEdits,
     /// The versions of the live members when they were last called.
     versions: BTreeSet<String>,
     pub(in crate::policy) responder: Option<Target>,
@@ -157,6 +159,9 @@ impl PolicyPusher {
         if changes.is_empty() {
             return SendResult::Failed(problem.unwrap_or_default());
         }
+        if let Some(stored) = &self.stored {
+            self.account_edits.note_edits(&stored.outlines, &changes, &documents);
+        }
         let bytes = changes.values().map(|change| match change {
             Change::Put(_, fingerprint) => Some(fingerprint.size.encoded_bytes()),
             Change::Disable | Change::Delete => None,
@@ -193,6 +198,9 @@ impl PolicyPusher {
                     tracing::info!(target: LOG_TARGET, %cluster, policy, "disabled; its counters are kept");
                 }
                 self.lost.append(lost);
+                if let Some(stored) = &self.stored {
+                    self.account_edits.note_deletions(&stored.outlines, &changes);
+                }
                 self.stored = self.stored.take().and_then(|stored| stored.after(&changes, revision));
                 if let Some(stored) = &mut self.stored {
                     let new = names

@@ -12,6 +12,7 @@ use crate::testing::policies::{
 use crate::testing::{FakeKubernetes, failure, within};
 
 mod absence;
+mod accounts;
 mod cost;
 mod overrides;
 mod slips;

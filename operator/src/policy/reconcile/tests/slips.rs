@@ -20,7 +20,7 @@ impl PolicyScene {
         self.recheck().await
     }
 
-    fn events(&self) -> Vec<String> {
+    pub(super) fn events(&self) -> Vec<String> {
         let events = self.kubernetes.list("/apis/events.k8s.io/v1/namespaces/shop/events");
         let text = |it: &Value| {
             [&it["regarding"]["name"], &it["type"], &it["reason"], &it["note"]].map(|it| it.as_str().unwrap()).join(" ")
@@ -158,11 +158,13 @@ async fn deletion_without_keep_use_for_says_what_was_lost() {
     let month = json!([{ "name": "m", "algorithm": "CalendarWindow", "limit": 10_000, "period": "Month" }]);
     let lost = "UseDeleted Policies without spec.keepUseFor were deleted, so their clients start from zero if they are \
                 created again; only a backup has their use. shop/p:";
+    let retired = "edge Warning AccountsRetired shop/p: the deletion retires the policy's accounts; create it again within \
+                   840h to continue them";
     for (spec, warns, events) in [
         (json!({ "limits": month }), true, vec![format!("edge Warning {lost} 10000/Month")]),
         (json!({}), false, vec![format!("edge Normal {lost} 1/1m")]),
         (json!({ "limits": month, "keepUseFor": "35d" }), false, vec![]),
-        (json!({ "limits": month, "accounts": {} }), false, vec![]),
+        (json!({ "limits": month, "accounts": {} }), false, vec![retired.to_owned()]),
     ] {
         let mut scene = PolicyScene::new().await;
         scene.kubernetes.set_versions(["0.4.0"; 3]);
