@@ -16,8 +16,11 @@ use crate::kubectl::{Kubectl, printable};
 
 /// Ends a CSV file that has broken off, as in `ratelimiter accounts`.
 const INCOMPLETE: &str = "\r\n\"INCOMPLETE: this export broke off\r\n";
+/// The exit code of `--complete` if periods were lost.
+const LOST: u8 = 3;
 
 #[derive(clap::Args, Clone, Debug)]
+#[allow(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub struct AccountsArgs {
     /// The name of the RateLimitCluster
     cluster: String,
@@ -44,6 +47,19 @@ pub struct AccountsArgs {
     /// Only so many periods, those nearest to their limits; at most 1000 [default: 20 in a table, otherwise all]
     #[arg(long, value_name = "NUMBER")]
     top: Option<u16>,
+    /// For an invoice: print nothing and exit with 1 while these periods can still change. If periods may have been lost,
+    /// print the others and exit with 3
+    #[arg(long, requires = "ended_by")]
+    complete: bool,
+    /// The adjustments instead of the periods. --ended-after and --ended-by select them by the end of their period
+    #[arg(long, conflicts_with_all = ["search", "ended", "top", "complete", "columns"])]
+    adjustments: bool,
+    /// Begin CSV with a byte order mark, which Excel needs to read it as UTF-8
+    #[arg(long)]
+    bom: bool,
+    /// Add the columns planLimit, soft, retired, override and keys to CSV
+    #[arg(long, value_name = "WHICH", value_parser = ["all"])]
+    columns: Option<String>,
     /// csv and json have all periods, in no particular order. If they break off, the command fails
     #[arg(short = 'o', long = "output", default_value = "table", value_parser = ["table", "csv", "json"])]
     format: String,
@@ -57,7 +73,7 @@ pub struct AdjustArgs {
     /// NAMESPACE/NAME, or the NAME of a QuotaPolicy in the cluster's namespace
     policy: String,
     /// The client's value for each countBy key of the policy, as in team=search. A value alone is a client_id. Add
-    /// the keys that select its override, as in plan=pro
+    /// the keys that select its override, as in plan=pro, if its account is new or its plan has changed
     #[arg(required = true, value_name = "CLIENT|KEY=VALUE")]
     client: Vec<String>,
     /// The name of a CalendarWindow or Balance limit
@@ -69,13 +85,17 @@ pub struct AdjustArgs {
     /// Set what the client has used in the open period
     #[arg(long, value_name = "AMOUNT", value_parser = amount::<u64>)]
     used: Option<u64>,
-    /// Delete the client's account, with its balances and ended periods. This cannot be undone
-    #[arg(long, conflicts_with_all = ["name", "id"])]
+    /// Delete the client's account, with its balances and ended periods, and all retired accounts that have these keys.
+    /// This cannot be undone
+    #[arg(long, conflicts_with_all = ["name", "id", "note"])]
     delete: bool,
-    /// Identifies the adjustment, such as the id of a payment. For 35 days, a repetition with this id changes nothing
-    /// [default: a random id, which is printed first]
+    /// Identifies the adjustment, such as the id of a payment. For at least 35 days, a repetition with this id changes
+    /// nothing [default: a random id, which is printed first]
     #[arg(long, value_name = "ID")]
     id: Option<String>,
+    /// Why the adjustment is made, in at most 256 bytes. It is shown with the adjustment
+    #[arg(long, value_name = "TEXT")]
+    note: Option<String>,
     /// json is the answer of the HTTP API
     #[arg(short = 'o', long = "output", default_value = "text", value_parser = ["text", "json"])]
     format: String,
@@ -110,11 +130,16 @@ pub fn accounts(kubectl: &Kubectl, args: &AccountsArgs) -> Result<ExitCode, Stri
         flag("ended-after", args.ended_after.as_ref()),
         flag("ended-by", args.ended_by.as_ref()),
         flag("top", args.top),
+        args.complete.then(|| "--complete".to_owned()),
+        args.adjustments.then(|| "--adjustments".to_owned()),
+        args.bom.then(|| "--bom".to_owned()),
+        flag("columns", args.columns.as_ref()),
         flag("output", Some(&args.format)),
     ];
     let arguments = arguments(flags, &pod, &args.policy, &args.client);
-    let Err(failed) = pod.run(kubectl, "accounts", &arguments, &mut io::stdout())? else {
-        return Ok(ExitCode::SUCCESS);
+    let failed = match pod.run(kubectl, "accounts", &arguments, &mut io::stdout())? {
+        Ok(mark) => return Ok(if mark == "lost" { LOST.into() } else { ExitCode::SUCCESS }),
+        Err(failed) => failed,
     };
     if !failed.has_printed {
         return Ok(failed.exit_code());
@@ -139,6 +164,7 @@ pub fn adjust(kubectl: &Kubectl, args: &AdjustArgs) -> Result<ExitCode, String> 
         flag("used", args.used),
         args.delete.then(|| "--delete".to_owned()),
         flag("id", id.as_ref()),
+        flag("note", args.note.as_ref()),
         flag("output", Some(&args.format)),
     ];
     let arguments = arguments(flags, &pod, &args.policy, &args.client);

@@ -60,9 +60,12 @@ impl Pod {
             let _ = child.kill();
         }
         let (status, (has_printed, mark)) = (child.wait().map_err(cannot_run)?, copied?);
-        let Messages { is_explained, is_unknown } = messages.join().unwrap_or_default();
+        let Messages { is_explained, is_unknown, unknown_flag } = messages.join().unwrap_or_default();
         if is_unknown {
             return Err(format!("{} runs a version without this command; it needs 0.4 or later", self.name));
+        }
+        if let Some(flag) = unknown_flag {
+            return Err(format!("{} runs a version without {flag}; upgrade the cluster, or leave it out", self.name));
         }
         Ok(mark.ok_or(Failed { has_printed, is_explained, is_invalid: status.code() == Some(INVALID.into()) }))
     }
@@ -94,6 +97,7 @@ struct Messages {
     is_explained: bool,
     /// Whether the program lacks the command.
     is_unknown: bool,
+    unknown_flag: Option<String>,
 }
 
 /// Passes on progress, warnings and errors.
@@ -103,7 +107,11 @@ fn pass_messages(from: impl Read) -> Messages {
         let line = String::from_utf8_lossy(&line);
         messages.is_explained |= line.starts_with("ratelimiter: ");
         messages.is_unknown |= line.starts_with("error: unrecognized subcommand");
-        if !messages.is_unknown && !line.starts_with("command terminated with exit code") {
+        if let Some((flag, _)) = line.strip_prefix("error: unexpected argument '").and_then(|it| it.split_once('\'')) {
+            messages.unknown_flag = Some(flag.to_owned());
+        }
+        let is_usage = messages.is_unknown || messages.unknown_flag.is_some();
+        if !is_usage && !line.starts_with("command terminated with exit code") {
             eprintln!("{}", printable(&line));
         }
     }

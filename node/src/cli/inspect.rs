@@ -216,7 +216,16 @@ fn details(part: &Part, stamp: ClusterTime) -> Vec<String> {
                     let (owner, put, deleted) = (change.owner.name(), change.put.len(), change.delete.len());
                     Some(format!("bindings of {owner} ({put} written, {deleted} deleted)"))
                 }
-                Command::Account(AccountCommand::Adjust(adjust)) => Some(format!("adjustment {}", escaped(&adjust.id))),
+                Command::Account(AccountCommand::Adjust(adjust) | AccountCommand::AdjustWithNote(adjust, _)) => {
+                    Some(format!("adjustment {}", escaped(&adjust.id)))
+                }
+                Command::Account(AccountCommand::ForgetRetired { policy, accounts }) => {
+                    let accounts = count(accounts.len(), "retired account", "retired accounts");
+                    Some(format!("deletion of {accounts} of {}", escaped(&policy_ref(policy))))
+                }
+                Command::Account(AccountCommand::GiveBack(charges)) => {
+                    Some(format!("refund of {}", count(charges.len(), "denied charge", "denied charges")))
+                }
                 Command::Account(AccountCommand::Forget { policy, .. }) => {
                     Some(format!("deletion of an account of {}", escaped(&policy_ref(policy))))
                 }

@@ -16,6 +16,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
+mod statements;
+
 const INCOMPLETE: &str = "\r\n\"INCOMPLETE: this export broke off\r\n";
 /// A valid cursor of no cluster.
 const STALE: &str = "00000000000000010000000000000001";
@@ -510,7 +512,7 @@ async fn dry_run_shows_that_accounts_begin_and_when_they_would_be_deleted() {
     assert_eq!(removed[0], "changed llm/teams, whose accounts are deleted after 840h");
     assert!(removed[1].starts_with("- spec.accounts"), "{removed:?}");
     plain["metadata"]["name"] = json!("renamed");
-    assert_eq!(apply(&plain, "").await[0], "deleted llm/teams, whose accounts are deleted after 840h");
+    assert_eq!(apply(&plain, "").await[0], "deleted llm/teams, whose accounts are retired");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -520,26 +522,34 @@ async fn apply_says_which_accounts_an_edit_retires() {
     let mut before = teams();
     before["spec"]["limits"][1] = json!({"name": "use", "algorithm": "CalendarWindow", "limit": 1, "period": "Year"});
     node.admin_client().put_policy(&before).await.unwrap();
-    let first_line = async |field: &str, value: Value, flags: &str| {
+    let apply = async |field: &str, value: Value, flags: &str| {
         let mut policy = before.clone();
         *policy["spec"].pointer_mut(field).unwrap() = value;
         fs::write(&file, policy.to_string()).unwrap();
-        run(node, &format!("apply -f {}{flags}", file.display())).await.lines().remove(0)
+        let applied = run(node, &format!("apply -f {}{flags}", file.display())).await;
+        (applied.lines().remove(0), applied.err)
     };
-    let retired = |old: &str| format!("changed llm/teams, whose accounts of {old} are deleted after 840h");
-    let replaced = |old: &str, new: &str| format!("{}; clients start from zero in {new}", retired(old));
-    let locked = |old: &str, new: &str| replaced(old, new) + "; a Balance without their grants can lock them out";
+    let retired = |field: &str, start: &str, old: &str| {
+        let warning = format!("the accounts of {old} are retired; undo the edit within 840h to continue them");
+        let line = format!("changed llm/teams, whose accounts of {old} are retired");
+        (line, format!("warning: llm/teams: spec.{field}: {start}{warning}\n"))
+    };
+    let replaced = |old: &str, new: &str| retired("limits", &format!("clients start from zero in {new}, and "), old);
+    let locked = |field: &str, old: &str, new: &str| {
+        let start = format!("clients start from zero in {new}, a Balance without their grants can lock them out, and ");
+        retired(field, &start, old)
+    };
     for (field, value, expected) in [
-        ("/limits/0/limit", json!(7), "changed llm/teams".to_owned()),
-        ("/limits/0/unit", json!("usd"), locked("credit", "credit")),
+        ("/limits/0/limit", json!(7), ("changed llm/teams".to_owned(), String::new())),
+        ("/limits/0/unit", json!("usd"), locked("limits", "credit", "credit")),
         ("/limits/1/name", json!("yearly"), replaced("use", "yearly")),
         ("/limits/1/period", json!("Month"), replaced("use", "use")),
-        ("/countBy", json!(["team", "org"]), locked("credit and use", "credit and use")),
-        ("/limits", json!([before["spec"]["limits"][0]]), retired("use")),
+        ("/countBy", json!(["team", "org"]), locked("countBy", "credit and use", "credit and use")),
+        ("/limits", json!([before["spec"]["limits"][0]]), retired("limits", "", "use")),
     ] {
-        assert_eq!(first_line(field, value, " --dry-run").await, expected, "{field}");
+        assert_eq!(apply(field, value, " --dry-run").await, expected, "{field}");
     }
-    assert_eq!(first_line("/limits/0/name", json!("wallet"), "").await, locked("credit", "wallet"));
+    assert_eq!(apply("/limits/0/name", json!("wallet"), "").await, locked("limits", "credit", "wallet"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -7,7 +7,7 @@ use std::str::FromStr;
 use axum::body::Bytes;
 use axum::http::Method;
 use quorate_api::accounts::{AdjustAnswer, AdjustBody, DeletedAnswer};
-use quorate_api::http::{Entry, policy_ref};
+use quorate_api::http::{Entry, ErrorCode, ReceivedError, policy_ref};
 use quorate_certificates::hex;
 use quorate_limits::PolicyName;
 
@@ -15,11 +15,11 @@ use super::request::{self, ApiPath, accepted, answered};
 use super::{LineFormat, hints, table};
 use crate::cli::admin_client::{ADMIN_PORT, CHANGE_TIMEOUT, Server, ServerArgs};
 use crate::cli::output::{escaped, print_body, print_end_mark};
-use crate::cli::{Failure, client_entries, client_name};
+use crate::cli::{Failure, client_entries, client_name, count};
 
 pub(in crate::cli) const HELP: &str = "Examples:
   ratelimiter adjust llm/teams team=search --name credit --grant 5000 --id payment-81
-  ratelimiter adjust llm/teams team=search --name monthly --used 0
+  ratelimiter adjust llm/teams team=search --name monthly --used 0 --note \"ticket 4711\"
   ratelimiter adjust llm/teams team=search --delete
 
 If a grant fails without an answer, repeat it with the same --id: it counts once. With tokens, this command needs the \
@@ -32,7 +32,7 @@ pub struct AdjustArgs {
     #[arg(value_parser = request::policy)]
     pub policy: PolicyName,
     /// The client's value for each countBy key of the policy, as in team=search. A value alone is a client_id. Add
-    /// the keys that select its override, as in plan=pro
+    /// the keys that select its override, as in plan=pro, if its account is new or its plan has changed
     #[arg(required = true, value_name = "CLIENT|KEY=VALUE")]
     pub client: Vec<String>,
     /// The name of a CalendarWindow or Balance limit
@@ -44,13 +44,17 @@ pub struct AdjustArgs {
     /// Set what the client has used in the open period
     #[arg(long, value_name = "AMOUNT", value_parser = amount::<u64>)]
     pub used: Option<u64>,
-    /// Delete the client's account, with its balances and ended periods. This cannot be undone
-    #[arg(long, conflicts_with_all = ["name", "id"])]
+    /// Delete the client's account, with its balances and ended periods, and all retired accounts that have these keys.
+    /// This cannot be undone
+    #[arg(long, conflicts_with_all = ["name", "id", "note"])]
     pub delete: bool,
-    /// Identifies the adjustment, such as the id of a payment. For 35 days, a repetition with this id changes nothing
-    /// [default: a random id, which is printed first]
+    /// Identifies the adjustment, such as the id of a payment. For at least 35 days, a repetition with this id changes
+    /// nothing [default: a random id, which is printed first]
     #[arg(long, value_name = "ID")]
     pub id: Option<String>,
+    /// Why the adjustment is made, in at most 256 bytes. It is shown with the adjustment
+    #[arg(long, value_name = "TEXT")]
+    pub note: Option<String>,
     /// json is the answer of the HTTP API
     #[arg(short, long, value_name = "FORMAT", default_value = "text")]
     pub output: LineFormat,
@@ -97,20 +101,27 @@ async fn adjust(
     });
     let shown_id = escaped(&id);
     let client = client.into_iter().map(|Entry { key, value }| (key, value)).collect();
-    let body = AdjustBody { id, client, name: name.to_owned(), grant: args.grant, used: args.used };
+    let (grant, used, note) = (args.grant, args.used, args.note.clone());
+    let body = AdjustBody { id, client, name: name.to_owned(), grant, used, note };
     let (path, body) = (ApiPath::of_accounts(&args.policy, ":adjust"), serde_json::to_vec(&body).map_err(Failure::of)?);
-    let (status, json) =
-        answered(server.with_progress(server.post(path.as_str(), body.into())).await).map_err(|why| {
+    let (status, json) = match server.with_progress(server.post(path.as_str(), body.into())).await {
+        // That server error is a refusal, which no repetition overcomes.
+        Ok((status, json)) if ReceivedError::parse(&json).and_then(|it| it.code()) == Some(ErrorCode::OlderMembers) => {
+            (status, json)
+        }
+        response => answered(response).map_err(|why| {
             Failure::Failed(format!("{why}; the adjustment may have taken effect. Repeat it with --id {shown_id}"))
-        })?;
-    let AdjustAnswer { period, repeated } = accepted(server, (status, json.clone()))?;
+        })?,
+    };
+    let AdjustAnswer { period, repeated, before } = accepted(server, (status, json.clone()))?;
     let done = if repeated {
         format!("nothing was changed: the adjustment {shown_id} has counted before\n")
     } else {
         format!("adjusted, with the id {shown_id}\n")
     };
     let now = period.map_or_else(|| "the account was deleted since\n".to_owned(), |period| table::periods(&[period]));
-    Ok((json, done + &now))
+    let before = before.map(|before| format!("before the adjustment: {}\n", table::figures(&before)));
+    Ok((json, done + &now + &before.unwrap_or_default()))
 }
 
 /// Returns the answer as JSON and as text.
@@ -120,13 +131,16 @@ async fn delete(args: &AdjustArgs, server: &Server, client: Vec<Entry>) -> Resul
     let (status, json) = answered(response).map_err(|why| {
         Failure::Failed(format!("{why}; the account may have been deleted. Check with `ratelimiter accounts`"))
     })?;
-    let DeletedAnswer { deleted } = accepted(server, (status, json.clone()))?;
+    let DeletedAnswer { deleted, retired } = accepted(server, (status, json.clone()))?;
     let client = client_name(&client.into_iter().map(|Entry { key, value }| (key, value)).collect());
     let policy = policy_ref(&args.policy);
-    let text = if deleted {
-        format!("deleted the account of {client} in {policy}")
-    } else {
-        format!("nothing was deleted: {client} has no account in {policy}")
+    let text = match retired.map(|number| usize::try_from(number).unwrap_or(usize::MAX)) {
+        _ if !deleted => format!("nothing was deleted: {client} has no account in {policy}"),
+        None => format!("deleted the account of {client} in {policy}"),
+        Some(number) => {
+            let retired = count(number, "retired account", "retired accounts");
+            format!("deleted the accounts of {client} in {policy}, including {retired} with more keys")
+        }
     };
     Ok((json, escaped(&text) + "\n"))
 }

@@ -1,11 +1,14 @@
-//! All periods as CSV or JSON, printed while they arrive. The output is valid only if it is complete.
+//! All periods or adjustments as CSV or JSON, printed while they arrive. The output is valid only if it is complete.
 
 use std::time::{Duration, Instant};
 
-use quorate_api::accounts::PeriodList;
+use quorate_api::accounts::{AdjustmentAnswer, AdjustmentList, PeriodAnswer, PeriodList};
 use quorate_api::http::ReceivedError;
 use quorate_client::{CodedError, Download, Error};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
+use super::completeness::Completeness;
 use super::request::{self, ApiPath, RETRY_PAUSE, SCAN_TIMEOUT};
 use crate::cli::admin_client::{Server, reason, value};
 use crate::cli::output::print_json;
@@ -19,33 +22,70 @@ const OUTAGE_MAX: Duration = Duration::from_secs(10);
 /// Far more than a row with the longest names.
 const ROW_BYTES_MAX: usize = 4 << 20;
 
-fn broken_off(periods: u64, why: &str) -> Failure {
-    Failure::Failed(format!("the export is incomplete after {periods} periods: {why}; discard it and try again"))
+/// A page of a list.
+pub(super) trait Page: DeserializeOwned {
+    type Row: Serialize;
+    /// What the rows are called, in messages and in JSON.
+    const ROWS: &str;
+
+    fn rows(&self) -> &[Self::Row];
+    fn next(&self) -> Option<&str>;
+}
+
+impl Page for PeriodList {
+    type Row = PeriodAnswer;
+    const ROWS: &str = "periods";
+
+    fn rows(&self) -> &[Self::Row] {
+        &self.periods
+    }
+
+    fn next(&self) -> Option<&str> {
+        self.next.as_deref()
+    }
+}
+
+impl Page for AdjustmentList {
+    type Row = AdjustmentAnswer;
+    const ROWS: &str = "adjustments";
+
+    fn rows(&self) -> &[Self::Row] {
+        &self.adjustments
+    }
+
+    fn next(&self) -> Option<&str> {
+        self.next.as_deref()
+    }
+}
+
+fn broken_off<P: Page>(rows: u64, why: &str) -> Failure {
+    Failure::Failed(format!("the export is incomplete after {rows} {}: {why}; discard it and try again", P::ROWS))
 }
 
 /// With `has_end_mark` the reader learns from the missing mark that the output is incomplete.
-pub(super) async fn csv(
+pub(super) async fn csv<P: Page>(
     server: &Server,
     path: ApiPath,
     progress: &Progress,
     has_end_mark: bool,
-) -> Result<(), Failure> {
+) -> Result<Completeness, Failure> {
     let download = server.download(path.with("format", "csv").as_str(), SCAN_TIMEOUT).await;
     let download = download.map_err(|CodedError { error, code, .. }| match error {
         Error::Refused { status, reason } => request::refusal(status, &ReceivedError::new(reason, code.as_deref())),
         other => Failure::Failed(reason(&other)),
     })?;
-    let copied = copy(download, progress).await;
+    let completeness = Completeness::of_headers(download.headers());
+    let copied = copy::<P>(download, progress).await;
     if copied.is_err() && !has_end_mark {
         print!("{INCOMPLETE}");
     }
-    copied
+    copied.map(|()| completeness)
 }
 
-async fn copy(mut download: Download, progress: &Progress) -> Result<(), Failure> {
+async fn copy<P: Page>(mut download: Download, progress: &Progress) -> Result<(), Failure> {
     let (mut pending, mut lines) = (Vec::new(), 0_u64);
     loop {
-        let broken_off = move |why: &str| broken_off(lines.saturating_sub(1), why);
+        let broken_off = move |why: &str| broken_off::<P>(lines.saturating_sub(1), why);
         let piece = tokio::time::timeout(SCAN_TIMEOUT, download.piece()).await;
         let piece = piece.map_err(|_| broken_off(&format!("nothing has arrived for {SCAN_TIMEOUT:?}")))?;
         match piece.map_err(|error| broken_off(&reason(&error)))? {
@@ -74,30 +114,63 @@ fn before_last_cell(bytes: &[u8]) -> usize {
     rows.iter().rposition(|byte| *byte == b',').unwrap_or(0)
 }
 
-/// Prints one object like a page of the HTTP API, with a period in each line. Any node can continue the list.
-pub(super) async fn json(server: &Server, path: ApiPath, progress: &Progress) -> Result<(), Failure> {
-    let (mut page, mut periods) = (request::list(server, &path).await?, 0);
-    let mut text = r#"{"periods":["#.to_owned();
-    loop {
-        for period in &page.periods {
-            text += if periods == 0 { "\n" } else { ",\n" };
-            text += &serde_json::to_string(period).map_err(Failure::of)?;
-            periods += 1;
-        }
-        print_json(&std::mem::take(&mut text));
-        check_output()?;
-        progress.set(periods);
-        let Some(next) = &page.next else { break };
-        let next = path.clone().with("after", next);
-        page = next_page(server, &next).await.map_err(|why| broken_off(periods, &why))?;
+/// Prints one object like a page of the HTTP API, with a period in each line.
+pub(super) async fn periods_as_json(
+    server: &Server,
+    path: ApiPath,
+    progress: &Progress,
+) -> Result<Completeness, Failure> {
+    /// The fields after the periods.
+    #[derive(Serialize)]
+    struct Rest<'a> {
+        #[serde(skip_serializing_if = "Option::is_none")]
+        adjustments: Option<Vec<AdjustmentAnswer>>,
+        #[serde(flatten)]
+        completeness: &'a Completeness,
     }
-    let adjustments = page.adjustments.as_ref().map(serde_json::to_string).transpose().map_err(Failure::of)?;
-    let adjustments = adjustments.map(|list| format!(r#","adjustments":{list}"#)).unwrap_or_default();
-    print_json(&format!("\n]{adjustments}}}\n"));
+    let mut completeness = None;
+    let add_page = |page: &PeriodList| completeness.get_or_insert_with(|| Completeness::of_page(page)).add_page(page);
+    let PeriodList { adjustments, .. } = print_rows(server, path, progress, add_page).await?;
+    let completeness = completeness.unwrap_or_default();
+    let rest = serde_json::to_string(&Rest { adjustments, completeness: &completeness }).map_err(Failure::of)?;
+    let end = if rest == "{}" { "}".to_owned() } else { rest.replacen('{', ",", 1) };
+    print_json(&format!("\n]{end}\n"));
+    Ok(completeness)
+}
+
+/// The same with an adjustment in each line.
+pub(super) async fn adjustments_as_json(server: &Server, path: ApiPath, progress: &Progress) -> Result<(), Failure> {
+    print_rows(server, path, progress, |_: &AdjustmentList| {}).await?;
+    print_json("\n]}\n");
     Ok(())
 }
 
-async fn next_page(server: &Server, path: &ApiPath) -> Result<PeriodList, String> {
+/// Prints the start of an object and the rows of all pages, and returns the last page. Any node can continue the list.
+async fn print_rows<P: Page>(
+    server: &Server,
+    path: ApiPath,
+    progress: &Progress,
+    mut visit: impl FnMut(&P),
+) -> Result<P, Failure> {
+    let (mut page, mut rows) = (request::list::<P>(server, &path).await?, 0);
+    let mut text = format!(r#"{{"{}":["#, P::ROWS);
+    loop {
+        visit(&page);
+        for row in page.rows() {
+            text += if rows == 0 { "\n" } else { ",\n" };
+            text += &serde_json::to_string(row).map_err(Failure::of)?;
+            rows += 1;
+        }
+        print_json(&std::mem::take(&mut text));
+        check_output()?;
+        progress.set(rows);
+        let Some(next) = page.next() else { return Ok(page) };
+        let next = path.clone().with("after", next);
+        page = next_page(server, &next).await.map_err(|why| broken_off::<P>(rows, &why))?;
+    }
+}
+
+async fn next_page<P: Page>(server: &Server, path: &ApiPath) -> Result<P, String> {
     let asked = Instant::now();
     loop {
         match request::get(server, path, SCAN_TIMEOUT).await {

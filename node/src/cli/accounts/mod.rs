@@ -4,38 +4,46 @@
 #![allow(clippy::doc_markdown, reason = "these docs are the texts of --help")]
 
 pub(super) mod adjust;
+mod completeness;
 mod cursor_file;
 pub(super) mod events;
 mod export;
 mod hints;
 mod request;
 mod table;
+mod trail;
 
-use quorate_api::accounts::{PAGE_MAX, PeriodAnswer, PeriodList};
+use quorate_api::accounts::{AdjustmentList, PAGE_MAX, PeriodAnswer, PeriodList};
 use quorate_api::http::Entry;
 use quorate_limits::{Date, PolicyName};
 
+use self::completeness::Completeness;
 use self::request::ApiPath;
 use super::admin_client::{Server, ServerArgs};
 use super::output::print_end_mark;
 use super::progress::Progress;
 use super::status::DATA_PORT;
-use super::{Failure, client_entries};
+use super::{Failure, check_output, client_entries};
 
 pub(super) const HELP: &str = "Examples:
   ratelimiter accounts llm/teams                   those nearest to their limits
   ratelimiter accounts llm/teams team=search       one client, with its history
   ratelimiter accounts llm/teams --ended -o csv    all ended periods
+  ratelimiter accounts llm/teams --adjustments     the grants and corrections of all clients
+  ratelimiter accounts llm/teams --complete -o csv --ended-after 2027-03-01T00:00:00Z --ended-by 2027-04-01T00:00:00Z
 
-An export that breaks off has the exit code 1 and is not valid: JSON stays unclosed, and CSV ends with an unclosed cell \
+If a list of ended periods is not complete, the standard error says why. An export that breaks off has the exit code 1 and is not valid: JSON stays unclosed, and CSV ends with an unclosed cell \
 that begins with INCOMPLETE. With tokens, this command needs the role read.";
 
 /// Rows of the table without `--top`.
 const ROWS: u16 = 20;
+/// The exit code of `--complete` if periods were lost.
+const LOST: u8 = 3;
 /// Every period has ended after this, if it has ended.
 const EPOCH: &str = "1970-01-01T00:00:00Z";
 
 #[derive(clap::Args, Clone, Debug)]
+#[allow(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub struct AccountsArgs {
     /// NAMESPACE/NAME, or the NAME of a policy in the namespace default
     #[arg(value_parser = request::policy)]
@@ -61,6 +69,19 @@ pub struct AccountsArgs {
     /// Only so many periods, those nearest to their limits; at most 1000 [default: 20 in a table, otherwise all]
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..=1000))]
     pub top: Option<u16>,
+    /// For an invoice: print nothing and exit with 1 while these periods can still change. If periods may have been lost,
+    /// print the others and exit with 3
+    #[arg(long, requires = "ended_by")]
+    pub complete: bool,
+    /// The adjustments instead of the periods. --ended-after and --ended-by select them by the end of their period
+    #[arg(long, conflicts_with_all = ["search", "ended", "top", "complete", "columns"])]
+    pub adjustments: bool,
+    /// Begin CSV with a byte order mark, which Excel needs to read it as UTF-8
+    #[arg(long)]
+    pub bom: bool,
+    /// Add the columns planLimit, soft, retired, override and keys to CSV
+    #[arg(long, value_name = "WHICH", value_parser = ["all"])]
+    pub columns: Option<String>,
     /// csv and json have all periods, in no particular order
     #[arg(short, long, value_name = "FORMAT", default_value = "table")]
     pub output: ListFormat,
@@ -114,64 +135,135 @@ impl AccountsArgs {
     /// The list with all filters, but without `--top`.
     fn path(&self, client: &[Entry]) -> ApiPath {
         let after = self.ended_after.map(|after| after.to_string());
-        ApiPath::of_accounts(&self.policy, "")
+        ApiPath::of_accounts(&self.policy, if self.adjustments { "/adjustments" } else { "" })
             .with_client(client)
             .with_some("name", self.name.as_ref())
             .with_some("search", self.search.as_ref())
             .with_some("endedAfter", after.or_else(|| self.ended.then(|| EPOCH.to_owned())))
             .with_some("endedBy", self.ended_by)
+            .with_some("complete", self.complete.then_some(true))
+    }
+
+    /// Adds the flags that only CSV has.
+    fn csv_path(&self, path: ApiPath) -> ApiPath {
+        path.with_some("top", self.top)
+            .with_some("bom", self.bom.then_some(true))
+            .with_some("columns", self.columns.as_ref())
+    }
+
+    /// Finds the flags that contradict each other by their values.
+    fn check(&self) -> Result<(), Failure> {
+        let error = if self.ended_after.zip(self.ended_by).is_some_and(|(after, by)| after >= by) {
+            "--ended-after is not before --ended-by, so no period can match; for March give 1 March and 1 April"
+        } else if (self.bom || self.columns.is_some()) && self.output != ListFormat::Csv {
+            "--bom and --columns apply only to CSV; add -o csv"
+        } else {
+            return Ok(());
+        };
+        Err(Failure::Invalid(vec![error.to_owned()]))
     }
 }
 
 pub(super) async fn run(args: &AccountsArgs) -> Result<(), Failure> {
-    if args.ended_after.zip(args.ended_by).is_some_and(|(after, by)| after >= by) {
-        let error =
-            "--ended-after is not before --ended-by, so no period can match; for March give 1 March and 1 April";
-        return Err(Failure::Invalid(vec![error.to_owned()]));
-    }
+    args.check()?;
     let (path, server) = (args.path(&client_entries(&args.client)?), args.server.server(DATA_PORT)?);
-    let progress = Progress::counting(format!("reading accounts from {server}"), "periods");
+    let rows = if args.adjustments { "adjustments" } else { "periods" };
+    let progress = Progress::counting(format!("reading accounts from {server}"), rows);
     if args.server.names_several() {
         // A list may take long, so a node that hangs must be found earlier. If none is ready, the list says why.
         let _ = server.find_ready().await;
     }
-    if let Some(ended_by) = args.ended_by {
-        hints::warn_of_future_end(&server, ended_by).await;
+    let printed = if args.adjustments {
+        print_adjustments(args, &server, path, progress).await.map(|()| Completeness::default())
+    } else {
+        print_periods(args, &server, path, progress).await
+    };
+    let completeness = hints::naming_policies(&server, printed).await?;
+    completeness.warn();
+    let is_lost = args.complete && completeness.is_incomplete();
+    if args.end_mark {
+        print_end_mark(if is_lost { "lost" } else { "" });
     }
-    let printed = match args.output {
-        ListFormat::Table => as_table(args, &server, path).await.map(|text| {
+    // The exit code 3 promises that all other rows were written.
+    check_output()?;
+    Failure::of_exit_code(if is_lost { LOST } else { 0 })
+}
+
+async fn print_adjustments(
+    args: &AccountsArgs,
+    server: &Server,
+    path: ApiPath,
+    progress: Progress,
+) -> Result<(), Failure> {
+    match args.output {
+        ListFormat::Table => trail::as_table(server, path, &progress).await.map(|text| {
             drop(progress);
             print!("{text}");
         }),
-        ListFormat::Csv => export::csv(&server, path.with_some("top", args.top), &progress, args.end_mark).await,
-        ListFormat::Json => export::json(&server, path.with_some("top", args.top), &progress).await,
-    };
-    hints::naming_policies(&server, printed).await?;
-    if args.end_mark {
-        print_end_mark("");
+        ListFormat::Csv => {
+            export::csv::<AdjustmentList>(server, args.csv_path(path), &progress, args.end_mark).await.map(drop)
+        }
+        ListFormat::Json => export::adjustments_as_json(server, path, &progress).await,
     }
-    Ok(())
 }
 
-async fn as_table(args: &AccountsArgs, server: &Server, path: ApiPath) -> Result<String, Failure> {
+async fn print_periods(
+    args: &AccountsArgs,
+    server: &Server,
+    path: ApiPath,
+    progress: Progress,
+) -> Result<Completeness, Failure> {
+    if let Some(ended_by) = args.ended_by.filter(|_| !args.complete) {
+        hints::warn_of_future_end(server, ended_by).await;
+    }
+    match args.output {
+        ListFormat::Table => as_table(args, server, path).await.map(|(text, completeness)| {
+            drop(progress);
+            print!("{text}");
+            completeness
+        }),
+        ListFormat::Csv => {
+            let exported = export::csv::<PeriodList>(server, args.csv_path(path.clone()), &progress, args.end_mark);
+            let mut completeness = exported.await?;
+            if completeness.is_incomplete()
+                && let Ok(page) = request::list(server, &path.with("limit", 1)).await
+            {
+                completeness.explain(&page);
+            }
+            Ok(completeness)
+        }
+        ListFormat::Json => export::periods_as_json(server, path.with_some("top", args.top), &progress).await,
+    }
+}
+
+async fn as_table(args: &AccountsArgs, server: &Server, path: ApiPath) -> Result<(String, Completeness), Failure> {
     let rows = usize::from(args.top.unwrap_or(ROWS));
     // One more shows whether the table is complete.
-    let PeriodList { mut periods, adjustments, .. } =
-        request::list(server, &path.clone().with("top", PAGE_MAX.min(rows + 1))).await?;
+    let nearest: PeriodList = request::list(server, &path.clone().with("top", PAGE_MAX.min(rows + 1))).await?;
     // Only the answer about one client has adjustments.
-    if adjustments.is_some() && args.top.is_none() {
-        periods = request::list(server, &path).await?.periods;
+    if let Some(adjustments) = nearest.adjustments.as_ref().filter(|_| args.top.is_none()) {
+        let all: PeriodList = request::list(server, &path).await?;
+        let (completeness, mut periods, mut next) = (Completeness::of_page(&all), all.periods, all.next);
         if !args.wants_ended() {
             // A period that has ended between the two requests is in both answers.
-            let ended = request::list(server, &path.with("endedAfter", EPOCH)).await?.periods;
-            periods.retain(|open| ended.iter().all(|it| (&it.name, &it.start) != (&open.name, &open.start)));
-            periods.extend(ended);
+            let ended: PeriodList = request::list(server, &path.with("endedAfter", EPOCH)).await?;
+            periods.retain(|open| !ended.periods.iter().any(|it| is_same_period(it, open)));
+            periods.extend(ended.periods);
+            next = next.or(ended.next);
         }
         periods.sort_by(|one, other| (&one.name, &other.start).cmp(&(&other.name, &one.start)));
-        return Ok(args.table(&periods) + &table::adjustments(&adjustments.unwrap_or_default()));
+        let more = if next.is_some() { "… and more retired periods; -o csv shows all\n" } else { "" };
+        return Ok((args.table(&periods) + more + &table::adjustments(adjustments), completeness));
     }
+    let (completeness, mut periods) = (Completeness::of_page(&nearest), nearest.periods);
     let is_cut = periods.len() > rows || periods.len() == PAGE_MAX;
     periods.truncate(rows);
     let more = format!("… only the {rows} nearest to their limits; --top shows up to {PAGE_MAX}, and -o csv all\n");
-    Ok(args.table(&periods) + if is_cut { &more } else { "" })
+    Ok((args.table(&periods) + if is_cut { &more } else { "" }, completeness))
+}
+
+/// A retired period may have the name and the start of another.
+fn is_same_period(one: &PeriodAnswer, other: &PeriodAnswer) -> bool {
+    (&one.client, &one.name, &one.unit, &one.start, one.retired)
+        == (&other.client, &other.name, &other.unit, &other.start, other.retired)
 }

@@ -6,7 +6,6 @@ use std::time::Duration;
 use axum::body::Bytes;
 use axum::http::{Method, StatusCode};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use quorate_api::accounts::PeriodList;
 use quorate_api::http::{Entry, ReceivedError};
 use quorate_limits::PolicyName;
 use serde::de::DeserializeOwned;
@@ -32,10 +31,10 @@ pub(super) fn policy(text: &str) -> Result<PolicyName, String> {
 pub(super) struct ApiPath(String);
 
 impl ApiPath {
-    /// `verb` is empty, or begins with a colon.
-    pub fn of_accounts(policy: &PolicyName, verb: &str) -> Self {
+    /// `suffix` is empty, or begins with a colon or a slash.
+    pub fn of_accounts(policy: &PolicyName, suffix: &str) -> Self {
         let [namespace, name] = [&policy.namespace, &policy.name].map(|part| utf8_percent_encode(part, ENCODED));
-        Self(format!("/v1/accounts/{namespace}/{name}{verb}"))
+        Self(format!("/v1/accounts/{namespace}/{name}{suffix}"))
     }
 
     pub fn of_events(namespace: &str) -> Self {
@@ -78,7 +77,7 @@ pub(super) async fn get(server: &Server, path: &ApiPath, timeout: Duration) -> R
     answered(server.call(Method::GET, path.as_str(), Bytes::new(), timeout).await)
 }
 
-pub(super) async fn list(server: &Server, path: &ApiPath) -> Result<PeriodList, Failure> {
+pub(super) async fn list<T: DeserializeOwned>(server: &Server, path: &ApiPath) -> Result<T, Failure> {
     accepted(server, get(server, path, SCAN_TIMEOUT).await.map_err(Failure::Failed)?)
 }
 

@@ -1,6 +1,6 @@
 //! Periods, adjustments and events as text for people.
 
-use quorate_api::accounts::{AdjustmentAnswer, EventAnswer, PeriodAnswer, ThresholdReached};
+use quorate_api::accounts::{AdjustmentAnswer, EventAnswer, FiguresAnswer, PeriodAnswer, ThresholdReached};
 
 use crate::cli::client_name;
 use crate::cli::columns::columns;
@@ -21,7 +21,9 @@ fn row(period: &PeriodAnswer) -> Vec<String> {
     let notes = [
         (period.overage > 0).then(|| format!("overage {}", period.overage)),
         (period.granted != 0).then(|| format!("granted {}", period.granted)),
+        period.plan_limit.filter(|plan| *plan != period.limit).map(|plan| format!("plan's limit {plan}")),
         period.is_final.then(|| "final".to_owned()),
+        period.retired.then(|| "retired".to_owned()),
     ];
     vec![
         client_name(&period.client),
@@ -38,24 +40,55 @@ fn row(period: &PeriodAnswer) -> Vec<String> {
     ]
 }
 
+/// The figures of a period before an adjustment.
+pub(super) fn figures(figures: &FiguresAnswer) -> String {
+    let FiguresAnswer { limit, granted, used, reserved, .. } = figures;
+    let reserved = if *reserved > 0 { format!(" and reserved {reserved}") } else { String::new() };
+    format!("used {used}{reserved} of {}", i128::from(*limit) + i128::from(*granted))
+}
+
+const ADJUSTMENT_HEAD: [&str; 7] = ["ADJUSTED", "LIMIT", "CHANGE", "BEFORE", "END", "BY", "ID"];
+
 /// Follows the periods of their client.
 pub(super) fn adjustments(adjustments: &[AdjustmentAnswer]) -> String {
     if adjustments.is_empty() {
         return String::new();
     }
-    let mut rows = vec![["ADJUSTED", "LIMIT", "CHANGE", "BY", "ID"].map(str::to_owned).to_vec()];
-    for AdjustmentAnswer { id, name, grant, used, time, by } in adjustments {
-        let change = grant.map(|grant| format!("grant {grant}")).or(used.map(|used| format!("used = {used}")));
-        rows.push(vec![time.clone(), name.clone(), change.unwrap_or_default(), by.clone(), id.clone()]);
-    }
+    let mut rows = vec![ADJUSTMENT_HEAD.map(str::to_owned).to_vec()];
+    rows.extend(adjustments.iter().map(adjustment_row));
     format!("\n{}", columns(&rows))
+}
+
+/// With a column for the client.
+pub(super) fn adjustments_of_clients(adjustments: &[AdjustmentAnswer]) -> String {
+    let mut rows = vec![["CLIENT"].into_iter().chain(ADJUSTMENT_HEAD).map(str::to_owned).collect::<Vec<_>>()];
+    for adjustment in adjustments {
+        let client = adjustment.client.as_ref().map_or_else(|| "(deleted)".to_owned(), client_name);
+        rows.push([client].into_iter().chain(adjustment_row(adjustment)).collect());
+    }
+    columns(&rows)
+}
+
+fn adjustment_row(adjustment: &AdjustmentAnswer) -> Vec<String> {
+    let AdjustmentAnswer { id, name, grant, used, time, by, note, before, start, end, .. } = adjustment;
+    let change = grant.map(|grant| format!("grant {grant}")).or(used.map(|used| format!("used = {used}")));
+    vec![
+        time.clone(),
+        name.clone(),
+        change.unwrap_or_default(),
+        before.as_ref().map_or_else(|| "-".to_owned(), figures),
+        end.as_deref().unwrap_or(if start.is_some() { "never" } else { "-" }).to_owned(),
+        by.clone(),
+        // Only the last column is never cut, and both may be long.
+        note.as_ref().map_or_else(|| id.clone(), |note| format!("{id}  note: {note}")),
+    ]
 }
 
 /// One line. Events arrive one by one, so they are not aligned.
 pub(super) fn event(event: &EventAnswer) -> String {
-    let ThresholdReached { policy, period, threshold } = &event.data;
+    let ThresholdReached { policy, period, threshold, denied } = &event.data;
     let (client, unit) = (client_name(&period.client), period.unit.as_deref().unwrap_or("hits"));
     let (time, name, used, allowance) = (&event.time, &period.name, period.used, allowance(period));
-    escaped(&format!("{time}  {policy}  {client}  {name} reached {threshold} %: {used} of {allowance} {unit} used"))
-        + "\n"
+    let what = if *denied { "denied a request".to_owned() } else { format!("reached {threshold} %") };
+    escaped(&format!("{time}  {policy}  {client}  {name} {what}: {used} of {allowance} {unit} used")) + "\n"
 }

@@ -49,7 +49,7 @@ pub(super) async fn create(dir: &Path, state: Frozen) -> Result<(), String> {
         return Err(not_empty(dir));
     }
     let node = former.map_or_else(Tokio::random, |former| former.node);
-    let written = StopSignals::listen()?.unless_stopped(write(&disk, node, state)).await;
+    let written = StopSignals::listen()?.unless_stopped(Box::pin(write(&disk, node, state))).await;
     let result = written.map_or_else(|| Err(STOPPED.to_owned()), |written| written.map_err(|error| failed(&error)));
     if result.is_err() {
         clear(dir, existed);
