@@ -182,7 +182,9 @@ fn change(account: &mut Account, change: AccountChange, clock: AccountClock<'_>)
         tally.follow_plan(open);
         match change {
             AccountChange::Grant(amount) => {
-                tally.grant(amount, open).then_some(()).ok_or(AccountOutcome::OutOfBounds)?
+                if !tally.grant(amount, open) {
+                    return Err(AccountOutcome::OutOfBounds);
+                }
             }
             AccountChange::Used(amount) => tally.correct(amount, open),
         }

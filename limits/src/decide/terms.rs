@@ -63,15 +63,7 @@ impl TermsSource<'_> {
         let (client, none, newest) = (account.client_values(), AccountKeys::default(), account.newest());
         let keys = account.keys().or_else(|| (!self.tests_other_keys()).then_some(&none));
         let selection = keys.and_then(|keys| self.select(book, &client, keys));
-        // Older releases have not stored it, so this is the best guess.
-        let guess_soft = || match self.select(book, &client, &none) {
-            Some(selection) => selection.limit.soft,
-            None => limit_of(&self.row.policy.limits, book).is_some_and(|limit| limit.soft),
-        };
-        let mut plan = match &selection {
-            Some(selection) => PeriodPlan::of(&selection.limit),
-            None => PeriodPlan { limit: newest.limit, soft: newest.soft.unwrap_or_else(guess_soft) },
-        };
+        let mut plan = selection.as_ref().map_or(newest.plan(), |selection| PeriodPlan::of(&selection.limit));
         if book.calendar.is_none() {
             plan.limit = newest.limit;
         }
@@ -99,13 +91,9 @@ impl TermsSource<'_> {
             };
         }
         let plan = self.overrides.plan(self.row, overridden)?;
-        let limit = limit_of(plan.stated(), book)?.clone();
+        let limit = plan.stated().iter().find(|limit| *limit.name == *book.name)?.clone();
         Some(Selection { overridden, limit })
     }
-}
-
-fn limit_of<'a>(limits: &'a [Limit], book: &Book) -> Option<&'a Limit> {
-    limits.iter().find(|limit| *limit.name == *book.name)
 }
 
 /// The inline override with the highest precedence that matches, the first among equals.

@@ -169,6 +169,7 @@ pub struct AccountPeriod {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeriodTerms {
     pub plan_limit: u64,
+    /// Not to be shown without `keys`, because older releases have stored neither.
     pub soft: bool,
     /// Those that its account remembers, or remembered when it ended. `None` if it does not know them.
     pub keys: Option<AccountKeys>,

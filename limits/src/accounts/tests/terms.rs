@@ -245,6 +245,24 @@ fn correction_frees_no_quota_of_an_earlier_plan_and_can_be_undone() {
 }
 
 #[test]
+fn plans_that_take_turns_during_a_reservation_forgive_no_overage() {
+    let mut world = world(price_list(true));
+    world.hold(1, &free(600));
+    assert!(world.admits(&free(90_000)));
+    assert!((0..10).all(|_| world.admits(&pro(1)) && world.admits(&free(1))));
+    world.settle_tokens(1, 0);
+    assert_eq!((world.row().limit, world.row().overage()), (1010, 89_010));
+}
+
+#[test]
+fn correction_that_is_undone_during_an_upgrade_forgives_no_overage() {
+    let mut world = world(price_list(true));
+    assert!(world.admits(&free(5000)));
+    world.switch_to("pro").correct(0).correct(5000);
+    assert_eq!(world.switch_to("free").row().overage(), 4000);
+}
+
+#[test]
 fn correction_next_to_an_open_reservation_creates_no_overage() {
     let mut world = world(price_list(false));
     world.hold(1, &free(1000));
@@ -263,8 +281,7 @@ fn account_of_level_4_keeps_its_plan_until_a_request_has_keys() {
     world.raise(LATEST);
     world.grant("g", ("a", "month"), 1);
     assert!(world.admits(&report("a", 1)));
-    let terms = PeriodTerms { plan_limit: PRO, soft: true, keys: None, used_at_grant: 0 };
-    assert_eq!(world.row().terms, Some(terms));
+    assert_eq!((world.row().plan_limit(), keys(&world.row())), (PRO, None));
     assert!(world.admits(&free(2)));
     assert_eq!((world.row().limit, world.left_and_overage()), (50_001, (-1, 1)));
     assert_eq!((march.overage(), world.last_ended()), (4001, march));

@@ -9,11 +9,16 @@ use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use super::open_charges::{ChargeSum, PeriodCharges};
-use super::tally::saturated;
+use crate::log::accounts::TOTAL_MAX;
 use crate::policy::Limit;
 
-/// Beyond this many stints the two oldest are merged, in the client's favor.
+/// Beyond this many stints the two oldest are merged. Their open reservations then count under the higher plan.
 const STINTS_MAX: usize = 8;
+
+/// An amount as it is shown.
+pub(crate) fn saturated(amount: u128) -> u64 {
+    amount.try_into().map_or(TOTAL_MAX, |amount| TOTAL_MAX.min(amount))
+}
 
 /// What a policy, or one of its overrides, says about a limit with accounts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,14 +59,21 @@ struct Stint {
     total: u128,
 }
 
+/// What a downward correction has taken away. A correction that undoes it must not change what is covered.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Cut {
+    covered: Covered,
+    uncovered: u64,
+}
+
 /// The methods take the period's `total`. The last stint has all of it that lies nowhere else, so a charge under an unchanged
 /// plan changes nothing here.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Cover {
     /// By the stints that are no longer listed.
     covered: Covered,
-    /// What the latest downward correction has uncovered. A correction that undoes it covers that again.
-    cut: Covered,
+    /// By the latest downward correction.
+    cut: Cut,
     /// The oldest first.
     earlier: Vec<Stint>,
     last_number: u32,
@@ -129,13 +141,24 @@ impl Cover {
         while let Some((stint, _)) = stints.next_if(|(_, own)| own.count == 0) {
             self.covered = self.covered.with(stint);
         }
-        self.earlier = stints.map(|(stint, _)| stint).collect();
-        if self.earlier.len() >= STINTS_MAX {
-            let (oldest, next) = (self.earlier.remove(0), &mut self.earlier[0]);
-            (next.plan, next.total) = (next.plan.max(oldest.plan), next.total.saturating_add(oldest.total));
+        self.earlier.clear();
+        if stints.len() >= STINTS_MAX
+            && let (Some((oldest, of_oldest)), Some((next, of_next))) = (stints.next(), stints.next())
+        {
+            let reserved = self.reduce(oldest, of_oldest);
+            let rest = if next.plan < oldest.plan { self.reduce(next, of_next) } else { next.total };
+            self.earlier.push(Stint { plan: next.plan.max(oldest.plan), total: reserved.saturating_add(rest), ..next });
         }
+        self.earlier.extend(stints.map(|(stint, _)| stint));
         self.last_number = self.earlier.last().map_or(0, |stint| stint.number.saturating_add(1));
         (self.last_plan, self.before_last) = (plan, total);
+    }
+
+    /// Covers what is settled of a stint under its own plan, for good. Returns the rest of its total.
+    fn reduce(&mut self, stint: Stint, open: ChargeSum) -> u128 {
+        let reserved = open.amount.min(stint.total);
+        self.covered = self.covered.with(Stint { total: stint.total - reserved, ..stint });
+        reserved
     }
 
     /// Follows a settlement in the stint with this number, which changes the period's total.
@@ -166,18 +189,22 @@ impl Cover {
         let before = self.settled(total, open);
         self.lower(amount, total, open);
         let after = self.settled(total.saturating_sub(amount), open);
-        self.cut = Covered { amount: before.amount.saturating_sub(after.amount), plan: before.plan };
+        let covered = Covered { amount: before.amount.saturating_sub(after.amount), plan: before.plan };
+        self.cut = Cut { covered, uncovered: saturated(amount).saturating_sub(covered.amount) };
     }
 
     /// Prepares for a correction that adds this amount to the total. What undoes no earlier one counts under this plan.
     pub fn correct_upwards(&mut self, amount: u128, plan: u64, total: u128, open: PeriodCharges<'_>) {
-        let restored = self.cut.amount.min(saturated(amount));
-        if restored > 0 {
-            self.cut.amount -= restored;
-            self.continue_under(self.cut.plan, total, open);
-        }
-        if amount > u128::from(restored) {
-            self.continue_under(plan, total.saturating_add(restored.into()), open);
+        let (amount, mut total) = (saturated(amount), total);
+        let covered = self.cut.covered.amount.min(amount);
+        let uncovered = self.cut.uncovered.min(amount - covered);
+        self.cut.covered.amount -= covered;
+        self.cut.uncovered -= uncovered;
+        for (part, plan) in [(covered, self.cut.covered.plan), (uncovered, 0), (amount - covered - uncovered, plan)] {
+            if part > 0 {
+                self.continue_under(plan, total, open);
+                total = total.saturating_add(part.into());
+            }
         }
     }
 }

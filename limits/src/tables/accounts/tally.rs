@@ -4,6 +4,7 @@
 
 mod legacy;
 
+pub(crate) use super::cover::saturated;
 use super::cover::{Cover, PeriodPlan};
 use super::marks::{Marks, USED_UP};
 use super::open_charges::PeriodCharges;
@@ -37,11 +38,6 @@ pub(crate) struct Tally {
     pub keys_at_end: Option<Box<Option<AccountKeys>>>,
     /// Whether it became final when it was too old to be kept. It stays for one more period, so that it can be read.
     pub is_late: bool,
-}
-
-/// An amount as it is shown.
-pub(crate) fn saturated(amount: u128) -> u64 {
-    amount.try_into().map_or(TOTAL_MAX, |amount| TOTAL_MAX.min(amount))
 }
 
 /// The amounts.
