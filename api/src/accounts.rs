@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_limits::{AccountChange, AccountOptions, AccountPeriod, Adjustment, Event, Limit, TOTAL_MAX};
+use quorate_limits::{AccountChange, AccountOptions, AccountPeriod, Adjustment, Event, Figures, Limit, TOTAL_MAX};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -14,6 +14,13 @@ pub use crate::error_body::MissedEvents;
 pub const PAGE_MAX: usize = 1000;
 /// The `type` of an event.
 pub const THRESHOLD_REACHED: &str = "dev.quorate.threshold.reached";
+/// The maximum length of an adjustment's `id`, and of its `note`.
+pub const ADJUSTMENT_ID_BYTES_MAX: usize = 255;
+pub const NOTE_BYTES_MAX: usize = 256;
+/// The headers of a list of ended periods: `true` or `false`, and the reasons for `false`, separated by commas.
+pub const COMPLETE_HEADER: &str = "quorate-complete";
+pub const PENDING_HEADER: &str = "quorate-pending";
+pub const LOST_HEADER: &str = "quorate-lost";
 
 /// What one client has used of one limit in one period.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -32,24 +39,45 @@ pub struct PeriodAnswer {
     /// When it ends. `null` for a balance.
     #[schemars(extend("format" = "date-time"))]
     pub end: Option<String>,
-    /// For a calendar limit, the one that applied at the client's last charge, or that an
-    /// [adjustment](../accounts.md#adjustments) has set since.
+    /// What the period includes, without grants. It is `planLimit`, or more if a higher plan has covered more use
+    /// before a downgrade.
     pub limit: u64,
+    /// The limit of the client's plan: the present one in an open period, and the last one in an ended period. For a
+    /// balance, the amount with which it started. Nodes before 0.5 do not send it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plan_limit: Option<u64>,
     /// The sum of the period's grants.
     pub granted: i64,
     /// What was charged or settled.
     pub used: u64,
     /// What reservations hold that can still be settled. `limit + granted - used - reserved` is left.
     pub reserved: u64,
-    /// What is used beyond `limit + granted`. Reports, settlements and a lower limit cause it on hard limits too.
+    /// What is used beyond `limit + granted`. Reports, settlements and negative grants cause it on hard limits too.
     pub overage: u64,
     /// Whether the period has ended and nothing of it can be settled, so that it no longer changes.
     #[serde(rename = "final")]
     pub is_final: bool,
+    /// The keys that select the client's override, such as `plan`, with the values that the account
+    /// [remembers](../accounts.md#plans). An ended period has those that it ended with. Absent if they are not known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keys: Option<BTreeMap<String, String>>,
+    /// Whether the plan's limit is [soft](../accounts.md#soft-limits). Absent whenever `keys` is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub soft: Option<bool>,
+    /// Present only if the account is [retired](../accounts.md#retired-accounts): its limit was renamed, removed or
+    /// replaced, or its policy was deleted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[schemars(extend("const" = true))]
+    pub retired: bool,
+    /// Only for an open period in a list: the override that sets its plan. It is the name of a `QuotaOverride`, or
+    /// `overrides[N]` for one in the policy.
+    #[serde(rename = "override", default, skip_serializing_if = "Option::is_none")]
+    pub overridden: Option<String>,
 }
 
 impl From<&AccountPeriod> for PeriodAnswer {
     fn from(period: &AccountPeriod) -> Self {
+        let keys = period.terms.as_ref().and_then(|terms| terms.keys.as_ref());
         Self {
             client: period.client.iter().cloned().collect(),
             name: period.name.to_string(),
@@ -57,11 +85,16 @@ impl From<&AccountPeriod> for PeriodAnswer {
             start: period.start.to_string(),
             end: period.end.map(|end| end.to_string()),
             limit: period.limit,
+            plan_limit: Some(period.plan_limit()),
             granted: period.granted,
             used: period.used,
             reserved: period.reserved,
             overage: period.overage(),
             is_final: period.is_final,
+            keys: keys.map(|keys| keys.iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect()),
+            soft: keys.and(period.terms.as_ref()).map(|terms| terms.soft),
+            retired: period.is_retired,
+            overridden: period.overridden.clone(),
         }
     }
 }
@@ -78,9 +111,54 @@ pub struct PeriodList {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 100))]
     pub adjustments: Option<Vec<AdjustmentAnswer>>,
+    /// Only in a list of ended periods, from feature level 5: whether the span has all its periods, and all are final.
+    /// A list is complete only if each of its pages says so.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub complete: Option<bool>,
+    /// Why the list is not complete yet. Each sentence begins with `not_ended:` or `not_final:`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pending: Vec<String>,
+    /// Why the list may never be complete. Each sentence begins with `dropped:`, `deleted:`, `restored:`,
+    /// `date_set_back:` or `unnamed:`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lost: Vec<String>,
 }
 
-/// An adjustment that has taken effect. It has either `grant` or `used`.
+/// A page of the adjustments of a policy.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct AdjustmentList {
+    /// The adjustments, in no particular order.
+    pub adjustments: Vec<AdjustmentAnswer>,
+    /// The parameter `after` for the next page. `null` on the last.
+    pub next: Option<String>,
+}
+
+/// The numbers of a period at one moment.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[schemars(rename = "Figures")]
+pub struct FiguresAnswer {
+    /// What the period included, without grants.
+    pub limit: u64,
+    /// The limit of the client's plan.
+    pub plan_limit: u64,
+    /// The sum of the period's grants.
+    pub granted: i64,
+    /// What was charged or settled.
+    pub used: u64,
+    /// What reservations held.
+    pub reserved: u64,
+}
+
+impl From<Figures> for FiguresAnswer {
+    fn from(Figures { limit, plan_limit, granted, used, reserved }: Figures) -> Self {
+        Self { limit, plan_limit, granted, used, reserved }
+    }
+}
+
+/// An adjustment that has taken effect. It has either `grant` or `used`. One from before feature level 5 has no
+/// `before`, `start` or `end`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "Adjustment")]
@@ -100,15 +178,45 @@ pub struct AdjustmentAnswer {
     pub time: String,
     /// The name of the sender's token or certificate, or else `anyone`.
     pub by: String,
+    /// The sender's note.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
+    /// The period just before the change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub before: Option<FiguresAnswer>,
+    /// The `countBy` keys, with their values. Absent once the account is deleted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client: Option<BTreeMap<String, String>>,
+    /// The start of the period that it changed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("format" = "date-time"))]
+    pub start: Option<String>,
+    /// The end of that period. Absent for a balance.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("format" = "date-time"))]
+    pub end: Option<String>,
 }
 
 impl From<&Adjustment> for AdjustmentAnswer {
-    fn from(Adjustment { id, name, change, at, by }: &Adjustment) -> Self {
+    fn from(Adjustment { id, name, change, at, by, trace, client }: &Adjustment) -> Self {
         let (grant, used) = match *change {
             AccountChange::Grant(grant) => (Some(grant), None),
             AccountChange::Used(used) => (None, Some(used)),
         };
-        Self { id: id.clone(), name: name.to_string(), grant, used, time: at.to_string(), by: by.clone() }
+        let trace = trace.as_ref();
+        Self {
+            id: id.clone(),
+            name: name.to_string(),
+            grant,
+            used,
+            time: at.to_string(),
+            by: by.clone(),
+            note: trace.and_then(|trace| trace.note.clone()),
+            before: trace.map(|trace| trace.before.into()),
+            client: client.as_ref().map(|client| client.iter().cloned().collect()),
+            start: trace.map(|trace| trace.start.to_string()),
+            end: trace.and_then(|trace| trace.end).map(|end| end.to_string()),
+        }
     }
 }
 
@@ -117,11 +225,12 @@ impl From<&Adjustment> for AdjustmentAnswer {
 #[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object with `id`, `client` and `name`")]
 #[schemars(rename = "Adjust", extend("oneOf" = [{"required": ["grant"]}, {"required": ["used"]}]))]
 pub struct AdjustBody {
-    /// An idempotency key, such as the id of a payment. Of a policy's adjustments with the same `id`, one counts in 35
-    /// days.
-    #[schemars(length(min = 1, max = 64))]
+    /// An idempotency key, such as the id of a payment. It counts once in its policy while the adjustment is kept,
+    /// which is at least 35 days. More than 64 bytes need feature level 5.
+    #[schemars(length(min = 1, max = ADJUSTMENT_ID_BYTES_MAX))]
     pub id: String,
-    /// The values of all `countBy` keys. Add the keys that select the client's override, such as `plan`.
+    /// The values of all `countBy` keys. Further keys, such as `plan`, select the client's override. The account
+    /// remembers them, and supplies those that are left out.
     #[schemars(extend("maxProperties" = ENTRIES_MAX))]
     pub client: BTreeMap<String, String>,
     /// The name of a `CalendarWindow` or `Balance` limit.
@@ -134,6 +243,11 @@ pub struct AdjustBody {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(max = TOTAL_MAX))]
     pub used: Option<u64>,
+    /// Why it is made, such as the number of a support case. A repetition may have another note; the first one stays.
+    /// Needs feature level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = NOTE_BYTES_MAX))]
+    pub note: Option<String>,
 }
 
 /// The open period after an adjustment.
@@ -144,9 +258,13 @@ pub struct AdjustAnswer {
     /// The open period now. Absent only for a repetition whose client was deleted since.
     #[serde(flatten)]
     pub period: Option<PeriodAnswer>,
-    /// Whether the `id` had already counted, so that nothing was changed. If the client was deleted since, this is the
-    /// only field.
+    /// Whether the `id` had already counted, so that nothing was changed. If the client was deleted since, the only
+    /// other field is `before`.
     pub repeated: bool,
+    /// The period just before the change; for a repetition, before the first one. Absent if that was made before
+    /// feature level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub before: Option<FiguresAnswer>,
 }
 
 /// The result of deleting an account.
@@ -154,8 +272,11 @@ pub struct AdjustAnswer {
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "AccountDeleted")]
 pub struct DeletedAnswer {
-    /// Whether the client had an account.
+    /// Whether any account was deleted.
     pub deleted: bool,
+    /// Only if there were any: how many retired accounts were deleted that have more keys than the query names.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retired: Option<u64>,
 }
 
 /// The events after a cursor.
@@ -205,6 +326,11 @@ pub struct ThresholdReached {
     /// The percentage of the limit that was reached.
     #[schemars(range(min = 1, max = AccountOptions::THRESHOLD_MAX))]
     pub threshold: u16,
+    /// Present only if the event was written because the limit denied a request. `used` may be below the limit then, and
+    /// another event follows if it reaches 100 %.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[schemars(extend("const" = true))]
+    pub denied: bool,
 }
 
 impl EventAnswer {
@@ -217,7 +343,12 @@ impl EventAnswer {
             kind: THRESHOLD_REACHED.to_owned(),
             time: event.at.to_string(),
             datacontenttype: "application/json".to_owned(),
-            data: ThresholdReached { policy, period: (&event.period).into(), threshold: event.threshold },
+            data: ThresholdReached {
+                policy,
+                period: (&event.period).into(),
+                threshold: event.threshold,
+                denied: event.is_denied,
+            },
         }
     }
 }

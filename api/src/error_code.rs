@@ -50,6 +50,9 @@ pub enum ErrorCode {
     NoAccounts,
     /// Events after the cursor may be missing. Read the accounts to catch up, and continue with the cursor in `next`.
     MissedEvents,
+    /// The list was requested with `complete=true`, but its span has not ended, or a period in it is not final. Try again
+    /// later.
+    Pending,
 
     /// The bucket API denied the request, and charged nothing. Wait for the time in `Retry-After`. Other routes report a
     /// denial as a decision, not as an error.
@@ -58,6 +61,9 @@ pub enum ErrorCode {
     NameTaken,
     /// The idempotency key was used for a different request. Nothing was changed. Use a new key for each new request.
     IdReused,
+    /// The grant would take `granted`, or `limit + granted`, beyond 9 × 10^15. Nothing was changed. Grant less, or count
+    /// in a larger unit.
+    OutOfBounds,
     /// The reservation has ended, or was made before a restore. Nothing was changed. Make a new one, with a new id.
     ReservationEnded,
     /// The reservation was settled with other hits or costs. Nothing was changed, and the first settlement stays.

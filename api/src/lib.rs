@@ -11,6 +11,7 @@
 //! developers go into plain comments.
 #![allow(missing_docs, reason = "nobody outside this repository imports it; docs state what a name does not")]
 
+pub mod account_warnings;
 pub mod accounts;
 mod binding_warnings;
 pub mod bindings;

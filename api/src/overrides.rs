@@ -6,6 +6,7 @@ use quorate_limits::{Misfit, Owner, Policy, StoredOverride};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::account_warnings::override_account_warnings;
 use crate::hidden::Hidden;
 use crate::owners::override_owner;
 use crate::spec::OverrideDocument;
@@ -45,7 +46,8 @@ impl OverrideView {
         };
         let document = OverrideDocument::from(definition);
         let warnings = override_warnings(&document.spec).into_iter().chain(hidden.map(Hidden::into_warning));
-        let warnings = warnings.map(|warning| warning.to_string()).collect();
+        let about_accounts = policy.into_iter().flat_map(|policy| override_account_warnings(definition, policy));
+        let warnings = warnings.chain(about_accounts).map(|warning| warning.to_string()).collect();
         let status = OverrideStatus { state, message, warnings };
         Self { document, revision: stored.revision, owner: stored.owner, status }
     }
@@ -60,8 +62,8 @@ pub struct OverrideStatus {
     /// Unless it is `Enforced`: why it has no effect, and what to do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
-    /// Only if there are any: likely mistakes in its conditions, such as an invisible character, and what hides it for
-    /// some requests.
+    /// Only if there are any: likely mistakes, such as an invisible character in a condition or a new `limit` for a
+    /// `Balance`, and what hides it for some requests.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }

@@ -88,7 +88,8 @@ pub struct AppliedPolicy {
     /// Its limits. If the request is admitted, they show the state after the charge.
     pub limits: Vec<ExplainedLimit>,
     /// Limits that the client can never reach because another matching policy is stricter, and how to fix that. For an
-    /// exceeded limit, also the `overrideKeys` that the request lacks.
+    /// exceeded limit, also the `overrideKeys` that the request lacks, and why it denies a request without its cost. For an
+    /// account, whether several descriptors charge their hits to it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
     /// Up to 16 keys that decide which override applies, without those in `client`.

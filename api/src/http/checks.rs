@@ -84,8 +84,8 @@ pub struct ReportBody {
     costs: CostsBody,
     /// A limit for this request, as in a check.
     limit: Option<GivenLimitBody>,
-    /// An idempotency key: reports with the same `id` are charged once. A report can reuse the `id` of the check before
-    /// it.
+    /// An idempotency key: a report with the same `id` and body is charged once [within 24 hours](../accounts.md#reports)
+    /// if it charges an account, and otherwise within 60 seconds. A report can reuse the `id` of the check before it.
     #[schemars(length(min = 1, max = 64))]
     id: Option<String>,
 }
@@ -115,6 +115,7 @@ impl From<CheckBody> for Request {
             hits: None,
             limit: body.limit.as_ref().map(|limit| GivenLimit { hits: limit.hits, window_ns: limit.window.as_nanos() }),
             costs: body.costs.0.clone(),
+            has_own_costs: false,
             is_report: false,
         });
         Self { domain: body.domain.into(), descriptors: descriptors.collect(), hits: body.hits }
@@ -180,6 +181,33 @@ pub struct CheckAnswer {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[schemars(extend("const" = true))]
     pub unavailable: bool,
+}
+
+/// The limits after a report, and whether any of them took it.
+#[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ReportAnswer {
+    #[serde(flatten)]
+    pub decision: CheckAnswer,
+    /// Whether a limit has counted the report, now or when it was first sent. Nodes before 0.5 do not send it.
+    pub recorded: bool,
+    /// Whether its `id` had already counted, so that nothing was charged. Nodes before 0.5 do not send it.
+    pub repeated: bool,
+    /// Only if it was not recorded: why. `no_policy`: no policy matches. `exempt`: all that match exempt the client.
+    /// `no_limit`: no matching limit takes its hits or any of its costs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "UnrecordedReason")]
+    pub reason: Option<UnrecordedReason>,
+}
+
+/// Why no limit has counted a report.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(inline)]
+pub enum UnrecordedReason {
+    NoPolicy,
+    Exempt,
+    NoLimit,
 }
 
 /// A reservation.
